@@ -7,7 +7,9 @@
 use std::collections::BTreeSet;
 use tokio::time::Instant;
 
+use super::deliver::CommitState;
 use crate::delivery::TargetNo;
+use crate::dispatch::Dispatcher;
 use crate::error::RunError;
 use crate::failpoint::Point;
 use crate::pipeline::clock::unix_seconds;
@@ -17,25 +19,7 @@ use crate::topology::{AllCommitted, TableEvent};
 
 impl Driver<'_> {
     pub(super) fn lifecycle(&mut self) -> Lifecycle<'_> {
-        Lifecycle {
-            dispatcher: &mut self.dispatcher,
-            sink: &mut self.sink,
-            store: self.store,
-            era: self.era,
-            preparer: &self.preparer,
-            collations: &mut self.collations,
-            weight_fetcher: &mut self.weight_fetcher,
-            chunks: &mut self.chunks,
-            commits: &mut self.commits,
-            reporter: &mut self.reporter,
-            verifier: &mut self.verifier,
-            board: &self.session.board,
-            totals: &mut self.session.totals,
-            background: &mut self.background,
-            inherited: &mut self.inherited,
-            hooks: &self.hooks,
-            rules: self.rules,
-        }
+        lifecycle_of!(self)
     }
 
     /// Applies the table events found at startup, then adds and resyncs the tables that are ready. No pause is needed,
@@ -64,30 +48,16 @@ impl Driver<'_> {
             self.lifecycle().apply(TableEvent::Passed(here))?;
         }
         if self.dispatcher.topology().has_pending() {
-            let stuck = self.stuck_lanes();
+            let stuck = self.commits.stuck_lanes(&self.dispatcher);
             let targets =
                 self.dispatcher.targets().take_while(|_| !stuck.is_empty()).filter(|t| stuck.contains(&t.lane()));
             let tables = targets.filter_map(|t| self.dispatcher.qualified(t.source).ok()).collect();
             self.lifecycle().apply(TableEvent::Stuck(tables))?;
         }
-        let wants_barrier = self.lifecycle().wants_barrier() && self.are_late_tables_stuck();
+        let wants_barrier = self.lifecycle().wants_barrier() && are_late_tables_stuck(&self.dispatcher);
         self.pausing = !self.ending
             && (self.dispatcher.is_held() || wants_barrier || self.dispatcher.topology().is_altering_atomic());
         Ok(())
-    }
-
-    /// The Doris tables with postponed loads that Doris does not accept.
-    fn stuck_lanes(&self) -> BTreeSet<TargetNo> {
-        let delivery = self.dispatcher.delivery();
-        &delivery.late_lanes() & &self.commits.refused.keys().map(|no| delivery.lane(*no)).collect()
-    }
-
-    /// Whether a barrier would leave out every table with postponed loads. It waits for bulk loads, without a pause.
-    fn are_late_tables_stuck(&self) -> bool {
-        let (late, topology) = (self.dispatcher.delivery().late_lanes(), self.dispatcher.topology());
-        let mut targets =
-            self.dispatcher.targets().take_while(|_| !late.is_empty()).filter(|t| late.contains(&t.lane()));
-        targets.all(|t| topology.source_of(t.no).is_ok_and(|name| topology.misses_barriers(name)))
     }
 
     /// Returns an `AllCommitted` token if the stream is paused and all changes before the pause are committed in Doris.
@@ -117,7 +87,7 @@ impl Driver<'_> {
                 self.pausing
                     && (self.dispatcher.holds_only_committed()
                         || self.dispatcher.awaits_only_late()
-                            && (self.dispatcher.is_held() || self.are_late_tables_stuck())),
+                            && (self.dispatcher.is_held() || are_late_tables_stuck(&self.dispatcher))),
             )
         });
         if let Some(proof) = proof.filter(|_| may_change) {
@@ -168,5 +138,20 @@ impl Driver<'_> {
         self.lifecycle().keep_claims(now)?;
         self.pausing |= !self.ending && self.dispatcher.topology().is_altering_atomic();
         Ok(())
+    }
+}
+
+/// Whether a barrier would leave out every table with postponed loads. It waits for bulk loads, without a pause.
+fn are_late_tables_stuck(dispatcher: &Dispatcher) -> bool {
+    let (late, topology) = (dispatcher.delivery().late_lanes(), dispatcher.topology());
+    let mut targets = dispatcher.targets().take_while(|_| !late.is_empty()).filter(|t| late.contains(&t.lane()));
+    targets.all(|t| topology.source_of(t.no).is_ok_and(|name| topology.misses_barriers(name)))
+}
+
+impl CommitState {
+    /// The Doris tables with postponed loads that Doris does not accept.
+    fn stuck_lanes(&self, dispatcher: &Dispatcher) -> BTreeSet<TargetNo> {
+        let delivery = dispatcher.delivery();
+        &delivery.late_lanes() & &self.refused.keys().map(|no| delivery.lane(*no)).collect()
     }
 }

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use tokio::time::Instant;
 
 use crate::delivery::{LoadId, TargetNo};
+use crate::dispatch::Dispatcher;
 use crate::error::RunError;
 use crate::pipeline::driver::Driver;
 use crate::pipeline::driver::deliver::CommitState;
@@ -40,6 +41,24 @@ impl CommitState {
         let reason = self.stuck.get(&target.no)?.as_deref().unwrap_or(SILENT);
         Some(format!("Doris does not take loads of {}: {reason}", target.name()))
     }
+
+    /// Logs a table's rejected loads at once and then at growing intervals, and records the reason for `status`.
+    fn report_stuck(&mut self, dispatcher: &Dispatcher, stuck: &[Stuck], now: Instant) {
+        let target = |stuck: &Stuck| dispatcher.target_of(stuck.load);
+        let is_new = |stuck: &Stuck| target(stuck).is_some_and(|t| !self.refused.contains_key(&t.no));
+        for stuck in stuck.iter().take(NAMED).filter(|s| s.told.is_some() || is_new(s)) {
+            tracing::warn!(
+                table = target(stuck).map(OpenLoad::name),
+                seconds = stuck.told,
+                reason = stuck.reason.as_deref().unwrap_or(SILENT),
+                "Doris does not take loads of this table; retrying"
+            );
+        }
+        for target in self.stuck.keys().filter_map(|no| dispatcher.numbered(*no)) {
+            let reason = self.why_stuck(target).unwrap_or_default();
+            self.refused.insert(target.no, Retrying::after(self.refused.get(&target.no), reason, now));
+        }
+    }
 }
 
 impl Driver<'_> {
@@ -54,7 +73,7 @@ impl Driver<'_> {
         let parts =
             stuck.iter().flat_map(|stuck| delivery.parts(stuck.load).map(|part| (part.target, stuck.reason.clone())));
         self.commits.stuck = parts.collect();
-        self.report_stuck(&stuck, now);
+        self.commits.report_stuck(&self.dispatcher, &stuck, now);
         if stuck.is_empty() {
             return Ok(());
         }
@@ -82,24 +101,6 @@ impl Driver<'_> {
             }
         }
         Ok(())
-    }
-
-    /// Logs a table's rejected loads at once and then at growing intervals, and records the reason for `status`.
-    fn report_stuck(&mut self, stuck: &[Stuck], now: Instant) {
-        let target = |stuck: &Stuck| self.dispatcher.target_of(stuck.load);
-        let is_new = |stuck: &Stuck| target(stuck).is_some_and(|t| !self.commits.refused.contains_key(&t.no));
-        for stuck in stuck.iter().take(NAMED).filter(|s| s.told.is_some() || is_new(s)) {
-            tracing::warn!(
-                table = target(stuck).map(OpenLoad::name),
-                seconds = stuck.told,
-                reason = stuck.reason.as_deref().unwrap_or(SILENT),
-                "Doris does not take loads of this table; retrying"
-            );
-        }
-        for target in self.commits.stuck.keys().filter_map(|no| self.dispatcher.numbered(*no)) {
-            let reason = self.commits.why_stuck(target).unwrap_or_default();
-            self.commits.refused.insert(target.no, Retrying::after(self.commits.refused.get(&target.no), reason, now));
-        }
     }
 
     /// Handles a failed load or commit.
@@ -176,18 +177,5 @@ impl Driver<'_> {
             self.commits.uploading_bytes = self.commits.uploading_bytes.saturating_sub(freed);
         }
         Ok(())
-    }
-
-    /// Whether all undelivered rows belong to targets whose loads were postponed so that an epoch could commit without
-    /// them.
-    pub(crate) fn is_only_late(&self) -> bool {
-        let dispatcher = &self.dispatcher;
-        let lanes = dispatcher.delivery().late_lanes();
-        let late = |no| lanes.contains(&dispatcher.delivery().lane(no));
-        dispatcher.delivery().may_close()
-            && !dispatcher.is_inside()
-            && !dispatcher.outputs().has_emitted()
-            && dispatcher.targets().any(|t| late(t.no))
-            && dispatcher.targets().all(|t| !t.dirty || late(t.no))
     }
 }

@@ -7,7 +7,9 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::Driver;
+use super::catch_up::CatchUp;
+use super::lifecycle::Lifecycle;
+
 use super::budget::Budget;
 use crate::checkpoint::parking::Floor;
 use crate::delivery::EpochRecord;
@@ -47,6 +49,103 @@ impl Blocking {
                 .and_then(|seed| Some((fastrand::Rng::with_seed(seed.parse().ok()?), now))),
         }
     }
+
+    /// Parks the tables that block a cursor beyond its budget. Runs in every iteration of the loop.
+    pub(super) fn park_blockers(
+        &mut self,
+        run: &mut Lifecycle<'_>,
+        catch_up: &mut CatchUp,
+        (max_bytes, ending): (usize, bool),
+        now: Instant,
+    ) -> Result<(), RunError> {
+        #[cfg(feature = "mutants")]
+        self.park_at_random(run, ending, now)?;
+        let (waiting, mut all) = (waiting_rows(run), Waiting::default());
+        waiting.values().for_each(|rows| all.add(rows.memory, rows.total));
+        let largest = |of: fn(&Waiting) -> usize| waiting.iter().map(|(table, rows)| (of(rows), *table)).max();
+        self.lacks_disk = false;
+        if let Some((bytes, table)) = largest(|rows| rows.total).filter(|_| all.total > FEW_BYTES) {
+            // Sealing copies the spilled rows, and the memory's content may be spilled at any time.
+            let needed = all.total.saturating_add(all.memory.saturating_mul(3)).saturating_add(16 << 20) as u64;
+            if bytes > MAX_WAITING_BYTES
+                || run.dispatcher.outputs_mut().spill_file().free_bytes().is_some_and(|free| free < needed)
+            {
+                self.lacks_disk = !discard(run, catch_up, table, "its waiting rows needed too much disk space", now)?;
+            }
+        }
+
+        let hoarder = largest(|rows| rows.memory).filter(|_| all.memory > max_bytes / 2).map(|(_, table)| table);
+        let [main, past] = [true, false].map(|main| statement_blockers(run, ending, main));
+        // Parking helps nobody while Doris is unreachable, or if there is no other table.
+        let helps = || {
+            let topology = run.dispatcher.topology();
+            !run.sink.doris().is_some_and(|doris| doris.is_unreachable())
+                && (topology.has_pending()
+                    || run.dispatcher.tables().any(|(table, _)| !main.contains(&table) && hoarder != Some(table)))
+        };
+        let is_blocked = (hoarder.is_some() || !main.is_empty()) && helps();
+        let [of_main, of_past] = &mut self.budgets;
+        let exceeded = [of_main.is_exceeded(is_blocked, now), of_past.is_exceeded(!past.is_empty(), now)];
+        for (tables, _) in
+            [main, past].iter().zip(exceeded).filter(|(tables, is_exceeded)| *is_exceeded && !tables.is_empty())
+        {
+            run.park(tables, Some("a statement had to wait for its earlier changes"))?;
+        }
+        match (hoarder, exceeded) {
+            (Some(table), [true, _]) => {
+                discard(run, catch_up, table, "its waiting rows filled the memory", now).map(drop)
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Has the next epoch flush the parked tables that wait for one. Returns whether it should close early.
+    pub(super) fn hurry_for_parked(&mut self, run: &mut Lifecycle<'_>, now: Instant) -> bool {
+        if !run.dispatcher.has_parked()
+            || !run.dispatcher.delivery().may_close()
+            || self.hurried.is_some_and(|last| now.duration_since(last) < HURRY)
+        {
+            return false;
+        }
+        let (dispatcher, clock) = (&*run.dispatcher, run.commits.clock(now));
+        let tables = dispatcher.parked().map(|(table, _)| table).filter(|table| dispatcher.awaits_checkpoint(*table));
+        let may_commit = |index: &usize| {
+            dispatcher.target(*index).is_some_and(|t| !t.gate.holds_loads() && !dispatcher.delivery().is_late(t.no))
+        };
+        let all = tables.map(|table| dispatcher.of_table(table)).filter(|targets| targets.iter().all(may_commit));
+        let targets = Vec::from_iter(all.flatten());
+        for index in &targets {
+            run.commits.hurry(run.dispatcher, *index, clock);
+            run.dispatcher.target_mut(*index).into_iter().for_each(|target| target.dirty = true);
+        }
+        self.hurried = Some(now);
+        !targets.is_empty()
+    }
+
+    /// Parks a table about twice a second while changes arrive, and at every other statement.
+    #[cfg(feature = "mutants")]
+    fn park_at_random(&mut self, run: &mut Lifecycle<'_>, ending: bool, now: Instant) -> Result<(), RunError> {
+        let (dispatcher, Some((random, due))) = (&*run.dispatcher, &mut self.random) else { return Ok(()) };
+        let busy = Vec::from_iter(
+            dispatcher.outputs().active().filter(|(_, t)| t.loads > 0 || !t.account.balances(0)).map(|(_, t)| t.source),
+        );
+        let candidates = match Vec::from_iter(dispatcher.statement_tables(true)) {
+            _ if ending || random.u8(..4) > 0 => return Ok(()),
+            held if !held.is_empty() => held,
+            _ if now < *due => return Ok(()),
+            _ => busy.into_iter().filter(|table| dispatcher.role(*table).is_none() || random.u8(..32) == 0).collect(),
+        };
+        let Some(table) = random.choice(candidates) else { return Ok(()) };
+        *due = now.checked_add(Duration::from_millis(random.u64(..1000))).unwrap_or(now);
+        let discards = dispatcher.is_partly_changed(table) || random.bool();
+        run.settle_output()?;
+        let (tables, cause) = (run.dispatcher.with_shared_loads([table].into()), Some("a test has parked it"));
+        match (tables.iter().all(|table| run.dispatcher.may_park(*table)), discards) {
+            (false, _) => Ok(()),
+            (true, true) => run.rewind(tables, cause),
+            (true, false) => run.park(&[table].into(), cause),
+        }
+    }
 }
 
 /// The bytes of a table that wait for Doris, and that no closed epoch contains.
@@ -62,176 +161,86 @@ impl Waiting {
     }
 }
 
-impl Driver<'_> {
-    /// The active targets that make no progress: their table in Doris is being changed, or takes no loads.
-    fn blocked_targets(&self) -> impl Iterator<Item = (usize, &OpenLoad)> {
-        let stuck = BTreeSet::from_iter(self.commits.stuck.keys().map(|no| self.dispatcher.delivery().lane(*no)));
-        let is_any = !stuck.is_empty() || self.dispatcher.topology().is_altering();
-        let active = self.dispatcher.outputs().active().take_while(move |_| is_any);
-        active.filter(move |(_, t)| {
-            (t.gate.holds_loads() || stuck.contains(&t.lane())) && self.dispatcher.may_park(t.source)
-        })
+/// The active targets that make no progress: their table in Doris is being changed, or takes no loads.
+fn blocked_targets<'r>(run: &'r Lifecycle<'_>) -> impl Iterator<Item = (usize, &'r OpenLoad)> {
+    let stuck = BTreeSet::from_iter(run.commits.stuck.keys().map(|no| run.dispatcher.delivery().lane(*no)));
+    let is_any = !stuck.is_empty() || run.dispatcher.topology().is_altering();
+    let active = run.dispatcher.outputs().active().take_while(move |_| is_any);
+    active
+        .filter(move |(_, t)| (t.gate.holds_loads() || stuck.contains(&t.lane())) && run.dispatcher.may_park(t.source))
+}
+
+fn waiting_rows(run: &Lifecycle<'_>) -> BTreeMap<usize, Waiting> {
+    let (outputs, mut tables, mut lanes) = (run.dispatcher.outputs(), BTreeMap::<_, Waiting>::new(), BTreeMap::new());
+    for (index, target) in blocked_targets(run) {
+        tables.entry(target.source).or_default().add(outputs.memory_of(index), outputs.batch_bytes(index));
+        lanes.extend((target.loads > 0).then(|| (target.lane(), target.source)));
     }
-
-    fn waiting_rows(&self) -> BTreeMap<usize, Waiting> {
-        let (outputs, mut tables, mut lanes) =
-            (self.dispatcher.outputs(), BTreeMap::<_, Waiting>::new(), BTreeMap::new());
-        for (index, target) in self.blocked_targets() {
-            tables.entry(target.source).or_default().add(outputs.memory_of(index), outputs.batch_bytes(index));
-            lanes.extend((target.loads > 0).then(|| (target.lane(), target.source)));
-        }
-        let uploads =
-            self.sink.doris().into_iter().flat_map(|doris| doris.uploads()).chain(&self.commits.waiting_uploads);
-        for upload in
-            uploads.take_while(|_| !lanes.is_empty()).filter(|it| it.id.epoch == self.dispatcher.delivery().filling())
-        {
-            if let Some(table) = lanes.get(&upload.lane) {
-                tables
-                    .entry(*table)
-                    .or_default()
-                    .add(upload.weight(), usize::try_from(upload.body.size()).unwrap_or(usize::MAX));
-            }
-        }
-        tables
-    }
-
-    /// Parks the tables that block a cursor beyond its budget. Runs in every iteration of the loop.
-    pub(super) fn park_blockers(&mut self, now: Instant) -> Result<(), RunError> {
-        #[cfg(feature = "mutants")]
-        self.park_at_random(now)?;
-        let (waiting, mut all) = (self.waiting_rows(), Waiting::default());
-        waiting.values().for_each(|rows| all.add(rows.memory, rows.total));
-        let largest = |of: fn(&Waiting) -> usize| waiting.iter().map(|(table, rows)| (of(rows), *table)).max();
-        self.blocking.lacks_disk = false;
-        if let Some((bytes, table)) = largest(|rows| rows.total).filter(|_| all.total > FEW_BYTES) {
-            // Sealing copies the spilled rows, and the memory's content may be spilled at any time.
-            let needed = all.total.saturating_add(all.memory.saturating_mul(3)).saturating_add(16 << 20) as u64;
-            if bytes > MAX_WAITING_BYTES
-                || self.dispatcher.outputs_mut().spill_file().free_bytes().is_some_and(|free| free < needed)
-            {
-                self.blocking.lacks_disk = !self.discard(table, "its waiting rows needed too much disk space", now)?;
-            }
-        }
-
-        let hoarder =
-            largest(|rows| rows.memory).filter(|_| all.memory > self.limits.output / 2).map(|(_, table)| table);
-        let [main, past] = [true, false].map(|main| self.statement_blockers(main));
-        // Parking helps nobody while Doris is unreachable, or if there is no other table.
-        let helps = || {
-            let topology = self.dispatcher.topology();
-            !self.sink.doris().is_some_and(|doris| doris.is_unreachable())
-                && (topology.has_pending()
-                    || self.dispatcher.tables().any(|(table, _)| !main.contains(&table) && hoarder != Some(table)))
-        };
-        let is_blocked = (hoarder.is_some() || !main.is_empty()) && helps();
-        let [of_main, of_past] = &mut self.blocking.budgets;
-        let exceeded = [of_main.is_exceeded(is_blocked, now), of_past.is_exceeded(!past.is_empty(), now)];
-        for (tables, _) in
-            [main, past].iter().zip(exceeded).filter(|(tables, is_exceeded)| *is_exceeded && !tables.is_empty())
-        {
-            self.lifecycle().park(tables, Some("a statement had to wait for its earlier changes"))?;
-        }
-        match (hoarder, exceeded) {
-            (Some(table), [true, _]) => self.discard(table, "its waiting rows filled the memory", now).map(drop),
-            _ => Ok(()),
+    let uploads = run.sink.doris().into_iter().flat_map(|doris| doris.uploads()).chain(&run.commits.waiting_uploads);
+    for upload in
+        uploads.take_while(|_| !lanes.is_empty()).filter(|it| it.id.epoch == run.dispatcher.delivery().filling())
+    {
+        if let Some(table) = lanes.get(&upload.lane) {
+            tables
+                .entry(*table)
+                .or_default()
+                .add(upload.weight(), usize::try_from(upload.body.size()).unwrap_or(usize::MAX));
         }
     }
+    tables
+}
 
-    /// The tables for which a cursor's pending statement waits. They are parked together, to apply it together.
-    fn statement_blockers(&self, main: bool) -> BTreeSet<usize> {
-        let mut tables = BTreeSet::from_iter(self.dispatcher.statement_tables(main));
-        let dispatcher = &self.dispatcher;
-        let is_ready = |table: &usize| {
-            dispatcher.is_committed(*table) && dispatcher.qualified(*table).is_ok_and(|name| dispatcher.is_ready(&name))
-        };
-        if tables.is_empty()
-            || self.ending
-            || tables.iter().all(is_ready) && (!main || dispatcher.holds_only_committed())
-        {
-            return BTreeSet::new();
-        }
-        tables.retain(|table| dispatcher.may_park(*table));
-        tables
+/// The tables for which a cursor's pending statement waits. They are parked together, to apply it together.
+fn statement_blockers(run: &Lifecycle<'_>, ending: bool, main: bool) -> BTreeSet<usize> {
+    let mut tables = BTreeSet::from_iter(run.dispatcher.statement_tables(main));
+    let dispatcher = &*run.dispatcher;
+    let is_ready = |table: &usize| {
+        dispatcher.is_committed(*table) && dispatcher.qualified(*table).is_ok_and(|name| dispatcher.is_ready(&name))
+    };
+    if tables.is_empty() || ending || tables.iter().all(is_ready) && (!main || dispatcher.holds_only_committed()) {
+        return BTreeSet::new();
     }
+    tables.retain(|table| dispatcher.may_park(*table));
+    tables
+}
 
-    /// Parks a table, and discards its open rows if the binlog still has them. Returns whether it is parked.
-    fn discard(&mut self, table: usize, cause: &str, now: Instant) -> Result<bool, RunError> {
-        self.lifecycle().settle_output()?;
-        let (dispatcher, tables) = (&self.dispatcher, self.dispatcher.with_shared_loads([table].into()));
-        let Some(binlogs) = self.catch_up.binlogs(&self.preparer, dispatcher, now) else { return Ok(false) };
-        let is_logged = |table: &usize| {
-            dispatcher.may_park(*table)
-                && !dispatcher.restart_point(*table).read_from.is_some_and(|from| binlogs.has_purged(&from))
-        };
-        if tables.iter().all(is_logged) {
-            self.catch_up.discarded(dispatcher, &tables, now);
-            self.lifecycle().rewind(tables, Some(cause))?;
-        } else if dispatcher.is_partly_changed(table) {
-            return Ok(false);
-        } else {
-            self.lifecycle().park(&[table].into(), Some(cause))?;
-        }
-        Ok(true)
+/// Parks a table, and discards its open rows if the binlog still has them. Returns whether it is parked.
+fn discard(
+    run: &mut Lifecycle<'_>,
+    catch_up: &mut CatchUp,
+    table: usize,
+    cause: &str,
+    now: Instant,
+) -> Result<bool, RunError> {
+    run.settle_output()?;
+    let (dispatcher, tables) = (&*run.dispatcher, run.dispatcher.with_shared_loads([table].into()));
+    let Some(binlogs) = catch_up.binlogs(run.preparer, dispatcher, now) else { return Ok(false) };
+    let is_logged = |table: &usize| {
+        dispatcher.may_park(*table)
+            && !dispatcher.restart_point(*table).read_from.is_some_and(|from| binlogs.has_purged(&from))
+    };
+    if tables.iter().all(is_logged) {
+        catch_up.discarded(dispatcher, &tables, now);
+        run.rewind(tables, Some(cause))?;
+    } else if dispatcher.is_partly_changed(table) {
+        return Ok(false);
+    } else {
+        run.park(&[table].into(), Some(cause))?;
     }
+    Ok(true)
+}
 
-    /// Has the next epoch flush the parked tables that wait for one. Returns whether it should close early.
-    pub(super) fn hurry_for_parked(&mut self, now: Instant) -> bool {
-        if !self.dispatcher.has_parked()
-            || !self.dispatcher.delivery().may_close()
-            || self.blocking.hurried.is_some_and(|last| now.duration_since(last) < HURRY)
-        {
-            return false;
-        }
-        let (dispatcher, clock) = (&self.dispatcher, self.commits.clock(now));
-        let tables = dispatcher.parked().map(|(table, _)| table).filter(|table| dispatcher.awaits_checkpoint(*table));
-        let may_commit = |index: &usize| {
-            dispatcher.target(*index).is_some_and(|t| !t.gate.holds_loads() && !dispatcher.delivery().is_late(t.no))
-        };
-        let all = tables.map(|table| dispatcher.of_table(table)).filter(|targets| targets.iter().all(may_commit));
-        let targets = Vec::from_iter(all.flatten());
-        for index in &targets {
-            self.hurry(*index, clock);
-            self.dispatcher.target_mut(*index).into_iter().for_each(|target| target.dirty = true);
-        }
-        self.blocking.hurried = Some(now);
-        !targets.is_empty()
-    }
-
+impl Lifecycle<'_> {
     /// What a restart from `record` needs in order to park the tables that have waited long.
     pub(super) fn floor(&self, record: &EpochRecord) -> Option<Floor> {
         let is_old = |t: &&OpenLoad| {
             self.reporter.freshness.behind_since(t.no).is_some_and(|since| Time::now().since(since) > LONG_WAIT)
         };
-        let waiting = Vec::from_iter(self.blocked_targets().map(|(_, t)| t).filter(is_old));
+        let waiting = Vec::from_iter(blocked_targets(self).map(|(_, t)| t).filter(is_old));
         let as_of = waiting
             .iter()
             .filter_map(|t| Duration::try_from_secs_f64(self.reporter.freshness.behind_since(t.no)?.0).ok())
             .min()?;
         Some(self.dispatcher.floor(record, &waiting.iter().map(|t| t.source).collect(), as_of.as_secs()))
-    }
-
-    /// Parks a table about twice a second while changes arrive, and at every other statement.
-    #[cfg(feature = "mutants")]
-    fn park_at_random(&mut self, now: Instant) -> Result<(), RunError> {
-        let (dispatcher, Some((random, due))) = (&self.dispatcher, &mut self.blocking.random) else { return Ok(()) };
-        let busy = Vec::from_iter(
-            dispatcher.outputs().active().filter(|(_, t)| t.loads > 0 || !t.account.balances(0)).map(|(_, t)| t.source),
-        );
-        let candidates = match Vec::from_iter(dispatcher.statement_tables(true)) {
-            _ if self.ending || random.u8(..4) > 0 => return Ok(()),
-            held if !held.is_empty() => held,
-            _ if now < *due => return Ok(()),
-            _ => busy.into_iter().filter(|table| dispatcher.role(*table).is_none() || random.u8(..32) == 0).collect(),
-        };
-        let Some(table) = random.choice(candidates) else { return Ok(()) };
-        *due = now.checked_add(Duration::from_millis(random.u64(..1000))).unwrap_or(now);
-        let discards = dispatcher.is_partly_changed(table) || random.bool();
-        self.lifecycle().settle_output()?;
-        let (tables, cause) = (self.dispatcher.with_shared_loads([table].into()), Some("a test has parked it"));
-        match (tables.iter().all(|table| self.dispatcher.may_park(*table)), discards) {
-            (false, _) => Ok(()),
-            (true, true) => self.lifecycle().rewind(tables, cause),
-            (true, false) => self.lifecycle().park(&[table].into(), cause),
-        }
     }
 }

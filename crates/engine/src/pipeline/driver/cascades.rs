@@ -13,6 +13,7 @@ use tokio::time::Instant;
 use crate::cascades::Unions;
 use crate::cascades::catalog::{self, Definition};
 use crate::cascades::{Cascades, Scope, Stored, Unfollowed};
+use crate::dispatch::Dispatcher;
 use crate::error::{RunError, chain};
 use crate::pipeline::add_table::PrepareError;
 use crate::pipeline::driver::Driver;
@@ -61,6 +62,13 @@ impl CascadeState {
         if let Some(warning) = due.and_then(|(unfollowed, _)| unfollowed.warning()) {
             tracing::warn!("{warning}");
         }
+    }
+
+    /// Whether all cascades up to the run's end position have been applied to the targets.
+    pub(super) fn are_cascades_followed(&mut self, dispatcher: &Dispatcher) -> bool {
+        let cascades = dispatcher.cascades();
+        let since = *self.goal_since.get_or_insert_with(|| cascades.now());
+        !cascades.is_waiting() && cascades.oldest(None).is_none_or(|oldest| oldest > since)
     }
 }
 
@@ -175,13 +183,6 @@ impl Driver<'_> {
             self.cascades.unreported = Some((unreported, Instant::now()));
         }
         Ok(())
-    }
-
-    /// Whether all cascades up to the run's end position have been applied to the targets.
-    pub(super) fn are_cascades_followed(&mut self) -> bool {
-        let cascades = self.dispatcher.cascades();
-        let since = *self.cascades.goal_since.get_or_insert_with(|| cascades.now());
-        !cascades.is_waiting() && cascades.oldest(None).is_none_or(|oldest| oldest > since)
     }
 
     /// The cascade status. `None` if no cascade can affect a table for which cascades are replicated.

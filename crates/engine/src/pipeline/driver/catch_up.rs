@@ -13,6 +13,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::Driver;
+use super::lifecycle::Lifecycle;
 use crate::dispatch::{Dispatcher, Role};
 use crate::error::RunError;
 use crate::pipeline::add_table::TablePreparer;
@@ -156,20 +157,35 @@ impl CatchUp {
             span(age as f64)
         ))
     }
-}
 
-impl Driver<'_> {
-    pub(super) fn on_catch_up_input(&mut self, input: Input) -> Result<(), RunError> {
+    pub(super) fn on_input(&mut self, run: &mut Lifecycle<'_>, input: Input) -> Result<(), RunError> {
         match input {
-            Input::Pass(input) => return self.on_pass_input(input),
+            Input::Pass(input) => return self.on_pass_input(run, input),
             Input::Binlogs(listed) => match *listed {
-                Ok(facts) => (self.catch_up.binlogs, self.catch_up.is_due) = (Some((Instant::now(), facts)), true),
-                Err(why) => self.catch_up.failed(&why, Instant::now()),
+                Ok(facts) => (self.binlogs, self.is_due) = (Some((Instant::now(), facts)), true),
+                Err(why) => self.failed(&why, Instant::now()),
             },
         }
         Ok(())
     }
 
+    /// The waiting tables whose steps have ended, and whose loads are settled.
+    fn ready_tables(&self, run: &Lifecycle<'_>, now: Instant) -> Vec<usize> {
+        let dispatcher = &*run.dispatcher;
+        let waiting = dispatcher.parked().filter(|(_, role)| *role == Role::Waiting).map(|(table, _)| table);
+        waiting
+            .filter(move |table| {
+                let is_ready =
+                    |name| dispatcher.is_ready(&name) && self.discards.get(&name).is_none_or(|(_, due)| now >= *due);
+                dispatcher.qualified(*table).is_ok_and(is_ready)
+                    && !dispatcher.awaits_checkpoint(*table)
+                    && !dispatcher.targets_of_table(*table).any(|target| run.sink.is_sending(target))
+            })
+            .collect()
+    }
+}
+
+impl Driver<'_> {
     /// Stores the progress of parked tables, and begins, continues or ends a pass.
     pub(super) async fn advance_parked(&mut self, now: Instant) -> Result<(), RunError> {
         if self.dispatcher.delivery().is_idle() {
@@ -179,7 +195,21 @@ impl Driver<'_> {
             self.lifecycle().park(&[table].into(), None)?;
             self.dispatcher.undo_displacement(table);
         }
-        self.advance_pass(now).await?;
+        if self.catch_up.is_running() {
+            if !self.dispatcher.catch_up_state().0 && !self.dispatcher.is_inside() && !self.ending {
+                self.lifecycle().settle_output()?;
+                self.dispatcher.switch();
+                let applied = self.apply_past_statement().await;
+                self.dispatcher.switch();
+                applied?;
+            }
+            self.catch_up.advance_pass(
+                &mut lifecycle_of!(self),
+                (&self.plan, self.limits.packets),
+                self.ending,
+                now,
+            )?;
+        }
         let turn = TURN.saturating_mul(1 << self.catch_up.turns.min(4));
         let is_free = self
             .catch_up
@@ -189,7 +219,8 @@ impl Driver<'_> {
         if !is_free || self.ending || self.reporter.paused().stream || !core::mem::take(&mut self.catch_up.is_due) {
             return Ok(());
         }
-        let (dispatcher, ready) = (&self.dispatcher, Vec::from_iter(self.ready_tables(now)));
+        let ready = self.catch_up.ready_tables(&lifecycle_of!(self), now);
+        let dispatcher = &self.dispatcher;
         if ready.is_empty() {
             return Ok(());
         }
@@ -197,35 +228,12 @@ impl Driver<'_> {
         let is_purged =
             |table: &usize| dispatcher.restart_point(*table).read_from.is_some_and(|from| binlogs.has_purged(&from));
         let (purged, mut ready): (Vec<usize>, Vec<usize>) = ready.into_iter().partition(is_purged);
-        self.fail_tables(&purged, &Failure::purged(&self.preparer.config))?;
+        fail_tables(&mut lifecycle_of!(self), &purged, &Failure::purged(&self.preparer.config))?;
         self.catch_up.turns = if self.catch_up.is_running() { self.catch_up.turns.saturating_add(1) } else { 0 };
-        self.end_pass()?;
+        self.catch_up.end_pass(&mut lifecycle_of!(self))?;
         ready.retain(|table| self.dispatcher.role(*table) == Some(Role::Waiting));
         if !ready.is_empty() {
             self.begin_pass(&ready, now);
-        }
-        Ok(())
-    }
-
-    /// The waiting tables whose steps have ended, and whose loads are settled.
-    fn ready_tables(&self, now: Instant) -> impl Iterator<Item = usize> {
-        let dispatcher = &self.dispatcher;
-        let waiting = dispatcher.parked().filter(|(_, role)| *role == Role::Waiting).map(|(table, _)| table);
-        waiting.filter(move |table| {
-            let is_ready = |name| {
-                dispatcher.is_ready(&name) && self.catch_up.discards.get(&name).is_none_or(|(_, due)| now >= *due)
-            };
-            dispatcher.qualified(*table).is_ok_and(is_ready)
-                && !dispatcher.awaits_checkpoint(*table)
-                && !dispatcher.targets_of_table(*table).any(|target| self.sink.is_sending(target))
-        })
-    }
-
-    fn fail_tables(&mut self, tables: &[usize], failure: &Failure) -> Result<(), RunError> {
-        for no in Vec::from_iter(tables.iter().flat_map(|table| self.dispatcher.numbers_of(*table))) {
-            if self.dispatcher.numbered(no).is_some() {
-                self.lifecycle().apply(TableEvent::Failed(no, failure.clone()))?;
-            }
         }
         Ok(())
     }
@@ -237,10 +245,10 @@ impl Driver<'_> {
         if why == StopReason::PreparedXa
             && core::error::Error::source(&error).is_some_and(<dyn core::error::Error>::is::<std::io::Error>)
         {
-            return self.connection_failed(&error.to_string());
+            return self.catch_up.connection_failed(&mut lifecycle_of!(self), &error.to_string());
         }
         let tables = Vec::from_iter(self.dispatcher.catching_up());
-        self.end_pass()?;
+        self.catch_up.end_pass(&mut lifecycle_of!(self))?;
         if matches!(why, StopReason::UnreadableLog | StopReason::PreparedXa | StopReason::OtherSource)
             && self.session.barrier.is_none()
         {
@@ -248,9 +256,18 @@ impl Driver<'_> {
                 "it cannot catch up: {}",
                 error.to_string().replace(crate::error::REBUILD_HINT, "resync this table")
             );
-            return self.fail_tables(&tables, &Failure { why, text, cause: Cause::Decision });
+            return fail_tables(&mut lifecycle_of!(self), &tables, &Failure { why, text, cause: Cause::Decision });
         }
         (self.stopped, self.ending) = (Some((error, Instant::now())), true);
         Ok(())
     }
+}
+
+fn fail_tables(run: &mut Lifecycle<'_>, tables: &[usize], failure: &Failure) -> Result<(), RunError> {
+    for no in Vec::from_iter(tables.iter().flat_map(|table| run.dispatcher.numbers_of(*table))) {
+        if run.dispatcher.numbered(no).is_some() {
+            run.apply(TableEvent::Failed(no, failure.clone()))?;
+        }
+    }
+    Ok(())
 }

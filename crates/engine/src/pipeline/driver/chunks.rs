@@ -107,6 +107,14 @@ impl ChunkScheduler {
         self.row_bytes.remove(&group);
         self.in_one_piece.forget(group);
     }
+
+    /// A row count that stays just below the chunk's byte limit. Hitting that limit wastes the rows that the server has read ahead, and
+    /// closes the reader's connection.
+    fn fitting_rows(&self, limits: &super::Limits, table: GroupId) -> u64 {
+        let bytes = limits.chunk_bytes.saturating_sub(limits.chunk_bytes / 8);
+        let rows = self.row_bytes.get(&table).and_then(|of_row| bytes.checked_div(*of_row));
+        rows.map_or(u64::MAX, |rows| u64::try_from(rows).unwrap_or(u64::MAX).max(1))
+    }
 }
 
 impl Driver<'_> {
@@ -314,14 +322,6 @@ impl Driver<'_> {
         }
     }
 
-    /// A row count that stays just below the chunk's byte limit. Hitting that limit wastes the rows that the server has read ahead, and
-    /// closes the reader's connection.
-    fn fitting_rows(&self, table: GroupId) -> u64 {
-        let bytes = self.limits.chunk_bytes.saturating_sub(self.limits.chunk_bytes / 8);
-        let rows = self.chunks.row_bytes.get(&table).and_then(|of_row| bytes.checked_div(*of_row));
-        rows.map_or(u64::MAX, |rows| u64::try_from(rows).unwrap_or(u64::MAX).max(1))
-    }
-
     /// Returns a job that reads or splits the first unread key range. The range is split if there are fewer ranges than
     /// idle readers, so that every reader has work.
     pub(crate) fn next_job(&mut self, now: Instant) -> Option<Job> {
@@ -357,7 +357,13 @@ impl Driver<'_> {
             let pieces = idle.saturating_sub(ranges).saturating_add(1);
             return Some(Job::Cut { id, access, range, pieces });
         }
-        let rows = self.chunks.rows.get(&id).copied().unwrap_or(self.limits.chunk_rows).min(self.fitting_rows(id));
+        let rows = self
+            .chunks
+            .rows
+            .get(&id)
+            .copied()
+            .unwrap_or(self.limits.chunk_rows)
+            .min(self.chunks.fitting_rows(&self.limits, id));
         // Reserve rows from the rate limiter before opening the chunk, or its changes would be held needlessly.
         let rows = if is_tail { 0 } else { self.session.rate.take(Reads::Ranges, rows, self.session.clock(now))? };
         let Some(opening) = self.dispatcher.open_chunk(id, range.clone()) else {

@@ -41,7 +41,7 @@ impl Driver<'_> {
                 }
                 reply.send(answer).ok();
                 self.catch_up.retry(retry.max_delay);
-                self.read_resume_request()?;
+                self.resumer.read_resume_request(&mut lifecycle_of!(self), &mut self.catch_up, self.ending)?;
                 return Ok(());
             }
             Asked::Wait(wait, reply) => {

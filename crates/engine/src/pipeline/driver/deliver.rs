@@ -170,6 +170,39 @@ impl CommitState {
             None => core::future::pending().await,
         }
     }
+
+    /// Warns about loads that stay pre-committed for a long time, and restarts the pipeline before Doris discards them.
+    pub(super) fn check_precommit_age(&mut self, dispatcher: &Dispatcher, now: Instant) -> Result<(), RunError> {
+        let clock = self.clock(now);
+        // Check only once per second: the check iterates over every load, and the age limits are many minutes.
+        if core::mem::replace(&mut self.precommit_checked, clock / 1000) == clock / 1000 {
+            return Ok(());
+        }
+        self.awaits_commits = false;
+        match dispatcher.delivery().precommit_age(clock) {
+            PrecommitAge::Fine => self.precommit_warned = false,
+            PrecommitAge::Old { ms } if !self.precommit_warned => {
+                self.precommit_warned = true;
+                tracing::warn!(
+                    minutes = ms / 60_000,
+                    "pre-committed loads have waited a long time for their commit; Doris discards them after an hour"
+                );
+            }
+            PrecommitAge::Old { .. } => {}
+            PrecommitAge::TooOld => {
+                let text = "an epoch stayed pre-committed for too long, so its loads will be sent again";
+                return Err(RunError::away(if dispatcher.is_inside() {
+                    format!(
+                        "{text}. One source transaction takes more than 30 minutes to load. If this repeats, set \
+                         sink.delivery = \"label\", which has no such limit"
+                    )
+                } else {
+                    text.to_owned()
+                }));
+            }
+        }
+        Ok(())
+    }
 }
 
 /// Restarts the pipeline, unless Doris has accepted the load in the meantime.
@@ -212,7 +245,7 @@ impl Driver<'_> {
     pub(super) fn close_epoch(&mut self, now: Instant) -> Result<(), RunError> {
         let clock = self.commits.clock(now);
         let drains = self.dispatcher.outputs().bulk.is_active() && self.lifecycle().wants_barrier();
-        let is_hurried = self.hurry_for_parked(now);
+        let is_hurried = self.blocking.hurry_for_parked(&mut lifecycle_of!(self), now);
         let is_bulk_due = self.dispatcher.update_bulk(|no| self.commits.stuck.contains_key(&no), drains);
         let close = match self.commits.schedule.due(clock) {
             _ if !self.dispatcher.delivery().may_close() => return Ok(()),
@@ -253,39 +286,6 @@ impl Driver<'_> {
             tracing::info!("{}", strain.unwrap_or("loading at the configured interval again"));
             self.session.board.enter(Phase::Running, strain.map(str::to_owned));
         }
-    }
-
-    /// Warns about loads that stay pre-committed for a long time, and restarts the pipeline before Doris discards them.
-    pub(super) fn check_precommit_age(&mut self, now: Instant) -> Result<(), RunError> {
-        let clock = self.commits.clock(now);
-        // Check only once per second: the check iterates over every load, and the age limits are many minutes.
-        if core::mem::replace(&mut self.commits.precommit_checked, clock / 1000) == clock / 1000 {
-            return Ok(());
-        }
-        self.commits.awaits_commits = false;
-        match self.dispatcher.delivery().precommit_age(clock) {
-            PrecommitAge::Fine => self.commits.precommit_warned = false,
-            PrecommitAge::Old { ms } if !self.commits.precommit_warned => {
-                self.commits.precommit_warned = true;
-                tracing::warn!(
-                    minutes = ms / 60_000,
-                    "pre-committed loads have waited a long time for their commit; Doris discards them after an hour"
-                );
-            }
-            PrecommitAge::Old { .. } => {}
-            PrecommitAge::TooOld => {
-                let text = "an epoch stayed pre-committed for too long, so its loads will be sent again";
-                return Err(RunError::away(if self.dispatcher.is_inside() {
-                    format!(
-                        "{text}. One source transaction takes more than 30 minutes to load. If this repeats, set \
-                         sink.delivery = \"label\", which has no such limit"
-                    )
-                } else {
-                    text.to_owned()
-                }));
-            }
-        }
-        Ok(())
     }
 
     pub(crate) fn sink_event(&mut self, event: SinkEvent) -> Result<(), RunError> {
@@ -368,7 +368,7 @@ impl Driver<'_> {
                     self.save_suspects(false)?;
                     self.verifier.recording(&record, &self.dispatcher).await;
                     self.hooks.at(Point::BeforeRecord, here).await?;
-                    let floor = self.floor(&record);
+                    let floor = self.lifecycle().floor(&record);
                     let history = self.dispatcher.history_for(&record, floor.as_ref());
                     let (unseen, postponed) = (self.sink.unseen_loads(), postponed_loads(&self.dispatcher, &self.sink));
                     self.commits.recording =
@@ -448,10 +448,22 @@ impl Driver<'_> {
             tokio::time::timeout(patience, self.sink.wait_visible()).await.unwrap_or(Ok(()))?;
         }
         let stopped = self.stop_seen.is_some_and(|seen| seen.elapsed() > patience);
-        if !idle && stopped && self.is_only_late() {
+        if !idle && stopped && is_only_late(&self.dispatcher) {
             tracing::warn!("stopped before Doris accepted all rows; the next start sends the rest");
             return Ok(true);
         }
         Ok(idle)
     }
+}
+
+/// Whether all undelivered rows belong to targets whose loads were postponed so that an epoch could commit without
+/// them.
+fn is_only_late(dispatcher: &Dispatcher) -> bool {
+    let lanes = dispatcher.delivery().late_lanes();
+    let late = |no| lanes.contains(&dispatcher.delivery().lane(no));
+    dispatcher.delivery().may_close()
+        && !dispatcher.is_inside()
+        && !dispatcher.outputs().has_emitted()
+        && dispatcher.targets().any(|t| late(t.no))
+        && dispatcher.targets().all(|t| !t.dirty || late(t.no))
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until, timeout};
 
+use crate::dispatch::Dispatcher;
 use crate::pipeline::driver::Driver;
 
 const TICK: Duration = Duration::from_millis(50);
@@ -78,21 +79,13 @@ impl Driver<'_> {
         // source is idle.
         let follows_traffic = !dispatcher.activity().is_at_end() && !self.is_stream_awaited();
         let until_close = Duration::from_millis(self.commits.schedule.until_due(self.commits.clock(Instant::now())));
-        if ticks.in_a_row >= SETTLING && self.is_settled() && self.is_all_closed() {
+        if ticks.in_a_row >= SETTLING && self.is_settled() && is_all_closed(&self.dispatcher) {
             TickWait::Rest
         } else if follows_traffic && !until_close.is_zero() && self.is_settled() {
             TickWait::Traffic(until_close)
         } else {
             TickWait::Tick
         }
-    }
-
-    /// Whether every change received from the source belongs to an epoch that is already closed.
-    fn is_all_closed(&self) -> bool {
-        let dispatcher = &self.dispatcher;
-        dispatcher.closed_at().passed == *dispatcher.merge().judged()
-            && !dispatcher.outputs().has_emitted()
-            && dispatcher.outputs().active().all(|(_, target)| target.is_at_rest())
     }
 
     /// Whether all events are processed, all closed epochs are delivered, and a timer is needed only to close the next
@@ -111,6 +104,13 @@ impl Driver<'_> {
             || self.background.clear_text.is_busy(dispatcher.topology());
         read && delivered && !changing && dispatcher.is_live() && !self.ending && self.may_read()
     }
+}
+
+/// Whether every change received from the source belongs to an epoch that is already closed.
+fn is_all_closed(dispatcher: &Dispatcher) -> bool {
+    dispatcher.closed_at().passed == *dispatcher.merge().judged()
+        && !dispatcher.outputs().has_emitted()
+        && dispatcher.outputs().active().all(|(_, target)| target.is_at_rest())
 }
 
 #[cfg(test)]

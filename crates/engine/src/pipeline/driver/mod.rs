@@ -1,6 +1,31 @@
 //! The pipeline's main loop, which is rebuilt at every restart. It connects the source, the snapshot readers, the sink
 //! and the state.
 
+/// Borrows a driver's `Lifecycle`. Unlike a method, this leaves its other fields usable.
+macro_rules! lifecycle_of {
+    ($driver:ident) => {
+        $crate::pipeline::driver::lifecycle::Lifecycle {
+            dispatcher: &mut $driver.dispatcher,
+            sink: &mut $driver.sink,
+            store: $driver.store,
+            era: $driver.era,
+            preparer: &$driver.preparer,
+            collations: &mut $driver.collations,
+            weight_fetcher: &mut $driver.weight_fetcher,
+            chunks: &mut $driver.chunks,
+            commits: &mut $driver.commits,
+            reporter: &mut $driver.reporter,
+            verifier: &mut $driver.verifier,
+            board: &$driver.session.board,
+            totals: &mut $driver.session.totals,
+            background: &mut $driver.background,
+            inherited: &mut $driver.inherited,
+            hooks: &$driver.hooks,
+            rules: $driver.rules,
+        }
+    };
+}
+
 mod barrier;
 mod behind;
 mod blockers;
@@ -337,7 +362,11 @@ impl Driver<'_> {
         Tracking::of(self).update_watermarks(Instant::now());
         self.report_tables(Instant::now())?;
         self.session.board.enter(Phase::Running, None);
-        self.resume_at_start()?;
+        self.resumer.resume_at_start(
+            &mut lifecycle_of!(self),
+            &mut self.catch_up,
+            !core::mem::replace(&mut self.session.has_retried, true),
+        )?;
         let mut ticks = Ticks::new();
         loop {
             self.write_pieces().await?;
@@ -346,7 +375,12 @@ impl Driver<'_> {
             self.reporter.refresh_quarantines(&mut self.dispatcher);
             self.serve_verifier()?;
             self.serve_cascades()?;
-            self.park_blockers(now)?;
+            self.blocking.park_blockers(
+                &mut lifecycle_of!(self),
+                &mut self.catch_up,
+                (self.limits.output, self.ending),
+                now,
+            )?;
             if !self.dispatcher.is_inside() {
                 self.at(Point::Boundary).await?;
                 self.boundary(now).await?;
@@ -357,9 +391,9 @@ impl Driver<'_> {
             }
             self.commits.send_uploads(&mut self.dispatcher, &mut self.sink, &mut self.verifier)?;
             self.deliver().await?;
-            self.report_commits();
+            self.reporter.report_commits(&self.dispatcher);
             self.make_changes().await?;
-            self.resume_examined()?;
+            self.resumer.resume_examined(&mut lifecycle_of!(self), self.ending)?;
             if self.dispatcher.has_parked() || self.catch_up.is_running() {
                 Box::pin(self.advance_parked(now)).await?;
             }
@@ -404,11 +438,11 @@ impl Driver<'_> {
             permit = self.commits.permit() => self.recorded(permit?).await?,
             event = self.sink.next(), if self.sink.is_busy() => self.sink_event(event)?,
             outcome = self.workers.next() => self.chunks.outcomes.push_back(outcome),
-            answers = self.weight_fetcher.next(), if self.weight_fetcher.is_busy() => self.on_weights(answers)?,
+            answers = self.weight_fetcher.next(), if self.weight_fetcher.is_busy() => on_weights(&mut self.dispatcher, answers)?,
             asked = self.session.control.next() => self.on_request(asked)?,
             finished = self.background.next(), if self.dispatcher.topology().is_busy() || self.background.is_watching() => self.lifecycle().finished(finished)?,
             answer = self.xa_poller.next(), if self.xa_poller.is_busy() => self.xa_listed(answer)?,
-            answer = self.questions.next(), if self.questions.is_busy() => self.answered(answer)?,
+            answer = self.questions.next(), if self.questions.is_busy() => questions::answered(&mut self.dispatcher, answer)?,
             answer = self.cascades.next(), if self.cascades.is_reading() => self.on_foreign_keys(answer)?,
             () = self.verifier.next(), if self.verifier.is_busy() => {}
             examined = self.resumer.next(), if self.resumer.is_busy() => self.resumer.examined.push(examined),
@@ -416,7 +450,7 @@ impl Driver<'_> {
                 ticked = true;
                 self.on_tick()?;
             }
-            input = self.catch_up.next(wants_past_batch), if self.catch_up.is_busy() => self.on_catch_up_input(input)?,
+            input = self.catch_up.next(wants_past_batch), if self.catch_up.is_busy() => self.catch_up.on_input(&mut lifecycle_of!(self), input)?,
             () = core::future::ready(()), if has_past_events && is_its_turn => self.catch_up_events()?,
             () = core::future::ready(()), if has_events => self.events()?,
             batch = source::next_batch(&mut self.stream.source), if wants_batch => {
@@ -544,21 +578,6 @@ impl Driver<'_> {
         Ok(())
     }
 
-    fn on_weights(&mut self, answers: Answers) -> Result<(), RunError> {
-        match answers {
-            Ok(answers) => self.dispatcher.weights_answered(answers),
-            Err(failure @ Failure::OtherServer(_)) => return Err(RunError::away(failure.to_string())),
-            Err(failure) if failure.is_transient() => {
-                return Err(RunError::away(failure.to_string()).source_lost());
-            }
-            Err(failure) => {
-                return Err(StopReason::KeyOrder
-                    .stopped(format!("cannot read the collation weights of text keys from the source: {failure}")));
-            }
-        }
-        Ok(())
-    }
-
     fn on_tick(&mut self) -> Result<(), RunError> {
         let now = Instant::now();
         if self.stream.reconnect_at.is_some_and(|at| now >= at) && (!self.ending || self.dispatcher.is_inside()) {
@@ -585,7 +604,7 @@ impl Driver<'_> {
         self.handle_stop(now)?;
         self.handle_stuck_loads(now)?;
         self.advance_changes(now)?;
-        self.examine_quarantined(now)?;
+        self.resumer.examine_quarantined(&mut lifecycle_of!(self), self.ending, now)?;
         self.consider_gtids(now)?;
         self.catch_up.is_due = true;
         let is_ending = self.ending;
@@ -594,7 +613,7 @@ impl Driver<'_> {
                 self.fail(no, StopReason::TargetChanged, damage)?;
             }
         }
-        self.check_precommit_age(now)?;
+        self.commits.check_precommit_age(&self.dispatcher, now)?;
         if now >= self.commits.leftovers_at {
             self.commits.leftovers_at = now.checked_add(Duration::from_secs(600)).unwrap_or(now);
             self.sink.abort_leftovers();
@@ -650,7 +669,8 @@ impl Driver<'_> {
         }
         self.lifecycle().apply_found()?;
         if !self.ending {
-            if self.goal_reached() && self.are_cascades_followed() && self.is_last_sweep_over() {
+            if self.goal_reached() && self.cascades.are_cascades_followed(&self.dispatcher) && self.is_last_sweep_over()
+            {
                 self.ending = true;
             } else if self.goal.is_passed(&self.dispatcher)
                 && !self.resumer.is_pending()
@@ -694,4 +714,19 @@ impl Driver<'_> {
         }
         self.goal.is_passed(&self.dispatcher)
     }
+}
+
+fn on_weights(dispatcher: &mut Dispatcher, answers: Answers) -> Result<(), RunError> {
+    match answers {
+        Ok(answers) => dispatcher.weights_answered(answers),
+        Err(failure @ Failure::OtherServer(_)) => return Err(RunError::away(failure.to_string())),
+        Err(failure) if failure.is_transient() => {
+            return Err(RunError::away(failure.to_string()).source_lost());
+        }
+        Err(failure) => {
+            return Err(StopReason::KeyOrder
+                .stopped(format!("cannot read the collation weights of text keys from the source: {failure}")));
+        }
+    }
+    Ok(())
 }

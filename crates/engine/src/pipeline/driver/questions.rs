@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use tokio::task::JoinSet;
 
+use crate::dispatch::Dispatcher;
 use crate::error::RunError;
 use crate::pipeline::add_table::{PrepareError, TablePreparer};
 use crate::pipeline::driver::Driver;
@@ -35,16 +36,14 @@ impl Questions {
     }
 }
 
-impl Driver<'_> {
-    pub(crate) fn answered(&mut self, answer: Result<Facts, PrepareError>) -> Result<(), RunError> {
-        match answer {
-            Ok(facts) => self.dispatcher.learn(facts),
-            Err(PrepareError::Later(reason) | PrepareError::Refused(reason) | PrepareError::Denied(reason)) => {
-                return Err(RunError::away(format!("cannot query the source for the effect of a statement: {reason}"))
-                    .source_lost());
-            }
-            Err(PrepareError::Gone(_) | PrepareError::NoTable | PrepareError::Skipped) => {}
+pub(crate) fn answered(dispatcher: &mut Dispatcher, answer: Result<Facts, PrepareError>) -> Result<(), RunError> {
+    match answer {
+        Ok(facts) => dispatcher.learn(facts),
+        Err(PrepareError::Later(reason) | PrepareError::Refused(reason) | PrepareError::Denied(reason)) => {
+            return Err(RunError::away(format!("cannot query the source for the effect of a statement: {reason}"))
+                .source_lost());
         }
-        Ok(())
+        Err(PrepareError::Gone(_) | PrepareError::NoTable | PrepareError::Skipped) => {}
     }
+    Ok(())
 }

@@ -160,6 +160,29 @@ impl Reporter {
     fn local(&self, micros: u64) -> Time {
         Time((Time::from_micros(micros).0 - self.clock_ahead).min(Time::now().0))
     }
+
+    /// Advances the targets' freshness once the closed epoch is committed.
+    pub(super) fn report_commits(&mut self, dispatcher: &Dispatcher) {
+        let delivery = dispatcher.delivery();
+        if delivery.is_idle() {
+            let freshness = &mut self.freshness;
+            let without = dispatcher.outputs().active().map(|(_, t)| t).filter(|t| {
+                // A delayed load that Doris accepted after the epoch was closed is committed only with the next epoch.
+                let was_late = t.last.ahead.is_some() && freshness.behind_since(t.no).is_some();
+                t.held || delivery.is_late(t.no) || was_late
+            });
+            let parked = dispatcher
+                .parked()
+                .filter(|(_, role)| *role != Role::Rejoined)
+                .flat_map(|(table, _)| dispatcher.numbers_of(table));
+            let without: Vec<_> =
+                if freshness.is_closed() { without.map(|t| t.no).chain(parked).collect() } else { Vec::new() };
+            if !without.is_empty() {
+                freshness.catch_up(&delivery.first_uncommitted());
+            }
+            freshness.settle(without.into_iter());
+        }
+    }
 }
 
 /// Records a failed read of a table. `status` reports it if it recurs without progress.
@@ -191,30 +214,6 @@ impl Driver<'_> {
             if self.dispatcher.numbered(load.target).is_some_and(|target| self.dispatcher.follows_main(target.source)) {
                 self.reporter.freshness.follows_later(load.target, epoch);
             }
-        }
-    }
-
-    /// Advances the targets' freshness once the closed epoch is committed.
-    pub(super) fn report_commits(&mut self) {
-        let delivery = self.dispatcher.delivery();
-        if delivery.is_idle() {
-            let freshness = &mut self.reporter.freshness;
-            let without = self.dispatcher.outputs().active().map(|(_, t)| t).filter(|t| {
-                // A delayed load that Doris accepted after the epoch was closed is committed only with the next epoch.
-                let was_late = t.last.ahead.is_some() && freshness.behind_since(t.no).is_some();
-                t.held || delivery.is_late(t.no) || was_late
-            });
-            let parked = self
-                .dispatcher
-                .parked()
-                .filter(|(_, role)| *role != Role::Rejoined)
-                .flat_map(|(table, _)| self.dispatcher.numbers_of(table));
-            let without: Vec<_> =
-                if freshness.is_closed() { without.map(|t| t.no).chain(parked).collect() } else { Vec::new() };
-            if !without.is_empty() {
-                freshness.catch_up(&delivery.first_uncommitted());
-            }
-            freshness.settle(without.into_iter());
         }
     }
 

@@ -2,6 +2,8 @@
 
 use serde_json::Value;
 
+use super::deliver::CommitState;
+use crate::dispatch::Dispatcher;
 use crate::error::RunError;
 use crate::pipeline::add_table::TablePreparer;
 use crate::pipeline::driver::Driver;
@@ -58,19 +60,25 @@ impl Driver<'_> {
     /// Requests an early load for the targets that `verify` is waiting for. Returns whether the epoch should close
     /// early.
     pub(super) fn hurry_for_verifier(&mut self, clock: u64) -> bool {
-        self.verifier.awaited().into_iter().flatten().filter(|index| self.hurry(*index, clock)).count() > 0
-    }
-
-    pub(super) fn hurry(&mut self, index: usize, clock: u64) -> bool {
-        let has_rows = self.dispatcher.outputs().batch_bytes(index) > 0;
-        let target = self.dispatcher.target_mut(index).filter(|t| (has_rows || t.loads > 0) && !t.gate.holds_loads());
-        target.is_some_and(|t| {
-            t.throttle.hurry(clock, self.commits.schedule.strain_gap(&t.database, t.lane()).max(EARLY))
-        })
+        self.verifier
+            .awaited()
+            .into_iter()
+            .flatten()
+            .filter(|index| self.commits.hurry(&mut self.dispatcher, *index, clock))
+            .count()
+            > 0
     }
 
     /// Whether a run that has reached its end position has no `verify` pass left to wait for.
     pub(super) fn is_last_sweep_over(&mut self) -> bool {
         self.preparer.config.operation().last_sweep.is_none_or(|id| self.verifier.last_sweep(id, &self.dispatcher))
+    }
+}
+
+impl CommitState {
+    pub(super) fn hurry(&self, dispatcher: &mut Dispatcher, index: usize, clock: u64) -> bool {
+        let has_rows = dispatcher.outputs().batch_bytes(index) > 0;
+        let target = dispatcher.target_mut(index).filter(|t| (has_rows || t.loads > 0) && !t.gate.holds_loads());
+        target.is_some_and(|t| t.throttle.hurry(clock, self.schedule.strain_gap(&t.database, t.lane()).max(EARLY)))
     }
 }

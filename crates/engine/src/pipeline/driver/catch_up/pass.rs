@@ -1,20 +1,21 @@
 //! One pass: its binlog connection, its events and statements, and the pause in which its tables rejoin.
 
 use crate::offset::history::History;
+use crate::pipeline::driver::lifecycle::Lifecycle;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 
-use super::later;
+use super::{CatchUp, later};
 use crate::delivery::SourceOffset;
 use crate::dispatch::Flow;
 use crate::error::{RunError, chain};
 use crate::key::weight_cache::Weights;
 use crate::pipeline::add_table::PrepareError;
-use crate::pipeline::driver::questions::Questions;
-use crate::pipeline::driver::{Driver, EVENTS_PER_TURN, ask_for_weights, budget, source, stream_decoder};
+use crate::pipeline::driver::questions::{Questions, answered};
+use crate::pipeline::driver::{Driver, EVENTS_PER_TURN, ask_for_weights, budget, on_weights, source, stream_decoder};
 use crate::schema::ddl::Facts;
 use crate::snapshot::weights::{Answers, WeightFetcher};
 use crate::source::events::Events;
@@ -107,23 +108,6 @@ impl Driver<'_> {
         }));
     }
 
-    /// Parks the tables that are left, and closes the connection.
-    pub(super) fn end_pass(&mut self) -> Result<(), RunError> {
-        let partly = BTreeSet::from_iter(self.dispatcher.partly_caught_up());
-        self.catch_up.discarded(&self.dispatcher, &partly, Instant::now());
-        self.lifecycle().rewind(partly, None)?;
-        let rest = self.dispatcher.catching_up().collect();
-        self.lifecycle().park(&rest, None)?;
-        self.dispatcher.end_catch_up();
-        self.catch_up.pass = None;
-        Ok(())
-    }
-
-    pub(super) fn connection_failed(&mut self, why: &str) -> Result<(), RunError> {
-        self.catch_up.failed(why, Instant::now());
-        self.end_pass()
-    }
-
     /// Whether the pass needs its next batch, and whether it has events that may be processed now.
     pub(crate) fn catch_up_wants(&self) -> (bool, bool) {
         let Some(pass) = &self.catch_up.pass else { return (false, false) };
@@ -136,73 +120,9 @@ impl Driver<'_> {
         (is_free && !has_backlog, is_free && has_backlog && may_read)
     }
 
-    pub(super) async fn advance_pass(&mut self, now: Instant) -> Result<(), RunError> {
-        if !self.catch_up.is_running() {
-            return Ok(());
-        }
-        if !self.dispatcher.catch_up_state().0 && !self.dispatcher.is_inside() && !self.ending {
-            self.lifecycle().settle_output()?;
-            self.dispatcher.switch();
-            let applied = self.apply_past_statement().await;
-            self.dispatcher.switch();
-            applied?;
-        }
-
-        let (is_close, is_level) = (self.dispatcher.follow_main(), self.dispatcher.rejoin());
-        if self.dispatcher.catching_up().next().is_none() || self.ending && !self.dispatcher.is_inside() {
-            self.catch_up.failure = None;
-            return self.end_pass();
-        }
-        let limit = self.catch_up.max_delay.unwrap_or_else(|| self.preparer.config.recovery().retry_max_delay);
-        let discards = self
-            .dispatcher
-            .partly_caught_up()
-            .map(|table| self.catch_up.discards.get(&self.dispatcher.qualified(table).ok()?).map(|(count, _)| *count))
-            .max();
-        let (is_free, is_paused) = self.dispatcher.catch_up_state();
-        let Some(pass) = &mut self.catch_up.pass else { return Ok(()) };
-        if is_free && (is_paused || !pass.backlog.is_empty()) {
-            pass.active = now;
-        }
-        if self.dispatcher.is_rereading() {
-            pass.began = now;
-        }
-        // No epoch can close while a table has half of a transaction.
-        let patience = discards.map(|count| {
-            budget::PER_MINUTE
-                .saturating_mul(2_u32.saturating_pow(count.unwrap_or(0)))
-                .min(limit.max(budget::PER_MINUTE))
-        });
-        if patience.is_some_and(|patience| now.saturating_duration_since(pass.active) > patience) {
-            return self.connection_failed("the source has stopped sending in the middle of a transaction");
-        }
-        let is_close = core::mem::take(&mut pass.is_at_end) || is_close;
-        pass.hold_main((is_close, is_level), limit, now);
-        if now.duration_since(pass.milestone) > MILESTONES {
-            pass.milestone = now;
-            self.dispatcher.set_milestones();
-        }
-        if let Some((from, _)) =
-            pass.reopen.take_if(|(_, due)| !is_level && (now >= *due || pass.main_waits_until.is_some()))
-        {
-            // A dump ends another one that has the same server ID or UUID. Server ID 0 is exempt.
-            let replica_uuid = format!("00000000-0000-4000-8001-{:012x}", fastrand::u64(..1 << 48));
-            let plan = StreamPlan { server_id: 0, replica_uuid, ..self.plan.clone() };
-            let unwanted = Unwanted::but(self.preparer.config.source.tables.clone(), self.preparer.case);
-            pass.source = Some(SourceReader::open_without(
-                plan,
-                (from, History::default()),
-                self.limits.packets,
-                Some(unwanted),
-                None,
-            ));
-        }
-        Ok(())
-    }
-
     /// Applies the catch-up cursor's pending statement, if its tables are committed. It needs no epoch, provided that a
     /// restart does not take the main cursor back before it.
-    async fn apply_past_statement(&mut self) -> Result<(), RunError> {
+    pub(super) async fn apply_past_statement(&mut self) -> Result<(), RunError> {
         let dispatcher = &self.dispatcher;
         let is_committed = dispatcher.is_ready_for_held()
             && dispatcher.statement_tables(false).all(|table| dispatcher.is_committed(table));
@@ -213,19 +133,61 @@ impl Driver<'_> {
         self.apply_held(proof).await
     }
 
-    pub(super) fn on_pass_input(&mut self, input: PassInput) -> Result<(), RunError> {
-        let Some(pass) = &mut self.catch_up.pass else { return Ok(()) };
+    /// Processes buffered events until other work is due.
+    pub(crate) fn catch_up_events(&mut self) -> Result<(), RunError> {
+        let (yields, Some(mut pass)) = (self.dispatcher.is_inside(), self.catch_up.pass.take()) else { return Ok(()) };
+        let processed = on_catch_up_cursor(&mut self.lifecycle(), |run| {
+            process_past_events(run, &mut pass, yields)?;
+            run.dispatcher.collect_encoded()
+        });
+        if pass.backlog.is_empty() && !self.dispatcher.catch_up_state().1 {
+            (pass.backlog, pass.memory) = Default::default();
+        }
+        pass.active = Instant::now();
+        (self.catch_up.pass, self.catch_up.has_turn) = (Some(pass), false);
+        processed.or_else(|error| self.pass_failed(error))?;
+        on_catch_up_cursor(&mut self.lifecycle(), Lifecycle::apply_found)
+    }
+}
+
+fn on_catch_up_cursor<'d, T>(run: &mut Lifecycle<'d>, act: impl FnOnce(&mut Lifecycle<'d>) -> T) -> T {
+    run.dispatcher.switch();
+    let result = act(run);
+    run.dispatcher.switch();
+    result
+}
+
+impl CatchUp {
+    /// Parks the tables that are left, and closes the connection.
+    pub(super) fn end_pass(&mut self, run: &mut Lifecycle<'_>) -> Result<(), RunError> {
+        let partly = BTreeSet::from_iter(run.dispatcher.partly_caught_up());
+        self.discarded(run.dispatcher, &partly, Instant::now());
+        run.rewind(partly, None)?;
+        let rest = run.dispatcher.catching_up().collect();
+        run.park(&rest, None)?;
+        run.dispatcher.end_catch_up();
+        self.pass = None;
+        Ok(())
+    }
+
+    pub(super) fn connection_failed(&mut self, run: &mut Lifecycle<'_>, why: &str) -> Result<(), RunError> {
+        self.failed(why, Instant::now());
+        self.end_pass(run)
+    }
+
+    pub(super) fn on_pass_input(&mut self, run: &mut Lifecycle<'_>, input: PassInput) -> Result<(), RunError> {
+        let Some(pass) = &mut self.pass else { return Ok(()) };
         pass.active = Instant::now();
         let result = match input {
             PassInput::Batch(Some(Ok((events, memory)))) => {
                 (pass.backlog, pass.memory) = (events, Some(memory));
-                self.catch_up.failure.take_if(|_| pass.began.elapsed() > MILESTONES);
+                self.failure.take_if(|_| pass.began.elapsed() > MILESTONES);
                 Ok(())
             }
             PassInput::Batch(None) => {
                 (pass.source, pass.is_at_end) = (None, true);
                 pass.reopen =
-                    self.dispatcher.catch_up_again(stream_decoder()).map(|from| (from, later(pass.active, POLL)));
+                    run.dispatcher.catch_up_again(stream_decoder()).map(|from| (from, later(pass.active, POLL)));
                 pass.reopen.as_ref().map(drop).ok_or_else(|| "the source has closed it".to_owned())
             }
             PassInput::Batch(Some(Err(end))) => Err(match end {
@@ -235,66 +197,97 @@ impl Driver<'_> {
                 StreamEnd::BinlogChanged(how) => how,
             }),
             PassInput::Answer(answer) => {
-                self.on_catch_up_cursor(|this| this.answered(answer)).map_err(|e| e.to_string())
+                on_catch_up_cursor(run, |run| answered(run.dispatcher, answer)).map_err(|e| e.to_string())
             }
             PassInput::Weights(answers) => {
-                self.on_catch_up_cursor(|this| this.on_weights(answers)).map_err(|e| e.to_string())
+                on_catch_up_cursor(run, |run| on_weights(run.dispatcher, answers)).map_err(|e| e.to_string())
             }
         };
-        result.or_else(|why| self.connection_failed(&why))
+        result.or_else(|why| self.connection_failed(run, &why))
     }
 
-    fn on_catch_up_cursor<T>(&mut self, act: impl FnOnce(&mut Self) -> T) -> T {
-        self.dispatcher.switch();
-        let result = act(self);
-        self.dispatcher.switch();
-        result
-    }
-
-    /// Processes buffered events until other work is due.
-    pub(crate) fn catch_up_events(&mut self) -> Result<(), RunError> {
-        let (yields, Some(mut pass)) = (self.dispatcher.is_inside(), self.catch_up.pass.take()) else { return Ok(()) };
-        let processed = self.on_catch_up_cursor(|this| {
-            this.process_past_events(&mut pass, yields)?;
-            this.dispatcher.collect_encoded()
-        });
-        if pass.backlog.is_empty() && !self.dispatcher.catch_up_state().1 {
-            (pass.backlog, pass.memory) = Default::default();
+    pub(super) fn advance_pass(
+        &mut self,
+        run: &mut Lifecycle<'_>,
+        (plan, packets): (&StreamPlan, usize),
+        ending: bool,
+        now: Instant,
+    ) -> Result<(), RunError> {
+        let (is_close, is_level) = (run.dispatcher.follow_main(), run.dispatcher.rejoin());
+        if run.dispatcher.catching_up().next().is_none() || ending && !run.dispatcher.is_inside() {
+            self.failure = None;
+            return self.end_pass(run);
         }
-        pass.active = Instant::now();
-        (self.catch_up.pass, self.catch_up.has_turn) = (Some(pass), false);
-        processed.or_else(|error| self.pass_failed(error))?;
-        self.on_catch_up_cursor(|this| this.lifecycle().apply_found())
-    }
-
-    fn process_past_events(&mut self, pass: &mut Pass, yields: bool) -> Result<(), RunError> {
-        let mut turn = 0..EVENTS_PER_TURN;
-        while turn.next().is_some() {
-            let flow = if self.dispatcher.is_paused() {
-                self.dispatcher.resume()?
-            } else {
-                let Some(raw) = pass.backlog.pop() else { break };
-                self.dispatcher.handle_event(raw)?
-            };
-            if let Some(changed) = self.dispatcher.take_proposed() {
-                let is_applied = self.lifecycle().evolve_in_place(&changed)?;
-                self.dispatcher.proposed(is_applied);
-                // The table must not be parked with its new schema before the statement is passed.
-                turn.start = turn.start.saturating_sub(1);
-                continue;
-            }
-            let dispatcher = &mut self.dispatcher;
-            if let Some(question) = dispatcher.take_question() {
-                pass.questions.ask(&self.preparer, question);
-            } else if dispatcher.weights_wanted() > 0 {
-                ask_for_weights(dispatcher, &pass.backlog, &mut pass.weights);
-            }
-            let ends_turn =
-                flow == Flow::Boundary && (yields || dispatcher.is_held() || dispatcher.outputs().wants_close());
-            if ends_turn || dispatcher.is_waiting() || dispatcher.outputs().has_uploads() || dispatcher.has_events() {
-                break;
-            }
+        let limit = self.max_delay.unwrap_or_else(|| run.preparer.config.recovery().retry_max_delay);
+        let discards = run
+            .dispatcher
+            .partly_caught_up()
+            .map(|table| self.discards.get(&run.dispatcher.qualified(table).ok()?).map(|(count, _)| *count))
+            .max();
+        let (is_free, is_paused) = run.dispatcher.catch_up_state();
+        let Some(pass) = &mut self.pass else { return Ok(()) };
+        if is_free && (is_paused || !pass.backlog.is_empty()) {
+            pass.active = now;
+        }
+        if run.dispatcher.is_rereading() {
+            pass.began = now;
+        }
+        // No epoch can close while a table has half of a transaction.
+        let patience = discards.map(|count| {
+            budget::PER_MINUTE
+                .saturating_mul(2_u32.saturating_pow(count.unwrap_or(0)))
+                .min(limit.max(budget::PER_MINUTE))
+        });
+        if patience.is_some_and(|patience| now.saturating_duration_since(pass.active) > patience) {
+            return self.connection_failed(run, "the source has stopped sending in the middle of a transaction");
+        }
+        let is_close = core::mem::take(&mut pass.is_at_end) || is_close;
+        pass.hold_main((is_close, is_level), limit, now);
+        if now.duration_since(pass.milestone) > MILESTONES {
+            pass.milestone = now;
+            run.dispatcher.set_milestones();
+        }
+        if let Some((from, _)) =
+            pass.reopen.take_if(|(_, due)| !is_level && (now >= *due || pass.main_waits_until.is_some()))
+        {
+            // A dump ends another one that has the same server ID or UUID. Server ID 0 is exempt.
+            let replica_uuid = format!("00000000-0000-4000-8001-{:012x}", fastrand::u64(..1 << 48));
+            let plan = StreamPlan { server_id: 0, replica_uuid, ..plan.clone() };
+            let unwanted = Unwanted::but(run.preparer.config.source.tables.clone(), run.preparer.case);
+            pass.source =
+                Some(SourceReader::open_without(plan, (from, History::default()), packets, Some(unwanted), None));
         }
         Ok(())
     }
+}
+
+fn process_past_events(run: &mut Lifecycle<'_>, pass: &mut Pass, yields: bool) -> Result<(), RunError> {
+    let mut turn = 0..EVENTS_PER_TURN;
+    while turn.next().is_some() {
+        let flow = if run.dispatcher.is_paused() {
+            run.dispatcher.resume()?
+        } else {
+            let Some(raw) = pass.backlog.pop() else { break };
+            run.dispatcher.handle_event(raw)?
+        };
+        if let Some(changed) = run.dispatcher.take_proposed() {
+            let is_applied = run.evolve_in_place(&changed)?;
+            run.dispatcher.proposed(is_applied);
+            // The table must not be parked with its new schema before the statement is passed.
+            turn.start = turn.start.saturating_sub(1);
+            continue;
+        }
+        let dispatcher = &mut *run.dispatcher;
+        if let Some(question) = dispatcher.take_question() {
+            pass.questions.ask(run.preparer, question);
+        } else if dispatcher.weights_wanted() > 0 {
+            ask_for_weights(dispatcher, &pass.backlog, &mut pass.weights);
+        }
+        let ends_turn =
+            flow == Flow::Boundary && (yields || dispatcher.is_held() || dispatcher.outputs().wants_close());
+        if ends_turn || dispatcher.is_waiting() || dispatcher.outputs().has_uploads() || dispatcher.has_events() {
+            break;
+        }
+    }
+    Ok(())
 }

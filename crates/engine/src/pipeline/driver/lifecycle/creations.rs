@@ -14,6 +14,7 @@ use tokio::time::timeout;
 
 use super::Lifecycle;
 use super::claims::unclaimed;
+use super::steps::members;
 use crate::checkpoint::{Claims, DynStore, MetadataKey};
 use crate::config::Writers;
 use crate::delivery::{TableMode, TargetNo};
@@ -241,7 +242,7 @@ impl Lifecycle<'_> {
             } else if !self.dispatcher.topology().is_creating(&table) {
                 NotCreated::Later
             } else {
-                let members = creation.destinations.iter().map(|(to, _)| self.members(to)).collect();
+                let members = creation.destinations.iter().map(|(to, _)| members(self.dispatcher, to)).collect();
                 let known = (members, annotations.clone().filter(|all| all.contains_key(&table)));
                 let (creations, mut unused) = (&mut self.background.creations, unused.of(&creation.destinations));
                 let (preparer, slots) = (Arc::clone(self.preparer), Arc::clone(&creations.slots));

@@ -257,7 +257,7 @@ impl Lifecycle<'_> {
             }
         }
         self.dispatcher.attach(index, outputs);
-        self.report_parked(index);
+        self.reporter.report_parked(self.dispatcher, index);
         for target in self.dispatcher.of_table(index).into_iter().filter_map(|index| self.dispatcher.target(index)) {
             let last = self.inherited.last_loads.of(&QualifiedName::new(&target.database, &target.table));
             if let (Sink::Doris(sink), Some(label)) = (&mut *self.sink, last) {

@@ -6,8 +6,10 @@ use std::sync::Arc;
 use super::Lifecycle;
 use crate::checkpoint::parking::Parking;
 use crate::delivery::{TargetNo, TargetState};
+use crate::dispatch::Dispatcher;
 use crate::error::RunError;
 use crate::pipeline::clock::unix_seconds;
+use crate::pipeline::driver::report::Reporter;
 use crate::sink::Sink;
 use crate::status::Reached;
 use crate::status::Time;
@@ -35,7 +37,7 @@ impl Lifecycle<'_> {
         self.apply_one(TableEvent::Parked(records))?;
         for table in tables {
             if self.dispatcher.follows_main(table) {
-                self.interrupt_scans(&self.full_scans_of(table), "the table was parked")?;
+                self.interrupt_scans(&self.chunks.full_scans_of(self.dispatcher, table), "the table was parked")?;
             }
             for group in self.dispatcher.groups_of(table) {
                 self.chunks.abandon_all(group).into_iter().for_each(|chunk| self.dispatcher.abandon_chunk(chunk));
@@ -144,14 +146,16 @@ impl Lifecycle<'_> {
         if !records.is_empty() {
             self.apply(TableEvent::Parked(records))?;
         }
-        reached.into_iter().for_each(|(table, _)| self.report_parked(table));
+        reached.into_iter().for_each(|(table, _)| self.reporter.report_parked(self.dispatcher, table));
         Ok(())
     }
+}
 
+impl Reporter {
     /// Lets the lag show a parked table's stored progress.
-    pub(super) fn report_parked(&mut self, table: usize) {
-        let name = self.dispatcher.qualified(table).ok();
-        let Some(Parking { xa, as_of, .. }) = name.and_then(|name| self.dispatcher.topology().parking(&name)) else {
+    pub(super) fn report_parked(&mut self, dispatcher: &Dispatcher, table: usize) {
+        let name = dispatcher.qualified(table).ok();
+        let Some(Parking { xa, as_of, .. }) = name.and_then(|name| dispatcher.topology().parking(&name)) else {
             return;
         };
         let passed = Arc::new(xa.read_from.clone().unwrap_or_default());
@@ -160,8 +164,8 @@ impl Lifecycle<'_> {
             passed,
             as_of: Some(Time(*as_of as f64)),
         };
-        for no in self.dispatcher.numbers_of(table) {
-            self.reporter.freshness.set_behind(no, reached.clone());
+        for no in dispatcher.numbers_of(table) {
+            self.freshness.set_behind(no, reached.clone());
         }
     }
 }

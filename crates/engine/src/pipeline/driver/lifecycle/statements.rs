@@ -14,11 +14,13 @@ use crate::config::Drops;
 use crate::config::Reread;
 use crate::config::SchemaPolicy;
 use crate::delivery::{TableMode, TargetNo, TargetOffset, TargetState};
+use crate::dispatch::Dispatcher;
 use crate::dispatch::{ChangedTable, Held, TableVersion};
 use crate::error::RunError;
 use crate::merge::GroupId;
 use crate::mutants::Broken;
 use crate::pipeline::add_table::TablePreparer;
+use crate::pipeline::driver::chunks::ChunkScheduler;
 use crate::pipeline::gone::{Departure, Fate};
 use crate::pipeline::targets::encode_options;
 use crate::planner::TableSpec;
@@ -130,10 +132,10 @@ impl Lifecycle<'_> {
             Ok(evolved) => evolved,
             Err(why) => return self.renew(changed, &format!("{}; {why}", changed.what)),
         };
-        self.interrupt_scans(&self.full_scans_of(index), "the table was altered")?;
+        self.interrupt_scans(&self.chunks.full_scans_of(self.dispatcher, index), "the table was altered")?;
         let is_placed = self.rules.hold(Broken::SchemaPlace);
         notes.since = is_placed.then(|| behind.passed.clone());
-        notes.last = Some(self.summary(&plans, &changed.statement));
+        notes.last = Some(summary(self.dispatcher, &plans, &changed.statement));
         let mut placed = Vec::new();
         for (no, plan) in plans {
             let (target, merge) = (self.target(no)?, self.dispatcher.merge());
@@ -175,7 +177,8 @@ impl Lifecycle<'_> {
         let is_idle = evolution.rows == Rows::Same
             && notes == known
             && plans.iter().all(|(_, plan)| plan.as_ref().is_ok_and(Plan::is_idle));
-        if !is_idle || self.dispatcher.is_ahead(index) || !self.full_scans_of(index).is_empty() {
+        if !is_idle || self.dispatcher.is_ahead(index) || !self.chunks.full_scans_of(self.dispatcher, index).is_empty()
+        {
             return Ok(false);
         }
         self.dispatcher.drain_encoders()?;
@@ -184,7 +187,7 @@ impl Lifecycle<'_> {
         if self.dispatcher.outputs().has_failed() || moved && !self.seal_old_rows(index)? {
             return Ok(false);
         }
-        notes.last = Some(self.summary(&plans, &changed.statement));
+        notes.last = Some(summary(self.dispatcher, &plans, &changed.statement));
         notes.forbid_resuming(TableNotes::SCHEMA_CHANGED);
         if !self.store.evolve_at(self.era, &before, &table.stored(), &notes, &txn)? {
             return Ok(false);
@@ -236,7 +239,7 @@ impl Lifecycle<'_> {
         }
         let name = QualifiedName::of(schema);
         if matches!(evolution.rows, Rows::Dropped | Rows::Exchanged)
-            && self.policy(&name).drops == Drops::Keep
+            && policy(self.preparer, &name).drops == Drops::Keep
             && !self.dispatcher.topology().upserts_of(&name).is_empty()
         {
             notes.keep_rows(marker.sequence);
@@ -266,70 +269,19 @@ impl Lifecycle<'_> {
         let change = Change {
             before: &before.schema,
             evolution,
-            policy: self.policy(&name),
+            policy: policy(self.preparer, &name),
             marker,
             options: encode_options(config),
             whole: table.is_whole(),
             skips_backfill: config.skips_backfill(),
         };
         let targets = self.dispatcher.of_table(index).into_iter().filter_map(|index| self.dispatcher.target(index));
-        let plans = targets.map(|target| (target.no, self.plan_target(&change, target, &table, &mut notes))).collect();
+        let plans = targets
+            .map(|target| {
+                (target.no, plan_target((self.dispatcher, self.preparer), &change, target, &table, &mut notes))
+            })
+            .collect();
         Ok(Evolved { table, version, notes, plans })
-    }
-
-    fn plan_target(
-        &self,
-        change: &Change<'_>,
-        target: &OpenLoad,
-        table: &TableSpec,
-        notes: &mut TableNotes,
-    ) -> Result<Plan, String> {
-        let merge = self.dispatcher.merge();
-        let mapping = table.mapping((&target.database, &target.visible)).map_err(|e| e.to_string())?;
-        let values = table.values(&mapping);
-        let new;
-        let shapes = match &target.writer {
-            Writer::Doris { plan, .. } => {
-                new =
-                    table.plan(&mapping, (&target.database, &target.table), target.mode).map_err(|e| e.to_string())?;
-                Some([
-                    Shape { table: plan, mapping: &target.mapping, values: target.writer.values() },
-                    Shape { table: &new, mapping: &mapping, values: &values },
-                ])
-            }
-            Writer::Jsonl { .. } => None,
-        };
-        let standing = Standing {
-            mode: target.mode,
-            shapes,
-            partly_read: !merge.is_live(target.group)
-                && (!merge.durable_ranges(target.group).is_empty()
-                    || change.whole && merge.keeps_emitting(target.group)),
-            has_watermarks: merge.has_watermarks(target.group),
-            rebuilding: target.table != target.visible,
-        };
-        let mut plan = change.plan(&standing, notes)?;
-        if target.mode == TableMode::Append
-            && change.before.key.is_empty()
-            && prefers_upsert(
-                (&self.preparer.config, self.preparer.case),
-                &table.schema,
-                (&target.database, &target.visible),
-            )
-        {
-            if notes.expects_key(change.marker.time / 1_000_000) && change.policy.reread != Reread::Ask {
-                return Ok(Plan {
-                    done: "is rebuilt as an upsert target, and its history gets a dated name",
-                    fits: plan.fits,
-                    ..Plan::rebuild()
-                });
-            }
-            notes.has_late_key = true;
-        }
-        // Omit the truncation marker row while a full table scan is pending, because the scan's rows would have lower
-        // sequence numbers than the marker.
-        plan.steps.retain(|step| !matches!(step, Step::Mark(_)) || !change.whole || merge.is_live(target.group));
-        Ok(plan)
     }
 
     /// Switches decoding and snapshot reads to the new schema. Chunks in flight may have been read with either schema.
@@ -362,27 +314,6 @@ impl Lifecycle<'_> {
         Ok(())
     }
 
-    /// Summarizes the plans for a statement in one line.
-    fn summary(&self, plans: &[(TargetNo, Result<Plan, String>)], statement: &str) -> String {
-        let targets = plans
-            .iter()
-            .filter(|(no, _)| !self.dispatcher.topology().is_feed(*no))
-            .filter_map(|(no, plan)| Some((self.dispatcher.numbered(*no)?, plan.as_ref().ok()?.done)));
-        let done: Vec<String> = targets.map(|(target, done)| format!("{} {done}", target.name())).collect();
-        let done = if done.is_empty() { "not applied to any target".to_owned() } else { done.join(", and ") };
-        format!("schema change {statement:?}: {done}")
-    }
-
-    fn policy(&self, name: &QualifiedName) -> SchemaPolicy {
-        self.preparer.config.table_rules.schema(&name.database, &name.table, self.preparer.case)
-    }
-
-    pub(super) fn full_scans_of(&self, table: usize) -> Vec<GroupId> {
-        let is_read =
-            |id: &GroupId| self.dispatcher.merge().reads_whole(*id) || self.chunks.in_one_piece.is_reading(*id);
-        self.dispatcher.groups_of(table).into_iter().filter(is_read).collect()
-    }
-
     /// Aborts the full table scans of these groups. Their targets must be emptied before a new scan can complete.
     pub(crate) fn interrupt_scans(&mut self, groups: &[GroupId], why: &str) -> Result<(), RunError> {
         for &group in groups {
@@ -405,4 +336,75 @@ impl Lifecycle<'_> {
         }
         Ok(())
     }
+}
+
+/// Summarizes the plans for a statement in one line.
+fn summary(dispatcher: &Dispatcher, plans: &[(TargetNo, Result<Plan, String>)], statement: &str) -> String {
+    let targets = plans
+        .iter()
+        .filter(|(no, _)| !dispatcher.topology().is_feed(*no))
+        .filter_map(|(no, plan)| Some((dispatcher.numbered(*no)?, plan.as_ref().ok()?.done)));
+    let done: Vec<String> = targets.map(|(target, done)| format!("{} {done}", target.name())).collect();
+    let done = if done.is_empty() { "not applied to any target".to_owned() } else { done.join(", and ") };
+    format!("schema change {statement:?}: {done}")
+}
+
+impl ChunkScheduler {
+    pub(super) fn full_scans_of(&self, dispatcher: &Dispatcher, table: usize) -> Vec<GroupId> {
+        let is_read = |id: &GroupId| dispatcher.merge().reads_whole(*id) || self.in_one_piece.is_reading(*id);
+        dispatcher.groups_of(table).into_iter().filter(is_read).collect()
+    }
+}
+
+fn policy(preparer: &TablePreparer, name: &QualifiedName) -> SchemaPolicy {
+    preparer.config.table_rules.schema(&name.database, &name.table, preparer.case)
+}
+
+fn plan_target(
+    (dispatcher, preparer): (&Dispatcher, &TablePreparer),
+    change: &Change<'_>,
+    target: &OpenLoad,
+    table: &TableSpec,
+    notes: &mut TableNotes,
+) -> Result<Plan, String> {
+    let merge = dispatcher.merge();
+    let mapping = table.mapping((&target.database, &target.visible)).map_err(|e| e.to_string())?;
+    let values = table.values(&mapping);
+    let new;
+    let shapes = match &target.writer {
+        Writer::Doris { plan, .. } => {
+            new = table.plan(&mapping, (&target.database, &target.table), target.mode).map_err(|e| e.to_string())?;
+            Some([
+                Shape { table: plan, mapping: &target.mapping, values: target.writer.values() },
+                Shape { table: &new, mapping: &mapping, values: &values },
+            ])
+        }
+        Writer::Jsonl { .. } => None,
+    };
+    let standing = Standing {
+        mode: target.mode,
+        shapes,
+        partly_read: !merge.is_live(target.group)
+            && (!merge.durable_ranges(target.group).is_empty() || change.whole && merge.keeps_emitting(target.group)),
+        has_watermarks: merge.has_watermarks(target.group),
+        rebuilding: target.table != target.visible,
+    };
+    let mut plan = change.plan(&standing, notes)?;
+    if target.mode == TableMode::Append
+        && change.before.key.is_empty()
+        && prefers_upsert((&preparer.config, preparer.case), &table.schema, (&target.database, &target.visible))
+    {
+        if notes.expects_key(change.marker.time / 1_000_000) && change.policy.reread != Reread::Ask {
+            return Ok(Plan {
+                done: "is rebuilt as an upsert target, and its history gets a dated name",
+                fits: plan.fits,
+                ..Plan::rebuild()
+            });
+        }
+        notes.has_late_key = true;
+    }
+    // Omit the truncation marker row while a full table scan is pending, because the scan's rows would have lower
+    // sequence numbers than the marker.
+    plan.steps.retain(|step| !matches!(step, Step::Mark(_)) || !change.whole || merge.is_live(target.group));
+    Ok(plan)
 }

@@ -5,6 +5,7 @@ use tokio::time::{Instant, timeout};
 use super::Lifecycle;
 use crate::checkpoint::{MetadataKey, Step};
 use crate::delivery::{TableMode, TargetNo};
+use crate::dispatch::Dispatcher;
 use crate::error::RunError;
 use crate::merge::KeyRange;
 use crate::planner::name;
@@ -191,13 +192,6 @@ impl Lifecycle<'_> {
         Ok(())
     }
 
-    pub(super) fn members(&self, table: &QualifiedName) -> Members {
-        Members::of(self.dispatcher.topology(), table, |no| match &self.dispatcher.numbered(no)?.writer {
-            Writer::Doris { plan, .. } => Some(Arc::clone(plan)),
-            Writer::Jsonl { .. } => None,
-        })
-    }
-
     /// Collects the inputs for a target's next schema change step. Returns `None` for the JSON Lines sink, which has no
     /// table to change.
     fn work(&self, no: TargetNo) -> Result<Option<(Work, ColumnNames)>, RunError> {
@@ -237,7 +231,7 @@ impl Lifecycle<'_> {
                 plan: (**plan).clone(),
                 present_rows: notes.history_end.filter(|_| continues).map(|end| outputs.sequence().given_since(end)),
                 notes,
-                members: self.members(&destination.name),
+                members: members(self.dispatcher, &destination.name),
                 mark: target.mapping.shape().and_then(|shape| shape.mark(crate::sink::shaper::now())),
                 last: self.sink.last_label(target.lane()),
                 has_leftover: topology.has_leftover(topology.source_of(no)?),
@@ -279,4 +273,11 @@ impl Lifecycle<'_> {
         }
         Ok(())
     }
+}
+
+pub(super) fn members(dispatcher: &Dispatcher, table: &QualifiedName) -> Members {
+    Members::of(dispatcher.topology(), table, |no| match &dispatcher.numbered(no)?.writer {
+        Writer::Doris { plan, .. } => Some(Arc::clone(plan)),
+        Writer::Jsonl { .. } => None,
+    })
 }
