@@ -2,6 +2,7 @@
 
 mod accounting_tests;
 mod mapping_tests;
+mod model_tests;
 
 use std::path::Path;
 

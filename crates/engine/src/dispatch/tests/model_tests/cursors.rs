@@ -1,0 +1,154 @@
+//! Feeds both cursors, and runs the passes, as `pipeline/driver/catch_up` does.
+
+use millstream_binlog::event::Checksum;
+
+use super::source::Dump;
+use super::world::{Checked, Flaw, World, decoder};
+use crate::dispatch::Role;
+use crate::key::weight_cache::Weights;
+use crate::topology::TableEvent;
+
+impl World {
+    /// Gives the active cursor a few events. Returns whether it has reached the end of the binlog.
+    fn read(&mut self) -> Checked<bool> {
+        let (count, yields) = (self.random.u8(1..30), self.random.u8(..4) > 0);
+        for number in 0.. {
+            let dispatcher = &mut self.dispatcher;
+            let is_over = number >= count && !(yields && dispatcher.is_cursor_inside());
+            if is_over || dispatcher.is_held() || dispatcher.is_waiting() {
+                break;
+            }
+            if dispatcher.is_paused() {
+                dispatcher.resume()?;
+            } else {
+                let dump = if dispatcher.cursor.is_main() { &mut self.main } else { self.pass.as_mut().unwrap() };
+                let Some(raw) = dump.next(&self.source) else { return Ok(true) };
+                dispatcher.event(&raw)?;
+            }
+            if dispatcher.take_proposed().is_some() {
+                dispatcher.proposed(false);
+                dispatcher.resume()?;
+            }
+            while let Some((event, _)) = self.dispatcher.next_event() {
+                self.apply(event)?;
+            }
+            // A transaction that is left open is the likeliest place for a mistake.
+            if !yields && self.random.u8(..4) == 0 {
+                break;
+            }
+        }
+        Ok(false)
+    }
+
+    fn on_catch_up_cursor<T>(&mut self, act: impl FnOnce(&mut Self) -> T) -> T {
+        self.dispatcher.switch();
+        let result = act(self);
+        self.dispatcher.switch();
+        result
+    }
+
+    pub(super) fn read_main(&mut self) -> Checked {
+        if self.dispatcher.is_inside() && !self.dispatcher.is_cursor_inside() {
+            return Ok(());
+        }
+        self.read().map(drop)
+    }
+
+    pub(super) fn reconnect(&mut self) {
+        let dispatcher = &mut self.dispatcher;
+        if !dispatcher.is_held() && !dispatcher.is_paused() {
+            dispatcher.connection_lost(decoder());
+            self.main = Dump::new(dispatcher.xa_tracker().read_from(dispatcher.merge.judged()));
+            self.note("reconnected", self.dispatcher.merge.judged().to_string());
+        }
+    }
+
+    pub(super) fn read_past(&mut self) -> Checked {
+        let dispatcher = &mut self.dispatcher;
+        dispatcher.follow_main();
+        let may_read = !dispatcher.is_cursor_inside() && (dispatcher.is_inside() || !dispatcher.is_held());
+        if self.pass.is_some() && may_read && self.on_catch_up_cursor(Self::read)? {
+            let from = self.dispatcher.catch_up_again(decoder()).ok_or("the binlog ends inside a transaction")?;
+            self.pass = Some(Dump::new(from));
+        }
+        Ok(())
+    }
+
+    pub(super) fn begin_pass(&mut self) {
+        let dispatcher = &mut self.dispatcher;
+        let waiting = dispatcher.parked().filter(|(_, role)| *role == Role::Waiting).map(|(table, _)| table);
+        let ready = Vec::from_iter(waiting.filter(|table| {
+            dispatcher.is_ready(&dispatcher.qualified(*table).unwrap()) && !dispatcher.awaits_checkpoint(*table)
+        }));
+        if self.pass.is_none() && !ready.is_empty() {
+            let from = dispatcher.begin_catch_up(&ready, decoder(), Weights::new(1 << 20));
+            dispatcher.on_cursor(false, |this| this.checksums(Checksum::None));
+            self.note("pass", format!("reading from {from}"));
+            ready.into_iter().for_each(|table| self.note_table("catching up", table));
+            self.pass = Some(Dump::new(from));
+        }
+    }
+
+    pub(super) fn advance_pass(&mut self) -> Checked {
+        for table in self.dispatcher.needlessly_displaced() {
+            self.park(&[table].into())?;
+            self.dispatcher.undo_displacement(table);
+        }
+        if self.pass.is_none() {
+            return Ok(());
+        }
+        if !self.dispatcher.catch_up_state().0 && !self.dispatcher.is_inside() {
+            self.settle_output()?;
+            self.on_catch_up_cursor(Self::apply_past_statement)?;
+        }
+        let mut tables = Vec::from_iter(self.dispatcher.catching_up());
+        self.dispatcher.rejoin();
+        tables.retain(|table| self.dispatcher.follows_main(*table));
+        for table in tables {
+            self.note_table("rejoined", table);
+            if self.has(Flaw::RecordEndsAtRejoining) {
+                self.apply(TableEvent::Parked(vec![(self.dispatcher.qualified(table)?, None)]))?;
+            }
+        }
+        if self.dispatcher.catching_up().next().is_none() { self.end_pass() } else { Ok(()) }
+    }
+
+    pub(super) fn end_pass(&mut self) -> Checked {
+        self.rewind(self.dispatcher.partly_caught_up().collect())?;
+        self.park(&self.dispatcher.catching_up().collect())?;
+        self.dispatcher.end_catch_up();
+        self.pass = None;
+        Ok(())
+    }
+
+    pub(super) fn set_milestones(&mut self) -> Checked {
+        self.dispatcher.set_milestones();
+        self.store_progress()
+    }
+
+    fn apply_past_statement(&mut self) -> Checked {
+        let dispatcher = &self.dispatcher;
+        let is_committed = dispatcher.statement_tables(false).all(|table| dispatcher.is_committed(table))
+            || self.has(Flaw::PastStatementDoesNotWait);
+        let is_passed =
+            dispatcher.is_held_before(&self.settled) || dispatcher.is_held() && dispatcher.held_tables().is_empty();
+        if is_committed && is_passed && dispatcher.is_ready_for_held() {
+            self.apply_held("past statement")
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Applies the main cursor's pending statement, if enough is committed.
+    pub(super) fn apply_statement(&mut self) -> Checked {
+        let dispatcher = &mut self.dispatcher;
+        if !dispatcher.is_held() {
+            return Ok(());
+        }
+        dispatcher.drain_encoders()?;
+        dispatcher.supersede_checkpoint();
+        let is_settled = dispatcher.delivery.is_at_rest() && dispatcher.is_clean(true);
+        let is_committed = is_settled || dispatcher.holds_only_committed() || dispatcher.awaits_only_late();
+        if is_committed && dispatcher.is_ready_for_held() { self.apply_held("statement") } else { Ok(()) }
+    }
+}
