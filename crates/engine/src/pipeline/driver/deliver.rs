@@ -457,10 +457,12 @@ impl Driver<'_> {
 }
 
 /// Whether all undelivered rows belong to targets whose loads were postponed so that an epoch could commit without
-/// them.
+/// them, or to parked tables that Doris is altering.
 fn is_only_late(dispatcher: &Dispatcher) -> bool {
     let lanes = dispatcher.delivery().late_lanes();
-    let late = |no| lanes.contains(&dispatcher.delivery().lane(no));
+    let is_held =
+        |no| dispatcher.numbered(no).is_some_and(|t| t.gate.holds_loads() && dispatcher.role(t.source).is_some());
+    let late = |no| lanes.contains(&dispatcher.delivery().lane(no)) || is_held(no);
     dispatcher.delivery().may_close()
         && !dispatcher.is_inside()
         && !dispatcher.outputs().has_emitted()
