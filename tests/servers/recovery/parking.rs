@@ -129,7 +129,7 @@ fn stuck_loads_of_a_large_transaction_delay_nothing_else() {
         rig.write(&["a", "b"]);
         rig.source_sql("ALTER TABLE b ADD w INT");
         rig.create_tables(&["c"]);
-        rig.expect("resync $db.b", 0, "");
+        rig.expect("resync --truncate $db.b", 0, "");
         assert_b_continues(&rig);
         rig.assert_exact_after_wait(&["c"]);
         end_jobs(&rig);
@@ -145,12 +145,46 @@ fn purge_behind_a_parked_table_stops_only_that_one() {
     rig.source_sql("FLUSH BINARY LOGS");
     assert_b_continues(&rig);
     super::purged::purge_older_files(rig.server.leased());
+    millstream_tests::rig::assert_says(&rig.command(&["check"]).stdout, &["2 rejected"]);
     end_jobs(&rig);
     rig.quarantined("a", 2);
     assert_eq!(rig.query("SELECT id FROM log_$db.a").len(), 6, "its buffered changes are committed first");
     assert_b_continues(&rig);
     assert_needs_resync(&rig, "a", "no longer has those binlogs");
     rig.assert_exact_after_wait(&["a"]);
+}
+
+#[test]
+fn purge_spares_the_current_target_of_a_parked_table() {
+    let Some(rig) = on_mariadb() else { return };
+    rig.go_live();
+    rig.quarantine(&["a"]);
+    rig.fault("up_$db.a", TOO_MANY_VERSIONS);
+    rig.expect("retry $db.a", 0, "resumes");
+    for id in [7, 8] {
+        rig.source_sql(&format!("INSERT INTO a (id) VALUES ({id})"));
+        rig.until("the history", || rig.query(&format!("SELECT id FROM log_$db.a WHERE id = {id}")).len() == 1);
+        if id == 7 {
+            rig.source_sql("FLUSH BINARY LOGS");
+            (0..3).for_each(|_| assert_b_continues(&rig));
+            rig.kill();
+            super::purged::purge_older_files(rig.server.leased());
+            rig.launch();
+        }
+    }
+    rig.quarantined("a", 1);
+}
+
+#[test]
+fn stop_does_not_wait_for_a_parked_table() {
+    let Some(rig) = on_mariadb() else { return };
+    let engine = rig.start();
+    rig.catch_up(&[]);
+    alter_twice(&rig, "a");
+    engine.stop();
+    end_jobs(&rig);
+    rig.launch();
+    assert_caught_up(&rig);
 }
 
 #[test]

@@ -111,7 +111,7 @@ impl DryRun<'_> {
             rebuild_all(&mut known, &mut layout, &mut self.store).await?;
             false
         } else {
-            (!self.checks_binlog || self.check_binlog(&mut known, &mut layout).await?)
+            self.check_binlog(&mut known, &mut layout).await?
                 && !gap::request_each(layout.executor.topology(), layout.era, &mut self.store)?
         };
         self.checks_binlog = false;
@@ -172,13 +172,21 @@ impl DryRun<'_> {
 
     /// Returns whether the stream continues, rather than skipping the binlog because of `source.on_purged`.
     async fn check_binlog(&mut self, known: &mut Known, layout: &mut Layout) -> Result<bool, RunError> {
-        let (Self { config, store, hosts, .. }, Known { control, connect, facts, state, .. }) = (self, known);
+        let (Self { config, store, hosts, checks_binlog, .. }, Known { control, connect, facts, state, .. }) =
+            (self, known);
         let mut places = layout.recovered.clone();
         let begin = parking::begin(state, &mut places, &mut layout.executor, store)?;
         let stored = Stored::read(store, state, &begin, &places)?;
+        if !*checks_binlog {
+            // This needs no dump, which would disturb a running process.
+            if stored.positions.source.server_uuid == facts.server_uuid {
+                parking::stop_purged((config, facts), &stored, &mut layout.executor)?;
+            }
+            return layout.executor.persist(store).map(|_| true);
+        }
         let error = match continuity::check(&mut Candidate { control, connect, facts, config }, &stored).await? {
             Ok(continuity::Continuation::Same(_)) => {
-                parking::stop_purged((config, facts), &mut layout.executor)?;
+                parking::stop_purged((config, facts), &stored, &mut layout.executor)?;
                 return layout.executor.persist(store).map(|_| true);
             }
             Ok(_) => return Ok(true),

@@ -74,8 +74,8 @@ pub(crate) async fn find_offset(
         let Known { state, control, connect, facts, config, .. } = known;
         match check(&mut Candidate { control, connect, facts, config }, &stored).await? {
             Ok(Continuation::Same(history)) => {
+                parking::stop_purged((config, facts), &stored, &mut layout.executor)?;
                 (offset.history, offset.xa) = (history, stored.positions.xa);
-                parking::stop_purged((config, facts), &mut layout.executor)?;
                 if layout.executor.persist(store)? {
                     return Ok(None);
                 }

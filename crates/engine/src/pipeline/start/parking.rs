@@ -118,13 +118,33 @@ fn stop(tables: &[QualifiedName], failure: &Failure, executor: &mut Executor) ->
         .try_for_each(|no| executor.apply(TableEvent::Failed(no, failure.clone())))
 }
 
-/// Quarantines the parked tables whose binlogs the source has purged.
-pub(super) fn stop_purged((config, facts): (&Config, &SourceFacts), executor: &mut Executor) -> Result<(), RunError> {
+/// Quarantines the targets of parked tables whose binlogs the source has purged. A target that has reached the stream
+/// continues with the stream's XA state, unless that may lack its rows.
+pub(super) fn stop_purged(
+    (config, facts): (&Config, &SourceFacts),
+    stored: &Stored,
+    executor: &mut Executor,
+) -> Result<(), RunError> {
+    let Relocation { stream, xa, .. } = &stored.positions;
+    let is_current = |no: &TargetNo| {
+        let at = stored.parked.get(no).and_then(|state| state.ahead.as_ref());
+        xa.without_rows.is_empty() && at.is_some_and(|at| at.passed.is_superset(&stream.passed))
+    };
     let purged = executor
         .topology()
         .parked()
         .filter(|(_, parking)| parking.xa.read_from.iter().any(|from| facts.has_purged(from)));
-    stop(&Vec::from_iter(purged.map(|(name, _)| name.clone())), &Failure::purged(config), executor)
+    for name in Vec::from_iter(purged.map(|(name, _)| name.clone())) {
+        for no in targets_of(executor.topology(), core::slice::from_ref(&name)).into_iter().filter(|no| !is_current(no))
+        {
+            executor.apply(TableEvent::Failed(no, Failure::purged(config)))?;
+        }
+        if let Some(parking) = executor.topology().parking(&name) {
+            let parking = Parking { xa: xa.clone().anchored(&stream.passed), ..parking.clone() };
+            executor.apply(TableEvent::Parked(vec![(name, Some(parking))]))?;
+        }
+    }
+    Ok(())
 }
 
 /// Adds the positions of the parked tables on this server to `to`. Quarantines a table whose position it lacks.
