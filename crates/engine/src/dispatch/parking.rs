@@ -155,7 +155,7 @@ impl Dispatcher {
     pub(crate) fn note_displaced(&mut self, table: usize) {
         let closed = Milestone { offset: self.closed_offset(table), xa: self.restart_point(table), time: None };
         if let Some(parked) = self.parked.get_mut(&table) {
-            parked.displaced.get_or_insert(parked.next.clone().unwrap_or(closed));
+            parked.displaced.get_or_insert_with(|| parked.next.clone().unwrap_or(closed));
         }
     }
 

@@ -7,7 +7,6 @@ use tokio::task::JoinSet;
 use crate::dispatch::Dispatcher;
 use crate::error::RunError;
 use crate::pipeline::add_table::{PrepareError, TablePreparer};
-use crate::pipeline::driver::Driver;
 use crate::schema::ddl::{Facts, Question};
 
 /// Catalog queries in flight.
