@@ -9,6 +9,7 @@ use tokio::time::Instant;
 
 use super::catch_up::CatchUp;
 use super::lifecycle::Lifecycle;
+use crate::pipeline::clock::unix_seconds;
 
 use super::budget::Budget;
 use crate::checkpoint::parking::Floor;
@@ -240,7 +241,9 @@ impl Lifecycle<'_> {
         let as_of = waiting
             .iter()
             .filter_map(|t| Duration::try_from_secs_f64(self.reporter.freshness.behind_since(t.no)?.0).ok())
-            .min()?;
-        Some(self.dispatcher.floor(record, &waiting.iter().map(|t| t.source).collect(), as_of.as_secs()))
+            .min();
+        // A table that has rejoined can hold back the XA state of `record`, but it has its own.
+        let as_of = as_of.map(|time| time.as_secs()).or_else(|| self.dispatcher.has_parked().then(unix_seconds))?;
+        Some(self.dispatcher.floor(record, &waiting.iter().map(|t| t.source).collect(), as_of))
     }
 }

@@ -87,7 +87,8 @@ impl World {
     fn write_checkpoint(&mut self, record: &EpochRecord) -> Checked {
         let blocked = self.dispatcher.targets().filter(|t| t.gate.holds_loads() || self.stuck == Some(t.lane()));
         let waiting = BTreeSet::from_iter(blocked.map(|t| t.source).filter(|_| self.random.u8(..4) > 0));
-        let floor = (!waiting.is_empty()).then(|| self.dispatcher.floor(record, &waiting, 0));
+        let floor =
+            (!waiting.is_empty() || self.dispatcher.has_parked()).then(|| self.dispatcher.floor(record, &waiting, 0));
         self.note("checkpoint", floor.as_ref().map(|floor| format!("floor {}", floor.offset)).unwrap_or_default());
         let is_left = |table: &usize| {
             let at = self.dispatcher.closed_offset(*table);
