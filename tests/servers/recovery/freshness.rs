@@ -6,12 +6,10 @@ use millstream_tests::doris::{Fault, Knob, Op, Port, TxnState};
 use millstream_tests::proxy::Proxy;
 use millstream_tests::rig::{PATIENCE, Rig};
 use millstream_tests::server::{self, Flavor, Server};
-use millstream_tests::wait;
 
 use super::two_tables::{
     REJECTED, Recovery as _, gtids, on_mariadb, on_mysql, own_server, replicate, two_tables, variants, wait_for_replica,
 };
-use crate::support::gate::Gate;
 
 const PUBLISHED: &str = "freshness_database = \"up_$db\"\n";
 const UNKNOWN: &str = "1970-01-01 00:00:00.000000";
@@ -475,24 +473,18 @@ fn ten_thousand_tables_advance_in_one_load_without_queries_on_mariadb_10_11() {
 }
 
 #[test(long)]
-fn unpublished_load_of_an_earlier_slice_blocks_its_table() {
-    let Some(mut rig) = on_mysql() else { return };
-    let gate = Gate::insert(&mut rig);
+fn unpublished_load_of_a_resumed_target_blocks_its_table() {
+    let Some(rig) = on_mysql() else { return };
     rig.go_live();
     rig.quarantine(&["a"]);
-    gate.stall_replay_here(&rig);
-    rig.write(&["b"]);
-    rig.catch_up(&["b"]);
     rig.fault("$db.a", Fault::PublishDelay { ms: None });
-    rig.expect("retry --max-delay 2s $db.a", 0, "resumes");
-    rig.logs("is paused");
+    rig.expect("retry $db.a", 0, "resumes");
+    rig.logs("table has caught up");
     rig.write(&["b"]);
-    // The engine may also postpone the rest of the replay. That is correct but logs nothing, so accept a timeout.
-    let has_ended = wait::within(Duration::from_secs(20), || rig.engine_log().contains("resumed targets has ended"));
     let goal = gtids(rig.server.leased());
     rig.catch_up(&["b"]);
     assert_eq!(rig.query("SELECT id FROM up_$db.a"), ["1", "2"]);
-    rig.assert_blocked(&format!("--until {goal} $db.a"), if has_ended { "not visible yet" } else { ".a): " });
+    rig.assert_blocked(&format!("--until {goal} $db.a"), "not visible yet");
     rig.clear_faults();
     rig.assert_resumed();
 }
