@@ -163,6 +163,7 @@ impl Dispatcher {
         }
         self.merge.settle();
         self.note_caught_up();
+        let unplaced = self.mark_unplaced();
         self.outputs.retire();
         let next = TargetOffset::boundary(self.merge.judged().clone());
         let dirty = self.outputs.active().any(|(_, t)| t.dirty && !t.held);
@@ -184,7 +185,7 @@ impl Dispatcher {
             if t.held {
                 // The target's rows stay in its batch, so the checkpoint keeps its earlier position while the stream advances.
                 t.dirty = true;
-                if t.last.ahead.is_none() {
+                if t.last.ahead.is_none() || unplaced.contains(&target) {
                     let behind = TargetState { ahead: Some(self.closed_at.clone()), ..t.last.clone() };
                     let previous = core::mem::replace(&mut t.last, behind.clone());
                     changes.push(TargetChange { target: t.no, previous, next: behind });

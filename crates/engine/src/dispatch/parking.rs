@@ -114,6 +114,22 @@ impl Dispatcher {
         }
     }
 
+    /// Has the closing epoch store the parked targets that the stream leaves behind with it, and returns them. After
+    /// a discard they have a position in memory, while the state may still say that they follow the stream.
+    pub(super) fn mark_unplaced(&mut self) -> BTreeSet<usize> {
+        let is_left = |t: &OpenLoad| {
+            t.last.ahead.as_ref() == Some(&self.closed_at)
+                && *self.merge.judged() != self.closed_at.passed
+                && !self.delivery.is_late(t.no)
+        };
+        let all = self.parked.keys().flat_map(|table| self.of_table(*table));
+        let left = BTreeSet::from_iter(all.filter(|index| self.target(*index).is_some_and(is_left)));
+        for index in &left {
+            self.target_mut(*index).into_iter().for_each(|target| target.dirty = true);
+        }
+        left
+    }
+
     /// Whether a table's cursor has reached the position of its earliest target.
     pub(super) fn has_reached(&self, table: usize) -> bool {
         self.groups_of(table).into_iter().any(|group| self.merge.ahead(group).is_none())
