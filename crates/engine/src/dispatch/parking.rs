@@ -162,6 +162,10 @@ impl Dispatcher {
     /// Parks a table for targets that are about to be attached or reset at `offset`. It must be on no cursor.
     pub(crate) fn park_at(&mut self, table: usize, mut offset: SourceOffset) {
         self.parked.get(&table).into_iter().for_each(|parked| offset.intersect(&parked.at));
+        // The table may have been quarantined while the catch-up cursor waited at its statement.
+        if let Some(held) = self.other.as_mut().and_then(|other| other.cursor.statements.held.as_mut()) {
+            held.tables.retain(|changed| self.names.tables.get(&changed.name.pair()) != Some(&table));
+        }
         let spent_epoch = Some(self.delivery.filling());
         let displaced = self.parked.remove(&table).and_then(|parked| parked.displaced);
         self.parked.insert(table, Parked { role: Role::Waiting, at: offset, next: None, displaced, spent_epoch });
