@@ -482,7 +482,7 @@ impl Config {
     }
 
     /// The privileges that the Doris user needs on a database with targets.
-    pub(crate) fn doris_rights(&self, database: &str) -> &'static [millstream_doris_sink::client::Right] {
+    pub(crate) fn doris_privileges(&self, database: &str) -> &'static [millstream_doris_sink::client::Right] {
         use millstream_doris_sink::client::Right::{Alter, Create, Drop, Load, Select};
         // Staging tables are dropped, and so are the tables that the previous process left after a takeover.
         let drops =

@@ -390,7 +390,7 @@ impl TablePreparer {
     pub(crate) async fn missing_privileges(&self, databases: BTreeSet<String>) -> Option<String> {
         let (client, mut grants) = (self.client.as_ref()?, Vec::new());
         for database in databases {
-            grants.extend(client.missing_grant(&database, self.config.doris_rights(&database)).await.ok()?);
+            grants.extend(client.missing_grant(&database, self.config.doris_privileges(&database)).await.ok()?);
         }
         (!grants.is_empty()).then(|| format!("the Doris user (sink.user) lacks privileges. Run: {}", grants.join("; ")))
     }

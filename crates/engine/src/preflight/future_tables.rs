@@ -87,7 +87,7 @@ pub(super) async fn doris(client: &DorisClient, config: &Config, case: NameCase,
     let (mut databases, mut warnings) = (target_databases(config, case), Vec::new());
     databases.retain(|database| !used.contains(&**database));
     for database in databases {
-        warnings.extend(match client.missing_grant(&database, config.doris_rights(&database)).await {
+        warnings.extend(match client.missing_grant(&database, config.doris_privileges(&database)).await {
             Ok(grant) => grant.map(|grant| {
                 format!("a new table that is routed to database {database} needs privileges in Doris. Run: {grant}")
             }),

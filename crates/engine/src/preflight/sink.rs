@@ -91,7 +91,7 @@ pub(crate) async fn doris(
             .filter(|t| t.target.database == database && found.is_known(&t.schema.database, &t.schema.table));
         let known = BTreeSet::from_iter(known.map(|t| &*t.target.table));
         tables.retain(|table| known.is_empty() || known.contains(table));
-        match rights(&client, database, &tables, config.doris_rights(database)).await {
+        match rights(&client, database, &tables, config.doris_privileges(database)).await {
             Ok(warning) => found.warnings.extend(warning),
             Err((passes, problem)) => {
                 let sources = targets.iter().filter(|t| t.target.database == database);
