@@ -7,10 +7,14 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
+use millstream_engine::failpoint::{Action, Point};
+use millstream_engine::pipeline::RunOptions;
 use millstream_tests::doris::{Fault, Knob, Limits, Profile, SimOptions};
 use millstream_tests::rig::{PATIENCE, Rig};
 use millstream_tests::server::{self, Flavor, Server, ServerOptions};
 use millstream_tests::source::TextRow;
+
+use crate::support::script::{Run, Script};
 
 /// A test pipeline whose Doris discards delete markers immediately. For the tables in `append`, both targets are append
 /// targets.
@@ -231,6 +235,42 @@ fn tables_larger_than_memory_are_scanned_and_resynced() {
     rig.run_well();
     exact(&rig, server, "keyless_large", &["large"]);
     rig.assert_exact(&server.endpoint(), "keyless_large", &["pages"]);
+}
+
+/// The source replaces the table just before its scan, and the stream reads those statements only afterwards.
+#[test]
+fn scan_ahead_of_the_stream_loads_no_rows_of_a_later_table() {
+    let Some(server) = server::lease_of(Flavor::Mariadb1011) else { return };
+    for replacement in [
+        "CREATE TABLE aside.next LIKE bag; INSERT INTO aside.next VALUES (2); RENAME TABLE bag TO aside.old, aside.next TO bag",
+        "RENAME TABLE bag TO aside.next; UPDATE aside.next SET n = 2; RENAME TABLE aside.next TO bag",
+        "DROP TABLE bag; CREATE TABLE bag (n INT); INSERT INTO bag VALUES (2)",
+    ] {
+        server.sql(
+            "DROP DATABASE IF EXISTS ahead; DROP DATABASE IF EXISTS aside; CREATE DATABASE aside; CREATE DATABASE ahead;
+             CREATE TABLE ahead.bag (n INT); INSERT INTO ahead.bag VALUES (1)",
+        );
+        let (rig, script) = (rig(server, "ahead", &["bag"]), Arc::<Script>::default());
+        let [before, locked] = [Point::BeforeLowWatermark, Point::AfterLowWatermark]
+            .map(|point| script.gate(move |seen| seen.point == point));
+        let run = Run::scripted(&rig, RunOptions::default(), script);
+        run.script.reached(before);
+        run.script.hold_stream();
+        server.sql(&format!("USE ahead; {replacement}"));
+        run.script.open(before, Action::GoOn);
+        run.script.reached(locked);
+        run.script.open(locked, Action::GoOn);
+        // Give the loop many turns in which it could take the scan's rows.
+        for _ in 0..40 {
+            let turn = run.script.gate(|seen| seen.point == Point::Boundary);
+            run.script.reached(turn);
+            run.script.open(turn, Action::GoOn);
+        }
+        run.script.release_stream();
+        run.finish_within(PATIENCE).unwrap().unwrap();
+        rig.run_well();
+        assert_eq!(rig.query("SELECT n FROM log_ahead.bag"), ["2"], "{replacement}");
+    }
 }
 
 /// Huge rows are mixed with small ones, and some are deleted before the scan reaches them.

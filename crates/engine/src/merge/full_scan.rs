@@ -140,11 +140,13 @@ impl<R> Merge<R> {
         }
     }
 
-    /// Returns the tables whose snapshot is ahead of the stream. After a lost connection, the server may have lost the
-    /// end of its binlog, so these snapshots may contain transactions that no longer exist.
+    /// Returns the tables whose snapshot is ahead of the stream. Such a snapshot may be of a later table with this name.
+    /// After a lost connection, the server may have lost the end of its binlog, so it may also contain transactions
+    /// that no longer exist.
     pub fn whole_ahead(&self) -> impl Iterator<Item = GroupId> + '_ {
         let ahead = |whole: &Whole| self.position.as_ref().is_none_or(|at| *at < whole.hw);
-        self.tables.iter().filter(move |(_, t)| t.whole.as_ref().is_some_and(ahead)).map(|(id, _)| id)
+        let whole = |id| self.tables.get(id)?.whole.as_ref();
+        self.index.whole.iter().copied().filter(move |id| whole(*id).is_some_and(ahead))
     }
 }
 

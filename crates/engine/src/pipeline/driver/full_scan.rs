@@ -241,11 +241,12 @@ impl Driver<'_> {
 
     /// Emits the received scan rows and requests more. Call it between transactions. Returns whether a table became live.
     pub(crate) fn advance_full_scans(&mut self, now: Instant) -> Result<bool, RunError> {
-        let mut at = 0;
+        // Until the stream has reached a scan, a statement may still show that its rows belong to another table.
+        let (ahead, mut at) = (Vec::from_iter(self.dispatcher.merge().whole_ahead()), 0);
         while at < self.chunks.in_one_piece.count() {
             let has_room = self.output_bytes() < self.limits.output / 2;
             let Some(reading) = self.chunks.in_one_piece.reading.get_mut(at) else { break };
-            let Some(hw) = &reading.hw else {
+            let Some(hw) = reading.hw.as_ref().filter(|_| !ahead.contains(&reading.id)) else {
                 at = at.saturating_add(1);
                 continue;
             };
