@@ -1,6 +1,7 @@
 //! The state that a table is in when the event happens.
 
 use std::fmt;
+use std::time::Duration;
 
 use millstream_tests::doris::{Fault, Knob};
 use millstream_tests::wait;
@@ -10,6 +11,8 @@ use super::kind::{Feature, Kind};
 use super::run::Run;
 use super::settle::Goal;
 use super::table::{ASIDE, Step};
+
+const SLOW_JOB: Duration = Duration::from_secs(600);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Condition {
@@ -36,10 +39,12 @@ pub(super) enum Condition {
     Corrected,
     /// The table is quarantined because Doris has rejected a load, and an operator later runs `retry`.
     Rejected,
+    /// The table is parked, because it was altered again while Doris ran a slow schema change.
+    Parked,
 }
 
 impl Condition {
-    pub(super) const ALL: [Self; 12] = [
+    pub(super) const ALL: [Self; 13] = [
         Self::Resynced,
         Self::Widened,
         Self::Live,
@@ -52,6 +57,7 @@ impl Condition {
         Self::Throttled,
         Self::Corrected,
         Self::Rejected,
+        Self::Parked,
     ];
 
     pub(super) fn fits(self, kind: Kind) -> bool {
@@ -63,7 +69,7 @@ impl Condition {
             // The automatic retry would end the quarantine at an unknown time.
             Self::Rejected => !kind.has(Feature::Init),
             Self::Widened => !kind.is_append() && !kind.has(Feature::Shard),
-            Self::Live | Self::Stopped | Self::Purged | Self::Resynced => true,
+            Self::Live | Self::Stopped | Self::Purged | Self::Resynced | Self::Parked => true,
         }
     }
 
@@ -86,6 +92,7 @@ impl Condition {
             Self::Stopped | Self::Purged | Self::AutoRebuild => run.pipeline.stop(),
             Self::Quarantined | Self::Corrected => quarantine(run),
             Self::Rejected => reject_loads(run),
+            Self::Parked => park(run),
             Self::Resynced | Self::Widened => {
                 run.pipeline.command("pause snapshots")?;
                 let tables = Vec::from_iter(run.cells.iter().map(|cell| cell.tables[0].to_string()));
@@ -110,6 +117,12 @@ impl Condition {
     pub(super) fn leave(self, run: &mut Run<'_>) -> Result<(), Stop> {
         match self {
             Self::Live | Self::Quarantined | Self::Corrected | Self::Rejected => Ok(()),
+            Self::Parked => {
+                run.settle(Goal::CaughtUp)?;
+                run.rig.sim().clear_knobs();
+                run.rig.sim().advance(SLOW_JOB);
+                Ok(())
+            }
             Self::Throttled => {
                 run.settle(Goal::CaughtUp)?;
                 run.sql(&format!("DELETE FROM {ASIDE}.throttle"));
@@ -149,6 +162,17 @@ fn reject_loads(run: &mut Run<'_>) -> Result<(), Stop> {
     run.settle(Goal::Quarantined)?;
     run.rig.sim().clear_knobs();
     Ok(())
+}
+
+fn park(run: &mut Run<'_>) -> Result<(), Stop> {
+    let alter = |run: &Run<'_>, clause| {
+        String::from_iter(run.cells.iter().map(|cell| format!("ALTER TABLE {} {clause};", cell.tables[0])))
+    };
+    run.sql(&alter(run, "ADD parking INT"));
+    run.settle(Goal::Equal)?;
+    run.rig.sim().set(Knob::always(Fault::HeavyJob { ms: u64::try_from(SLOW_JOB.as_millis()).unwrap() }));
+    run.sql(&(alter(run, "MODIFY parking BIGINT") + &alter(run, "DROP parking")));
+    run.settle(Goal::Parked)
 }
 
 fn purge(run: &mut Run<'_>) {

@@ -14,7 +14,7 @@ impl Run<'_> {
     pub(super) fn check_recovery(&mut self) {
         for cell in self.cells.iter_mut().filter(|cell| HARMLESS.contains(&cell.combination.event.name)) {
             match cell.combination.condition {
-                Condition::Corrected | Condition::Rejected => {}
+                Condition::Corrected | Condition::Rejected | Condition::Parked => {}
                 Condition::AutoRebuild if !cell.is_append() => {}
                 _ => continue,
             }
@@ -26,7 +26,10 @@ impl Run<'_> {
                 rows.retain(|row| row.get("_ms_shard") == target.shard.as_ref());
                 let is_lost =
                     |(uid, op): &(&str, &str)| !rows.iter().any(|row| row["uid"] == *uid && row["_ms_op"] == *op);
-                if let Some(change) = MISSED.into_iter().find(is_lost) {
+                // The row 9999 is written only to cause a quarantine.
+                let is_written =
+                    |(uid, _): &(&str, &str)| *uid != "9999" || cell.combination.condition != Condition::Parked;
+                if let Some(change) = MISSED.into_iter().filter(is_written).find(is_lost) {
                     cell.fail(format!("the resumed history lacks {change:?}"));
                 }
             }

@@ -26,6 +26,8 @@ pub(super) enum Goal {
     CaughtUp,
     /// The first table of each test case is quarantined.
     Quarantined,
+    /// The first table of each test case is parked.
+    Parked,
     /// The first table of each test case waits for its snapshot. The commands that `status` advises are run to reach
     /// this state.
     Reading,
@@ -135,7 +137,9 @@ impl Run<'_> {
         let named = Vec::from_iter(named.iter().filter(|advice| advice.table.contains(&cell.prefix)));
         let state = table_in(status, &cell.tables[0].to_string())["state"].as_str().unwrap_or("unknown");
         let unless = |is_reached: bool| (!is_reached).then(|| format!("{} is {state}", cell.tables[0]));
+        let reason = table_in(status, &cell.tables[0].to_string())["reason"].as_str().unwrap_or_default();
         match (goal, named.first()) {
+            (Goal::Parked, _) => return unless(reason.contains("it is parked")),
             (Goal::Quarantined, _) => return unless(state == "quarantined"),
             (Goal::EqualOrNamed, _) | (_, None) => {}
             (_, Some(advice)) => return Some(format!("`status` names {}: {}", advice.table, advice.text)),
@@ -153,7 +157,6 @@ impl Run<'_> {
         if let Some(busy) = busy_table(cell, status).filter(|_| goal != Goal::Current) {
             return Some(busy);
         }
-        let reason = table_in(status, &cell.tables[0].to_string())["reason"].as_str().unwrap_or_default();
         if goal == Goal::EqualOrNamed && cell.combination.event.correction.is_some() && reason.contains("withheld") {
             return None;
         }

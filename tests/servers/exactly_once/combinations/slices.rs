@@ -65,6 +65,11 @@ fn autorebuild() {
 }
 
 #[test]
+fn parked() {
+    run("parked/add_column,widen_key,truncate,swap,resync_rebuild/plain,history,shard,filter+mask,keep_deleted");
+}
+
+#[test]
 fn second_event() {
     run(
         "resynced/add_column,widen_key,truncate,drop_partition,resync_rebuild/init,history+init,keep_deleted+init,keyless+init,shard+init",
