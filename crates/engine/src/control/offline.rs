@@ -92,7 +92,10 @@ fn status_and_topology(store: &DynStore<'_>, state: &StoredState) -> Result<(Sta
         let name = QualifiedName::of(&stored.schema);
         let Ok(source) = topology.source(&name) else { continue };
         table.targets = topology.targets_of(source).map(|(_, d)| format!("{} ({})", d.name, d.mode)).collect();
-        table.reason = topology.activity(source, |_| None).or_else(|| source.notes.summary(&name, &pending.migrations));
+        table.reason = topology
+            .describe_parking(&name)
+            .or_else(|| topology.activity(source, |_| None))
+            .or_else(|| source.notes.summary(&name, &pending.migrations));
         if topology.request(&name).is_any() {
             table.state = TableState::Requested;
         } else if topology.targets_of(source).any(|(_, destination)| destination.sweep.is_some()) {

@@ -176,7 +176,11 @@ impl Trace {
         let Some((no, destination)) = found else {
             return fate(Action::Released, format!("is released: it keeps its rows, and gets no more from {name}"));
         };
-        let Some(why) = destination.quarantine() else { return self.served(plan, name, no, destination) };
+        let Some(why) = destination.quarantine() else {
+            let (action, phrase) = self.served(plan, name, no, destination);
+            let parked = topology.parking(name).map(|_| "is parked, and catches up from the binlog".to_owned());
+            return (action, parked.into_iter().chain(phrase).reduce(|a, b| format!("{a}; it {b}")));
+        };
         let (action, until) = match topology.resumable(no) {
             _ if topology.resumes_at_start(no) => {
                 (Action::Retried, "it resumes from the binlog, which the next start tries")

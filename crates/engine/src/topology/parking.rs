@@ -23,6 +23,15 @@ impl Topology {
         self.parked.iter().filter_map(|name| Some((name, self.parking(name)?)))
     }
 
+    /// What the status of a stopped pipeline says of a parked table.
+    pub(crate) fn describe_parking(&self, name: &QualifiedName) -> Option<String> {
+        let Parking { cause, as_of, .. } = self.parking(name)?;
+        Some(format!(
+            "it is parked, because {cause}. It catches up after the next start, and needs the binlogs since {}",
+            super::names::utc(*as_of)
+        ))
+    }
+
     /// Stores or removes the parking records of these tables in one write.
     pub(super) fn set_parking(&mut self, tables: Vec<(QualifiedName, Option<Parking>)>) -> Result<(), RunError> {
         let mut updates = Vec::new();
