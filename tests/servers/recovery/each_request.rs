@@ -1,12 +1,15 @@
-//! Records the SQL statements that name a table during an operation, and then makes each kind hang or fail. Another
-//! table must continue, and the operation must finish without a command once the fault ends.
+//! Records the SQL statements that name a table during an operation, and then makes each kind hang or fail, as well as
+//! the table's loads and commits. Another table must continue, and the operation must finish without a command once the
+//! fault ends.
 //!
 //! The short variant tries one kind of each operation. Some statements still delay all tables, as the manual says. Those
-//! of ordinary replication and of [`FOREIGN_KEY_LOOKUP`] are left out, and those that a start sends too get no restart.
+//! that serve many tables in ordinary replication are left out, and those that a start sends too get no restart.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use millstream_test_runner::is_long;
+use millstream_tests::doris::{Fault, Op, Side};
 use millstream_tests::rig::Rig;
 
 use super::statement_proxy::StatementProxy;
@@ -25,9 +28,14 @@ struct Operation {
 const TABLE: &str = "CREATE TABLE $t LIKE a; INSERT INTO $t SELECT * FROM a";
 const SHARDS: &str = "CREATE TABLE $t_1 LIKE a; CREATE TABLE $t_2 LIKE a; INSERT INTO $t_1 SELECT * FROM a";
 
-/// The stream waits for the lookup of an altered table's foreign keys.
-const FOREIGN_KEY_LOOKUP: [&str; 2] =
-    ["show create table", "select from information_schema tables where table_schema x and table_name x"];
+fn http_faults() -> [Fault; 4] {
+    [
+        Fault::SlowReply { op: Op::Load, ms: 600_000 },
+        Fault::SlowReply { op: Op::Commit, ms: 600_000 },
+        Fault::LoadFails { message: "an error of a future version".to_owned() },
+        Fault::Proxy { status: 500, at: Side::Be, after: false, op: Op::Commit },
+    ]
+}
 
 fn assert_other_continues(rig: &Rig) {
     let n = rig.next_number() + 1;
@@ -59,8 +67,7 @@ impl Operation {
         let kinds = proxy.watch("ordinary", None);
         rig.write(&["ordinary", "ordinarys_1"]);
         rig.catch_up(&[]);
-        let mut ordinary = proxy.watch("ordinary", None);
-        ordinary.extend(FOREIGN_KEY_LOOKUP.map(str::to_owned));
+        let ordinary = proxy.watch("ordinary", None);
         // With an unfinished snapshot, a start also compares the targets with the state.
         rig.expect("pause snapshots", 0, "");
         rig.expect("resync $db.ordinary*", 0, "");
@@ -85,6 +92,7 @@ impl Operation {
         (rig.appends, rig.shard, rig.tail) = (false, "{table}".to_owned(), "[schema]\ndrops = 'follow'".to_owned());
         rig.create_tables(&["ordinary", "ordinarys_1"]);
         rig.source_sql("CREATE DATABASE gate; CREATE TABLE gate.closed (n INT)");
+        rig.sink = "retry_quarantined = '1s'".to_owned();
         rig.snapshot = "throttle_query = 'SELECT COUNT(*) FROM gate.closed'".to_owned();
         rig.go_live();
         let (mut kinds, mut hits) = (self.record(&rig, &proxy), 0);
@@ -115,6 +123,18 @@ impl Operation {
             self.finish(&rig, &table);
         }
         assert!(hits >= 2);
+        for fault in http_faults().into_iter().filter(|_| is_long()) {
+            let table = self.prepare(&rig);
+            println!("{table}: {fault:?}");
+            rig.fault(&table, fault);
+            rig.source_sql(&self.statements.replace("$t", &table));
+            (0..2).for_each(|_| assert_other_continues(&rig));
+            rig.launch();
+            assert_other_continues(&rig);
+            rig.clear_faults();
+            rig.sim().advance(Duration::from_secs(600));
+            self.finish(&rig, &table);
+        }
     }
 }
 
@@ -156,5 +176,12 @@ fn truncated_table() {
 #[test(long)]
 fn rebuilt_table() {
     let statements = "ALTER TABLE $t MODIFY id BIGINT; DELETE FROM $t WHERE id = 1";
+    Operation { before: TABLE, statements, result: &["2"], sample: "" }.affects_only_its_table();
+}
+
+/// The stream needs the table's definition from the catalog.
+#[test(long)]
+fn replaced_key() {
+    let statements = "ALTER TABLE $t DROP PRIMARY KEY, ADD PRIMARY KEY (n, id); DELETE FROM $t WHERE id = 1";
     Operation { before: TABLE, statements, result: &["2"], sample: "" }.affects_only_its_table();
 }

@@ -1,6 +1,7 @@
 //! Unattended recovery, as `docs/recovery.md` describes it.
 
 mod bad_values;
+mod catalog_waits;
 mod catching_up;
 mod certificates;
 mod crashes;

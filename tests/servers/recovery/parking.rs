@@ -6,10 +6,11 @@ use std::time::Duration;
 use millstream_engine::failpoint::{Action, Point};
 use millstream_engine::pipeline::RunOptions;
 use millstream_tests::doris::{Fault, Op};
-use millstream_tests::rig::{PATIENCE, Rig};
+use millstream_tests::rig::{PATIENCE, Rig, assert_says};
 
 use super::fallbacks::assert_needs_resync;
-use super::two_tables::{Recovery as _, on_mariadb, on_mysql, variants};
+use super::two_tables::{REJECTED, Recovery as _, on_mariadb, on_mysql, variants};
+use crate::support::gate::Gate;
 use crate::support::script::{Run, Script};
 
 const SLOW_JOB: Fault = Fault::HeavyJob { ms: 600_000 };
@@ -49,7 +50,7 @@ fn second_alter_parks_its_table() {
         rig.go_live();
         alter_twice(&rig, "a");
         let reason = rig.table_status("a")["reason"].to_string();
-        millstream_tests::rig::assert_says(&reason, &["it is parked", "MODIFY n BIGINT", "old", "binlogs"]);
+        assert_says(&reason, &["it is parked", "MODIFY n BIGINT", "old", "binlogs"]);
         rig.assert_blocked("$db.a", "its table is being changed");
         rig.server.leased().prepare_xa(
             &rig.expand("XA START 'x'; INSERT INTO $db.a (id, w) VALUES (7, 7); XA END 'x'; XA PREPARE 'x'"),
@@ -145,7 +146,8 @@ fn purge_behind_a_parked_table_stops_only_that_one() {
     rig.source_sql("FLUSH BINARY LOGS");
     assert_b_continues(&rig);
     super::purged::purge_older_files(rig.server.leased());
-    millstream_tests::rig::assert_says(&rig.command(&["check"]).stdout, &["2 rejected"]);
+    assert_says(&rig.command(&["check"]).stdout, &["2 rejected"]);
+    rig.until("the status", || rig.table_status("a")["reason"].to_string().contains("the source has purged"));
     end_jobs(&rig);
     rig.quarantined("a", 2);
     assert_eq!(rig.query("SELECT id FROM log_$db.a").len(), 6, "its buffered changes are committed first");
@@ -176,12 +178,36 @@ fn purge_spares_the_current_target_of_a_parked_table() {
 }
 
 #[test]
+fn purge_during_a_replay_spares_the_other_target() {
+    let Some(mut rig) = on_mariadb() else { return };
+    let gate = Gate::insert(&mut rig);
+    rig.go_live();
+    rig.fault("up_$db.a", REJECTED);
+    rig.write(&["a"]);
+    rig.quarantined("a", 1);
+    rig.clear_faults();
+    gate.stall_replay_here(&rig);
+    rig.write(&["a"]);
+    rig.source_sql("FLUSH BINARY LOGS");
+    (0..3).for_each(|_| assert_b_continues(&rig));
+    rig.retry();
+    rig.until("the stall", || gate.remaining() == 0);
+    rig.write(&["a"]);
+    super::purged::purge_older_files(rig.server.leased());
+    gate.cut_stalled();
+    rig.until("the history", || rig.query("SELECT id FROM log_$db.a").len() == 2 + 3 * 4);
+    assert_says(&rig.quarantined("a", 1).to_string(), &["up_", "purged"]);
+}
+
+#[test]
 fn stop_does_not_wait_for_a_parked_table() {
     let Some(rig) = on_mariadb() else { return };
     let engine = rig.start();
     rig.catch_up(&[]);
     alter_twice(&rig, "a");
     engine.stop();
+    assert_says(&rig.table_status("a")["reason"].to_string(), &["it is parked", "next start"]);
+    rig.expect("check", 0, "catches up from the binlog");
     end_jobs(&rig);
     rig.launch();
     assert_caught_up(&rig);

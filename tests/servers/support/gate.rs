@@ -7,11 +7,12 @@ use std::sync::{Arc, Mutex};
 use millstream_tests::rig::Rig;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, BufReader};
 use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::Notify;
 
 const XID_EVENT: u8 = 16;
 
 #[derive(Clone, Default)]
-pub(crate) struct Gate(Arc<Mutex<Vec<String>>>);
+pub(crate) struct Gate(Arc<Mutex<Vec<String>>>, Arc<Notify>);
 
 impl Gate {
     /// Routes the pipeline's source connections through this proxy.
@@ -48,6 +49,11 @@ impl Gate {
         self.0.lock().unwrap().clear();
     }
 
+    /// Closes the connection of the stream that is stalled, or stalls next.
+    pub(crate) fn cut_stalled(&self) {
+        self.1.notify_one();
+    }
+
     /// The number of stalls that no stream has reached yet.
     pub(crate) fn remaining(&self) -> usize {
         self.0.lock().unwrap().len()
@@ -75,7 +81,8 @@ impl Gate {
             is_marked |= self.0.lock().unwrap().extract_if(.., is_here).count() > 0;
             // An event's type follows the OK byte and the timestamp.
             if is_marked && payload.get(5) == Some(&XID_EVENT) {
-                return std::future::pending().await;
+                self.1.notified().await;
+                return Ok(());
             }
         }
     }

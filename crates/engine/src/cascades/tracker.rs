@@ -1,5 +1,7 @@
 //! Tracks the source's foreign keys, and the rows that cascades may have changed, as the stream advances.
 
+mod overdue;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -45,6 +47,10 @@ pub(crate) struct Cascades {
     readings: BTreeMap<QualifiedName, Reading>,
     /// Tables whose definitions must be read before the stream continues.
     unread: BTreeSet<QualifiedName>,
+    /// Tables whose definitions are [overdue](overdue), each with whether it needs a comparison even without a key.
+    overdue: BTreeMap<QualifiedName, bool>,
+    /// Counts the events that may have outdated a definition.
+    changes: u64,
     graph: Graph,
     /// The cached `TABLE_MAP` events by table ID: the raw definition, and the table if it is a foreign key's parent.
     maps: FxHashMap<u64, (Box<[u8]>, Option<Parent>)>,
@@ -135,7 +141,7 @@ impl Cascades {
 
     /// Adds definitions that were read when the binlog ended at `end`.
     pub(crate) fn learn(&mut self, tables: BTreeMap<QualifiedName, Definition>, end: Position) {
-        let end = Arc::new(end);
+        let (end, late) = (Arc::new(end), Vec::from_iter(self.overdue.extract_if(.., |it, _| tables.contains_key(it))));
         for (name, table) in tables {
             self.unread.remove(&name);
             let unlogged = self.readings.get(&name).map_or(self.unlogged, |reading| reading.unlogged);
@@ -144,6 +150,7 @@ impl Cascades {
         }
         self.graph = Graph::new(self.tables.values().flat_map(|table| &table.keys), |table| self.follows(table));
         self.maps.clear();
+        late.iter().for_each(|(table, was_suspect)| self.learned_late(table, *was_suspect));
     }
 
     pub(crate) fn unfollowed(&self) -> Unfollowed {
@@ -154,7 +161,14 @@ impl Cascades {
     pub(crate) fn table_added(&mut self, schema: &TableSchema) {
         let name = self.name(schema);
         if !self.tables.contains_key(&name) && self.follows(&name) {
-            self.unread.insert(name);
+            self.read_again(name);
+        }
+    }
+
+    fn read_again(&mut self, table: QualifiedName) {
+        self.changes = self.changes.wrapping_add(1);
+        if !self.overdue.contains_key(&table) {
+            self.unread.insert(table);
         }
     }
 
@@ -187,6 +201,7 @@ impl Cascades {
         let drops = has_keyword(sql, sql_mode, &["DROP"]) && has_keyword(sql, sql_mode, &["FOREIGN", "CONSTRAINT"]);
         let is_changed = |table: &QualifiedName| {
             self.graph.contains(table)
+                || self.overdue.contains_key(table)
                 || (adds && scope.captures(table))
                 || ((drops || renames) && scope.follows(table))
         };
@@ -215,7 +230,7 @@ impl Cascades {
         self.suspects.forget_values(table);
         for name in affected {
             self.readings.get_mut(&name).into_iter().for_each(|reading| reading.unlogged = self.unlogged);
-            self.unread.insert(name);
+            self.read_again(name);
         }
     }
 
@@ -332,7 +347,8 @@ impl Cascades {
 
     /// The tables that wait for a repair round, oldest first, each with whether it must be compared as a whole.
     pub(crate) fn waiting(&self) -> Vec<(QualifiedName, bool)> {
-        self.suspects.waiting().into_iter().map(|(table, work)| (table.clone(), work.whole)).collect()
+        let known = self.suspects.waiting().into_iter().filter(|(table, _)| self.overdue_ancestor(table).is_none());
+        known.map(|(table, work)| (table.clone(), work.whole)).collect()
     }
 
     /// Schedules full comparisons where a cascade cannot be traced through an intermediate table. Call this in every

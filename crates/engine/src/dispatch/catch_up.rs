@@ -60,9 +60,9 @@ impl Dispatcher {
         self.cursor_of(false).0.trail.as_ref().is_some_and(|trail| trail.reread.is_some())
     }
 
-    /// Whether both cursors are between transactions.
-    pub(crate) fn is_catch_up_between(&self) -> bool {
-        !self.is_inside() && !self.cursor_of(false).0.is_inside()
+    /// Whether both cursors are between transactions, apart from a statement for which this one waits for the catalog.
+    pub(crate) fn may_end_catch_up(&self) -> bool {
+        !self.is_inside() && (!self.cursor_of(false).0.is_inside() || !self.questioned_tables(false).is_empty())
     }
 
     /// Whether the cursor can process events, and whether it has a pending one.

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::Dispatcher;
 use crate::checkpoint::parking::Floor;
-use crate::delivery::{EpochRecord, SourceOffset, TargetOffset};
+use crate::delivery::{EpochRecord, SourceOffset, TargetNo, TargetOffset};
 use crate::merge::{GroupId, XaCheckpoint};
 use crate::schema::ident::QualifiedName;
 use crate::sink::open_load::OpenLoad;
@@ -153,6 +153,9 @@ impl Dispatcher {
             if let Some(held) = &mut this.cursor.statements.held {
                 held.tables.retain(|changed| this.names.tables.get(&changed.name.pair()) != Some(&table));
             }
+            if this.cursor.is_main() && this.cursor.statements.questioned.contains(&table) {
+                this.end_question();
+            }
             let displaced = this.parked.remove(&table).and_then(|parked| parked.displaced);
             this.parked.insert(table, Parked { role: Role::Waiting, at, next, displaced, spent_epoch: None });
         });
@@ -191,6 +194,17 @@ impl Dispatcher {
             .iter()
             .filter_map(|(table, parked)| is_past(*table, parked.displaced.as_ref()?).then_some(*table))
             .collect()
+    }
+
+    /// The targets of a table that cannot catch up after a purge. Those that a resumed target has displaced are spared
+    /// if the source has the binlogs from their own position.
+    pub(crate) fn behind_purge(&self, table: usize, is_purged: impl Fn(&SourceOffset) -> bool) -> Vec<TargetNo> {
+        let displaced = self.parked.get(&table).and_then(|parked| parked.displaced.as_ref());
+        let safe = displaced.filter(|own| own.xa.read_from.as_ref().is_some_and(|from| !is_purged(from)));
+        let is_safe = |target: &&OpenLoad| {
+            safe.zip(self.merge.ahead(target.group)).is_some_and(|(safe, at)| at.passed.is_superset(&safe.offset))
+        };
+        self.targets_of_table(table).filter(|target| !is_safe(target)).map(|target| target.no).collect()
     }
 
     /// Returns such a table to that position. It must be waiting.
@@ -263,6 +277,15 @@ impl Dispatcher {
     pub(crate) fn statement_tables(&self, main: bool) -> impl Iterator<Item = usize> {
         let held = self.cursor_of(main).0.statements.held.iter().filter(move |_| main || self.other.is_some());
         held.flat_map(|held| &held.tables).filter_map(|changed| self.served(&changed.name))
+    }
+
+    /// The tables about which the main or the catch-up cursor waits for the catalog. Once they are parked, the main
+    /// cursor examines its statement again without them.
+    pub(crate) fn questioned_tables(&self, main: bool) -> BTreeSet<usize> {
+        let is_parkable =
+            |table: &usize| self.table(*table).is_some() && self.may_park(*table) && !self.is_partly_changed(*table);
+        let cursor = Some(self.cursor_of(main).0).filter(|cursor| cursor.is_main() == main);
+        cursor.iter().flat_map(|cursor| &cursor.statements.questioned).copied().filter(is_parkable).collect()
     }
 
     /// The positions of parked tables that the state has or will get.

@@ -41,6 +41,8 @@ pub(crate) struct Statements {
     facts: Facts,
     /// The catalog query that the pending statement needs.
     asked: Option<Question>,
+    /// The cursor's tables that the query is about, until it is answered.
+    pub(super) questioned: Vec<usize>,
     waits: bool,
     /// Set if the pending statement may need no change to any target.
     proposal: Option<Proposal>,
@@ -91,7 +93,7 @@ impl Statements {
 
     pub(crate) fn connection_lost(&mut self) {
         (self.asked, self.waits, self.held) = (None, false, None);
-        self.proposal = None;
+        (self.proposal, self.questioned) = (None, Vec::new());
         self.temporary.clear();
     }
 }
@@ -204,6 +206,9 @@ impl Dispatcher {
             Ok(effect) => effect,
             Err(question) => {
                 let question = Question { at: Some(self.cursor.at.position().clone()), ..question };
+                let named = question.definitions.union(&question.tables);
+                let named = named.filter_map(|(database, table)| self.names.find(database, table));
+                self.cursor.statements.questioned = named.filter(|table| self.reads(*table)).collect();
                 (self.cursor.statements.asked, self.cursor.statements.waits) = (Some(question), true);
                 return Ok(());
             }
@@ -524,7 +529,17 @@ impl Dispatcher {
     /// Stores the result of a catalog query.
     pub(crate) fn learn(&mut self, facts: Facts) {
         self.cursor.statements.facts.learn(facts);
-        self.cursor.statements.waits = false;
+        self.end_question();
+    }
+
+    /// Stops waiting for the catalog. The statement asks again for what it still needs.
+    pub(super) fn end_question(&mut self) {
+        let statements = &mut self.cursor.statements;
+        (statements.waits, statements.asked, statements.questioned) = (false, None, Vec::new());
+    }
+
+    pub(crate) const fn awaits_catalog(&self) -> bool {
+        self.cursor.statements.waits
     }
 
     /// Whether a statement waits until everything before it is committed.

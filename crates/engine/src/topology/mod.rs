@@ -350,6 +350,11 @@ impl Topology {
         !self.pending.is_empty() || !self.leftovers.is_empty() || !self.overlaps.is_empty() || !self.aliased.is_empty()
     }
 
+    /// Whether such a table may become ready after any transaction. A parked table must catch up first.
+    pub(crate) fn watches_boundaries(&self) -> bool {
+        !self.pending.is_subset(&self.parked) || !self.aliased.is_empty()
+    }
+
     /// The tables that wait to be added or resynced.
     pub(crate) fn pending(&self) -> impl Iterator<Item = &QualifiedName> {
         self.pending.iter()

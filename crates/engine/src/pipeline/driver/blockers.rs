@@ -1,6 +1,7 @@
 //! Decides which tables are parked. This is the only place where a table's wait is limited, whatever its cause.
 //!
-//! A table can block a cursor in three ways: its statement waits, its rows fill the memory, or they fill the disk.
+//! A table can block a cursor in three ways: its statement waits for Doris or for the source's catalog, its rows fill
+//! the memory, or they fill the disk.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -9,6 +10,7 @@ use tokio::time::Instant;
 
 use super::catch_up::CatchUp;
 use super::lifecycle::Lifecycle;
+use super::questions::UNANSWERED;
 use crate::pipeline::clock::unix_seconds;
 
 use super::budget::Budget;
@@ -26,6 +28,8 @@ const FEW_BYTES: usize = 256 << 10;
 const LONG_WAIT: f64 = 10.0;
 /// The least time between two epochs that close early for parked tables.
 const HURRY: Duration = Duration::from_secs(1);
+
+const UNCOMMITTED: &str = "a statement had to wait for its earlier changes";
 
 pub(super) struct Blocking {
     /// The budgets of the main and of the catch-up cursor.
@@ -76,7 +80,12 @@ impl Blocking {
         }
 
         let hoarder = largest(|rows| rows.memory).filter(|_| all.memory > max_bytes / 2).map(|(_, table)| table);
-        let [main, past] = [true, false].map(|main| statement_blockers(run, ending, main));
+        let [held, past] = [true, false].map(|main| statement_blockers(run, ending, main));
+        let (main, cause) = if held.is_empty() && !ending {
+            (run.dispatcher.questioned_tables(true), UNANSWERED)
+        } else {
+            (held, UNCOMMITTED)
+        };
         // Parking helps nobody while Doris is unreachable, or if there is no other table.
         let helps = || {
             let topology = run.dispatcher.topology();
@@ -87,10 +96,10 @@ impl Blocking {
         let is_blocked = (hoarder.is_some() || !main.is_empty()) && helps();
         let [of_main, of_past] = &mut self.budgets;
         let exceeded = [of_main.is_exceeded(is_blocked, now), of_past.is_exceeded(!past.is_empty(), now)];
-        for (tables, _) in
-            [main, past].iter().zip(exceeded).filter(|(tables, is_exceeded)| *is_exceeded && !tables.is_empty())
-        {
-            run.park(tables, Some("a statement had to wait for its earlier changes"))?;
+        for ((tables, cause), is_exceeded) in [(main, cause), (past, UNCOMMITTED)].into_iter().zip(exceeded) {
+            if is_exceeded && !tables.is_empty() {
+                run.park(&tables, Some(cause))?;
+            }
         }
         match (hoarder, exceeded) {
             (Some(table), [true, _]) => {

@@ -1,25 +1,18 @@
-//! Drives the replication of foreign key cascades: reads foreign keys from the source, saves pending repairs in the
-//! state, and schedules the repair of affected child rows.
+//! Drives the replication of foreign key cascades: saves pending repairs in the state, and schedules the repair of
+//! affected child rows.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::collections::BTreeSet;
 use std::time::{Duration, SystemTime};
 
-use millstream_binlog::Position;
 use millstream_wire::Connection;
-use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use crate::cascades::Unions;
-use crate::cascades::catalog::{self, Definition};
-use crate::cascades::{Cascades, Scope, Stored, Unfollowed};
+use super::foreign_keys::{Answer, ForeignKeyReader, read, unread};
+use crate::cascades::{Cascades, Scope, Stored, Unfollowed, Unions};
 use crate::dispatch::Dispatcher;
 use crate::error::{RunError, chain};
-use crate::pipeline::add_table::PrepareError;
 use crate::pipeline::driver::Driver;
-use crate::schema::exact::is_locked;
 use crate::schema::ident::QualifiedName;
-use crate::snapshot::reader;
 use crate::status::CascadeStatus;
 use crate::verify::link::Stream;
 
@@ -27,15 +20,9 @@ use crate::verify::link::Stream;
 /// this long.
 const QUIET: Duration = Duration::from_secs(2);
 
-/// The tables' foreign key definitions, and the end of the binlog after they were read.
-type Definitions = (BTreeMap<QualifiedName, Definition>, Position);
-
-/// The foreign key definitions, and whether the server writes cascades to the binlog.
-type Answer = Result<(Definitions, bool), RunError>;
-
 #[derive(Default)]
 pub(super) struct CascadeState {
-    reading: JoinSet<Answer>,
+    pub(super) reader: ForeignKeyReader,
     /// The unreplicated foreign key cascades for which a warning was already logged or queued.
     reported: Option<Unfollowed>,
     unreported: Option<(Unfollowed, Instant)>,
@@ -44,18 +31,6 @@ pub(super) struct CascadeState {
 }
 
 impl CascadeState {
-    pub(super) fn is_reading(&self) -> bool {
-        !self.reading.is_empty()
-    }
-
-    /// Waits for the result of the foreign key query. Cancel-safe.
-    pub(super) async fn next(&mut self) -> Answer {
-        match self.reading.join_next().await {
-            Some(answer) => answer.map_err(unread)?,
-            None => core::future::pending().await,
-        }
-    }
-
     /// Logs the queued warning about unreplicated cascades, if its delay has passed or the run is ending.
     pub(super) fn warn(&mut self, ends: bool) {
         let due = self.unreported.take_if(|(_, since)| ends || since.elapsed() >= QUIET);
@@ -72,32 +47,6 @@ impl CascadeState {
     }
 }
 
-fn unread(e: impl core::error::Error) -> RunError {
-    RunError::away(format!("cannot read the foreign keys from the source: {}", chain(&e))).source_lost()
-}
-
-async fn read(
-    connection: &mut Connection,
-    scope: &Scope,
-    tables: BTreeSet<QualifiedName>,
-    known: &BTreeSet<QualifiedName>,
-) -> Answer {
-    let is_captured = |name: &QualifiedName| scope.captures(name);
-    let tables = loop {
-        match catalog::read(connection, (scope.case(), is_captured), tables.clone(), known).await {
-            // A restart would only meet the same lock.
-            Err(e) if e.connection().is_some_and(is_locked) => {
-                tracing::warn!("cannot read the foreign keys of a table that DDL has locked; retrying")
-            }
-            result => break result.map_err(unread)?,
-        }
-    };
-    let end = reader::high_watermark(connection).await.map_err(unread)?;
-    let native =
-        connection.query_all("SHOW GLOBAL VARIABLES LIKE 'innodb_native_foreign_keys'").await.map_err(unread)?;
-    Ok(((tables, end), native.text(0, "Value").is_some_and(catalog::are_logged)))
-}
-
 /// Reads the foreign keys of the captured `tables` when the pipeline starts or restarts.
 pub(crate) async fn start(
     connection: &mut Connection,
@@ -107,8 +56,9 @@ pub(crate) async fn start(
 ) -> Result<Cascades, RunError> {
     let followed =
         tables.iter().map(|name| scope.name(&name.database, &name.table)).filter(|name| scope.follows(name)).collect();
-    let (definitions, are_logged) = read(connection, &scope, followed, &BTreeSet::new()).await?;
-    let unions = Unions::read(connection, &scope).await.map_err(unread)?;
+    let (definitions, are_logged) =
+        read(connection, &scope, followed, &BTreeSet::new()).await.map_err(|failure| unread(&failure.reason))?;
+    let unions = Unions::read(connection, &scope).await.map_err(|e| unread(&chain(&e)))?;
     Ok(Cascades::new(scope, definitions, (stored, unions), is_resumed && !are_logged))
 }
 
@@ -153,28 +103,11 @@ impl Driver<'_> {
         }
     }
 
-    /// Starts to read the foreign key definitions that the stream waits for.
-    pub(super) fn ask_for_foreign_keys(&mut self) {
-        let cascades = self.dispatcher.cascades();
-        let Some(scope) = cascades.scope().filter(|_| cascades.is_waiting() && !self.cascades.is_reading()) else {
-            return;
-        };
+    pub(super) fn on_foreign_keys(&mut self, answer: Answer) -> Result<(), RunError> {
+        let cascades = self.dispatcher.cascades_mut();
+        let Some(((tables, end), are_logged)) = self.cascades.reader.answered(cascades, answer)? else { return Ok(()) };
         // Preflight has already warned about the tables that existed at startup.
         self.cascades.reported.get_or_insert_with(|| cascades.unfollowed());
-        let (scope, (tables, known), preparer) = (scope.clone(), cascades.question(), Arc::clone(&self.preparer));
-        self.cascades.reading.spawn(async move {
-            let mut connection = preparer.connection().await.map_err(|e| match e {
-                PrepareError::Later(reason) | PrepareError::Refused(reason) => unread(std::io::Error::other(reason)),
-                other => unread(std::io::Error::other(format!("{other:?}"))),
-            })?;
-            let answer = read(&mut connection, &scope, tables, &known).await;
-            connection.close().await;
-            answer
-        });
-    }
-
-    pub(super) fn on_foreign_keys(&mut self, answer: Answer) -> Result<(), RunError> {
-        let ((tables, end), are_logged) = answer?;
         self.dispatcher.cascades_mut().learn(tables, end);
         if !are_logged {
             let news = self.cascades.reported.get_or_insert_default().news(self.dispatcher.cascades().unfollowed());

@@ -4,6 +4,7 @@
 //! of them has rejoined the main cursor or was parked again.
 
 mod pass;
+mod purges;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -14,6 +15,7 @@ use tokio::time::Instant;
 
 use super::Driver;
 use super::lifecycle::Lifecycle;
+use crate::delivery::TargetNo;
 use crate::dispatch::{Dispatcher, Role};
 use crate::error::RunError;
 use crate::pipeline::add_table::TablePreparer;
@@ -39,6 +41,7 @@ pub(super) struct CatchUp {
     pass: Option<Box<Pass>>,
     listing: JoinSet<Result<SourceFacts, String>>,
     binlogs: Option<(Instant, SourceFacts)>,
+    purges: purges::PurgeWatch,
     /// Why the last attempts to read the binlog have failed, and when the next one is due.
     failure: Option<(Retrying, Instant)>,
     /// How often a table's rows were discarded since it was parked, and when it may catch up.
@@ -139,7 +142,8 @@ impl CatchUp {
         detail: Option<&str>,
     ) -> Option<String> {
         let parking = dispatcher.topology().parking(name)?;
-        let state = match (dispatcher.role(dispatcher.served(name)?)?, detail, self.hindrance()) {
+        let table = dispatcher.served(name)?;
+        let state = match (dispatcher.role(table)?, detail, self.hindrance()) {
             (Role::Waiting | Role::CatchingUp, None, Some(failure)) => &failure.reason,
             (_, Some(detail), _) => detail,
             (Role::Waiting, ..) => "it is about to catch up",
@@ -147,6 +151,10 @@ impl CatchUp {
         };
         let age = unix_seconds().saturating_sub(parking.as_of);
         let kept = match board.source_log(|log| log.retention_seconds).map(|kept| kept.saturating_sub(age)) {
+            _ if self.purges.has_hit(dispatcher, table) => {
+                "the source has purged binlogs that it needs. It is quarantined once Doris has its waiting rows"
+                    .to_owned()
+            }
             Some(0) => "the source may purge its binlogs at any time".to_owned(),
             Some(left) => format!("the source keeps its binlogs for another {}", span(left as f64)),
             None => "the source reports no time limit for its binlogs".to_owned(),
@@ -191,6 +199,7 @@ impl Driver<'_> {
         if self.dispatcher.delivery().is_idle() {
             self.lifecycle().store_progress()?;
         }
+        self.catch_up.purges.poll(&self.preparer, &self.dispatcher, now);
         for table in self.dispatcher.needlessly_displaced() {
             self.lifecycle().park(&[table].into(), None)?;
             self.dispatcher.undo_displacement(table);
@@ -215,7 +224,7 @@ impl Driver<'_> {
             .catch_up
             .pass
             .as_ref()
-            .is_none_or(|pass| now.duration_since(pass.began) > turn && self.dispatcher.is_catch_up_between());
+            .is_none_or(|pass| now.duration_since(pass.began) > turn && self.dispatcher.may_end_catch_up());
         if !is_free || self.ending || self.reporter.paused().stream || !core::mem::take(&mut self.catch_up.is_due) {
             return Ok(());
         }
@@ -225,10 +234,12 @@ impl Driver<'_> {
             return Ok(());
         }
         let Some(binlogs) = self.catch_up.binlogs(&self.preparer, dispatcher, now) else { return Ok(()) };
-        let is_purged =
-            |table: &usize| dispatcher.restart_point(*table).read_from.is_some_and(|from| binlogs.has_purged(&from));
-        let (purged, mut ready): (Vec<usize>, Vec<usize>) = ready.into_iter().partition(is_purged);
-        fail_tables(&mut lifecycle_of!(self), &purged, &Failure::purged(&self.preparer.config))?;
+        let (purged, mut ready): (Vec<usize>, Vec<usize>) =
+            ready.into_iter().partition(|table| purges::is_purged(dispatcher, binlogs, *table));
+        let behind = Vec::from_iter(
+            purged.into_iter().flat_map(|table| dispatcher.behind_purge(table, |from| binlogs.has_purged(from))),
+        );
+        fail_targets(&mut lifecycle_of!(self), behind, &Failure::purged(&self.preparer.config))?;
         self.catch_up.turns = if self.catch_up.is_running() { self.catch_up.turns.saturating_add(1) } else { 0 };
         self.catch_up.end_pass(&mut lifecycle_of!(self))?;
         ready.retain(|table| self.dispatcher.role(*table) == Some(Role::Waiting));
@@ -247,7 +258,7 @@ impl Driver<'_> {
         {
             return self.catch_up.connection_failed(&mut lifecycle_of!(self), &error.to_string());
         }
-        let tables = Vec::from_iter(self.dispatcher.catching_up());
+        let targets = Vec::from_iter(self.dispatcher.catching_up().flat_map(|table| self.dispatcher.numbers_of(table)));
         self.catch_up.end_pass(&mut lifecycle_of!(self))?;
         if matches!(why, StopReason::UnreadableLog | StopReason::PreparedXa | StopReason::OtherSource)
             && self.session.barrier.is_none()
@@ -256,15 +267,15 @@ impl Driver<'_> {
                 "it cannot catch up: {}",
                 error.to_string().replace(crate::error::REBUILD_HINT, "resync this table")
             );
-            return fail_tables(&mut lifecycle_of!(self), &tables, &Failure { why, text, cause: Cause::Decision });
+            return fail_targets(&mut lifecycle_of!(self), targets, &Failure { why, text, cause: Cause::Decision });
         }
         (self.stopped, self.ending) = (Some((error, Instant::now())), true);
         Ok(())
     }
 }
 
-fn fail_tables(run: &mut Lifecycle<'_>, tables: &[usize], failure: &Failure) -> Result<(), RunError> {
-    for no in Vec::from_iter(tables.iter().flat_map(|table| run.dispatcher.numbers_of(*table))) {
+fn fail_targets(run: &mut Lifecycle<'_>, targets: Vec<TargetNo>, failure: &Failure) -> Result<(), RunError> {
+    for no in targets {
         if run.dispatcher.numbered(no).is_some() {
             run.apply(TableEvent::Failed(no, failure.clone()))?;
         }

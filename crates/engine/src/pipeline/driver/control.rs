@@ -158,7 +158,8 @@ impl Driver<'_> {
                 let (.., why) = groups().find_map(|group| self.chunks.altered.get(&group.id))?;
                 Some(format!("its snapshot is waiting, because the table cannot be read: {why}"))
             })
-            .or_else(|| topology.activity(source, |no| Some(&self.background.steps.hindrance(no)?.reason)));
+            .or_else(|| topology.activity(source, |no| Some(&self.background.steps.hindrance(no)?.reason)))
+            .or_else(|| Some(self.cascades.reader.hindrance(self.dispatcher.cascades(), name)?.reason));
         let reason = self
             .catch_up
             .describe(&self.dispatcher, &self.session.board, name, reason.as_deref())

@@ -3,6 +3,7 @@
 use tokio::time::Instant;
 
 use super::catch_up::CatchUp;
+use super::foreign_keys::ForeignKeyReader;
 use super::lifecycle::Background;
 use super::read_failures::ReadFailures;
 use crate::dispatch::Dispatcher;
@@ -16,7 +17,7 @@ use crate::status::delay::Retrying;
 /// Returns the run's error if each unfinished table has failed for `connect_timeout`, or was rejected by the source.
 pub(super) fn give_up(
     dispatcher: &Dispatcher,
-    (reads, background, catch_up): (&ReadFailures, &Background, &CatchUp),
+    (reads, background, catch_up, foreign_keys): (&ReadFailures, &Background, &CatchUp, &ForeignKeyReader),
     TablePreparer { config, case, .. }: &TablePreparer,
     now: Instant,
 ) -> Option<RunError> {
@@ -64,6 +65,10 @@ pub(super) fn give_up(
         let mut targets = targets.iter().map(|to| QualifiedName::new(&to.database, &to.table));
         overdue(name, targets.find_map(|target| background.hindrance(topology, (&target, name)))?)
     });
-    let errors: Vec<RunError> = snapshots.chain(removals).chain(additions).chain(waiting).collect::<Option<_>>()?;
+    let suspects = dispatcher.cascades().suspect_tables().into_iter();
+    let cascades =
+        suspects.filter_map(|name| Some(overdue(name, &foreign_keys.hindrance(dispatcher.cascades(), name)?)));
+    let errors: Vec<RunError> =
+        snapshots.chain(removals).chain(additions).chain(waiting).chain(cascades).collect::<Option<_>>()?;
     errors.into_iter().next()
 }

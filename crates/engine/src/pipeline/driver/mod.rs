@@ -35,6 +35,7 @@ mod catch_up;
 mod chunks;
 mod control;
 mod deliver;
+mod foreign_keys;
 mod full_scan;
 mod gtid_switch;
 mod idle;
@@ -406,7 +407,7 @@ impl Driver<'_> {
                 }
                 return self.stopped.take().map_or(Ok(()), |(error, _)| Err(error));
             }
-            self.ask_for_foreign_keys();
+            self.cascades.reader.ask(&self.preparer, self.dispatcher.cascades());
             self.pace_reader();
             self.poll_once(&mut ticks).await?;
         }
@@ -423,7 +424,7 @@ impl Driver<'_> {
         let wants_batch = may_read && !has_backlog && self.stream.source.is_some();
         let has_events = may_read && has_backlog && !self.dispatcher.is_waiting();
         let (wants_past_batch, has_past_events) = self.catch_up_wants();
-        let is_its_turn = self.catch_up.has_turn;
+        let (is_its_turn, awaits_answer) = (self.catch_up.has_turn, self.questions.is_awaited(&self.dispatcher));
         let (wait, mut ticked) =
             (if has_events || has_past_events { TickWait::No } else { self.next_wait(ticks) }, false);
         if matches!(wait, TickWait::Traffic(_)) {
@@ -442,8 +443,8 @@ impl Driver<'_> {
             asked = self.session.control.next() => self.on_request(asked)?,
             finished = self.background.next(), if self.dispatcher.topology().is_busy() || self.background.is_watching() => self.lifecycle().finished(finished)?,
             answer = self.xa_poller.next(), if self.xa_poller.is_busy() => self.xa_listed(answer)?,
-            answer = self.questions.next(), if self.questions.is_busy() => questions::answered(&mut self.dispatcher, answer)?,
-            answer = self.cascades.next(), if self.cascades.is_reading() => self.on_foreign_keys(answer)?,
+            answer = self.questions.next(), if awaits_answer => questions::answered_or_parked(&mut self.lifecycle(), answer)?,
+            answer = self.cascades.reader.next(), if self.cascades.reader.is_busy() => self.on_foreign_keys(answer)?,
             () = self.verifier.next(), if self.verifier.is_busy() => {}
             examined = self.resumer.next(), if self.resumer.is_busy() => self.resumer.examined.push(examined),
             () = ticks.next(wait, &mut self.stop) => {
@@ -567,7 +568,7 @@ impl Driver<'_> {
                     || self.dispatcher.outputs().wants_close()
                     || self.ending
                     || self.dispatcher.is_held()
-                    || self.dispatcher.topology().has_pending())
+                    || self.dispatcher.topology().watches_boundaries())
             {
                 break;
             }
@@ -676,7 +677,7 @@ impl Driver<'_> {
                 && !self.resumer.is_pending()
                 && let Some(error) = incomplete::give_up(
                     &self.dispatcher,
-                    (&self.chunks.failures, &self.background, &self.catch_up),
+                    (&self.chunks.failures, &self.background, &self.catch_up, &self.cascades.reader),
                     &self.preparer,
                     now,
                 )

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use tokio::task::JoinSet;
 
+use super::lifecycle::Lifecycle;
 use crate::dispatch::Dispatcher;
 use crate::error::RunError;
 use crate::pipeline::add_table::{PrepareError, TablePreparer};
@@ -18,10 +19,16 @@ pub(crate) struct Questions {
 impl Questions {
     pub(crate) fn ask(&mut self, preparer: &Arc<TablePreparer>, question: Question) {
         let preparer = Arc::clone(preparer);
+        self.tasks = JoinSet::new();
         self.tasks.spawn(async move { preparer.answer(&question).await });
     }
 
-    pub(crate) fn is_busy(&self) -> bool {
+    /// Whether a query is running. Cancels it if its statement no longer waits, because its tables were parked or the
+    /// connection was lost.
+    pub(crate) fn is_awaited(&mut self, dispatcher: &Dispatcher) -> bool {
+        if !self.tasks.is_empty() && !dispatcher.awaits_catalog() {
+            self.tasks = JoinSet::new();
+        }
         !self.tasks.is_empty()
     }
 
@@ -32,6 +39,18 @@ impl Questions {
             // These tasks do not panic.
             Some(Err(_)) | None => core::future::pending().await,
         }
+    }
+}
+
+/// Why a table is parked.
+pub(super) const UNANSWERED: &str = "a statement had to wait for the source's catalog";
+
+/// Like [`answered`], for the main cursor. A query that the source rejects delays only the tables that it is about.
+pub(super) fn answered_or_parked(run: &mut Lifecycle<'_>, answer: Result<Facts, PrepareError>) -> Result<(), RunError> {
+    let tables = run.dispatcher.questioned_tables(true);
+    match answer {
+        Err(PrepareError::Denied(_)) if !tables.is_empty() => run.park(&tables, Some(UNANSWERED)),
+        answer => answered(run.dispatcher, answer),
     }
 }
 

@@ -161,7 +161,8 @@ impl CatchUp {
     /// Parks the tables that are left, and closes the connection.
     pub(super) fn end_pass(&mut self, run: &mut Lifecycle<'_>) -> Result<(), RunError> {
         let partly = BTreeSet::from_iter(run.dispatcher.partly_caught_up());
-        self.discarded(run.dispatcher, &partly, Instant::now());
+        // These tables pause, so that the next pass gets further without them.
+        self.discarded(run.dispatcher, &(&partly | &run.dispatcher.questioned_tables(false)), Instant::now());
         run.rewind(partly, None)?;
         let rest = run.dispatcher.catching_up().collect();
         run.park(&rest, None)?;
@@ -219,9 +220,14 @@ impl CatchUp {
             return self.end_pass(run);
         }
         let limit = self.max_delay.unwrap_or_else(|| run.preparer.config.recovery().retry_max_delay);
+        let mut questioned = run.dispatcher.questioned_tables(false);
+        if run.dispatcher.catching_up().all(|table| questioned.contains(&table)) {
+            questioned.clear();
+        }
         let discards = run
             .dispatcher
             .partly_caught_up()
+            .chain(questioned.iter().copied())
             .map(|table| self.discards.get(&run.dispatcher.qualified(table).ok()?).map(|(count, _)| *count))
             .max();
         let (is_free, is_paused) = run.dispatcher.catch_up_state();
@@ -232,14 +238,19 @@ impl CatchUp {
         if run.dispatcher.is_rereading() {
             pass.began = now;
         }
-        // No epoch can close while a table has half of a transaction.
+        // No epoch can close while a table has half of a transaction, and a catalog query holds up the other tables.
         let patience = discards.map(|count| {
             budget::PER_MINUTE
                 .saturating_mul(2_u32.saturating_pow(count.unwrap_or(0)))
                 .min(limit.max(budget::PER_MINUTE))
         });
         if patience.is_some_and(|patience| now.saturating_duration_since(pass.active) > patience) {
-            return self.connection_failed(run, "the source has stopped sending in the middle of a transaction");
+            let why = if questioned.is_empty() {
+                "the source has stopped sending in the middle of a transaction"
+            } else {
+                "the source does not answer a catalog query"
+            };
+            return self.connection_failed(run, why);
         }
         let is_close = core::mem::take(&mut pass.is_at_end) || is_close;
         pass.hold_main((is_close, is_level), limit, now);

@@ -80,7 +80,9 @@ impl Tracking<'_> {
             .dispatcher
             .table(target.source)
             .filter(|_| cascades.has_suspects() && target.mode == TableMode::Upsert);
+        let unknown_keys = table.and_then(|_| self.foreign_keys.hindrance(cascades, source));
         let failures = [
+            unknown_keys.as_ref(),
             self.commits.refused.get(&no),
             progress.feed.and_then(|feed| self.commits.refused.get(&feed).or_else(|| unpublished.get(&feed))),
             self.background.steps.hindrance(no),

@@ -23,6 +23,7 @@ use crate::error::RunError;
 use crate::pipeline::add_table::TablePreparer;
 use crate::pipeline::driver::Driver;
 use crate::pipeline::driver::deliver::CommitState;
+use crate::pipeline::driver::foreign_keys::ForeignKeyReader;
 use crate::pipeline::driver::lifecycle::Background;
 use crate::pipeline::driver::report::Reporter;
 use crate::pipeline::session::RunContext;
@@ -96,6 +97,7 @@ pub(super) struct Tracking<'d> {
     verifier: &'d Verifier,
     throttle: &'d ReadThrottle,
     catch_up: &'d CatchUp,
+    foreign_keys: &'d ForeignKeyReader,
 }
 
 impl<'d> Tracking<'d> {
@@ -116,6 +118,7 @@ impl<'d> Tracking<'d> {
             verifier,
             throttle,
             catch_up: &driver.catch_up,
+            foreign_keys: &driver.cascades.reader,
         }
     }
 

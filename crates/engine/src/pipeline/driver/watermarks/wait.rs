@@ -125,7 +125,9 @@ impl Tracking<'_> {
             (it.hold.is_none(), it.unconfirmed.is_none(), is_reached(it.complete.visible.as_ref()))
         });
         blockers.extend(behind.into_iter().take(NAMED).map(|((target, source), progress)| {
-            let why = match progress.hold.map(|hold| hold.why).or(progress.unconfirmed.as_deref()) {
+            let unknown_keys = self.foreign_keys.hindrance(self.dispatcher.cascades(), source);
+            let cause = progress.unconfirmed.as_deref().or_else(|| Some(&unknown_keys.as_ref()?.reason));
+            let why = match progress.hold.map(|hold| hold.why).or(cause) {
                 Some(why) => why,
                 None if is_reached(progress.complete.visible.as_ref()) => NOT_CHECKED,
                 None if is_read => NOT_VISIBLE,

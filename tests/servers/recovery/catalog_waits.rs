@@ -1,0 +1,64 @@
+//! The source does not answer a catalog query about one table, which the stream needs for a statement.
+
+use millstream_tests::rig::{Rig, assert_says};
+
+use super::statement_proxy::StatementProxy;
+use super::two_tables::{Recovery as _, on_mariadb, variants};
+
+/// A running pipeline with the further table `victim`, whose rows refer to those of `a`.
+fn start() -> Option<(Rig, StatementProxy)> {
+    let (mut rig, proxy) = (on_mariadb()?, StatementProxy::default());
+    let source = rig.server.port();
+    rig.source_url = rig.source_url.replace(&format!(":{source}"), &format!(":{}", proxy.listen(source)));
+    rig.source_sql("CREATE TABLE victim LIKE a; INSERT INTO victim VALUES (1, 1, 'x'), (2, 2, 'x')");
+    rig.go_live();
+    rig.catch_up(&[]);
+    Some((rig, proxy))
+}
+
+#[track_caller]
+fn assert_b_continues(rig: &Rig) {
+    rig.write(&["b"]);
+    rig.assert_exact_after_wait(&["b"]);
+}
+
+#[test]
+fn table_is_parked_while_its_statement_lacks_an_answer() {
+    for hangs in variants([false, true]) {
+        let Some((rig, proxy)) = start() else { return };
+        let lookup = "select from information_schema tables where table_schema x and table_name x";
+        proxy.watch("victim", Some((lookup.to_owned(), hangs)));
+        rig.source_sql("ALTER TABLE victim ADD w VARCHAR(9) CHARACTER SET latin1");
+        rig.write(&["victim"]);
+        assert_b_continues(&rig);
+        assert!(proxy.was_hit());
+        assert_says(&rig.table_status("victim")["reason"].to_string(), &["it is parked", "catalog"]);
+        proxy.watch("", None);
+        rig.assert_exact_after_wait(&["victim"]);
+        assert_eq!(rig.query("SELECT id FROM log_$db.victim WHERE _ms_op = 'r'"), ["1", "2"]);
+        assert!(!rig.engine_log().contains("restarting"), "{}", rig.engine_log());
+    }
+}
+
+#[test]
+fn cascades_are_applied_although_the_foreign_key_is_read_late() {
+    for (hangs, restarts) in variants([(false, true), (false, false), (true, false)]) {
+        let Some((rig, proxy)) = start() else { return };
+        proxy.watch("victim", Some(("show create table".to_owned(), hangs)));
+        rig.source_sql("ALTER TABLE victim ADD FOREIGN KEY (n) REFERENCES a (id) ON DELETE CASCADE");
+        rig.source_sql("DELETE FROM a WHERE id = 1");
+        rig.assert_exact_after_wait(&["a"]);
+        rig.assert_blocked("$db.victim", "foreign key");
+        assert_says(&rig.table_status("victim")["reason"].to_string(), &["foreign keys cannot be read"]);
+        assert!(!rig.engine_log().contains("restarting"), "{}", rig.engine_log());
+        if restarts {
+            rig.kill();
+        }
+        proxy.watch("", None);
+        if restarts {
+            rig.launch();
+        }
+        rig.catch_up(&[]);
+        assert_eq!(rig.query("SELECT id FROM up_$db.victim"), ["2"]);
+    }
+}
