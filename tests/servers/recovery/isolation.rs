@@ -1,6 +1,6 @@
 //! An error or a wait of one table affects only that table, also across a restart.
 
-use millstream_tests::doris::{Fault, TxnState};
+use millstream_tests::doris::{Fault, Knob, TxnState};
 use millstream_tests::rig::{Rig, report};
 
 use super::two_tables::{Recovery as _, on_mariadb};
@@ -112,6 +112,22 @@ fn a_restart_outlasts_the_secret_store_a_revoked_privilege_and_a_locked_table() 
     rig.write(&["b"]);
     rig.assert_exact_after_wait(&["b"]);
     rig.expect("check", 0, "is locked by another session");
+}
+
+#[test]
+fn a_restart_outlasts_unknown_errors_of_all_statements_in_doris() {
+    let Some(rig) = on_mariadb() else { return };
+    let fault = Knob::always(Fault::StatementFails { message: "an error of a future version".to_owned() });
+    rig.sim().set(fault.clone());
+    rig.run().expect(2, &["a future version"]);
+    rig.clear_faults();
+    rig.run_well();
+    rig.sim().set(fault);
+    rig.adopt(rig.spawn());
+    rig.until("the reason", || rig.status_text().contains("a future version"));
+    rig.clear_faults();
+    rig.write(&["b"]);
+    rig.assert_exact_after_wait(&["b"]);
 }
 
 #[test]
