@@ -6,6 +6,19 @@
 //! * [`pipeline::check`] and [`pipeline::run`]: check and run a pipeline;
 //! * [`control`]: commands for a running or stopped pipeline;
 //! * [`reason`]: the error codes.
+//!
+//! # Layers
+//!
+//! Each layer imports only those below it. ARCHITECTURE.md in the repository describes the modules.
+//!
+//! | Layer | Main modules |
+//! |---|---|
+//! | Commands | `cli`, `selftest` |
+//! | Coordination | `pipeline`, `verify`, `dispatch`, `preflight`, `planner` |
+//! | I/O | `cascades`, `standby`, `source`, `sink`, `snapshot` |
+//! | Table state | `http`, `control`, `status`, `topology`, `error` |
+//! | Definitions | `checkpoint`, `schema`, `config`, `expr` |
+//! | Algorithms | `merge`, `delivery`, `offset`, `key` |
 #![forbid(unsafe_code)]
 
 pub(crate) mod cascades;

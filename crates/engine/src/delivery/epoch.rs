@@ -12,7 +12,7 @@ use crate::delivery::{
     CommitPermit, EpochRecord, LoadEnd, LoadId, LoadRecord, TableMode, TargetChange, TargetNo, TargetOffset,
     TargetState, XaChange,
 };
-use crate::merge::{Broken, Rules};
+use crate::mutants::{Broken, Rules};
 
 /// A load whose content is final and which is about to be sent.
 #[derive(Clone, Debug, PartialEq, Eq)]

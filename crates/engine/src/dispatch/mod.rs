@@ -176,6 +176,23 @@ pub(crate) trait Wanted: Send + Sync {
     fn names(&self, database: &str, table: &str) -> bool;
 }
 
+/// Turns binlog events and snapshot rows into loads, and groups the loads into epochs.
+///
+/// It owns the pure state of a running pipeline: the cursors, [`Merge`], [`Topology`], [`Batcher`] and [`Delivery`]. It
+/// never waits. What it needs from outside, it leaves for the driver to collect, in this order:
+///
+/// 1. Pass an event to [`handle_event`](Self::handle_event). While [`is_paused`](Self::is_paused), call
+///    [`resume`](Self::resume) instead.
+/// 2. If it [`is_waiting`](Self::is_waiting), supply what the event needs: a decision on
+///    [`take_proposed`](Self::take_proposed), an answer to [`take_question`](Self::take_question), or collation weights.
+/// 3. Apply its table events ([`next_event`](Self::next_event)), and send its sealed loads. A failed target must be
+///    stored as quarantined before any checkpoint passes its row.
+/// 4. Between transactions, call [`emit_ready_chunks`](Self::emit_ready_chunks), and
+///    [`close_epoch`](Self::close_epoch) when an epoch is due.
+/// 5. If a statement [`is_held`](Self::is_held), pass no more events. Once its tables are committed, apply it and
+///    [`pass`](Self::pass) it, or [`park`](Self::park) them.
+///
+/// Events go to the active cursor. That is the main one, except between two calls of [`switch`](Self::switch).
 pub(crate) struct Dispatcher {
     /// The cursor that receives events.
     cursor: Cursor,

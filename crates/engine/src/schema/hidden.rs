@@ -7,8 +7,8 @@ use millstream_wire::{Connection, ResultSet};
 
 use crate::config::{NameCase, TableRules};
 use crate::schema::default::ColumnDefault;
+use crate::schema::ident::quoted;
 use crate::schema::lock_wait;
-use crate::snapshot::sql::quoted;
 
 /// The ordinals of the columns that are not replicated to any target, in ascending order.
 ///

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 
 use super::{Delivery, Late, Phase, PutOff, Step, placed};
 use crate::delivery::{LoadId, TargetNo, TargetOffset};
-use crate::merge::Broken;
+use crate::mutants::Broken;
 
 impl Delivery {
     /// Lets the closed epoch continue without a slow target: one whose loads are not all PRECOMMITTED (before the

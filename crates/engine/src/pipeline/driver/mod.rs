@@ -194,6 +194,23 @@ pub(crate) struct Ended {
     pub(crate) partial_updates: BTreeSet<TargetNo>,
 }
 
+/// The main loop of one attempt. It does the I/O for the [`Dispatcher`], which does none.
+///
+/// A start builds it with [`new`](Self::new), passes the table events of that start to [`begin`](Self::begin), and
+/// calls [`run`](Self::run). An error ends the attempt, and the next one is built from the last checkpoint.
+///
+/// Each iteration of [`turn`](Self::turn) does what is due, in this order:
+///
+/// 1. It applies table events, so that a quarantine is stored before any checkpoint.
+/// 2. It serves `verify` and the cascade rounds, and parks the tables that block the stream.
+/// 3. Between transactions, it emits finished chunks, starts new ones, and closes the epoch.
+/// 4. It sends sealed loads, and takes the next step of the closed epoch: checkpoint, commit or mark.
+/// 5. It applies a held statement, and adds or resyncs tables, if their earlier rows are committed.
+/// 6. It advances resumed targets and parked tables.
+///
+/// It then waits for one input in [`poll_once`](Self::poll_once). Replies and requests go before binlog events, so a
+/// backlog delays neither commits nor commands. Work that waits for a server on behalf of one table belongs in a task,
+/// whose result is such an input.
 pub(crate) struct Driver<'r> {
     dispatcher: Dispatcher,
     sink: Sink,
