@@ -72,7 +72,12 @@ impl Heartbeat {
 
     /// Finds the earliest row that a target lacks, among the first `count` rows.
     fn missing(&self, doris: &DorisSim, target: &str, count: usize) -> Option<&(u32, String)> {
-        let ids = doris.sql(&format!("SELECT id FROM {target}")).unwrap_or_default();
+        let is_rebuilt = doris.tables(target.split('.').next().unwrap()).iter().any(|t| t.starts_with("ms_new_"));
+        let ids = match doris.sql(&format!("SELECT id FROM {target}")) {
+            // A swap that keeps the old table hides the name for a moment. A query then fails, and shows no wrong rows.
+            Err(_) if is_rebuilt => return None,
+            ids => ids.unwrap_or_default(),
+        };
         let ids = BTreeSet::from_iter(ids.into_iter().flatten().flatten());
         self.rows[..count].iter().find(|(id, _)| !ids.contains(&id.to_string()))
     }
@@ -93,13 +98,8 @@ impl Heartbeat {
         }
         let until = promised(&status, TABLE, asked).filter(|_| !self.may_be_emptied);
         let count = self.times.partition_point(|time| Some(*time) < until);
-        // A swap that keeps the old table hides the name for a moment.
-        let has_swap =
-            |target: &str| doris.tables(target.split('.').next().unwrap()).iter().any(|t| t.starts_with("ms_new_"));
         for (target, _) in &self.targets {
-            let may_be_hidden = has_swap(target);
-            if let Some(row) = self.missing(doris, target, count).filter(|row| !may_be_hidden || *row != &self.rows[0])
-            {
+            if let Some(row) = self.missing(doris, target, count) {
                 return Err(format!("{target} lacks {row:?}, although `status` calls it current: {status}"));
             }
         }
