@@ -12,8 +12,8 @@ use super::{Failure, USAGE, events};
 use crate::delivery::TxnId;
 use crate::expr::{self, Program, Scope};
 use crate::schema::shape::{self, Formula, Shape};
-use crate::sink::encoder_job::{Change, Origin};
-use crate::sink::encoder_pool::Encoding;
+use crate::sink::batch::encoder_job::{Change, Origin};
+use crate::sink::batch::encoder_pool::Encoding;
 use crate::sink::mapping::RowMapping;
 
 /// The rows of a binlog file with one table, and their target.

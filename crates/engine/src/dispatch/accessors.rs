@@ -20,8 +20,8 @@ use crate::key::weight_cache::Question;
 use crate::merge::{ChunkId, Covered, GroupId, KeyRange, Merge, Opening, XaTracker, Xid};
 use crate::metrics::Report;
 use crate::offset::history::History;
-use crate::sink::batcher::Batcher;
-use crate::sink::open_load::OpenLoad;
+use crate::sink::batch::batcher::Batcher;
+use crate::sink::batch::open_load::OpenLoad;
 
 /// The settings and carried-over state that the dispatcher gets before its first event.
 pub(crate) struct Carried {

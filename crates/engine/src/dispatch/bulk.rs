@@ -1,12 +1,12 @@
-//! Connects [bulk loads](crate::sink::bulk) with epochs.
+//! Connects [bulk loads](crate::sink::batch::bulk) with epochs.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Dispatcher;
 use crate::delivery::TargetNo;
 use crate::merge::GroupId;
-use crate::sink::open_load::OpenLoad;
-use crate::sink::throttle::Close;
+use crate::sink::batch::open_load::OpenLoad;
+use crate::sink::batch::throttle::Close;
 
 impl Dispatcher {
     fn targets_in(&self, group: GroupId) -> impl Iterator<Item = &OpenLoad> {

@@ -10,7 +10,7 @@ use crate::dispatch::Role;
 use crate::dispatch::{BufferedRow, Dispatcher};
 use crate::error::RunError;
 use crate::merge::{Entry, GroupId};
-use crate::sink::open_load::OpenLoad;
+use crate::sink::batch::open_load::OpenLoad;
 use crate::snapshot::values::select_values;
 
 impl Dispatcher {

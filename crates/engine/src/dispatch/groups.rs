@@ -10,7 +10,7 @@ use crate::delivery::{TargetNo, TargetOffset, TargetState};
 use crate::dispatch::{Captured, Dispatcher, Group, Role, TableVersion};
 use crate::merge::GroupId;
 use crate::schema::ident::QualifiedName;
-use crate::sink::open_load::OpenLoad;
+use crate::sink::batch::open_load::OpenLoad;
 
 /// With more tables than this, the log has summaries at INFO level instead of a line for each table.
 pub(crate) const LOGGED_TABLES: usize = 20;

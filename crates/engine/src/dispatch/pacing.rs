@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use super::Dispatcher;
 use crate::delivery::TargetNo;
-use crate::sink::schedule::Schedule;
-use crate::sink::throttle::Close;
+use crate::sink::batch::schedule::Schedule;
+use crate::sink::batch::throttle::Close;
 
 /// The combined state of a merged table's shards, which decides whether the closing epoch loads that table.
 #[derive(Default)]

@@ -7,7 +7,7 @@ use crate::checkpoint::parking::Floor;
 use crate::delivery::{EpochRecord, SourceOffset, TargetNo, TargetOffset};
 use crate::merge::{GroupId, XaCheckpoint};
 use crate::schema::ident::QualifiedName;
-use crate::sink::open_load::OpenLoad;
+use crate::sink::batch::open_load::OpenLoad;
 
 /// Which cursor reads a parked table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

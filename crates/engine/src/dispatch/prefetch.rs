@@ -6,7 +6,7 @@
 use core::hint::black_box;
 
 use crate::dispatch::{Dispatcher, Mapped};
-use crate::sink::encoder_job::FEW_TARGETS;
+use crate::sink::batch::encoder_job::FEW_TARGETS;
 use crate::source::events::Events;
 use crate::source::unwanted;
 

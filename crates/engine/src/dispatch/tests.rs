@@ -16,13 +16,13 @@ use crate::delivery::{
 use crate::dispatch::xa_buffer::XaBuffer;
 use crate::dispatch::*;
 use crate::merge::{KeyRange, RecentXaDecisions, Rules, XaCheckpoint, XaTracker};
-use crate::sink::account::RowAccount;
+use crate::sink::batch::account::RowAccount;
+use crate::sink::batch::open_load::{OpenLoad, Writer};
+use crate::sink::batch::schedule::Schedule;
+use crate::sink::batch::spill::{Pieces, Spilled};
+use crate::sink::batch::throttle::Close;
+use crate::sink::batch::throttle::Throttle;
 use crate::sink::mapping::RowMapping;
-use crate::sink::open_load::{OpenLoad, Writer};
-use crate::sink::schedule::Schedule;
-use crate::sink::spill::{Pieces, Spilled};
-use crate::sink::throttle::Close;
-use crate::sink::throttle::Throttle;
 
 struct Nothing;
 
@@ -283,7 +283,7 @@ fn target(no: u32, schema: &TableSchema, mode: TableMode) -> OpenLoad {
         loads: 0,
         spilled: Spilled::default(),
         long: Pieces::default(),
-        deferred: crate::sink::deferred::Deferred::default(),
+        deferred: crate::sink::batch::deferred::Deferred::default(),
         throttle: Throttle::default(),
         held: false,
         gate: crate::topology::Gate::OPEN,

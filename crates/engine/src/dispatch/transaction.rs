@@ -12,7 +12,7 @@ use crate::error::RunError;
 
 use crate::merge::Xid;
 use crate::schema::ddl::{self, Classified, Statement};
-use crate::sink::encoder_job::Origin;
+use crate::sink::batch::encoder_job::Origin;
 
 /// The captured tables by name.
 pub(crate) struct Names {

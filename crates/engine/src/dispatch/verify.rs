@@ -12,8 +12,8 @@ use crate::dispatch::{BufferedRow, Dispatcher};
 use crate::error::RunError;
 use crate::schema::default::ColumnDefault;
 use crate::schema::versioned;
-use crate::sink::batcher::Batcher;
-use crate::sink::open_load::{OpenLoad, Writer};
+use crate::sink::batch::batcher::Batcher;
+use crate::sink::batch::open_load::{OpenLoad, Writer};
 use crate::sink::verify::LoadCounter;
 use crate::snapshot::pool::TableReader;
 
@@ -143,7 +143,7 @@ pub(crate) enum Lane {
 
 /// The number of taps that can be open at once: one for `verify`, and one for each concurrent repair of foreign key
 /// cascades.
-pub(crate) const LANES: usize = crate::sink::batcher::LOAD_COUNTERS;
+pub(crate) const LANES: usize = crate::sink::batch::batcher::LOAD_COUNTERS;
 
 impl Lane {
     pub(crate) fn rounds() -> impl Iterator<Item = Self> {

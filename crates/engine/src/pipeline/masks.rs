@@ -95,7 +95,7 @@ impl MaskCopier {
         (row.name, row.source) = (config.name.clone(), source.to_string());
         row.shard = format!("{:016x}{:016x}", name_hash(&row.name), name_hash(&row.source));
         row.fingerprint = serde_json::to_string(content).unwrap_or_default();
-        row.version = i64::try_from(crate::sink::shaper::now()).unwrap_or(i64::MAX);
+        row.version = i64::try_from(crate::sink::mapping::shaper::now()).unwrap_or(i64::MAX);
         for database in databases {
             let rows = self.waiting.entry(database).or_default();
             rows.retain(|other| (&other.target, &other.shard) != (&row.target, &row.shard));

@@ -18,10 +18,10 @@ use crate::planner::{Decision, Rows, TableKey, TableSpec, Target, by_name};
 use crate::reason::StopReason;
 use crate::schema::annotations::Annotations;
 use crate::schema::ident::QualifiedName;
+use crate::sink::batch::sequence::era_above;
 use crate::sink::doris::empty::empty_for_snapshot;
 use crate::sink::doris::freshness::FreshnessTable;
 use crate::sink::doris::observed::Observed;
-use crate::sink::sequence::era_above;
 use crate::verify::kept;
 
 /// Converts an error from describing a Doris table. The cause is either a missing privilege or a cluster problem.

@@ -16,14 +16,14 @@ use crate::key::{Collations, UnsupportedKey};
 use crate::merge::GroupId;
 use crate::planner::{TableSpec, name};
 use crate::reason::StopReason;
-use crate::sink::account::RowAccount;
-use crate::sink::deferred::Deferred;
+use crate::sink::batch::account::RowAccount;
+use crate::sink::batch::deferred::Deferred;
+use crate::sink::batch::open_load::{OpenLoad, Writer};
+use crate::sink::batch::schedule::millis;
+use crate::sink::batch::spill::{Pieces, Spilled};
+use crate::sink::batch::throttle::Throttle;
 use crate::sink::doris::atomic::Staging;
 use crate::sink::doris::error_log::ErrorLog;
-use crate::sink::open_load::{OpenLoad, Writer};
-use crate::sink::schedule::millis;
-use crate::sink::spill::{Pieces, Spilled};
-use crate::sink::throttle::Throttle;
 use crate::topology::Topology;
 
 impl TableSpec {

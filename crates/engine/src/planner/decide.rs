@@ -16,7 +16,7 @@ use crate::reason::StopReason;
 use crate::schema::hidden::is_among;
 use crate::sink::doris::observed::Observed;
 use crate::sink::mapping::excluded_there;
-use crate::sink::partition;
+use crate::sink::mapping::partition;
 
 /// What happens to the Doris table of a new target.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -9,7 +9,7 @@ use crate::config::{Config, NameCase};
 use crate::schema::catalog::Catalog;
 use crate::schema::hidden::{is_among, renamed_after};
 use crate::schema::lineage::{Ancestry, Lineage};
-use crate::sink::partition::is_dated;
+use crate::sink::mapping::partition::is_dated;
 
 type Settings<'c> = (&'c Config, NameCase);
 

@@ -18,7 +18,7 @@ use crate::schema::ident::QualifiedName;
 use crate::schema::shape::{Formula, Origin};
 use crate::sink::evolve::plan::Read;
 use crate::sink::evolve::reshape::{self, Form, FormColumn, Recipe, Reshape, Situation};
-use crate::sink::values::is_timestamp;
+use crate::sink::mapping::values::is_timestamp;
 
 /// A target whose shape has changed.
 pub(crate) struct Reshaped {

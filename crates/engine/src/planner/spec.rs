@@ -21,10 +21,10 @@ use crate::schema::hidden::{self, Unseen};
 use crate::schema::ident::QualifiedName;
 use crate::schema::shape::{self, Shape, SourceTable};
 use crate::schema::versioned;
-use crate::sink::layout::ColumnNames;
 use crate::sink::mapping::RowMapping;
-use crate::sink::partition::{self, Partitioning};
-use crate::sink::values;
+use crate::sink::mapping::layout::ColumnNames;
+use crate::sink::mapping::partition::{self, Partitioning};
+use crate::sink::mapping::values;
 use crate::snapshot::pool::TableReader;
 use crate::snapshot::sql::TableSql;
 

@@ -9,8 +9,8 @@ use rustix::fs::{Access, access, statvfs};
 use crate::checkpoint::StoredState;
 use crate::config::{Config, Jsonl, Sink, state_dir};
 use crate::error::RESYNC_HINT;
-use crate::sink::bulk::Bulk;
-use crate::sink::spill::SpillFile;
+use crate::sink::batch::bulk::Bulk;
+use crate::sink::batch::spill::SpillFile;
 
 /// Checks that the state directory is writable. `dir` is absolute and need not exist.
 pub(super) fn state_directory(dir: &Path) -> Result<(), String> {

@@ -12,7 +12,7 @@ use crate::schema::ident::{quoted, text_literal};
 use crate::schema::lock_wait;
 use crate::sink::doris::tablets::{DEFAULT_LIMIT, is_near};
 use crate::sink::mapping::RowMapping;
-use crate::sink::periods::retention_count;
+use crate::sink::mapping::periods::retention_count;
 
 /// Warns about tables whose date range needs nearly as many partitions as Doris allows. A table is checked only if the
 /// partition column is the first column of an index.

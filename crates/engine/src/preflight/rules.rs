@@ -7,7 +7,7 @@ use crate::preflight::Findings;
 use crate::schema::catalog::{Catalog, CatalogTable, doubt};
 use crate::schema::default::ColumnDefault;
 use crate::schema::hidden::{self, is_among};
-use crate::sink::values::is_timestamp;
+use crate::sink::mapping::values::is_timestamp;
 
 pub(super) fn check(config: &Config, catalog: &Catalog, found: &mut Findings) {
     // The catalog indexes of the tables whose `exclude` comes from an earlier section.

@@ -11,7 +11,7 @@ use crate::schema::catalog::{Catalog, CatalogTable};
 use crate::schema::hidden::{self, is_among};
 use crate::schema::shape::{self, Origin, Shape, SourceTable};
 use crate::sink::mapping::RowMapping;
-use crate::sink::values;
+use crate::sink::mapping::values;
 
 const OLD_HASH: &str = "hashes its argument as earlier releases computed it, which differs from MySQL for some values. Set \
     sink.hash_version = 2 to correct that; it changes those hashes";

@@ -34,7 +34,7 @@ pub(super) async fn check(
         let sources = match shards.as_slice() {
             [_, .., last] => format!(
                 "{} shards, {} to {}",
-                count(crate::sink::account::count(shards.len())),
+                count(crate::sink::batch::account::count(shards.len())),
                 source(first),
                 source(last)
             ),

@@ -9,7 +9,7 @@ use super::Findings;
 use super::settings::Facts;
 use crate::config::{Config, Sink};
 use crate::schema::catalog::{Catalog, CatalogTable};
-use crate::sink::values::is_timestamp;
+use crate::sink::mapping::values::is_timestamp;
 use crate::text::{plural, some_of};
 
 pub(super) fn check(config: &Config, catalog: &Catalog, found: &mut Findings) {

@@ -4,7 +4,7 @@ use std::io::Write as _;
 
 use crate::error::RunError;
 use crate::reason::StopReason;
-use crate::sink::account::count;
+use crate::sink::batch::account::count;
 
 /// The buffer capacity that is kept between writes.
 const LINES: usize = 1 << 20;

@@ -1,30 +1,13 @@
 //! The sink drivers. Loads and commits run concurrently with the main loop, and report their results to it.
 
-pub(crate) mod account;
-pub(crate) mod batcher;
-pub(crate) mod bulk;
-pub(crate) mod deferred;
+pub(crate) mod batch;
 pub(crate) mod doris;
-pub(crate) mod encoder_job;
-pub(crate) mod encoder_pool;
 pub(crate) mod event;
 pub(crate) mod evolve;
 mod jsonl;
-pub(crate) mod layout;
 pub(crate) mod mapping;
-pub(crate) mod open_load;
-pub(crate) mod partition;
-pub(crate) mod periods;
 pub(crate) mod removal;
-pub(crate) mod schedule;
-pub(crate) mod sequence;
-pub(crate) mod shaper;
 pub(crate) mod shards;
-pub(crate) mod shared_load;
-pub(crate) mod spill;
-mod targets;
-pub(crate) mod throttle;
-pub(crate) mod values;
 pub(crate) mod verify;
 
 use millstream_doris_sink::client::{LoadBody, NameSum};
@@ -43,8 +26,8 @@ pub(crate) use jsonl::JsonlSink;
 use crate::delivery::{CommitPermit, LoadId, TargetNo};
 use crate::error::RunError;
 use crate::status::Time;
+use batch::open_load::{OpenLoad, Upload};
 use doris::atomic::Group;
-use open_load::{OpenLoad, Upload};
 
 /// Where rows go.
 #[allow(clippy::large_enum_variant, reason = "a run has one")]

@@ -7,7 +7,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::checkpoint::remote::Lease;
-use crate::sink::schedule::millis;
+use crate::sink::batch::schedule::millis;
 use crate::standby::{Member, blocking};
 use crate::status::{Board, Overview, Ownership, Phase, Role, Side, Time};
 

@@ -10,7 +10,7 @@ use crate::checkpoint::remote::{Lease, Seen};
 use crate::control::stored_tables;
 use crate::error::RunError;
 use crate::reason::StopReason;
-use crate::sink::schedule::millis;
+use crate::sink::batch::schedule::millis;
 use crate::standby::offline::{check, fits};
 use crate::standby::roster::Offer;
 use crate::standby::{Member, blocking};

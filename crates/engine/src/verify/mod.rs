@@ -40,7 +40,7 @@ use crate::dispatch::verify::LANES;
 use crate::dispatch::verify::Lane;
 use crate::error::RunError;
 use crate::schema::ident::QualifiedName;
-use crate::sink::open_load::{OpenLoad, Upload, rows_name};
+use crate::sink::batch::open_load::{OpenLoad, Upload, rows_name};
 use append::JournalWriter;
 use link::{Call, Link, Loads, Setup, Stream};
 use report::Summary;

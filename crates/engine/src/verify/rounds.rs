@@ -19,7 +19,7 @@ use crate::dispatch::verify::Lane;
 use crate::error::RunError;
 use crate::reason::StopReason;
 use crate::schema::ident::QualifiedName;
-use crate::sink::open_load::OpenLoad;
+use crate::sink::batch::open_load::OpenLoad;
 use crate::status::delay::Retrying;
 use crate::topology::{Cause, Failure};
 use crate::verify::context::Context;

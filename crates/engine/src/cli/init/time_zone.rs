@@ -5,7 +5,7 @@ use millstream_wire::{Connection, Error};
 
 use super::draft::{comment, string};
 use crate::schema::catalog::CatalogTable;
-use crate::sink::values::is_timestamp;
+use crate::sink::mapping::values::is_timestamp;
 
 /// The time zones to try for a server with `time_zone = SYSTEM` whose UTC offset varies. Such a server reports its zone
 /// only as an ambiguous abbreviation.

@@ -5,7 +5,7 @@ use millstream_doris_sink::jsonl::EventEncoder;
 
 use super::*;
 use crate::key::{Collations, KeyCodec};
-use crate::sink::batcher::accounting::Leak;
+use crate::sink::batch::batcher::accounting::Leak;
 use crate::snapshot::sql::TableSql;
 
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -17,7 +17,7 @@ use super::budget::Budget;
 use crate::checkpoint::parking::Floor;
 use crate::delivery::EpochRecord;
 use crate::error::RunError;
-use crate::sink::open_load::OpenLoad;
+use crate::sink::batch::open_load::OpenLoad;
 use crate::status::Time;
 
 /// The waiting rows of a table can become one load, and Doris 2.1 accepts at most 10 GiB by default.

@@ -18,7 +18,7 @@ use crate::pipeline::driver::read_failures::explain;
 use crate::pipeline::driver::report::read_failed;
 use crate::reason::StopReason;
 use crate::schema::ident::QualifiedName;
-use crate::sink::spill::lost;
+use crate::sink::batch::spill::lost;
 use crate::snapshot::full_scan::{FullScanEvent, FullScanReader, Piece, Quota};
 use crate::snapshot::pool::Failure;
 use crate::snapshot::rate_limit::Reads;

@@ -8,7 +8,7 @@ use crate::delivery::TargetNo;
 use crate::error::RunError;
 use crate::pipeline::driver::Driver;
 use crate::reason::StopReason;
-use crate::sink::open_load::{OpenLoad, Writer};
+use crate::sink::batch::open_load::{OpenLoad, Writer};
 use crate::sink::{Changed, Sink, TableRole, Watched};
 use std::collections::BTreeSet;
 

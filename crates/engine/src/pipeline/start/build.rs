@@ -14,7 +14,7 @@ use crate::pipeline::start::offset::Offset;
 use crate::pipeline::start::survey::Survey;
 use crate::pipeline::start::{RetryState, lines};
 use crate::planner::StartPlan;
-use crate::sink::bulk::Bulk;
+use crate::sink::batch::bulk::Bulk;
 use crate::sink::doris::error_log::ErrorLog;
 use crate::sink::doris::freshness::FreshnessTable;
 use crate::source::identity::{SourceFacts, prints_plain_doubles, unavailable, unread};
@@ -39,7 +39,7 @@ use crate::pipeline::driver::{Driver, Inherited, Limits, Parts, StopCondition, c
 use crate::pipeline::session::RunContext;
 use crate::reason::StopReason;
 use crate::schema::ident::QualifiedName;
-use crate::sink::batcher::Batcher;
+use crate::sink::batch::batcher::Batcher;
 use crate::sink::doris::takeover::Marks;
 use crate::sink::{self, CommitStrategy, DorisSink, JsonlSink, Sink};
 use crate::snapshot::dialect::ChunkReadMode;

@@ -48,8 +48,8 @@ use crate::pipeline::RunOptions;
 use crate::pipeline::driver::{Ended, StopCondition};
 use crate::pipeline::session::RunContext;
 use crate::reason::StopReason;
+use crate::sink::batch::throttle::Throttles;
 use crate::sink::doris::takeover::Hold;
-use crate::sink::throttle::Throttles;
 use crate::source::failover::Hosts;
 
 /// The state that is carried across pipeline restarts within a run.

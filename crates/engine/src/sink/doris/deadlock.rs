@@ -13,8 +13,8 @@ use tokio::time::Instant;
 
 use super::{CommitStrategy, DorisSink};
 use crate::delivery::LoadId;
+use crate::sink::batch::open_load::OpenLoad;
 use crate::sink::event::{Deadlock, SinkEvent};
-use crate::sink::open_load::OpenLoad;
 
 const INTERVAL: Duration = Duration::from_secs(2);
 

@@ -2,9 +2,9 @@
 //! reloaded.
 
 use crate::delivery::{Delivery, LoadId, TargetNo};
+use crate::sink::batch::open_load::{OpenLoad, Upload};
 use crate::sink::doris::{CommitStrategy, DorisSink, TableRole};
 use crate::sink::event::SinkEvent;
-use crate::sink::open_load::{OpenLoad, Upload};
 
 impl DorisSink {
     /// Aborts a target's `open` transactions, and those of its uploads when they return. A shared load continues while it

@@ -23,7 +23,7 @@ use crate::delivery::LoadId;
 use crate::error::{RunError, chain};
 use crate::schema::ident::QualifiedName;
 use crate::sink::event::Failed;
-use crate::sink::shaper::now;
+use crate::sink::mapping::shaper::now;
 
 const TABLE: SideTable<9> = SideTable {
     name: "ms_errors",

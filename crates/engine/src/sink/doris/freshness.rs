@@ -11,7 +11,7 @@ use millstream_doris_sink::{DorisClient, SinkError};
 use super::side_table::{SideTable, datetime};
 use super::txn::visible;
 use crate::error::chain;
-use crate::sink::shaper::now;
+use crate::sink::mapping::shaper::now;
 
 const TABLE: SideTable<4> = SideTable {
     name: "ms_freshness",

@@ -15,13 +15,13 @@ use crate::delivery::{LoadId, LoadRecord};
 use crate::error::RunError;
 use crate::failpoint::{Point, Subject};
 use crate::reason::StopReason;
+use crate::sink::batch::open_load::{OpenLoad, Upload};
 use crate::sink::doris::atomic::Staging;
 use crate::sink::doris::load_log::{Head, LoadLog};
 use crate::sink::doris::retry::retry_logger;
 use crate::sink::doris::txn::visible;
 use crate::sink::doris::{CommitStrategy, DorisSink};
 use crate::sink::event::{Failed, SinkEvent, Uploaded};
-use crate::sink::open_load::{OpenLoad, Upload};
 
 /// The maximum number of attempts for a load that Doris rejects with an error specific to its rows or table.
 const TABLE_TRIES: u32 = 3;

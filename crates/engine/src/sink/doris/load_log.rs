@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use crate::checkpoint::remote::Lease;
 use crate::checkpoint::{FileBackend, StoreError};
 use crate::config::state_dir::LOADS;
-use crate::sink::spill::Pieces;
+use crate::sink::batch::spill::Pieces;
 
 /// In the object store, a larger file is stored in parts, so that it is never in memory as a whole.
 const MAX_OBJECT: u64 = 32 << 20;

@@ -16,8 +16,8 @@ use tokio::time::{Instant, timeout};
 
 use crate::delivery::TargetNo;
 use crate::error::chain;
+use crate::sink::batch::schedule::{SLOW_PUBLISH, millis};
 use crate::sink::doris::txn::AT_ONCE;
-use crate::sink::schedule::{SLOW_PUBLISH, millis};
 use crate::status::Time;
 
 /// The polling interval for the status of loads (`ROUND`), and the longest time without any query to Doris (`IDLE`).

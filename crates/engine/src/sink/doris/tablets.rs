@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 use crate::delivery::TargetNo;
 use crate::schema::ident::QualifiedName;
-use crate::sink::open_load::OpenLoad;
+use crate::sink::batch::open_load::OpenLoad;
 use crate::text::advice::argument;
 
 /// Doris' default of `max_auto_partition_num`.

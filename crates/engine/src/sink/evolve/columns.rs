@@ -13,7 +13,7 @@ use crate::config::Drops;
 use crate::schema::ddl::Evolution;
 use crate::schema::hidden::is_among;
 use crate::sink::mapping::RowMapping;
-use crate::sink::values::is_timestamp;
+use crate::sink::mapping::values::is_timestamp;
 
 /// The prefix of temporary column names, used when columns swap names.
 pub(crate) const SWAPPED: &str = "_ms_swap_";

@@ -7,7 +7,7 @@ use crate::schema::ddl::Evolution;
 use crate::schema::shape::Formula;
 use crate::schema::shape::{Origin, Shape};
 use crate::sink::mapping::RowMapping;
-use crate::sink::shaper::now;
+use crate::sink::mapping::shaper::now;
 
 /// Returns the computed columns of `new`, each as its ordinal in `new` and, if it existed, its ordinal in `old`.
 pub(super) fn computed([old, new]: [&RowMapping; 2], was: &[Option<usize>]) -> Vec<(usize, Option<usize>)> {

@@ -14,8 +14,8 @@ use tokio::task::JoinHandle;
 
 use crate::delivery::{EpochRecord, LoadId, TableMode, TargetNo};
 use crate::dispatch::Dispatcher;
-use crate::sink::open_load::{OpenLoad, Upload, Writer};
-use crate::sink::spill::Sums;
+use crate::sink::batch::open_load::{OpenLoad, Upload, Writer};
+use crate::sink::batch::spill::Sums;
 use crate::verify::append::journal::{JournalReader, Line, Shape};
 use crate::verify::append::sum;
 use crate::verify::files;

@@ -13,8 +13,8 @@ use crate::dispatch::BufferedRow;
 use crate::dispatch::verify::Lane;
 use crate::dispatch::verify::Tapped;
 use crate::sink::doris::empty::{delete_key, sweep_key};
+use crate::sink::mapping::shaper::now;
 use crate::sink::removal::{Archive, FullPermit, Reason, grant};
-use crate::sink::shaper::now;
 use crate::verify::context::Context;
 use crate::verify::link::Halt;
 use crate::verify::proof::{

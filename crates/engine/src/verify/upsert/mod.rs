@@ -21,7 +21,7 @@ use crate::cascades::Work;
 use crate::config::SnapshotMode;
 use crate::dispatch::verify::Lane;
 use crate::schema::shape::DELETED_AT;
-use crate::sink::periods::Retention;
+use crate::sink::mapping::periods::Retention;
 use crate::snapshot::pool::TableReader;
 use crate::verify::context::{Context, Described};
 use crate::verify::link::{Halt, Setup};

@@ -14,7 +14,7 @@ use crate::error::RunError;
 use crate::key::KeyValue;
 use crate::schema::shape::{Origin, Shape};
 use crate::sink::mapping::SHAPED;
-use crate::sink::shaper::{ShapedRow, Shaper};
+use crate::sink::mapping::shaper::{ShapedRow, Shaper};
 
 type Values<'v> = Vec<(usize, ColumnValue<'v>)>;
 

@@ -7,10 +7,10 @@ use futures_util::FutureExt as _;
 use super::source::Change;
 use super::world::{Checked, World};
 use crate::delivery::{EpochRecord, Step, TargetNo, TxnFact};
-use crate::sink::open_load::{OpenLoad, Upload};
-use crate::sink::schedule::Schedule;
-use crate::sink::shared_load::Sharing;
-use crate::sink::throttle::Close;
+use crate::sink::batch::open_load::{OpenLoad, Upload};
+use crate::sink::batch::schedule::Schedule;
+use crate::sink::batch::shared_load::Sharing;
+use crate::sink::batch::throttle::Close;
 
 fn rows_of(upload: &Upload) -> Checked<Vec<(TargetNo, Change)>> {
     #[derive(serde::Deserialize)]

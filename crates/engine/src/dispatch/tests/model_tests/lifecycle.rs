@@ -14,7 +14,7 @@ use crate::key::{Collations, KeyCodec};
 use crate::reason::StopReason;
 use crate::schema::hidden::Unseen;
 use crate::schema::ident::QualifiedName;
-use crate::sink::open_load::OpenLoad;
+use crate::sink::batch::open_load::OpenLoad;
 use crate::snapshot::pool::TableReader;
 use crate::snapshot::sql::TableSql;
 use crate::topology::{AllCommitted, Cause, Failure, Outcome, TableAction, TableEvent, TargetPlan};

@@ -18,7 +18,7 @@ use crate::dispatch::{Dispatcher, Wanted, Xa};
 use crate::key::weight_cache::Weights;
 use crate::merge::{Merge, RecentXaDecisions, Rules, XaTracker};
 use crate::schema::ident::QualifiedName;
-use crate::sink::batcher::Batcher;
+use crate::sink::batch::batcher::Batcher;
 use crate::topology::tests::apply_at;
 use crate::topology::{Policy, TableEvent, Topology};
 

@@ -19,10 +19,10 @@ use crate::pipeline::masks::MaskCopier;
 use crate::pipeline::prune::Pruner;
 use crate::schema::ident::QualifiedName;
 use crate::sink::Sink;
+use crate::sink::batch::open_load::OpenLoad;
+use crate::sink::batch::schedule::{Turns, millis};
 use crate::sink::doris::claims::{History, Ledger, TableOwners, Wanted, obstacles};
 use crate::sink::evolve::run::Work;
-use crate::sink::open_load::OpenLoad;
-use crate::sink::schedule::{Turns, millis};
 use crate::topology::{Outcome, TableEvent};
 
 /// The interval between reads of `ms_claims`. It starts at `FIRST_INTERVAL` if other pipelines may be starting at the

@@ -19,8 +19,8 @@ use crate::delivery::TargetNo;
 use crate::error::{RunError, chain};
 use crate::pipeline::add_table::{PrepareError, TablePreparer};
 use crate::schema::ident::QualifiedName;
-use crate::sink::layout::ColumnNames;
-use crate::sink::open_load::Writer;
+use crate::sink::batch::open_load::Writer;
+use crate::sink::mapping::layout::ColumnNames;
 
 /// The most targets that one task handles.
 const AT_ONCE: usize = 1000;

@@ -29,9 +29,9 @@ use crate::planner::protection;
 use crate::reason::StopReason;
 use crate::schema::ddl::{Evolution, Follow, Rows};
 use crate::schema::ident::QualifiedName;
+use crate::sink::batch::open_load::{OpenLoad, Writer};
 use crate::sink::evolve::columns::Shape;
 use crate::sink::evolve::plan::{Change, Plan, Read, Standing};
-use crate::sink::open_load::{OpenLoad, Writer};
 use crate::topology::{AllCommitted, TableEvent, TargetPlan};
 
 /// A table's definition after a DDL statement.
@@ -52,7 +52,7 @@ impl Lifecycle<'_> {
         }
         let marker = Marker {
             sequence: self.dispatcher.outputs_mut().next_seq()?,
-            time: held.time().unwrap_or_else(crate::sink::shaper::now),
+            time: held.time().unwrap_or_else(crate::sink::mapping::shaper::now),
         };
         for changed in &held.tables {
             // The table's targets may have been quarantined or detached while the statement waited for earlier loads to

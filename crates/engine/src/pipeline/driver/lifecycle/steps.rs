@@ -12,9 +12,9 @@ use crate::planner::name;
 use crate::schema::ident::QualifiedName;
 use crate::schema::shape::deletion_mark;
 use crate::sink::Sink;
+use crate::sink::batch::open_load::Writer;
 use crate::sink::evolve::run::{StepResult, Work};
-use crate::sink::layout::ColumnNames;
-use crate::sink::open_load::Writer;
+use crate::sink::mapping::layout::ColumnNames;
 use crate::sink::shards::Members;
 use crate::topology::{AllCommitted, Destination, DestinationState, Outcome, TableEvent};
 use std::sync::Arc;
@@ -232,7 +232,7 @@ impl Lifecycle<'_> {
                 present_rows: notes.history_end.filter(|_| continues).map(|end| outputs.sequence().given_since(end)),
                 notes,
                 members: members(self.dispatcher, &destination.name),
-                mark: target.mapping.shape().and_then(|shape| shape.mark(crate::sink::shaper::now())),
+                mark: target.mapping.shape().and_then(|shape| shape.mark(crate::sink::mapping::shaper::now())),
                 last: self.sink.last_label(target.lane()),
                 has_leftover: topology.has_leftover(topology.source_of(no)?),
                 has_source_key: !table.schema.key.is_empty(),

@@ -8,7 +8,7 @@ use tokio::time::Instant;
 use super::progress::Progress;
 use super::{INTERVAL, NOT_CHECKED, NOT_READ, NOT_VISIBLE, Tracking, is_due};
 use crate::delivery::{TableMode, TargetNo};
-use crate::sink::open_load::OpenLoad;
+use crate::sink::batch::open_load::OpenLoad;
 use crate::status::Time;
 use crate::status::delay::Retrying;
 use crate::status::verdict::{Activity, Evidence, ReadsWait, TargetName};

@@ -1,4 +1,4 @@
-//! Keeps each target's [`RowAccount`](crate::sink::account::RowAccount), and checks it before a checkpoint.
+//! Keeps each target's [`RowAccount`](crate::sink::batch::account::RowAccount), and checks it before a checkpoint.
 
 use super::Batcher;
 use crate::error::RunError;

@@ -8,9 +8,9 @@ use super::{Batcher, large, place};
 use crate::delivery::{Delivery, sink_mode};
 use crate::error::RunError;
 use crate::reason::StopReason;
-use crate::sink::deferred::MEMORY_LIMIT;
-use crate::sink::open_load::Writer;
-use crate::sink::spill::lost;
+use crate::sink::batch::deferred::MEMORY_LIMIT;
+use crate::sink::batch::open_load::Writer;
+use crate::sink::batch::spill::lost;
 use crate::topology::{Cause, Failure};
 
 impl Batcher {

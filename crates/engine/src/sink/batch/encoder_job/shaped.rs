@@ -13,7 +13,7 @@ use millstream_doris_sink::{Mode, Op, RowEncoder, RowMeta};
 use super::{Image, Written};
 use crate::delivery::TxnId;
 use crate::schema::shape::{Origin, Shape};
-use crate::sink::shaper::{ShapeError, Shaped, Shaper, SourceChange, Write};
+use crate::sink::mapping::shaper::{ShapeError, Shaped, Shaper, SourceChange, Write};
 
 /// How the images of one version of a table are shaped for one target.
 #[derive(Debug)]

@@ -8,8 +8,8 @@ use millstream_doris_sink::{Op, RowMeta};
 use super::{Batcher, place};
 use crate::error::RunError;
 use crate::reason::StopReason;
-use crate::sink::open_load::{OpenLoad, Writer};
-use crate::sink::spill::lost;
+use crate::sink::batch::open_load::{OpenLoad, Writer};
+use crate::sink::batch::spill::lost;
 
 /// For rows of at least this size, the batch reserves capacity in advance.
 const LARGE_ROW: usize = 256 << 10;

@@ -8,8 +8,8 @@ use millstream_doris_sink::client::LoadBody;
 use millstream_doris_sink::{Batch, Op};
 
 use crate::delivery::{TableMode, sink_mode};
-use crate::sink::account::count;
-use crate::sink::spill::{MOST_ROWS, SpillFile, Spilled};
+use crate::sink::batch::account::count;
+use crate::sink::batch::spill::{MOST_ROWS, SpillFile, Spilled};
 
 /// The most deferred bytes of a target in memory. The excess is spilled.
 pub(crate) const MEMORY_LIMIT: usize = 1 << 20;

@@ -13,7 +13,7 @@ use millstream_binlog::{RowLayout, TableSchema};
 use millstream_doris_sink::{ImageEncoder, RowEncoder};
 use tokio::runtime::{Handle, RuntimeFlavor};
 
-use crate::sink::encoder_job::{Change, FEW_TARGETS, Job, ShapePlan, Shaping, Written};
+use crate::sink::batch::encoder_job::{Change, FEW_TARGETS, Job, ShapePlan, Shaping, Written};
 use crate::sink::mapping::RowMapping;
 
 /// The size of row images at which a job is handed to another thread.
@@ -385,7 +385,7 @@ mod tests {
 
     use super::*;
     use crate::delivery::TxnId;
-    use crate::sink::encoder_job::Origin;
+    use crate::sink::batch::encoder_job::Origin;
 
     const UPDATE: u8 = 31;
 

@@ -11,12 +11,12 @@ use crate::delivery::{LoadId, TableMode, TargetNo, TargetState, sink_mode};
 use crate::error::{REBUILD_HINT, RunError};
 use crate::merge::{DeferPolicy, GroupId};
 use crate::reason::StopReason;
-use crate::sink::account::{RowAccount, count};
-use crate::sink::deferred::Deferred;
+use crate::sink::batch::account::{RowAccount, count};
+use crate::sink::batch::deferred::Deferred;
+use crate::sink::batch::spill::{Pieces, Spilled, Sums, lost};
+use crate::sink::batch::throttle::Throttle;
 use crate::sink::doris::atomic::Staging;
 use crate::sink::mapping::RowMapping;
-use crate::sink::spill::{Pieces, Spilled, Sums, lost};
-use crate::sink::throttle::Throttle;
 use crate::topology::Gate;
 
 /// A load on its way to the sink.
@@ -73,9 +73,9 @@ pub(crate) struct Shared {
 pub(crate) struct Part {
     pub(crate) id: LoadId,
     /// The label that the shared load uses if this is its first part.
-    pub(super) label: Label,
-    pub(super) bytes: u64,
-    pub(super) rows: u64,
+    pub(in crate::sink) label: Label,
+    pub(in crate::sink) bytes: u64,
+    pub(in crate::sink) rows: u64,
 }
 
 /// See [`OpenLoad::rows_name`].
@@ -88,7 +88,7 @@ pub(crate) fn rows_name((database, table): (&str, &str), shard: Option<&str>) ->
 pub(crate) enum Writer {
     /// Rows for Stream Load.
     Doris { encoder: RowEncoder, batch: Batch, plan: Arc<TargetTable> },
-    /// Change events, all tables in one buffer ([`Batcher::lines`](crate::sink::batcher::Batcher::lines)).
+    /// Change events, all tables in one buffer ([`Batcher::lines`](crate::sink::batch::batcher::Batcher::lines)).
     Jsonl { encoder: Box<EventEncoder> },
 }
 
@@ -146,7 +146,7 @@ pub(crate) struct OpenLoad {
     /// Whether a load of the current epoch may insert new keys, which a partial update in another load would not find.
     pub(crate) created: bool,
     /// Whether the batch holds full table scan rows, whose sequence numbers are below those of changes
-    /// ([`Sequence::next_snapshot_seq`](crate::sink::sequence::Sequence::next_snapshot_seq)).
+    /// ([`Sequence::next_snapshot_seq`](crate::sink::batch::sequence::Sequence::next_snapshot_seq)).
     ///
     /// No load holds both kinds, because recovery identifies a load by its sequence range.
     pub(crate) has_scan_rows: bool,

@@ -7,7 +7,7 @@ use millstream_binlog::Timestamp;
 use millstream_doris_sink::layout::{Period, TableLayout};
 use millstream_doris_sink::{Batch, Format, RowEncoder, TargetTable};
 
-use super::mapping::RowMapping;
+use super::RowMapping;
 use crate::delivery::TargetNo;
 use crate::expr;
 

@@ -16,7 +16,7 @@ use millstream_doris_sink::{EncodeError, ImageEncoder, Lines, Op, RowMeta};
 pub(crate) use self::shaped::{ShapePlan, Shaping};
 use crate::delivery::TxnId;
 use crate::schema::versioned;
-use crate::sink::shaper::Shaper;
+use crate::sink::mapping::shaper::Shaper;
 
 /// Bytes that an event of a [`BinlogStream`](millstream_wire::BinlogStream) keeps alive.
 const READ_BUFFER: usize = 256 * 1024;

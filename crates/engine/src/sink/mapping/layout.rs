@@ -5,7 +5,7 @@ use millstream_doris_sink::TargetTable;
 use millstream_doris_sink::layout::{Comments, TableLayout};
 use millstream_doris_sink::table::Source;
 
-use super::mapping::RowMapping;
+use super::RowMapping;
 use crate::schema::annotations::Annotation;
 
 /// A table is sized for this multiple of its source's present size, because it cannot get more buckets later.

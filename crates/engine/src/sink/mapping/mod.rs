@@ -1,6 +1,12 @@
 //! Maps the rows of a source table to the rows of its targets. Every row passes through this module, whichever path it
 //! takes into a load.
 
+pub(crate) mod layout;
+pub(crate) mod partition;
+pub(crate) mod periods;
+pub(crate) mod shaper;
+pub(crate) mod values;
+
 use std::sync::Arc;
 
 use millstream_binlog::{ColumnValue, TableSchema};
@@ -10,7 +16,7 @@ use millstream_doris_sink::table::FoundTable;
 
 use crate::schema::shape::{Origin, Shape};
 
-/// An offset added to the column ordinals in a [`Shaper`](super::shaper::Shaper)'s output, to distinguish it from a
+/// An offset added to the column ordinals in a [`Shaper`](shaper::Shaper)'s output, to distinguish it from a
 /// source row.
 ///
 /// A source row that bypasses the shaper therefore lacks the computed columns, and never exposes a masked column.
@@ -120,7 +126,7 @@ impl RowMapping {
         self.shape.as_ref()
     }
 
-    /// The shape, if source rows must pass through a [`Shaper`](super::shaper::Shaper) before [`apply`](Self::apply).
+    /// The shape, if source rows must pass through a [`Shaper`](shaper::Shaper) before [`apply`](Self::apply).
     #[inline]
     pub(crate) fn for_shaper(&self) -> Option<&Arc<Shape>> {
         self.shape.as_ref().filter(|_| self.needs_shaper)

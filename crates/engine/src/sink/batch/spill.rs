@@ -19,7 +19,7 @@ use rustc_hash::FxHashMap;
 
 use crate::error::RunError;
 use crate::reason::StopReason;
-use crate::sink::account::count;
+use crate::sink::batch::account::count;
 
 /// The error for a failed spill file operation.
 pub(crate) fn lost(e: io::Error) -> RunError {

@@ -1,11 +1,11 @@
-//! Applies [bulk mode](crate::sink::bulk) to the targets' batches.
+//! Applies [bulk mode](crate::sink::batch::bulk) to the targets' batches.
 
 use std::collections::BTreeMap;
 
 use super::Batcher;
 use crate::delivery::TargetNo;
-use crate::sink::bulk::Collected;
-use crate::sink::open_load::OpenLoad;
+use crate::sink::batch::bulk::Collected;
+use crate::sink::batch::open_load::OpenLoad;
 
 impl OpenLoad {
     /// Whether the target can use bulk loads. Partial rows cannot be spilled, and full table scans and atomic databases

@@ -9,8 +9,8 @@ use crate::delivery::{Delivery, LoadEnd, Sealed, TargetOffset, sink_mode};
 use crate::error::RunError;
 use crate::key::KeyRange;
 use crate::reason::StopReason;
-use crate::sink::open_load::{OpenLoad, Upload, Writer};
-use crate::sink::spill::{MOST_ROWS, Sums, grows_when_sealed, lost, replaced_in};
+use crate::sink::batch::open_load::{OpenLoad, Upload, Writer};
+use crate::sink::batch::spill::{MOST_ROWS, Sums, grows_when_sealed, lost, replaced_in};
 
 /// A load sealed from a batch.
 struct Cut {

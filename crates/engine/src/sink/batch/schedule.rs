@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, VecDeque};
 use rustc_hash::FxHashMap;
 
 use crate::delivery::TargetNo;
-use crate::sink::throttle::Close;
+use crate::sink::batch::throttle::Close;
 
 /// The upper and lower bound of the limit on loads per database and epoch. A large transaction may exceed it. Doris 2.1 allows 1,000
 /// running transactions per database, and two epochs are in flight at a time.
@@ -225,7 +225,7 @@ impl Schedule {
 #[allow(clippy::arithmetic_side_effects, reason = "an overflow in a test is a failure")]
 mod tests {
     use super::*;
-    use crate::sink::throttle::Throttle;
+    use crate::sink::batch::throttle::Throttle;
 
     /// Simulates busy tables for 20 minutes. Returns the loads per minute and the longest interval between loads of one table.
     fn busy(tables: u32, interval: u64, tick: u64) -> (u64, u64) {

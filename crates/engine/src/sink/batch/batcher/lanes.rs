@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use super::Batcher;
 use crate::delivery::TargetNo;
-use crate::sink::open_load::OpenLoad;
-use crate::sink::spill::SpillFile;
-use crate::sink::throttle::Throttle;
+use crate::sink::batch::open_load::OpenLoad;
+use crate::sink::batch::spill::SpillFile;
+use crate::sink::batch::throttle::Throttle;
 
 #[derive(Default)]
 pub(super) struct Lanes {

@@ -10,9 +10,9 @@ use crate::delivery::TxnId;
 use crate::error::RunError;
 use crate::expr::Fault;
 use crate::reason::StopReason;
-use crate::sink::encoder_job::Shaping;
-use crate::sink::open_load::Writer;
-use crate::sink::shaper::{ShapeError, ShapedRow, SourceChange};
+use crate::sink::batch::encoder_job::Shaping;
+use crate::sink::batch::open_load::Writer;
+use crate::sink::mapping::shaper::{ShapeError, ShapedRow, SourceChange};
 use crate::topology::{Cause, Failure};
 
 /// Options for writing a change to a target that has a shape.

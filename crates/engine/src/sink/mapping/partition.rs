@@ -8,7 +8,7 @@ use millstream_doris_sink::table::{FoundTable, Model, Partitions, Source};
 use millstream_doris_sink::types::doris_type;
 use millstream_doris_sink::{Mode, TargetTable};
 
-use super::mapping::RowMapping;
+use super::RowMapping;
 use crate::checkpoint::TableNotes;
 use crate::config::{Config, NameCase, Partition};
 use crate::schema::hidden::is_among;

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use rustc_hash::FxHashMap;
 
 use crate::delivery::TargetNo;
-use crate::sink::open_load::OpenLoad;
+use crate::sink::batch::open_load::OpenLoad;
 use crate::slots::Slots;
 
 /// All targets of a run. A target becomes active when it is borrowed mutably, and stays so until it is found

@@ -1,0 +1,15 @@
+//! Encodes rows into batches, and decides when and how each batch becomes a load. `batcher` is the entry point.
+
+pub(crate) mod account;
+pub(crate) mod batcher;
+pub(crate) mod bulk;
+pub(crate) mod deferred;
+pub(crate) mod encoder_job;
+pub(crate) mod encoder_pool;
+pub(crate) mod open_load;
+pub(crate) mod schedule;
+pub(crate) mod sequence;
+pub(crate) mod shared_load;
+pub(crate) mod spill;
+mod targets;
+pub(crate) mod throttle;
