@@ -99,9 +99,14 @@ impl AppendSweep<'_> {
         let History { mut loads, fill } = self.history()?;
         self.watch.wait_for_loads(|mark| mark.cut).await?;
         loads.sort_by_key(|load| load.seq);
-        let era = self.context.link.setup.era;
+        // Loads that were in flight are committed by now, unless a quarantine has abandoned them.
+        let mut committed = self.history()?.loads;
+        committed.retain(|load| load.committed);
+        committed.sort_by_key(|load| load.seq);
         for load in &mut loads {
-            load.committed |= load.fill == fill && era_of(load.seq.0) == era;
+            // A compaction may have merged the load with its neighbors.
+            let later = committed.get(committed.partition_point(|it| it.seq.1 < load.seq.0));
+            load.committed |= later.is_some_and(|it| it.seq.0 <= load.seq.0 && load.seq.1 <= it.seq.1);
             // A later snapshot may have had different columns.
             load.altered |= load.fill != fill;
         }
