@@ -33,7 +33,9 @@ pub(crate) async fn check(context: &Context, subject: &Arc<Subject>) -> Result<(
     let end = context.source.end_of_log().await?;
     context.progress.waits(Some(BEHIND));
     let of = Arc::clone(subject);
-    let is_current = context.link.call(move |stream, _| Ok(end.is_passed(stream, &of).then(|| of.is_current(stream))));
+    let is_current = context.link.call(move |stream, _| {
+        Ok((end.is_passed(stream, &of) && !of.is_parked(stream)).then(|| of.is_current(stream)))
+    });
     if is_current.await && context.source.catalog(&stored.schema).await? == found {
         Err(halt)
     } else {

@@ -170,6 +170,11 @@ impl Subject {
         table.is_some_and(|table| Arc::ptr_eq(&table.access, &self.table.access))
     }
 
+    /// Whether the table is behind the main cursor, and so may lack statements which that has passed.
+    pub(crate) fn is_parked(&self, stream: &Stream<'_>) -> bool {
+        stream.dispatcher.numbered(self.no).is_some_and(|target| !stream.dispatcher.follows_main(target.source))
+    }
+
     pub(crate) fn kept_up_to(&self, stream: &Stream<'_>) -> Option<i64> {
         stream.dispatcher.topology().source(&QualifiedName::of(&self.table.schema)).ok()?.notes.kept_up_to()
     }
