@@ -143,9 +143,12 @@ impl Topology {
         };
         let (name, destination, notes) = (argument(name), self.destination(no).ok(), &source.notes);
         let is_history = destination.is_some_and(|it| it.mode == crate::delivery::TableMode::Append);
+        let gap = if is_history { " No table gets the single changes since the quarantine." } else { "" };
         if destination.is_some_and(|it| it.shard.is_some()) {
             let then = if is_history { "moves its earlier history to a dated table" } else { "removes its stale rows" };
-            return format!("{first} `millstream resync -c FILE {name}`. This reads the shard again, and then {then}.");
+            return format!(
+                "{first} `millstream resync -c FILE {name}`. This reads the shard again, and then {then}.{gap}"
+            );
         }
         // Recommend truncation, which needs fewer privileges, only if Doris has rejected a rebuild and no data would be
         // lost.
@@ -159,7 +162,7 @@ impl Topology {
             let first = if notes.rebuild_refused { "Fix what Doris reports. Then run" } else { first };
             return format!(
                 "{first} `millstream resync -c FILE {name}`. This rebuilds the quarantined target from the source. If \
-                 the old table has values that the new one lacks, it is kept under a dated name."
+                 the old table has values that the new one lacks, it is kept under a dated name.{gap}"
             );
         }
         let only = if source.targets.len() > 1 { "--quarantined " } else { "" };
