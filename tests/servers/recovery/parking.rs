@@ -200,6 +200,52 @@ fn purge_during_a_replay_spares_the_other_target() {
 }
 
 #[test]
+fn verify_waits_for_the_statements_of_a_parked_table() {
+    let Some(mut rig) = on_mariadb() else { return };
+    let gate = Gate::insert(&mut rig);
+    rig.go_live();
+    rig.quarantine(&["a"]);
+    gate.stall_replay_here(&rig);
+    rig.source_sql("ALTER TABLE a ADD w INT");
+    rig.retry();
+    rig.until("the stall", || gate.remaining() == 0);
+    let mut verify = rig.spawn_command("verify $db.a");
+    rig.until("its wait or end", || verify.stderr().contains("waiting") || verify.try_wait().unwrap().is_some());
+    gate.cut_stalled();
+    let output = verify.finish(PATIENCE);
+    assert!(!output.stdout.contains("stored schema") && output.exit.code != 3, "{output:?}");
+    assert_caught_up(&rig);
+}
+
+#[test]
+fn verify_does_not_expect_the_abandoned_loads_of_a_resumed_history() {
+    for delivery in ["label", "exactly-once"] {
+        let Some(mut rig) = on_mariadb() else { return };
+        rig.sink = format!("delivery = '{delivery}'");
+        rig.go_live();
+        rig.catch_up(&[]);
+        rig.quarantine(&["a"]);
+        assert_b_continues(&rig);
+        rig.retry();
+        assert_caught_up(&rig);
+    }
+}
+
+#[test]
+fn the_only_target_resumes_after_rejected_loads_instead_of_ending_the_run() {
+    let Some(mut rig) = on_mariadb() else { return };
+    (rig.upserts, rig.tables, rig.sink) = (false, vec!["$db.a".to_owned()], "retry_quarantined = '1s'".to_owned());
+    rig.go_live();
+    rig.catch_up(&[]);
+    rig.fault("$db.a", REJECTED);
+    rig.write(&["a"]);
+    rig.logs("quarantined");
+    rig.clear_faults();
+    rig.catch_up(&[]);
+    assert_eq!(rig.query("SELECT id FROM log_$db.a").len(), 2 + 4);
+}
+
+#[test]
 fn stop_does_not_wait_for_a_parked_table() {
     let Some(rig) = on_mariadb() else { return };
     let engine = rig.start();

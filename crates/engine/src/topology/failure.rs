@@ -103,7 +103,9 @@ impl Topology {
         if self.destination(no)?.is_quarantined() || is_of_new_table && self.keep_history(no, &failure.text)? {
             return Ok(());
         }
-        if !self.may_quarantine(&[no], failure.cause) {
+        // Even the last target need not stop the run if it comes back by itself.
+        let cause = if self.resumes_by_itself(no, failure, context)? { Cause::Rejection } else { failure.cause };
+        if !self.may_quarantine(&[no], cause) {
             let advice = if self.started {
                 String::new()
             } else {

@@ -1,9 +1,9 @@
 //! Stores the positions from which quarantined targets can resume, and parks their tables there when they do.
 
-use super::{CaptureState, Context, DestinationState, Failure, Topology};
+use super::{Context, DestinationState, Failure, Topology};
 use crate::checkpoint::RetryPhase;
 use crate::checkpoint::parking::Parking;
-use crate::checkpoint::resume::Stop;
+use crate::checkpoint::resume::{ResumePoint, Stop};
 use crate::checkpoint::{Step, TableUpdate};
 use crate::delivery::TableMode;
 use crate::delivery::{TargetNo, TargetState};
@@ -55,15 +55,15 @@ impl Topology {
         self.resumable(no).is_some_and(|stop| self.policy.retries || stop.slice.is_some())
     }
 
-    /// Records the resume point of a target that is about to be quarantined.
-    pub(super) fn note_stop(&mut self, no: TargetNo, failure: &Failure, context: &Context<'_>) -> Result<(), RunError> {
-        let (name, destination, point) =
-            (self.source_of(no)?.clone(), self.destination(no)?, (context.resume_point)(no));
-        let source = self.source(&name)?;
-        // A pending comparison with the source will skip this target, so request another one when it resumes.
-        let missed_cascades = source.notes.unchecked.is_some();
-        let is_scanned = matches!(source.state, CaptureState::Captured { whole: true, .. });
-        let obstacle = match (&point, failure.why) {
+    /// Why a target that fails now could not resume from the binlog.
+    fn obstacle(
+        &self,
+        no: TargetNo,
+        failure: &Failure,
+        point: Option<&ResumePoint>,
+    ) -> Result<Option<&'static str>, RunError> {
+        let (destination, is_scanned) = (self.destination(no)?, self.source(self.source_of(no)?)?.is_scanned());
+        Ok(match (point, failure.why) {
             (_, StopReason::TargetChanged) => Some("its table or one of its columns was changed or dropped"),
             (_, StopReason::LogPurged) => Some("the source no longer has those binlogs"),
             (_, why) if !matches!(why, StopReason::LoadRefused | StopReason::ValueRefused) => {
@@ -75,7 +75,28 @@ impl Topology {
             }
             (Some(_), _) if !destination.is_atomic(&self.policy) => None,
             _ => Some("its exact position is not known"),
-        };
+        })
+    }
+
+    /// Whether a target that fails now would resume without a person.
+    pub(super) fn resumes_by_itself(
+        &self,
+        no: TargetNo,
+        failure: &Failure,
+        context: &Context<'_>,
+    ) -> Result<bool, RunError> {
+        Ok(failure.why == StopReason::LoadRefused
+            && self.policy.first_retry.is_some()
+            && self.obstacle(no, failure, (context.resume_point)(no).as_ref())?.is_none())
+    }
+
+    /// Records the resume point of a target that is about to be quarantined.
+    pub(super) fn note_stop(&mut self, no: TargetNo, failure: &Failure, context: &Context<'_>) -> Result<(), RunError> {
+        let (name, point) = (self.source_of(no)?.clone(), (context.resume_point)(no));
+        let source = self.source(&name)?;
+        // A pending comparison with the source will skip this target, so request another one when it resumes.
+        let missed_cascades = source.notes.unchecked.is_some();
+        let obstacle = self.obstacle(no, failure, point.as_ref())?;
         let mut point = point.unwrap_or_default();
         if let Some(parking) = &source.notes.parked {
             point.xa.clone_from(&parking.xa);
