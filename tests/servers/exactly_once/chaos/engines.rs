@@ -48,7 +48,9 @@ impl<'r> Engines<'r> {
                 .unwrap()
                 .env("AWS_ACCESS_KEY_ID", key)
                 .env("AWS_SECRET_ACCESS_KEY", secret)
-                .env("MILLSTREAM_PARK_SEED", parking);
+                .env("MILLSTREAM_PARK_SEED", parking)
+                // No fault of this test delays a request for longer.
+                .env("MILLSTREAM_REQUEST_LIFETIME", "30");
             let file = home.path().join("millstream.toml");
             fs::write(&file, config).unwrap();
             fs::set_permissions(&file, fs::Permissions::from_mode(0o600)).unwrap();

@@ -38,6 +38,8 @@ impl<'r> Neighbor<'r> {
             )
         };
         let head = config.split("[[route]]").next().unwrap().replace("\"chaos\"", "\"neighbor\"");
+        // If Doris rejects the loads of its only table, the pipeline would stop without automatic retries.
+        let head = head.replace("retry_quarantined = \"0s\"", "retry_quarantined = \"1s\"");
         let mut config = head.replace(&format!("\"{DATABASE}.*\""), "\"neighbor.*\"") + &route("up", "upsert");
         if has_history {
             config += &route("log", "append");

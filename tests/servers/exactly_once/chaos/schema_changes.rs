@@ -195,26 +195,33 @@ fn recreate(table: &mut Table, source: &mut Source<'_>, rng: &mut Rng) {
     create(table, source, rng);
 }
 
+/// The name of a table's replacement. Each table has its own, because a name passes on the masks of all its tables.
+fn next(table: &Table) -> String {
+    format!("{ASIDE}.next_{}", table.name)
+}
+
 /// Changes rows in the table's future replacement, while that replacement is in the uncaptured database.
 fn edit_aside(table: &mut Table, source: &mut Source<'_>) {
-    let huge = table.huge.take().unwrap_or(0);
-    source.run(&format!("DELETE FROM {ASIDE}.next WHERE uid % 5 = 0 OR uid = {huge}"));
-    source.run(&format!("UPDATE {ASIDE}.next SET gen = gen + 1, ver = ver + 1"));
+    let (next, huge) = (next(table), table.huge.take().unwrap_or(0));
+    source.run(&format!("DELETE FROM {next} WHERE uid % 5 = 0 OR uid = {huge}"));
+    source.run(&format!("UPDATE {next} SET gen = gen + 1, ver = ver + 1"));
     table.rows.retain(|uid, _| uid % 5 != 0 && *uid != huge);
     table.rows.values_mut().for_each(|row| row.ver += 1);
     (table.generation, table.round.had_snapshot) = (table.generation + 1, true);
 }
 
 fn rename_and_back(table: &mut Table, source: &mut Source<'_>, _: &mut Rng) {
-    source.run(&format!("RENAME TABLE {table} TO {ASIDE}.next"));
+    let next = next(table);
+    source.run(&format!("RENAME TABLE {table} TO {next}"));
     edit_aside(table, source);
-    source.run(&format!("RENAME TABLE {ASIDE}.next TO {table}"));
+    source.run(&format!("RENAME TABLE {next} TO {table}"));
 }
 
 fn swap_tables(table: &mut Table, source: &mut Source<'_>, _: &mut Rng) {
-    source.run(&format!("CREATE TABLE {ASIDE}.next LIKE {table}"));
-    source.run(&format!("INSERT INTO {ASIDE}.next SELECT * FROM {table}"));
+    let next = next(table);
+    source.run(&format!("CREATE TABLE {next} LIKE {table}"));
+    source.run(&format!("INSERT INTO {next} SELECT * FROM {table}"));
     edit_aside(table, source);
-    source.run(&format!("RENAME TABLE {table} TO {ASIDE}.old, {ASIDE}.next TO {table}"));
+    source.run(&format!("RENAME TABLE {table} TO {ASIDE}.old, {next} TO {table}"));
     source.run(&format!("DROP TABLE {ASIDE}.old"));
 }

@@ -14,7 +14,13 @@ use crate::source::identity::SourceFacts;
 use crate::topology::Destination;
 
 /// A load's timeout in seconds. After this time, a request that Doris has not seen can no longer arrive.
-const REQUEST_LIFETIME: u64 = 600;
+fn request_lifetime() -> u64 {
+    #[cfg(feature = "mutants")]
+    if let Some(seconds) = std::env::var("MILLSTREAM_REQUEST_LIFETIME").ok().and_then(|text| text.parse().ok()) {
+        return seconds;
+    }
+    600
+}
 
 /// An upsert target below this compressed size in bytes (about 1 GiB in the source) is rebuilt after
 /// `FAILURES_BEFORE_REBUILD` failed attempts to resume. The row that Doris rejects may have been corrected since.
@@ -134,7 +140,7 @@ async fn settle(
     }
     let may_be_in_flight = destination.quarantine().is_some_and(|why| {
         let was_answered = StopReason::of_marked(&why.reason) == Some(StopReason::LoadRefused) && stop.slice.is_none();
-        !was_answered && unix_seconds() < why.since.saturating_add(REQUEST_LIFETIME)
+        !was_answered && unix_seconds() < why.since.saturating_add(request_lifetime())
     });
     let mut statuses = Vec::new();
     for load in &progress.loads {
