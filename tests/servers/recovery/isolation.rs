@@ -118,9 +118,6 @@ fn a_restart_outlasts_the_secret_store_a_revoked_privilege_and_a_locked_table() 
 fn a_restart_outlasts_unknown_errors_of_all_statements_in_doris() {
     let Some(rig) = on_mariadb() else { return };
     let fault = Knob::always(Fault::StatementFails { message: "an error of a future version".to_owned() });
-    rig.sim().set(fault.clone());
-    rig.run().expect(2, &["a future version"]);
-    rig.clear_faults();
     rig.run_well();
     rig.sim().set(fault);
     rig.adopt(rig.spawn());

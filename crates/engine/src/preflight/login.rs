@@ -1,7 +1,6 @@
 //! Adds advice to the error when a connection or login to the source or to Doris fails.
 
 use millstream_doris_sink::SinkError;
-use millstream_doris_sink::classify::FatalCause;
 use millstream_wire::{Connection, Error};
 
 use crate::config::{Address, Config, Doris, Sink};
@@ -53,14 +52,6 @@ pub(crate) fn source(config: &Config, address: &Address, e: &Error) -> String {
         ""
     };
     format!("cannot connect to the source {address}: {text}{hint}")
-}
-
-/// Whether an error is due to the configured credentials, TLS settings or hosts. Any other one may end without a restart.
-pub(super) fn is_refused_by_doris(e: &SinkError) -> bool {
-    let of_sql_port = core::error::Error::source(e).and_then(|cause| cause.downcast_ref::<Error>());
-    e.is_auth()
-        || e.fatal_cause() == Some(FatalCause::Redirect)
-        || of_sql_port.is_some_and(|e| e.is_tls() || e.is_auth())
 }
 
 pub(crate) fn doris(doris: &Doris, e: &SinkError) -> String {

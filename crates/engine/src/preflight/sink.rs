@@ -149,12 +149,7 @@ async fn check_cluster((doris, client): (&Doris, &DorisClient), targets: &[Plann
     let (probe, cluster) = match probed.await {
         Ok(probed) => probed,
         Err(e) => {
-            let problem = login::doris(doris, &e);
-            if login::is_refused_by_doris(&e) {
-                found.login_failed(Side::Doris, e.is_retryable(), problem);
-            } else {
-                found.failed(Side::Doris, e.is_retryable(), problem);
-            }
+            found.login_failed(Side::Doris, e.is_retryable(), login::doris(doris, &e));
             return false;
         }
     };

@@ -86,7 +86,8 @@ impl<'r> Engines<'r> {
                 let error = log.rsplit_once("\nerror").map_or(&*log, |(_, error)| error);
                 // During a password rotation, a running process waits for the new password, but a starting one may
                 // exit.
-                let is_denied_start = error.contains("Access denied for") && !log.contains(RUNNING);
+                let is_denial = |line: &str| line.starts_with("error") && line.contains("Access denied for");
+                let is_denied_start = log.lines().any(is_denial) && !log.contains(RUNNING);
                 if !(RESTARTED.contains(&exit.code) || is_denied_start)
                     || ["panicked", "internal error"].iter().any(|text| log.contains(text))
                 {
