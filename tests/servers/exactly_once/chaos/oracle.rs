@@ -191,7 +191,9 @@ fn replay(table: &Table, target: &Target, source: &[Row], mut history: Vec<Row>)
     for row in history.into_iter().filter(|row| number(row, "gen") == table.generation) {
         let (uid, ver, op) = (number(&row, "uid"), number(&row, "ver"), row["_ms_op"].as_str());
         let before = state.remove(&uid).map(|before| number(&before, "ver"));
-        let (is_first, is_first_read) = (met.insert(uid), op == "r" && read.insert(uid));
+        // A snapshot reads each key once. It meets a row again if the row has moved to a key that is not read yet.
+        let key = Vec::from_iter(table.key_columns.iter().map(|column| row.get(&column.name).cloned()));
+        let (is_first, is_first_read) = (met.insert(uid), op == "r" && read.insert((uid, key)));
         let follows = match op {
             _ if overlaps && (is_first || is_first_read && before == Some(ver)) => true,
             "r" | "c" => before.is_none() || table.may_repeat_rows,
