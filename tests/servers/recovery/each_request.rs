@@ -3,7 +3,7 @@
 //! fault ends.
 //!
 //! The short variant tries one kind of each operation. Some statements still delay all tables, as the manual says. Those
-//! that serve many tables in ordinary replication are left out, and those that a start sends too get no restart.
+//! that serve many tables in ordinary replication are left out, and `start_requests` has those of a start.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

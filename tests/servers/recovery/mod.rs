@@ -18,5 +18,6 @@ mod rebuilds;
 mod resuming;
 mod shared_waits;
 
+mod start_requests;
 mod statement_proxy;
 mod two_tables;

@@ -14,6 +14,8 @@ pub(crate) enum MetadataKey {
     SnapshotRows,
     /// Digests of the targets that passed validation at the last start.
     CheckedTargets,
+    /// The checks of targets that a start has left to the main loop.
+    PostponedChecks,
     /// With `state.url`, the process that last ran the pipeline.
     Worker,
     /// The tables that `exclude` rules named at the last start. Such a rule stays valid if its table disappears.
@@ -84,6 +86,7 @@ impl MetadataKey {
             Self::History
             | Self::Accepted
             | Self::LeastEra
+            | Self::PostponedChecks
             | Self::UnusedTables
             | Self::ClaimDatabases
             | Self::Rebuild
@@ -118,6 +121,7 @@ impl MetadataKey {
             Self::ProtectedTables => "remark/protected_tables",
             Self::LastStop => "remark/last_stop",
             Self::CheckedTargets => "remark/checked_targets",
+            Self::PostponedChecks => "remark/postponed_checks",
             Self::SnapshotRows => "remark/snapshot_rows",
         }
     }

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use millstream_doris_sink::SinkError;
 use millstream_doris_sink::client::DorisClient;
+use millstream_doris_sink::table::FoundTable;
 
 use super::shards::{self, PlannedShard, failed};
 use super::targets::source_of;
@@ -22,6 +23,7 @@ use crate::sink::batch::sequence::era_above;
 use crate::sink::doris::empty::empty_for_snapshot;
 use crate::sink::doris::freshness::FreshnessTable;
 use crate::sink::doris::observed::Observed;
+use crate::sink::doris::patience::Patience;
 use crate::verify::kept;
 
 /// Converts an error from describing a Doris table. The cause is either a missing privilege or a cluster problem.
@@ -47,7 +49,7 @@ fn log_progress(done: usize, of: usize) {
 
 /// The stored `targets` whose Doris tables are missing or incompatible, each with the reason. Changes nothing.
 pub(crate) async fn unfit_targets(
-    (config, client): (&Config, &DorisClient),
+    (config, client, patience): (&Config, &DorisClient, &Patience),
     (tables, pending): (&[TableSpec], &PendingChanges),
     targets: &[&StoredTarget],
 ) -> Result<Vec<(TargetNo, String)>, RunError> {
@@ -55,25 +57,19 @@ pub(crate) async fn unfit_targets(
     for (done, (target, spec)) in with_sources(tables, targets.iter().copied())?.into_iter().enumerate() {
         log_progress(done, targets.len());
         let ((database, table), (_, visible)) = (&target.sink, pending.visible(target));
-        let why = if spec.shard((database, table)).is_some() {
-            let found = match merged.entry(&target.sink) {
-                Entry::Occupied(known) => known.into_mut(),
-                Entry::Vacant(new) => new.insert(client.find_table(database, table).await.map_err(unread)?),
-            };
-            shards::changed(
-                &spec.plan(&spec.mapping((database, table))?, (database, table), target.mode)?,
-                found.as_ref(),
-            )
-        } else {
-            let notes = &pending.notes(&target.source.0, &target.source.1);
-            changed_in_doris(
-                client,
-                Target { config, spec, notes, sink: (database, &visible), mode: target.mode },
-                table,
-            )
-            .await?
+        let answer = match merged.remove(&target.sink) {
+            None => {
+                patience.ask(&(&target.sink).into(), || client.find_table(database, table)).await.map_err(unread)?
+            }
+            known => known,
         };
-        unfit.extend(why.map(|why| (target.target, why)));
+        let Some(found) = answer else { continue };
+        let notes = &pending.notes(&target.source.0, &target.source.1);
+        let planned = Target { config, spec, notes, sink: (database, &visible), mode: target.mode };
+        unfit.extend(changed_in_doris(&planned, table, found.as_ref())?.map(|why| (target.target, why)));
+        if spec.shard((database, table)).is_some() {
+            merged.insert(&target.sink, found);
+        }
     }
     Ok(unfit)
 }
@@ -170,12 +166,19 @@ pub(super) async fn reset_freshness(config: &Config, table: &str) -> Result<(), 
 }
 
 /// Why a stored target cannot continue to load into `table`, if so.
-async fn changed_in_doris(client: &DorisClient, target: Target<'_>, table: &str) -> Result<Option<String>, RunError> {
-    let database = target.sink.0;
-    let Some(found) = client.find_table(database, table).await.map_err(unread)? else {
+pub(super) fn changed_in_doris(
+    target: &Target<'_>,
+    table: &str,
+    found: Option<&FoundTable>,
+) -> Result<Option<String>, RunError> {
+    let Target { spec, sink: sink @ (database, _), mode, .. } = *target;
+    if spec.shard(sink).is_some() {
+        return Ok(shards::changed(&spec.plan(&spec.mapping(sink)?, sink, mode)?, found));
+    }
+    let Some(found) = found else {
         return Ok(Some(format!("{database}.{table} no longer exists in Doris")));
     };
-    let differences = target.differences(&found)?;
+    let differences = target.differences(found)?;
     Ok((!differences.is_empty())
         .then(|| format!("{database}.{table} was changed in Doris: {}", differences.join("; "))))
 }

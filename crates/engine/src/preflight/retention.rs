@@ -107,7 +107,12 @@ pub(crate) async fn warnings(
     let mut bytes = 0u64;
     if mode != SnapshotMode::Never {
         let names: Vec<_> = tables.iter().map(|&(database, table)| (database.to_owned(), table.to_owned())).collect();
-        bytes = sizes(connection, &names).await?.values().map(|size| size.bytes).sum();
+        match sizes(connection, &names).await {
+            Ok(sizes) => bytes = sizes.values().map(|size| size.bytes).sum(),
+            // One damaged or locked table fails the query, which serves only a warning.
+            Err(e) if e.is_connection_usable() => tracing::warn!(reason = %e, "cannot read the sizes of the tables"),
+            Err(e) => return Err(e),
+        }
     }
     let snapshot = (mode != SnapshotMode::Never).then(|| Estimate::of(bytes));
     Ok(describe(facts, kept(connection, facts).await?, account, snapshot))

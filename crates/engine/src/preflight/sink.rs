@@ -16,6 +16,7 @@ use crate::preflight::atomic::atomic;
 use crate::preflight::{Findings, Plan, chain, login};
 use crate::schema::catalog::Catalog;
 use crate::schema::ident::QualifiedName;
+use crate::sink::doris::patience::TABLE_TIMEOUT;
 use crate::status::Side;
 
 pub(crate) fn jsonl(jsonl: &Jsonl, found: &mut Findings) {
@@ -115,14 +116,21 @@ pub(crate) async fn doris(
     let open = open.filter(|planned| !claimed.contains(&QualifiedName::of(planned.schema)));
     let open = open.filter(|planned| found.is_check || found.is_known(&planned.schema.database, &planned.schema.table));
     let (shards, others): (Vec<_>, Vec<_>) = open.partition(|planned| planned.target.is_merged());
-    if let Err(e) = super::shards::check((config, doris, &client), &shards, found).await {
-        return found.failed(
-            Side::Doris,
-            e.is_retryable(),
-            format!("cannot inspect a merged table in Doris: {}", chain(&e)),
-        );
+    let (only_warns, mut failure) = (found.has_run && !found.is_check, Ok(()));
+    let inspection = Box::pin(async {
+        let merged = super::shards::check((config, doris, &client), &shards, found).await;
+        merged.map_err(|e| ("a merged table in Doris".to_owned(), e))?;
+        check_targets((config, &client), others, found).await
+    });
+    if only_warns {
+        // The start compares the stored targets with Doris itself, and reports those that do not answer.
+        tokio::time::timeout(TABLE_TIMEOUT, inspection).await.ok();
+    } else {
+        failure = inspection.await;
     }
-    check_targets((config, &client), others, found).await;
+    if let Err((what, e)) = failure {
+        found.failed(Side::Doris, e.is_retryable(), format!("cannot inspect {what}: {}", chain(&e)));
+    }
 }
 
 /// Checks the privileges for `ms_freshness`. A shard is added only after its merged table's row there is reset.
@@ -207,7 +215,11 @@ async fn check_cluster((doris, client): (&Doris, &DorisClient), targets: &[Plann
 }
 
 /// Checks the targets that are not shards of a merged table.
-async fn check_targets((config, client): (&Config, &DorisClient), targets: Vec<&Planned<'_>>, found: &mut Findings) {
+async fn check_targets(
+    (config, client): (&Config, &DorisClient),
+    targets: Vec<&Planned<'_>>,
+    found: &mut Findings,
+) -> Result<(), (String, SinkError)> {
     let mut replaces = false;
     for planned in targets {
         if found.was_tried(&planned.schema.database, &planned.schema.table) {
@@ -221,14 +233,7 @@ async fn check_targets((config, client): (&Config, &DorisClient), targets: Vec<&
                 "         {}.{} -> {}.{} ({:?}, {fate})",
                 planned.schema.database, planned.schema.table, target.database, target.table, target.mode
             )),
-            Err(e) => {
-                found.failed(
-                    Side::Doris,
-                    e.is_retryable(),
-                    format!("cannot inspect the Doris table {}.{}: {}", target.database, target.table, chain(&e)),
-                );
-                return;
-            }
+            Err(e) => return Err((format!("the Doris table {}.{}", target.database, target.table), e)),
         }
     }
     if replaces && config.values().zone.is_none() {
@@ -237,6 +242,7 @@ async fn check_targets((config, client): (&Config, &DorisClient), targets: Vec<&
          sink.time_zone to the zone of the old tool, or to \"UTC\"".to_owned(),
     );
     }
+    Ok(())
 }
 
 /// The statements that a run uses to create the databases and the targets.

@@ -316,9 +316,25 @@ pub async fn read_known(
     let ids = collation_ids(connection).await?;
     let mut tables: Vec<CatalogTable> = Vec::new();
     let mut left_out = Vec::new();
-    for some in chosen.chunks(AT_ONCE) {
+    // An error of the server that concerns one table is that table's problem, unless the table is required.
+    let is_of_table =
+        |e: &millstream_wire::Error| !begins && e.is_connection_usable() && (exact::is_locked(e) || !e.is_retryable());
+    let mut batches = Vec::from_iter(chosen.chunks(AT_ONCE).rev());
+    while let Some(some) = batches.pop() {
         let names: Vec<(&str, &str)> = some.iter().map(|listed| (&*listed.database, &*listed.table)).collect();
-        for (listed, described) in some.iter().zip(describe(connection, &names).await?) {
+        let described = match (describe(connection, &names).await, &*names) {
+            (Err(e), [_, _, ..]) if is_of_table(&e) => {
+                batches.extend(some.chunks(1).rev());
+                continue;
+            }
+            (Err(e), &[(database, table)]) if is_of_table(&e) && !known(database, table) => {
+                let problem = format!("cannot read the definition of {database}.{table}: {e}");
+                left_out.push((database.to_owned(), table.to_owned(), vec![problem]));
+                continue;
+            }
+            (described, _) => described?,
+        };
+        for (listed, described) in some.iter().zip(described) {
             let key = rules.key(&listed.database, &listed.table, case);
             let excluded = rules.excluded_names(&listed.database, &listed.table, case);
             let mut found = table(connection, listed, described, &ids, excluded).await?;

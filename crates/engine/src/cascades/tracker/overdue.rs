@@ -12,7 +12,12 @@ use crate::schema::ident::QualifiedName;
 impl Cascades {
     /// Stops waiting for the definitions that the stream waits for.
     pub(crate) fn continue_without_definitions(&mut self) {
-        for table in core::mem::take(&mut self.unread) {
+        let tables = core::mem::take(&mut self.unread);
+        self.continue_without(tables);
+    }
+
+    pub(crate) fn continue_without(&mut self, tables: BTreeSet<QualifiedName>) {
+        for table in tables {
             self.overdue.insert(table.clone(), self.is_child(&table) || self.suspects.tables().contains(&table));
             self.suspect_family(&table);
         }

@@ -1,7 +1,7 @@
 //! Drives the replication of foreign key cascades: saves pending repairs in the state, and schedules the repair of
 //! affected child rows.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, SystemTime};
 
 use millstream_wire::Connection;
@@ -47,6 +47,10 @@ impl CascadeState {
     }
 }
 
+fn unix_millis() -> u64 {
+    super::millis(SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default())
+}
+
 /// Reads the foreign keys of the captured `tables` when the pipeline starts or restarts.
 pub(crate) async fn start(
     connection: &mut Connection,
@@ -54,20 +58,43 @@ pub(crate) async fn start(
     (scope, tables): (Scope, Vec<QualifiedName>),
     is_resumed: bool,
 ) -> Result<Cascades, RunError> {
-    let followed =
-        tables.iter().map(|name| scope.name(&name.database, &name.table)).filter(|name| scope.follows(name)).collect();
-    let (definitions, are_logged) =
-        read(connection, &scope, followed, &BTreeSet::new()).await.map_err(|failure| unread(&failure.reason))?;
+    let followed = BTreeSet::from_iter(
+        tables.iter().map(|name| scope.name(&name.database, &name.table)).filter(|name| scope.follows(name)),
+    );
+    let (none, mut overdue) = (BTreeSet::new(), BTreeSet::new());
+    let (definitions, are_logged) = match read(connection, &scope, followed.clone(), &none).await {
+        Ok(all) => all,
+        Err(failure) if failure.is_outage || !is_resumed => return Err(unread(&failure.reason)),
+        Err(_) => {
+            let mut readable = BTreeMap::new();
+            for table in followed {
+                let known = readable.keys().cloned().collect();
+                match read(connection, &scope, [table.clone()].into(), &known).await {
+                    Ok(((found, _), _)) => readable.extend(found),
+                    Err(failure) if failure.is_outage => return Err(unread(&failure.reason)),
+                    Err(failure) => {
+                        tracing::warn!(%table, reason = failure.reason, "cannot read foreign keys; retrying after the start");
+                        overdue.insert(table);
+                    }
+                }
+            }
+            let ((_, end), are_logged) =
+                read(connection, &scope, none.clone(), &none).await.map_err(|failure| unread(&failure.reason))?;
+            ((readable, end), are_logged)
+        }
+    };
     let unions = Unions::read(connection, &scope).await.map_err(|e| unread(&chain(&e)))?;
-    Ok(Cascades::new(scope, definitions, (stored, unions), is_resumed && !are_logged))
+    let mut cascades = Cascades::new(scope, definitions, (stored, unions), is_resumed && !are_logged);
+    cascades.set_time(unix_millis());
+    cascades.continue_without(overdue);
+    Ok(cascades)
 }
 
 impl Driver<'_> {
     /// Advances the repair of rows that cascades have changed. Runs in every iteration of the main loop, before table
     /// changes are applied.
     pub(super) fn serve_cascades(&mut self) -> Result<(), RunError> {
-        let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
-        self.dispatcher.cascades_mut().set_time(crate::pipeline::driver::millis(now));
+        self.dispatcher.cascades_mut().set_time(unix_millis());
         self.cascades.warn(false);
         if !self.dispatcher.cascades().has_suspects() {
             return Ok(());

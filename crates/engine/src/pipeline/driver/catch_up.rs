@@ -3,6 +3,7 @@
 //! A *pass* reads for the tables that were ready when it began, from the earliest of their positions. It ends when each
 //! of them has rejoined the main cursor or was parked again.
 
+mod checks;
 mod pass;
 mod purges;
 
@@ -42,6 +43,7 @@ pub(super) struct CatchUp {
     listing: JoinSet<Result<SourceFacts, String>>,
     binlogs: Option<(Instant, SourceFacts)>,
     purges: purges::PurgeWatch,
+    checks: checks::Checks,
     /// Why the last attempts to read the binlog have failed, and when the next one is due.
     failure: Option<(Retrying, Instant)>,
     /// How often a table's rows were discarded since it was parked, and when it may catch up.
@@ -77,6 +79,12 @@ impl CatchUp {
     /// Whether the main cursor waits, so that the tables can rejoin it.
     pub(super) fn pauses_main(&self) -> bool {
         self.pass.as_ref().is_some_and(|pass| pass.main_waits_until.is_some())
+    }
+
+    /// Why a parked table cannot catch up, apart from its steps and loads.
+    pub(super) fn hindrance_of(&self, dispatcher: &Dispatcher, table: usize) -> Option<&Retrying> {
+        dispatcher.role(table)?;
+        dispatcher.numbers_of(table).into_iter().find_map(|no| self.checks.hindrance(no)).or_else(|| self.hindrance())
     }
 
     pub(super) fn hindrance(&self) -> Option<&Retrying> {
@@ -143,7 +151,7 @@ impl CatchUp {
     ) -> Option<String> {
         let parking = dispatcher.topology().parking(name)?;
         let table = dispatcher.served(name)?;
-        let state = match (dispatcher.role(table)?, detail, self.hindrance()) {
+        let state = match (dispatcher.role(table)?, detail, self.hindrance_of(dispatcher, table)) {
             (Role::Waiting | Role::CatchingUp, None, Some(failure)) => &failure.reason,
             (_, Some(detail), _) => detail,
             (Role::Waiting, ..) => "it is about to catch up",
@@ -187,7 +195,9 @@ impl CatchUp {
                     |name| dispatcher.is_ready(&name) && self.discards.get(&name).is_none_or(|(_, due)| now >= *due);
                 dispatcher.qualified(*table).is_ok_and(is_ready)
                     && !dispatcher.awaits_checkpoint(*table)
-                    && !dispatcher.targets_of_table(*table).any(|target| run.sink.is_sending(target))
+                    && !dispatcher
+                        .targets_of_table(*table)
+                        .any(|target| run.sink.is_sending(target) || self.checks.holds(target.no))
             })
             .collect()
     }
@@ -199,6 +209,7 @@ impl Driver<'_> {
         if self.dispatcher.delivery().is_idle() {
             self.lifecycle().store_progress()?;
         }
+        self.catch_up.checks.advance(&mut lifecycle_of!(self), now)?;
         self.catch_up.purges.poll(&self.preparer, &self.dispatcher, now);
         for table in self.dispatcher.needlessly_displaced() {
             self.lifecycle().park(&[table].into(), None)?;

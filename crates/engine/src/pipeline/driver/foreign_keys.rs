@@ -29,7 +29,7 @@ type Definitions = ((BTreeMap<QualifiedName, Definition>, Position), bool);
 pub(super) struct Failure {
     pub(super) reason: String,
     /// Whether the source as a whole is unavailable.
-    is_outage: bool,
+    pub(super) is_outage: bool,
 }
 
 pub(super) struct Answer {
@@ -63,19 +63,11 @@ pub(super) async fn read(
     known: &BTreeSet<QualifiedName>,
 ) -> Result<Definitions, Failure> {
     let is_captured = |name: &QualifiedName| scope.captures(name);
-    let tables = loop {
-        match catalog::read(connection, (scope.case(), is_captured), tables.clone(), known).await {
-            // A restart would only meet the same lock.
-            Err(e) if e.connection().is_some_and(is_locked) => {
-                tracing::warn!("cannot read the foreign keys of a table that DDL has locked; retrying")
-            }
-            Err(e) => {
-                let is_outage = e.connection().is_some_and(|e| e.is_retryable() || e.server_error().is_none());
-                return Err(Failure { reason: chain(&e), is_outage });
-            }
-            Ok(tables) => break tables,
-        }
-    };
+    let tables = catalog::read(connection, (scope.case(), is_captured), tables, known).await.map_err(|e| {
+        let is_outage =
+            e.connection().is_some_and(|e| !is_locked(e) && (e.is_retryable() || e.server_error().is_none()));
+        Failure { reason: chain(&e), is_outage }
+    })?;
     let end = reader::high_watermark(connection).await.map_err(outage)?;
     let native =
         connection.query_all("SHOW GLOBAL VARIABLES LIKE 'innodb_native_foreign_keys'").await.map_err(outage)?;
@@ -113,7 +105,7 @@ impl ForeignKeyReader {
             let result = look_up(Arc::clone(preparer), scope.clone(), cascades.question());
             self.awaited.spawn(async move { Answer { result: Box::pin(result).await, overdue_at: None } });
         }
-        if self.failure.is_none() || !self.overdue.is_empty() {
+        if !self.overdue.is_empty() {
             return;
         }
         let Some((table, known)) = cascades.next_overdue(self.last_overdue.as_ref()) else {

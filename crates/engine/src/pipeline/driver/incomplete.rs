@@ -35,10 +35,7 @@ pub(super) fn give_up(
             .numbers_of(table)
             .into_iter()
             .find_map(|no| background.steps.hindrance(no).filter(|step| !is_running_job(&step.reason)));
-        overdue(
-            &dispatcher.table_name(table),
-            step.or_else(|| catch_up.hindrance().filter(|_| dispatcher.role(table).is_some()))?,
-        )
+        overdue(&dispatcher.table_name(table), step.or_else(|| catch_up.hindrance_of(dispatcher, table))?)
     };
     let changing = topology
         .changing()

@@ -29,6 +29,7 @@ use crate::planner::prediction::{Predictions, Trace};
 use crate::preflight::{self, Checked, Refused};
 use crate::reason::StopReason;
 use crate::schema::ident::QualifiedName;
+use crate::sink::doris::patience::Patience;
 use crate::snapshot::dialect::ChunkReadMode;
 use crate::snapshot::watermark::dialect_facts;
 use crate::source::failover::Hosts;
@@ -145,7 +146,7 @@ impl DryRun<'_> {
         let mut executor =
             Executor::restore(config, facts.case, Rules::NONE_BROKEN, (state, &store.pending_changes()?));
         if let Some(client) = doris {
-            swaps::complete(client, &mut executor).await?;
+            swaps::complete(client, &Patience::default(), &mut executor).await?;
             reshape::restart_layout_copies(config, facts.case, store, &mut executor)?;
         }
         if executor.persist(store)? {
@@ -160,7 +161,7 @@ impl DryRun<'_> {
         let removal = survey.unroute(&mut executor)?;
         survey.stop_unfit(&mut executor)?;
         if let Some(client) = doris {
-            survey.stop_changed((config, client), (state, &|_| false), &mut executor).await?;
+            survey.stop_changed((config, client, &Patience::default()), (state, &|_| false), &mut executor).await?;
         }
         executor.persist(store)?;
         let served =

@@ -16,7 +16,8 @@ use super::survey::Survey;
 use super::unchanged::Unchanged;
 use super::{reshape, swaps};
 use crate::checkpoint::{DynStore, MetadataKey, StoredTarget, TableWrite, restarted};
-use crate::delivery::{TargetNo, TargetState};
+use crate::config::Sink;
+use crate::delivery::{TableMode, TargetNo, TargetState};
 use crate::error::RunError;
 use crate::pipeline::RunOptions;
 use crate::pipeline::claims::{StartClaims, routes};
@@ -28,6 +29,7 @@ use crate::schema::ident::QualifiedName;
 use crate::sink::doris::claims::{Claimant, Ledger};
 use crate::sink::doris::last_loads::LastLoads;
 use crate::sink::doris::load_log::LoadLog;
+use crate::sink::doris::patience::{Patience, PostponedChecks};
 use crate::sink::doris::takeover::{Found, Hold, Marks, nothing_is_lost};
 use crate::sink::unanswered;
 
@@ -54,14 +56,23 @@ pub(crate) async fn lay_out(
     store: &mut DynStore<'_>,
     (hold, told): (&mut Hold, &mut bool),
 ) -> Result<Layout, RunError> {
-    let mut executor = restore(known, options, store).await?;
+    let patience = &patience(known);
+    let mut executor = restore(known, options, store, patience).await?;
     let Known { control, facts, state, doris, config, past, .. } = known;
     let survey = Survey::new(config, (control, facts), (store, state, *past), executor.topology()).await?;
     let (era, marks, found) = match doris {
         Some(client) => {
             let targets = (&*survey.plan.tables, &*survey.plan.routing.targets, *past);
-            own(config, store, client, (state, &survey.pending), targets, (facts, known.partial_row_images), hold)
-                .await?
+            own(
+                config,
+                store,
+                (client, patience),
+                (state, &survey.pending),
+                targets,
+                (facts, known.partial_row_images),
+                hold,
+            )
+            .await?
         }
         None => {
             if *past == StartMode::Dropped && store.is_worn_out()? {
@@ -102,9 +113,10 @@ pub(crate) async fn lay_out(
     };
     if let Some(client) = doris.clone() {
         let mut claims = Box::pin(layout.resume_claims(known, &client, store)).await?;
-        Box::pin(layout.recover(known, (&client, options), store, &found)).await?;
-        let least_era = Box::pin(layout.prepare(known, &client, store, &mut claims)).await?;
+        Box::pin(layout.recover(known, (&client, patience, options), store, &found)).await?;
+        let least_era = Box::pin(layout.prepare(known, (&client, patience), store, &mut claims)).await?;
         layout.mark(known, store, least_era, told).await?;
+        layout.postpone_checks(patience, found.postponed, store)?;
         layout.claims = Some(claims.into_ledger(layout.era));
     }
     layout.recovered.retain(|no, _| !layout.executor.is_out(*no));
@@ -113,8 +125,29 @@ pub(crate) async fn lay_out(
     Ok(layout)
 }
 
+/// An established pipeline can start without any table that can be parked.
+fn patience(Known { state, config, past, .. }: &Known) -> Patience {
+    let (Sink::Doris(doris), StartMode::Kept) = (&config.sink, past) else { return Patience::default() };
+    let atomic = BTreeSet::from_iter(state.targets.iter().filter(|t| doris.is_atomic(&t.sink.0)).map(|t| &t.source));
+    let tables = |is_atomic| {
+        BTreeSet::from_iter(
+            state
+                .targets
+                .iter()
+                .filter(|t| atomic.contains(&t.source) == is_atomic)
+                .map(|t| QualifiedName::from(&t.sink)),
+        )
+    };
+    Patience::new(tables(false).difference(&tables(true)).cloned().collect())
+}
+
 /// Restores the topology from the stored state.
-async fn restore(known: &mut Known, options: &RunOptions, store: &mut DynStore<'_>) -> Result<Executor, RunError> {
+async fn restore(
+    known: &mut Known,
+    options: &RunOptions,
+    store: &mut DynStore<'_>,
+    patience: &Patience,
+) -> Result<Executor, RunError> {
     let Known { facts, state, doris, config, .. } = known;
     if store.adopt_orphans(state)?
         && let Some(now) = store.read()?
@@ -123,7 +156,10 @@ async fn restore(known: &mut Known, options: &RunOptions, store: &mut DynStore<'
     }
     let mut executor = Executor::restore(config, facts.case, options.rules(), (state, &store.pending_changes()?));
     if let Some(client) = doris {
-        swaps::complete(client, &mut executor).await?;
+        // Changed settings are planned against the table that has the target's name.
+        let patience =
+            if crate::planner::reshape::former(config, store)?.is_some() { &Patience::default() } else { patience };
+        swaps::complete(client, patience, &mut executor).await?;
         reshape::restart_layout_copies(config, facts.case, store, &mut executor)?;
     }
     if executor.persist(store)?
@@ -165,7 +201,7 @@ impl Layout {
     async fn recover(
         &mut self,
         Known { state, config, past, partial_row_images, .. }: &mut Known,
-        (client, options): (&DorisClient, &RunOptions),
+        (client, patience, options): (&DorisClient, &Patience, &RunOptions),
         store: &DynStore<'_>,
         found: &Found,
     ) -> Result<(), RunError> {
@@ -175,13 +211,15 @@ impl Layout {
             let load_log = LoadLog::new(&config.state_dir).shared(store.lease());
             let owned = self.marks.as_ref().map(Marks::owned).unwrap_or_default();
             self.recovered =
-                recover((state, pending), client, &load_log, &options.hooks, &owned, &mut self.executor).await?;
+                recover((state, pending), (client, patience), &load_log, &options.hooks, &owned, &mut self.executor)
+                    .await?;
             self.recovered.retain(|no, _| continued.contains(no));
         }
         for target in &plan.routing.targets {
             let Some(state) = self.recovered.get_mut(&target.target) else { continue };
             let more = found.more.contains(&target.target);
-            state.may_hold_more |= more;
+            state.may_hold_more |=
+                more || target.mode == TableMode::Upsert && found.postponed.contains_key(&target.target);
             // Replayed partial updates may refer to rows that are deleted by now. Only a new snapshot has their missing columns.
             let lacks =
                 more && *partial_row_images && !plan.tables.iter().any(|t| t.is_whole() && t.is_source_of(target));
@@ -205,17 +243,17 @@ impl Layout {
     async fn prepare(
         &mut self,
         Known { control, state, config, connect, .. }: &mut Known,
-        client: &DorisClient,
+        (client, patience): (&DorisClient, &Patience),
         store: &mut DynStore<'_>,
         claims: &mut StartClaims,
     ) -> Result<u32, RunError> {
         let Self { survey, executor, .. } = self;
-        swaps::forget_dropped(client, &mut survey.pending).await?;
+        swaps::forget_dropped(client, &mut survey.pending).await;
         let (routing, checked) = (&survey.plan.routing, store.metadata(MetadataKey::CheckedTargets)?);
         let unchanged = Unchanged::find(client, checked, &survey.plan.tables, &routing.targets).await;
-        survey.stop_changed((config, client), (state, &|no| unchanged.has(no)), executor).await?;
+        survey.stop_changed((config, client, patience), (state, &|no| unchanged.has(no)), executor).await?;
         let is_left = |t: &&StoredTarget| match survey.continued.contains(&t.target) {
-            true => survey.is_changing(t) || executor.is_out(t.target),
+            true => survey.is_changing(t) || executor.is_out(t.target) || patience.has_failed(&(&t.sink).into()),
             false => t.emptying || routing.remoded.contains(&t.target),
         };
         let mut left: BTreeSet<TargetNo> = routing.targets.iter().filter(is_left).map(|t| t.target).collect();
@@ -233,6 +271,28 @@ impl Layout {
         left.extend(self.unfit.iter().map(|(no, _)| *no));
         unchanged.keep(client, store, |no| former.is_none() && !left.contains(&no)).await?;
         Ok(least_era.max(store.metadata(MetadataKey::LeastEra)?.unwrap_or(0)))
+    }
+
+    /// Stores the checks that had no answer, with those of earlier starts. The state later counts all rows of earlier eras as
+    /// known, so the next start could not repeat them.
+    fn postpone_checks(
+        &self,
+        patience: &Patience,
+        mut checks: PostponedChecks,
+        store: &mut DynStore<'_>,
+    ) -> Result<(), RunError> {
+        let earlier: Option<PostponedChecks> = store.metadata(MetadataKey::PostponedChecks)?;
+        checks.extend(earlier.clone().into_iter().flatten().filter(|(_, check)| check.unknown.is_some()));
+        for target in self.survey.plan.routing.targets.iter().filter(|t| patience.has_failed(&(&t.sink).into())) {
+            checks.entry(target.target).or_default();
+        }
+        checks.retain(|no, _| self.recovered.contains_key(no));
+        if !checks.is_empty() {
+            store.set_metadata(MetadataKey::PostponedChecks, &checks)?;
+        } else if earlier.is_some() {
+            store.clear_metadata(MetadataKey::PostponedChecks)?;
+        }
+        Ok(())
     }
 
     /// Chooses the era in which this run loads, and writes it to the marker table (`ms_mark_*`) in each Doris

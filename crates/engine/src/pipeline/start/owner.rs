@@ -14,6 +14,7 @@ use crate::planner::{TableSpec, name};
 use crate::random::random_bits;
 use crate::reason::StopReason;
 use crate::sink;
+use crate::sink::doris::patience::Patience;
 use crate::sink::doris::takeover::{Found, Hold, Marks, Search};
 use crate::source::identity::SourceFacts;
 
@@ -22,7 +23,7 @@ use crate::source::identity::SourceFacts;
 pub(crate) async fn own(
     config: &Config,
     store: &mut DynStore<'_>,
-    client: &Arc<DorisClient>,
+    (client, patience): (&Arc<DorisClient>, &Patience),
     (state, pending): (&StoredState, &PendingChanges),
     (tables, targets, past): (&[TableSpec], &[StoredTarget], StartMode),
     (facts, partial_row_images): (&SourceFacts, bool),
@@ -48,6 +49,7 @@ pub(crate) async fn own(
         early: doris.delivery == Delivery::AtLeastOnce,
         ahead: doris.delivery == Delivery::Label,
         servers: facts.servers(),
+        patience,
     };
     let (era, found) = marks.take_over(store, &known, &search, hold).await?;
     Ok((era, Some(marks), found))

@@ -15,11 +15,12 @@ use crate::error::RunError;
 use crate::offset::{SourceOffset, TargetOffset, XaCheckpoint};
 use crate::pipeline::clock::unix_seconds;
 use crate::schema::ident::QualifiedName;
+use crate::sink::doris::patience::PostponedChecks;
 use crate::source::identity::SourceFacts;
 use crate::topology::{Failure, TableEvent, Topology};
 
-/// Parks the tables that have waited long, or that were being replayed in format 4. Returns where the stream restarts,
-/// and makes the positions of the other `targets` relative to that.
+/// Parks the tables that have waited long, whose check is postponed, or that were being replayed in format 4. Returns
+/// where the stream restarts, and makes the positions of the other `targets` relative to that.
 pub(super) fn begin(
     state: &StoredState,
     targets: &mut BTreeMap<TargetNo, TargetState>,
@@ -27,6 +28,7 @@ pub(super) fn begin(
     store: &mut DynStore<'_>,
 ) -> Result<SourceOffset, RunError> {
     let (floor, head) = (store.floor(state)?, store.metadata::<ReplayHead>(MetadataKey::ReplayHead)?);
+    let postponed: PostponedChecks = store.metadata(MetadataKey::PostponedChecks)?.unwrap_or_default();
     let (topology, mut behind) = (executor.topology(), BTreeMap::<QualifiedName, Parking>::new());
     for (no, target) in &mut *targets {
         let at = &target.ahead.get_or_insert_with(|| state.stream.clone()).passed;
@@ -39,6 +41,7 @@ pub(super) fn begin(
             (None, Some(floor)) if !at.is_superset(&floor.offset) => {
                 ("it was behind the other tables at a restart", floor.as_of)
             }
+            _ if postponed.contains_key(no) => ("its table in Doris could not be checked at the start", unix_seconds()),
             _ => continue,
         };
         let parking = behind.entry(name.clone()).or_insert_with(|| Parking {

@@ -21,6 +21,7 @@ use crate::reason::StopReason;
 use crate::sink::doris::atomic::{Group, Moved, make_positions};
 use crate::sink::doris::finish::PATIENCE;
 use crate::sink::doris::load_log::LoadLog;
+use crate::sink::doris::patience::Patience;
 use crate::sink::doris::takeover::Owned;
 use crate::sink::{self, Ahead, Failed};
 
@@ -31,7 +32,7 @@ const ABANDONED: u64 = u64::MAX;
 /// Finds the outcome of the last checkpoint's loads, commits those that it can, and returns each target's position.
 pub(crate) async fn recover(
     (state, pending): (&StoredState, &PendingChanges),
-    client: &DorisClient,
+    (client, patience): (&DorisClient, &Patience),
     load_log: &LoadLog,
     hooks: &Hooks,
     owned: &Owned,
@@ -47,10 +48,8 @@ pub(crate) async fn recover(
         let Some(target) = state.targets.iter().find(|t| t.target == change.target) else { continue };
         let (database, table) = &target.sink;
         if !exists.contains_key(&target.sink) {
-            exists.insert(
-                &target.sink,
-                client.describe_table(database, table).await.map_err(sink::unanswered)?.is_some(),
-            );
+            let found = patience.ask(&(&target.sink).into(), || client.describe_table(database, table)).await;
+            exists.insert(&target.sink, found.map_err(sink::unanswered)?.is_none_or(|found| found.is_some()));
         }
         if !executor.is_out(target.target) && exists.get(&target.sink) == Some(&false) {
             executor.fail(

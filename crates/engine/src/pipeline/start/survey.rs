@@ -19,6 +19,7 @@ use crate::reason::StopReason;
 use crate::schema::catalog::{self, Catalog};
 use crate::schema::ident::QualifiedName;
 use crate::schema::{storage, trusted_key};
+use crate::sink::doris::patience::Patience;
 use crate::source::identity::SourceFacts;
 use crate::topology::{Cause, Destination, Failure, TableEvent, Topology, impossible};
 
@@ -179,7 +180,7 @@ impl Survey {
     /// returns `true` are not checked.
     pub(super) async fn stop_changed(
         &self,
-        (config, client): (&Config, &DorisClient),
+        (config, client, patience): (&Config, &DorisClient, &Patience),
         (state, trusted): (&StoredState, &(dyn Fn(TargetNo) -> bool + Sync)),
         executor: &mut Executor,
     ) -> Result<(), RunError> {
@@ -189,7 +190,7 @@ impl Survey {
         };
         let due: Vec<&StoredTarget> = self.plan.routing.targets.iter().filter(is_due).collect();
         let unfit = match &self.former {
-            None => unfit_targets((config, client), (&self.plan.tables, &self.pending), &due).await?,
+            None => unfit_targets((config, client, patience), (&self.plan.tables, &self.pending), &due).await?,
             // The Doris tables still have the shape of the last run.
             Some(former) => {
                 let pending = PendingChanges { notes: self.stored_notes.clone(), ..self.pending.clone() };
@@ -203,7 +204,8 @@ impl Survey {
                     )
                 };
                 let tables = state.tables.iter().filter(|t| sources.contains(&name(&t.schema))).map(before);
-                unfit_targets((former, client), (&tables.collect::<Result<Vec<_>, _>>()?, &pending), &due).await?
+                unfit_targets((former, client, patience), (&tables.collect::<Result<Vec<_>, _>>()?, &pending), &due)
+                    .await?
             }
         };
         unfit.iter().try_for_each(|(no, reason)| executor.fail(*no, StopReason::TargetChanged, reason))

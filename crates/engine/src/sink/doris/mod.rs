@@ -15,6 +15,7 @@ pub(crate) mod last_loads;
 pub(crate) mod load;
 pub(crate) mod load_log;
 pub(crate) mod observed;
+pub(crate) mod patience;
 mod publishing;
 pub(crate) mod retry;
 pub(crate) mod schema_check;

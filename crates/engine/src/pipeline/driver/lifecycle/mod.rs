@@ -187,7 +187,7 @@ impl Lifecycle<'_> {
     }
 
     /// Reads a captured table's stored definition.
-    fn stored(&self, name: &QualifiedName) -> Result<(TableSpec, TableNotes), RunError> {
+    pub(super) fn stored(&self, name: &QualifiedName) -> Result<(TableSpec, TableNotes), RunError> {
         let (table, notes) = self.store.table(&name.database, &name.table)?;
         Ok((TableSpec::new(&self.preparer.config, self.preparer.case, table, &notes)?, notes))
     }

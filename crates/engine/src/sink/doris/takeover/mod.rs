@@ -236,8 +236,10 @@ impl Marks {
             self.settle_others(&state, (&labels, &known), databases).await?;
         }
         let last = if self.refused.is_empty() { last } else { i64::MAX };
-        let look = self.look(&store.reached()?, search, last, behind).await?;
+        let mut look = self.look(&store.reached()?, search, last, behind).await?;
         look.refuse(early)?;
+        // At-least-once delivery leaves rows that no checkpoint lists.
+        look.found.postponed.retain(|_, _| !early);
         let used = look.greatest.map_or(0, era_of);
         if used >= era {
             // The unknown rows were written in an era that no marker table recorded. Switch to a higher era, so that

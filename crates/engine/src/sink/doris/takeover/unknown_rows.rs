@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use millstream_doris_sink::client::{DorisClient, Numbers};
+use tokio::time::timeout;
 
 use crate::checkpoint::PendingChanges;
 use crate::checkpoint::{Reach, StoredTarget};
@@ -11,8 +12,12 @@ use crate::delivery::sink_mode;
 use crate::delivery::{TableMode, TargetNo};
 use crate::error::{REPLACE_HINT, RunError};
 use crate::reason::StopReason;
+use crate::sink::doris::patience::{Patience, PostponedCheck, PostponedChecks, TABLE_TIMEOUT};
 use crate::sink::doris::takeover::Marks;
 use crate::sink::doris::txn::unanswered;
+
+/// The targets that share a time limit.
+const BATCH: usize = 200;
 
 /// The parameters of the search for unknown rows.
 pub(crate) struct Search<'t> {
@@ -31,6 +36,7 @@ pub(crate) struct Search<'t> {
     pub(crate) ahead: bool,
     /// The UUIDs of the servers whose transactions the source has. Empty if its binlog has no UUIDs.
     pub(crate) servers: Vec<String>,
+    pub(crate) patience: &'t Patience,
 }
 
 /// The upsert targets that do not match the state. A mismatch in an append target aborts startup instead.
@@ -40,6 +46,8 @@ pub(crate) struct Found {
     pub(crate) more: BTreeSet<TargetNo>,
     /// Targets that were emptied after the state was written.
     pub(crate) emptied: BTreeSet<TargetNo>,
+    /// Targets of either mode whose tables did not answer.
+    pub(crate) postponed: PostponedChecks,
 }
 
 /// The result of checking the targets.
@@ -111,10 +119,26 @@ impl Marks {
         let asked = |target: &&&StoredTarget| {
             target.mode == TableMode::Append || search.live_too || !is_live(target) || self.mark_of(target).is_none()
         };
-        let targets: Vec<&StoredTarget> = search.targets.iter().filter(asked).copied().collect();
-        let found = self.greatest(search, targets.iter().map(|target| (*target, known(target), i64::MAX))).await?;
-        let mut look = Look { greatest: found.iter().copied().flatten().max(), ..Look::default() };
-        let beyond = targets.into_iter().zip(found).filter_map(|(target, found)| Some((target, found?)));
+        // Without a current marker table, only the rows show which era is free.
+        let is_optional = |target: &&StoredTarget| {
+            !behind && self.mark_of(target).is_some() && search.patience.is_optional(&(&target.sink).into())
+        };
+        let (optional, required): (Vec<_>, Vec<_>) =
+            search.targets.iter().filter(asked).copied().partition(is_optional);
+        let found = self.greatest(search, required.iter().map(|target| (*target, known(target), i64::MAX))).await?;
+        let (mut look, mut answers) = (Look::default(), Vec::from_iter(required.into_iter().zip(found)));
+        for batch in optional.chunks(BATCH) {
+            answers.extend(Box::pin(self.greatest_in_time(search, batch, &known)).await?);
+        }
+        for target in optional.into_iter().filter(|target| search.patience.has_failed(&(&target.sink).into())) {
+            let may_be_shared = target.mode == TableMode::Append && search.pending.shard(target).is_none();
+            let servers = if may_be_shared { search.servers.clone() } else { Vec::new() };
+            look.found
+                .postponed
+                .insert(target.target, PostponedCheck { unknown: Some((known(target), last)), servers });
+        }
+        look.greatest = answers.iter().filter_map(|(_, found)| *found).max();
+        let beyond = answers.into_iter().filter_map(|(target, found)| Some((target, found?)));
         let (mut unknown, strange): (Vec<_>, Vec<_>) = beyond.partition(|(_, found)| *found <= last);
         let below = self.greatest(search, strange.iter().map(|(target, _)| (*target, known(target), last))).await?;
         unknown.extend(strange.into_iter().zip(below).filter_map(|((target, _), below)| Some((target, below?))));
@@ -144,6 +168,30 @@ impl Marks {
             }
         }
         Ok(look)
+    }
+
+    /// The highest sequence number above the `known` one, for each target that answers in time.
+    async fn greatest_in_time<'t>(
+        &self,
+        search: &Search<'_>,
+        targets: &[&'t StoredTarget],
+        known: &impl Fn(&StoredTarget) -> i64,
+    ) -> Result<Vec<(&'t StoredTarget, Option<i64>)>, RunError> {
+        let Search { patience, pending, .. } = search;
+        let targets =
+            Vec::from_iter(targets.iter().copied().filter(|target| !patience.has_failed(&(&target.sink).into())));
+        let ranges = Vec::from_iter(targets.iter().map(|it| (numbers(it, known(it), i64::MAX), pending.shard(it))));
+        if !patience.is_exhausted()
+            && let Ok(Ok(found)) = timeout(TABLE_TIMEOUT, self.client.greatest_of_shards(&ranges)).await
+        {
+            return Ok(targets.into_iter().zip(found).collect());
+        }
+        let mut answers = Vec::new();
+        for (target, range) in targets.into_iter().zip(ranges.chunks(1)) {
+            let found = patience.ask(&(&target.sink).into(), || self.client.greatest_of_shards(range)).await;
+            answers.extend(found.map_err(unanswered)?.into_iter().flatten().map(|found| (target, found)));
+        }
+        Ok(answers)
     }
 
     /// Whether the unknown rows come from another pipeline that writes to the same table from another source. Older

@@ -1,0 +1,127 @@
+//! Runs the checks that a start has postponed. Their tables stay parked until then.
+
+use std::sync::Arc;
+
+use futures_util::FutureExt as _;
+use millstream_doris_sink::client::Numbers;
+use millstream_doris_sink::table::FoundTable;
+use millstream_doris_sink::{DorisClient, SinkError};
+use tokio::time::Instant;
+
+use crate::checkpoint::{MetadataKey, Request};
+use crate::delivery::{TableMode, TargetNo, sink_mode};
+use crate::error::{RunError, chain};
+use crate::pipeline::driver::lifecycle::Lifecycle;
+use crate::pipeline::prepare::changed_in_doris;
+use crate::planner::Target;
+use crate::reason::StopReason;
+use crate::sink::doris::patience::{PostponedCheck, PostponedChecks};
+use crate::sink::evolve::queue::Steps;
+use crate::status::delay::Retrying;
+use crate::topology::{Cause, Destination, Failure, TableEvent};
+
+struct Answer {
+    table: Option<FoundTable>,
+    has_unknown_rows: bool,
+}
+
+#[derive(Default)]
+pub(super) struct Checks {
+    /// `None` until the state is read.
+    open: Option<PostponedChecks>,
+    tasks: Steps<TargetNo, Answer>,
+}
+
+async fn ask(client: &DorisClient, target: &Destination, check: &PostponedCheck) -> Result<Answer, SinkError> {
+    let (database, table) = (&*target.name.database, target.loads_into());
+    let mut answer = Answer { table: client.find_table(database, table).await?, has_unknown_rows: false };
+    if let Some((above, up_to)) = check.unknown {
+        let range = || Numbers { database, table, mode: sink_mode(target.mode), above, up_to };
+        answer.has_unknown_rows = client.greatest_of_shards(&[(range(), target.shard.as_deref())]).await? != [None]
+            && (check.servers.is_empty() || client.came_from(&range(), &check.servers).await? != Some(false));
+    }
+    Ok(answer)
+}
+
+/// What a start would have done with this answer, as far as it concerns one table.
+fn consequence(run: &Lifecycle<'_>, no: TargetNo, answer: &Answer) -> Result<Option<TableEvent>, RunError> {
+    let topology = run.dispatcher.topology();
+    let (source, target @ Destination { name, mode, .. }) = (topology.source_of(no)?, topology.destination(no)?);
+    let (spec, notes) = &run.stored(source)?;
+    let planned =
+        Target { config: &run.preparer.config, spec, notes, sink: (&name.database, &name.table), mode: *mode };
+    let failed = |why, text, cause| Some(TableEvent::Failed(no, Failure { why, text, cause }));
+    Ok(match changed_in_doris(&planned, target.loads_into(), answer.table.as_ref())? {
+        Some(text) => failed(StopReason::TargetChanged, text, Cause::Rejection),
+        None if !answer.has_unknown_rows => None,
+        None if *mode == TableMode::Append => {
+            let text = format!(
+                "{name} contains changes that are newer than the checkpoint, and continuing would duplicate them. \
+                 The state directory was an old copy"
+            );
+            failed(StopReason::TargetChanged, text, Cause::Decision)
+        }
+        // Replayed partial updates may refer to rows that are deleted by now.
+        None => (run.inherited.partial_row_images && !spec.is_whole())
+            .then(|| TableEvent::ResyncRequested(vec![(source.clone(), Request::REFILL)])),
+    })
+}
+
+impl Checks {
+    pub(super) fn holds(&self, no: TargetNo) -> bool {
+        self.open.as_ref().is_none_or(|open| open.contains_key(&no))
+    }
+
+    pub(super) fn hindrance(&self, no: TargetNo) -> Option<&Retrying> {
+        self.tasks.hindrance(no)
+    }
+
+    /// Acts on the answers, and starts the checks that are due.
+    pub(super) fn advance(&mut self, run: &mut Lifecycle<'_>, now: Instant) -> Result<(), RunError> {
+        let Self { open, tasks } = self;
+        if open.is_none() {
+            for no in open.insert(run.store.metadata(MetadataKey::PostponedChecks)?.unwrap_or_default()).keys() {
+                tasks.add(*no, now);
+                tasks.retry(*no, "Doris has not answered the check of its table yet", now);
+            }
+        }
+        let (Some(open), Some(client)) = (open.as_mut().filter(|open| !open.is_empty()), run.preparer.client.clone())
+        else {
+            return Ok(());
+        };
+        let before = open.len();
+        // The columns are compared with those that the table has after its steps.
+        let is_ready = |run: &Lifecycle<'_>, no| {
+            run.dispatcher.numbered(no).is_some()
+                && run.dispatcher.topology().source_of(no).is_ok_and(|name| run.dispatcher.is_ready(name))
+        };
+        for (no, _) in open.extract_if(.., |no, _| run.dispatcher.numbered(*no).is_none()) {
+            tasks.remove(no);
+        }
+        while let Some((no, result)) = tasks.next().now_or_never() {
+            match result {
+                Ok(answer) if is_ready(run, no) => {
+                    consequence(run, no, &answer)?.map_or(Ok(()), |event| run.apply(event))?;
+                    open.remove(&no);
+                    tasks.remove(no);
+                }
+                Ok(_) => tasks.add(no, now),
+                Err(reason) if tasks.retry(no, &reason, now) => tracing::warn!("{reason}; retrying"),
+                Err(_) => {}
+            }
+        }
+        for no in tasks.due(now, |no| is_ready(run, no)) {
+            let (client, check) = (Arc::clone(&client), open.get(&no).cloned().unwrap_or_default());
+            let target = run.dispatcher.topology().destination(no)?.clone();
+            tasks.spawn(no, async move {
+                Box::pin(ask(&client, &target, &check))
+                    .await
+                    .map_err(|e| format!("cannot check {}: {}", target.name, chain(&e)))
+            });
+        }
+        if open.len() < before {
+            run.store.set_metadata(MetadataKey::PostponedChecks, open)?;
+        }
+        Ok(())
+    }
+}
