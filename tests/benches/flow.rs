@@ -11,7 +11,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use clap::Parser;
 use millstream_tests::doris::{DorisSim, SimOptions};
 use millstream_tests::engine::{self, Home};
-use millstream_tests::lab::measure::{Done, Rounds, processor_time};
+use millstream_tests::lab::measure::{Done, Rounds, main_thread_time, processor_time};
 use millstream_tests::lab::stage::Stage;
 use millstream_tests::lab::{self, Size, Workload, bare, visit};
 use millstream_tests::rig::Rig;
@@ -36,8 +36,11 @@ struct Args {
     /// How the engine writes rows: auto, json or csv.
     #[arg(long, default_value = "auto", value_parser = ["auto", "json", "csv"])]
     format: String,
-    /// Logs A (narrow), B (wide), C (A compressed), D (B compressed), snapshots of narrow and wide rows, and the latency of single
-    /// changes.
+    /// The setting `threads`. With 8, the main loop does only the work that other threads cannot do.
+    #[arg(long, value_delimiter = ',', default_value = "2")]
+    threads: Vec<usize>,
+    /// Logs A (narrow), B (wide), C (A compressed), D (B compressed), snapshots of narrow and wide rows, the latency of single
+    /// changes, and TABLESxMIB (such as 100x300) for a snapshot and a backlog of that size.
     #[arg(default_values = ["A", "B", "C", "D", "narrow", "wide"])]
     what: Vec<String>,
     /// Cargo says this to every benchmark.
@@ -61,7 +64,12 @@ fn main() -> Result<(), Failure> {
             ("narrow", _) => snapshot("narrow", Workload::A, &args)?,
             ("wide", _) => snapshot("wide", Workload::B, &args)?,
             ("latency", _) => latency(args.rounds)?,
-            _ => return Err(format!("{what}: A, B, C, D, narrow, wide or latency").into()),
+            _ => {
+                let (tables, mib) = what
+                    .split_once('x')
+                    .ok_or_else(|| format!("{what}: A, B, C, D, narrow, wide, latency or TABLESxMIB"))?;
+                spread(tables.parse()?, mib.parse()?, &args)?;
+            }
         }
     }
     Ok(())
@@ -69,9 +77,33 @@ fn main() -> Result<(), Failure> {
 
 const COUNTER: &str = "a client that counts bytes";
 
-/// The target modes to measure. Empty with `--clients`, which does not run the engine.
-fn modes(args: &Args) -> &'static [&'static str] {
-    if args.clients { &[] } else { &["append", "upsert"] }
+/// The target modes and thread counts to measure. Empty with `--clients`, which does not run the engine.
+fn modes(args: &Args) -> impl Iterator<Item = (&'static str, usize)> {
+    args.threads.iter().flat_map(|threads| [("append", *threads), ("upsert", *threads)]).filter(|_| !args.clients)
+}
+
+/// Compares bulk loads with small loads.
+fn spread(tables: u64, mib: u64, args: &Args) -> Result<(), Failure> {
+    let stage = Stage::spread(tables, mib)?;
+    for (title, task) in [("snapshot", Task::Snapshot), ("backlog", Task::Stream)] {
+        let (mut ways, mut runs) = (Rounds::default(), Runs::default());
+        for threads in (0..args.rounds).flat_map(|_| &args.threads) {
+            let mut small = None;
+            for (bulk, loads) in [(false, "small"), (true, "bulk")] {
+                let run = engine(&stage, Workload::A, ["upsert", &args.format], (task, bulk, *threads))?;
+                let (name, baseline) = (format!("{threads} threads, {loads} loads"), *small.get_or_insert(run.time));
+                ways.took(&name, Done { bytes: stage.bytes, rows: run.rows, allocations: None }, run.time);
+                runs.add(&name, run, baseline);
+            }
+        }
+        ways.print_against(
+            &format!("{title} of {mib} MiB in {tables} tables"),
+            &format!("{} threads, small loads", args.threads[0]),
+            "of small loads",
+        );
+        runs.print();
+    }
+    Ok(())
 }
 
 fn stream(workload: Workload, args: &Args) -> Result<(), Failure> {
@@ -103,9 +135,9 @@ fn stream(workload: Workload, args: &Args) -> Result<(), Failure> {
             }
         }
 
-        for (mode, bulk) in modes(args).iter().flat_map(|mode| [(mode, true), (mode, false)]) {
-            let run = engine(&stage, workload, [mode, &args.format], Task::Stream { bulk })?;
-            let name = format!("the engine, {mode}, {} loads", if bulk { "bulk" } else { "small" });
+        for ((mode, threads), bulk) in modes(args).flat_map(|mode| [(mode, true), (mode, false)]) {
+            let run = engine(&stage, workload, [mode, &args.format], (Task::Stream, bulk, threads))?;
+            let name = format!("{threads} threads, {mode}, {} loads", if bulk { "bulk" } else { "small" });
             ways.took(&name, Done { bytes: stage.bytes, rows: run.rows, allocations: None }, run.time);
             runs.add(&name, run, baseline);
         }
@@ -133,9 +165,9 @@ fn snapshot(name: &str, workload: Workload, args: &Args) -> Result<(), Failure> 
         let rows = runtime.block_on(visit::table(&stage, &format!("{}.{table}", workload.database())))?;
         ways.took("one thread: every value", Done { rows, ..done }, begin.elapsed());
 
-        for mode in modes(args) {
-            let run = engine(&stage, workload, [mode, &args.format], Task::Snapshot)?;
-            let name = format!("the engine, {mode}");
+        for (mode, threads) in modes(args) {
+            let run = engine(&stage, workload, [mode, &args.format], (Task::Snapshot, true, threads))?;
+            let name = format!("{threads} threads, {mode}");
             ways.took(&name, Done { rows: run.rows, ..done }, run.time);
             runs.add(&name, run, baseline);
         }
@@ -179,6 +211,9 @@ fn mega(bytes: u64) -> f64 {
 struct Run {
     time: Duration,
     processor: Duration,
+    /// The main loop's share of the CPU time after the start.
+    serial: f64,
+    loads: u64,
     rows: u64,
     peak: u64,
 }
@@ -199,18 +234,24 @@ impl Runs {
         if self.0.is_empty() {
             return;
         }
-        println!("{:44} {:>12} {:>18} {:>9}", "", "CPU s/M rows", "CPU/baseline time", "peak MiB");
+        println!(
+            "{:44} {:>12} {:>18} {:>9} {:>10} {:>6}",
+            "", "CPU s/M rows", "CPU/baseline time", "peak MiB", "main loop", "loads"
+        );
         for name in self.0.iter().map(|(name, ..)| name).collect::<BTreeSet<_>>() {
             let of_way = || self.0.iter().filter(|(n, ..)| n == name);
-            let median = |divisor: fn(&Run, &Duration) -> f64| {
-                let mut costs: Vec<f64> =
-                    of_way().map(|(_, run, baseline)| run.processor.as_secs_f64() / divisor(run, baseline)).collect();
+            let median = |value: fn(&Run, &Duration) -> f64| {
+                let mut costs: Vec<f64> = of_way().map(|(_, run, baseline)| value(run, baseline)).collect();
                 costs.sort_by(f64::total_cmp);
                 costs[costs.len() / 2]
             };
-            let (each, share) = (median(|run, _| run.rows.max(1) as f64 / 1e6), median(|_, time| time.as_secs_f64()));
+            let (each, share) = (
+                median(|run, _| run.processor.as_secs_f64() * 1e6 / run.rows.max(1) as f64),
+                median(|run, time| run.processor.div_duration_f64(*time)),
+            );
+            let (serial, loads) = (median(|run, _| run.serial), median(|run, _| run.loads as f64));
             let peak = of_way().map(|(_, run, _)| run.peak).max().unwrap_or(0);
-            println!("{name:44} {each:12.2} {share:18.2} {:9.0}", peak as f64 / 1_048_576.0);
+            println!("{name:44} {each:12.2} {share:18.2} {:9.0} {serial:10.2} {loads:6}", peak as f64 / 1_048_576.0);
         }
     }
 }
@@ -218,23 +259,29 @@ impl Runs {
 /// The task of an engine run.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Task {
-    /// Stream the whole binlog. Without `bulk`, it is loaded like a recent backlog.
-    Stream { bulk: bool },
+    /// Stream the whole binlog.
+    Stream,
     /// Snapshot the existing rows.
     Snapshot,
 }
 
 /// Runs the engine to completion. It is timed from its `running` log line until it exits with all rows visible.
-fn engine(stage: &Stage, workload: Workload, [mode, format]: [&str; 2], task: Task) -> Result<Run, Failure> {
+fn engine(
+    stage: &Stage,
+    workload: Workload,
+    [mode, format]: [&str; 2],
+    (task, bulk, threads): (Task, bool, usize),
+) -> Result<Run, Failure> {
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
     let sim = runtime.block_on(DorisSim::start(SimOptions { counting: true, ..SimOptions::default() }))?;
     let (start, snapshot, until): (_, _, &[&str]) = match task {
-        Task::Stream { .. } => ("start = \"earliest\"", "never", &["--until", "current"]),
+        Task::Stream => ("start = \"earliest\"", "never", &["--until", "current"]),
         Task::Snapshot => ("", "only", &[]),
     };
     let config = format!(
         r#"
 name = "flow"
+threads = {threads}
 [source]
 url = "{url}"
 ssl_mode = "disabled"
@@ -255,7 +302,7 @@ on_invalid_date = "null"
 [state]
 dir = "state"
 "#,
-        flush = if matches!(task, Task::Stream { bulk: false }) { "flush.bulk_bytes = 0" } else { "" },
+        flush = if bulk { "" } else { "flush.bulk_bytes = 0" },
         url = stage.server.url("repl"),
         database = workload.database(),
         table = if workload.is_narrow() { "sbtest*" } else { "wide" },
@@ -267,9 +314,11 @@ dir = "state"
     let home = Home::new()?;
     let mut engine = home.spawn(Some(&config), &[&["run", "--json"], until].concat())?;
     let begin = Instant::now();
-    let mut processor = Duration::ZERO;
+    let (mut processor, mut main, mut at_start) = (Duration::ZERO, Duration::ZERO, None);
     let exit = loop {
         processor = processor_time(engine.pid()).unwrap_or(processor);
+        main = main_thread_time(engine.pid()).unwrap_or(main);
+        at_start = at_start.or_else(|| engine.stderr().contains("running").then_some((main, processor)));
         if let Some(exit) = engine.wait(Duration::from_millis(1))? {
             break exit;
         }
@@ -288,6 +337,8 @@ dir = "state"
     Ok(Run {
         time: since_midnight(running, ended)?,
         processor,
+        serial: at_start.map_or(f64::NAN, |(first, all)| (main - first).div_duration_f64(processor - all)),
+        loads: count("loads"),
         rows: count("changes_in") + count("snapshot_rows"),
         peak: engine.peak_rss(),
     })

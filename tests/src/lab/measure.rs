@@ -108,6 +108,17 @@ pub fn processor_time(pid: u32) -> Option<Duration> {
     (user + system > 0).then(|| Duration::from_millis((user + system) * 10))
 }
 
+/// The CPU time of a process's main thread.
+pub fn main_thread_time(pid: u32) -> Option<Duration> {
+    std::fs::read_to_string(format!("/proc/{pid}/schedstat"))
+        .ok()?
+        .split(' ')
+        .next()?
+        .parse()
+        .ok()
+        .map(Duration::from_nanos)
+}
+
 /// The CPU time and context switches of a process's current threads. Unlike [`processor_time`], the time is exact.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Usage {

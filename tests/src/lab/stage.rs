@@ -73,6 +73,31 @@ impl Stage {
         Ok(stage)
     }
 
+    /// Starts a server with `mib` MiB of 512-byte rows in this many tables, which have the names of workload A. The binlog
+    /// has the same rows as an old backlog, in transactions of 256 rows that take turns.
+    ///
+    /// # Errors
+    /// See [`LabError`].
+    pub fn spread(tables: u64, mib: u64) -> Result<Self, LabError> {
+        let stage = Self { server: super::server()?, file: String::new(), bytes: mib << 20 };
+        stage.run(async {
+  let mut session = connect_unlogged(&stage.server, Workload::A).await?;
+  session.execute("ALTER INSTANCE DISABLE INNODB REDO_LOG").await?;
+  session.execute("CREATE TABLE seed (id BIGINT PRIMARY KEY, amount DECIMAL(12, 2), created DATETIME, note VARCHAR(999))").await?;
+  session.execute("INSERT INTO seed WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 256) \
+                     SELECT i, i / 7, NOW() - INTERVAL i MINUTE, HEX(RANDOM_BYTES(240)) FROM n").await?;
+  for table in 0..tables { session.execute(&format!("CREATE TABLE sbtest{table} LIKE seed")).await?; }
+  session.execute("SET sql_log_bin = 1").await?;
+  for (n, table) in (0..mib * 8).zip((0..tables).cycle()) {
+   session.execute(&format!("INSERT INTO sbtest{table} SELECT id + 256 * {n}, amount, created, note FROM seed")).await?;
+  }
+  session.close().await;
+  stage.remember_password().await
+ })?;
+        std::thread::sleep(std::time::Duration::from_secs(61));
+        Ok(stage)
+    }
+
     fn run(&self, work: impl Future<Output = Result<(), LabError>>) -> Result<(), LabError> {
         tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(work)
     }
