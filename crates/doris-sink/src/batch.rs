@@ -123,6 +123,8 @@ pub struct Batch {
     /// In upsert mode, an index from each key to its newest row, which is the one to send.
     /// It stays empty while the keys ascend, as they do in a snapshot, because such keys are distinct.
     by_key: HashTable<Slot>,
+    /// The number of rows from [`append_snapshot`](Self::append_snapshot). Alone, they need no index either.
+    snapshot_rows: usize,
     /// Upsert: the column sets of partial rows.
     shapes: Vec<Box<[usize]>>,
     /// Whether loading the batch may insert new rows into the target.
@@ -190,6 +192,7 @@ impl Batch {
             lines: LineList::default(),
             seqs: NO_SEQS,
             by_key: HashTable::new(),
+            snapshot_rows: 0,
             shapes: Vec::new(),
             creates: false,
             to_json: None,
@@ -341,8 +344,8 @@ impl Batch {
     fn add(&mut self, line: Line) {
         // Comparing lengths first sorts unsigned numbers by their value.
         let order = |line| (self.key(line).len(), self.key(line));
-        let is_distinct =
-            self.mode != Mode::Upsert || self.by_key.is_empty() && self.lines.last().map(order) < Some(order(&line));
+        let is_distinct = self.mode != Mode::Upsert
+            || self.by_key.is_empty() && self.snapshot_rows == 0 && self.lines.last().map(order) < Some(order(&line));
         if !is_distinct {
             self.index_keys();
         }
@@ -374,6 +377,18 @@ impl Batch {
     /// Adds rows that were encoded separately, as if each were pushed now. A large buffer is moved into the batch
     /// instead of being copied.
     pub fn append(&mut self, rows: Lines) {
+        self.append_lines(rows, self.mode != Mode::Upsert);
+    }
+
+    /// Like [`append`](Self::append), for rows whose keys differ from those of all rows that were added in this way.
+    #[doc(hidden)]
+    pub fn append_snapshot(&mut self, rows: Lines) {
+        let is_distinct = self.snapshot_rows == self.lines.len() && self.by_key.is_empty();
+        self.snapshot_rows = self.snapshot_rows.saturating_add(rows.lines.len());
+        self.append_lines(rows, is_distinct || self.mode != Mode::Upsert);
+    }
+
+    fn append_lines(&mut self, rows: Lines, is_distinct: bool) {
         self.creates |= rows.creates;
         self.sums = self.sums.plus(rows.encoded.sums.finish());
         self.to_json = self.to_json.take().or(rows.encoded.to_json);
@@ -394,7 +409,7 @@ impl Batch {
             ([line.start, line.end, line.key_start, line.key_end], line.page) = (places, page);
             self.seqs = widened(self.seqs, line.seq);
         }
-        if self.mode != Mode::Upsert {
+        if is_distinct {
             self.lines.extend(lines);
             return;
         }
@@ -564,6 +579,14 @@ impl Batch {
         let live = self.lines.iter().filter(|line| line.live);
         let whole = live.clone().all(|line| line.shape == 0);
         whole.then(|| live.map(|line| BatchRow { line: self.text(line), key: self.key(line), seq: line.seq }))
+    }
+
+    /// The count and the range of sequence numbers of the rows that would be sent. `None` if there are none, or if a partial
+    /// row was pushed.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn live_extent(&self) -> Option<(u64, (i64, i64))> {
+        self.extent(0).filter(|_| self.shapes.is_empty())
     }
 
     /// The lines of [`live`](Self::live), with adjacent ones joined into one slice.

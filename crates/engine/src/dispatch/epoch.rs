@@ -3,15 +3,40 @@
 use std::sync::Arc;
 
 use millstream_binlog::{ColumnValue, TableSchema};
-use millstream_doris_sink::{Op, RowMeta};
 
 use crate::delivery::{Extra, PartialTxn, TargetChange, TargetOffset, TargetState};
 use crate::dispatch::Role;
 use crate::dispatch::{BufferedRow, Dispatcher};
 use crate::error::RunError;
+use crate::key::Key;
 use crate::merge::{Entry, GroupId};
+use crate::schema::default::ColumnDefault;
+use crate::sink::batch::batcher::SnapshotRows;
 use crate::sink::batch::open_load::OpenLoad;
 use crate::snapshot::values::select_values;
+
+/// A chunk with its held changes applied.
+struct Chunk {
+    schema: Arc<TableSchema>,
+    defaults: Arc<[ColumnDefault]>,
+    rows: Vec<(Key, BufferedRow)>,
+    sizes: Vec<usize>,
+}
+
+impl SnapshotRows for Chunk {
+    fn sizes(&self) -> &[usize] {
+        &self.sizes
+    }
+
+    fn decode<'r>(&'r self, row: usize, values: &mut Vec<(usize, ColumnValue<'r>)>) {
+        match self.rows.get(row).map(|(_, row)| row) {
+            Some(BufferedRow::Select(row)) => selected(&self.schema, row).for_each(|value| values.push(value)),
+            Some(BufferedRow::Stream(row)) => values.extend(row.row().values()),
+            Some(row) => *values = row.values(&self.schema, &self.defaults),
+            None => {}
+        }
+    }
+}
 
 impl Dispatcher {
     /// Emits the chunks that are due while the output uses less than `room` bytes. The other chunks and the stream wait. Call it between
@@ -55,29 +80,12 @@ impl Dispatcher {
         captured.snapshot_rows = captured.snapshot_rows.saturating_add(rows);
         let (schema, defaults) = (Arc::clone(&captured.schema), Arc::clone(&captured.defaults));
         self.report.chunks = self.report.chunks.saturating_add(1);
-        let mut numbers = Vec::with_capacity(entry.rows.len());
-        for _ in &entry.rows {
-            numbers.push(self.outputs.next_seq()?);
-        }
-        // Decode each row into a buffer first. The encoder clones the row's value iterator several times, and a slice
-        // iterator is cheap to clone.
-        let mut values = Vec::new();
+        let first_seq = self.outputs.next_seqs(u32::try_from(rows).unwrap_or(u32::MAX))?;
+        let sizes = entry.rows.iter().map(|(_, row)| row.len()).collect();
+        let chunk = Arc::new(Chunk { schema, defaults, rows: entry.rows, sizes });
         // Finish one target before starting the next, so that a large row is in only one batch at a time.
-        for target in targets {
-            self.outputs.accept(*target, rows);
-            for (row, ((_, held), seq)) in (0..).zip(entry.rows.iter().zip(&numbers)) {
-                let at = self.cursor.at.position();
-                let (file, pos) = (&*at.file, at.offset);
-                let meta = RowMeta { seq: *seq, op: Op::Read, gtid: None, file, pos, row, ts_micros: None };
-                let size = held.len();
-                values.clear();
-                match held {
-                    BufferedRow::Select(row) => selected(&schema, row).for_each(|value| values.push(value)),
-                    BufferedRow::Stream(row) => values.extend(row.row().values()),
-                    row => values = row.values(&schema, &defaults),
-                }
-                self.outputs.emit_sized(*target, &meta, size, || None, || Some(values.iter().copied()))?;
-            }
+        for (target, chunk) in targets.iter().zip(core::iter::repeat_n(chunk, targets.len())) {
+            self.outputs.emit_chunk(*target, chunk, self.cursor.at.position(), first_seq)?;
             if let Some(t) = self.outputs.target_mut(*target) {
                 t.dirty = true;
             }

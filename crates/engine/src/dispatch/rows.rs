@@ -263,7 +263,7 @@ impl Dispatcher {
 
     /// Adds the rows of finished encoder jobs to the batches.
     pub(crate) fn collect_encoded(&mut self) -> Result<(), RunError> {
-        if self.outputs.collect_encoded() || self.outputs.is_far_ahead() {
+        if self.outputs.collect_encoded() {
             return self.drain_encoders();
         }
         Ok(())

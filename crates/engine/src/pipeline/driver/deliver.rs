@@ -18,6 +18,7 @@ use crate::pipeline::driver::Driver;
 use crate::sink::batch::open_load::Upload;
 use crate::sink::batch::schedule::{Schedule, millis};
 use crate::sink::batch::shared_load::Sharing;
+use crate::sink::batch::spill::lost;
 use crate::sink::batch::throttle::Close;
 use crate::sink::doris::atomic::{Group, Moved};
 use crate::sink::event::Deadlock;
@@ -235,6 +236,8 @@ impl Driver<'_> {
             }
             self.commits.send_uploads(&mut self.dispatcher, &mut self.sink, &mut self.verifier)?;
         }
+        let free = self.limits.output.saturating_sub(self.output_bytes());
+        self.dispatcher.outputs_mut().spill_file().limit_unwritten(free).map_err(lost)?;
         if self.dispatcher.outputs().has_full_lines() {
             self.sink.flush_lines(self.dispatcher.outputs_mut().lines_mut())?;
         }

@@ -7,8 +7,10 @@ mod lanes;
 mod large;
 mod seal;
 mod shaped;
+mod snapshot;
 
 pub(crate) use shaped::Handling;
+pub(crate) use snapshot::SnapshotRows;
 
 use std::collections::{BTreeSet, VecDeque};
 use std::path::PathBuf;
@@ -26,6 +28,7 @@ use crate::reason::StopReason;
 use crate::sink::batch::bulk::Bulk;
 use crate::sink::batch::encoder_job::{Change, Written};
 use crate::sink::batch::encoder_pool::Encoding;
+use crate::sink::batch::job_queue::JobQueue;
 use crate::sink::batch::open_load::{OpenLoad, Upload, Writer};
 use crate::sink::batch::sequence::Sequence;
 use crate::sink::batch::spill::SpillFile;
@@ -64,6 +67,10 @@ fn place(meta: &RowMeta<'_>) -> String {
     }
 }
 
+fn encoder_exited() -> RunError {
+    RunError::away("an encoder thread exited before it finished its rows")
+}
+
 type TablePredicate = dyn Fn(&str, &str) -> bool + Send + Sync;
 
 /// Holds the pending rows of all targets of a run, and seals them into loads.
@@ -91,6 +98,7 @@ pub(crate) struct Batcher {
     batches: usize,
     /// The rows in the encoder pool.
     encoding: Encoding,
+    snapshot_jobs: JobQueue<snapshot::Job>,
     /// Targets that received rows from the encoder pool since it was last drained.
     appended: BTreeSet<usize>,
     /// Holds the rows that do not fit in memory.
@@ -151,6 +159,7 @@ impl Batcher {
             appended: BTreeSet::new(),
             batches: 0,
             encoding: Encoding::new(),
+            snapshot_jobs: JobQueue::new(),
             spill_file: SpillFile::new(spill_dir),
             room: usize::MAX,
             loads: 0,
@@ -322,11 +331,6 @@ impl Batcher {
         row_end: Option<usize>,
     ) -> Result<u32, millstream_binlog::Error> {
         self.encoding.read(rows, table, schema, row_end)
-    }
-
-    /// Whether the encoder backlog is so large that the stream must wait.
-    pub(crate) fn is_far_ahead(&self) -> bool {
-        self.encoding.is_far_ahead()
     }
 
     /// Returns and resets the counters.
@@ -539,12 +543,13 @@ impl Batcher {
     /// See [`Encoding::use_threads`].
     pub(crate) fn use_encoder_threads(&mut self, threads: usize) {
         self.encoding.use_threads(threads);
+        self.snapshot_jobs.use_threads(threads);
     }
 
     fn join_encoders(&mut self) -> Result<(), RunError> {
         if self.encoding.is_busy() {
             let written = self.encoding.finish();
-            self.append(written.ok_or_else(|| RunError::away("an encoder thread exited before it finished its rows"))?);
+            self.append(written.ok_or_else(encoder_exited)?);
         }
         Ok(())
     }

@@ -16,10 +16,15 @@ const STREAM_CAP: usize = 8;
 /// alone can exceed `STREAM_CAP`.
 const MIN_STREAM_CAP_BYTES: usize = 512 << 20;
 
+/// A table with less in its batch is too quiet to join a backlog of many tables.
+const MIN_SHARE: usize = 64 << 10;
+
 /// The bulk load state of one Doris table. All shards of a merged table share it.
 #[derive(Debug, Default)]
 struct Table {
     is_bulk: bool,
+    /// Whether it is in bulk mode only as one of many tables with a backlog.
+    is_one_of_many: bool,
     /// Whether bulk loads are disabled for the table, because one of its targets cannot use them or disk space is low.
     is_excluded: bool,
     /// The bytes of ordinary loads since `since`.
@@ -55,6 +60,8 @@ pub(crate) struct Bulk {
     /// The state of each Doris table, by lane (the target number that identifies the table).
     tables: BTreeMap<TargetNo, Table>,
     bulk_tables: usize,
+    /// The bytes of all ordinary loads of the backlog in this minute, and its start.
+    backlog: (usize, u64),
     /// The size of each bulk load that still uses disk space.
     loads: BTreeMap<LoadId, usize>,
     pressure: Pressure,
@@ -126,6 +133,9 @@ impl Bulk {
     pub(crate) fn observe(&mut self, now: u64, lag: f64) {
         self.now = now;
         self.has_backlog = lag > if self.has_backlog { 10.0 } else { 60.0 };
+        if !self.has_backlog || now.saturating_sub(self.backlog.1) > MAX_WAIT {
+            self.backlog = (0, now);
+        }
     }
 
     /// Counts an ordinary load. Returns whether its table should [start](Self::start) bulk loads.
@@ -133,6 +143,7 @@ impl Bulk {
         if self.bytes == 0 || !(is_in_snapshot || self.has_backlog) {
             return false;
         }
+        self.backlog.0 = self.backlog.0.saturating_add(if is_in_snapshot { 0 } else { bytes });
         let (now, threshold) = (self.now, self.threshold());
         let table = self.tables.entry(lane).or_insert_with(|| Table { since: now, ..Table::default() });
         // An old event timestamp does not prove a backlog: delayed replicas and `SET timestamp` cause them too. So also
@@ -144,8 +155,18 @@ impl Bulk {
         table.sealed >= threshold && !table.is_excluded
     }
 
-    pub(crate) fn start(&mut self, lane: TargetNo) {
-        self.tables.insert(lane, Table { is_bulk: true, since: self.now, ..Table::default() });
+    /// Whether a table with a batch of `bytes` should start bulk loads, because many tables together have a large backlog.
+    /// `others` is the size of the other batches in memory.
+    pub(crate) fn is_one_of_many(&self, lane: TargetNo, bytes: usize, others: usize) -> bool {
+        self.bytes > 0
+            && self.has_backlog
+            && bytes >= MIN_SHARE
+            && self.backlog.0.saturating_add(others) >= self.threshold()
+            && self.tables.get(&lane).is_none_or(|table| !table.is_bulk && !table.is_excluded)
+    }
+
+    pub(crate) fn start(&mut self, lane: TargetNo, is_one_of_many: bool) {
+        self.tables.insert(lane, Table { is_bulk: true, is_one_of_many, since: self.now, ..Table::default() });
         self.bulk_tables = self.lanes().count();
     }
 
@@ -171,7 +192,9 @@ impl Bulk {
         let is_small = collected.bytes < self.threshold();
         let table = self.tables.get_mut(&lane)?;
         let is_old = self.now.saturating_sub(table.since) >= MAX_WAIT;
-        let continues = !table.is_excluded && (collected.is_in_snapshot || self.has_backlog && !(is_old && is_small));
+        // Many small loads that are due at once must be ordinary ones, whose open transactions are limited.
+        let ends = is_old || table.is_one_of_many && collected.is_urgent;
+        let continues = !table.is_excluded && (collected.is_in_snapshot || self.has_backlog && !(ends && is_small));
         // Ordinary loads have no back-pressure while earlier loads are delayed, so stay in bulk mode until those are
         // committed.
         if !continues && is_small && !collected.is_late {
@@ -235,7 +258,7 @@ mod tests {
     fn rows_wait_until_the_load_is_full_or_old_or_the_snapshot_ends() {
         let due = |now, bytes, is_in_snapshot, is_late| {
             let mut bulk = Bulk::new(400);
-            bulk.start(LANE);
+            bulk.start(LANE, false);
             bulk.observe(now, 0.0);
             bulk.is_due(LANE, Collected { bytes, is_in_snapshot, is_late, is_urgent: false }, 400)
         };

@@ -1,19 +1,17 @@
 //! Encodes the rows of live tables concurrently with binlog processing. Any free thread encodes a few events at a time,
 //! and the rows always enter the batches in binlog order.
 //!
-//! The thread that dispatches binlog events only counts these rows and collects finished jobs. It never waits for an
-//! idle thread. It encodes all unstarted jobs itself when it needs the batches, and some of them when too many are
-//! waiting.
+//! The thread that dispatches binlog events only counts these rows and collects finished jobs.
 
-use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::collections::VecDeque;
+use std::sync::Arc;
 
 use millstream_binlog::event::RowsEvent;
 use millstream_binlog::{RowLayout, TableSchema};
 use millstream_doris_sink::{ImageEncoder, RowEncoder};
-use tokio::runtime::{Handle, RuntimeFlavor};
 
 use crate::sink::batch::encoder_job::{Change, FEW_TARGETS, Job, ShapePlan, Shaping, Written};
+use crate::sink::batch::job_queue::{JobQueue, Work};
 use crate::sink::mapping::RowMapping;
 
 /// The size of row images at which a job is handed to another thread.
@@ -27,61 +25,17 @@ const JOB_HELD: usize = 1 << 20;
 pub(crate) const LARGE_EVENT: usize = 256 * 1024;
 /// The most uncollected jobs. Results are collected in order, so one slow thread delays all later jobs.
 const MAX_PENDING_JOBS: usize = 16;
-/// The maximum number of helper threads. The dispatching thread cannot keep more busy, and each uses a few MiB.
-const MOST_HELPERS: usize = 8;
+
 /// The number of buffers for copied row images that are kept for reuse. At most this many maximum-size jobs exist at a
 /// time.
 const SPARE_COPIES: usize = 3;
 /// The approximate number of recent row layouts that are searched for an identical one to share.
 const RECENT_LAYOUTS: usize = 64;
 
-/// Jobs that wait, and those that are done.
-#[derive(Debug, Default)]
-struct Queue {
-    waiting: VecDeque<(usize, Job)>,
-    running: usize,
-    helpers: usize,
-    done: BTreeMap<usize, Job>,
-}
-
-#[derive(Debug, Default)]
-struct Shared {
-    queue: Mutex<Queue>,
-    /// Signalled when a helper finishes a job.
-    ended: Condvar,
-}
-
-/// A guard for a running job. It wakes the waiting thread even if the job panics.
-struct Running<'s>(&'s Shared);
-
-impl Drop for Running<'_> {
-    fn drop(&mut self) {
-        let mut queue = self.0.lock();
-        queue.running = queue.running.saturating_sub(1);
-        self.0.ended.notify_one();
-    }
-}
-
-impl Shared {
-    fn lock(&self) -> MutexGuard<'_, Queue> {
-        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// Runs the next job, on a helper thread if `beside` is set. Returns `false` if the queue is empty, which also deregisters the helper.
-    fn help(&self, beside: bool) -> bool {
-        let mut queue = self.lock();
-        let Some((number, mut job)) = queue.waiting.pop_front() else {
-            queue.helpers = queue.helpers.saturating_sub(usize::from(beside));
-            return false;
-        };
-        queue.running = queue.running.saturating_add(1);
-        drop(queue);
-        let running = Running(self);
-        let rows = job.run();
-        job.beside = if beside { rows } else { 0 };
-        self.lock().done.insert(number, job);
-        drop(running);
-        true
+impl Work for Job {
+    fn work(&mut self, on_helper: bool) {
+        let rows = self.run();
+        self.beside = if on_helper { rows } else { 0 };
     }
 }
 
@@ -135,7 +89,7 @@ struct LastJob {
 /// The rows that are being encoded.
 #[derive(Debug)]
 pub(crate) struct Encoding {
-    shared: Arc<Shared>,
+    queue: JobQueue<Job>,
     filling: Job,
     spare: Vec<Job>,
     /// Empty buffers for [`Job::copies`].
@@ -147,18 +101,10 @@ pub(crate) struct Encoding {
     /// Recently created row layouts, kept so that tables with identical layouts can share one.
     recent: VecDeque<Arc<RowLayout>>,
     targets: Vec<Option<LastJob>>,
-    /// The number of the next job.
-    number: usize,
-    /// Jobs below this number have been collected.
-    taken: usize,
     /// The size limit in bytes for a job with many targets. `pending` is the size of the submitted jobs that are not
     /// collected yet.
     largest_job: usize,
     pending: usize,
-    /// The runtime for helper threads, and their maximum number.
-    helpers: Option<(Handle, usize)>,
-    /// Whether the encoder threads come from Tokio's blocking pool instead of its worker threads.
-    dedicated: bool,
     /// Row changes that other threads encoded.
     beside: u64,
 }
@@ -166,14 +112,8 @@ pub(crate) struct Encoding {
 impl Encoding {
     /// Uses the current runtime's worker threads, if it has several.
     pub(crate) fn new() -> Self {
-        let threads = Handle::try_current().ok().filter(|handle| handle.runtime_flavor() == RuntimeFlavor::MultiThread);
-        let helpers = threads.map(|handle| {
-            let workers = handle.metrics().num_workers();
-            // Leave one core for the dispatching thread.
-            (handle, workers.saturating_sub(1).max(1))
-        });
         Self {
-            shared: Arc::default(),
+            queue: JobQueue::new(),
             filling: Job::default(),
             spare: Vec::new(),
             copies: Vec::new(),
@@ -181,23 +121,15 @@ impl Encoding {
             layouts: Vec::new(),
             recent: VecDeque::new(),
             targets: Vec::new(),
-            number: 0,
-            taken: 0,
             largest_job: JOB_BYTES,
             pending: 0,
-            helpers,
-            dedicated: false,
             beside: 0,
         }
     }
 
-    /// Encodes on up to this many threads, if that is more than the runtime has workers. They start when there is work.
+    /// See [`JobQueue::use_threads`].
     pub(crate) fn use_threads(&mut self, threads: usize) {
-        if let Some((handle, most)) = &mut self.helpers
-            && threads > handle.metrics().num_workers()
-        {
-            (*most, self.dedicated) = (threads.saturating_sub(1).min(MOST_HELPERS), true);
-        }
+        self.queue.use_threads(threads);
     }
 
     /// Lets a job with many targets grow to `bytes`.
@@ -256,7 +188,8 @@ impl Encoding {
         let limit = self.filling.written.len().saturating_mul(BYTES_PER_TARGET).min(self.largest_job);
         let holds_much = self.filling.held >= JOB_HELD && self.filling.has_several_buffers();
         if self.filling.bytes >= limit.max(JOB_BYTES) || holds_much {
-            self.submit(true);
+            self.submit();
+            self.queue.limit_backlog();
         }
     }
 
@@ -268,51 +201,23 @@ impl Encoding {
         Some((last.encoder.is_of(rows, &of.schema), self.filling.written.get(last.place).map_or(0, |to| to.target)))
     }
 
-    /// Queues the current job. With `helps`, the dispatching thread also encodes if the queue is too long.
-    fn submit(&mut self, helps: bool) {
+    /// Queues the current job.
+    fn submit(&mut self) {
         let next = self.spare.pop().unwrap_or_default();
         let mut job = core::mem::replace(&mut self.filling, next);
         job.allocate();
         self.pending = self.pending.saturating_add(job.bytes);
-
-        let mut queue = self.shared.lock();
-        queue.waiting.push_back((self.number, job));
-        self.number = self.number.saturating_add(1);
-        let most = self.helpers.as_ref().map_or(0, |(_, most)| *most);
-        let crowded = queue.waiting.len() > most.saturating_mul(2);
-        if let Some((threads, most)) = &self.helpers
-            && queue.helpers < *most
-        {
-            queue.helpers = queue.helpers.saturating_add(1);
-            drop(queue);
-            let shared = Arc::clone(&self.shared);
-            if self.dedicated {
-                threads.spawn_blocking(move || while shared.help(true) {});
-            } else {
-                threads.spawn(async move {
-                    while shared.help(true) {
-                        // Let the source and sink tasks run between jobs.
-                        tokio::task::yield_now().await;
-                    }
-                });
-            }
-        } else {
-            drop(queue);
-        }
-        if crowded && helps {
-            self.shared.help(false);
-        }
+        self.queue.submit(job);
     }
 
     /// Whether any rows are queued or being encoded.
     pub(crate) const fn is_busy(&self) -> bool {
-        self.number > self.taken || !self.filling.is_empty()
+        self.queue.pending() > 0 || !self.filling.is_empty()
     }
 
     /// Whether the encoder backlog is so large that the stream must wait.
-    pub(crate) const fn is_far_ahead(&self) -> bool {
-        self.number.saturating_sub(self.taken) > MAX_PENDING_JOBS
-            || self.pending > MAX_PENDING_JOBS * (JOB_BYTES + LARGE_EVENT)
+    const fn is_far_ahead(&self) -> bool {
+        self.queue.pending() > MAX_PENDING_JOBS || self.pending > MAX_PENDING_JOBS * (JOB_BYTES + LARGE_EVENT)
     }
 
     /// How many row changes other threads have encoded since the last call.
@@ -320,14 +225,13 @@ impl Encoding {
         core::mem::replace(&mut self.beside, 0)
     }
 
-    /// Takes the results of finished jobs in order, up to the first unfinished job.
+    /// Takes the results of finished jobs in order. Waits for further ones only while the backlog is too large.
     pub(crate) fn take_done(&mut self) -> Vec<Written> {
         let mut all = core::mem::take(&mut self.list);
-        loop {
-            let Some(job) = self.shared.lock().done.remove(&self.taken) else { return all };
-            self.taken = self.taken.saturating_add(1);
+        while let Some(job) = if self.is_far_ahead() { self.queue.take() } else { self.queue.take_done() } {
             self.take(job, &mut all);
         }
+        all
     }
 
     /// Takes back a list that was drained, to use its memory again.
@@ -356,22 +260,16 @@ impl Encoding {
 
     /// Finishes all jobs and returns their results, in order; `None` if a thread ended before its rows were done.
     pub(crate) fn finish(&mut self) -> Option<Vec<Written>> {
-        while self.shared.help(false) {}
         let next = self.spare.pop().unwrap_or_default();
         let mut last = core::mem::replace(&mut self.filling, next);
         last.allocate();
         last.run();
-        let mut queue = self.shared.lock();
-        while queue.running > 0 {
-            queue = self.shared.ended.wait(queue).unwrap_or_else(PoisonError::into_inner);
+        let mut all = core::mem::take(&mut self.list);
+        while let Some(job) = self.queue.take() {
+            self.take(job, &mut all);
         }
-        drop(queue);
-        let mut all = self.take_done();
         self.take(last, &mut all);
-        let complete = self.taken == self.number;
-        (self.taken, self.pending) = (self.number, 0);
-
-        complete.then_some(all)
+        (self.queue.pending() == 0).then_some(all)
     }
 }
 
@@ -510,7 +408,7 @@ mod tests {
             for (raw, _) in &history {
                 seq += i64::try_from(push(&mut encoding, (raw, &Bytes::new()), &schema, seq, &encoders)).unwrap();
             }
-            let (jobs, mut batch) = (encoding.number, Batch::new(Mode::Append));
+            let (jobs, mut batch) = (encoding.queue.pending(), Batch::new(Mode::Append));
             encoding.finish().unwrap().into_iter().filter(|w| w.target == 0).for_each(|w| batch.append(w.lines));
             (jobs, batch.seal().unwrap().parts.concat())
         };
@@ -567,15 +465,14 @@ mod tests {
         let threads = tokio::runtime::Builder::new_multi_thread().worker_threads(4).build().unwrap();
         let _inside = threads.enter();
         let mut encoding = Encoding::new();
-        assert!(encoding.helpers.is_some());
+
         for threads in [1, 4, 4, 5, 64, 64] {
             encoding.use_threads(threads);
-            assert_eq!(encoding.dedicated, threads > 4);
+
             assert!(encoded(&history, &mut encoding) == one_by_one);
         }
     }
 
-    /// Given enough time, the helpers finish every job that the dispatching thread leaves.
     #[test]
     fn helper_threads_finish_queued_jobs() {
         let history = history();
@@ -584,18 +481,14 @@ mod tests {
         let threads = tokio::runtime::Builder::new_multi_thread().worker_threads(4).build().unwrap();
         let _inside = threads.enter();
         let mut encoding = Encoding::new();
+        encoding.use_threads(8);
         let mut pushed = 0;
         for (raw, changes) in &history {
             push(&mut encoding, (raw, raw), &schema, 1, core::slice::from_ref(&encoder));
-            encoding.submit(false);
+            encoding.submit();
             pushed += changes.len();
         }
-        let mut queue = encoding.shared.lock();
-        while queue.done.len() < history.len() {
-            queue = encoding.shared.ended.wait(queue).unwrap();
-        }
-        drop(queue);
-        let written = encoding.take_done();
+        let written = encoding.finish().unwrap();
         assert_eq!((written.len(), encoding.take_helper_count()), (history.len(), u64::try_from(pushed).unwrap()));
         assert!(!encoding.is_busy());
     }

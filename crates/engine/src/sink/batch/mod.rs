@@ -6,6 +6,7 @@ pub(crate) mod bulk;
 pub(crate) mod deferred;
 pub(crate) mod encoder_job;
 pub(crate) mod encoder_pool;
+mod job_queue;
 pub(crate) mod open_load;
 pub(crate) mod schedule;
 pub(crate) mod sequence;

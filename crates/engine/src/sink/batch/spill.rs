@@ -2,6 +2,8 @@
 //! its targets than fit in memory. Doris limits the open transactions per database, so sending many small loads instead
 //! is not an option.
 
+mod background;
+
 use std::collections::hash_map::{Entry, RandomState};
 use std::fs::{File, OpenOptions};
 use std::hash::BuildHasher as _;
@@ -20,6 +22,7 @@ use rustc_hash::FxHashMap;
 use crate::error::RunError;
 use crate::reason::StopReason;
 use crate::sink::batch::account::count;
+use crate::sink::batch::job_queue::JobQueue;
 
 /// The error for a failed spill file operation.
 pub(crate) fn lost(e: io::Error) -> RunError {
@@ -50,6 +53,9 @@ pub(crate) struct SpillFile {
     end: u64,
     /// Two randomly seeded hashers. Together they give 128 bits, so key collisions are negligible.
     hashers: [RandomState; 2],
+    writes: JobQueue<background::Job>,
+    /// The memory of the batches in `writes`.
+    unwritten: usize,
 }
 
 /// A byte range in a file.
@@ -205,6 +211,13 @@ pub(crate) struct Spilled {
 }
 
 impl Spilled {
+    fn add(&mut self, batch: &Batch, lines: Piece, keys: Piece) {
+        self.bytes = self.bytes.saturating_add(lines.len());
+        self.replaced = self.replaced.saturating_add(replaced_in(batch));
+        self.to_json = self.to_json.take().or_else(|| batch.needs_json().cloned());
+        self.parts.push(Part { lines, keys, sums: batch.sums() });
+    }
+
     pub(crate) const fn is_empty(&self) -> bool {
         self.parts.is_empty()
     }
@@ -265,7 +278,14 @@ fn wider(range: Option<(i64, i64)>, seq: i64) -> (i64, i64) {
 impl SpillFile {
     /// The directory is created on first use.
     pub(crate) fn new(dir: PathBuf) -> Self {
-        Self { dir, file: Weak::new(), end: 0, hashers: [RandomState::new(), RandomState::new()] }
+        Self {
+            dir,
+            file: Weak::new(),
+            end: 0,
+            hashers: [RandomState::new(), RandomState::new()],
+            writes: JobQueue::blocking(),
+            unwritten: 0,
+        }
     }
 
     pub(crate) fn free_bytes(&self) -> Option<u64> {
@@ -322,10 +342,7 @@ impl SpillFile {
             away.rows = away.rows.saturating_add(1);
             away.seq = Some(wider(away.seq, row.seq));
         }
-        away.bytes = away.bytes.saturating_add(usize::try_from(lines.length).unwrap_or(usize::MAX));
-        away.replaced = away.replaced.saturating_add(replaced_in(batch));
-        away.to_json = away.to_json.take().or_else(|| batch.needs_json().cloned());
-        away.parts.push(Part { lines, keys, sums: batch.sums() });
+        away.add(batch, lines, keys);
         Ok(())
     }
 
@@ -363,6 +380,7 @@ impl SpillFile {
 
     /// Append: the checksums of the spilled rows, or `None` if all must be computed from the load.
     pub(crate) fn sums(&mut self, away: &Spilled) -> io::Result<Option<Sums>> {
+        self.limit_unwritten(0)?;
         let Some(known) =
             away.parts.iter().filter_map(|part| part.sums).reduce(LoadSums::plus).filter(|sums| sums.rows > 0)
         else {
@@ -375,6 +393,7 @@ impl SpillFile {
 
     /// Combines the spilled rows into one load, with the last row of each key; `None` without rows.
     pub(crate) fn load(&mut self, mut away: Spilled, mode: Mode) -> io::Result<Option<Waiting>> {
+        self.limit_unwritten(0)?;
         let to_json = away.to_json.take();
         let Some(load) = self.collapsed(away, mode)? else { return Ok(None) };
         Ok(Some(Waiting { body: self.as_sent(load.body, to_json.as_ref())?, ..load }))

@@ -31,30 +31,49 @@ impl Batcher {
                 self.bulk.exclude(t.lane());
             }
         } else if self.bulk.count(t.lane(), bytes, is_in_snapshot) {
-            let needed = self.bulk.disk_bytes() as u64;
-            if self.bulk.disk_bytes() > self.room && self.spill_file.is_in_memory() {
-                tracing::warn!(
-                    table = t.name(),
-                    "sending small loads, because the state directory is on tmpfs, where bulk loads would need up to \
+            self.start_bulk(target, false);
+        } else if !is_in_snapshot {
+            self.join_shared_backlog(target);
+        }
+    }
+
+    /// Switches a table to bulk loads if it has its share of a large backlog.
+    pub(super) fn join_shared_backlog(&mut self, target: usize) {
+        let (bytes, others) = (self.batch_bytes(target), self.batches.saturating_sub(self.memory_of(target)));
+        if self.target(target).is_some_and(|t| t.allows_bulk() && self.bulk.is_one_of_many(t.lane(), bytes, others)) {
+            self.start_bulk(target, true);
+        }
+    }
+
+    fn start_bulk(&mut self, target: usize, is_one_of_many: bool) {
+        let Some(t) = self.targets.get(target) else { return };
+        let needed = self.bulk.disk_bytes() as u64;
+        if self.bulk.disk_bytes() > self.room && self.spill_file.is_in_memory() {
+            tracing::warn!(
+                table = t.name(),
+                "sending small loads, because the state directory is on tmpfs, where bulk loads would need up to \
                      {} MiB of memory. Move it to a disk, and restart",
-                    needed >> 20
-                );
-                self.bulk.exclude(t.lane());
-            } else if self.spill_file.free_bytes().is_some_and(|free| free < needed) {
-                tracing::warn!(
-                    table = t.name(),
-                    "sending small loads, because the state directory has less than {} MiB free. Add disk space or lower \
+                needed >> 20
+            );
+            self.bulk.exclude(t.lane());
+        } else if self.spill_file.free_bytes().is_some_and(|free| free < needed) {
+            tracing::warn!(
+                table = t.name(),
+                "sending small loads, because the state directory has less than {} MiB free. Add disk space or lower \
                      sink.flush.bulk_bytes, and restart",
-                    needed >> 20
-                );
-                self.bulk.exclude(t.lane());
-            } else {
+                needed >> 20
+            );
+            self.bulk.exclude(t.lane());
+        } else {
+            if !is_one_of_many {
                 tracing::info!(
                     table = t.name(),
                     "switching to bulk loads; this table can lag by a minute plus the load time"
                 );
-                self.bulk.start(t.lane());
+            } else if !self.bulk.is_active() {
+                tracing::info!("switching to bulk loads for the backlog; busy tables can lag by a further minute");
             }
+            self.bulk.start(t.lane(), is_one_of_many);
         }
     }
 

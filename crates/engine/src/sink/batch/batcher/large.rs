@@ -12,7 +12,7 @@ use crate::sink::batch::open_load::{OpenLoad, Writer};
 use crate::sink::batch::spill::lost;
 
 /// For rows of at least this size, the batch reserves capacity in advance.
-const LARGE_ROW: usize = 256 << 10;
+pub(super) const LARGE_ROW: usize = 256 << 10;
 
 /// Rows of at least this size are written to a file instead of the batch.
 pub(super) const HUGE_ROW: usize = 4 << 20;

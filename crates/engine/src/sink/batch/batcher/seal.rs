@@ -49,6 +49,7 @@ impl Batcher {
     /// instead.
     pub(crate) fn spill(&mut self, target: usize) -> Result<bool, RunError> {
         self.join_encoders()?;
+        self.join_shared_backlog(target);
         if self.is_bulk(target) {
             return self.spill_batch(target);
         }
@@ -85,7 +86,7 @@ impl Batcher {
         let full = core::mem::replace(batch, Batch::new(sink_mode(t.mode)));
         self.batches = self.batches.saturating_sub(full.memory());
         t.created |= full.creates();
-        self.spill_file.put(&full, sink_mode(t.mode), &mut t.spilled).map_err(lost)?;
+        self.spill_file.put_later(full, sink_mode(t.mode), &mut t.spilled).map_err(lost)?;
         Ok(true)
     }
 

@@ -145,14 +145,14 @@ impl Batcher {
         }
     }
 
-    fn count_filtered(&mut self, target: usize, rows: u64) {
+    pub(super) fn count_filtered(&mut self, target: usize, rows: u64) {
         self.rows_filtered = self.rows_filtered.saturating_add(rows);
         if let Some(t) = self.targets.get_mut(target) {
             t.account.filter(rows);
         }
     }
 
-    fn unshaped(&mut self, target: usize, e: &ShapeError, place: &str, txn: Option<TxnId>) {
+    pub(super) fn unshaped(&mut self, target: usize, e: &ShapeError, place: &str, txn: Option<TxnId>) {
         let failure = Failure { why: reason(e), text: e.describe(self.log_values, place), cause: Cause::Source };
         self.fail(target, failure, txn);
     }

@@ -1,0 +1,172 @@
+//! Decodes, shapes and encodes the rows of a snapshot chunk on the helper threads.
+//!
+//! The chunk is complete in its batch when the call returns, so positions and memory are accounted as for single rows.
+
+use core::ops::Range;
+use std::sync::Arc;
+
+use millstream_binlog::{ColumnValue, Position};
+use millstream_doris_sink::{EncodeError, Lines, Op, RowEncoder, RowMeta};
+
+use super::large::LARGE_ROW;
+use super::{Batcher, encoder_exited, place};
+use crate::error::RunError;
+use crate::sink::batch::account::count;
+use crate::sink::batch::job_queue::Work;
+use crate::sink::batch::open_load::{OpenLoad, Writer};
+use crate::sink::mapping::RowMapping;
+use crate::sink::mapping::shaper::{ShapeError, Shaper, SourceChange};
+
+/// The size of the source rows in a job. The first job is smaller: it runs at once, and shows how much memory the others
+/// need.
+const JOB_BYTES: usize = 128 << 10;
+const FIRST_JOB_BYTES: usize = 8 << 10;
+
+/// The full rows of a chunk, each with another key.
+pub(crate) trait SnapshotRows: Send + Sync {
+    /// The size of each row in bytes.
+    fn sizes(&self) -> &[usize];
+    fn decode<'r>(&'r self, row: usize, values: &mut Vec<(usize, ColumnValue<'r>)>);
+}
+
+/// The metadata of a row in a chunk that is emitted `at` this position, from this sequence number on.
+fn meta(at: &Position, first_seq: i64, row: usize) -> RowMeta<'_> {
+    let row = u32::try_from(row).unwrap_or(u32::MAX);
+    RowMeta {
+        seq: first_seq.saturating_add(row.into()),
+        op: Op::Read,
+        gtid: None,
+        file: &at.file,
+        pos: at.offset,
+        row,
+        ts_micros: None,
+    }
+}
+
+struct Input {
+    rows: Arc<dyn SnapshotRows>,
+    mapping: RowMapping,
+    at: Position,
+    first_seq: i64,
+}
+
+enum Failed {
+    Shape(Box<ShapeError>),
+    Encode(EncodeError),
+}
+
+pub(super) struct Job {
+    /// Taken by the job, so that a helper frees the rows.
+    input: Option<Arc<Input>>,
+    rows: Range<usize>,
+    encoder: RowEncoder,
+    lines: Lines,
+    /// The number of rows that the filter has rejected.
+    result: Result<u64, Failed>,
+}
+
+impl Job {
+    fn encode(&mut self, Input { rows, mapping, at, first_seq }: &Input) -> Result<u64, Failed> {
+        // The encoder clones a row's iterator several times, which is cheap for a slice.
+        let (mut values, mut shaper, mut filtered) = (Vec::new(), Shaper::default(), 0_u64);
+        for row in self.rows.clone() {
+            let meta = meta(at, *first_seq, row);
+            values.clear();
+            rows.decode(row, &mut values);
+            let mut push = |op, values: &[(usize, ColumnValue<'_>)]| {
+                self.lines.push(&mut self.encoder, mapping.apply(values.iter().copied()), &RowMeta { op, ..meta })
+            };
+            let Some(shape) = mapping.for_shaper() else {
+                push(Op::Read, &values).map_err(Failed::Encode)?;
+                continue;
+            };
+            let (images, mut pushed) = ([None, Some(values.iter().copied())], None);
+            let shaped = shaper.change(shape, SourceChange::of(&meta), images, &mut |op, before, after| {
+                pushed = after.or(before).map(|row| push(op, row));
+            });
+            shaped.map_err(Failed::Shape)?;
+            filtered = filtered.saturating_add(pushed.transpose().map_err(Failed::Encode)?.is_none().into());
+        }
+        Ok(filtered)
+    }
+}
+
+impl Work for Job {
+    fn work(&mut self, _: bool) {
+        if let Some(input) = self.input.take() {
+            self.result = self.encode(&input);
+        }
+    }
+}
+
+/// Splits rows of these sizes into jobs, each with its size.
+fn split(sizes: &[usize]) -> Vec<(Range<usize>, usize)> {
+    let (mut jobs, mut start, mut bytes) = (Vec::new(), 0, 0_usize);
+    for (end, size) in (1..).zip(sizes) {
+        bytes = bytes.saturating_add(*size);
+        if end == sizes.len() || bytes >= if start == 0 { FIRST_JOB_BYTES } else { JOB_BYTES } {
+            jobs.push((core::mem::replace(&mut start, end)..end, core::mem::take(&mut bytes)));
+        }
+    }
+    jobs
+}
+
+impl Batcher {
+    /// Writes a chunk to one target.
+    pub(crate) fn emit_chunk(
+        &mut self,
+        target: usize,
+        rows: Arc<dyn SnapshotRows>,
+        at: &Position,
+        first_seq: i64,
+    ) -> Result<(), RunError> {
+        self.join_encoders()?;
+        self.accept(target, count(rows.sizes().len()));
+        let is_ordinary = self.takes_lines(target) && rows.sizes().iter().max().is_some_and(|size| *size < LARGE_ROW);
+        let Some(OpenLoad { writer: Writer::Doris { encoder, .. }, mapping, .. }) =
+            self.targets.get(target).filter(|t| is_ordinary && t.gate.takes_rows())
+        else {
+            let mut values = Vec::new();
+            return rows.sizes().iter().enumerate().try_for_each(|(row, size)| {
+                values.clear();
+                rows.decode(row, &mut values);
+                self.emit_sized(target, &meta(at, first_seq, row), *size, || None, || Some(values.iter().copied()))
+            });
+        };
+        let (parts, mut first) = (split(rows.sizes()), None::<(Job, usize)>);
+        let input = Arc::new(Input { rows, mapping: mapping.clone(), at: at.clone(), first_seq });
+        for (input, (rows, bytes)) in core::iter::repeat_n(Some(input), parts.len()).zip(parts) {
+            let mut job = Job { input, rows, encoder: encoder.clone(), lines: Lines::default(), result: Ok(0) };
+            let Some((sample, sampled)) = &first else {
+                job.work(false);
+                first = Some((job, bytes));
+                continue;
+            };
+            // Allocate here, for the reason given at `encoder_job::Job::allocate`.
+            let expected = bytes.saturating_mul(sample.lines.bytes()).checked_div(*sampled).unwrap_or(0);
+            job.lines.reserve(job.rows.len(), expected.saturating_add(expected / 8));
+            self.snapshot_jobs.submit(job);
+        }
+        while let Some(job) = first.take().map(|(job, _)| job).or_else(|| self.snapshot_jobs.take()) {
+            match job.result {
+                Ok(filtered) => self.append_snapshot_rows(target, job.lines, filtered),
+                Err(Failed::Shape(e)) => self.unshaped(target, &e, &place(&meta(at, first_seq, 0)), None),
+                Err(Failed::Encode(e)) => self.refused_row(target, &e, &place(&meta(at, first_seq, 0)), None),
+            }
+        }
+        if self.snapshot_jobs.pending() == 0 { Ok(()) } else { Err(encoder_exited()) }
+    }
+
+    fn append_snapshot_rows(&mut self, target: usize, lines: Lines, filtered: u64) {
+        self.count_filtered(target, filtered);
+        let Some(OpenLoad { writer: Writer::Doris { batch, .. }, .. }) =
+            self.targets.get_mut(target).filter(|t| t.gate.takes_rows())
+        else {
+            return;
+        };
+        self.emitted |= lines.bytes() > 0;
+        let held = batch.memory();
+        batch.append_snapshot(lines);
+        self.batches = self.batches.saturating_sub(held).saturating_add(batch.memory());
+    }
+}

@@ -1,0 +1,66 @@
+//! Writes batches to the spill file on another thread. Their place in the file is reserved first, so only a reader must wait.
+
+use std::io::{self, BufWriter, Write as _};
+
+use millstream_doris_sink::{Batch, Mode};
+
+use super::{BUFFER, End, Piece, SpillFile, Spilled};
+use crate::sink::batch::account::count;
+use crate::sink::batch::job_queue::Work;
+
+#[derive(Debug)]
+pub(super) struct Job {
+    /// It returns to the main loop, which has allocated it.
+    batch: Batch,
+    place: Piece,
+    result: io::Result<()>,
+}
+
+impl Job {
+    fn write(&self) -> io::Result<()> {
+        let mut out = BufWriter::with_capacity(BUFFER, End { file: &self.place.file, at: self.place.at });
+        self.batch.live_text().try_for_each(|text| out.write_all(text))?;
+        let end = out.into_inner().map_err(io::IntoInnerError::into_error)?.at;
+        if end.checked_sub(self.place.at) == Some(self.place.length) {
+            Ok(())
+        } else {
+            Err(io::Error::other("a batch does not have its reserved size"))
+        }
+    }
+}
+
+impl Work for Job {
+    fn work(&mut self, _: bool) {
+        self.result = self.write();
+    }
+}
+
+impl SpillFile {
+    /// Like [`put`](Self::put), but may return before the rows are written.
+    pub(crate) fn put_later(&mut self, batch: Batch, mode: Mode, away: &mut Spilled) -> io::Result<()> {
+        let needs_keys = mode == Mode::Upsert && !away.keeps_duplicates;
+        let Some((rows, (least, greatest))) = batch.live_extent().filter(|_| !needs_keys && batch.bytes() >= BUFFER)
+        else {
+            return self.put(&batch, mode, away);
+        };
+        let place = Piece { file: self.file()?, at: self.end, length: count(batch.live_bytes()) };
+        self.end = self.end.saturating_add(place.length);
+        away.rows = away.rows.saturating_add(rows);
+        away.seq = Some(super::wider(Some(super::wider(away.seq, least)), greatest));
+        away.add(&batch, place.clone(), Piece { length: 0, ..place.clone() });
+        self.unwritten = self.unwritten.saturating_add(batch.memory());
+        self.writes.submit(Job { batch, place, result: Ok(()) });
+        Ok(())
+    }
+
+    /// Frees the batches that are written, and waits until the others use at most `memory` bytes.
+    pub(crate) fn limit_unwritten(&mut self, memory: usize) -> io::Result<()> {
+        while self.unwritten > 0
+            && let Some(job) = if self.unwritten > memory { self.writes.take() } else { self.writes.take_done() }
+        {
+            self.unwritten = self.unwritten.saturating_sub(job.batch.memory());
+            job.result?;
+        }
+        if self.unwritten > memory { Err(io::Error::other("the thread that writes them has exited")) } else { Ok(()) }
+    }
+}
