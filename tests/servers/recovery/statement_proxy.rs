@@ -27,6 +27,8 @@ fn kind(statement: &str, table: &str) -> Option<String> {
     let statement = statement.to_lowercase().replace(&hex, table);
     let words = statement.split(|c: char| !c.is_alphanumeric() && c != '_');
     let words = words.filter(|word| !word.is_empty() && !word.contains(table) && !word.contains(char::is_numeric));
+    // A query for many tables is of the same kind as the one for a single table.
+    let words = words.take_while(|word| *word != "union");
     (!table.is_empty() && statement.contains(table)).then(|| Vec::from_iter(words.take(12)).join(" "))
 }
 

@@ -82,7 +82,13 @@ pub(crate) async fn schema_changes(connection: &mut Connection, catalog: &Catalo
             format!("{triggers} AND {}", among("EVENT_OBJECT_TABLE", catalog.tables.iter().map(|t| &*t.schema.table)));
     }
     for (statement, column) in [(triggers, "name"), (format!("{COPIES} AND {}", databases("TABLE_SCHEMA")), "tbl")] {
-        let rows = connection.query_all(&format!("{statement} ORDER BY 1, 2, {column}")).await?;
+        let rows = match connection.query_all(&format!("{statement} ORDER BY 1, 2, {column}")).await {
+            // One damaged or locked table fails the query.
+            Err(e) if e.is_connection_usable() => {
+                return Ok(vec![format!("cannot check whether a schema change tool is running: {e}")]);
+            }
+            rows => rows?,
+        };
         marks.extend((0..rows.len()).map(|row| {
             let text = |column| rows.text(row, column).unwrap_or_default().to_owned();
             Mark { database: text("db"), table: text("tbl"), name: text(column) }
