@@ -58,7 +58,6 @@ pub mod schema;
 #[allow(clippy::disallowed_methods, reason = "it works only on its own scratch tables")]
 pub mod selftest;
 pub(crate) mod sink;
-pub(crate) mod slots;
 #[doc(hidden)]
 pub mod snapshot;
 #[doc(hidden)]

@@ -64,7 +64,7 @@ impl Dispatcher {
 
     /// The tables that are being replicated, with their indexes.
     pub(crate) fn tables(&self) -> impl Iterator<Item = (usize, &Captured)> {
-        self.tables.entries()
+        self.tables.iter()
     }
 
     pub(crate) fn table(&self, index: usize) -> Option<&Captured> {

@@ -38,7 +38,7 @@ impl Dispatcher {
         self.cascades.table_added(&version.schema);
         let index = self.tables.insert(Captured { version, groups: SmallVec::new(), snapshot_rows: 0 });
         self.names.tables.insert(name, index);
-        self.cursor.ordinals.resize(self.tables.end(), 0);
+        self.cursor.ordinals.resize(self.tables.capacity(), 0);
         // Clearing the cache is safe, because every transaction repeats its table maps.
         self.cursor.maps.clear();
         index
@@ -141,7 +141,7 @@ impl Dispatcher {
             }
         }
         let table = Some(target.source).filter(|table| self.tables.get(*table).is_some_and(|t| t.groups.is_empty()));
-        if let Some(Captured { version, .. }) = table.and_then(|table| self.tables.remove(table)) {
+        if let Some(Captured { version, .. }) = table.and_then(|table| self.tables.try_remove(table)) {
             self.names.tables.remove(&(version.schema.database.clone(), version.schema.table.clone()));
             self.cursor.activity.forget(target.source);
             self.statements.past.forget(target.source);

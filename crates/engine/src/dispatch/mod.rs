@@ -59,7 +59,6 @@ use crate::schema::hidden::Unseen;
 use crate::sink::batch::batcher::Batcher;
 use crate::sink::batch::encoder_job::Origin;
 use crate::sink::batch::open_load::OpenLoad;
-use crate::slots::Slots;
 use crate::snapshot::pool::TableReader;
 use crate::source::events::EventRef;
 use crate::source::unwanted;
@@ -204,7 +203,7 @@ pub(crate) struct Dispatcher {
     topology: Topology,
     /// Table events that the driver has not applied yet. The stream waits for them.
     events: VecDeque<TableEvent>,
-    tables: Slots<Captured>,
+    tables: slab::Slab<Captured>,
     names: Names,
     /// The table of each group.
     table_of: FxHashMap<GroupId, usize>,
@@ -271,7 +270,7 @@ impl Dispatcher {
             inflater: None,
             topology,
             events: VecDeque::new(),
-            tables: Slots::default(),
+            tables: slab::Slab::default(),
             names: Names { tables: HashMap::new(), case },
             next_group: GroupId(0),
             table_of: FxHashMap::default(),
@@ -331,7 +330,7 @@ impl Dispatcher {
 
     /// How many tables are live.
     pub(crate) fn live_tables(&self) -> usize {
-        self.tables.values().filter(|t| t.groups.iter().all(|g| self.merge.is_live(g.id))).count()
+        self.tables.iter().map(|(_, table)| table).filter(|t| t.groups.iter().all(|g| self.merge.is_live(g.id))).count()
     }
 
     fn position(&self) -> Position {
@@ -365,7 +364,7 @@ impl Dispatcher {
                 }
             }
             self.cursor.again = Some((t.origin.txn, judged));
-            self.cursor.ordinals = vec![0; self.tables.end()];
+            self.cursor.ordinals = vec![0; self.tables.capacity()];
         }
     }
 

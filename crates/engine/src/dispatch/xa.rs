@@ -434,7 +434,7 @@ impl Dispatcher {
             XaCommit::Nothing => self.report.skip("xa_commit"),
             XaCommit::Seen => self.report.skip("xa_commit_unseen"),
             XaCommit::Missing(table) => {
-                let of = self.tables.values().find(|t| t.groups.iter().any(|g| g.id == table));
+                let of = self.tables.iter().map(|(_, table)| table).find(|t| t.groups.iter().any(|g| g.id == table));
                 let name = of.map_or_else(String::new, |t| format!("{}.{}", t.schema.database, t.schema.table));
                 return Err(self.stop_for(StopReason::PreparedXa, format_args!(
                     "XA COMMIT {xid}: its XA PREPARE was not seen, so changes to {name} may be missing. To recover, \

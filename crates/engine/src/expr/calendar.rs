@@ -19,23 +19,15 @@ pub(super) const ZERO: DateTime = midnight(Date { year: 0, month: 0, day: 0 });
 
 /// Converts a date and time to microseconds since 1970; `None` for a zero or nonexistent date.
 pub(super) fn moment(at: DateTime) -> Option<i64> {
-    let (year, month, day) = (i64::from(at.date.year), i64::from(at.date.month), i64::from(at.date.day));
-    let is_leap = year % 4 == 0 && (year % 100 != 0 || year % 400 == 0);
-    let days_in_month = match month {
-        2 => 28 + i64::from(is_leap && year > 0),
-        4 | 6 | 9 | 11 => 30,
-        1..=12 => 31,
-        _ => return None,
-    };
-    if !(1..=days_in_month).contains(&day) || at.hour > 23 || at.minute > 59 || at.second > 59 {
+    let Date { year, month, day } = at.date;
+    // MySQL's year 0 is not a leap year.
+    if (year, month, day) == (0, 2, 29) || at.hour > 23 || at.minute > 59 || at.second > 59 {
         return None;
     }
-    // Years begin in March here, so that the leap day is the last one.
-    let (year, month) = if month > 2 { (year, month - 3) } else { (year - 1, month + 9) };
-    let leap_days = year.div_euclid(4) - year.div_euclid(100) + year.div_euclid(400);
-    let days = year * 365 + leap_days + (153 * month + 2) / 5 + day - 1 - 719_468;
+    let date = jiff::civil::Date::new(year.try_into().ok()?, month.try_into().ok()?, day.try_into().ok()?).ok()?;
+    let midnight = date.duration_since(const { jiff::civil::date(1970, 1, 1) }).as_secs();
     let seconds = i64::from(at.hour) * 3600 + i64::from(at.minute) * 60 + i64::from(at.second);
-    Some(days * DAY + seconds * SECOND + i64::from(at.micros))
+    Some((midnight + seconds) * SECOND + i64::from(at.micros))
 }
 
 pub(super) const fn midnight(date: Date) -> DateTime {

@@ -6,13 +6,12 @@ use rustc_hash::FxHashMap;
 
 use crate::delivery::TargetNo;
 use crate::sink::batch::open_load::OpenLoad;
-use crate::slots::Slots;
 
 /// All targets of a run. A target becomes active when it is borrowed mutably, and stays so until it is found
 /// [idle](OpenLoad::is_at_rest).
 #[derive(Default)]
 pub(crate) struct Targets {
-    all: Slots<OpenLoad>,
+    all: slab::Slab<OpenLoad>,
     by_no: FxHashMap<TargetNo, usize>,
     active: BTreeSet<usize>,
     /// `active` as one flag per target, for a fast check on every row.
@@ -24,13 +23,13 @@ impl Targets {
         let no = target.no;
         let index = self.all.insert(target);
         self.by_no.insert(no, index);
-        self.is_active.resize(self.all.end(), false);
+        self.is_active.resize(self.all.capacity(), false);
         self.get_mut(index);
         index
     }
 
     pub(crate) fn remove(&mut self, index: usize) -> Option<OpenLoad> {
-        let target = self.all.remove(index)?;
+        let target = self.all.try_remove(index)?;
         self.by_no.remove(&target.no);
         self.active.remove(&index);
         *self.is_active.get_mut(index)? = false;
@@ -52,7 +51,7 @@ impl Targets {
     }
 
     pub(crate) fn values(&self) -> impl Iterator<Item = &OpenLoad> {
-        self.all.values()
+        self.all.iter().map(|(_, target)| target)
     }
 
     pub(crate) fn index_of(&self, no: TargetNo) -> Option<usize> {
