@@ -20,11 +20,16 @@ impl Backoff {
 
     /// Returns the next delay.
     pub fn next(&mut self, rng: &mut fastrand::Rng) -> Duration {
+        let half = self.next_exact().checked_div(2).unwrap_or_default();
+        half.saturating_add(half.mul_f64(rng.f64()))
+    }
+
+    /// Returns the next delay without jitter, for polling.
+    #[doc(hidden)]
+    pub fn next_exact(&mut self) -> Duration {
         let factor = 2_u32.saturating_pow(self.tries.min(20));
         self.tries = self.tries.saturating_add(1);
-        let whole = self.base.saturating_mul(factor).min(self.cap);
-        let half = whole.checked_div(2).unwrap_or_default();
-        half.saturating_add(half.mul_f64(rng.f64()))
+        self.base.saturating_mul(factor).min(self.cap)
     }
 
     /// How many times [`next`](Self::next) was called.

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use millstream_binlog::Position;
+use millstream_doris_sink::retry::Backoff;
 use millstream_wire::{Connection, Flavor, ServerVersion};
 
 use crate::delivery::{SourceKind, SourceOffset};
@@ -62,7 +63,7 @@ impl WatermarkReader {
             lw.union(covers);
             return Ok(lw);
         }
-        let (mut pause, longest) = PAUSES;
+        let mut backoff = Backoff::new(PAUSES.0, PAUSES.1);
         loop {
             let clear =
                 self.dialect.covers_xa() || decided.is_empty() || prepared_xa(connection).await?.is_disjoint(decided);
@@ -75,8 +76,7 @@ impl WatermarkReader {
                     run(connection, "ROLLBACK").await?;
                 }
             }
-            tokio::time::sleep(pause).await;
-            pause = pause.saturating_mul(2).min(longest);
+            tokio::time::sleep(backoff.next_exact()).await;
         }
     }
 

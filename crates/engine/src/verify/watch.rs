@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use millstream_binlog::Position;
 use millstream_doris_sink::Label;
+use millstream_doris_sink::retry::Backoff;
 use millstream_doris_sink::txn::TxnStatus;
 use tokio::time::Instant;
 
@@ -92,7 +93,7 @@ pub(crate) struct Watch {
     last_label: Option<Label>,
     visible: LoadNo,
     /// The next polling interval, while waiting for a load.
-    idle: Option<Duration>,
+    idle: Option<Backoff>,
 }
 
 impl Watch {
@@ -228,8 +229,6 @@ impl Watch {
 
     /// Sleeps with exponential backoff while waiting for a load to become visible.
     pub(crate) async fn idle(&mut self) {
-        let pause = self.idle.unwrap_or(POLL.0);
-        self.idle = Some(pause.saturating_mul(2).min(POLL.1));
-        tokio::time::sleep(pause).await;
+        tokio::time::sleep(self.idle.get_or_insert(Backoff::new(POLL.0, POLL.1)).next_exact()).await;
     }
 }

@@ -7,6 +7,7 @@ use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use millstream_doris_sink::classify::CommitOutcome;
 use millstream_doris_sink::client::{DorisClient, MANY_RUNS};
 use millstream_doris_sink::request::TxnRef;
+use millstream_doris_sink::retry::Backoff;
 use millstream_doris_sink::txn::{TxnFact as Seen, TxnStatus};
 use millstream_doris_sink::{Label, SinkError};
 
@@ -119,10 +120,9 @@ pub(crate) async fn all_visible(
 
 /// Waits until a load's rows can be read. COMMITTED becomes VISIBLE automatically, and Doris forgets only finished transactions.
 pub(crate) async fn visible(client: &DorisClient, database: &str, label: Label) -> Result<(), RunError> {
-    let mut pause = Duration::from_millis(10);
+    let mut backoff = Backoff::new(Duration::from_millis(10), Duration::from_secs(1));
     while client.label_status(database, label).await.map_err(unanswered)? == TxnStatus::Committed {
-        tokio::time::sleep(pause).await;
-        pause = pause.saturating_mul(2).min(Duration::from_secs(1));
+        tokio::time::sleep(backoff.next_exact()).await;
     }
     Ok(())
 }

@@ -16,6 +16,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use millstream_doris_sink::client::{Claim, ClaimState};
+use millstream_doris_sink::retry::Backoff;
 use millstream_doris_sink::{DorisClient, Label, SinkError};
 pub(crate) use owners::TableOwners;
 pub(crate) use retire::retire;
@@ -220,15 +221,14 @@ impl Ledger {
     async fn publish(&self, database: &str, written: &[Claim]) -> Result<Vec<Claim>, Trouble> {
         self.client.claims(database).write(written).await?;
         let visible = async {
-            let mut pause = Duration::from_millis(10);
+            let mut backoff = Backoff::new(Duration::from_millis(10), Duration::from_secs(1));
             loop {
                 let claims = self.read(database, &targets(written)).await?.unwrap_or_default();
                 let view = View::new(&claims, self.claimant.pipeline);
                 if written.iter().all(|claim| view.shows(claim)) {
                     return Ok::<_, Trouble>(claims);
                 }
-                sleep(pause).await;
-                pause = pause.saturating_mul(2).min(Duration::from_secs(1));
+                sleep(backoff.next_exact()).await;
             }
         };
         let late = || RunError::away(format!("Doris has not made the rows written to {database}.ms_claims visible"));
