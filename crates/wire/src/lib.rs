@@ -66,3 +66,6 @@ pub use io::{
 };
 #[cfg(feature = "client")]
 pub use options::{ConnectOptions, SslMode};
+#[doc(hidden)]
+#[cfg(feature = "client")]
+pub use url::split_login;

@@ -55,8 +55,8 @@ impl ConnectOptions {
         if rest.contains(char::is_control) {
             return Err(Error::usage("the URL contains a line break or another control character"));
         }
-        let (account, address) = authority.rsplit_once('@').unwrap_or(("", authority));
-        let (user, password) = split(account, ":");
+        let (user, password, address) = split_login(authority);
+        let password = password.unwrap_or_default();
         let (host, port) = parse_address(address)?;
 
         let mut options = Self::tcp(host, port).user(decode_text(user)?).password(Password::new(decode(password)?));
@@ -75,6 +75,14 @@ impl FromStr for ConnectOptions {
     fn from_str(url: &str) -> Result<Self, Error> {
         Self::from_url(url)
     }
+}
+
+/// Splits `[user[:password]@]rest` at the last `@`: passwords often contain an unescaped one, and host names never do.
+#[doc(hidden)]
+#[must_use]
+pub fn split_login(text: &str) -> (&str, Option<&str>, &str) {
+    let (login, rest) = text.rsplit_once('@').unwrap_or(("", text));
+    login.split_once(':').map_or((login, None, rest), |(user, password)| (user, Some(password), rest))
 }
 
 /// Splits at the first `delimiter`. Without one, the second part is empty.

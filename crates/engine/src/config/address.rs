@@ -1,6 +1,7 @@
 //! Parses server addresses: `mysql://…`, `http://…` and `host:port`.
 
 use core::fmt;
+use millstream_wire::split_login;
 
 use percent_encoding::percent_decode_str;
 
@@ -86,11 +87,7 @@ pub(crate) fn mysql_url(text: &str) -> Result<MysqlUrl, String> {
     let Some(rest) = text.strip_prefix("mysql://") else {
         return Err(format!("must be of the form {MYSQL_FORM}"));
     };
-    // Split at the last @: passwords often contain an unescaped @, and host names never do.
-    let (login, rest) = match rest.rsplit_once('@') {
-        Some((login, rest)) => (Some(login), rest),
-        None => (None, rest),
-    };
+    let (user, password, rest) = split_login(rest);
     let (authority, tail) = match rest.find(['/', '?', '#']) {
         Some(at) => rest.split_at_checked(at).unwrap_or((rest, "")),
         None => (rest, ""),
@@ -101,10 +98,7 @@ pub(crate) fn mysql_url(text: &str) -> Result<MysqlUrl, String> {
              In a user name or password, write / ? # @ as %2F %3F %23 %40"
         ));
     }
-    let (user, password) = match login.map(|l| l.split_once(':').map_or((l, None), |(u, p)| (u, Some(p)))) {
-        Some((user, password)) => (Some(decoded(user, "user name")?), password),
-        None => (None, None),
-    };
+    let user = Some(decoded(user, "user name")?);
     let password = password.map(|p| decoded(p, "password").map(Password::new)).transpose()?;
     let mut hosts: Vec<HostPort> = Vec::new();
     for host in authority.split(',') {

@@ -3,6 +3,7 @@
 //! Errors never quote the address. A malformed one can have its password in any part, so the parts that later appear
 //! in messages or in the file must not contain delimiters.
 
+use millstream_wire::split_login;
 use percent_encoding::percent_decode_str;
 
 use crate::config::{HostPort, Password, host_port};
@@ -52,9 +53,8 @@ impl Url {
         if rest.contains("://") {
             return Err("must use the same scheme and user for all hosts".to_owned());
         }
-        let (login, rest) = rest.rsplit_once('@').unwrap_or(("", rest));
-        let (user, password) = login.split_once(':').unwrap_or((login, ""));
-        let (mut user, mut password) = (decode(user)?, decode(password)?);
+        let (user, password, rest) = split_login(rest);
+        let (mut user, mut password) = (decode(user)?, decode(password.unwrap_or_default())?);
         let (mut options, mut has_secret_option) = (Vec::new(), false);
         // URLs that are copied from XML have `&amp;`.
         for option in query.split('&').map(|option| option.trim_start_matches("amp;")).filter(|o| !o.is_empty()) {
