@@ -714,6 +714,22 @@ mod tests {
     }
 
     #[test]
+    fn snapshot_rows_need_no_index_until_a_change_follows() {
+        let (mut encoder, mut batch) = (encoder(Mode::Upsert), Batch::new(Mode::Upsert));
+        for (seq, key) in [(1, b"b"), (2, b"a")] {
+            let row = [(0, ColumnValue::Text { bytes: key, charset: Charset::Utf8mb4 }), (1, ColumnValue::Int(0))];
+            let meta = RowMeta { seq, op: Op::Read, gtid: None, file: "b.1", pos: 4, row: 0, ts_micros: None };
+            let mut lines = Lines::default();
+            lines.push(&mut encoder, row, &meta).unwrap();
+            batch.append_snapshot(lines);
+        }
+        assert_eq!(batch.by_key.capacity(), 0);
+        // This key follows the last one, and is still a duplicate.
+        push(&mut batch, &mut encoder, "b", 1, 3, Op::Update);
+        assert_eq!(batch.live_extent(), Some((2, (2, 3))));
+    }
+
+    #[test]
     fn upsert_keeps_only_the_last_change_per_key() {
         let mut encoder = encoder(Mode::Upsert);
         let mut batch = Batch::new(Mode::Upsert);

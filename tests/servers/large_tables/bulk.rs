@@ -73,22 +73,28 @@ fn change_rows(rig: &Rig, round: u64) {
     ));
 }
 
-/// Writes transactions that are an hour old. Each one also updates and deletes rows of earlier ones. This needs
-/// MariaDB or MySQL 5.7: later versions log the real commit time, regardless of `SET timestamp`.
-///
-/// Returns a proxy that slows the stream, because the lag is measured only periodically.
-fn write_backlog(rig: &mut Rig) -> Proxy {
+/// Makes transactions an hour old. This needs MariaDB or MySQL 5.7: later versions log the real commit time.
+const OLD: &str = "SET timestamp = UNIX_TIMESTAMP() - 3600";
+
+/// Finishes the snapshots, and slows the stream, because the lag is measured only periodically.
+fn slow_source(rig: &mut Rig) -> Proxy {
     rig.run_counting_rows();
     let proxy = Proxy::to_port(rig.server.port()).unwrap();
     proxy.delay(Duration::from_millis(10));
     rig.source_url = rig.source_url.replace(&format!(":{}", rig.server.port()), &format!(":{}", proxy.port()));
+    proxy
+}
+
+/// Writes old transactions. Each one also updates and deletes rows of earlier ones.
+fn write_backlog(rig: &mut Rig) -> Proxy {
+    let proxy = slow_source(rig);
     let transactions = (0..ROWS).step_by(20).map(|id| {
         format!(
             "BEGIN; {}; UPDATE big SET n = n + 1 WHERE id IN (1, {id} - 7); DELETE FROM big WHERE id = {id} - 50; COMMIT",
             insert("big", id..id + 20)
         )
     });
-    rig.source_sql(&format!("SET timestamp = UNIX_TIMESTAMP() - 3600; {}", Vec::from_iter(transactions).join("; ")));
+    rig.source_sql(&format!("{OLD}; {}", Vec::from_iter(transactions).join("; ")));
     proxy
 }
 
@@ -136,6 +142,29 @@ fn a_backlog_arrives_in_bulk_loads_on_mariadb_10_11() {
 #[test]
 fn a_backlog_arrives_in_bulk_loads_on_mysql_5_7() {
     a_backlog_arrives_in_bulk_loads(Flavor::Mysql57);
+}
+
+#[test]
+fn tables_that_share_a_backlog_get_bulk_loads_and_survive_a_kill() {
+    let Some(server) = server::lease_of(Flavor::Mariadb1011) else { return };
+    for delivery in deliveries("exactly-once") {
+        let Some(mut rig) = pipeline_on(server, delivery, 0) else { return };
+        // No table has the 1 MiB that would give it bulk loads alone.
+        rig.flush = "{ interval = '1s', bytes = '64KiB', bulk_bytes = '4MiB' }".to_owned();
+        let tables = ["t0", "t1", "t2", "t3", "t4", "t5"];
+        rig.source_sql(&tables.map(|table| format!("CREATE TABLE {table} LIKE big;")).concat());
+        let _proxy = slow_source(&mut rig);
+        let round = |id| tables.map(|table| insert(table, id..id + 100) + ";").concat();
+        rig.source_sql(&format!("{OLD}; {}", String::from_iter((0..700).step_by(100).map(round))));
+        rig.spawn().logs("switching to bulk loads for the backlog");
+        let mut engine = rig.spawn();
+        for table in tables {
+            rig.wait_until_equal(&mut engine, table);
+            rig.wait_for_rows(&mut engine, &rig.log, table, 700);
+        }
+        rig.finish(engine);
+        assert_eq!(tables.map(|table| rig.sim().row_count(&rig.log, table)), [700; 6]);
+    }
 }
 
 #[test]

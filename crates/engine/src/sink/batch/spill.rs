@@ -619,6 +619,20 @@ mod tests {
         assert!(overflow.load(Spilled::default(), Mode::Append).unwrap().is_none());
     }
 
+    #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+    async fn batches_that_another_thread_writes_keep_their_order() {
+        let dir = tempfile::tempdir().unwrap();
+        let (mut file, mut rows, mut away) =
+            (SpillFile::new(dir.path().into()), Rows::new(Mode::Append), Spilled::default());
+        for keys in [0..9000, 9000..9001, 9001..18_000] {
+            file.put_later(rows.batch(keys.start, keys), Mode::Append, &mut away).unwrap();
+        }
+        assert_eq!(file.writes.pending(), 2);
+        let (load, whole) = (file.load(away, Mode::Append).unwrap().unwrap(), rows.batch(0, 0..18_000).seal().unwrap());
+        assert_eq!((load.rows, load.seq, file.unwritten), (whole.rows, whole.seq_range, 0));
+        assert!(bytes(&load.body) == whole.parts.concat());
+    }
+
     #[test]
     fn a_load_with_many_replaced_rows_is_compacted() {
         let dir = tempfile::tempdir().unwrap();
