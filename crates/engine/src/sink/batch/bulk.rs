@@ -62,6 +62,7 @@ pub(crate) struct Bulk {
     bulk_tables: usize,
     /// The bytes of all ordinary loads of the backlog in this minute, and its start.
     backlog: (usize, u64),
+    is_backlog_logged: bool,
     /// The size of each bulk load that still uses disk space.
     loads: BTreeMap<LoadId, usize>,
     pressure: Pressure,
@@ -133,6 +134,7 @@ impl Bulk {
     pub(crate) fn observe(&mut self, now: u64, lag: f64) {
         self.now = now;
         self.has_backlog = lag > if self.has_backlog { 10.0 } else { 60.0 };
+        self.is_backlog_logged &= self.has_backlog;
         if !self.has_backlog || now.saturating_sub(self.backlog.1) > MAX_WAIT {
             self.backlog = (0, now);
         }
@@ -163,6 +165,11 @@ impl Bulk {
             && bytes >= MIN_SHARE
             && self.backlog.0.saturating_add(others) >= self.threshold()
             && self.tables.get(&lane).is_none_or(|table| !table.is_bulk && !table.is_excluded)
+    }
+
+    /// Returns `true` once for each backlog.
+    pub(crate) const fn is_new_backlog(&mut self) -> bool {
+        !core::mem::replace(&mut self.is_backlog_logged, true)
     }
 
     pub(crate) fn start(&mut self, lane: TargetNo, is_one_of_many: bool) {

@@ -70,7 +70,7 @@ impl Batcher {
                     table = t.name(),
                     "switching to bulk loads; this table can lag by a minute plus the load time"
                 );
-            } else if !self.bulk.is_active() {
+            } else if self.bulk.is_new_backlog() {
                 tracing::info!("switching to bulk loads for the backlog; busy tables can lag by a further minute");
             }
             self.bulk.start(t.lane(), is_one_of_many);
