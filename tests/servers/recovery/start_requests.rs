@@ -71,6 +71,16 @@ fn source_fails() {
 }
 
 #[test]
+fn check_only_warns_of_a_table_that_does_not_answer() {
+    let Some((rig, [doris, _])) = start() else { return };
+    rig.kill();
+    for hangs in [false, true].into_iter().filter(|hangs| !hangs || is_long()) {
+        doris.watch("victim", Some(("desc".to_owned(), hangs)));
+        rig.expect("check", 0, "victim, so it would wait");
+    }
+}
+
+#[test]
 fn postponed_check_finds_a_dropped_column() {
     let Some((rig, [doris, _])) = start() else { return };
     rig.kill();

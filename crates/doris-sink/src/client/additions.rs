@@ -24,7 +24,10 @@ impl DorisClient {
                          on the database"
                     ));
                 }
-                if self.has_rollups(database, table).await.unwrap_or(false) {
+                // A table that does not answer must not block the other checks.
+                let rollups =
+                    tokio::time::timeout(core::time::Duration::from_secs(5), self.has_rollups(database, table));
+                if matches!(rollups.await, Ok(Ok(true))) {
                     warnings.push(format!(
                         "{database}.{table} has rollups or synchronous materialized views. A rebuild, a layout copy or \
                          a TRUNCATE removes them, and Doris may reject column changes, partial updates and deletes. \

@@ -220,20 +220,28 @@ async fn check_targets(
     targets: Vec<&Planned<'_>>,
     found: &mut Findings,
 ) -> Result<(), (String, SinkError)> {
-    let mut replaces = false;
+    let (mut replaces, can_park) = (false, found.has_run && found.is_check);
+    let limit = if can_park { TABLE_TIMEOUT } else { core::time::Duration::MAX };
     for planned in targets {
         if found.was_tried(&planned.schema.database, &planned.schema.table) {
             continue;
         }
         let target = &planned.target;
-        let fate = super::target::fate((config, client), planned, found).await;
+        let name = QualifiedName::new(&target.database, &target.table);
+        let fate = match tokio::time::timeout(limit, super::target::fate((config, client), planned, found)).await {
+            Ok(Err(e)) if can_park && !e.is_auth() => Err(chain(&e)),
+            Ok(fate) => Ok(fate.map_err(|e| (format!("the Doris table {name}"), e))?),
+            Err(_) => Err("no response".to_owned()),
+        };
         replaces |= fate.as_ref().is_ok_and(|fate| *fate == super::target::REPLACED);
         match fate {
             Ok(fate) => found.lines.push(format!(
                 "         {}.{} -> {}.{} ({:?}, {fate})",
                 planned.schema.database, planned.schema.table, target.database, target.table, target.mode
             )),
-            Err(e) => return Err((format!("the Doris table {}.{}", target.database, target.table), e)),
+            Err(why) => {
+                found.partial_problem(format!("cannot inspect the Doris table {name}, so it would wait: {why}"))
+            }
         }
     }
     if replaces && config.values().zone.is_none() {
