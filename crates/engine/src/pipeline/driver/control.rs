@@ -105,12 +105,15 @@ impl Driver<'_> {
         let asked = Asking { resync, kind, running: true };
         let known = resync::known(self.dispatcher.topology(), &[]);
         let is_doris = matches!(self.preparer.config.sink, crate::config::Sink::Doris(_));
-        let (requests, answer) = match asked.accept(is_doris, &known, self.preparer.case) {
+        let (requests, mut answer) = match asked.accept(is_doris, &known, self.preparer.case) {
             Ok(accepted) => accepted,
             Err(problem) => return Ok(Err(problem)),
         };
         for (table, request) in &requests {
             tracing::info!(%table, truncate = request.truncate || request.discard, "resync requested");
+        }
+        if requests.iter().any(|(table, _)| self.dispatcher.topology().parking(table).is_some()) {
+            answer.push_str(" A parked table may have to wait; `millstream status` shows why.");
         }
         self.lifecycle().apply(TableEvent::ResyncRequested(requests))?;
         if let Some(when) = asked.permission() {
