@@ -70,7 +70,8 @@ impl<'s> Run<'s> {
             source: server.session().unwrap(),
             shared,
             rig,
-            patience,
+            // With the settings of `init`, an automatic rebuild starts only after a minute.
+            patience: patience + Duration::from_secs(if kind.has(Feature::Init) { 60 } else { 0 }),
             tick: 0,
             prediction: None,
             proxy: None,
