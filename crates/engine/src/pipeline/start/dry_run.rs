@@ -9,7 +9,7 @@ use tracing::subscriber::NoSubscriber;
 use super::continuity::{self, Candidate, Stored};
 use super::executor::Executor;
 use super::identify::Known;
-use super::layout::Layout;
+use super::layout::{Layout, patience};
 use super::offset::Offset;
 use super::persist::store_tables;
 use super::rebuild::rebuild_all;
@@ -29,7 +29,6 @@ use crate::planner::prediction::{Predictions, Trace};
 use crate::preflight::{self, Checked, Refused};
 use crate::reason::StopReason;
 use crate::schema::ident::QualifiedName;
-use crate::sink::doris::patience::Patience;
 use crate::snapshot::dialect::ChunkReadMode;
 use crate::snapshot::watermark::dialect_facts;
 use crate::source::failover::Hosts;
@@ -145,8 +144,9 @@ impl DryRun<'_> {
         }
         let mut executor =
             Executor::restore(config, facts.case, Rules::NONE_BROKEN, (state, &store.pending_changes()?));
+        let patience = &patience(config, state, *past);
         if let Some(client) = doris {
-            swaps::complete(client, &Patience::default(), &mut executor).await?;
+            swaps::complete(client, patience, &mut executor).await?;
             reshape::restart_layout_copies(config, facts.case, store, &mut executor)?;
         }
         if executor.persist(store)? {
@@ -161,7 +161,7 @@ impl DryRun<'_> {
         let removal = survey.unroute(&mut executor)?;
         survey.stop_unfit(&mut executor)?;
         if let Some(client) = doris {
-            survey.stop_changed((config, client, &Patience::default()), (state, &|_| false), &mut executor).await?;
+            survey.stop_changed((config, client, patience), (state, &|_| false), &mut executor).await?;
         }
         executor.persist(store)?;
         let served =

@@ -15,8 +15,8 @@ use super::recover::recover;
 use super::survey::Survey;
 use super::unchanged::Unchanged;
 use super::{reshape, swaps};
-use crate::checkpoint::{DynStore, MetadataKey, StoredTarget, TableWrite, restarted};
-use crate::config::Sink;
+use crate::checkpoint::{DynStore, MetadataKey, StoredState, StoredTarget, TableWrite, restarted};
+use crate::config::{Config, Sink};
 use crate::delivery::{TableMode, TargetNo, TargetState};
 use crate::error::RunError;
 use crate::pipeline::RunOptions;
@@ -56,7 +56,7 @@ pub(crate) async fn lay_out(
     store: &mut DynStore<'_>,
     (hold, told): (&mut Hold, &mut bool),
 ) -> Result<Layout, RunError> {
-    let patience = &patience(known);
+    let patience = &patience(&known.config, &known.state, known.past);
     let mut executor = restore(known, options, store, patience).await?;
     let Known { control, facts, state, doris, config, past, .. } = known;
     let survey = Survey::new(config, (control, facts), (store, state, *past), executor.topology()).await?;
@@ -126,7 +126,7 @@ pub(crate) async fn lay_out(
 }
 
 /// An established pipeline can start without any table that can be parked.
-fn patience(Known { state, config, past, .. }: &Known) -> Patience {
+pub(super) fn patience(config: &Config, state: &StoredState, past: StartMode) -> Patience {
     let (Sink::Doris(doris), StartMode::Kept) = (&config.sink, past) else { return Patience::default() };
     let atomic = BTreeSet::from_iter(state.targets.iter().filter(|t| doris.is_atomic(&t.sink.0)).map(|t| &t.source));
     let tables = |is_atomic| {
