@@ -111,7 +111,7 @@ fn postponed_check_finds_an_old_state_after_another_restart() {
     rig.kill();
     shell("rm -r state && mv old state");
     let history = rig.history("victim");
-    doris.watch("victim", Some((search, false)));
+    doris.watch("victim", Some((search, true)));
     restart_with_changes(&rig);
     rig.kill();
     doris.watch("", None);

@@ -25,11 +25,12 @@ pub(super) struct StatementProxy(Arc<(Mutex<State>, Condvar)>);
 fn kind(statement: &str, table: &str) -> Option<String> {
     let hex = String::from_iter(table.bytes().map(|byte| format!("{byte:02x}")));
     let statement = statement.to_lowercase().replace(&hex, table);
+    // A query for many tables is of the same kind as the one for a single table.
+    let statement = statement.split("union all").find(|part| part.contains(table))?;
     let words = statement.split(|c: char| !c.is_alphanumeric() && c != '_');
     let words = words.filter(|word| !word.is_empty() && !word.contains(table) && !word.contains(char::is_numeric));
-    // A query for many tables is of the same kind as the one for a single table.
-    let words = words.take_while(|word| *word != "union");
-    (!table.is_empty() && statement.contains(table)).then(|| Vec::from_iter(words.take(12)).join(" "))
+
+    (!table.is_empty()).then(|| Vec::from_iter(words.take(12)).join(" "))
 }
 
 impl StatementProxy {

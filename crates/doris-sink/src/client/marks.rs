@@ -206,12 +206,13 @@ impl DorisClient {
             let answer = match session.query_all(&some.join("\nUNION ALL\n")).await {
                 Ok(answer) => answer,
                 Err(error) => {
-                    let error = self.sql.error(what, error);
+                    let (is_missing, error) = (super::sql::is_missing(&error), self.sql.error(what, error));
                     if error.is_retryable() {
                         return Err(error);
                     }
                     match some {
-                        [_] => tracing::debug!(reason = %error, "skipping a table that cannot be read"),
+                        [_] if is_missing => {}
+                        [_] => tracing::warn!(reason = %error, "cannot compare a table's rows with the state"),
                         // An error for one table fails the whole query, so query each table separately.
                         some => left.extend(some.chunks(1)),
                     }
