@@ -5,6 +5,8 @@ use millstream_tests::rig::{Rig, assert_says};
 use super::statement_proxy::StatementProxy;
 use super::two_tables::{Recovery as _, on_mariadb, variants};
 
+const LOOKUP: &str = "select from information_schema tables where table_schema x and table_name x";
+
 /// A running pipeline with the further table `victim`, whose rows refer to those of `a`.
 fn start() -> Option<(Rig, StatementProxy)> {
     let (mut rig, proxy) = (on_mariadb()?, StatementProxy::default());
@@ -26,8 +28,8 @@ fn assert_b_continues(rig: &Rig) {
 fn table_is_parked_while_its_statement_lacks_an_answer() {
     for hangs in variants([false, true]) {
         let Some((rig, proxy)) = start() else { return };
-        let lookup = "select from information_schema tables where table_schema x and table_name x";
-        proxy.watch("victim", Some((lookup.to_owned(), hangs)));
+
+        proxy.watch("victim", Some((LOOKUP.to_owned(), hangs)));
         rig.source_sql("ALTER TABLE victim ADD w VARCHAR(9) CHARACTER SET latin1");
         rig.write(&["victim"]);
         assert_b_continues(&rig);
@@ -38,6 +40,25 @@ fn table_is_parked_while_its_statement_lacks_an_answer() {
         assert_eq!(rig.query("SELECT id FROM log_$db.victim WHERE _ms_op = 'r'"), ["1", "2"]);
         assert!(!rig.engine_log().contains("restarting"), "{}", rig.engine_log());
     }
+}
+
+/// MySQL blocks a host after `max_connect_errors` abandoned logins in a row.
+#[test]
+fn tables_that_are_parked_at_once_abandon_no_login() {
+    let Some((rig, proxy)) = start() else { return };
+    let each = |sql: &str| String::from_iter((0..10).map(|n| sql.replace("$t", &format!("t{n}"))));
+    rig.source_sql(&each("CREATE TABLE $t LIKE a;"));
+    rig.catch_up(&[]);
+    // The first statement uses up the waiting time of all tables.
+    proxy.watch("victim", Some((LOOKUP.to_owned(), true)));
+    let alter = "ALTER TABLE $t ADD w VARCHAR(9) CHARACTER SET latin1;";
+    rig.source_sql(&(alter.replace("$t", "victim") + &each(alter)));
+    assert_b_continues(&rig);
+    assert!(rig.engine_log().matches("table parked").count() > 1, "{}", rig.engine_log());
+    // A login may be under way when a wait or a catch-up ends.
+    assert!(proxy.abandoned_logins() <= 2, "{}", proxy.abandoned_logins());
+    proxy.watch("", None);
+    rig.assert_exact_after_wait(&["victim"]);
 }
 
 #[test]

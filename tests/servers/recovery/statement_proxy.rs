@@ -16,6 +16,7 @@ struct State {
     /// The affected kind, and whether its statements hang.
     fault: Option<(String, bool)>,
     hits: u32,
+    abandoned_logins: u32,
 }
 
 #[derive(Clone, Default)]
@@ -58,6 +59,9 @@ impl StatementProxy {
 
     fn forward(&self, mut client: &TcpStream, mut server: &TcpStream) -> io::Result<()> {
         client.set_nodelay(true).and_then(|()| server.set_nodelay(true))?;
+        if !matches!(client.peek(&mut [0]), Ok(1)) {
+            self.0.0.lock().unwrap().abandoned_logins += 1;
+        }
         loop {
             let mut packet = vec![0; 4];
             client.read_exact(&mut packet)?;
@@ -91,6 +95,10 @@ impl StatementProxy {
         let previous = std::mem::replace(&mut *self.0.0.lock().unwrap(), next);
         self.0.1.notify_all();
         previous.seen
+    }
+
+    pub(super) fn abandoned_logins(&self) -> u32 {
+        self.0.0.lock().unwrap().abandoned_logins
     }
 
     pub(super) fn was_hit(&self) -> bool {

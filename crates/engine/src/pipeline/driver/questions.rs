@@ -13,27 +13,33 @@ use crate::schema::ddl::{Facts, Question};
 /// Catalog queries in flight.
 #[derive(Default)]
 pub(crate) struct Questions {
+    /// A query starts only when it is awaited. Its tables may be parked before, and MySQL blocks a host after many
+    /// abandoned logins in a row (`max_connect_errors`).
+    unsent: Option<Box<(Arc<TablePreparer>, Question)>>,
     tasks: JoinSet<Result<Facts, PrepareError>>,
 }
 
 impl Questions {
     pub(crate) fn ask(&mut self, preparer: &Arc<TablePreparer>, question: Question) {
-        let preparer = Arc::clone(preparer);
-        self.tasks = JoinSet::new();
-        self.tasks.spawn(async move { preparer.answer(&question).await });
+        *self = Self { unsent: Some(Box::new((Arc::clone(preparer), question))), tasks: JoinSet::new() };
     }
 
     /// Whether a query is running. Cancels it if its statement no longer waits, because its tables were parked or the
     /// connection was lost.
     pub(crate) fn is_awaited(&mut self, dispatcher: &Dispatcher) -> bool {
-        if !self.tasks.is_empty() && !dispatcher.awaits_catalog() {
-            self.tasks = JoinSet::new();
+        let is_open = self.unsent.is_some() || !self.tasks.is_empty();
+        if is_open && !dispatcher.awaits_catalog() {
+            *self = Self::default();
+            return false;
         }
-        !self.tasks.is_empty()
+        is_open
     }
 
     /// Waits for the next result. Never completes if no query is running. Cancel-safe.
     pub(crate) async fn next(&mut self) -> Result<Facts, PrepareError> {
+        if let Some((preparer, question)) = self.unsent.take().map(|unsent| *unsent) {
+            self.tasks.spawn(async move { preparer.answer(&question).await });
+        }
         match self.tasks.join_next().await {
             Some(Ok(answer)) => answer,
             // These tasks do not panic.
