@@ -11,6 +11,7 @@ use millstream_tests::doris::{Fault, Knob, Op};
 use millstream_tests::proxy::Proxy;
 use millstream_tests::rig::Rig;
 use millstream_tests::server::{Flavor, Server, ServerOptions};
+use millstream_tests::wait;
 
 /// The default flush interval in seconds.
 const INTERVAL: f64 = 2.0;
@@ -97,8 +98,9 @@ fn main() {
     rig.edits.push((rig.cluster.sql_addr.clone(), format!("127.0.0.1:{}", sql.port())));
     (rig.appends, rig.flush, rig.timeout) = (false, "{}".to_owned(), Duration::from_secs(1800));
     set_fault(&rig, None);
-    let (clock, wait) =
-        (Instant::now(), || rig.until("all changes", || rig.control(&["wait", "--timeout", "1m"]).exit.success()));
+    let (clock, wait) = (Instant::now(), || {
+        assert!(wait::within(rig.timeout, || rig.control(&["wait", "--timeout", "1m"]).exit.success()))
+    });
     rig.launch();
     wait();
     let first_start = clock.elapsed().as_secs_f64();
