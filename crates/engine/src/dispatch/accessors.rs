@@ -155,7 +155,12 @@ impl Dispatcher {
     /// The binlog fingerprint and MariaDB GTID states to store with a checkpoint.
     pub(crate) fn history_for(&mut self, record: &EpochRecord, floor: Option<&Floor>) -> History {
         let floor = floor.and_then(|floor| floor.xa.read_from.as_ref());
-        let parked = Vec::from_iter(self.parked_positions().chain(floor).cloned().map(TargetOffset::boundary));
+        let mut parked = Vec::from_iter(self.parked_positions().chain(floor).cloned().map(TargetOffset::boundary));
+        // A catch-up can track GTIDs, and so survive a failover, only if it knows those of its start.
+        for point in self.topology().all_resumable().map(|stop| &stop.point) {
+            parked.push(point.progress.offset());
+            parked.extend(point.xa.read_from.clone().map(TargetOffset::boundary));
+        }
         let standing = self.outputs.active().filter_map(|(_, target)| target.last.ahead.as_ref());
         self.history.checkpoint(record, standing.chain(self.delivery.late_places()).chain(&parked))
     }
