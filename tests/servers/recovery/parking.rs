@@ -332,7 +332,7 @@ fn altering_busy_tables_twice_needs_fewer_epochs_than_tables() {
     let epochs = || rig.status()["counters"]["epochs"].as_u64().unwrap();
     let before = epochs();
     rig.expect("resume", 0, "");
-    rig.until("all changes", || rig.control(&["wait", "--timeout", "20s"]).exit.success());
+    rig.expect("wait --timeout 14m", 0, "");
     println!("{} epochs", epochs() - before);
     assert!(epochs() - before < 1000);
     assert!(tables.iter().all(|t| rig.query(&format!("SELECT n, w, x FROM up_$db.{t}")) == ["2 NULL NULL"; 2]));
