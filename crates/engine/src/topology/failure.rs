@@ -103,7 +103,7 @@ impl Topology {
         if self.destination(no)?.is_quarantined() || is_of_new_table && self.keep_history(no, &failure.text)? {
             return Ok(());
         }
-        // Even the last target need not stop the run if it comes back by itself.
+        // Even the last target need not stop the run if it resumes automatically.
         let cause = if self.resumes_by_itself(no, failure, context)? { Cause::Rejection } else { failure.cause };
         if !self.may_quarantine(&[no], cause) {
             let advice = if self.started {
