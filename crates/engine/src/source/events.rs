@@ -5,7 +5,7 @@ use core::ops::Range;
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use millstream_binlog::Error;
+use millstream_binlog::{Error, EventHeader, EventType};
 
 /// A binlog event that is not decoded yet.
 #[derive(Debug)]
@@ -126,6 +126,26 @@ impl Events {
             }
         }
         all
+    }
+
+    /// Marks the events that end with their CRC32, so that the main loop need not compute it. It stops at the first other
+    /// one: either the binlog has no checksums, or the main loop will report the damage.
+    pub(super) fn verify_checksums(&mut self) {
+        let unused = crc32fast::Hasher::new();
+        for span in self.spans.iter_mut().filter(|span| !span.inner && !span.checked) {
+            let Some((summed, stated)) = span.of(&self.buffers).and_then(|event| event.bytes.split_last_chunk()) else {
+                return;
+            };
+            // The decoder must always read a format description in full, because it changes the decoder.
+            if EventHeader::of(summed).is_some_and(|header| header.event_type != EventType::FORMAT_DESCRIPTION) {
+                let mut hasher = unused.clone();
+                hasher.update(summed);
+                span.checked = hasher.finalize() == u32::from_le_bytes(*stated);
+                if !span.checked {
+                    return;
+                }
+            }
+        }
     }
 
     /// The number of remaining events.

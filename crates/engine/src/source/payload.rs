@@ -100,6 +100,7 @@ impl PayloadDecompressor {
             true
         });
         opened.supply(buffer.into());
+        opened.verify_checksums();
         self.give_back(reader);
         opened
     }
@@ -258,6 +259,18 @@ pub(super) mod tests {
         let events = PayloadDecompressor::new().decompress_all(of(&[sound, damaged.into(), logged(33, &[0; 25])]), 0);
         let found: Vec<_> = events.iter().map(|event| (event.bytes[TYPE_AT], event.checked)).collect();
         assert_eq!(found, [(40, true), (16, false), (40, false), (33, false)]);
+    }
+
+    #[test]
+    fn only_events_with_a_correct_checksum_are_marked() {
+        let sound = logged(33, &[7; 25]);
+        for at in 0..sound.len() {
+            let mut damaged = sound.to_vec();
+            damaged[at] ^= 1;
+            let mut events = of(&[logged(15, &[0; 80]), sound.clone(), damaged.into()]);
+            events.verify_checksums();
+            assert_eq!(Vec::from_iter(events.iter().map(|event| event.checked)), [false, true, false]);
+        }
     }
 
     #[test]

@@ -34,6 +34,9 @@ const BATCH_EVENTS: usize = 4096;
 /// processed.
 const BATCHES_AHEAD: usize = 4;
 
+/// A smaller batch is not worth a task that verifies its checksums.
+const VERIFIED_BYTES: usize = 32 * 1024;
+
 /// A transaction whose uncompressed size exceeds this is decompressed in parts.
 const LARGE: u64 = 1024 * 1024;
 
@@ -64,7 +67,7 @@ pub(crate) type ReadAhead = (Events, OwnedSemaphorePermit);
 /// An item in the read-ahead queue.
 enum Ahead {
     Ready(ReadAhead),
-    /// A batch that is being decompressed.
+    /// A batch that is being decompressed or verified.
     Opening(JoinHandle<ReadAhead>),
     End(StreamEnd),
 }
@@ -128,7 +131,8 @@ impl SourceReader {
         plan.connect = plan.connect.large_packets(LargePackets::over(memory));
         let (max_delay, delay) = watch::channel(Duration::ZERO);
         let task = tokio::spawn(async move {
-            let feed = BatchSender { sender, budget: Arc::new(Semaphore::new(units)), units };
+            let feed =
+                BatchSender { sender, budget: Arc::new(Semaphore::new(units)), units, has_spare_cores: workers > 2 };
             if let Err(end) = feed.read((&plan, pipeline), (judged, &history), unwanted, delay).await {
                 // The receiver may have been dropped.
                 drop(feed.sender.send(Ahead::End(end)).await);
@@ -183,6 +187,8 @@ struct BatchSender {
     sender: mpsc::Sender<Ahead>,
     budget: Arc<Semaphore>,
     units: usize,
+    /// Whether there are cores besides those of the reader and the main loop.
+    has_spare_cores: bool,
 }
 
 /// The receiver was dropped.
@@ -262,11 +268,15 @@ impl BatchSender {
         decompressor: &PayloadDecompressor,
         unwanted: &mut Option<Unwanted>,
     ) -> Result<(), ReceiverDropped> {
-        let PendingBatch { events, bytes, opened, large } = gathered;
+        let PendingBatch { mut events, bytes, opened, large } = gathered;
         if let Some(opened) = opened {
-            let memory = self.memory(bytes).await?;
-            let opening = tokio::spawn(async move { (before.decompress_all(events, opened), memory) });
-            self.send(Ahead::Opening(opening)).await?;
+            self.prepare(bytes, async move { before.decompress_all(events, opened) }).await?;
+        } else if self.has_spare_cores && bytes >= VERIFIED_BYTES {
+            self.prepare(events.bytes(), async move {
+                events.verify_checksums();
+                events
+            })
+            .await?;
         } else if !events.is_empty() {
             self.ready(events).await?;
         }
@@ -287,6 +297,16 @@ impl BatchSender {
                 return Ok(());
             }
         }
+    }
+
+    /// Queues a batch of `bytes` that another task produces.
+    async fn prepare(
+        &self,
+        bytes: usize,
+        events: impl Future<Output = Events> + Send + 'static,
+    ) -> Result<(), ReceiverDropped> {
+        let memory = self.memory(bytes).await?;
+        self.send(Ahead::Opening(tokio::spawn(async move { (events.await, memory) }))).await
     }
 
     async fn ready(&self, events: Events) -> Result<(), ReceiverDropped> {
