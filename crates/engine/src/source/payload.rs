@@ -3,6 +3,7 @@
 
 use std::sync::{Arc, Mutex, PoisonError};
 
+use bytes::Bytes;
 use millstream_binlog::event::{Checksum, Event, EventBody, PayloadPlace, PayloadReader, TransactionPayload};
 use millstream_binlog::{DecoderOptions, Error, EventDecoder, EventHeader, EventType};
 use millstream_wire::BinlogStream;
@@ -150,6 +151,20 @@ impl PayloadDecompressor {
         next.map_err(|e| out.push_broken(e)).ok()?
     }
 
+    /// Returns a large transaction with all of its inner events. Decompression fails if they exceed the declared `size`.
+    pub(crate) async fn decompress_parts(self, raw: Bytes, size: u64, part_bytes: usize) -> Events {
+        let (mut reader, mut place, mut events) = (PayloadReader::new(MAX_EVENT, size), None, Events::default());
+        events.push(raw.clone());
+        events.verify_checksums();
+        loop {
+            place = self.decompress_part(&mut reader, &raw, place, part_bytes, |_| false, &mut events);
+            if place.is_none() {
+                return events;
+            }
+            tokio::task::yield_now().await;
+        }
+    }
+
     pub(crate) fn reader(&self) -> PayloadReader {
         let kept = self.readers.lock().unwrap_or_else(PoisonError::into_inner).pop();
         kept.unwrap_or_else(|| PayloadReader::new(MAX_EVENT, MAX_PAYLOAD))
@@ -162,8 +177,6 @@ impl PayloadDecompressor {
 
 #[cfg(test)]
 pub(super) mod tests {
-    use bytes::Bytes;
-
     use super::*;
     use crate::source::RawEvent;
 
@@ -249,6 +262,17 @@ pub(super) mod tests {
             let cut = parts(&payload(&inner[..end], size), 1000);
             assert_eq!(cut.into_iter().map(shown).collect::<Vec<_>>().join("|"), want);
         }
+    }
+
+    #[tokio::test]
+    async fn parts_join_into_one_batch_within_the_declared_size() {
+        let all = [event(2, b"BEGIN"), event(30, &vec![1; 3 << 20]), event(32, &[2; 2000]), event(16, &[0; 8])];
+        let inner = all.concat();
+        let open = |size: u32| PayloadDecompressor::new().decompress_parts(payload(&inner, size), size.into(), 1000);
+        let events = open(inner.len().try_into().unwrap()).await;
+        assert!(events.iter().skip(1).map(|event| event.bytes).eq(all.iter().map(|event| &**event)));
+        assert_eq!(shown(events), "L40 I2 I30 I32 I16 ");
+        assert_eq!(shown(open(2 << 20).await), "L40 I2 broken ");
     }
 
     #[test]

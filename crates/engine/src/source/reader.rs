@@ -37,7 +37,8 @@ const BATCHES_AHEAD: usize = 4;
 /// A smaller batch is not worth a task that verifies its checksums.
 const VERIFIED_BYTES: usize = 32 * 1024;
 
-/// A transaction whose uncompressed size exceeds this is decompressed in parts.
+/// A transaction whose uncompressed size exceeds this is decompressed in parts. With spare cores, several are
+/// decompressed at once if each takes at most a third of the budget.
 const LARGE: u64 = 1024 * 1024;
 
 /// The settings for opening a binlog stream.
@@ -281,6 +282,13 @@ impl BatchSender {
             self.ready(events).await?;
         }
         let Some(raw) = large else { return Ok(()) };
+        let mut own = decompressor.clone();
+        let size = own.packed(&raw).unwrap_or(u64::MAX);
+        // Each part's buffer has a margin.
+        let bytes = usize::try_from(size.saturating_add(size / 16)).unwrap_or(usize::MAX).saturating_add(raw.len());
+        if self.has_spare_cores && bytes / UNIT <= self.units / 3 {
+            return self.prepare(bytes, own.decompress_parts(raw, size, BATCH_BYTES)).await;
+        }
         // Decompress the large transaction part by part, on demand.
         let (mut reader, mut place) = (decompressor.reader(), None);
         let mut part = Events::default();
