@@ -18,6 +18,7 @@ impl Dispatcher {
 
     /// Updates the back-pressure. Returns whether an epoch should close now: a load is full, or ready for a checkpoint.
     pub(crate) fn update_bulk(&mut self, is_stuck: impl Fn(TargetNo) -> bool, drains: bool) -> bool {
+        self.outputs.trim_spill_files();
         if !self.outputs.bulk.is_active() {
             return false;
         }

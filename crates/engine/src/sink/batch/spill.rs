@@ -34,7 +34,7 @@ pub(crate) fn lost(e: io::Error) -> RunError {
 /// The file's name in the state directory, until it is unlinked.
 const NAME: &str = "overflow";
 /// The size at which a new file is started, since disk space is freed only a whole file at a time.
-const FILE_BYTES: u64 = 1 << 28;
+pub(super) const FILE_BYTES: u64 = 1 << 28;
 /// The number of keys deduplicated in one pass over an upsert load. They take about 10 MiB.
 const KEYS_AT_ONCE: u64 = 1 << 18;
 /// The most rows in a spilled load. Deduplication reads all keys once for every [`KEYS_AT_ONCE`] rows.
@@ -51,6 +51,8 @@ pub(crate) struct SpillFile {
     /// The current file, while any of its content is still referenced.
     file: Weak<File>,
     end: u64,
+    /// The files that may be [reused](Self::reuse_files).
+    kept: Option<Vec<Arc<File>>>,
     /// Two randomly seeded hashers. Together they give 128 bits, so key collisions are negligible.
     hashers: [RandomState; 2],
     writes: JobQueue<background::Job>,
@@ -282,6 +284,7 @@ impl SpillFile {
             dir,
             file: Weak::new(),
             end: 0,
+            kept: None,
             hashers: [RandomState::new(), RandomState::new()],
             writes: JobQueue::blocking(),
             unwritten: 0,
@@ -298,16 +301,33 @@ impl SpillFile {
         cfg!(target_os = "linux") && rustix::fs::statfs(&self.dir).is_ok_and(|disk| disk.f_type == 0x0102_1994)
     }
 
+    /// While `reuses` is set, one file without rows is kept to be overwritten. That takes the kernel less than half as long
+    /// as writing a new file. Call this regularly, since it also frees the other files.
+    pub(crate) fn reuse_files(&mut self, reuses: bool) {
+        let (mut kept, mut spare) = (self.kept.take().unwrap_or_default(), 0..1);
+        kept.retain(|file| Arc::strong_count(file) > 1 || spare.next().is_some());
+        self.kept = reuses.then_some(kept);
+    }
+
     fn file(&mut self) -> io::Result<Arc<File>> {
         if let Some(file) = self.file.upgrade().filter(|_| self.end < FILE_BYTES) {
             return Ok(file);
         }
+        let spare = self.kept.iter().flatten().find(|file| Arc::strong_count(file) == 1).cloned();
+        let file = spare.map_or_else(|| self.create(), Ok)?;
+        (self.file, self.end) = (Arc::downgrade(&file), 0);
+        Ok(file)
+    }
+
+    fn create(&mut self) -> io::Result<Arc<File>> {
         std::fs::create_dir_all(&self.dir)?;
         let path = self.dir.join(NAME);
         let file = OpenOptions::new().create(true).truncate(true).read(true).write(true).mode(0o600).open(&path)?;
         std::fs::remove_file(&path)?;
         let file = Arc::new(file);
-        (self.file, self.end) = (Arc::downgrade(&file), 0);
+        if let Some(kept) = &mut self.kept {
+            kept.push(Arc::clone(&file));
+        }
         Ok(file)
     }
 
@@ -674,6 +694,25 @@ mod tests {
                 .map(|line| serde_json::from_str::<serde_json::Value>(line).unwrap()["v"].take())
                 .eq(["b", &long, "c"])
         );
+    }
+
+    #[test]
+    fn only_a_file_without_rows_is_overwritten() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut spill = SpillFile::new(dir.path().into());
+        let fill = |spill: &mut SpillFile, text: &'static str| {
+            spill.reuse_files(true);
+            spill.end = FILE_BYTES;
+            (spill.spill(Bytes::from(text).into()).unwrap(), spill.file.clone())
+        };
+        let [first, second, third] = ["first", "second", "third"].map(|text| fill(&mut spill, text));
+        drop((second.0, third.0));
+        let next = fill(&mut spill, "next");
+        assert!(next.1.ptr_eq(&second.1) && third.1.upgrade().is_none());
+        assert_eq!([bytes(&first.0), bytes(&next.0)], [&b"first"[..], b"next"]);
+        drop(next.0);
+        spill.reuse_files(false);
+        assert!(next.1.upgrade().is_none());
     }
 
     #[test]

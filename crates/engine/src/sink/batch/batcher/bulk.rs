@@ -6,6 +6,7 @@ use super::Batcher;
 use crate::delivery::TargetNo;
 use crate::sink::batch::bulk::Collected;
 use crate::sink::batch::open_load::OpenLoad;
+use crate::sink::batch::spill::FILE_BYTES;
 
 impl OpenLoad {
     /// Whether the target can use bulk loads. Partial rows cannot be spilled, and full table scans and atomic databases
@@ -75,6 +76,12 @@ impl Batcher {
             }
             self.bulk.start(t.lane(), is_one_of_many);
         }
+    }
+
+    /// Frees the spill files that bulk loads will not reuse.
+    pub(crate) fn trim_spill_files(&mut self) {
+        // With small bulk loads, a spare file would be too large a part of their disk space.
+        self.spill_file.reuse_files(self.bulk.is_active() && self.bulk.disk_bytes() as u64 >= 8 * FILE_BYTES);
     }
 
     /// The rows that each bulk table has ready for a load.
