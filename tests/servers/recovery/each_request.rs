@@ -64,7 +64,9 @@ impl Operation {
         proxy.watch(&table, None);
         rig.source_sql(&self.statements.replace("$t", &table));
         self.finish(rig, &table);
-        let kinds = proxy.watch("ordinary", None);
+        let mut kinds = proxy.watch("ordinary", None);
+        // This is the ordinary column check in its form for many tables.
+        kinds.retain(|kind| !kind.starts_with("select table_schema as d"));
         rig.write(&["ordinary", "ordinarys_1"]);
         rig.catch_up(&[]);
         let ordinary = proxy.watch("ordinary", None);

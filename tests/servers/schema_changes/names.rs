@@ -46,7 +46,9 @@ fn a_table_is_widened_under_the_name_that_doris_stores() {
         let client = DorisClient::new(options).unwrap();
         rig.runtime.block_on(async {
             client.describe_table(&rig.up, "Orders").await.unwrap();
-            assert!(client.name_sums(&[(&rig.up, "Orders")]).await.unwrap()[0].is_some());
+            for count in [1, 10] {
+                assert!(client.name_sums(&vec![(&*rig.up, "Orders"); count]).await.unwrap()[0].is_some());
+            }
         });
     }
 }

@@ -8,6 +8,7 @@ use std::collections::HashMap;
 use millstream_wire::ResultSet;
 
 use super::DorisClient;
+use super::catalog::name;
 use super::sql::literal;
 use crate::error::SinkError;
 use crate::verify::line_hash;
@@ -30,6 +31,8 @@ impl NameSum {
     }
 }
 
+/// Up to this many tables get one `SHOW COLUMNS` each. The FE answers it without a query plan or a BE, but each takes a round trip.
+const FEW_TABLES: usize = 8;
 /// Limits the size of one statement's query plan.
 const TABLES_AT_ONCE: usize = 50;
 
@@ -81,8 +84,8 @@ impl DorisClient {
         Ok((0..answer.len()).filter_map(shape).collect())
     }
 
-    /// Returns the column name checksums of `tables`, each given as (database, table). It uses one query for every 50
-    /// tables, and the FE describes only these tables.
+    /// Returns the column name checksums of `tables`, each given as (database, table). More than eight tables take
+    /// one query for every 50, and the FE describes only these tables.
     ///
     /// An entry is `None` if Doris returns no checksum, usually because the table does not exist. Confirm a missing or
     /// unexpected checksum with [`describe_table`](Self::describe_table): while tables are being dropped, some Doris
@@ -92,6 +95,15 @@ impl DorisClient {
     /// Fails if the SQL port is unreachable.
     pub async fn name_sums(&self, tables: &[(&str, &str)]) -> Result<Vec<Option<NameSum>>, SinkError> {
         let stored: Vec<_> = tables.iter().map(|(d, t)| ((*d).to_owned(), self.stored_names.of(d, t))).collect();
+        if tables.len() <= FEW_TABLES {
+            let mut found = Vec::new();
+            for (database, table) in &stored {
+                let sql = format!("SHOW COLUMNS FROM {}", name(database, table));
+                let columns = self.sql.query_if_exists("checking the columns of the target tables", &sql).await?;
+                found.push(columns.map(|it| NameSum::of((0..it.len()).filter_map(|row| it.text(row, "Field")))));
+            }
+            return Ok(found);
+        }
         let asked = stored.iter().filter(|(_, table)| is_valid_pattern(table));
         let asked: Vec<_> = asked.map(|(database, table)| (database.as_str(), table.as_str())).collect();
         let mut found = HashMap::new();
@@ -103,8 +115,8 @@ impl DorisClient {
         Ok(stored.iter().map(|table| found.get(table).copied()).collect())
     }
 
-    /// Like [`name_sums`](Self::name_sums), but with at most one query for each database. If many tables of a database
-    /// are wanted, the FE describes all of its tables.
+    /// Like [`name_sums`](Self::name_sums), but with one query for a database of which many tables are wanted. The FE
+    /// then describes all of its tables.
     ///
     /// # Errors
     /// Fails if the SQL port is unreachable.

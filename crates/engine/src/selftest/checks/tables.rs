@@ -100,13 +100,20 @@ async fn empty(cx: &Context<'_>) -> Verdict {
 
 async fn column_check(cx: &Context<'_>) -> Verdict {
     let table = Table::with(cx, Mode::Upsert, &[column("größe", INT), column("Count", INT)]).await?;
-    let tables = [(cx.database, table.name())];
-    let all = NameSum::of(["id", "größe", "Count"]);
-    expect("the checksum of the column names", cx.client.name_sums(&tables).await?, [Some(all)])?;
+    expect_names(cx, table.name(), &["id", "größe", "Count"]).await?;
     apply(&table, SchemaStep::Drop { name: "Count".to_owned() }).await?;
     cx.client.catch_up().await?;
-    let rest = NameSum::of(["id", "größe"]);
-    expect("the checksum after dropping a column", cx.client.name_sums(&tables).await?, [Some(rest)])
+    expect_names(cx, table.name(), &["id", "größe"]).await
+}
+
+async fn expect_names(cx: &Context<'_>, table: &str, names: &[&str]) -> Verdict {
+    // Few and many tables are checked with different statements.
+    for count in [1, 10] {
+        let found = cx.client.name_sums(&vec![(cx.database, table); count]).await?;
+        let what = format!("the checksum of the column names {}", names.join(", "));
+        expect(&what, found.last().copied().flatten(), Some(NameSum::of(names.iter().copied())))?;
+    }
+    Ok(())
 }
 
 async fn ownership(cx: &Context<'_>) -> Verdict {

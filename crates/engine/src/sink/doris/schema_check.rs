@@ -39,11 +39,11 @@ pub(crate) struct Changed {
     pub(crate) names: Option<NameSum>,
 }
 
-/// Checks the column names of all tables in one query, then describes each table that differs.
+/// Checks the column names of all tables, then describes each table that differs.
 pub(crate) async fn look(client: &DorisClient, watched: &[Watched]) -> Result<Vec<Changed>, RunError> {
     tried("synchronizing with the master FE", || client.catch_up()).await.map_err(unanswered)?;
     let tables: Vec<(&str, &str)> = watched.iter().map(|w| (w.database.as_str(), w.table.as_str())).collect();
-    // The query needs a BE and may wait in a queue. DESC needs only the FE.
+    // The query for many tables needs a BE and may wait in a queue. DESC needs only the FE.
     let found = client.name_sums(&tables).await;
     let found = found.unwrap_or_else(|e| {
         tracing::debug!(reason = %e, "describing the tables one at a time");

@@ -40,12 +40,12 @@ async fn listed<'w>(client: &DorisClient, watched: &'w [Watched]) -> BTreeSet<(&
     all
 }
 
-/// Checks the column names of all tables. Only a table that differs costs a statement of its own.
+/// Checks the column names of all tables. Only a table that differs is described.
 pub(crate) async fn columns(client: &DorisClient, watched: &[Watched]) -> Result<Checked, SinkError> {
     client.catch_up().await?;
     let (mut checked, names) =
         (Checked::default(), Vec::from_iter(watched.iter().map(|it| (&*it.database, &*it.table))));
-    // This query needs a BE. The others need only the FE.
+    // For many tables, this query needs a BE. The others need only the FE.
     let found = match client.name_sums_by_database(&names).await {
         Ok(found) => found,
         Err(e) => {
