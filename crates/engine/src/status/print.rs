@@ -82,7 +82,8 @@ impl Overview {
         let tables = &self.detail.tables;
         let in_state = |state| (tables.iter().filter(|table| table.state == state).count(), state);
         let differing = (tables.iter().filter(|table| table.differing() > 0).count(), "with differences");
-        let delayed = (tables.iter().filter(|table| table.delayed.is_some()).count(), "with delays");
+        let delayed =
+            (tables.iter().filter(|table| table.delayed.is_some() && !table.needs_action()).count(), "with delays");
         let counts = Table::STATES.into_iter().map(in_state).chain([delayed, differing]).filter(|(n, _)| *n > 0);
         let counts: Vec<String> = counts.map(|(n, what)| format!("{} {what}", count(n as u64))).collect();
         lines.extend((!counts.is_empty()).then(|| format!("tables   {}", counts.join(", "))));
