@@ -100,7 +100,7 @@ impl Work {
 }
 
 /// The stored form of the pending checks. A table may appear several times: as running, pending and postponed.
-pub(crate) type Stored = Vec<((String, String), Work)>;
+pub(crate) type Stored = Vec<(QualifiedName, Work)>;
 
 #[derive(Debug, Default)]
 pub(super) struct Suspects {
@@ -122,7 +122,7 @@ impl Suspects {
         let mut suspects = Self::default();
         for (table, work) in stored {
             suspects.bytes = suspects.bytes.saturating_add(work.bytes);
-            suspects.pending.entry(QualifiedName::from(&table)).or_default().join(work);
+            suspects.pending.entry(table.clone()).or_default().join(work);
         }
         suspects
     }
@@ -132,7 +132,7 @@ impl Suspects {
             .iter()
             .chain(&self.pending)
             .chain(&self.postponed)
-            .map(|(table, work)| (table.pair(), work.clone()))
+            .map(|(table, work)| (table.clone(), work.clone()))
             .collect()
     }
 

@@ -235,7 +235,7 @@ pub(crate) struct PendingChanges {
     /// For each target that is being rebuilt, the table that it will replace.
     pub(crate) beside: BTreeMap<TargetNo, String>,
     pub(crate) renewals: Vec<DetachedTable>,
-    pub(crate) notes: BTreeMap<(String, String), TableNotes>,
+    pub(crate) notes: BTreeMap<QualifiedName, TableNotes>,
     pub(crate) migrations: Migrations,
     pub(crate) lineage: Lineage,
     /// Whether a resync of all tables is pending that may skip a part of the binlog.
@@ -253,12 +253,12 @@ pub(crate) struct PendingChanges {
 
 impl PendingChanges {
     pub(crate) fn notes(&self, database: &str, table: &str) -> TableNotes {
-        self.notes.get(&(database.to_owned(), table.to_owned())).cloned().unwrap_or_default()
+        self.notes.get(&QualifiedName::new(database, table)).cloned().unwrap_or_default()
     }
 
     /// The Doris table that users query. During a rebuild, this is the old table.
-    pub(crate) fn visible(&self, target: &StoredTarget) -> (String, String) {
-        (target.sink.0.clone(), self.beside.get(&target.target).unwrap_or(&target.sink.1).clone())
+    pub(crate) fn visible(&self, target: &StoredTarget) -> QualifiedName {
+        QualifiedName::new(&target.sink.0, self.beside.get(&target.target).unwrap_or(&target.sink.1))
     }
 
     /// For each [`Feed`], the target whose rebuild it belongs to.
@@ -268,15 +268,15 @@ impl PendingChanges {
 
     /// A target's shard name, if it is in a merged table.
     pub(crate) fn shard(&self, target: &StoredTarget) -> Option<&str> {
-        self.notes.get(&target.source)?.shard((&target.sink.0, &target.sink.1))
+        self.notes.get(&target.source_name())?.shard((&target.sink.0, &target.sink.1))
     }
 
     /// Whether a target's table is emptied or created before it gets its next row.
     pub(crate) fn begins_empty(&self, target: &StoredTarget) -> bool {
         let empties = |step: &Step| matches!(step, Step::Reset | Step::Clear | Step::Create);
-        let request = self.requests.get(&QualifiedName::from(&target.source));
+        let request = self.requests.get(&target.source_name());
         target.emptying
-            || self.notes.get(&target.source).is_some_and(|notes| notes.must_replace(target))
+            || self.notes.get(&target.source_name()).is_some_and(|notes| notes.must_replace(target))
             || request.is_some_and(|request| request.truncate)
             || self.altering.get(&target.target).is_some_and(|change| change.steps.iter().any(empties))
     }
@@ -451,7 +451,7 @@ impl<B: Backend + ?Sized> Store<B> {
             } else if key.starts_with(RENEWAL) {
                 found.renewals.push(decode(&key, &text)?);
             } else if let Some((database, table)) = key.strip_prefix(NOTES).and_then(|name| name.split_once('\0')) {
-                found.notes.insert((database.to_owned(), table.to_owned()), decode(&key, &text)?);
+                found.notes.insert(QualifiedName::new(database, table), decode(&key, &text)?);
             }
         }
         Ok(found)

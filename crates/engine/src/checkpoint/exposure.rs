@@ -5,13 +5,14 @@ use serde::{Deserialize, Serialize};
 use crate::checkpoint::notes::TableNotes;
 use crate::delivery::TableMode;
 use crate::schema::hidden::is_among;
+use crate::schema::ident::QualifiedName;
 
 /// A target that still holds clear text in a masked or excluded column. The entry is kept until the clear text is
 /// removed from both the target and its dated backup tables.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Exposure {
-    pub(crate) source: (String, String),
-    pub(crate) sink: (String, String),
+    pub(crate) source: QualifiedName,
+    pub(crate) sink: QualifiedName,
     pub(crate) mode: TableMode,
     pub(crate) shard: Option<String>,
     pub(crate) column: String,
@@ -32,8 +33,8 @@ pub(crate) struct Exposure {
 
 impl Exposure {
     pub(crate) fn new(
-        (source, notes): ((String, String), &TableNotes),
-        (sink, mode): ((String, String), TableMode),
+        (source, notes): (QualifiedName, &TableNotes),
+        (sink, mode): (QualifiedName, TableMode),
         column: String,
         up_to: i64,
     ) -> Self {
@@ -43,7 +44,7 @@ impl Exposure {
                 earlier_names.push(from.clone());
             }
         }
-        let shard = notes.shard((&sink.0, &sink.1)).map(str::to_owned);
+        let shard = notes.shard(sink.parts()).map(str::to_owned);
         let (found, present, identified) = Default::default();
         Self { source, sink, mode, shard, column, up_to, found, earlier_names, present, identified }
     }
@@ -73,8 +74,12 @@ mod tests {
     #[test]
     fn an_old_table_is_searched_by_earlier_names_or_else_by_unknown_ones() {
         let notes = TableNotes { renames: vec![("tel".into(), "phone".into())], ..TableNotes::default() };
-        let mut exposure =
-            Exposure::new((Default::default(), &notes), (Default::default(), TableMode::Append), "phone".into(), 1);
+        let mut exposure = Exposure::new(
+            (QualifiedName::new("d", "t"), &notes),
+            (QualifiedName::new("", ""), TableMode::Append),
+            "phone".into(),
+            1,
+        );
         exposure.present = ["id", "phone", "tel"].map(str::to_owned).into();
         assert_eq!(
             exposure.suspects(("t", false), &["id", "phone", "tel", "phone_until_1"]),

@@ -14,7 +14,7 @@ pub(crate) struct Leftover {
 /// How a leftover table is kept if it has rows that exist nowhere else.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct Rescue {
-    pub(crate) source: (String, String),
+    pub(crate) source: QualifiedName,
     pub(crate) dated: String,
     /// Whether the source can supply all rows again, apart from marked rows and the changes in a history.
     pub(crate) is_mirror: bool,

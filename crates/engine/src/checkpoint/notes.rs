@@ -35,13 +35,13 @@ pub(crate) struct TableNotes {
     pub(crate) shaped: ColumnHistory,
     /// The user-created targets whose key has more columns than the source's key, and the extra columns for each.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(crate) adopted_keys: Vec<((String, String), Vec<String>)>,
+    pub(crate) adopted_keys: Vec<(QualifiedName, Vec<String>)>,
     /// The merged Doris tables that this table is loaded into, and its shard name in each.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(crate) shards: Vec<((String, String), String)>,
+    pub(crate) shards: Vec<(QualifiedName, String)>,
     /// The shard names used before a `resync --truncate`. They are kept until their rows are removed.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(crate) former_shards: Vec<((String, String), String)>,
+    pub(crate) former_shards: Vec<(QualifiedName, String)>,
     /// Columns that were dropped in the source but are kept in upsert targets.
     pub(crate) kept_columns: Vec<String>,
     /// Columns that were dropped in the source but are kept in append targets.
@@ -54,11 +54,11 @@ pub(crate) struct TableNotes {
     pub(crate) last_kept: Option<i64>,
     /// Upsert targets with rows that were written under earlier settings. A rebuild or sweep removes the entry.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
-    pub(crate) outdated: BTreeSet<(String, String)>,
+    pub(crate) outdated: BTreeSet<QualifiedName>,
     /// Targets into which the current settings would load a formerly masked or excluded column in clear text. They stay
     /// stopped until a resync.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
-    pub(crate) unmasked: BTreeSet<(String, String)>,
+    pub(crate) unmasked: BTreeSet<QualifiedName>,
     /// Key and partition columns that still have an earlier name in a merged table.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) aliases: Vec<Alias>,
@@ -92,7 +92,7 @@ pub(crate) struct TableNotes {
     pub(crate) old_tables: Vec<(String, String)>,
     /// The Doris tables of earlier routes, each with its mode.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
-    pub(crate) former_targets: BTreeSet<((String, String), TableMode)>,
+    pub(crate) former_targets: BTreeSet<(QualifiedName, TableMode)>,
     /// Whether Doris rejected a rebuild, so that a target can be recovered only by truncating it.
     #[serde(skip_serializing_if = "core::ops::Not::not")]
     pub(crate) rebuild_refused: bool,
@@ -124,16 +124,16 @@ pub(crate) struct TableNotes {
     pub(crate) mismatch: Option<u64>,
     /// Pre-existing Doris tables that are waiting to be replaced, as (database, table). Nothing is loaded into them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(crate) replaces: Vec<(String, String)>,
+    pub(crate) replaces: Vec<QualifiedName>,
     /// Merged tables that had rows of this shard before the pipeline, until a sweep has moved those to a dated table.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
-    pub(crate) taken_over: BTreeSet<(String, String)>,
+    pub(crate) taken_over: BTreeSet<QualifiedName>,
 }
 
 /// A shard's column `name` is loaded into the column `stored` of the merged table `sink`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Alias {
-    pub(crate) sink: (String, String),
+    pub(crate) sink: QualifiedName,
     pub(crate) name: String,
     pub(crate) stored: String,
 }
@@ -189,13 +189,13 @@ impl TableNotes {
     }
 
     pub(crate) fn adopted_key(&self, sink: (&str, &str)) -> &[String] {
-        let found = self.adopted_keys.iter().find(|((database, table), _)| (&**database, &**table) == sink);
+        let found = self.adopted_keys.iter().find(|(name, _)| name.parts() == sink);
         found.map_or(&[], |(_, columns)| columns)
     }
 
     /// The table's shard name in a target, if that is a merged table.
     pub(crate) fn shard(&self, sink: (&str, &str)) -> Option<&str> {
-        self.shards.iter().find(|((database, table), _)| (&**database, &**table) == sink).map(|(_, name)| &**name)
+        self.shards.iter().find(|(name, _)| name.parts() == sink).map(|(_, name)| &**name)
     }
 
     /// Records a target's key columns beyond the configured ones.
@@ -203,8 +203,8 @@ impl TableNotes {
         if self.adopted_key(sink) == columns {
             return;
         }
-        self.adopted_keys.retain(|((database, table), _)| (&**database, &**table) != sink);
-        self.adopted_keys.extend((!columns.is_empty()).then(|| ((sink.0.to_owned(), sink.1.to_owned()), columns)));
+        self.adopted_keys.retain(|(name, _)| name.parts() != sink);
+        self.adopted_keys.extend((!columns.is_empty()).then(|| (QualifiedName::new(sink.0, sink.1), columns)));
     }
 
     /// The columns that were dropped in the source but are kept in at least one target.
@@ -249,12 +249,12 @@ impl TableNotes {
 
     /// Whether a target that has no rows yet is to be filled in a new table (`sink.on_existing = "replace"`).
     pub(crate) fn must_replace(&self, target: &StoredTarget) -> bool {
-        self.replaces.contains(&target.sink) && target.state.done.is_empty()
+        self.replaces.contains(&target.sink_name()) && target.state.done.is_empty()
     }
 
     /// Schedules the existing Doris table `sink` for replacement by a table with `columns`. The list includes all
     /// columns of the existing table; the source may rename or drop them before the swap.
-    pub(crate) fn replace(&mut self, sink: (String, String), columns: impl IntoIterator<Item = String>) {
+    pub(crate) fn replace(&mut self, sink: QualifiedName, columns: impl IntoIterator<Item = String>) {
         self.replaces.retain(|name| *name != sink);
         self.replaces.push(sink);
         self.supersede(columns);
@@ -326,11 +326,10 @@ impl TableNotes {
     /// Describes the last statement and how the targets differ from the source, for `status`. It is not shown during a
     /// rebuild.
     pub(crate) fn summary(&self, name: &QualifiedName, migrations: &Migrations) -> Option<String> {
-        let belongs = |(d, t): &&(String, String)| {
-            **d == *name.database && belongs_to(t).is_some_and(|(of, _)| *of == *name.table)
+        let belongs = |other: &&QualifiedName| {
+            other.database == name.database && belongs_to(&other.table).is_some_and(|(of, _)| *of == *name.table)
         };
-        let of_tools: Vec<String> =
-            migrations.left_out.iter().filter(belongs).map(|(d, t)| format!("{d}.{t}")).collect();
+        let of_tools: Vec<String> = migrations.left_out.iter().filter(belongs).map(ToString::to_string).collect();
         let old: Vec<String> = self.old_tables.iter().map(|(database, table)| format!("{database}.{table}")).collect();
         let parts = [
             self.last.as_ref().map(|last| last.replace(Self::REBUILDING, "needed a rebuild")),

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use crate::offset::{SourceOffset, XaCheckpoint};
+use crate::schema::ident::QualifiedName;
 
 /// Marks a table whose targets store their own positions, and do not decide where the stream restarts.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -16,7 +17,7 @@ pub(crate) struct Parking {
     pub(crate) as_of: u64,
     /// The names that the source has given the table since.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
-    pub(crate) successors: BTreeSet<(String, String)>,
+    pub(crate) successors: BTreeSet<QualifiedName>,
 }
 
 /// Where the stream can restart without the tables that Doris has kept waiting. A start parks these tables.

@@ -10,6 +10,7 @@ use crate::checkpoint::{Backend, MetadataKey, RECORD, SourceState, Store, StoreE
 use crate::delivery::{EpochRecord, TargetNo, TargetOffset, TargetState, XaChange};
 use crate::offset::XaCheckpoint;
 use crate::offset::history::History;
+use crate::schema::ident::QualifiedName;
 
 /// The new positions to store. The pipeline's last epoch must already be recovered.
 #[derive(Clone, Debug)]
@@ -18,7 +19,7 @@ pub(crate) struct Relocation {
     pub(crate) stream: TargetOffset,
     pub(crate) targets: BTreeMap<TargetNo, TargetState>,
     pub(crate) xa: XaCheckpoint,
-    pub(crate) notes: BTreeMap<(String, String), TableNotes>,
+    pub(crate) notes: BTreeMap<QualifiedName, TableNotes>,
     pub(crate) history: History,
     /// Whether transaction IDs are unchanged, so that the IDs stored for running online migrations stay valid.
     pub(crate) keeps_ids: bool,
@@ -88,7 +89,7 @@ impl<B: Backend + ?Sized> Store<B> {
         let mut removed = Vec::from_iter(to.completes.map(|metadata| metadata.key().to_owned()));
         removed.push(MetadataKey::Floor.key().to_owned());
         removed.extend((!to.keeps_ids).then(|| MIGRATIONS.to_owned()));
-        for ((database, table), notes) in &to.notes {
+        for (QualifiedName { database, table }, notes) in &to.notes {
             batch.push(encode(&named(NOTES, database, table), notes)?);
             removed.push(named(BEFORE, database, table));
         }

@@ -1,12 +1,13 @@
 //! The stored intention to remove from Doris the rows of a source table that was dropped or renamed.
 
+use crate::schema::ident::QualifiedName;
 use serde::{Deserialize, Serialize};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Removal {
-    pub(crate) source: (String, String),
+    pub(crate) source: QualifiedName,
     /// The upsert target.
-    pub(crate) table: (String, String),
+    pub(crate) table: QualifiedName,
     pub(crate) shard: Option<String>,
     /// The label of the last load, which must be visible first.
     pub(crate) last: Option<String>,
@@ -20,7 +21,7 @@ pub(crate) struct Removal {
     /// Whether `schema.drops` removes the rows. If not, they are loaded again under the table's new name.
     pub(crate) empties: bool,
     /// The new table name and shard name of a renamed shard. The rows that must be kept are copied there.
-    pub(crate) heir: Option<((String, String), String)>,
+    pub(crate) heir: Option<(QualifiedName, String)>,
     /// The table that gets those rows otherwise.
     pub(crate) dated: String,
     /// The highest sequence number that is copied.

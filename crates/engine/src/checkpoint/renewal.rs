@@ -78,7 +78,7 @@ pub(crate) enum Unfinished {
 pub(crate) struct DetachedTarget {
     pub(crate) no: TargetNo,
     /// The Doris table that users query, not the new table of a rebuild.
-    pub(crate) sink: (String, String),
+    pub(crate) sink: QualifiedName,
     pub(crate) mode: TableMode,
     /// The position up to which the target is loaded.
     pub(crate) at: TargetOffset,
@@ -96,7 +96,7 @@ pub(crate) struct DetachedTable {
     /// The statement that caused the table to be detached.
     pub(crate) statement: String,
     /// The Doris tables that belong to this source table, regardless of their content.
-    pub(crate) targets: Vec<(String, String)>,
+    pub(crate) targets: Vec<QualifiedName>,
     /// The state of those targets. Earlier releases did not store it.
     #[serde(default)]
     pub(crate) detached: Vec<DetachedTarget>,
@@ -164,10 +164,10 @@ impl DetachedTable {
     pub(crate) fn owns(&self, destination: &QualifiedName) -> bool {
         // Earlier releases stored the temporary table name from an abandoned rebuild instead of the target's name.
         let is_it = |table: &str| table == &*destination.table || self.asked && table.starts_with("ms_new_");
-        self.targets.iter().any(|(database, table)| *database == *destination.database && is_it(table))
+        self.targets.iter().any(|target| target.database == destination.database && is_it(&target.table))
     }
 
     pub(crate) fn detached(&self, destination: &QualifiedName) -> Option<&DetachedTarget> {
-        self.detached.iter().find(|target| QualifiedName::from(&target.sink) == *destination)
+        self.detached.iter().find(|target| target.sink == *destination)
     }
 }

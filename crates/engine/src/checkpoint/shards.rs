@@ -240,7 +240,7 @@ mod tests {
         let mut table = DetachedTable::new(&(&target.source).into(), Vec::new(), TableNotes::default(), "RENAME TABLE");
         table.add(DetachedTarget {
             no,
-            sink: target.sink,
+            sink: target.sink_name(),
             mode: target.mode,
             at: at(2),
             quarantine: None,

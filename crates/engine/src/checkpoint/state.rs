@@ -10,6 +10,7 @@ use crate::checkpoint::schema::{self, StoredTable};
 use crate::checkpoint::{RECORD, StoreError, decode, encode};
 use crate::delivery::{EpochRecord, SourceOffset, TableMode, TargetNo, TargetOffset, TargetState};
 use crate::merge::XaCheckpoint;
+use crate::schema::ident::QualifiedName;
 
 /// Present in states whose default for `sink.format` is `auto`.
 pub(crate) const AUTO_FORMAT: &str = "auto_format";
@@ -74,6 +75,20 @@ pub struct StoredTarget {
     /// Whether the target must be emptied before the next load.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub emptying: bool,
+}
+
+impl StoredTarget {
+    pub(crate) fn source_name(&self) -> QualifiedName {
+        QualifiedName::from(&self.source)
+    }
+
+    pub(crate) fn is_of(&self, source: &QualifiedName) -> bool {
+        source.parts() == (&*self.source.0, &*self.source.1)
+    }
+
+    pub(crate) fn sink_name(&self) -> QualifiedName {
+        QualifiedName::from(&self.sink)
+    }
 }
 
 /// Why a target is quarantined, and since which position. Its rows are correct up to that position. Only a resync can

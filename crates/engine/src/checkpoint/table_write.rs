@@ -324,7 +324,7 @@ impl<B: Backend + ?Sized> Store<B> {
         let mut any = false;
         for target in state.targets.iter().filter(|t| !tables.contains(&(&t.source.0, &t.source.1))) {
             let Some(why) = &target.quarantine else { continue };
-            let name = QualifiedName::from(&target.source);
+            let name = target.source_name();
             let new = || DetachedTable {
                 gone: true,
                 ..DetachedTable::new(&name, Vec::new(), TableNotes::default(), "DROP TABLE")
@@ -334,7 +334,7 @@ impl<B: Backend + ?Sized> Store<B> {
             let leftovers = Vec::from_iter(visible.as_ref().map(|_| Leftover::expendable((&target.sink).into())));
             renewal.add(DetachedTarget {
                 no: target.target,
-                sink: (target.sink.0.clone(), visible.unwrap_or_else(|| target.sink.1.clone())),
+                sink: QualifiedName::new(&target.sink.0, visible.as_ref().unwrap_or(&target.sink.1)),
                 mode: target.mode,
                 at: why.at.clone(),
                 quarantine: Some(why.clone()),

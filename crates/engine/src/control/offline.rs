@@ -169,7 +169,7 @@ pub(crate) fn uncaptured(topology: &Topology) -> impl Iterator<Item = TableStatu
         snapshot_rows: None,
         reason,
     };
-    let gone = BTreeSet::from_iter(topology.removals().map(|(_, removal)| QualifiedName::from(&removal.source)));
+    let gone = BTreeSet::from_iter(topology.removals().map(|(_, removal)| removal.source.clone()));
     let gone = gone.into_iter().filter(|name| topology.find(name).is_none());
     let waiting = topology.sources().filter(|(_, source)| !source.is_captured()).map(move |(name, source)| {
         let (state, reason) = if source.is_refused() {

@@ -29,12 +29,12 @@ pub(crate) struct Detached {
 impl Dispatcher {
     /// The index of a table, if at least one of its targets is attached.
     pub(crate) fn served(&self, name: &QualifiedName) -> Option<usize> {
-        self.names.tables.get(&name.pair()).copied()
+        self.names.tables.get(name).copied()
     }
 
     /// Adds a table without targets, between transactions.
     pub(crate) fn add_table(&mut self, version: TableVersion) -> usize {
-        let name = (version.schema.database.clone(), version.schema.table.clone());
+        let name = QualifiedName::of(&version.schema);
         self.cascades.table_added(&version.schema);
         let index = self.tables.insert(Captured { version, groups: SmallVec::new(), snapshot_rows: 0 });
         self.names.tables.insert(name, index);
@@ -142,7 +142,7 @@ impl Dispatcher {
         }
         let table = Some(target.source).filter(|table| self.tables.get(*table).is_some_and(|t| t.groups.is_empty()));
         if let Some(Captured { version, .. }) = table.and_then(|table| self.tables.try_remove(table)) {
-            self.names.tables.remove(&(version.schema.database.clone(), version.schema.table.clone()));
+            self.names.tables.remove(&QualifiedName::of(&version.schema));
             self.cursor.activity.forget(target.source);
             self.statements.past.forget(target.source);
             self.on_cursor(self.follows_main(target.source), |this| this.cursor.release(target.source, "quarantined"));

@@ -151,7 +151,7 @@ impl Dispatcher {
                 earliest(groups.iter().filter_map(|group| Some(&this.merge.ahead(*group)?.passed))).unwrap_or(here);
             this.cursor.release(table, "parked");
             if let Some(held) = &mut this.cursor.statements.held {
-                held.tables.retain(|changed| this.names.tables.get(&changed.name.pair()) != Some(&table));
+                held.tables.retain(|changed| this.names.tables.get(&changed.name) != Some(&table));
             }
             if this.cursor.is_main() && this.cursor.statements.questioned.contains(&table) {
                 this.end_question();
@@ -167,7 +167,7 @@ impl Dispatcher {
         self.parked.get(&table).into_iter().for_each(|parked| offset.intersect(&parked.at));
         // The table may have been quarantined while the catch-up cursor waited at its statement.
         if let Some(held) = self.other.as_mut().and_then(|other| other.cursor.statements.held.as_mut()) {
-            held.tables.retain(|changed| self.names.tables.get(&changed.name.pair()) != Some(&table));
+            held.tables.retain(|changed| self.names.tables.get(&changed.name) != Some(&table));
         }
         let spent_epoch = Some(self.delivery.filling());
         let displaced = self.parked.remove(&table).and_then(|parked| parked.displaced);

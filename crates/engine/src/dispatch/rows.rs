@@ -60,7 +60,7 @@ impl Dispatcher {
             return Ok(());
         }
         let (database, table) = (map.database, map.table);
-        let name = (database.to_owned(), table.to_owned());
+        let name = QualifiedName::new(database, table);
         let index = self.names.tables.get(&name).copied();
         if !self.cursor.is_main() && !index.is_some_and(|index| self.reads(index)) {
             let is_merged = index.is_none() && self.stop_members((database, table));

@@ -21,8 +21,8 @@ use crate::dispatch::{Dispatcher, Transaction};
 use crate::error::{REBUILD_HINT, RunError};
 use crate::reason::StopReason;
 use crate::schema::ddl::{
-    self, Certainty, Context, Effect, Evolution, Facts, Follow, Known, Name, Question, Rows, Session, SkipRule,
-    Statement, TableName, Unseen, Writer,
+    self, Certainty, Context, Effect, Evolution, Facts, Follow, Known, Question, Rows, Session, SkipRule, Statement,
+    TableName, Unseen, Writer,
 };
 use crate::schema::ident::QualifiedName;
 use crate::schema::migration::Migrations;
@@ -48,7 +48,7 @@ pub(crate) struct Statements {
     proposal: Option<Proposal>,
     pub(super) held: Option<Held>,
     /// The temporary tables that have the same name as a captured table, each with the ID of its source session.
-    temporary: BTreeSet<(u32, Name)>,
+    temporary: BTreeSet<(u32, QualifiedName)>,
     pub(super) migrations: Migrations,
     /// Whether the migrations have changed since the driver last stored them.
     unsaved: bool,
@@ -62,7 +62,7 @@ pub(crate) struct StatementNotes {
     /// Targets whose source tables were altered, perhaps only in their comments.
     altered: BTreeSet<TargetNo>,
     /// The names that a warning was already logged for.
-    told: BTreeSet<Name>,
+    told: BTreeSet<QualifiedName>,
     pub(super) past: Past,
     lineage: lineage::Tracer,
 }
@@ -207,7 +207,7 @@ impl Dispatcher {
             Err(question) => {
                 let question = Question { at: Some(self.cursor.at.position().clone()), ..question };
                 let named = question.definitions.union(&question.tables);
-                let named = named.filter_map(|(database, table)| self.names.find(database, table));
+                let named = named.filter_map(|QualifiedName { database, table }| self.names.find(database, table));
                 self.cursor.statements.questioned = named.filter(|table| self.reads(*table)).collect();
                 (self.cursor.statements.asked, self.cursor.statements.waits) = (Some(question), true);
                 return Ok(());
@@ -239,7 +239,7 @@ impl Dispatcher {
             let targets = self.numbers_of(table);
             self.statements.altered.extend(targets);
         }
-        for (database, table) in &effect.written {
+        for QualifiedName { database, table } in &effect.written {
             self.stop_members((database, table));
             if is_change && is_new {
                 self.cascades.written_by_statement((database, table));
@@ -311,7 +311,7 @@ impl Dispatcher {
         let (names, tables) = (&self.names, &self.tables);
         let full = |name: &TableName| {
             let known = tables.get(names.find(name.database.as_deref().unwrap_or(database), &name.table)?)?;
-            Some((query.thread_id, (known.schema.database.clone(), known.schema.table.clone())))
+            Some((query.thread_id, QualifiedName::of(&known.schema)))
         };
         let named: Vec<&TableName> = match statement {
             Statement::Temporary { tables: named, made } => {
@@ -344,15 +344,15 @@ impl Dispatcher {
         (!named.is_empty() && named.iter().all(is_temporary)).then_some(SkipRule::TemporaryTable.name())
     }
 
-    fn warn_of(&mut self, Unseen { of: (database, table), may }: &Unseen, text: &str) {
-        if self.statements.told.insert((database.clone(), table.clone())) {
+    fn warn_of(&mut self, Unseen { of: of @ QualifiedName { database, table }, may }: &Unseen, text: &str) {
+        if self.statements.told.insert(of.clone()) {
             tracing::warn!(
                 statement = text,
                 "a change was logged as a statement, and the source user cannot see the triggers or view definition \
                  of {database}.{table}. Any changes they make to captured tables are not replicated (possibly \
                  affected: {}). To let millstream check this: GRANT TRIGGER, SHOW VIEW ON {}.* TO the user of \
                  source.url",
-                listed(may.iter().map(|(d, t)| format!("{d}.{t}"))),
+                listed(may.iter().map(ToString::to_string)),
                 quoted(database)
             );
         }
@@ -362,7 +362,7 @@ impl Dispatcher {
     fn changed_tables(&self, effect: Effect, text: &str, is_change: bool) -> Result<Vec<ChangedTable>, RunError> {
         let mut tables = Vec::from_iter(effect.defaults.and_then(|evolution| self.with_defaults(evolution, text)));
         for harm in effect.impacts {
-            let (database, name) = &harm.table;
+            let QualifiedName { database, table: name } = &harm.table;
             // A restart may read a statement again that was already applied to the table.
             let Some(table) = self.names.find(database, name).filter(|table| !self.has_passed(*table)) else {
                 continue;
@@ -567,11 +567,15 @@ impl Dispatcher {
 /// The name that a table has after a statement which renames it.
 fn renamed(statement: &Statement, database: &str, (table, case): (&QualifiedName, NameCase)) -> Option<QualifiedName> {
     let pairs = Some(statement.renames()).filter(|pairs| !pairs.is_empty())?;
-    let last = pairs.into_iter().fold(table.pair(), |now, (from, to)| {
+    let last = pairs.into_iter().fold(table.clone(), |now, (from, to)| {
         let from = from.in_database(database);
-        if case.same(&from.0, &now.0) && case.same(&from.1, &now.1) { to.in_database(database) } else { now }
+        if case.same(&from.database, &now.database) && case.same(&from.table, &now.table) {
+            to.in_database(database)
+        } else {
+            now
+        }
     });
-    Some(QualifiedName::from(&last))
+    Some(last)
 }
 
 /// The statement that a server logs for a MEMORY table emptied by a restart.

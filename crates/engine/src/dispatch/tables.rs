@@ -67,12 +67,12 @@ impl Dispatcher {
     /// but are not being replicated.
     pub(crate) fn track_ddl(&mut self, statement: &Statement, default_database: &str) {
         if let Statement::Create { table, .. } = statement
-            && let Some(name) = self.topology.find(&(&table.in_database(default_database)).into())
+            && let Some(name) = self.topology.find(&table.in_database(default_database))
         {
             self.events.push_back(TableEvent::CreatedInSource(name.clone()));
         }
         for (from, to) in statement.renames().into_iter().take_while(|_| !self.parked.is_empty()) {
-            let [from, to] = [from, to].map(|name| QualifiedName::from(&name.in_database(default_database)));
+            let [from, to] = [from, to].map(|name| name.in_database(default_database));
             self.events.push_back(TableEvent::Renamed(from, to));
         }
         let mut appears = |name: &TableName| {
@@ -90,7 +90,7 @@ impl Dispatcher {
                 None => {
                     appears(&alter.table);
                     alter.others().for_each(appears);
-                    let name = self.topology.find(&QualifiedName::from(&alter.table.in_database(default_database)));
+                    let name = self.topology.find(&alter.table.in_database(default_database));
                     // A parked table may be quarantined before it reads this statement.
                     let misses =
                         |name| self.topology.is_idle(name) || self.served(name).is_some_and(|table| !self.reads(table));
@@ -111,13 +111,12 @@ impl Dispatcher {
     }
 
     fn vanish(&mut self, name: &TableName, default_database: &str) {
-        let key = name.in_database(default_database);
-        self.migration_table_gone(&key);
-        self.skipped.remove(&QualifiedName::from(&key));
+        let name = name.in_database(default_database);
+        self.migration_table_gone(&name);
+        self.skipped.remove(&name);
         // Tables whose targets are all quarantined or detached need no event here: the statement is held and applied to
         // them as to replicated tables.
-        let name = QualifiedName::from(&key);
-        if self.wanted.wants(&key.0, &key.1)
+        if self.wanted.wants(&name.database, &name.table)
             && !self.topology.find(&name).is_some_and(|name| self.topology.is_idle(name))
         {
             self.events.push_back(TableEvent::Vanished(name));

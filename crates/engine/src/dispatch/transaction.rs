@@ -9,6 +9,7 @@ use crate::config::NameCase;
 use crate::delivery::TxnId;
 use crate::dispatch::{Dispatcher, TABLE_MAPS, Transaction};
 use crate::error::RunError;
+use crate::schema::ident::QualifiedName;
 
 use crate::merge::Xid;
 use crate::schema::ddl::{self, Classified, Statement};
@@ -16,20 +17,20 @@ use crate::sink::batch::encoder_job::Origin;
 
 /// The captured tables by name.
 pub(crate) struct Names {
-    pub(crate) tables: HashMap<(String, String), usize>,
+    pub(crate) tables: HashMap<QualifiedName, usize>,
     pub(crate) case: NameCase,
 }
 
 impl Names {
     /// The index of a captured table.
     pub(crate) fn find(&self, database: &str, table: &str) -> Option<usize> {
-        if let Some(index) = self.tables.get(&(database.to_owned(), table.to_owned())) {
+        if let Some(index) = self.tables.get(&QualifiedName::new(database, table)) {
             return Some(*index);
         }
         if self.case == NameCase::Sensitive {
             return None;
         }
-        let same = |(d, t): &(String, String)| self.case.same(d, database) && self.case.same(t, table);
+        let same = |it: &QualifiedName| self.case.same(&it.database, database) && self.case.same(&it.table, table);
         self.tables.iter().find(|(name, _)| same(name)).map(|(_, index)| *index)
     }
 }

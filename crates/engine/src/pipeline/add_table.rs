@@ -32,7 +32,7 @@ use crate::key::Collations;
 use crate::pipeline::prepare::{NewRoute, prepare_targets};
 use crate::pipeline::shards::failed;
 use crate::pipeline::unused::UnusedTables;
-use crate::planner::{Decision, TableKey, TableSpec, Target, follow_configuration, name_shard, targets_of};
+use crate::planner::{Decision, TableSpec, Target, follow_configuration, name_shard, targets_of};
 use crate::schema::annotations::{self, Annotations};
 use crate::schema::catalog::{self, Catalog, CatalogTable};
 use crate::schema::ddl::{Definition, Facts, Question};
@@ -110,7 +110,7 @@ impl TablePreparer {
         request: Request,
         (siblings, ancestry): (&Siblings, &Ancestry),
     ) -> Result<(Description, Collations), PrepareError> {
-        let (key, empties) = (&name.pair(), request.starts_over());
+        let (key, empties) = (name, request.starts_over());
         let mut connection = self.connection().await?;
         let (before, _) = self.look(&mut connection, key).await?;
         let fence = reader::high_watermark(&mut connection).await?;
@@ -132,15 +132,15 @@ impl TablePreparer {
         {
             return Err(PrepareError::Refused(problem));
         }
-        let is_history = |sink: &TableKey| {
+        let is_history = |sink: &QualifiedName| {
             !empties
                 && renewal
                     .filter(|renewal| !renewal.notes.expects_key(unix_seconds()))
-                    .and_then(|renewal| renewal.detached(&sink.into()))
+                    .and_then(|renewal| renewal.detached(sink))
                     .is_some_and(|t| t.mode == TableMode::Append)
         };
         let routes = targets_of(&self.config, &table.schema, self.case, is_history);
-        let routes: Vec<_> = routes.into_iter().map(|(route, mode)| (QualifiedName::from(&route), mode)).collect();
+
         if ancestry.needs_consent && renewal.is_none_or(|renewal| renewal.columns.is_empty()) && !request.is_any() {
             let why = "it was made from a table whose mask or exclusion was removed from the configuration, so it would be \
                        loaded in clear text. Restore the setting, or confirm its removal with a resync";
@@ -148,8 +148,7 @@ impl TablePreparer {
         }
         let mut notes = renewal.map(DetachedTable::next_notes).unwrap_or_default();
         notes.has_late_key = routes.iter().any(|(sink, mode)| {
-            *mode == TableMode::Append
-                && prefers_upsert((&self.config, self.case), &table.schema, (&sink.database, &sink.table))
+            *mode == TableMode::Append && prefers_upsert((&self.config, self.case), &table.schema, sink.parts())
         });
         let (before, has_gap) = renewal.map_or((&[][..], false), |renewal| (&*renewal.columns, renewal.has_gap));
         protection::reload((&self.config, self.case), (before, &table.schema), (ancestry, has_gap), &mut notes);
@@ -162,8 +161,8 @@ impl TablePreparer {
 
         for (route, _) in &routes {
             let (source, has_rows) =
-                ((database.clone(), name.clone()), renewal.is_some_and(|renewal| renewal.owns(route)));
-            name_shard((&self.config, self.case), (&source, &route.pair()), (has_rows, empties), &mut notes)
+                (QualifiedName::new(database, name), renewal.is_some_and(|renewal| renewal.owns(route)));
+            name_shard((&self.config, self.case), (&source, route), (has_rows, empties), &mut notes)
                 .map_err(PrepareError::Refused)?;
         }
         let table = TableSpec::new(&self.config, self.case, table.into(), &notes)?;
@@ -183,7 +182,7 @@ impl TablePreparer {
                 && let Some(shard) = table.shard(sink)
                 && has_live_rows(client, sink, shard).await.map_err(crate::sink::unanswered)?
             {
-                notes.taken_over.insert(route.pair());
+                notes.taken_over.insert(route.clone());
             }
         }
         table.check_shapes()?;
@@ -207,7 +206,7 @@ impl TablePreparer {
                 Some(Decision::Reject { code, why }) => return Err(code.refused(why).into()),
                 Some(Decision::Replace { columns, further_keys, .. }) => {
                     notes.adopt_key(sink, further_keys);
-                    notes.replace(route.pair(), columns);
+                    notes.replace(route.clone(), columns);
                 }
                 _ => {}
             }
@@ -351,17 +350,17 @@ impl TablePreparer {
         annotations: Option<Arc<Annotations>>,
         unused: &mut UnusedTables,
     ) -> Result<(u32, bool), PrepareError> {
-        let source = QualifiedName::of(&table.schema).pair();
+        let source = QualifiedName::of(&table.schema);
         let spec = &TableSpec::new(&self.config, self.case, table.clone(), notes)?;
-        let routes = destinations.into_iter().map(|(sink, mode)| NewRoute { spec, sink: sink.pair(), mode });
+        let routes = destinations.into_iter().map(|(sink, mode)| NewRoute { spec, sink, mode });
         let targets = Vec::from_iter(routes.filter(|route| !notes.replaces.contains(&route.sink)));
         let Some(client) = self.client.as_deref().filter(|_| !targets.is_empty()) else { return Ok((0, false)) };
         let annotations = match annotations {
             Some(known) => known,
-            None => Arc::new(self.annotations(&[(&source.0, &source.1)], true).await?),
+            None => Arc::new(self.annotations(&[source.parts()], true).await?),
         };
         let pipeline = self.claims.as_ref().map_or(0, |ledger| ledger.claimant.pipeline);
-        for NewRoute { sink: (database, table), mode, .. } in &targets {
+        for NewRoute { sink: QualifiedName { database, table }, mode, .. } in &targets {
             if spec.shard((database, table)).is_none() {
                 let mapping = spec.mapping((database, table))?;
                 let plan = spec.plan(&mapping, (database, table), *mode)?;
@@ -414,12 +413,12 @@ impl TablePreparer {
     async fn look(
         &self,
         connection: &mut Connection,
-        key: &TableKey,
+        key: &QualifiedName,
     ) -> Result<(CatalogTable, Collations), PrepareError> {
-        let pattern = format!("{}.{}", key.0, key.1);
+        let pattern = format!("{}.{}", key.database, key.table);
         let patterns = TablePatterns::parse(&[&pattern])
             .map_err(|e| PrepareError::Refused(e.into_iter().map(|(_, message)| message).collect()))?;
-        match catalog::is_table(connection, &key.0, &key.1, self.case).await? {
+        match catalog::is_table(connection, &key.database, &key.table, self.case).await? {
             Some(true) => {}
             Some(false) => return Err(PrepareError::NoTable),
             None => return Err(PrepareError::Gone(reader::high_watermark(connection).await?)),
@@ -441,8 +440,9 @@ impl TablePreparer {
             }
         };
         // The catalog lookup treats `*` in a name as a wildcard and may return other tables too, so compare the names.
-        let same =
-            |t: &CatalogTable| self.case.same(&t.schema.database, &key.0) && self.case.same(&t.schema.table, &key.1);
+        let same = |t: &CatalogTable| {
+            self.case.same(&t.schema.database, &key.database) && self.case.same(&t.schema.table, &key.table)
+        };
         let found = tables.into_iter().find(same).map(|table| (table, collations));
         found.ok_or_else(|| PrepareError::Later("the table changed while its schema was being read".to_owned()))
     }

@@ -26,16 +26,14 @@ pub(super) fn routes(
     topology: &Topology,
 ) -> impl Iterator<Item = (Option<TargetNo>, QualifiedName, QualifiedName, TableMode)> {
     // A whole table is emptied only if its claims show no other writer.
-    let emptied = topology
-        .removals()
-        .map(|(_, it)| it)
-        .filter(|it| it.shard.is_none() && topology.find(&(&it.source).into()).is_none());
-    let emptied = emptied.map(|it| (None, (&it.source).into(), (&it.table).into(), TableMode::Upsert));
+    let emptied =
+        topology.removals().map(|(_, it)| it).filter(|it| it.shard.is_none() && topology.find(&it.source).is_none());
+    let emptied = emptied.map(|it| (None, it.source.clone(), it.table.clone(), TableMode::Upsert));
     emptied.chain(topology.sources().flat_map(|(name, source)| {
         let captured =
             topology.targets_of(source).map(move |(no, to)| (Some(no), name.clone(), to.name.clone(), to.mode));
         let detached = source.renewal.iter().flat_map(|renewal| &renewal.detached);
-        captured.chain(detached.map(move |target| (None, name.clone(), QualifiedName::from(&target.sink), target.mode)))
+        captured.chain(detached.map(move |target| (None, name.clone(), target.sink.clone(), target.mode)))
     }))
 }
 
@@ -148,7 +146,7 @@ impl StartClaims {
                 let dated = dated_name(&sink.table, unix_seconds(), &mut fastrand::Rng::new());
                 let leftover = Leftover {
                     table: QualifiedName::new(database, &table),
-                    rescue: Some(Rescue { source: source.pair(), dated, is_mirror: false }),
+                    rescue: Some(Rescue { source: source.clone(), dated, is_mirror: false }),
                 };
                 if let Some(kept) = dispose(&self.client, &leftover, &[]).await {
                     tracing::warn!(table = format!("{database}.{kept}"), "kept the table of an abandoned rebuild");

@@ -17,6 +17,7 @@ use crate::checkpoint::{DynStore, MetadataKey, StoreError};
 use crate::delivery::TableMode;
 use crate::error::chain;
 use crate::schema::hidden::is_among;
+use crate::schema::ident::QualifiedName;
 use crate::topology::{Topology, dated_prefix};
 
 const INTERVAL: Duration = Duration::from_secs(10);
@@ -34,8 +35,8 @@ pub(crate) struct ClearTextSearch {
 
 /// Whether the target with the clear text is still to be rebuilt or altered. `status` reports that separately.
 fn is_changing(exposure: &Exposure, topology: &Topology) -> bool {
-    topology.source(&(&exposure.source).into()).is_ok_and(|source| {
-        let mut targets = topology.targets_of(source).filter(|(_, target)| target.name.pair() == exposure.sink);
+    topology.source(&exposure.source).is_ok_and(|source| {
+        let mut targets = topology.targets_of(source).filter(|(_, target)| target.name == exposure.sink);
         !source.is_captured()
             || targets.any(|(_, target)| target.is_changing() || target.sweep.is_some() || target.is_quarantined())
     })
@@ -46,10 +47,11 @@ async fn search(
     exposure: &mut Exposure,
     is_gone: bool,
 ) -> Result<Vec<(String, String)>, SinkError> {
-    let Exposure { sink: (database, target), shard, up_to, .. } = &exposure.clone();
+    let Exposure { sink, shard, up_to, .. } = &exposure.clone();
+    let (database, target) = sink.parts();
     let mode = if exposure.mode == TableMode::Upsert { Mode::Upsert } else { Mode::Append };
     let mut found = Vec::from_iter(search_errors(client, exposure).await?);
-    for table in client.tables(database, &dated_prefix(target)).await?.iter().chain([target]) {
+    for table in client.tables(database, &dated_prefix(target)).await?.iter().map(String::as_str).chain([target]) {
         let columns = client.describe_table(database, table).await?.map(|table| table.columns).unwrap_or_default();
         let is_old = is_gone || table != target;
         let suspects = exposure.suspects((table, is_old), &Vec::from_iter(columns.iter().map(|column| &*column.name)));
@@ -77,7 +79,7 @@ async fn search(
 
 /// Searches `ms_errors`, which has the key of each row with a bad value.
 async fn search_errors(client: &DorisClient, exposure: &Exposure) -> Result<Option<(String, String)>, SinkError> {
-    let (database, target) = &exposure.sink;
+    let QualifiedName { database, table: target } = &exposure.sink;
     if client.describe_table(database, "ms_errors").await?.is_none() {
         return Ok(None);
     }
@@ -94,8 +96,8 @@ async fn search_errors(client: &DorisClient, exposure: &Exposure) -> Result<Opti
 /// Whether the target no longer gets the rows of its source table.
 fn is_gone(exposure: &Exposure, topology: &Topology) -> bool {
     !topology
-        .source(&(&exposure.source).into())
-        .is_ok_and(|source| topology.targets_of(source).any(|(_, target)| target.name.pair() == exposure.sink))
+        .source(&exposure.source)
+        .is_ok_and(|source| topology.targets_of(source).any(|(_, target)| target.name == exposure.sink))
 }
 
 impl ClearTextSearch {

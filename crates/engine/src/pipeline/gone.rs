@@ -16,7 +16,6 @@ use crate::error::{RunError, chain};
 use crate::pipeline::add_table::TablePreparer;
 use crate::pipeline::clock::unix_seconds;
 use crate::pipeline::prepare::reset_freshness;
-use crate::planner::TableKey;
 use crate::schema::ident::QualifiedName;
 use crate::schema::shape::{DELETED_AT, deletion_mark};
 use crate::sink::doris::claims::{History, obstacles};
@@ -35,7 +34,7 @@ pub(super) enum Fate<'n> {
     /// Contains the new name, if the configuration captures that name.
     Renamed(Option<&'n QualifiedName>),
     /// The binlog does not show what happened. The table may have been dropped, or renamed to any of these new tables.
-    Unknown(&'n [TableKey]),
+    Unknown(&'n [QualifiedName]),
 }
 
 /// What a dropped or renamed table leaves to be done.
@@ -60,12 +59,12 @@ impl Departure {
         let follows =
             |name: &QualifiedName| config.table_rules.schema(&name.database, &name.table, case).drops == Drops::Follow;
         let empties = !matches!(fate, Fate::Renamed(_)) && follows(source);
-        let shard_of = |new: &TableKey, table: &QualifiedName| {
-            config.routes.shard_of((&new.0, &new.1), (&table.database, &table.table), case)
+        let shard_of = |new: &QualifiedName, table: &QualifiedName| {
+            config.routes.shard_of((&new.database, &new.table), (&table.database, &table.table), case)
         };
         let moves_within = |table: &QualifiedName| match fate {
             Fate::Dropped => false,
-            Fate::Renamed(new) => new.is_some_and(|new| shard_of(&new.pair(), table).is_some()),
+            Fate::Renamed(new) => new.is_some_and(|new| shard_of(new, table).is_some()),
             Fate::Unknown(new) => new.iter().any(|new| shard_of(new, table).is_some()),
         };
         let (cause, heir) = match fate {
@@ -81,8 +80,8 @@ impl Departure {
         let targets = topology.upserts_of(source).into_iter().filter(|_| matches!(config.sink, Sink::Doris(_)));
         let targets = targets.filter(|(_, table, shard)| empties || shard.is_some() && moves_within(table));
         let removals = targets.map(|(no, table, shard)| Removal {
-            source: source.pair(),
-            table: table.pair(),
+            source: source.clone(),
+            table: table.clone(),
             shard,
             last: last_load(no, &table).map(|label| label.to_string()),
             mark: deletion_mark(&settings, now()).unwrap_or_default(),
@@ -90,7 +89,7 @@ impl Departure {
             keeps_all,
             cause,
             empties,
-            heir: heir.and_then(|heir| Some((heir.pair(), shard_of(&heir.pair(), &table)?))),
+            heir: heir.and_then(|heir| Some((heir.clone(), shard_of(heir, &table)?))),
             dated: dated_name(&table.table, unix_seconds(), &mut fastrand::Rng::new()),
             copied: None,
         });
@@ -106,24 +105,25 @@ impl Departure {
         statement: &str,
     ) -> Result<Option<TableEvent>, RunError> {
         let Some(Removal { heir: Some((heir, _)), kept_up_to, .. }) = self.removals.first() else { return Ok(None) };
-        let new = || DetachedTable::new(&heir.into(), Vec::new(), TableNotes::default(), statement);
-        let mut renewal = store.renewal(&heir.0, &heir.1)?.unwrap_or_else(new);
+        let new = || DetachedTable::new(heir, Vec::new(), TableNotes::default(), statement);
+        let mut renewal = store.renewal(&heir.database, &heir.table)?.unwrap_or_else(new);
         // Do not move the rows if an earlier shard had the new name: its rows or deletes could have higher sequence
         // numbers than the moved rows.
         if renewal.gone || !renewal.columns.is_empty() || renewal.statement != statement {
             self.removals.iter_mut().for_each(|removal| removal.heir = None);
             return Ok(None);
         }
-        let source = self.removals.first().map(|it| store.renewal(&it.source.0, &it.source.1)).transpose()?.flatten();
+        let source =
+            self.removals.first().map(|it| store.renewal(&it.source.database, &it.source.table)).transpose()?.flatten();
         renewal.altered |= source.is_some_and(|source| source.altered);
         kept_up_to.iter().for_each(|up_to| renewal.notes.keep_rows(*up_to));
-        renewal.notes.keeps_deleted = config.keeps_deleted((&heir.0, &heir.1), case);
+        renewal.notes.keeps_deleted = config.keeps_deleted((&heir.database, &heir.table), case);
         for Removal { table, heir, .. } in &self.removals {
-            if !renewal.owns(&table.into()) {
+            if !renewal.owns(table) {
                 renewal.notes.shards.extend(heir.clone().map(|(_, shard)| (table.clone(), shard)));
             }
         }
-        let tables = self.removals.iter().map(|removal| (&removal.table).into()).collect();
+        let tables = self.removals.iter().map(|removal| removal.table.clone()).collect();
         Ok(Some(TableEvent::Inherits(Box::new(renewal), tables)))
     }
 }
@@ -131,8 +131,8 @@ impl Departure {
 /// Runs the next part of a removal, and returns what is left. Safe to repeat.
 pub(super) async fn advance(preparer: &TablePreparer, removal: Removal) -> Result<Option<Removal>, String> {
     let TablePreparer { config, client: Some(client), claims: Some(claims), .. } = preparer else { return Ok(None) };
-    let (table, shard) = (&QualifiedName::from(&removal.table), removal.shard.as_deref());
-    let slot = claims.claimant.slot(config, &(&removal.source).into(), table);
+    let (table, shard) = (&removal.table, removal.shard.as_deref());
+    let slot = claims.claimant.slot(config, &removal.source, table);
     if let Some(pipeline) = claims.sharer(&slot).await.map_err(|e| chain(&e))?.filter(|_| shard.is_none()) {
         tracing::warn!(%table, pipeline, "the target of a dropped table keeps its rows, because another pipeline also writes to it");
         return Ok(None);
@@ -143,7 +143,7 @@ pub(super) async fn advance(preparer: &TablePreparer, removal: Removal) -> Resul
         return Err("the last rows are committed but not visible yet".to_owned());
     }
     if let Some((heir, _)) = &removal.heir {
-        let wanted = [claims.claimant.wants(config, (&heir.into(), table, TableMode::Upsert), History::New)];
+        let wanted = [claims.claimant.wants(config, (heir, table, TableMode::Upsert), History::New)];
         if !obstacles(client, &wanted, |_| false).await.map_err(|e| chain(&e))?.is_empty() {
             // Start again, so that the dated table gets all rows.
             return Ok(Some(Removal { heir: None, copied: None, ..removal }));
@@ -167,7 +167,8 @@ pub(super) async fn advance(preparer: &TablePreparer, removal: Removal) -> Resul
 
 /// Copies the next part of the rows that only Doris has, and returns the progress. After the last part, removes the rows.
 async fn remove(client: &DorisClient, removal: &Removal) -> Result<Option<i64>, SinkError> {
-    let (Removal { table: (database, table), cause, empties, .. }, shard) = (removal, removal.shard.as_deref());
+    let (Removal { table: QualifiedName { database, table }, cause, empties, .. }, shard) =
+        (removal, removal.shard.as_deref());
     let rows = RowSet::new((database, table), Mode::Upsert, shard);
     let Some(found) = client.describe_table(database, table).await? else { return Ok(None) };
     let heir = removal.heir.as_ref().map(|(_, shard)| &**shard);

@@ -17,8 +17,8 @@ use crate::checkpoint::exposure::Exposure;
 use crate::config::{Config, NameCase};
 use crate::error::{RunError, chain};
 use crate::pipeline::add_table::TablePreparer;
+use crate::planner::name;
 use crate::planner::protection::inherited_protection;
-use crate::planner::{TableKey, name};
 use crate::reason::StopReason;
 use crate::schema::catalog::Catalog;
 use crate::schema::ident::QualifiedName;
@@ -62,7 +62,7 @@ impl MaskCopier {
         let mut ancestry = inherited_protection((config, case), &Lineage::default(), table, Some(notes));
         ancestry.origins.extend(notes.shaped.origins.iter().cloned());
         (ancestry.before_gap, ancestry.needs_consent) = (columns, false);
-        let is_exposed = exposures.iter().any(|exposure| exposure.source == source.pair());
+        let is_exposed = exposures.iter().any(|exposure| exposure.source == *source);
         ancestry.clean = protection.hidden().into_iter().filter(|_| !is_exposed).collect();
         let targets = config.routes.targets(table.0, table.1, case);
         self.queue(config, (TARGET, source), &ancestry, targets.into_iter().map(|target| target.database));
@@ -145,7 +145,9 @@ pub(super) async fn restore(config: &Config, catalog: &Catalog, lineage: &mut Li
     let targets = tables.values().flat_map(|(database, table)| config.routes.targets(database, table, catalog.case));
     let databases = BTreeSet::from_iter(targets.map(|target| target.database));
     for row in read(&client, databases).await.map_err(unanswered)? {
-        if let Ok(((database, table), ancestry)) = serde_json::from_str::<(TableKey, Ancestry)>(&row.fingerprint) {
+        if let Ok((QualifiedName { database, table }, ancestry)) =
+            serde_json::from_str::<(QualifiedName, Ancestry)>(&row.fingerprint)
+        {
             lineage.add((config, catalog.case), (&database, &table), ancestry);
         } else if let (Some(table), Ok(ancestry)) =
             (tables.get(&row.source), serde_json::from_str::<Ancestry>(&row.fingerprint))

@@ -15,7 +15,7 @@ use crate::checkpoint::{PendingChanges, StoredTarget, TableNotes};
 use crate::config::Config;
 use crate::delivery::{TableMode, TargetNo, sink_mode};
 use crate::error::RunError;
-use crate::planner::{Decision, Rows, TableKey, TableSpec, Target, by_name};
+use crate::planner::{Decision, Rows, TableSpec, Target, by_name};
 use crate::reason::StopReason;
 use crate::schema::annotations::Annotations;
 use crate::schema::ident::QualifiedName;
@@ -56,7 +56,7 @@ pub(crate) async fn unfit_targets(
     let (mut unfit, mut merged) = (Vec::new(), HashMap::new());
     for (done, (target, spec)) in with_sources(tables, targets.iter().copied())?.into_iter().enumerate() {
         log_progress(done, targets.len());
-        let ((database, table), (_, visible)) = (&target.sink, pending.visible(target));
+        let ((database, table), QualifiedName { table: visible, .. }) = (&target.sink, pending.visible(target));
         let answer = match merged.remove(&target.sink) {
             None => {
                 patience.ask(&(&target.sink).into(), || client.find_table(database, table)).await.map_err(unread)?
@@ -77,7 +77,7 @@ pub(crate) async fn unfit_targets(
 /// The route from a source table to a Doris table that it has not loaded before.
 pub(crate) struct NewRoute<'t> {
     pub(crate) spec: &'t TableSpec,
-    pub(crate) sink: TableKey,
+    pub(crate) sink: QualifiedName,
     pub(crate) mode: TableMode,
 }
 
@@ -88,14 +88,14 @@ pub(crate) struct NewRoute<'t> {
 pub(crate) async fn prepare_targets(
     (config, client): (&Config, &DorisClient),
     (targets, annotations): (&[NewRoute<'_>], &Annotations),
-    all_notes: &mut BTreeMap<TableKey, TableNotes>,
+    all_notes: &mut BTreeMap<QualifiedName, TableNotes>,
 ) -> Result<(u32, Vec<(usize, String)>), RunError> {
     let (mut floor, mut unfit, mut replicas, mut shards) = (0, Vec::new(), HashMap::new(), Vec::new());
     let (logs_each, mut created) = (targets.len() <= crate::dispatch::LOGGED_TABLES, 0usize);
     for (index, target) in targets.iter().enumerate() {
         log_progress(index, targets.len());
-        let (spec, source) = (target.spec, QualifiedName::of(&target.spec.schema).pair());
-        let (database, table) = &target.sink;
+        let (spec, source) = (target.spec, QualifiedName::of(&target.spec.schema));
+        let QualifiedName { database, table } = &target.sink;
         let mapping = spec.mapping((database, table))?;
         let plan = spec.plan(&mapping, (database, table), target.mode)?;
         let layout = spec.layout(config, (&mapping, &plan), annotations);
@@ -149,7 +149,7 @@ pub(crate) async fn prepare_targets(
         tracing::info!(tables = created, "created target tables");
     }
     let merged = shards.iter().filter_map(|shard| Some(&targets.get(shard.index)?.sink));
-    for (database, table) in BTreeSet::from_iter(merged) {
+    for QualifiedName { database, table } in BTreeSet::from_iter(merged) {
         reset_freshness(config, &format!("{database}.{table}")).await?;
     }
     let shard_floor = shards::prepare((config, client), &shards, all_notes, &mut unfit).await?;
@@ -190,7 +190,7 @@ async fn use_table(
     target: &NewRoute<'_>,
     rows: Rows,
 ) -> Result<Option<i64>, RunError> {
-    let (database, table) = &target.sink;
+    let QualifiedName { database, table } = &target.sink;
     let name = format!("{database}.{table}");
     let mut greatest = None;
     match rows {

@@ -42,7 +42,8 @@ impl Pruner {
         let pending = store.pending_changes()?;
         let mut dropped = pending.renewals;
         dropped.retain(|table| table.gone);
-        let databases = BTreeSet::from_iter(dropped.iter().flat_map(|table| &table.targets).map(|sink| sink.0.clone()));
+        let databases =
+            BTreeSet::from_iter(dropped.iter().flat_map(|table| &table.targets).map(|sink| sink.database.to_string()));
         // Never prune the table with the highest target number, so that no number is used twice.
         dropped.sort_by_key(|table| table.detached.iter().map(|target| target.no).max());
         dropped.pop();
@@ -70,7 +71,7 @@ impl Pruner {
             if topology.source(&name).is_err() && store.renewal(&table.database, &table.table)?.as_ref() == Some(&table)
             {
                 let targets = table.detached.iter().filter(|target| target.mode == TableMode::Append);
-                appended.extend(targets.map(|target| QualifiedName::new(&target.sink.0, &target.sink.1)));
+                appended.extend(targets.map(|target| QualifiedName::new(&target.sink.database, &target.sink.table)));
                 names.push(name);
             }
         }
@@ -101,9 +102,9 @@ async fn without_targets(
             Err(reason) => tracing::warn!(database, %reason, "cannot remove the records of dropped tables"),
         }
     }
-    let is_absent = |(database, table): &(String, String)| {
+    let is_absent = |QualifiedName { database, table }: &QualifiedName| {
         let prefix = dated_prefix(table).to_lowercase();
-        existing.get(database).is_some_and(|names| {
+        existing.get(&**database).is_some_and(|names| {
             let has_copy = names.range(prefix.clone()..).next().is_some_and(|name| name.starts_with(&prefix));
             !has_copy && !names.contains(&table.to_lowercase())
         })

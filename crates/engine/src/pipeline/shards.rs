@@ -14,7 +14,7 @@ use crate::checkpoint::{TableNotes, era_of};
 use crate::config::Config;
 use crate::error::{RunError, chain};
 use crate::planner::merged::MergedTable;
-use crate::planner::{Rows, TableKey, TableSpec, shard_rows};
+use crate::planner::{Rows, TableSpec, shard_rows};
 use crate::reason::StopReason;
 use crate::schema::ident::QualifiedName;
 use crate::sink::batch::open_load::rows_name;
@@ -53,7 +53,7 @@ pub(super) fn permit_to_truncate() -> Result<Permit<'static>, RunError> {
 pub(super) async fn prepare(
     (config, client): (&Config, &DorisClient),
     shards: &[PlannedShard<'_>],
-    notes: &mut BTreeMap<TableKey, TableNotes>,
+    notes: &mut BTreeMap<QualifiedName, TableNotes>,
     unfit: &mut Vec<(usize, String)>,
 ) -> Result<u32, RunError> {
     let mut tables: BTreeMap<_, Vec<&PlannedShard<'_>>> = BTreeMap::new();
@@ -133,7 +133,7 @@ async fn existing_rows(
     (config, client): (&Config, &DorisClient),
     PlannedShard { name, plan, spec, .. }: &PlannedShard<'_>,
     table_has_rows: bool,
-    notes: &mut BTreeMap<TableKey, TableNotes>,
+    notes: &mut BTreeMap<QualifiedName, TableNotes>,
 ) -> Result<u32, RunError> {
     let shard = Shard::new((&plan.database, &plan.table), name);
     let greatest =
@@ -145,8 +145,8 @@ async fn existing_rows(
         match shard_rows(config, spec, shard).map_err(|why| StopReason::TargetHasRows.refused(why))? {
             Rows::None => {}
             Rows::Replace => {
-                let notes = notes.entry(QualifiedName::of(&spec.schema).pair()).or_default();
-                notes.taken_over.insert((plan.database.clone(), plan.table.clone()));
+                let notes = notes.entry(QualifiedName::of(&spec.schema)).or_default();
+                notes.taken_over.insert(QualifiedName::new(&plan.database, &plan.table));
             }
             Rows::Truncate => {
                 let rows = RowSet::new((shard.database, shard.table), plan.mode, Some(name)).up_to(Some(greatest));
@@ -154,7 +154,7 @@ async fn existing_rows(
             }
             Rows::Keep => {
                 if plan.mode == Mode::Upsert {
-                    notes.entry(QualifiedName::of(&spec.schema).pair()).or_default().keep_rows(greatest);
+                    notes.entry(QualifiedName::of(&spec.schema)).or_default().keep_rows(greatest);
                 }
                 tracing::warn!(
                     table = format!("{}.{}", plan.database, plan.table),

@@ -8,7 +8,6 @@ use millstream_doris_sink::{DorisClient, SinkError, TargetTable};
 
 use crate::checkpoint::{DynStore, MetadataKey, StoreError};
 use crate::delivery::TableMode;
-use crate::planner::TableKey;
 use crate::schema::ident::QualifiedName;
 use crate::sink::doris::empty::{OldTable, drop_unfinished, replace};
 use crate::sink::removal::{Archive, Permit, Reason, grant};
@@ -21,7 +20,7 @@ const MAX_TABLES: usize = 1000;
 const UNKNOWN: u64 = 0;
 
 /// Each table with a hash of its definition, oldest first.
-pub(crate) struct UnusedTables(Vec<(TableKey, u64)>);
+pub(crate) struct UnusedTables(Vec<(QualifiedName, u64)>);
 
 impl UnusedTables {
     pub(super) fn read(store: &DynStore<'_>) -> Result<Self, StoreError> {
@@ -29,12 +28,12 @@ impl UnusedTables {
     }
 
     /// Lists tables that are about to be created, in case the process ends before it has the result.
-    pub(super) fn planned(tables: impl Iterator<Item = TableKey>) -> Self {
+    pub(super) fn planned(tables: impl Iterator<Item = QualifiedName>) -> Self {
         Self(tables.map(|table| (table, UNKNOWN)).collect())
     }
 
     pub(super) fn of(&self, tables: &[(QualifiedName, TableMode)]) -> Self {
-        Self(self.0.iter().filter(|(key, _)| tables.iter().any(|(name, _)| name.pair() == *key)).cloned().collect())
+        Self(self.0.iter().filter(|(key, _)| tables.iter().any(|(name, _)| name == key)).cloned().collect())
     }
 
     pub(super) fn add_to(self, store: &mut DynStore<'_>) -> Result<(), StoreError> {
@@ -54,7 +53,7 @@ impl UnusedTables {
         is_removed: impl Fn(&QualifiedName) -> bool,
     ) -> Result<(), StoreError> {
         let Self(mut all) = Self::read(store)?;
-        if all.extract_if(.., |(table, _)| is_removed(&(&*table).into())).count() == 0 {
+        if all.extract_if(.., |(table, _)| is_removed(table)).count() == 0 {
             return Ok(());
         }
         store.set_metadata(MetadataKey::UnusedTables, &all)
@@ -70,7 +69,7 @@ impl UnusedTables {
         let name = QualifiedName::new(database, table);
         let hash = name_hash(&format!("{} {:?}", plan.key_columns, plan.columns));
         if client.describe_table(database, table).await?.is_some() {
-            let is_outdated = self.0.iter().any(|(listed, old)| *listed == name.pair() && *old != hash);
+            let is_outdated = self.0.iter().any(|(listed, old)| *listed == name && *old != hash);
             let is_foreign = !is_outdated || client.has_rows(database, table).await?;
             let archive = Archive { is_foreign, ..Archive::MIRROR };
             let Some(permit) = grant(Reason::ReadAgain, archive).and_then(Permit::full) else { return Ok(()) };
@@ -79,8 +78,8 @@ impl UnusedTables {
             client.create_table_with(&new, &layout.replicated(&client.replication(database).await?)).await?;
             replace(client, (database, table), &new.table, OldTable::Dropped(permit)).await?;
         }
-        self.0.retain(|(listed, _)| *listed != name.pair());
-        self.0.push((name.pair(), hash));
+        self.0.retain(|(listed, _)| *listed != name);
+        self.0.push((name.clone(), hash));
         Ok(())
     }
 }

@@ -7,6 +7,7 @@ use millstream_doris_sink::table::{APPEND_SEQ, ExistingTable};
 use super::spec::TableSpec;
 use crate::checkpoint::{Alias, TableNotes};
 use crate::delivery::TableMode;
+use crate::schema::ident::QualifiedName;
 use crate::sink::mapping::RowMapping;
 
 type Route<'r> = ((&'r str, &'r str), TableMode);
@@ -30,7 +31,7 @@ fn has(mapping: &RowMapping, name: &str) -> bool {
 impl TableSpec {
     /// Returns `mapping` with its aliased columns renamed to their names in the merged table `sink`.
     pub(super) fn aliased(&self, mapping: RowMapping, sink: (&str, &str)) -> RowMapping {
-        self.aliases.iter().filter(|alias| (&*alias.sink.0, &*alias.sink.1) == sink).fold(mapping, |mapping, alias| {
+        self.aliases.iter().filter(|alias| alias.sink.parts() == sink).fold(mapping, |mapping, alias| {
             let mut shape = mapping.to_shape();
             let column = shape.schema.columns.iter_mut().find(|column| column.name == alias.name);
             let Some(column) = column.filter(|_| !has(&mapping, &alias.stored)) else { return mapping };
@@ -47,7 +48,7 @@ impl TableSpec {
         notes: &mut TableNotes,
         mut stored: impl FnMut(&RowMapping, usize) -> Option<String>,
     ) {
-        let key = (sink.0.to_owned(), sink.1.to_owned());
+        let key = QualifiedName::new(sink.0, sink.1);
         self.aliases.retain(|alias| alias.sink != key);
         if let Ok(mapping) = self.mapping(sink) {
             self.aliases.extend(required(&mapping, mode).into_iter().filter_map(|at| {

@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, HashMap, HashSet};
 
 use super::mode::StartMode;
-use super::spec::TableKey;
 use super::start::StartPlan;
 use crate::checkpoint::{PendingChanges, StoredTarget, TableNotes};
 use crate::config::{Config, SnapshotMode};
@@ -15,7 +14,7 @@ use crate::topology::{NewTarget, Origin, Planned, TableEvent};
 impl StartPlan {
     /// The event that clears the requests of a full resync, except for tables that are still to be added.
     pub(crate) fn resync_begun(&self, pending: &PendingChanges) -> TableEvent {
-        let appeared: HashSet<QualifiedName> = self.appeared.iter().map(QualifiedName::from).collect();
+        let appeared: HashSet<QualifiedName> = self.appeared.iter().cloned().collect();
         TableEvent::ResyncBegun(pending.requests.keys().filter(|name| !appeared.contains(name)).cloned().collect())
     }
 
@@ -24,7 +23,7 @@ impl StartPlan {
     pub(crate) fn to_store<'t>(
         &self,
         (config, past): (&Config, StartMode),
-        (pending, stored_notes): (&PendingChanges, &BTreeMap<TableKey, TableNotes>),
+        (pending, stored_notes): (&PendingChanges, &BTreeMap<QualifiedName, TableNotes>),
         new_targets: impl Iterator<Item = &'t StoredTarget>,
         holds_more: &dyn Fn(&StoredTarget) -> bool,
     ) -> Vec<Planned> {
@@ -40,17 +39,17 @@ impl StartPlan {
             let is_live = config.snapshot.mode == SnapshotMode::Never && !is_read;
             let done = Vec::from_iter(is_live.then(KeyRange::default));
             let state = TargetState { ahead: None, done, may_hold_more: holds_more(target) };
-            let (no, name, mode) = (target.target, QualifiedName::from(&target.sink), target.mode);
-            new.entry(&target.source).or_default().push(NewTarget { no, name, mode, state, origin });
+            let (no, name, mode) = (target.target, target.sink_name(), target.mode);
+            new.entry(target.source_name()).or_default().push(NewTarget { no, name, mode, state, origin });
         }
         let planned = self.tables.iter().filter_map(|table| {
-            let key = QualifiedName::of(&table.schema).pair();
+            let key = QualifiedName::of(&table.schema);
             let (is_new, targets) = (self.unstored.contains(&key), new.remove(&key).unwrap_or_default());
             (is_new || !targets.is_empty() || pending.notes.get(&key) != stored_notes.get(&key)).then(|| Planned {
                 table: table.stored(),
                 is_new,
                 is_reset: past == StartMode::Dropped,
-                notes: pending.notes(&key.0, &key.1),
+                notes: pending.notes(&key.database, &key.table),
                 targets,
             })
         });

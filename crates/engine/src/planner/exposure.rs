@@ -7,6 +7,7 @@ use crate::checkpoint::exposure::Exposure;
 use crate::checkpoint::{PendingChanges, TableNotes};
 use crate::config::{Config, NameCase};
 use crate::schema::hidden::is_among;
+use crate::schema::ident::QualifiedName;
 use std::collections::BTreeMap;
 
 /// Returns the `columns` that the second configuration masks or excludes, but the first does not. Needs no schema.
@@ -51,7 +52,7 @@ pub(crate) fn all<'r>(
         let present = Vec::from_iter(names.chain(columns).chain(changed.iter().flat_map(|it| &it.columns)).cloned());
         for column in hidden.into_iter().chain(changed.iter().flat_map(|it| it.exposed.clone())) {
             let exposure =
-                Exposure::new(((source.0.to_owned(), source.1.to_owned()), notes), Clone::clone(sink), column, up_to);
+                Exposure::new((QualifiedName::new(source.0, source.1), notes), Clone::clone(sink), column, up_to);
             all.push(Exposure { present: present.clone(), ..exposure });
         }
     };

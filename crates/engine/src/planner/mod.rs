@@ -23,5 +23,5 @@ mod upgrade;
 pub(crate) use decide::{Decision, Rows, Target, shard_rows};
 pub(crate) use mode::StartMode;
 pub(crate) use shard_name::name_shard;
-pub(crate) use spec::{TableKey, TableSpec, by_name, follow_configuration, name, prefers_upsert, targets_of};
+pub(crate) use spec::{TableSpec, by_name, follow_configuration, name, prefers_upsert, targets_of};
 pub(crate) use start::{Start, StartPlan};

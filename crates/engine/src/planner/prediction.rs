@@ -162,7 +162,7 @@ impl Trace {
         (name, target): (&QualifiedName, &QualifiedName),
         was_quarantined: bool,
     ) -> Fate {
-        if plan.missing.contains(&name.pair()) {
+        if plan.missing.contains(name) {
             return fate(Action::Released, format!("is released, because the source no longer has {name}"));
         }
         let source = topology.source(name).ok();
@@ -217,7 +217,7 @@ impl Trace {
             (Some(statement), _) => format!("{how}, because of {statement:?}"),
             _ if destination.has_last_step() => "continues to be read again".to_owned(),
             _ if is_read => "continues its snapshot".to_owned(),
-            _ if plan.altered.contains(&name.pair()) => {
+            _ if plan.altered.contains(name) => {
                 format!("gets the schema change of {name} that is in the binlog, and is read again if that needs it")
             }
             _ => return (Action::Unchanged, None),

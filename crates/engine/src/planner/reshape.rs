@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 use millstream_binlog::TableSchema;
 use millstream_doris_sink::table::Source;
 
-use super::spec::{TableKey, TableSpec, name};
+use super::spec::{TableSpec, name};
 use super::start::{CATCH_UP, StartPlan};
 use crate::checkpoint::{Backend, PendingChanges, Step, Store, StoredState, StoredTable, StoredTarget, TableNotes};
 use crate::config::{Config, NameCase, Shaping, Sink};
@@ -141,7 +141,7 @@ fn form(config: &Config, table: &TableSpec, sink: (&str, &str), mode: TableMode)
 pub(crate) fn plan<'p>(
     configs: [&Config; 2],
     (state, pending): (&StoredState, &PendingChanges),
-    (start, planned): (&'p StartPlan, &BTreeMap<TableKey, TableNotes>),
+    (start, planned): (&'p StartPlan, &BTreeMap<QualifiedName, TableNotes>),
 ) -> Result<Vec<(&'p TableSpec, Vec<Reshaped>)>, RunError> {
     let released: HashSet<TargetNo> = start.routing.released.iter().map(|t| t.target).collect();
     let mut targets: HashMap<(&str, &str), Vec<&StoredTarget>> = HashMap::new();
@@ -162,7 +162,7 @@ pub(crate) fn plan<'p>(
         let tables = Versions { old: old.as_ref(), new, is_rekeyed: stored.schema.key != new.schema.key };
         let changed = targets.iter().filter_map(|t| plan_target(configs, (tables, &notes), t, pending).transpose());
         let changed = changed.collect::<Result<Vec<_>, _>>().map_err(|e| {
-            let is_early = planned.get(&(database.to_owned(), table.to_owned())).is_some_and(|n| n.shaped.awaits_any());
+            let is_early = planned.get(&QualifiedName::new(database, table)).is_some_and(|n| n.shaped.awaits_any());
             if is_early { StopReason::TableRefused.refused(format!("{e}\n{CATCH_UP}")) } else { e }
         })?;
         all.extend((!changed.is_empty()).then_some((new, changed)));
@@ -191,7 +191,7 @@ fn plan_target(
     let old = old.and_then(|old| form(configs[0], old, sink, mode).map_err(|e| e.to_string()));
     let new = form(configs[1], table, sink, mode);
     let steps = pending.altering.get(&no).map_or(&[][..], |change| &change.steps);
-    let request = pending.requests.get(&QualifiedName::from(&target.source)).copied().unwrap_or_default();
+    let request = pending.requests.get(&target.source_name()).copied().unwrap_or_default();
     let is_emptied = target.emptying || steps.contains(&Step::Reset) || notes.must_replace(target) || request.truncate;
     let mut reshaped = Reshaped {
         no,

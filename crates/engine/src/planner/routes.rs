@@ -5,7 +5,7 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 use super::mode::StartMode;
 use super::shard_name::name_shard;
 use super::spec::prefers_upsert;
-use super::spec::{TableKey, TableSpec, targets_of};
+use super::spec::{TableSpec, targets_of};
 use crate::checkpoint::{PendingChanges, StoredState, StoredTarget};
 use crate::config::{Config, NameCase};
 use crate::delivery::{TableMode, TargetNo, TargetState};
@@ -24,7 +24,8 @@ pub(crate) struct Routing {
     pub(crate) released: Vec<StoredTarget>,
 }
 
-fn new_target(target: TargetNo, source: (String, String), sink: (String, String), mode: TableMode) -> StoredTarget {
+fn new_target(target: TargetNo, source: QualifiedName, sink: QualifiedName, mode: TableMode) -> StoredTarget {
+    let (source, sink) = (source.into(), sink.into());
     StoredTarget { target, source, sink, mode, state: TargetState::default(), quarantine: None, emptying: false }
 }
 
@@ -42,27 +43,27 @@ impl Routing {
         let (mut all, mut last) = (Self::default(), pending.last_target(state));
         let feeds = pending.feeds();
         let with_route = || state.targets.iter().filter(|t| !feeds.contains_key(&t.target));
-        let known: HashMap<_, _> = with_route().map(|t| ((t.source.clone(), pending.visible(t)), t)).collect();
+        let known: HashMap<_, _> = with_route().map(|t| ((t.source_name(), pending.visible(t)), t)).collect();
         for TableSpec { schema: table, .. } in tables {
-            let source = (table.database.clone(), table.table.clone());
-            let stored = |sink: &TableKey| known.get(&(source.clone(), sink.clone())).copied();
+            let source = QualifiedName::of(table);
+            let stored = |sink: &QualifiedName| known.get(&(source.clone(), sink.clone())).copied();
             let is_history =
                 |sink: &_| past != StartMode::Dropped && stored(sink).is_some_and(|t| t.mode == TableMode::Append);
-            let request = pending.requests.get(&QualifiedName::from(&source));
+            let request = pending.requests.get(&source);
             let empties = past == StartMode::Dropped || request.is_some_and(|request| request.starts_over());
             let targets = targets_of(config, table, case, is_history);
-            let has_late_key = targets.iter().any(|(sink, mode)| {
-                *mode == TableMode::Append && prefers_upsert((config, case), table, (&sink.0, &sink.1))
-            });
+            let has_late_key = targets
+                .iter()
+                .any(|(sink, mode)| *mode == TableMode::Append && prefers_upsert((config, case), table, sink.parts()));
             if has_late_key || pending.notes.contains_key(&source) {
                 pending.notes.entry(source.clone()).or_default().has_late_key = has_late_key;
             }
             for (sink, mode) in targets {
-                let (stored, mut notes) = (stored(&sink), pending.notes(&source.0, &source.1));
+                let (stored, mut notes) = (stored(&sink), pending.notes(&source.database, &source.table));
                 let shards = notes.shards.clone();
                 name_shard((config, case), (&source, &sink), (stored.is_some(), empties), &mut notes)
                     .map_err(|why| StopReason::TargetChanged.refused(why))?;
-                let is_shard = notes.shard((&sink.0, &sink.1)).is_some();
+                let is_shard = notes.shard(sink.parts()).is_some();
                 if notes.shards != shards {
                     pending.notes.insert(source.clone(), notes);
                 }
@@ -75,7 +76,7 @@ impl Routing {
                         return Err(StopReason::TargetChanged.refused(format!(
                             "{}.{} is a merged table, whose mode cannot change. Restore the mode, or route its shards \
                              to a new table",
-                            sink.0, sink.1
+                            sink.database, sink.table
                         )));
                     }
                     _ => {
@@ -92,10 +93,10 @@ impl Routing {
         };
         all.targets.extend(state.targets.iter().filter(continues).cloned());
         all.released = with_route().filter(|t| !routed.contains(&t.target)).cloned().collect();
-        let sources: HashSet<&TableKey> = all.targets.iter().map(|t| &t.source).collect();
+        let sources: HashSet<_> = all.targets.iter().map(|t| &t.source).collect();
         for target in all.released.iter().filter(|t| sources.contains(&t.source)) {
             let former = (pending.visible(target), target.mode);
-            pending.notes.entry(target.source.clone()).or_default().former_targets.insert(former);
+            pending.notes.entry(target.source_name()).or_default().former_targets.insert(former);
         }
         Ok(all)
     }
@@ -103,7 +104,7 @@ impl Routing {
     /// The targets that are no longer routed, and whose Doris tables receive no more rows.
     pub(crate) fn ended<'r>(&'r self, pending: &'r PendingChanges) -> impl Iterator<Item = &'r StoredTarget> {
         let remoded = self.targets.iter().filter(|t| self.remoded.contains(&t.target));
-        let continued: HashSet<&TableKey> = remoded.map(|t| &t.sink).collect();
+        let continued: HashSet<_> = remoded.map(StoredTarget::sink_name).collect();
         self.released.iter().filter(move |t| !continued.contains(&pending.visible(t)))
     }
 }

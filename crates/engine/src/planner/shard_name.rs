@@ -4,6 +4,7 @@ use millstream_doris_sink::merged::shard_name_problem;
 
 use crate::checkpoint::TableNotes;
 use crate::config::{Config, NameCase};
+use crate::schema::ident::QualifiedName;
 use crate::text::advice::argument;
 
 /// Stores a table's shard name for the target `sink` in its `TableNotes`. `has_rows`: the table was loaded there
@@ -13,16 +14,17 @@ use crate::text::advice::argument;
 /// The name is invalid, or the rows in Doris have a different shard name, so every row would be duplicated.
 pub(crate) fn name_shard(
     (config, case): (&Config, NameCase),
-    (source, sink): (&(String, String), &(String, String)),
+    (source, sink): (&QualifiedName, &QualifiedName),
     (has_rows, empties): (bool, bool),
     notes: &mut TableNotes,
 ) -> Result<(), String> {
-    let wanted = config.routes.shard_of((&source.0, &source.1), (&sink.0, &sink.1), case);
-    let (table, target) = (format!("{}.{}", source.0, source.1), format!("{}.{}", sink.0, sink.1));
+    let wanted = config.routes.shard_of((&source.database, &source.table), sink.parts(), case);
+    let (table, target) =
+        (format!("{}.{}", source.database, source.table), format!("{}.{}", sink.database, sink.table));
     if let Some((name, problem)) = wanted.as_deref().and_then(|name| Some((name, shard_name_problem(name)?))) {
         return Err(format!("the shard name {name:?} of {table} {problem}. Change \"shard\" in its route"));
     }
-    match (notes.shard((&sink.0, &sink.1)).map(str::to_owned), &wanted) {
+    match (notes.shard(sink.parts()).map(str::to_owned), &wanted) {
         (known, wanted) if known == *wanted => return Ok(()),
         _ if !has_rows => {}
         (Some(known), Some(_)) if empties => notes.former_shards.push((sink.clone(), known)),

@@ -25,9 +25,13 @@ struct Sibling {
 pub(crate) struct Siblings(Vec<Sibling>);
 
 /// The merged tables that a source table is routed to.
-pub(crate) fn merged_targets(config: &Config, case: NameCase, table: (&str, &str)) -> Vec<(String, String)> {
-    let all = config.routes.targets(table.0, table.1, case).into_iter().map(|target| (target.database, target.table));
-    all.filter(|sink| config.routes.shard_of(table, (&sink.0, &sink.1), case).is_some()).collect()
+pub(crate) fn merged_targets(config: &Config, case: NameCase, table: (&str, &str)) -> Vec<QualifiedName> {
+    let all = config
+        .routes
+        .targets(table.0, table.1, case)
+        .into_iter()
+        .map(|target| QualifiedName::new(&target.database, &target.table));
+    all.filter(|sink| config.routes.shard_of(table, sink.parts(), case).is_some()).collect()
 }
 
 impl Siblings {

@@ -28,9 +28,6 @@ use crate::sink::mapping::values;
 use crate::snapshot::pool::TableReader;
 use crate::snapshot::sql::TableSql;
 
-/// A source table by database and name.
-pub(crate) type TableKey = (String, String);
-
 type Bound = Result<Option<Shape>, String>;
 
 /// A source table with everything that follows from the configuration: routes, mappings and Doris definitions.
@@ -49,14 +46,14 @@ pub(crate) struct TableSpec {
     /// Whether the source compares table names case-sensitively.
     pub(crate) case: NameCase,
     /// The shape of each target, or why its settings do not fit. Empty if the table has no shape settings.
-    shapes: Vec<((String, String), Bound)>,
+    shapes: Vec<(QualifiedName, Bound)>,
     values: config::TableValues,
     /// The merged tables that this table is routed to, each with its shard name.
-    shards: Vec<((String, String), String)>,
+    shards: Vec<(QualifiedName, String)>,
     pub(super) aliases: Vec<Alias>,
     /// The partitioning of each target. Empty if the configuration has no `partition`, and no target has further key
     /// columns.
-    partitionings: Vec<((String, String), Partitioning)>,
+    partitionings: Vec<(QualifiedName, Partitioning)>,
 }
 
 impl TableSpec {
@@ -84,19 +81,23 @@ impl TableSpec {
         let partitioning = |config::Target { database, table, mode }| {
             let target = ((&*database, &*table), mode == TableMode::Upsert && !schema.key.is_empty());
             let partitioning = Partitioning::of((config, case), name(&schema), target, notes);
-            ((database, table), partitioning)
+            (QualifiedName::new(&database, &table), partitioning)
         };
         let partitionings = targets.into_iter().map(partitioning).collect();
         let mut shapes = Vec::new();
         if !protection.sections().is_empty() {
             for (sink, mode) in targets_of(config, &schema, case, |_| false) {
-                let shape = shape::bind(config, case, source, ((&sink.0, &sink.1), mode));
+                let shape = shape::bind(config, case, source, (sink.parts(), mode));
                 shapes.push((sink, shape));
             }
         }
         Ok(Self {
             aliases: notes.aliases.clone(),
-            shards: config.shards_of(name(&schema), case),
+            shards: config
+                .shards_of(name(&schema), case)
+                .into_iter()
+                .map(|(sink, shard)| (sink.into(), shard))
+                .collect(),
             partitionings,
             shapes,
             schema: Arc::new(schema),
@@ -130,7 +131,7 @@ impl TableSpec {
     /// Fails if the shape settings of any target do not fit the table.
     pub(crate) fn check_shapes(&self) -> Result<(), RunError> {
         let mut sinks = self.shapes.iter().map(|(sink, _)| sink).chain(self.partitionings.iter().map(|(sink, _)| sink));
-        sinks.try_for_each(|sink| self.mapping((&sink.0, &sink.1)).map(drop))
+        sinks.try_for_each(|sink| self.mapping(sink.parts()).map(drop))
     }
 
     /// Builds the definition of the Doris table `database.table` for the rows of `mapping`.
@@ -148,7 +149,7 @@ impl TableSpec {
 
     /// This table's shard name in `sink`, if `sink` is a merged table.
     pub(crate) fn shard(&self, sink: (&str, &str)) -> Option<&str> {
-        self.shards.iter().find(|((database, table), _)| (&**database, &**table) == sink).map(|(_, name)| &**name)
+        self.shards.iter().find(|(name, _)| name.parts() == sink).map(|(_, name)| &**name)
     }
 
     /// The rules for converting the values of `mapping` for the sink.
@@ -205,7 +206,7 @@ impl TableSpec {
     /// The row mapping for one target. `sink` is the name from the route, even during a rebuild.
     pub(crate) fn mapping(&self, sink: (&str, &str)) -> Result<RowMapping, RunError> {
         let mapping = self.unpartitioned(sink)?;
-        let is_it = |(database, table): &TableKey| (&**database, &**table) == sink;
+        let is_it = |name: &QualifiedName| name.parts() == sink;
         let mapping = match self.partitionings.iter().find(|(name, _)| is_it(name)) {
             Some((_, partitioning)) => {
                 partitioning.apply(mapping).map_err(|why| StopReason::TableRefused.refused(why))?
@@ -227,7 +228,7 @@ impl TableSpec {
         let shape = match self.shapes.as_slice() {
             [] => Ok(None),
             [(_, only)] => only.clone(),
-            all => all.iter().find(|(name, _)| (&*name.0, &*name.1) == sink).map_or_else(
+            all => all.iter().find(|(name, _)| (&*name.database, &*name.table) == sink).map_or_else(
                 || Err(format!("no route leads to {}.{}, so its shape is unknown", sink.0, sink.1)),
                 |(_, shape)| shape.clone(),
             ),
@@ -282,10 +283,10 @@ pub(crate) fn targets_of(
     config: &Config,
     schema: &TableSchema,
     case: NameCase,
-    is_history: impl Fn(&(String, String)) -> bool,
-) -> Vec<((String, String), TableMode)> {
+    is_history: impl Fn(&QualifiedName) -> bool,
+) -> Vec<(QualifiedName, TableMode)> {
     let with_mode = |config::Target { database, table, mode }| {
-        let sink = (database, table);
+        let sink = QualifiedName::new(&database, &table);
         let appends = matches!(config.sink, config::Sink::Jsonl(_))
             || is_history(&sink) && config.appends_keyless(&schema.database, &schema.table, case);
         (sink, if appends { TableMode::Append } else { mode })
@@ -298,5 +299,5 @@ pub(crate) fn prefers_upsert((config, case): (&Config, NameCase), schema: &Table
     config.routes.shard_of(name(schema), sink, case).is_none()
         && targets_of(config, schema, case, |_| false)
             .iter()
-            .any(|((database, table), mode)| (&**database, &**table) == sink && *mode == TableMode::Upsert)
+            .any(|(name, mode)| name.parts() == sink && *mode == TableMode::Upsert)
 }

@@ -9,7 +9,7 @@ use super::mode::StartMode;
 use super::protection;
 use super::routes::Routing;
 use super::siblings::{Siblings, merged_targets};
-use super::spec::{TableKey, TableSpec, follow_configuration, name};
+use super::spec::{TableSpec, follow_configuration, name};
 use super::upgrade;
 use crate::checkpoint::{PendingChanges, StoredState, StoredTable, TableNotes};
 use crate::config::{Changes, Config, NameCase};
@@ -18,6 +18,7 @@ use crate::error::RunError;
 use crate::reason::StopReason;
 use crate::schema::catalog::{Catalog, CatalogTable};
 use crate::schema::hidden::is_among;
+use crate::schema::ident::QualifiedName;
 use crate::schema::trusted_key;
 
 /// The advice for a setting that refers to a column whose DDL statement the stream has not reached yet.
@@ -48,25 +49,21 @@ pub(crate) struct StartPlan {
     pub(crate) routing: Routing,
     pub(crate) case: NameCase,
     /// The entries of `tables` whose schema is missing from the state or incomplete there.
-    pub(crate) unstored: BTreeSet<TableKey>,
+    pub(crate) unstored: BTreeSet<QualifiedName>,
     /// New tables of a pipeline that has run before. The main loop adds them individually.
-    pub(crate) appeared: Vec<TableKey>,
+    pub(crate) appeared: Vec<QualifiedName>,
     /// Stored tables that are no longer captured.
-    pub(crate) forgotten: Vec<TableKey>,
+    pub(crate) forgotten: Vec<QualifiedName>,
     /// Stored tables that the source no longer has. `altered` has those whose columns have changed.
-    pub(crate) missing: BTreeSet<TableKey>,
-    pub(crate) altered: BTreeSet<TableKey>,
+    pub(crate) missing: BTreeSet<QualifiedName>,
+    pub(crate) altered: BTreeSet<QualifiedName>,
     /// Missing tables that receive no rows, and whose removal the binlog will not show.
-    pub(crate) vanished: Vec<TableKey>,
+    pub(crate) vanished: Vec<QualifiedName>,
     /// Stored tables whose rows can no longer be identified as before, and why.
-    pub(crate) unfit: Vec<(TableKey, String)>,
+    pub(crate) unfit: Vec<(QualifiedName, String)>,
     /// Tables whose configured key has no unique index and has not been checked for duplicates yet.
     pub(crate) unproved: Vec<TableSchema>,
-    keys: BTreeMap<TableKey, NewKey>,
-}
-
-fn key_of(schema: &TableSchema) -> TableKey {
-    (schema.database.clone(), schema.table.clone())
+    keys: BTreeMap<QualifiedName, NewKey>,
 }
 
 fn rejected(why: impl Into<String>) -> RunError {
@@ -85,7 +82,7 @@ impl StartPlan {
         let unusable: HashSet<_> =
             catalog.left_out.iter().map(|(database, table, _)| (&**database, &**table)).collect();
         for stored in &state.tables {
-            let (table, key) = (name(&stored.schema), key_of(&stored.schema));
+            let (table, key) = (name(&stored.schema), QualifiedName::of(&stored.schema));
             let now = in_catalog.get(&table).copied();
             if !config.source.tables.captures(table.0, table.1, catalog.case)
                 || past == StartMode::Dropped && now.is_none()
@@ -111,7 +108,7 @@ impl StartPlan {
                 && !in_catalog.contains_key(&table)
                 && !unusable.contains(&table)
             {
-                plan.vanished.push((renewal.database.clone(), renewal.table.clone()));
+                plan.vanished.push(QualifiedName::new(&renewal.database, &renewal.table));
             }
         }
         if config.protects_any() && (past == StartMode::Dropped || pending.may_skip_binlog) {
@@ -129,7 +126,7 @@ impl StartPlan {
         mut notes: TableNotes,
         pending: &mut PendingChanges,
     ) -> Result<(), RunError> {
-        let key = key_of(&table.schema);
+        let key = QualifiedName::of(&table.schema);
         follow_configuration(config, catalog.case, name(&table.schema), &mut notes);
         self.tables.push(TableSpec::new(config, catalog.case, table, &notes)?);
         if notes != TableNotes::default() || pending.notes.contains_key(&key) {
@@ -145,7 +142,7 @@ impl StartPlan {
         (stored, now): (&StoredTable, Option<&CatalogTable>),
         notes: &mut TableNotes,
     ) -> Result<StoredTable, RunError> {
-        let (rules, case, key) = (&start.config.table_rules, start.catalog.case, key_of(&stored.schema));
+        let (rules, case, key) = (&start.config.table_rules, start.catalog.case, QualifiedName::of(&stored.schema));
         let mut table = stored.clone();
         if upgrade::is_outdated(stored) {
             self.unstored.insert(key.clone());
@@ -158,12 +155,12 @@ impl StartPlan {
         if start.former.is_some() && now.is_some_and(|now| upgrade::add_formats(&mut table, now)) {
             self.unstored.insert(key.clone());
         }
-        let has_upserts = || start.state.targets.iter().any(|t| t.mode == TableMode::Upsert && t.source == key);
+        let has_upserts = || start.state.targets.iter().any(|t| t.mode == TableMode::Upsert && t.is_of(&key));
         if start.empties_silently && now.is_some_and(|now| now.engine.eq_ignore_ascii_case("MEMORY")) && has_upserts() {
             notes.request_check();
         }
         // The configuration may refer to a key column by its old name.
-        let configured = rules.key(&key.0, &key.1, case).unwrap_or_default();
+        let configured = rules.key(&key.database, &key.table, case).unwrap_or_default();
         let is_present = || configured.iter().all(|name| is_among(name, &stored.column_names()));
         if let Err(why) = rules.has_key(&stored.schema, case)
             && (notes.since.is_none() || is_present())
@@ -178,7 +175,7 @@ impl StartPlan {
         }
         let Some(now) = now else { return Ok(table) };
         // The stream will deliver the schema changes since the checkpoint.
-        if start.is_behind && rules.schema(&key.0, &key.1, case).changes == Changes::Follow {
+        if start.is_behind && rules.schema(&key.database, &key.table, case).changes == Changes::Follow {
             let columns = |schema: &TableSchema| {
                 schema.columns.iter().map(|c| (c.name.clone(), c.ty.clone())).collect::<Vec<_>>()
             };
@@ -194,7 +191,7 @@ impl StartPlan {
         let Start { config, state, past, catalog, .. } = start;
         let stored: HashMap<_, _> = state.tables.iter().map(|t| (name(&t.schema), t)).collect();
         let unusable = catalog.left_out.iter().filter(|(database, table, _)| !stored.contains_key(&(database, table)));
-        self.appeared.extend(unusable.map(|(database, table, _)| (database.clone(), table.clone())));
+        self.appeared.extend(unusable.map(|(database, table, _)| QualifiedName::new(database, table)));
         let mut siblings: BTreeMap<_, Siblings> = BTreeMap::new();
         let all = state.tables.iter().map(|t| &t.schema).chain(catalog.tables.iter().map(|t| &t.schema));
         for schema in all.filter(|_| past != StartMode::Kept) {
@@ -203,10 +200,10 @@ impl StartPlan {
             }
         }
         let helpers = catalog.migration_helpers(&config.source.tables);
-        let renewed: HashSet<TableKey> =
-            pending.renewals.iter().map(|r| (r.database.clone(), r.table.clone())).collect();
+        let renewed: HashSet<QualifiedName> =
+            pending.renewals.iter().map(|r| QualifiedName::new(&r.database, &r.table)).collect();
         for table in &catalog.tables {
-            let (key, before) = (key_of(&table.schema), stored.get(&name(&table.schema)));
+            let (key, before) = (QualifiedName::of(&table.schema), stored.get(&name(&table.schema)));
             if before.is_some() && past != StartMode::Dropped {
                 continue;
             }
@@ -220,8 +217,8 @@ impl StartPlan {
             if past == StartMode::Dropped && trusted_key::is_trusted(table.index.as_deref()) {
                 self.unproved.push(table.schema.clone());
             }
-            let mut notes = pending.notes(&key.0, &key.1);
-            follow_configuration(config, catalog.case, (&key.0, &key.1), &mut notes);
+            let mut notes = pending.notes(&key.database, &key.table);
+            follow_configuration(config, catalog.case, (&key.database, &key.table), &mut notes);
             let columns = before.map(|before| before.column_names()).unwrap_or_default();
             let ancestry = pending.lineage.of(name(&table.schema), catalog.case);
             protection::reload((config, catalog.case), (&columns, &table.schema), (&ancestry, true), &mut notes);
@@ -229,7 +226,7 @@ impl StartPlan {
                 let former = columns.into_iter().chain(core::mem::take(&mut notes.frozen_columns));
                 notes.supersede(former.filter(|name| table.schema.columns.iter().all(|c| c.name != *name)));
             } else {
-                let sinks = merged_targets(config, catalog.case, (&key.0, &key.1));
+                let sinks = merged_targets(config, catalog.case, (&key.database, &key.table));
                 for of_sink in sinks.iter().filter_map(|sink| siblings.get(sink)) {
                     of_sink.protect(config, catalog.case, &table.schema, &mut notes);
                 }
@@ -252,9 +249,13 @@ impl StartPlan {
         (index, earlier): (usize, &StoredTable),
         pending: &mut PendingChanges,
     ) -> Result<(), RunError> {
-        let (Some(table), key) = (self.tables.get_mut(index), key_of(&earlier.schema)) else { return Ok(()) };
+        let (Some(table), key) = (self.tables.get_mut(index), QualifiedName::of(&earlier.schema)) else {
+            return Ok(());
+        };
         let earlier = match self.keys.get(&key) {
-            Some(new) => new.apply(earlier).ok_or_else(|| rejected(format!("{}.{}: {CATCH_UP}", key.0, key.1)))?,
+            Some(new) => {
+                new.apply(earlier).ok_or_else(|| rejected(format!("{}.{}: {CATCH_UP}", key.database, key.table)))?
+            }
             None => earlier.clone(),
         };
         let notes = pending.notes.entry(key).or_default();

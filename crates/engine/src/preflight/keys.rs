@@ -5,6 +5,7 @@ use millstream_wire::{Connection, Error};
 use super::Findings;
 use crate::config::{Config, column_names};
 use crate::schema::catalog::{Catalog, CatalogTable};
+use crate::schema::ident::QualifiedName;
 use crate::schema::trusted_key;
 
 fn listed<'t>(tables: impl Iterator<Item = &'t CatalogTable>) -> Option<String> {
@@ -14,8 +15,8 @@ fn listed<'t>(tables: impl Iterator<Item = &'t CatalogTable>) -> Option<String> 
 
 /// Applies the configuration to the catalog.
 pub(super) fn configure(config: &Config, catalog: &mut Catalog, found: &mut Findings) {
-    let skipped = catalog
-        .configure(config, |database, table| found.columns.contains_key(&(database.to_owned(), table.to_owned())));
+    let skipped =
+        catalog.configure(config, |database, table| found.columns.contains_key(&QualifiedName::new(database, table)));
     if let Some(names) = listed(skipped.iter()) {
         let text = format!("tables without a usable key are not replicated (sink.keyless = \"skip\"): {names}");
         if catalog.tables.is_empty() && found.known.is_none() {

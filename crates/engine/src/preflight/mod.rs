@@ -198,12 +198,12 @@ struct Findings {
     /// due to a change on the source.
     has_same_shapes: bool,
     /// The stored metadata of each known table, such as the columns that stay excluded after a rename.
-    notes: BTreeMap<(String, String), TableNotes>,
+    notes: BTreeMap<QualifiedName, TableNotes>,
     /// The condition of each stored target, keyed by source table and by the Doris table that users query. `None` if
     /// the state is unavailable.
     targets: Option<BTreeMap<(QualifiedName, QualifiedName), Stored>>,
     /// The stored column names of each source table.
-    columns: BTreeMap<(String, String), Vec<String>>,
+    columns: BTreeMap<QualifiedName, Vec<String>>,
     /// Table names (`db.table`) that cannot be typos: those in the state, including dropped tables, and those that
     /// `exclude` rules named at the last startup.
     seen: Vec<String>,
@@ -226,7 +226,7 @@ struct Findings {
 fn stored_targets(state: &StoredState, pending: &PendingChanges) -> BTreeMap<(QualifiedName, QualifiedName), Stored> {
     let feeds = pending.feeds();
     let captured = state.targets.iter().filter(|target| !feeds.contains_key(&target.target)).map(|target| {
-        let (source, visible) = (QualifiedName::from(&target.source), pending.beside.get(&target.target));
+        let (source, visible) = (target.source_name(), pending.beside.get(&target.target));
         let stored = match target.quarantine {
             _ if pending.requests.contains_key(&source) => Stored::Other,
             Some(_) => Stored::Quarantined,
@@ -242,7 +242,7 @@ fn stored_targets(state: &StoredState, pending: &PendingChanges) -> BTreeMap<(Qu
     });
     let detached = pending.renewals.iter().flat_map(|renewal| {
         let source = || QualifiedName::new(&renewal.database, &renewal.table);
-        renewal.targets.iter().map(move |sink| ((source(), sink.into()), Stored::Other))
+        renewal.targets.iter().map(move |sink| ((source(), sink.clone()), Stored::Other))
     });
     captured.chain(detached).collect()
 }
@@ -273,8 +273,7 @@ impl Findings {
         let state = store.read();
         let fresh = matches!((&state, store.was_emptied()), (Ok(None), Ok(false)));
         let tables = state.iter().flatten().flat_map(|state| &state.tables);
-        let columns: BTreeMap<_, _> =
-            tables.map(|t| ((t.schema.database.clone(), t.schema.table.clone()), t.column_names())).collect();
+        let columns: BTreeMap<_, _> = tables.map(|t| (QualifiedName::of(&t.schema), t.column_names())).collect();
         let pending = store.pending_changes().unwrap_or_default();
         let state = state.ok().flatten().filter(|state| state.source.is_some());
         let has_file_position = state.as_ref().is_some_and(|state| state.stream.passed.place().is_some());
@@ -286,7 +285,7 @@ impl Findings {
         });
         let ignores_cascades = known.is_some() && matches!(store.follows_cascades(), Ok(false));
         let mut seen: Vec<String> = store.metadata(MetadataKey::ProtectedTables).ok().flatten().unwrap_or_default();
-        seen.extend(columns.keys().map(|(database, table)| format!("{database}.{table}")));
+        seen.extend(columns.keys().map(ToString::to_string));
         seen.extend(pending.renewals.iter().map(|renewal| format!("{}.{}", renewal.database, renewal.table)));
         let nulls_zero_dates = fresh || store.nulls_zero_dates().unwrap_or_default();
         Self {
@@ -330,7 +329,7 @@ impl Findings {
 
     /// The renamed columns of a table that stay excluded because `exclude` lists their former names.
     fn renamed(&self, database: &str, table: &str) -> &[String] {
-        let notes = self.notes.get(&(database.to_owned(), table.to_owned())).filter(|notes| !notes.excluded.is_empty());
+        let notes = self.notes.get(&QualifiedName::new(database, table)).filter(|notes| !notes.excluded.is_empty());
         match notes {
             Some(notes) => &notes.excluded,
             // An excluded column may have been renamed by DDL that the stream has not reached yet.
@@ -345,7 +344,7 @@ impl Findings {
 
     /// Whether DDL may have dropped or renamed this column of a captured table.
     fn may_have_lost(&self, database: &str, table: &str, column: &str) -> bool {
-        let key = (database.to_owned(), table.to_owned());
+        let key = QualifiedName::new(database, table);
         let was_altered = self.notes.get(&key).is_some_and(|notes| *notes != TableNotes::default());
         was_altered || self.columns.get(&key).is_none_or(|columns| crate::schema::hidden::is_among(column, columns))
     }
@@ -618,7 +617,7 @@ async fn read_catalog(
             // Helper tables of online schema change tools are not captured, so their problems must not block the start.
             let mut helpers = catalog.migration_helpers(&config.source.tables);
             helpers.retain(|name| !found.columns.contains_key(name));
-            catalog.tables.retain(|t| !helpers.contains(&(t.schema.database.clone(), t.schema.table.clone())));
+            catalog.tables.retain(|t| !helpers.contains(&QualifiedName::of(&t.schema)));
             catalog
         }
         Err(e) => {

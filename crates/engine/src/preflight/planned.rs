@@ -9,6 +9,7 @@ use crate::checkpoint::TableNotes;
 use crate::config::{Config, TableMode};
 use crate::planner::{TableSpec, name};
 use crate::schema::catalog::Catalog;
+use crate::schema::ident::QualifiedName;
 
 /// A target table and its source table.
 pub(super) struct Planned<'c> {
@@ -27,7 +28,7 @@ impl<'c> Planned<'c> {
         let table = catalog.tables.get(plan.table).filter(|table| table.key_codec(&catalog.collations).is_ok())?;
         let (source, sink, mode) =
             (name(&table.schema), (&*plan.target.database, &*plan.target.table), plan.target.mode);
-        let mut notes = found.notes.get(&(source.0.to_owned(), source.1.to_owned())).cloned().unwrap_or_default();
+        let mut notes = found.notes.get(&QualifiedName::new(source.0, source.1)).cloned().unwrap_or_default();
         notes.excluded = found.renamed(source.0, source.1).to_vec();
         let spec = TableSpec::new(config, catalog.case, table.clone().into(), &notes).ok()?;
         spec.unpartitioned(sink).ok()?;

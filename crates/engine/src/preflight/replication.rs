@@ -7,6 +7,7 @@ use crate::config::TablePatterns;
 use crate::preflight::Findings;
 use crate::preflight::account::Account;
 use crate::schema::catalog::Catalog;
+use crate::schema::ident::QualifiedName;
 use crate::source::upstream::Upstream;
 
 pub(super) async fn check(
@@ -17,7 +18,7 @@ pub(super) async fn check(
 ) -> Result<(), Error> {
     let upstream = Upstream::read(connection).await?;
     // Include the tables in the state: one that a replication filter excludes may not exist on this server.
-    let stored = found.columns.keys().map(|(database, table)| (database.as_str(), table.as_str()));
+    let stored = found.columns.keys().map(QualifiedName::parts);
     let stored = stored.filter(|(database, table)| patterns.captures(database, table, catalog.case));
     let tables = catalog.tables.iter().map(|t| (&*t.schema.database, &*t.schema.table)).chain(stored);
     if let Some(problem) = upstream.hides(tables, catalog.case) {

@@ -8,6 +8,7 @@ use millstream_wire::{Connection, Error};
 use crate::config::SnapshotMode;
 use crate::preflight::account::Account;
 use crate::preflight::settings::{Facts, Managed};
+use crate::schema::ident::QualifiedName;
 use crate::status::Size;
 
 /// A conservative snapshot rate in bytes of table data, far below that of an ordinary machine.
@@ -64,15 +65,17 @@ pub(super) async fn seconds(connection: &mut Connection) -> Result<Option<u64>, 
 /// The server's size estimates for these tables. The query makes the server open each of them.
 pub(super) async fn sizes(
     connection: &mut Connection,
-    tables: &[(String, String)],
-) -> Result<BTreeMap<(String, String), Size>, Error> {
+    tables: &[QualifiedName],
+) -> Result<BTreeMap<QualifiedName, Size>, Error> {
     connection.execute(FRESH_SIZES).await?;
     // This escaping relies on the `sql_mode` that `FRESH_SIZES` sets.
     let literal = |text: &str| format!("'{}'", text.replace('\\', r"\\").replace('\'', "''"));
     let mut sizes = BTreeMap::new();
-    for some in tables.chunk_by(|a, b| a.0 == b.0).flat_map(|of_database| of_database.chunks(TABLES_AT_ONCE)) {
-        let Some((database, _)) = some.first() else { continue };
-        let names: Vec<String> = some.iter().map(|(_, table)| literal(table)).collect();
+    for some in
+        tables.chunk_by(|a, b| a.database == b.database).flat_map(|of_database| of_database.chunks(TABLES_AT_ONCE))
+    {
+        let Some(QualifiedName { database, .. }) = some.first() else { continue };
+        let names: Vec<String> = some.iter().map(|name| literal(&name.table)).collect();
         let question = format!(
             "SELECT TABLE_NAME AS tbl, TABLE_ROWS AS n, DATA_LENGTH AS bytes FROM information_schema.TABLES \
              WHERE TABLE_SCHEMA = {} AND TABLE_NAME IN ({})",
@@ -82,7 +85,7 @@ pub(super) async fn sizes(
         let answer = connection.query_all(&question).await?;
         for row in 0..answer.len() {
             let number = |name| answer.text(row, name).and_then(|n| n.parse().ok()).unwrap_or(0);
-            let name = (database.clone(), answer.text(row, "tbl").unwrap_or_default().to_owned());
+            let name = QualifiedName::new(database, answer.text(row, "tbl").unwrap_or_default());
             sizes.insert(name, Size { rows: number("n"), bytes: number("bytes") });
         }
     }
@@ -106,7 +109,7 @@ pub(crate) async fn warnings(
 ) -> Result<Vec<String>, Error> {
     let mut bytes = 0u64;
     if mode != SnapshotMode::Never {
-        let names: Vec<_> = tables.iter().map(|&(database, table)| (database.to_owned(), table.to_owned())).collect();
+        let names: Vec<_> = tables.iter().map(|&(database, table)| QualifiedName::new(database, table)).collect();
         match sizes(connection, &names).await {
             Ok(sizes) => bytes = sizes.values().map(|size| size.bytes).sum(),
             // One damaged or locked table fails the query, which serves only a warning.

@@ -9,6 +9,7 @@ use super::{Findings, Plan};
 use crate::config::{Config, NameCase, ShapeSection, TableMode, Target};
 use crate::schema::catalog::{Catalog, CatalogTable};
 use crate::schema::hidden::{self, is_among};
+use crate::schema::ident::QualifiedName;
 use crate::schema::shape::{self, Origin, Shape, SourceTable};
 use crate::sink::mapping::RowMapping;
 use crate::sink::mapping::values;
@@ -23,12 +24,13 @@ pub(super) fn bind(
     target: &Target,
     found: &Findings,
 ) -> Result<Option<Shape>, String> {
-    let name = (schema.database.clone(), schema.table.clone());
+    let name = QualifiedName::of(schema);
     let history = found.notes.get(&name).map(|notes| notes.shaped.clone()).unwrap_or_default();
-    if config.protection((&name.0, &name.1), &history.origins, case).sections().is_empty() {
+    if config.protection(name.parts(), &history.origins, case).sections().is_empty() {
         return Ok(None);
     }
-    let excluded = hidden::excluded(&config.table_rules, schema, defaults, found.renamed(&name.0, &name.1), case);
+    let excluded =
+        hidden::excluded(&config.table_rules, schema, defaults, found.renamed(&name.database, &name.table), case);
     let table =
         SourceTable { schema, defaults, excluded: &excluded.unwrap_or_default(), history: &history, whole: *whole };
     shape::bind(config, case, table, ((&target.database, &target.table), target.mode))
@@ -99,7 +101,7 @@ pub(super) fn check(config: &Config, catalog: &Catalog, plans: &[Plan], found: &
 
 /// Whether an ALTER of this captured table could explain why the shape settings do not match its columns.
 pub(super) fn is_altered(table: &CatalogTable, found: &Findings) -> bool {
-    let name = (table.schema.database.clone(), table.schema.table.clone());
+    let name = QualifiedName::of(&table.schema);
     found.columns.get(&name).is_some_and(|stored| {
         found.has_same_shapes || table.schema.columns.iter().map(|column| &column.name).ne(stored)
     })
@@ -109,7 +111,7 @@ pub(super) fn is_altered(table: &CatalogTable, found: &Findings) -> bool {
 /// could leave a column unmasked.
 fn check_section(catalog: &Catalog, section: &ShapeSection, found: &mut Findings) {
     let (ShapeSection { path, pattern, .. }, case) = (section, catalog.case);
-    let matches = |(database, table): &(String, String)| pattern.matches(database, table, case);
+    let matches = |name: &QualifiedName| pattern.matches(&name.database, &name.table, case);
     let tables: Vec<_> =
         catalog.tables.iter().filter(|t| pattern.matches(&t.schema.database, &t.schema.table, case)).collect();
     if tables.is_empty() {

@@ -15,6 +15,7 @@ use crate::schema::described::{AT_ONCE, Described, among, describe};
 use crate::schema::exact;
 use crate::schema::format;
 use crate::schema::hidden::Denied;
+use crate::schema::ident::QualifiedName;
 use crate::schema::ident::{grant_scope, quoted, text_literal};
 use crate::schema::storage;
 use crate::schema::trusted_key::NO_INDEX;
@@ -56,7 +57,7 @@ pub struct CatalogTable {
 
 impl Catalog {
     /// The helper tables created by gh-ost or pt-online-schema-change, except those that `patterns` list by exact name.
-    pub(crate) fn migration_helpers(&self, patterns: &TablePatterns) -> std::collections::HashSet<(String, String)> {
+    pub(crate) fn migration_helpers(&self, patterns: &TablePatterns) -> std::collections::HashSet<QualifiedName> {
         let names = || self.tables.iter().map(|t| (t.schema.database.as_str(), t.schema.table.as_str()));
         let all: std::collections::HashSet<_> =
             names().chain(self.left_out.iter().map(|(d, t, _)| (d.as_str(), t.as_str()))).collect();
@@ -64,7 +65,7 @@ impl Catalog {
             crate::schema::migration::belongs_to(table).is_some_and(|(of, _)| all.contains(&(*database, of)))
                 && !patterns.names(database, table, self.case)
         };
-        names().filter(helps).map(|(database, table)| (database.to_owned(), table.to_owned())).collect()
+        names().filter(helps).map(|(database, table)| QualifiedName::new(database, table)).collect()
     }
 
     /// Decides how each table is read. Removes the tables that `sink.keyless` skips, unless they are `captured` already, and returns them.

@@ -6,7 +6,8 @@ use std::sync::Arc;
 use millstream_binlog::TableSchema;
 
 /// A table name with its database, in the source or in Doris. The state stores it as a pair of strings.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize)]
+#[serde(from = "(String, String)", into = "(String, String)")]
 pub(crate) struct QualifiedName {
     pub(crate) database: Arc<str>,
     pub(crate) table: Arc<str>,
@@ -21,6 +22,11 @@ impl QualifiedName {
         Self::new(&schema.database, &schema.table)
     }
 
+    pub(crate) fn parts(&self) -> (&str, &str) {
+        (&self.database, &self.table)
+    }
+
+    /// The form that public types use.
     pub(crate) fn pair(&self) -> (String, String) {
         (self.database.to_string(), self.table.to_string())
     }
@@ -34,6 +40,18 @@ impl QualifiedName {
 impl From<&(String, String)> for QualifiedName {
     fn from((database, table): &(String, String)) -> Self {
         Self::new(database, table)
+    }
+}
+
+impl From<(String, String)> for QualifiedName {
+    fn from(pair: (String, String)) -> Self {
+        Self::from(&pair)
+    }
+}
+
+impl From<QualifiedName> for (String, String) {
+    fn from(name: QualifiedName) -> Self {
+        name.pair()
     }
 }
 

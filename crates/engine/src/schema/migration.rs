@@ -6,13 +6,11 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use crate::delivery::{SourceOffset, TxnId};
+use crate::schema::ident::QualifiedName;
 
 /// The limits on tracked shadow tables, and on statements per shadow table.
 const COPIES: usize = 100;
 const STATEMENTS: usize = 8;
-
-/// A table's database and name.
-type Name = (String, String);
 
 /// The online schema migrations seen in the binlog. They may be saved ahead of the checkpoint, so each entry records
 /// its transaction and can be undone at a restart.
@@ -21,12 +19,12 @@ pub(crate) struct Migrations {
     /// The tracked shadow tables, oldest first.
     copies: Vec<TableCopy>,
     /// Helper tables that match `source.tables` but are not replicated.
-    pub(crate) left_out: BTreeSet<Name>,
+    pub(crate) left_out: BTreeSet<QualifiedName>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct TableCopy {
-    name: Name,
+    name: QualifiedName,
     created: TxnId,
     /// The ALTER statements, each with its text and `sql_mode`.
     alters: Vec<(TxnId, String, u64)>,
@@ -37,7 +35,7 @@ struct TableCopy {
 
 impl Migrations {
     /// Records the creation of a shadow table.
-    pub(crate) fn created(&mut self, name: Name, txn: &TxnId) {
+    pub(crate) fn created(&mut self, name: QualifiedName, txn: &TxnId) {
         // A parked table may still have to apply an earlier migration.
         for earlier in self.copies.iter_mut().filter(|copy| copy.name == name) {
             earlier.ended.get_or_insert_with(|| txn.clone());
@@ -49,7 +47,7 @@ impl Migrations {
     }
 
     /// Records an ALTER if `name` is a tracked shadow table. Returns whether it is.
-    pub(crate) fn altered(&mut self, name: &Name, txn: &TxnId, sql: &[u8], sql_mode: u64) -> bool {
+    pub(crate) fn altered(&mut self, name: &QualifiedName, txn: &TxnId, sql: &[u8], sql_mode: u64) -> bool {
         let Some(copy) = self.copies.iter_mut().find(|copy| copy.name == *name && copy.ended.is_none()) else {
             return false;
         };
@@ -59,10 +57,13 @@ impl Migrations {
     }
 
     /// Stops tracking a table and its shadow tables after any other DDL. Returns whether one was tracked.
-    pub(crate) fn ended(&mut self, (database, table): &Name, txn: &TxnId) -> bool {
-        let concerns = |name: &str| name == table || belongs_to(name).is_some_and(|(of, _)| of == table);
+    pub(crate) fn ended(&mut self, QualifiedName { database, table }: &QualifiedName, txn: &TxnId) -> bool {
+        let concerns = |name: &str| name == &**table || belongs_to(name).is_some_and(|(of, _)| of == &**table);
         let mut any = false;
-        for copy in self.copies.iter_mut().filter(|c| c.ended.is_none() && c.name.0 == *database && concerns(&c.name.1))
+        for copy in self
+            .copies
+            .iter_mut()
+            .filter(|c| c.ended.is_none() && c.name.database == *database && concerns(&c.name.table))
         {
             (copy.ended, any) = (Some(txn.clone()), true);
         }
@@ -70,7 +71,7 @@ impl Migrations {
     }
 
     /// The text and `sql_mode` of each ALTER applied to a shadow table; `None` if its changes are not fully known.
-    pub(crate) fn alters(&self, name: &Name) -> Option<Vec<(&str, u64)>> {
+    pub(crate) fn alters(&self, name: &QualifiedName) -> Option<Vec<(&str, u64)>> {
         let copy = self.copies.iter().find(|copy| copy.name == *name && copy.ended.is_none())?;
         Some(copy.alters.iter().map(|(_, sql, mode)| (sql.as_str(), *mode)).collect())
     }

@@ -4,8 +4,8 @@
 use millstream_wire::{Connection, Error, Flavor};
 
 use crate::schema::catalog::collation_ids;
-use crate::schema::ddl::{Facts, Name, Object, Question, Routine, View};
-use crate::schema::ident::{quoted, text_literal};
+use crate::schema::ddl::{Facts, Object, Question, Routine, View};
+use crate::schema::ident::{QualifiedName, quoted, text_literal};
 
 /// Queries the catalog. Objects that the user cannot see are reported as hidden, never as missing.
 ///
@@ -47,11 +47,11 @@ async fn server_defaults(connection: &mut Connection, facts: &mut Facts) -> Resu
     Ok(())
 }
 
-fn place((database, table): &Name) -> String {
+fn place(QualifiedName { database, table }: &QualifiedName) -> String {
     format!("TABLE_SCHEMA = {} AND TABLE_NAME = {}", text_literal(database), text_literal(table))
 }
 
-async fn object(connection: &mut Connection, name: &Name) -> Result<Object, Error> {
+async fn object(connection: &mut Connection, name: &QualifiedName) -> Result<Object, Error> {
     let statement = format!("SELECT TABLE_TYPE AS k FROM information_schema.TABLES WHERE {}", place(name));
     let found = connection.query_all(&statement).await?;
     match found.text(0, "k") {
@@ -66,14 +66,16 @@ async fn object(connection: &mut Connection, name: &Name) -> Result<Object, Erro
     }
 }
 
-async fn view(connection: &mut Connection, name: &Name) -> Result<View, Error> {
+async fn view(connection: &mut Connection, name: &QualifiedName) -> Result<View, Error> {
     let statement = format!("SELECT VIEW_DEFINITION AS v FROM information_schema.VIEWS WHERE {}", place(name));
     let found = connection.query_all(&statement).await?;
     let text = found.text(0, "v").filter(|text| !text.is_empty()).map(str::to_owned);
     let mut databases: Vec<String> = Vec::new();
     if text.is_none() && connection.version().is_mariadb() {
         // The result metadata has each column's database. MySQL reports the view's own database.
-        let tried = connection.query(&format!("SELECT * FROM {}.{} LIMIT 0", quoted(&name.0), quoted(&name.1))).await;
+        let tried = connection
+            .query(&format!("SELECT * FROM {}.{} LIMIT 0", quoted(&name.database), quoted(&name.table)))
+            .await;
         match tried {
             Ok(mut rows) => {
                 databases.extend(rows.columns().iter().map(|c| c.schema.clone()).filter(|d| !d.is_empty()));
@@ -93,8 +95,8 @@ async fn view(connection: &mut Connection, name: &Name) -> Result<View, Error> {
 const GRANTEE: &str = "CONCAT('''', LEFT(CURRENT_USER(), CHAR_LENGTH(CURRENT_USER()) - LOCATE('@', REVERSE(CURRENT_USER()))), \
                        '''@''', SUBSTRING_INDEX(CURRENT_USER(), '@', -1), '''')";
 
-async fn triggers(connection: &mut Connection, name: &Name) -> Result<Option<Vec<String>>, Error> {
-    let (database, table) = (text_literal(&name.0), text_literal(&name.1));
+async fn triggers(connection: &mut Connection, name: &QualifiedName) -> Result<Option<Vec<String>>, Error> {
+    let (database, table) = (text_literal(&name.database), text_literal(&name.table));
     let statement = format!(
         "SELECT ACTION_STATEMENT AS body FROM information_schema.TRIGGERS WHERE EVENT_OBJECT_SCHEMA = {database} AND \
          EVENT_OBJECT_TABLE = {table}"
@@ -116,7 +118,10 @@ async fn triggers(connection: &mut Connection, name: &Name) -> Result<Option<Vec
 
 /// The child tables of cascading foreign keys. Older MySQL versions and MariaDB hide foreign keys from a read-only
 /// user; `check` warns about those of captured tables.
-async fn children(connection: &mut Connection, (database, table): &Name) -> Result<Vec<Name>, Error> {
+async fn children(
+    connection: &mut Connection,
+    QualifiedName { database, table }: &QualifiedName,
+) -> Result<Vec<QualifiedName>, Error> {
     if !connection.version().is_at_least(Flavor::MySql, (8, 0, 0)) {
         return Ok(Vec::new());
     }
@@ -128,11 +133,14 @@ async fn children(connection: &mut Connection, (database, table): &Name) -> Resu
         text_literal(table)
     );
     let found = connection.query_all(&statement).await?;
-    let name = |row| Some((found.text(row, "d")?.to_owned(), found.text(row, "t")?.to_owned()));
+    let name = |row| Some(QualifiedName::new(found.text(row, "d")?, found.text(row, "t")?));
     Ok((0..found.len()).filter_map(name).collect())
 }
 
-async fn routine(connection: &mut Connection, (database, routine): &Name) -> Result<Routine, Error> {
+async fn routine(
+    connection: &mut Connection,
+    QualifiedName { database, table: routine }: &QualifiedName,
+) -> Result<Routine, Error> {
     let statement = format!(
         "SELECT ROUTINE_DEFINITION AS body FROM information_schema.ROUTINES WHERE ROUTINE_SCHEMA = {} AND ROUTINE_NAME = {}",
         text_literal(database),

@@ -9,15 +9,18 @@ use millstream_wire::{ConnectOptions, DumpStart};
 
 use super::scan::{ScanError, dump_from};
 use crate::config::NameCase;
-use crate::schema::ddl::{self, Name, Statement};
+use crate::schema::ddl::{self, Statement};
+use crate::schema::ident::QualifiedName;
 
 /// Returns the `tables` that have row events after `from`, and are then altered or replaced before `to`.
 pub(crate) async fn altered_after_rows<'t>(
     (connect, is_mariadb, case): (&ConnectOptions, bool, NameCase),
-    tables: &'t BTreeSet<Name>,
+    tables: &'t BTreeSet<QualifiedName>,
     (from, to): (&Position, &Position),
-) -> Result<BTreeSet<&'t Name>, ScanError> {
-    let find = |database: &str, table: &str| tables.iter().find(|(d, t)| case.same(d, database) && case.same(t, table));
+) -> Result<BTreeSet<&'t QualifiedName>, ScanError> {
+    let find = |database: &str, table: &str| {
+        tables.iter().find(|it| case.same(&it.database, database) && case.same(&it.table, table))
+    };
     let (mut written, mut altered, mut at) = (BTreeSet::new(), BTreeSet::new(), PositionTracker::new(from.clone()));
     let start = DumpStart::Position { file: from.file.to_string(), position: from.offset };
     // Use a random server ID. Reusing the pipeline's ID would make the server close the pipeline's binlog connection.
@@ -40,7 +43,8 @@ pub(crate) async fn altered_after_rows<'t>(
                     other => other.changed_tables(),
                 };
                 let names = changed.into_iter().map(|name| name.in_database(&String::from_utf8_lossy(query.schema)));
-                altered.extend(names.filter_map(|(d, t)| find(&d, &t)).filter(|name| written.contains(name)));
+                altered
+                    .extend(names.filter_map(|it| find(&it.database, &it.table)).filter(|name| written.contains(name)));
             }
             _ => {}
         }

@@ -11,7 +11,8 @@ use millstream_wire::{ConnectOptions, DumpStart};
 use crate::config::{Config, NameCase};
 use crate::offset::SourceOffset;
 use crate::schema::catalog;
-use crate::schema::ddl::{self, Classified, Name, Statement};
+use crate::schema::ddl::{self, Classified, Statement};
+use crate::schema::ident::QualifiedName;
 use crate::source::scan::{ScanError, dump_from};
 
 /// Reads the binlog from `start` to its end. Returns why the pipeline cannot start there, or `None` if it can.
@@ -28,12 +29,13 @@ pub(super) async fn obstacle(
     };
     let mut control = crate::connect::connect(connect).await?;
     let (mut stream, mut decoder) = dump_from(connect, config.source.server_id, start).await?;
-    let (mut written, mut has_compressed_rows, mut prepared) = (BTreeSet::<Name>::new(), false, BTreeSet::new());
+    let (mut written, mut has_compressed_rows, mut prepared) =
+        (BTreeSet::<QualifiedName>::new(), false, BTreeSet::new());
     while let Some(raw) = stream.next().await? {
         let event = decoder.decode(&raw)?;
         has_compressed_rows |= matches!(event.body, EventBody::TransactionPayload(_));
         if let EventBody::TableMap(map) = &event.body {
-            written.insert((map.database.to_owned(), map.table.to_owned()));
+            written.insert(QualifiedName::new(map.database, map.table));
         }
         let EventBody::Query(query) = event.body else { continue };
         let time =
@@ -45,9 +47,11 @@ pub(super) async fn obstacle(
         );
         let database = String::from_utf8_lossy(query.schema);
         let named = statement.changed_tables().into_iter().map(|table| table.in_database(&database));
-        let has_rows =
-            |(d, t): &Name| has_compressed_rows || written.iter().any(|w| case.same(&w.0, d) && case.same(&w.1, t));
-        let changed: Vec<Name> = match &statement {
+        let has_rows = |it: &QualifiedName| {
+            has_compressed_rows
+                || written.iter().any(|w| case.same(&w.database, &it.database) && case.same(&w.table, &it.table))
+        };
+        let changed: Vec<QualifiedName> = match &statement {
             Statement::Plain(Classified::XaEnd(xid)) => {
                 prepared.insert(xid.clone());
                 continue;
@@ -63,11 +67,11 @@ pub(super) async fn obstacle(
                 named.filter(has_rows).collect()
             }
             Statement::DropDatabase(dropped) => {
-                written.iter().filter(|(of, _)| case.same(of, dropped)).cloned().collect()
+                written.iter().filter(|it| case.same(&it.database, dropped)).cloned().collect()
             }
             _ => continue,
         };
-        for (database, table) in changed {
+        for QualifiedName { database, table } in changed {
             if config.source.tables.captures(&database, &table, case)
                 && catalog::is_table(&mut control, &database, &table, case).await?.is_some()
             {

@@ -6,14 +6,12 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use serde::{Deserialize, Serialize};
 
+use crate::schema::ident::QualifiedName;
 use crate::status::time::Time;
 use crate::text::{bytes, count, plural, rounded, span};
 
 /// The number of seconds over which the read rate is averaged.
 const WINDOW: f64 = 30.0;
-
-/// Database and table.
-type Name = (String, String);
 
 /// A table's size, as the source estimates it.
 #[derive(Clone, Copy, Debug, Default)]
@@ -44,10 +42,10 @@ impl Read {
 /// The table snapshots since the last time that all tables were live.
 #[derive(Debug, Default)]
 pub(crate) struct Snapshots {
-    tables: BTreeMap<Name, Read>,
+    tables: BTreeMap<QualifiedName, Read>,
     /// Running totals of [`Read::counts`]. There may be thousands of tables, and progress is reported twice a second.
     sums: [u64; 6],
-    without_size: BTreeSet<Name>,
+    without_size: BTreeSet<QualifiedName>,
     /// Recent samples of the total number of rows read.
     samples: VecDeque<(Time, u64)>,
 }
@@ -73,12 +71,12 @@ fn percent(rows: u64, total: u64) -> u64 {
 
 impl Snapshots {
     /// Records how many rows of a table have been read, and whether its snapshot is complete.
-    pub(crate) fn read(&mut self, table: Name, rows: u64, done: bool) {
+    pub(crate) fn read(&mut self, table: QualifiedName, rows: u64, done: bool) {
         let size = self.tables.get(&table).and_then(|read| read.size);
         self.set(table, Read { rows, size, done });
     }
 
-    fn set(&mut self, table: Name, read: Read) {
+    fn set(&mut self, table: QualifiedName, read: Read) {
         if read.size.is_none() {
             self.without_size.insert(table.clone());
         } else {
@@ -103,11 +101,11 @@ impl Snapshots {
     }
 
     /// The tables whose size has not been queried yet.
-    pub(crate) fn without_size(&self) -> Vec<Name> {
+    pub(crate) fn without_size(&self) -> Vec<QualifiedName> {
         self.without_size.iter().cloned().collect()
     }
 
-    pub(crate) fn set_size(&mut self, table: &Name, size: Size) {
+    pub(crate) fn set_size(&mut self, table: &QualifiedName, size: Size) {
         if let Some(read) = self.tables.get(table) {
             self.set(table.clone(), Read { size: Some(size), ..*read });
         }
@@ -115,11 +113,11 @@ impl Snapshots {
 
     /// The name of the first table whose snapshot is unfinished.
     pub(crate) fn current(&self) -> Option<String> {
-        self.tables.iter().find(|(_, read)| !read.done).map(|((database, table), _)| format!("{database}.{table}"))
+        self.tables.iter().find(|(_, read)| !read.done).map(|(name, _)| name.to_string())
     }
 
     /// The progress of a table that is being read.
-    pub(crate) fn percent_of(&self, table: &Name) -> Option<u64> {
+    pub(crate) fn percent_of(&self, table: &QualifiedName) -> Option<u64> {
         let [rows, _, total, ..] = self.tables.get(table).filter(|read| !read.done && read.size.is_some())?.counts();
         Some(percent(rows, total))
     }
@@ -173,7 +171,7 @@ mod tests {
 
     #[test]
     fn actual_row_counts_replace_estimates() {
-        let name = ("a".to_owned(), "t".to_owned());
+        let name = QualifiedName::new("a", "t");
         let mut all = Snapshots::default();
         let mut after = |second: f64, rows, done| {
             all.read(name.clone(), rows, done);
@@ -193,7 +191,7 @@ mod tests {
 
     #[test]
     fn totals_stay_correct_when_a_snapshot_restarts() {
-        let [a, b] = ["a", "b"].map(|table| ("d".to_owned(), table.to_owned()));
+        let [a, b] = ["a", "b"].map(|table| QualifiedName::new("d", table));
         let told = |all: &mut Snapshots| {
             all.sample(Time(0.0));
             all.progress().map(|p| (p.rows, p.estimated_rows, p.tables_left, p.percent, all.without_size().len()))

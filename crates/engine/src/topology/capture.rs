@@ -339,9 +339,9 @@ impl Topology {
             }
             let is_loaded_as_it_is =
                 destination.rebuild.is_none() && !destination.is_reset() && !destination.is_quarantined();
-            if is_loaded_as_it_is && notes.replaces.contains(&destination.name.pair()) {
+            if is_loaded_as_it_is && notes.replaces.contains(&destination.name) {
                 self.begin_replacement(&mut destination);
-            } else if old.is_none() && notes.taken_over.contains(&destination.name.pair()) {
+            } else if old.is_none() && notes.taken_over.contains(&destination.name) {
                 destination.take_shard_over((table.whole, barrier.sequence.1));
                 lasts.push((no, Some(barrier.sequence.1.saturating_sub(1))));
             }

@@ -319,7 +319,7 @@ impl Topology {
         notes.rebuild_refused &= is_any_out;
         // After a gap, the kept rows are in the dated table.
         notes.keeps_rows &= !(is_only_upsert && rebuild.has_gap && rebuild.is_mirror && old.is_some());
-        notes.replaces.retain(|name| *name != table.pair());
+        notes.replaces.retain(|name| *name != table);
         if is_last && mode == TableMode::Upsert {
             notes.kept_columns.retain(|kept| is_among(kept, extra));
         } else if is_last {

@@ -39,9 +39,10 @@ impl Topology {
     pub(crate) fn upserts_of(&self, name: &QualifiedName) -> Vec<(TargetNo, QualifiedName, Option<String>)> {
         let Some(source) = self.sources.get(name) else { return Vec::new() };
         let captured = self.targets_of(source).map(|(no, d)| (no, d.name.clone(), d.mode, &source.notes));
-        let detached = source.renewal.iter().flat_map(|renewal| {
-            renewal.detached.iter().map(|t| (t.no, QualifiedName::from(&t.sink), t.mode, &renewal.notes))
-        });
+        let detached = source
+            .renewal
+            .iter()
+            .flat_map(|renewal| renewal.detached.iter().map(|t| (t.no, t.sink.clone(), t.mode, &renewal.notes)));
         let upserts = captured.chain(detached).filter(|(_, _, mode, _)| *mode == TableMode::Upsert);
         upserts
             .map(|(no, table, _, notes)| {
@@ -330,7 +331,7 @@ impl Topology {
             };
             leftovers.extend(self.abandon(no, copies.contains(&no))?);
             self.remove_target(no)?;
-            let (sink, mode) = (destination.name.pair(), destination.mode);
+            let (sink, mode) = (destination.name.clone(), destination.mode);
             renewal.add(DetachedTarget { no, sink, mode, at, quarantine, unfinished, last: None });
         }
         adjust(&mut renewal);

@@ -53,7 +53,7 @@ impl Topology {
     /// A takeover is a first snapshot. The rows of a full table scan cannot follow changes, which have higher numbers.
     pub(crate) fn takes_every_change(&self, no: TargetNo) -> Result<bool, RunError> {
         let (source, destination) = (self.source(self.source_of(no)?)?, self.destination(no)?);
-        let sink = destination.name.pair();
+        let sink = destination.name.clone();
         let is_takeover = source.notes.replaces.contains(&sink) || source.notes.taken_over.contains(&sink);
         Ok(destination.has_last_step() && destination.feed().is_none() && !is_takeover && !source.is_scanned())
     }

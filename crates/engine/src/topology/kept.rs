@@ -45,7 +45,7 @@ impl Topology {
         for table in tables {
             if !renewal.owns(&table) {
                 self.last_target = self.last_target.saturating_add(1);
-                let (no, sink, mode) = (TargetNo(self.last_target), table.pair(), TableMode::Upsert);
+                let (no, sink, mode) = (TargetNo(self.last_target), table.clone(), TableMode::Upsert);
                 renewal.add(DetachedTarget {
                     no,
                     sink,
@@ -96,12 +96,12 @@ impl Topology {
             Some(Step::Empty) if is_last => notes.keeps_rows = false,
             // During a rebuild, the old table still contains the truncated rows. Mark it as outdated, so that they are
             // not copied into the new table.
-            Some(Step::Empty) if rebuild.is_some() && notes.keeps_rows => drop(notes.outdated.insert(table.pair())),
+            Some(Step::Empty) if rebuild.is_some() && notes.keeps_rows => drop(notes.outdated.insert(table.clone())),
             Some(Step::Sweep | Step::Replace | Step::Reset) => {
-                notes.outdated.remove(&table.pair());
-                notes.taken_over.remove(&table.pair());
-                notes.unmasked.remove(&table.pair());
-                notes.former_shards.retain(|(sink, _)| *sink != table.pair());
+                notes.outdated.remove(&table);
+                notes.taken_over.remove(&table);
+                notes.unmasked.remove(&table);
+                notes.former_shards.retain(|(sink, _)| *sink != table);
             }
             _ => {}
         }

@@ -17,7 +17,7 @@ impl Topology {
         let Some(rebuild) = destination.rebuild.take() else { return Ok(leftovers) };
         let visible = destination.name.clone();
         let rescue = (!(is_copy && rebuild.is_mirror || self.request(&source).truncate)).then(|| Rescue {
-            source: source.pair(),
+            source: source.clone(),
             dated: dated_name(&visible.table, self.now, &mut self.rng),
             is_mirror: rebuild.is_mirror,
         });
@@ -29,7 +29,7 @@ impl Topology {
     pub(crate) fn has_leftover(&self, name: &QualifiedName) -> bool {
         let mut kept = self.sources.get(name).into_iter().flat_map(|source| &source.notes.old_tables);
         kept.any(|(_, table)| table.starts_with("ms_new_"))
-            || self.leftovers.iter().flat_map(|leftover| &leftover.rescue).any(|rescue| rescue.source == name.pair())
+            || self.leftovers.iter().flat_map(|leftover| &leftover.rescue).any(|rescue| rescue.source == *name)
     }
 
     pub(super) fn drop_leftovers(&mut self, leftovers: Vec<Leftover>) {
@@ -43,7 +43,7 @@ impl Topology {
     }
 
     pub(super) fn leftover_kept(&mut self, Leftover { table, rescue }: Leftover, kept: String) -> Result<(), RunError> {
-        let name = rescue.map(|rescue| QualifiedName::from(&rescue.source));
+        let name = rescue.map(|rescue| rescue.source);
         if let Some(name) = name.filter(|name| self.sources.contains_key(name)) {
             self.change_notes(&name, |notes| notes.keep_old_table(&table.database, Some(kept)))?;
         } else {

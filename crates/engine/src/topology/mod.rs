@@ -379,7 +379,7 @@ impl Topology {
     pub(crate) fn is_altering_atomic(&self) -> bool {
         self.policy.atomic.as_ref().is_some_and(|atomic| {
             self.changing().any(|(_, d)| d.is_held() && d.is_atomic(&self.policy))
-                || self.removals.values().any(|removal| removal.table.0 == *atomic)
+                || self.removals.values().any(|removal| *removal.table.database == **atomic)
         })
     }
 

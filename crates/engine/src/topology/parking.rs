@@ -49,7 +49,7 @@ impl Topology {
     /// Forgets that a table is parked, because none of its targets will catch up. Returns whether it was.
     pub(super) fn abandon_parking(&mut self, name: &QualifiedName) -> Result<bool, RunError> {
         let Some(parking) = self.source_mut(name)?.notes.parked.take() else { return Ok(false) };
-        self.unseen.extend(parking.successors.iter().map(QualifiedName::from).chain([name.clone()]));
+        self.unseen.extend(parking.successors.iter().cloned().chain([name.clone()]));
         Ok(true)
     }
 
@@ -63,9 +63,9 @@ impl Topology {
 
     pub(super) fn renamed(&mut self, from: &QualifiedName, to: &QualifiedName) -> Result<(), RunError> {
         let follow = |(name, parking): (&QualifiedName, &Parking)| {
-            let mut parking = (self.find(from) == Some(name) || parking.successors.contains(&from.pair()))
-                .then(|| parking.clone())?;
-            parking.successors.insert(to.pair());
+            let mut parking =
+                (self.find(from) == Some(name) || parking.successors.contains(from)).then(|| parking.clone())?;
+            parking.successors.insert(to.clone());
             Some((name.clone(), Some(parking)))
         };
         self.set_parking(self.parked().filter_map(follow).collect())
@@ -74,7 +74,7 @@ impl Topology {
     /// Whether a new table may join this Doris table only after a parked table has left it.
     pub(super) fn awaits_parked(&self, table: &QualifiedName, (name, joining): (&QualifiedName, &Description)) -> bool {
         self.parked().any(|(parked, parking)| {
-            let is_successor = parking.successors.iter().any(|new| self.find(&new.into()) == Some(name));
+            let is_successor = parking.successors.iter().any(|new| self.find(new) == Some(name));
             let mut targets = self.sources.get(parked).into_iter().flat_map(|source| self.targets_of(source));
             targets.any(|(_, it)| {
                 it.name == *table

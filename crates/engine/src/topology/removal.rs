@@ -21,7 +21,9 @@ impl Topology {
 
     /// The first removal in the queue of a Doris table.
     pub(crate) fn removal_in(&self, table: &QualifiedName) -> Option<u32> {
-        self.removals().find(|(_, it)| *it.table.0 == *table.database && *it.table.1 == *table.table).map(|(id, _)| id)
+        self.removals()
+            .find(|(_, it)| *it.table.database == *table.database && *it.table.table == *table.table)
+            .map(|(id, _)| id)
     }
 
     /// Whether a table may join this Doris table only after a removal.
@@ -34,7 +36,7 @@ impl Topology {
         let shard = joining.notes.shard((&table.database, &table.table));
         // A new name may be that of a renamed shard, whose rows would show twice.
         let is_new = renewal.is_none_or(|it| it.gone || !it.altered || it.is_heir());
-        self.removals.values().filter(|it| it.table == table.pair()).any(|it| {
+        self.removals.values().filter(|it| it.table == *table).any(|it| {
             it.shard.as_deref().zip(shard).is_none_or(|(removed, own)| removed == own)
                 || is_new && it.cause != RemovalCause::Dropped
         })
@@ -67,8 +69,8 @@ impl Topology {
 
     pub(super) fn resume_removals(&mut self) {
         for (id, removal) in self.removals.clone() {
-            if self.is_written(&(&removal.table).into(), removal.shard.as_deref()) {
-                tracing::info!(table = %QualifiedName::from(&removal.table), shard = removal.shard, "the pending removal of rows is cancelled, because a table loads them again");
+            if self.is_written(&removal.table, removal.shard.as_deref()) {
+                tracing::info!(table = %removal.table, shard = removal.shard, "the pending removal of rows is cancelled, because a table loads them again");
                 self.removal_advanced(id, None);
             } else {
                 self.actions.push(TableAction::Remove(id));

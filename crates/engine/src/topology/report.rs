@@ -63,11 +63,10 @@ impl Topology {
                     "Fix the reported cause. Then run `millstream resync -c FILE {flag}{}` to retry the table.",
                     argument(name)
                 );
-                for target in renewal.targets.iter().map(QualifiedName::from) {
-                    let at = renewal.detached(&target).map(|detached| detached.at.clone()).unwrap_or_default();
-                    let since =
-                        renewal.detached(&target).and_then(|detached| Some(detached.quarantine.as_ref()?.since));
-                    add(&target, &at, &StopReason::Statement.marked(reason), way_out.clone(), (since, false));
+                for target in &renewal.targets {
+                    let at = renewal.detached(target).map(|detached| detached.at.clone()).unwrap_or_default();
+                    let since = renewal.detached(target).and_then(|detached| Some(detached.quarantine.as_ref()?.since));
+                    add(target, &at, &StopReason::Statement.marked(reason), way_out.clone(), (since, false));
                 }
             }
         }

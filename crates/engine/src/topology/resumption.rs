@@ -31,9 +31,7 @@ impl<'r> Resumption<'r> {
         match (mode, quarantine) {
             _ if request.truncate || unfinished == Some(Unfinished::Reset) => Self::Reset,
             (_, Some(_)) if request.discard && renewal.notes.is_discarded(mode) => Self::Reset,
-            (_, Some(why))
-                if !requested && (mode == TableMode::Append || renewal.notes.unmasked.contains(&route.pair())) =>
-            {
+            (_, Some(why)) if !requested && (mode == TableMode::Append || renewal.notes.unmasked.contains(route)) => {
                 Self::Wait(why)
             }
             (TableMode::Append, None) if unfinished.is_none() && !request.rebuild => Self::Continue,

@@ -134,8 +134,8 @@ impl Topology {
             Origin::OtherMode => {
                 self.begin_rebuild(&mut destination, TargetOffset::default(), true, "a change of its mode");
             }
-            Origin::New if notes.replaces.contains(&target.name.pair()) => self.begin_replacement(&mut destination),
-            Origin::New if notes.taken_over.contains(&target.name.pair()) => {
+            Origin::New if notes.replaces.contains(&target.name) => self.begin_replacement(&mut destination),
+            Origin::New if notes.taken_over.contains(&target.name) => {
                 let whole = self.source(name)?.is_scanned();
                 destination.take_shard_over((whole, self.sequence));
             }

@@ -392,9 +392,9 @@ fn a_sweep_starts_after_the_stream_has_passed_the_latest_request() {
 #[test]
 fn a_removal_is_stored_once_delays_a_successor_and_never_hits_a_captured_table() {
     let removal = Removal {
-        source: t().pair(),
+        source: t(),
         keeps_all: false,
-        table: Bench::in_state("open").topology.destination(UPSERT).unwrap().name.pair(),
+        table: Bench::in_state("open").topology.destination(UPSERT).unwrap().name.clone(),
         shard: None,
         last: None,
         mark: String::new(),

@@ -134,7 +134,7 @@ impl Run {
             merge.lw_lacks_xa();
         }
         let xa = Xa::new(begin.xa, begin.stream.clone(), begin.end, world);
-        let (new, appeared) = (begin.startup.new_targets(), begin.startup.appeared().to_vec());
+        let (new, appeared) = (begin.startup.new_targets(), begin.startup.appeared());
         let mut run = Self {
             era: begin.era,
             mark: begin.mark,

@@ -14,6 +14,7 @@ use crate::error::chain;
 use crate::preflight::future_tables::source_grant;
 use crate::preflight::{self, Account, generated, login};
 use crate::schema::catalog::{self, Catalog, CatalogTable};
+use crate::schema::ident::QualifiedName;
 use crate::schema::ident::grant_scope;
 use crate::schema::ident::quoted;
 use crate::schema::storage::{self, Storage};
@@ -117,7 +118,7 @@ fn choose_tables(config: &Config, cluster: Cluster, mut catalog: Catalog, draft:
     }
     let mut tables = catalog.tables;
     tables.retain(|CatalogTable { schema, engine, .. }| {
-        if helpers.contains(&(schema.database.clone(), schema.table.clone())) {
+        if helpers.contains(&QualifiedName::new(&schema.database, &schema.table)) {
             return false;
         }
         let problem = if storage::has_consistent_reads(engine) || storage::needs_read_lock(engine) {

@@ -8,13 +8,14 @@ use std::collections::BTreeSet;
 use crate::dispatch::Dispatcher;
 use crate::error::RunError;
 use crate::reason::StopReason;
-use crate::schema::ddl::{Name, Statement};
+use crate::schema::ddl::Statement;
+use crate::schema::ident::QualifiedName;
 use crate::schema::secret::redacted;
 
 /// The JSON Lines events for one statement: one line for each affected table.
 #[derive(Default)]
 pub(super) struct Events {
-    tables: BTreeSet<Name>,
+    tables: BTreeSet<QualifiedName>,
     statement: String,
 }
 
@@ -43,11 +44,12 @@ impl Dispatcher {
             return Events::default();
         }
         let named = statement.changed_tables().into_iter().map(|name| name.in_database(database));
-        let is_captured =
-            |(database, table): &Name| self.wants(database, table) || self.names.find(database, table).is_some();
-        let mut tables: BTreeSet<Name> = named.filter(is_captured).collect();
+        let is_captured = |QualifiedName { database, table }: &QualifiedName| {
+            self.wants(database, table) || self.names.find(database, table).is_some()
+        };
+        let mut tables: BTreeSet<QualifiedName> = named.filter(is_captured).collect();
         if let Statement::DropDatabase(dropped) = statement {
-            tables.extend(self.names.tables.keys().filter(|(of, _)| self.names.case.same(of, dropped)).cloned());
+            tables.extend(self.names.tables.keys().filter(|it| self.names.case.same(&it.database, dropped)).cloned());
         }
         Events { tables, statement: String::from_utf8_lossy(&redacted(sql)).into_owned() }
     }
@@ -56,7 +58,7 @@ impl Dispatcher {
     pub(super) fn write_events(&mut self, Events { tables, statement }: &Events) -> Result<(), RunError> {
         let Some(origin) = self.cursor.transaction.as_ref().map(|open| &open.origin) else { return Ok(()) };
         let (at, ts_ms) = (self.cursor.at.position(), origin.ts_micros.map(|micros| micros / 1000));
-        for (db, table) in tables {
+        for QualifiedName { database: db, table } in tables {
             let source = EventSource { gtid: origin.gtid.as_deref(), file: &at.file, pos: at.offset, ts_ms };
             let event = Event { op: "ddl", db, table, statement, source, seq: self.outputs.next_seq()?.to_string() };
             let line = serde_json::to_string(&event).map_err(|e| StopReason::Fault.stopped(e.to_string()))?;

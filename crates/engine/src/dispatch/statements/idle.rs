@@ -8,7 +8,7 @@ use crate::schema::ident::QualifiedName;
 
 impl Dispatcher {
     pub(super) fn idle_tables(&self, statement: &Statement, database: &str, text: &str) -> Vec<ChangedTable> {
-        let find = |name: &TableName| self.topology.find(&QualifiedName::from(&name.in_database(database)));
+        let find = |name: &TableName| self.topology.find(&name.in_database(database));
         // The affected names in statement order, each with `true` if it is dropped or renamed, and `false` if it is a
         // new name.
         let (names, follow): (Vec<(Option<&QualifiedName>, bool)>, _) = match statement {

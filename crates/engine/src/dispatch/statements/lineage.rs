@@ -32,23 +32,23 @@ impl Dispatcher {
     pub(super) fn notice_lineage(&mut self, statement: &Statement, database: &str) {
         let Tracer { config: Some(config), lineage, is_unsaved } = &mut self.statements.lineage else { return };
         let settings @ (_, case) = (&**config, self.names.case);
-        let inheritance = |lineage: &Lineage, name: &(String, String)| {
-            let source = self.topology.find(&name.into()).and_then(|name| self.topology.source(name).ok());
+        let inheritance = |lineage: &Lineage, name: &QualifiedName| {
+            let source = self.topology.find(name).and_then(|name| self.topology.source(name).ok());
             let notes = source.map(|source| source.renewal.as_ref().map_or(&source.notes, |renewal| &renewal.notes));
-            inherited_protection(settings, lineage, (&name.0, &name.1), notes)
+            inherited_protection(settings, lineage, name.parts(), notes)
         };
         if let Statement::Alter(alter) = statement
             && let renames @ [_, ..] = &*alter.column_renames()
         {
             let name = alter.table.in_database(database);
             let mut ancestry = inheritance(lineage, &name);
-            let protection = config.protection((&name.0, &name.1), &ancestry.origins, case);
+            let protection = config.protection((&name.database, &name.table), &ancestry.origins, case);
             ancestry.rename_columns(renames, &[protection.named(), protection.partition_columns()].concat());
-            *is_unsaved |= lineage.add(settings, (&name.0, &name.1), ancestry);
+            *is_unsaved |= lineage.add(settings, (&name.database, &name.table), ancestry);
         }
         for (from, to) in statement.derivations() {
             let (ancestry, to) = (inheritance(lineage, &from.in_database(database)), to.in_database(database));
-            *is_unsaved |= lineage.add(settings, (&to.0, &to.1), ancestry);
+            *is_unsaved |= lineage.add(settings, (&to.database, &to.table), ancestry);
         }
     }
 

@@ -8,7 +8,8 @@ use millstream_binlog::Position;
 use crate::checkpoint::TableNotes;
 use crate::delivery::SourceOffset;
 use crate::dispatch::Dispatcher;
-use crate::schema::ddl::{Name, Statement};
+use crate::schema::ddl::Statement;
+use crate::schema::ident::QualifiedName;
 use crate::schema::migration::{Migrations, Role, belongs_to};
 
 #[derive(Default)]
@@ -74,7 +75,7 @@ impl Dispatcher {
     pub(super) fn notice_migration(&mut self, statement: &Statement, database: &str, sql: &[u8], sql_mode: u64) {
         let Some(txn) = &self.open_transaction() else { return };
         let super::Statements { migrations, unsaved, .. } = &mut self.cursor.statements;
-        let is_copy = |(database, table): &Name| {
+        let is_copy = |QualifiedName { database, table }: &QualifiedName| {
             belongs_to(table).is_some_and(|(of, role)| role == Role::Copy && self.names.find(database, of).is_some())
         };
         match statement {
@@ -98,7 +99,7 @@ impl Dispatcher {
     pub(crate) fn leaves_to_migration(&mut self, database: &str, table: &str) -> bool {
         let belongs = self.wanted.wants(database, table) && !self.wants(database, table);
         let past = &mut self.cursor.statements;
-        if belongs && past.migrations.left_out.insert((database.to_owned(), table.to_owned())) {
+        if belongs && past.migrations.left_out.insert(QualifiedName::new(database, table)) {
             past.unsaved = true;
             tracing::info!(
                 table = format!("{database}.{table}"),
@@ -110,7 +111,7 @@ impl Dispatcher {
     }
 
     /// Forgets a migration's helper table that no longer exists.
-    pub(crate) fn migration_table_gone(&mut self, name: &Name) {
+    pub(crate) fn migration_table_gone(&mut self, name: &QualifiedName) {
         let past = &mut self.cursor.statements;
         past.unsaved |= past.migrations.left_out.remove(name);
     }

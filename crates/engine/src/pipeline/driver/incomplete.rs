@@ -51,7 +51,7 @@ pub(super) fn give_up(
         rejected.or_else(|| overdue(&table, &failing.retrying))
     });
     let removals = topology.removals().map(|(_, removal)| {
-        let table = QualifiedName::from(&removal.table);
+        let table = removal.table.clone();
         overdue(&table, background.removals.hindrance(topology.removal_in(&table)?)?)
     });
     let additions = topology.pending().map(|name| {

@@ -13,7 +13,6 @@ use crate::dispatch::Role;
 use crate::error::RunError;
 use crate::merge::GroupId;
 use crate::pipeline::driver::Driver;
-use crate::planner::TableKey;
 use crate::schema::ident::QualifiedName;
 use crate::sink::Sink;
 use crate::sink::doris::error_log::ErrorLog;
@@ -50,9 +49,9 @@ pub(super) struct Reporter {
     busy: Instant,
     /// Tables with a running snapshot. Each has its name, its row counter when the snapshot began, and the number of
     /// rows that earlier runs read.
-    reading: BTreeMap<usize, (TableKey, u64, u64)>,
+    reading: BTreeMap<usize, (QualifiedName, u64, u64)>,
     /// The tables in `reading` that have produced rows, with their row counts.
-    begun: BTreeMap<usize, (TableKey, u64)>,
+    begun: BTreeMap<usize, (QualifiedName, u64)>,
     /// Each table's snapshot row counter at the time when it last became live.
     read_before: BTreeMap<usize, u64>,
     counted: Option<Instant>,
@@ -125,8 +124,7 @@ impl Reporter {
     pub(super) fn scan_interrupted(&mut self, dispatcher: &Dispatcher, group: GroupId, why: &str, board: &Board) {
         let Some((index, table, _)) = dispatcher.group(group) else { return };
         let Some((name, from, before)) = self.reading.get_mut(&index) else { return };
-        let (rows, source, now) =
-            (table.snapshot_rows.saturating_sub(*from), QualifiedName::from(&*name), Instant::now());
+        let (rows, source, now) = (table.snapshot_rows.saturating_sub(*from), name.clone(), Instant::now());
         (*from, *before) = (table.snapshot_rows, 0);
         board.snapshots(|snapshots| snapshots.read(name.clone(), 0, false));
         board.proofs(|proofs| {
@@ -140,7 +138,7 @@ impl Reporter {
         self.read_before.remove(&index);
         let rows = self.begun.remove(&index).map_or(0, |(_, rows)| rows);
         if let Some((name, ..)) = self.reading.remove(&index) {
-            board.proofs(|proofs| proofs.reads.ended(&(&name).into(), Instant::now()));
+            board.proofs(|proofs| proofs.reads.ended(&name, Instant::now()));
             board.snapshots(|snapshots| {
                 snapshots.read(name, rows, true);
                 snapshots.sample(Time::now());
@@ -281,9 +279,9 @@ impl Driver<'_> {
             return Ok(());
         }
         let is_first = reporter.counted.replace(now).is_none();
-        let earlier: Option<Vec<(TableKey, u64)>> =
+        let earlier: Option<Vec<(QualifiedName, u64)>> =
             if is_first { store.metadata(MetadataKey::SnapshotRows).unwrap_or_default() } else { None };
-        let earlier: BTreeMap<TableKey, u64> = earlier.into_iter().flatten().collect();
+        let earlier: BTreeMap<QualifiedName, u64> = earlier.into_iter().flatten().collect();
         let (progressed, mut counts) = (dispatcher.take_progressed(), Vec::new());
         session.board.snapshots(|snapshots| {
             for (index, table) in progressed.into_iter().filter_map(|index| Some((index, dispatcher.table(index)?))) {
@@ -292,7 +290,7 @@ impl Driver<'_> {
                     continue;
                 }
                 let (name, from, before) = reporter.reading.entry(index).or_insert_with(|| {
-                    let name = (table.schema.database.clone(), table.schema.table.clone());
+                    let name = QualifiedName::of(&table.schema);
                     let resumed =
                         table.groups.iter().any(|group| !dispatcher.merge().durable_ranges(group.id).is_empty());
                     let before = earlier.get(&name).copied().filter(|_| resumed).unwrap_or(0);
@@ -300,7 +298,7 @@ impl Driver<'_> {
                 });
                 let rows = table.snapshot_rows.saturating_sub(*from).saturating_add(*before);
                 snapshots.read(name.clone(), rows, live);
-                counts.push((QualifiedName::from(&*name), rows, live));
+                counts.push((name.clone(), rows, live));
                 if !live && rows > 0 {
                     reporter.begun.insert(index, (name.clone(), rows));
                 } else {

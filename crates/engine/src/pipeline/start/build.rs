@@ -74,11 +74,11 @@ pub(crate) async fn build<'r>(
     let fencing = options.fence(WatermarkReader::new(dialect, facts.kind));
     let goal = stop_condition(config, options, carried, facts)?;
     let collations = Collations::read(control, tables.iter().map(|t| &*t.schema)).await.map_err(unavailable)?;
-    let resumed = targets.iter().filter(|t| !topology.request(&QualifiedName::from(&t.source)).refill);
+    let resumed = targets.iter().filter(|t| !topology.request(&t.source_name()).refill);
     check_bounds(control, &tables, &Vec::from_iter(resumed.cloned()), &recovered, &collations).await?;
     let older = super::selection::without_snapshot((config, facts.case), &appeared, store)?;
     let scope = Scope::new(config, facts.case, store.follows_cascades()?);
-    let names = tables.iter().map(|t| QualifiedName::of(&t.schema)).chain(appeared.iter().map(QualifiedName::from));
+    let names = tables.iter().map(|t| QualifiedName::of(&t.schema)).chain(appeared.iter().cloned());
     let cascades =
         cascades::start(control, store.suspects()?, (scope, names.collect()), state.record.is_some()).await?;
     let failover_after = carried.hosts.are_several().then_some(FAILOVER_AFTER);
@@ -151,7 +151,7 @@ pub(crate) async fn build<'r>(
         stop,
     });
     let mut events = vec![TableEvent::Preexisting(older), TableEvent::Started { states: recovered, new }];
-    events.extend(appeared.iter().map(|table| TableEvent::Appeared(table.into())));
+    events.extend(appeared.iter().map(|table| TableEvent::Appeared(table.clone())));
     driver.begin(events)?;
     Ok(driver)
 }

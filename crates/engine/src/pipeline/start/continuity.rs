@@ -56,11 +56,11 @@ impl Stored {
         }
         let notes = store.pending_changes()?.notes;
         let (mut targets, is_parked) =
-            (targets.clone(), |table| notes.get(table).is_some_and(|notes| notes.parked.is_some()));
+            (targets.clone(), |table| notes.get(&table).is_some_and(|notes| notes.parked.is_some()));
         let parked = state
             .targets
             .iter()
-            .filter(|t| is_parked(&t.source))
+            .filter(|t| is_parked(t.source_name()))
             .filter_map(|t| targets.remove_entry(&t.target))
             .collect();
         let floor = store.floor(state)?.filter(|floor| begin.is_superset(&floor.offset));

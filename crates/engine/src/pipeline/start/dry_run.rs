@@ -233,12 +233,12 @@ impl DryRun<'_> {
             executor.persist(store)?;
         }
         let (topology, mut returned) = (executor.into_topology(), Vec::new());
-        let appeared = BTreeSet::from_iter(plan.appeared.iter().map(QualifiedName::from));
+        let appeared = BTreeSet::from_iter(plan.appeared.iter().cloned());
         for renewal @ DetachedTable { database, table, .. } in &pending.renewals {
             let name = QualifiedName::new(database, table);
             let is_known = topology.find(&name).is_some();
             for target in renewal.targets.iter().filter(|_| is_known || appeared.contains(&name)) {
-                trace.stored.entry((target.into(), name.clone())).or_insert(true);
+                trace.stored.entry((target.clone(), name.clone())).or_insert(true);
             }
             returned.extend((!is_known && appeared.contains(&name)).then_some(name));
         }

@@ -106,8 +106,8 @@ impl Startup {
     }
 
     /// The tables that the main loop has to add.
-    pub fn appeared(&self) -> &[Name] {
-        &self.survey.plan.appeared
+    pub fn appeared(&self) -> Vec<Name> {
+        self.survey.plan.appeared.iter().map(QualifiedName::pair).collect()
     }
 
     /// Calls `Survey::removes_first`.

@@ -25,7 +25,6 @@ use crate::pipeline::prepare::{NewRoute, prepare_targets, with_sources};
 use crate::planner::StartMode;
 use crate::random::random_bits;
 use crate::schema::annotations;
-use crate::schema::ident::QualifiedName;
 use crate::sink::doris::claims::{Claimant, Ledger};
 use crate::sink::doris::last_loads::LastLoads;
 use crate::sink::doris::load_log::LoadLog;
@@ -131,11 +130,7 @@ pub(super) fn patience(config: &Config, state: &StoredState, past: StartMode) ->
     let atomic = BTreeSet::from_iter(state.targets.iter().filter(|t| doris.is_atomic(&t.sink.0)).map(|t| &t.source));
     let tables = |is_atomic| {
         BTreeSet::from_iter(
-            state
-                .targets
-                .iter()
-                .filter(|t| atomic.contains(&t.source) == is_atomic)
-                .map(|t| QualifiedName::from(&t.sink)),
+            state.targets.iter().filter(|t| atomic.contains(&t.source) == is_atomic).map(|t| t.sink_name()),
         )
     };
     Patience::new(tables(false).difference(&tables(true)).cloned().collect())
@@ -189,7 +184,7 @@ impl Layout {
         let feeds = pending.feeds();
         let captured = plan.routing.targets.iter().filter(|t| !feeds.contains_key(&t.target)).map(|t| {
             let is_stored = numbers.contains(&t.target) || plan.routing.remoded.contains(&t.target);
-            (is_stored, QualifiedName::from(&t.source), QualifiedName::from(&pending.visible(t)), t.mode)
+            (is_stored, t.source_name(), pending.visible(t), t.mode)
         });
         let detached = routes(self.executor.topology()).filter(|(no, ..)| no.is_none());
         let all = captured.chain(detached.map(|(_, source, sink, mode)| (true, source, sink, mode))).collect();
@@ -264,7 +259,7 @@ impl Layout {
             .map_err(|e| RunError::away(format!("cannot read the comments of the source's tables: {e}")))?;
         let Survey { plan, pending, former, .. } = survey;
         let routes = with_sources(&plan.tables, new.iter())?.into_iter();
-        let routes = Vec::from_iter(routes.map(|(to, spec)| NewRoute { spec, sink: to.sink.clone(), mode: to.mode }));
+        let routes = Vec::from_iter(routes.map(|(to, spec)| NewRoute { spec, sink: to.sink_name(), mode: to.mode }));
         let prepare = async || prepare_targets((config, client), (&routes, &annotations), &mut pending.notes).await;
         let (least_era, unfit) = Box::pin(claims.claim_and_prepare((config, connect), prepare)).await?;
         self.unfit = unfit.into_iter().filter_map(|(index, why)| Some((new.get(index)?.target, why))).collect();

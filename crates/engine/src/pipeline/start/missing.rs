@@ -22,7 +22,7 @@ pub(super) async fn remove_rows(
 ) -> Result<bool, RunError> {
     let (settings, topology) = ((&known.config, known.facts.case), layout.executor.topology());
     let mut new = layout.survey.plan.appeared.clone();
-    new.retain(|name| !topology.is_idle(&name.into()));
+    new.retain(|name| !topology.is_idle(name));
     let Departure { removals, empties } =
         Departure::plan(settings, topology, (table, Fate::Unknown(&new)), |_, target| layout.last_loads.of(target));
     if removals.is_empty() || !is_absent(&mut known.control, table).await? {

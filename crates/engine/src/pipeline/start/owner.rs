@@ -64,8 +64,8 @@ pub(super) fn databases(
 ) -> BTreeSet<String> {
     let returning =
         pending.renewals.iter().filter(|r| !r.gone && config.source.tables.captures(&r.database, &r.table, case));
-    let sinks = targets.iter().map(|target| &target.sink).chain(returning.flat_map(|renewal| &renewal.targets));
-    sinks.map(|(database, _)| database.clone()).collect()
+    let returning = returning.flat_map(|renewal| &renewal.targets).map(|sink| sink.database.to_string());
+    targets.iter().map(|target| target.sink.0.clone()).chain(returning).collect()
 }
 
 /// The targets whose rows must match the state. Excludes quarantined targets and those that are emptied before loading.

@@ -181,7 +181,7 @@ pub(super) async fn relocate(
         };
         for name in &tables {
             to.notes
-                .get_mut(&name.pair())
+                .get_mut(name)
                 .into_iter()
                 .flat_map(|notes| &mut notes.parked)
                 .for_each(|parking| parking.xa.clone_from(&found.xa));

@@ -95,7 +95,7 @@ fn store_source(offset: &Offset, era: u32, store: &mut DynStore<'_>) -> Result<(
 
 async fn release_vanished(known: &mut Known, layout: &mut Layout) -> Result<(), RunError> {
     let proof = AllCommitted::when(true).ok_or_else(|| impossible("the last checkpoint is not settled"))?;
-    for table in Vec::from_iter(layout.survey.plan.vanished.iter().map(QualifiedName::from)) {
+    for table in Vec::from_iter(layout.survey.plan.vanished.iter().cloned()) {
         let emptied = missing::remove_rows(known, layout, &table).await?;
         let statement = "DROP or RENAME of a quarantined table".to_owned();
         layout.executor.apply(TableEvent::Replaced { proof, table, statement, gone: true, emptied })?;
@@ -188,16 +188,16 @@ pub(super) fn store_tables(
 }
 
 fn log_removal(Survey { plan, pending, .. }: &Survey) {
-    for (database, table) in &plan.forgotten {
+    for QualifiedName { database, table } in &plan.forgotten {
         tracing::info!(
             table = format!("{database}.{table}"),
             "table dropped or no longer matched by source.tables: capture stopped, target tables kept"
         );
     }
     let forgotten: HashSet<_> = plan.forgotten.iter().collect();
-    for target in plan.routing.ended(pending).filter(|target| !forgotten.contains(&target.source)) {
+    for target in plan.routing.ended(pending).filter(|target| !forgotten.contains(&target.source_name())) {
         tracing::warn!(
-            table = %QualifiedName::from(&pending.visible(target)),
+            table = %pending.visible(target),
             "target released, because no route leads to it any more. Its table stays in Doris, and gets no more rows"
         );
     }

@@ -82,8 +82,8 @@ fn note(notes: &mut TableNotes, changed: &[Reshaped]) {
     let mut done = Vec::new();
     for target in changed {
         notes.supersede(target.columns.iter().cloned());
-        notes.outdated.extend(target.is_outdated.then(|| target.name.pair()));
-        notes.unmasked.extend(target.is_unmasked.then(|| target.name.pair()));
+        notes.outdated.extend(target.is_outdated.then(|| target.name.clone()));
+        notes.unmasked.extend(target.is_unmasked.then(|| target.name.clone()));
         notes.add_renames(target.renames.iter().cloned());
         let Some(Ok(plan)) = &target.plan else { continue };
         tracing::warn!(table = %target.name, "the configuration has changed: this target {} (changed: {})", plan.action, plan.changed);
@@ -152,7 +152,7 @@ pub(super) fn end_histories(
     {
         let what =
             if is_unmasked { "would get a hidden column in clear text since" } else { "has a history from before" };
-        let text = format!("{}.{} {what} {CAUSE}", target.sink.0, target.sink.1);
+        let text = format!("{}.{} {what} {CAUSE}", target.sink.database, target.sink.table);
         let reason = StopReason::Statement.marked(&text);
         target.quarantine = Some(Quarantine { at: target.at.clone(), reason, since: unix_seconds() });
     }

@@ -9,20 +9,19 @@ use serde::{Deserialize, Serialize};
 use crate::checkpoint::{DynStore, MetadataKey};
 use crate::config::{Config, NameCase, SnapshotMode, TablePatterns};
 use crate::error::RunError;
-use crate::planner::TableKey;
 use crate::schema::ident::QualifiedName;
 
 #[derive(Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Selection {
     patterns: Vec<String>,
     /// The tables that the configuration has added, and that were not captured yet.
-    added: BTreeSet<TableKey>,
+    added: BTreeSet<QualifiedName>,
 }
 
 /// Returns those of the tables that have `appeared` which get no snapshot.
 pub(super) fn without_snapshot(
     (config, case): (&Config, NameCase),
-    appeared: &[TableKey],
+    appeared: &[QualifiedName],
     store: &mut DynStore<'_>,
 ) -> Result<BTreeSet<QualifiedName>, RunError> {
     if config.snapshot.mode != SnapshotMode::Never {
@@ -31,9 +30,9 @@ pub(super) fn without_snapshot(
     let (before, tables): (Selection, _) =
         (store.metadata(MetadataKey::Selection)?.unwrap_or_default(), &config.source.tables);
     let earlier = TablePatterns::parse(&before.patterns).ok();
-    let is_added = |table: &&TableKey| {
+    let is_added = |table: &&QualifiedName| {
         before.added.contains(*table)
-            || earlier.as_ref().is_none_or(|earlier| !earlier.captures(&table.0, &table.1, case))
+            || earlier.as_ref().is_none_or(|earlier| !earlier.captures(&table.database, &table.table, case))
     };
     let excluded = tables.exclude().iter().map(|pattern| format!("!{pattern}"));
     let now = Selection {
@@ -43,5 +42,5 @@ pub(super) fn without_snapshot(
     if now != before {
         store.set_metadata(MetadataKey::Selection, &now)?;
     }
-    Ok(now.added.iter().map(QualifiedName::from).collect())
+    Ok(now.added.iter().cloned().collect())
 }

@@ -14,7 +14,7 @@ use crate::delivery::TargetNo;
 use crate::error::RunError;
 use crate::pipeline::masks;
 use crate::pipeline::prepare::unfit_targets;
-use crate::planner::{Start, StartMode, StartPlan, TableKey, TableSpec, name, reshape};
+use crate::planner::{Start, StartMode, StartPlan, TableSpec, name, reshape};
 use crate::reason::StopReason;
 use crate::schema::catalog::{self, Catalog};
 use crate::schema::ident::QualifiedName;
@@ -29,7 +29,7 @@ pub(crate) struct Survey {
     /// The unfinished work from the state, including the planner's updates to each table's `TableNotes`.
     pub(crate) pending: PendingChanges,
     /// Each table's stored metadata as it was before planning.
-    pub(crate) stored_notes: BTreeMap<TableKey, TableNotes>,
+    pub(crate) stored_notes: BTreeMap<QualifiedName, TableNotes>,
     /// The configuration of the last run. Set only if shape settings or table keys have changed since then.
     pub(crate) former: Option<Config>,
     /// The stored targets that this run continues, or keeps in quarantine.
@@ -82,7 +82,7 @@ impl Survey {
         let mut pending = store.pending_changes()?;
         let captured = topology.sources().filter(|(_, source)| source.is_captured());
         let noted = captured.filter(|(_, source)| source.notes != TableNotes::default());
-        pending.notes = noted.map(|(name, source)| (name.pair(), source.notes.clone())).collect();
+        pending.notes = noted.map(|(name, source)| (name.clone(), source.notes.clone())).collect();
         let stored_notes = pending.notes.clone();
         let former = if past == StartMode::Kept { reshape::former(config, store)? } else { None };
         let catalog = &read_catalog(config, (control, facts), (state, past)).await?;
@@ -119,9 +119,8 @@ impl Survey {
     /// A full resync stores them later, with its plan, unless it removes a table that has no truncate request. If that
     /// table were configured again after a crash, it would continue from the new position and miss changes.
     pub(super) fn removes_first(&self, past: StartMode) -> bool {
-        let is_truncated = |table: &TableKey| {
-            self.pending.requests.get(&QualifiedName::from(table)).is_some_and(|request| request.truncate)
-        };
+        let is_truncated =
+            |table: &QualifiedName| self.pending.requests.get(table).is_some_and(|request| request.truncate);
         past != StartMode::Dropped || !self.plan.forgotten.iter().all(is_truncated)
     }
 
@@ -133,7 +132,7 @@ impl Survey {
     pub(super) fn unroute(&self, executor: &mut Executor) -> Result<Vec<TableWrite>, RunError> {
         let StartPlan { routing, forgotten, .. } = &self.plan;
         if !forgotten.is_empty() || !routing.released.is_empty() {
-            let tables = forgotten.iter().map(QualifiedName::from).collect();
+            let tables = forgotten.clone();
             executor
                 .apply(TableEvent::Unrouted { tables, targets: routing.released.iter().map(|t| t.target).collect() })?;
         }
@@ -150,7 +149,7 @@ impl Survey {
     /// Quarantines the targets of tables that have lost their key.
     pub(super) fn stop_unfit(&self, executor: &mut Executor) -> Result<(), RunError> {
         for (source, reason) in &self.plan.unfit {
-            for target in self.plan.routing.targets.iter().filter(|t| t.source == *source) {
+            for target in self.plan.routing.targets.iter().filter(|t| t.is_of(source)) {
                 let failure = Failure { why: StopReason::TargetChanged, text: reason.clone(), cause: Cause::Source };
                 if !executor.is_out(target.target) {
                     executor.apply(TableEvent::Failed(target.target, failure))?;

@@ -6,8 +6,9 @@ use millstream_binlog::TableSchema;
 use crate::schema::ddl::TableName;
 use crate::schema::ddl::cursor::Cursor;
 use crate::schema::ddl::dml::{self, Target, Writes};
-use crate::schema::ddl::facts::{Facts, Name, Question, Routine, View};
+use crate::schema::ddl::facts::{Facts, Question, Routine, View};
 use crate::schema::ddl::token::Tokens;
+use crate::schema::ident::QualifiedName;
 
 /// The maximum number of views, triggers and routines that are inspected for one statement.
 const MAX_OBJECTS: usize = 1000;
@@ -16,7 +17,7 @@ const MAX_OBJECTS: usize = 1000;
 #[derive(Debug, Default)]
 pub(crate) struct Followed {
     /// The captured tables that the statement writes to.
-    pub(crate) written: Vec<Name>,
+    pub(crate) written: Vec<QualifiedName>,
     /// The catalog information that is still needed.
     pub(crate) ask: Question,
     /// The databases named in the trigger and routine bodies that the user can read.
@@ -26,7 +27,7 @@ pub(crate) struct Followed {
     /// Whether a view was reached whose underlying databases are unknown.
     pub(crate) any_view: bool,
     /// A table with triggers that the user cannot read, or a routine whose body the user cannot read.
-    pub(crate) unseen: Option<Name>,
+    pub(crate) unseen: Option<QualifiedName>,
 }
 
 impl Followed {
@@ -44,15 +45,15 @@ pub(crate) fn follow<'s>(
     writes: &Writes,
     database: &str,
     facts: &Facts,
-    captured: impl Fn(&Name) -> Option<&'s TableSchema>,
+    captured: impl Fn(&QualifiedName) -> Option<&'s TableSchema>,
 ) -> Followed {
     let mut found = Followed::default();
-    let (mut tables, mut calls): (Vec<(Name, Option<String>)>, Vec<Name>) = (Vec::new(), Vec::new());
+    let (mut tables, mut calls): (Vec<(QualifiedName, Option<String>)>, Vec<QualifiedName>) = (Vec::new(), Vec::new());
     let mut queue = vec![(writes.clone(), database.to_owned())];
     let (mut next_table, mut next_call) = (0_usize, 0_usize);
     loop {
         for (Writes { tables: targets, calls: called }, database) in queue.drain(..) {
-            let full = |name: TableName| (name.database.unwrap_or_else(|| database.clone()), name.table);
+            let full = |name: TableName| name.in_database(&database);
             for Target { table, column } in targets {
                 let target = (full(table), column);
                 if !tables.contains(&target) {
@@ -83,7 +84,7 @@ pub(crate) fn follow<'s>(
                 Some(View { text: Some(text), .. }) => {
                     let read = dml::read(&mut Cursor::new(Tokens::new(text.as_bytes(), 0, true)));
                     let tables = read.into_iter().map(|table| Target { table, column: None }).collect();
-                    queue.push((Writes { tables, calls: Vec::new() }, name.0.clone()));
+                    queue.push((Writes { tables, calls: Vec::new() }, name.database.to_string()));
                 }
                 Some(View { databases, .. }) if databases.is_empty() => found.any_view = true,
                 Some(View { databases, .. }) => found.views.extend(databases.iter().cloned()),
@@ -91,7 +92,7 @@ pub(crate) fn follow<'s>(
             match &object.triggers {
                 None if object.view.is_none() => found.unseen = Some(name.clone()),
                 None => {}
-                Some(triggers) => queue.extend(triggers.iter().map(|text| found.body(text, &name.0))),
+                Some(triggers) => queue.extend(triggers.iter().map(|text| found.body(text, &name.database))),
             }
             tables.extend(object.children.iter().map(|child| (child.clone(), None)));
         } else if let Some(name) = calls.get(next_call).cloned() {
@@ -102,7 +103,7 @@ pub(crate) fn follow<'s>(
                 }
                 Some(Routine::Missing) => {}
                 Some(Routine::Hidden) => found.unseen = Some(name),
-                Some(Routine::Body(text)) => queue.push(found.body(text, &name.0)),
+                Some(Routine::Body(text)) => queue.push(found.body(text, &name.database)),
             }
         } else {
             return found;

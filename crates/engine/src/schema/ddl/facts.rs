@@ -5,9 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use millstream_binlog::{Position, TableSchema};
 
 use crate::schema::default::ColumnDefault;
-
-/// A table's database and name.
-pub(crate) type Name = (String, String);
+use crate::schema::ident::QualifiedName;
 
 /// A captured table.
 #[derive(Clone, Copy, Debug)]
@@ -19,8 +17,8 @@ pub(crate) struct Known<'a> {
 }
 
 impl Known<'_> {
-    pub(crate) fn name(&self) -> Name {
-        (self.schema.database.clone(), self.schema.table.clone())
+    pub(crate) fn name(&self) -> QualifiedName {
+        QualifiedName::of(self.schema)
     }
 }
 
@@ -28,13 +26,13 @@ impl Known<'_> {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Question {
     /// Tables to check for existence. The reply also has the server's collations and settings.
-    pub(crate) tables: BTreeSet<Name>,
+    pub(crate) tables: BTreeSet<QualifiedName>,
     /// Written tables and views whose triggers, definitions and foreign keys are needed.
-    pub(crate) written: BTreeSet<Name>,
+    pub(crate) written: BTreeSet<QualifiedName>,
     /// Stored routines.
-    pub(crate) routines: BTreeSet<Name>,
+    pub(crate) routines: BTreeSet<QualifiedName>,
     /// Tables whose current definition is needed.
-    pub(crate) definitions: BTreeSet<Name>,
+    pub(crate) definitions: BTreeSet<QualifiedName>,
     /// The binlog position from which row events must match the requested definitions.
     pub(crate) at: Option<Position>,
 }
@@ -43,18 +41,18 @@ pub(crate) struct Question {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Facts {
     /// Whether each table exists.
-    pub(crate) tables: BTreeMap<Name, bool>,
+    pub(crate) tables: BTreeMap<QualifiedName, bool>,
     /// Collation ids by name. The name of a character set gives its default collation.
     pub(crate) collations: BTreeMap<String, u16>,
     /// Whether TIMESTAMP columns are NOT NULL by default (`explicit_defaults_for_timestamp` is off).
     pub(crate) implicit_timestamps: bool,
     /// Whether the server's SYSTEM time zone is UTC.
     pub(crate) system_is_utc: bool,
-    pub(crate) written: BTreeMap<Name, Object>,
-    pub(crate) routines: BTreeMap<Name, Routine>,
+    pub(crate) written: BTreeMap<QualifiedName, Object>,
+    pub(crate) routines: BTreeMap<QualifiedName, Routine>,
     /// The current definition of each requested table. `None` if the table is missing or cannot be captured, or if its
     /// definition may not match the next row events.
-    pub(crate) definitions: BTreeMap<Name, Option<Definition>>,
+    pub(crate) definitions: BTreeMap<QualifiedName, Option<Definition>>,
 }
 
 /// A table's current definition in the source's catalog.
@@ -88,7 +86,7 @@ pub(crate) struct Object {
     /// The bodies of the table's triggers; `None` if the user lacks the privilege to read them.
     pub(crate) triggers: Option<Vec<String>>,
     /// The child tables of cascading foreign keys.
-    pub(crate) children: Vec<Name>,
+    pub(crate) children: Vec<QualifiedName>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -7,6 +7,7 @@ use crate::config::NameCase::{self, Sensitive};
 use crate::schema::ddl::facts::{Facts, Known};
 use crate::schema::ddl::judge::Tables;
 use crate::schema::default::ColumnDefault;
+use crate::schema::ident::QualifiedName;
 
 /// The tables `shop.orders`, `shop.users` and `shop.log`. The key of `shop.users` is a unique index.
 pub(super) struct Shop {
@@ -70,7 +71,7 @@ impl Tables for Shop {
 
 /// A sample catalog in which `users` no longer exists.
 pub(super) fn catalog() -> Facts {
-    let name = |table: &str| ("shop".to_owned(), table.to_owned());
+    let name = |table: &str| QualifiedName::new("shop", table);
     let tables = ["orders", "users", "log"].map(|table| (name(table), table != "users")).into();
     let definitions = ["orders", "users", "log"].map(|table| (name(table), None)).into();
     let collations = [

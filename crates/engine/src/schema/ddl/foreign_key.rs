@@ -66,7 +66,7 @@ fn definition(c: &mut Cursor<'_>, child: &QualifiedName) -> Option<ForeignKey> {
     c.all(&["FOREIGN", "KEY"])?;
     let columns = column_list(c)?;
     c.all(&["REFERENCES"])?;
-    let (database, table) = c.table()?.in_database(&child.database);
+    let QualifiedName { database, table } = c.table()?.in_database(&child.database);
     let referenced = column_list(c)?;
     let (mut on_delete, mut on_update) = (Action::None, Action::None);
     while c.take("ON") {

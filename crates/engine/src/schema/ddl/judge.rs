@@ -9,7 +9,7 @@ use crate::schema::ddl::column::{Definition, Place};
 use crate::schema::ddl::cursor::is_primary;
 use crate::schema::ddl::dml::Writes;
 use crate::schema::ddl::evolve::{Evolution, Rows, evolve, keeps_generated, keeps_values};
-use crate::schema::ddl::facts::{Facts, Known, Name, Question};
+use crate::schema::ddl::facts::{Facts, Known, Question};
 use crate::schema::ddl::parse::Statement;
 use crate::schema::ddl::resolve::Resolver;
 use crate::schema::ddl::session::Session;
@@ -17,6 +17,7 @@ use crate::schema::ddl::token::{Token, Tokens};
 use crate::schema::ddl::{SkipRule, TableName, bodies};
 use crate::schema::default::{ColumnDefault, booleans};
 use crate::schema::format::declared;
+use crate::schema::ident::QualifiedName;
 use crate::schema::migration::{Migrations, Role, belongs_to};
 
 /// The currently captured tables.
@@ -73,13 +74,13 @@ pub(crate) struct Effect {
     /// Possible writes by triggers or routines that cannot be inspected.
     pub(crate) unseen: Option<Unseen>,
     /// The tables whose rows the statement changes without row events, whether or not they are captured.
-    pub(crate) written: Vec<Name>,
+    pub(crate) written: Vec<QualifiedName>,
 }
 
 /// A change to a captured table that row events do not show.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct TableImpact {
-    pub(crate) table: Name,
+    pub(crate) table: QualifiedName,
     pub(crate) what: String,
     /// Whether the table no longer exists in the source. Its targets then stay valid, but receive no more changes.
     pub(crate) gone: bool,
@@ -111,9 +112,9 @@ impl Follow {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Unseen {
     /// The table with the triggers, or the routine.
-    pub(crate) of: Name,
+    pub(crate) of: QualifiedName,
     /// The captured tables that the triggers or the routine could write to.
-    pub(crate) may: Vec<Name>,
+    pub(crate) may: Vec<QualifiedName>,
 }
 
 impl Effect {
@@ -147,12 +148,12 @@ struct Judge<'a> {
 }
 
 impl<'a> Judge<'a> {
-    fn full(&self, name: &TableName) -> Name {
+    fn full(&self, name: &TableName) -> QualifiedName {
         name.in_database(self.c.database)
     }
 
     fn captured(&self, name: &TableName) -> Option<Known<'a>> {
-        let (database, table) = self.full(name);
+        let QualifiedName { database, table } = self.full(name);
         self.tables.find(&database, &table)
     }
 
@@ -370,10 +371,12 @@ impl<'a> Judge<'a> {
     }
 
     /// Treats the swap of an online schema change as an ALTER of the original table. Returns that table.
-    fn migrated(&mut self, pairs: &[(TableName, TableName)]) -> Option<Name> {
+    fn migrated(&mut self, pairs: &[(TableName, TableName)]) -> Option<QualifiedName> {
         let [(table, aside), (copy, to)] = pairs else { return None };
         let (of, from) = (self.full(table), self.full(copy));
-        let is_copy = belongs_to(&from.1) == Some((of.1.as_str(), Role::Copy)) && self.full(to) == of && from.0 == of.0;
+        let is_copy = belongs_to(&from.table) == Some((&*of.table, Role::Copy))
+            && self.full(to) == of
+            && from.database == of.database;
         let known = self.captured(table).filter(|_| is_copy && belongs_to(&aside.table).is_some())?;
         let mut follow = match self.alter_of_copy(&from) {
             Some((alter, session)) => match self.altered(known, &alter, session) {
@@ -393,7 +396,7 @@ impl<'a> Judge<'a> {
 
     /// Returns the ALTER TABLE that was applied to a shadow table, if that single statement explains how it differs
     /// from the original.
-    fn alter_of_copy(&self, copy: &Name) -> Option<(AlterTable, Session<'static>)> {
+    fn alter_of_copy(&self, copy: &QualifiedName) -> Option<(AlterTable, Session<'static>)> {
         let mariadb = self.c.session.mariadb;
         let read = |(sql, mode): (&str, u64)| match crate::schema::ddl::read(sql.as_bytes(), mode, mariadb) {
             // Online migration tools skip rows that violate a constraint, as IGNORE does.
@@ -464,10 +467,10 @@ impl<'a> Judge<'a> {
             return;
         }
         let found = bodies::follow(writes, self.c.database, self.c.facts, |name| {
-            self.tables.find(&name.0, &name.1).map(|known| known.schema)
+            self.tables.find(&name.database, &name.table).map(|known| known.schema)
         });
         let what = |does: &str, known: Known<'_>| {
-            let (database, table) = known.name();
+            let QualifiedName { database, table } = known.name();
             format!(
                 "{verb} was logged as a statement (the session's binlog_format was not ROW) and {does} the captured \
                  table {database}.{table}"
@@ -476,7 +479,7 @@ impl<'a> Judge<'a> {
         let tables = self.tables;
         for name in &found.written {
             self.effect.written.push(name.clone());
-            if let Some(known) = tables.find(&name.0, &name.1) {
+            if let Some(known) = tables.find(&name.database, &name.table) {
                 self.harm(known, what("changed", known), Follow::LeaveOut);
             }
         }
@@ -496,7 +499,7 @@ impl<'a> Judge<'a> {
             .all()
             .filter(|k| {
                 let database = k.schema.database.as_str();
-                let is_known = self.effect.impacts.iter().any(|h| case.same(&h.table.0, database));
+                let is_known = self.effect.impacts.iter().any(|h| case.same(&h.table.database, database));
                 !is_known && reached(database) && (unnamed(database) || of_view(database) || found.any_view)
             })
             .collect();
@@ -514,7 +517,7 @@ impl<'a> Judge<'a> {
 /// Returns an error message if the index `lost` is the one that identifies the table's rows.
 fn lost_key(known: Known<'_>, lost: &str) -> Option<String> {
     let index = known.index.filter(|index| index.eq_ignore_ascii_case(lost))?;
-    let (database, table) = known.name();
+    let QualifiedName { database, table } = known.name();
     Some(format!(
         "rows of {database}.{table} are identified by the unique index {index}, which this statement drops, renames \
          or makes invisible"

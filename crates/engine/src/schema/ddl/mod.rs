@@ -33,8 +33,9 @@ use millstream_binlog::Charset;
 use millstream_binlog::event::Query;
 
 use crate::config::{NameCase, TablePatterns};
+use crate::schema::ident::QualifiedName;
 pub(crate) use evolve::{Evolution, Rows};
-pub(crate) use facts::{Definition, Facts, Known, Name, Object, Question, Routine, View};
+pub(crate) use facts::{Definition, Facts, Known, Object, Question, Routine, View};
 pub(crate) use foreign_key::{Action, ForeignKey, foreign_keys, has_keyword};
 pub(crate) use judge::{Certainty, Context, Effect, Follow, Tables, Unseen, judge};
 pub(crate) use parse::{Statement, union_members};
@@ -51,8 +52,8 @@ pub struct TableName {
 
 impl TableName {
     /// Returns (database, table), using the database `default` for an unqualified name.
-    pub(crate) fn in_database(&self, default: &str) -> Name {
-        (self.database.as_deref().unwrap_or(default).to_owned(), self.table.clone())
+    pub(crate) fn in_database(&self, default: &str) -> QualifiedName {
+        QualifiedName::new(self.database.as_deref().unwrap_or(default), &self.table)
     }
 }
 

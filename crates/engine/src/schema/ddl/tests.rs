@@ -5,6 +5,7 @@ use crate::config::NameCase::Sensitive;
 use crate::schema::ddl::fixture::{Shop, catalog};
 use crate::schema::ddl::*;
 use crate::schema::default::ColumnDefault;
+use crate::schema::ident::QualifiedName;
 use crate::schema::migration::Migrations;
 
 /// Formats a classification as its kind and names.
@@ -268,7 +269,7 @@ fn judged(sql: &str, database: &str, mariadb: bool, accessed: Option<&[&str]>, f
         migrations: &Migrations::default(),
     };
     let names =
-        |names: &mut dyn Iterator<Item = &Name>| names.map(|(d, t)| format!("{d}.{t}")).collect::<Vec<_>>().join(" ");
+        |names: &mut dyn Iterator<Item = &QualifiedName>| names.map(ToString::to_string).collect::<Vec<_>>().join(" ");
     match judge(&read(sql.as_bytes(), 0, mariadb), &context, &Shop::new()) {
         Err(Question { tables, written, routines, definitions, .. }) => {
             format!("ask {}", names(&mut tables.iter().chain(&written).chain(&routines).chain(&definitions)))
@@ -276,13 +277,13 @@ fn judged(sql: &str, database: &str, mariadb: bool, accessed: Option<&[&str]>, f
         Ok(Effect { impacts, defaults, unseen, .. }) => {
             let mut said: Vec<String> = impacts
                 .iter()
-                .map(|h| format!("{}{}", h.table.1, if h.gone { " gone" } else { "" }))
+                .map(|h| format!("{}{}", h.table.table, if h.gone { " gone" } else { "" }))
                 .chain(defaults.iter().flat_map(|e| {
                     let columns =
                         e.defaults.iter().enumerate().filter_map(|(at, d)| Some(format!("+{at} {:?}", d.as_ref()?)));
                     columns.chain(e.collation.map(|id| format!("collation {id}")))
                 }))
-                .chain(unseen.map(|u| format!("unseen {}.{}", u.of.0, u.of.1)))
+                .chain(unseen.map(|u| format!("unseen {}.{}", u.of.database, u.of.table)))
                 .collect();
             said.sort();
             if said.is_empty() { "-".to_owned() } else { said.join(", ") }
@@ -424,7 +425,7 @@ fn dropped_names_are_looked_up_and_unparsable_sql_affects_named_tables() {
 /// A catalog for the database `ops`, with a trigger, views and functions. With `hidden`, triggers and views are
 /// unreadable.
 fn ops(hidden: bool) -> Facts {
-    let name = |name: &str| ("ops".to_owned(), name.to_owned());
+    let name = |name: &str| QualifiedName::new("ops", name);
     let seen = |text: &str| if hidden { None } else { Some(text.to_owned()) };
     let view = |text: &str| Object {
         view: Some(View { text: seen(text), databases: vec!["shop".to_owned()] }),
@@ -434,8 +435,7 @@ fn ops(hidden: bool) -> Facts {
         let triggers = (!hidden).then(|| bodies.iter().map(ToString::to_string).collect());
         Object { triggers, ..Object::default() }
     };
-    let parent =
-        Object { children: vec![("shop".to_owned(), "log".to_owned())], triggers: Some(Vec::new()), view: None };
+    let parent = Object { children: vec![QualifiedName::new("shop", "log")], triggers: Some(Vec::new()), view: None };
     let none = || Object { triggers: Some(Vec::new()), ..Object::default() };
     let written = [
         (name("jobs"), triggers(&["BEGIN IF NEW.a > 1 THEN INSERT INTO audit VALUES (shop.f(1)); END IF; END"])),
@@ -448,16 +448,16 @@ fn ops(hidden: bool) -> Facts {
             ),
         ),
         (name("parent"), parent),
-        (("shop".to_owned(), "log".to_owned()), none()),
-        (("shop".to_owned(), "orders".to_owned()), none()),
-        (("shop".to_owned(), "tmp".to_owned()), none()),
+        (QualifiedName::new("shop", "log"), none()),
+        (QualifiedName::new("shop", "orders"), none()),
+        (QualifiedName::new("shop", "tmp"), none()),
     ];
     let routine = |body: &str| Routine::Body(body.to_owned());
     let routines = [
         (name("writes"), routine("BEGIN UPDATE shop.orders o SET o.total = 1; RETURN 1; END")),
         (name("reads"), routine("RETURN (SELECT COUNT(*) FROM shop.orders)")),
         (name("upper"), Routine::Missing),
-        (("shop".to_owned(), "f".to_owned()), Routine::Missing),
+        (QualifiedName::new("shop", "f"), Routine::Missing),
     ];
     Facts { written: written.into(), routines: routines.into(), ..Facts::default() }
 }

@@ -24,9 +24,8 @@ impl LastLoads {
         state: &StoredState,
         pending: &PendingChanges,
     ) -> Result<Self, StoreError> {
-        let detached = pending.renewals.iter().flat_map(|renewal| &renewal.detached).map(|it| (it.no, &it.sink));
-        let targets = detached.chain(state.targets.iter().map(|it| (it.target, &it.sink)));
-        let tables = BTreeMap::from_iter(targets.map(|(no, table)| (no, QualifiedName::from(table))));
+        let detached = pending.renewals.iter().flat_map(|renewal| &renewal.detached).map(|it| (it.no, it.sink.clone()));
+        let tables = BTreeMap::from_iter(detached.chain(state.targets.iter().map(|it| (it.target, it.sink_name()))));
         let unpublished: Vec<(TargetNo, String, String)> =
             store.metadata(MetadataKey::Unpublished)?.unwrap_or_default();
         let listed = state.record.iter().flat_map(|record| &record.loads).filter(|load| !load.staged);

@@ -134,7 +134,7 @@ impl Run {
     }
 
     fn predict(&self, sql: &str) -> Result<Option<Evolution>, String> {
-        let facts = &Facts { tables: [(("d".to_owned(), "t".to_owned()), false)].into(), ..Facts::default() };
+        let facts = &Facts { tables: [(QualifiedName::new("d", "t"), false)].into(), ..Facts::default() };
         let (sql, sql_mode, migrations) = (sql.as_bytes(), 1 << 21, &Migrations::default());
         let context = Context {
             sql,

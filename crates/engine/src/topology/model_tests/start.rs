@@ -58,7 +58,7 @@ impl World {
             self.survive()?;
         }
 
-        let tables = plan.forgotten.iter().map(QualifiedName::from).collect();
+        let tables = plan.forgotten.clone();
         let targets = plan.routing.released.iter().map(|t| t.target).collect();
         let mut writes = self.writes_of(TableEvent::Unrouted { tables, targets });
         for planned in plan.to_store((config, past), (&pending, &stored_notes), new.iter().copied(), &|_| false) {
@@ -69,7 +69,8 @@ impl World {
         }
         self.store.write_tables(ERA, &writes, Vec::new()).unwrap();
         // The user drops the Doris tables that are no longer targets.
-        self.doris.retain(|table, _| plan.routing.released.iter().all(|target| pending.visible(target).1 != *table));
+        self.doris
+            .retain(|table, _| plan.routing.released.iter().all(|target| *pending.visible(target).table != **table));
         self.survive()?;
         if past != StartMode::Kept {
             self.at = self.log.len();
@@ -80,7 +81,7 @@ impl World {
         }
         if past == StartMode::Dropped {
             for table in &plan.vanished {
-                let writes = self.writes_of(TableEvent::Vanished(table.into()));
+                let writes = self.writes_of(TableEvent::Vanished(table.clone()));
                 self.store.write_tables(ERA, &writes, Vec::new()).unwrap();
             }
             self.store.forget_past(ERA, &offset(self.at)).unwrap();
@@ -92,7 +93,7 @@ impl World {
 
         let states = self.store.read().unwrap().unwrap().targets.into_iter().map(|t| (t.target, t.state)).collect();
         self.apply(TableEvent::Started { states, new: new.iter().map(|t| t.target).collect() })?;
-        plan.appeared.iter().try_for_each(|table| self.apply(TableEvent::Appeared(table.into())))
+        plan.appeared.iter().try_for_each(|table| self.apply(TableEvent::Appeared(table.clone())))
     }
 
     fn catalog(&self) -> Catalog {

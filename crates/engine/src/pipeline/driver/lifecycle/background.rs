@@ -181,18 +181,14 @@ impl Background {
         let first = BTreeMap::from_iter(topology.removals().filter(|(_, removal)| tables.insert(&removal.table)));
         // A copy of the table that began earlier would bring the rows back.
         let is_next = |id| {
-            first.get(&id).is_some_and(|removal| {
-                !topology.is_being_copied(&(&removal.table).into(), &|no| self.steps.is_running(no))
-            })
+            first
+                .get(&id)
+                .is_some_and(|removal| !topology.is_being_copied(&removal.table, &|no| self.steps.is_running(no)))
         };
         for id in self.removals.due(Instant::now(), is_next) {
             let Some(removal) = first.get(&id).copied().cloned() else { continue };
             let (preparer, stored) = (Arc::clone(preparer), store.lease().map(|lease| lease.write_soon(false)));
-            let what = format!(
-                "cannot remove the rows of {} from {} yet",
-                QualifiedName::from(&removal.source),
-                QualifiedName::from(&removal.table)
-            );
+            let what = format!("cannot remove the rows of {} from {} yet", removal.source, removal.table);
             self.removals.spawn(id, async move {
                 if let Some(stored) = stored {
                     stored.await.map_err(|e| e.to_string())?;

@@ -227,7 +227,7 @@ impl Lifecycle<'_> {
             acquired.refused.iter().all(|(other, _)| other.source != it.source)
                 && self.dispatcher.topology().is_creating(&it.source)
         });
-        UnusedTables::planned(absent.iter().map(|it| it.sink.pair())).add_to(self.store)?;
+        UnusedTables::planned(absent.iter().map(|it| it.sink.clone())).add_to(self.store)?;
         for table in tables {
             let Some(creation) = self.background.creations.running.get(&table).cloned() else { continue };
             let refused = Vec::from_iter(acquired.refused.iter().filter(|(wanted, _)| wanted.source == table));

@@ -31,7 +31,7 @@ impl Lifecycle<'_> {
             });
             cause.into_iter().for_each(|cause| cause.clone_into(&mut parking.cause));
             let own = self.dispatcher.held_tables().iter().filter(|changed| changed.name == name);
-            parking.successors.extend(own.filter_map(|changed| Some(changed.renamed.as_ref()?.pair())));
+            parking.successors.extend(own.filter_map(|changed| changed.renamed.clone()));
             records.extend((stored != Some(&parking)).then_some((name, Some(parking))));
         }
         self.apply_one(TableEvent::Parked(records))?;

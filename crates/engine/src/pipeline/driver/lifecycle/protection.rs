@@ -46,9 +46,9 @@ pub(super) fn search_taken_over(
     hidden.retain(|column| !earlier.clean.iter().any(|name| earlier.was_called(column, name)));
     let up_to = crate::checkpoint::first_number(era).saturating_sub(1);
     for (_, target) in topology.targets_of(topology.source(&source)?) {
-        let sink = target.name.pair();
+        let sink = target.name.clone();
         for column in hidden.iter().filter(|_| notes.replaces.contains(&sink) || notes.taken_over.contains(&sink)) {
-            let exposure = Exposure::new((source.pair(), notes), (sink.clone(), target.mode), column.clone(), up_to);
+            let exposure = Exposure::new((source.clone(), notes), (sink.clone(), target.mode), column.clone(), up_to);
             search.add(exposure, store)?;
         }
     }

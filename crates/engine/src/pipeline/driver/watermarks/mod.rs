@@ -176,7 +176,7 @@ impl<'d> Tracking<'d> {
         for (_, removal) in topology.removals() {
             let is_incomplete = removal.cause != RemovalCause::Dropped;
             let hold = Some(Hold { why: BEING_REMOVED, is_incomplete, is_frozen: true, activity: Activity::Streaming });
-            let key = ((&removal.table).into(), (&removal.source).into());
+            let key = (removal.table.clone(), removal.source.clone());
             tracker.targets.insert(key, Progress { hold, ..Progress::default() });
         }
     }

@@ -30,10 +30,10 @@ impl Work {
             mark: self.mark.as_deref().filter(|_| has_marks),
             kept_up_to: self.notes.kept_up_to(),
             has_gap: self.destination.sweep.is_some_and(|sweep| sweep.has_gap),
-            is_foreign: self.notes.taken_over.contains(&self.destination.name.pair()),
+            is_foreign: self.notes.taken_over.contains(&self.destination.name),
             // Before a full table scan, existing rows also count as outdated: their sequence numbers could be higher
             // than those of the scanned rows.
-            is_outdated: self.notes.outdated.contains(&self.destination.name.pair()) || self.next_scan_row.is_some(),
+            is_outdated: self.notes.outdated.contains(&self.destination.name) || self.next_scan_row.is_some(),
         }
     }
 
@@ -86,7 +86,7 @@ impl Work {
     /// The rows that the table still has under an earlier shard name.
     async fn former_shard(&self) -> Result<Option<RowSet<'_>>, SinkError> {
         let own = self.rows();
-        for (_, name) in self.notes.former_shards.iter().filter(|(sink, _)| *sink == self.destination.name.pair()) {
+        for (_, name) in self.notes.former_shards.iter().filter(|(sink, _)| *sink == self.destination.name) {
             let rows = RowSet::new((own.database, own.table), own.mode, Some(name));
             if rows.shard != own.shard && self.client.has_any(rows).await? {
                 return Ok(Some(rows));

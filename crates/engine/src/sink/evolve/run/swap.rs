@@ -34,7 +34,7 @@ impl Work {
     /// Whether an old upsert table has rows that this pipeline is not known to have loaded.
     async fn has_foreign_rows(&self, old: &ExistingTable) -> Result<bool, SinkError> {
         let rows = RowSet::new((&self.plan.database, &self.destination.name.table), self.plan.mode, None);
-        if self.notes.replaces.contains(&self.destination.name.pair()) || old.sequence_type.is_none() {
+        if self.notes.replaces.contains(&self.destination.name) || old.sequence_type.is_none() {
             return self.client.has_any(rows).await;
         }
         let last = self.destination.rebuild.as_ref().and_then(|rebuild| rebuild.last_own);
