@@ -65,6 +65,12 @@ fn sums(answer: &ResultSet) -> impl Iterator<Item = ((String, String), NameSum)>
     })
 }
 
+/// The checksum of a result of `SHOW COLUMNS`. Unlike `information_schema`, it obeys `show_hidden_columns`.
+fn shown(columns: &ResultSet) -> NameSum {
+    let names = (0..columns.len()).filter_map(|row| columns.text(row, "Field"));
+    NameSum::of(names.filter(|name| !name.starts_with("__DORIS_")))
+}
+
 impl DorisClient {
     /// Returns a fingerprint for each table in a database, using one query. A fingerprint changes when the name, type,
     /// nullability or key attribute of a column changes.
@@ -100,7 +106,7 @@ impl DorisClient {
             for (database, table) in &stored {
                 let sql = format!("SHOW COLUMNS FROM {}", name(database, table));
                 let columns = self.sql.query_if_exists("checking the columns of the target tables", &sql).await?;
-                found.push(columns.map(|it| NameSum::of((0..it.len()).filter_map(|row| it.text(row, "Field")))));
+                found.push(columns.as_ref().map(shown));
             }
             return Ok(found);
         }
