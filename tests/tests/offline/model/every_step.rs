@@ -20,7 +20,7 @@ fn short(c: &mut Config, fault: Fault) {
 
 #[test(full)]
 fn a_fault_at_every_step_of_a_history_changes_nothing() {
-    let histories = if millstream_test_runner::is_long() { 1_000 } else { 3 };
+    let histories = super::run_length(3, 1_000);
     for fault in [Fault::Crash, Fault::CrashAndLoss, Fault::ConnectionLost, Fault::Failover] {
         let mut places = Vec::new();
         for seed in 1..=histories {

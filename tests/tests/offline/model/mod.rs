@@ -61,6 +61,11 @@ fn number(name: &str) -> Option<u64> {
     std::env::var(name).ok()?.parse().ok()
 }
 
+/// The number of histories. `MODEL_PERCENT` shortens the long variant.
+fn run_length(usual: u64, long: u64) -> u64 {
+    if is_long() { usual.max(long * number("MODEL_PERCENT").unwrap_or(100) / 100) } else { usual }
+}
+
 /// Returns the seeds that violate an invariant, sorted. It stops after `enough`, which need not be the lowest ones.
 fn violations(seeds: Range<u64>, tune: impl Fn(&mut Config) + Sync, enough: usize) -> Vec<(u64, Violation)> {
     violating(seeds, |seed| World::new(seed, &tune, false), enough)
@@ -116,14 +121,14 @@ fn output_is_exact_in_a_short_run() {
 
 #[test(full)]
 fn output_is_exact_without_mutants() {
-    let histories = if is_long() { 1_000_000 } else { 6_000 };
+    let histories = run_length(6_000, 1_000_000);
     assert_none(1..1 + histories, |_| {});
 }
 
 /// Before MySQL 8.0.30, an XA COMMIT from another session runs its commit stages in a different order.
 #[test(full)]
 fn xa_commits_from_other_sessions_are_exact() {
-    let histories = if is_long() { 100_000 } else { 1_000 };
+    let histories = run_length(1_000, 100_000);
     for fence in [WatermarkReader::ListedEarly, WatermarkReader::LoggedLate] {
         assert_none(1..1 + histories, |c| {
             c.serve(fence);
@@ -134,7 +139,7 @@ fn xa_commits_from_other_sessions_are_exact() {
 
 #[test(full)]
 fn underestimated_low_watermark_is_safe() {
-    let histories = if is_long() { 100_000 } else { 2_000 };
+    let histories = run_length(2_000, 100_000);
     assert_none(1..1 + histories, |c| {
         c.serve(WatermarkReader::Executed);
         c.smaller_lw = true;
@@ -143,7 +148,7 @@ fn underestimated_low_watermark_is_safe() {
 
 #[test(full)]
 fn filtered_and_partitioned_targets_are_exact_when_loads_are_lost() {
-    let histories = if is_long() { 100_000 } else { 500 };
+    let histories = run_length(500, 100_000);
     for at_once in [false, true] {
         assert_none(1..1 + histories, |c| {
             c.at_once = at_once;
@@ -157,7 +162,7 @@ fn filtered_and_partitioned_targets_are_exact_when_loads_are_lost() {
 /// One target uses bulk loads, which no epoch waits for, either before or after its checkpoint.
 #[test(full)]
 fn a_target_that_is_always_late_is_exact_and_checkpoints_stay_bounded() {
-    let histories = if is_long() { 100_000 } else { 500 };
+    let histories = run_length(500, 100_000);
     for target in [1, 2] {
         assert_none(1..1 + histories, |c| {
             c.bulk = Some(millstream_engine::delivery::TargetNo(target));
@@ -170,7 +175,7 @@ fn a_target_that_is_always_late_is_exact_and_checkpoints_stay_bounded() {
 /// Resyncs overlap each other, crashes and changes of the configuration.
 #[test(full)]
 fn tables_are_added_resynced_and_removed_exactly() {
-    let histories = if is_long() { 100_000 } else { 500 };
+    let histories = run_length(500, 100_000);
     assert_none(1..1 + histories, mutants::restless);
 }
 

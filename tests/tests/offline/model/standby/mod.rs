@@ -52,7 +52,7 @@ fn every_row_arrives_exactly_once_in_a_short_run() {
 
 #[test(full)]
 fn every_row_arrives_exactly_once_without_mutants() {
-    assert_exactly_once(if millstream_test_runner::is_long() { 100_000 } else { 2_000 });
+    assert_exactly_once(super::run_length(2_000, 100_000));
 }
 
 #[test(full)]

@@ -64,7 +64,7 @@ fn history(seed: u64, flaw: Flaw) -> Model {
 }
 
 fn histories(usual: u64) -> std::ops::Range<u64> {
-    0..if millstream_test_runner::is_long() { usual * 48 } else { usual }
+    0..super::run_length(usual, usual * 48)
 }
 
 fn assert_accurate(seeds: std::ops::Range<u64>) {
