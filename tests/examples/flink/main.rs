@@ -23,7 +23,7 @@ use millstream_tests::server::{Flavor, Server, ServerOptions};
 use programs::{Program, flink, millstream};
 
 /// How long one step may take.
-const LIMIT: Duration = Duration::from_secs(1200);
+const LIMIT: Duration = Duration::from_secs(3600);
 
 /// Compares the CPU time and memory of Flink CDC and millstream.
 #[derive(Parser)]
@@ -169,7 +169,7 @@ fn main() -> Result<()> {
     // This version of Flink CDC does not support MySQL 8.4 and later.
     let options = ServerOptions::new().flavor(Flavor::Mysql8033).flag("--default-time-zone=+00:00");
     // Raise the write timeout, because the measured program does not read the binlog while the backlog is written.
-    let server = Server::start(options.flag("--net-write-timeout=1200"))?;
+    let server = Server::start(options.flag("--net-write-timeout=3600").flag("--innodb-redo-log-capacity=1G"))?;
     let mut programs = [("Flink CDC", flink as Program, Vec::new()), ("millstream", millstream, Vec::new())];
     for round in 1..=args.rounds {
         for (name, program, runs) in programs.iter_mut().skip(args.alone.into()) {

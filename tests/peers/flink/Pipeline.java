@@ -20,7 +20,8 @@ public class Pipeline {
         // The connectors are on the class path, and must not be loaded once more as jars of the job.
         env.configure(org.apache.flink.configuration.Configuration.fromMap(Map.of("classloader.resolve-order", "parent-first")));
         // The process is suspended while the backlog is written.
-        env.configure(org.apache.flink.configuration.Configuration.fromMap(Map.of("heartbeat.timeout", "1200000")));
+        env.configure(org.apache.flink.configuration.Configuration.fromMap(Map.of("heartbeat.timeout", "3600000")));
+        env.getCheckpointConfig().setCheckpointTimeout(3600000);
         // A request that the simulator refuses must end the run.
         env.setRestartStrategy(RestartStrategies.noRestart());
         try {
