@@ -350,3 +350,21 @@ fn sixty_four_threads_stay_within_the_budget() {
     run_within(&rig, budget, "a backlog with 64 threads");
     assert_sums_equal(&rig, "t");
 }
+
+/// The transactions have three sizes: those that share a batch, those that get a task each, and those that are streamed.
+#[test]
+fn compressed_transactions_keep_their_order_with_eight_threads() {
+    let Some((mut rig, _)) = limited("big_inflated", 0) else { return };
+    (rig.top, rig.home) = (format!("memory = '{}MiB'\nthreads = 8", MEMORY / MIB), Home::new().unwrap());
+    rig.source_sql("CREATE TABLE t (id INT PRIMARY KEY, v MEDIUMTEXT)");
+    run_within(&rig, MEMORY + OVERHEAD, "an empty table");
+    for (round, rows) in (0..share(192)).zip([250, 100, 200, 10, 500, 150].into_iter().cycle()) {
+        rig.source_sql(&format!(
+            "SET binlog_transaction_compression = ON; REPLACE INTO t \
+             SELECT n + 5 * {round}, REPEAT(SHA2(n, 256), {}) FROM big.seq WHERE n <= {rows}",
+            TEXT / 64
+        ));
+    }
+    run_within(&rig, MEMORY + OVERHEAD, "compressed transactions with 8 threads");
+    assert_sums_equal(&rig, "t");
+}
