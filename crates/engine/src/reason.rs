@@ -112,8 +112,9 @@ reasons! {
          privileges.";
     TargetChanged "E0202" "a target table is missing or incompatible"
         "The Doris table was dropped, or its columns or its mode do not match what the source table needs."
-        "For a quarantined target, run the command that `millstream status` shows. If the run has stopped, alter the \
-         table as the message says, or run `millstream resync -c FILE --rebuild DB.TABLE`.";
+        "For a quarantined target, run the command that `millstream status` shows. If the run has stopped, run \
+         `millstream resync -c FILE --rebuild DB.TABLE`. Altering the table as the message says is enough only if \
+         nothing was dropped: adding a column again does not restore its values.";
     TargetHasRows "E0203" "a target table of a new pipeline already has rows"
         "The configuration does not say what to do with the existing rows."
         "If the pipeline has run before, look for its state first. Otherwise start once with `millstream run \

@@ -356,3 +356,24 @@ fn externally_dropped_column_is_detected_before_commit() {
         }
     }
 }
+
+#[test]
+fn the_only_target_stays_quarantined_after_its_dropped_column_is_added_again() {
+    let Some(server) = server::lease() else { return };
+    let table = "CREATE TABLE t (id INT PRIMARY KEY, v INT, w INT); INSERT INTO t VALUES (1, 1, 1), (2, 2, 2)";
+    let options = millstream_tests::doris::SimOptions::default();
+    let Some(mut rig) = Rig::create_with(server, server::database(), table, options) else { return };
+    rig.appends = false;
+    rig.go_live();
+    rig.catch_up(&[]);
+    rig.sim().sql(&rig.expand("ALTER TABLE up_$db.t DROP COLUMN v")).unwrap();
+    rig.source_sql("UPDATE t SET w = 3 WHERE id = 1");
+    rig.until("the quarantine", || rig.table_status("t")["state"] == "quarantined");
+    rig.sim().sql(&rig.expand("ALTER TABLE up_$db.t ADD COLUMN v INT")).unwrap();
+    rig.kill();
+    assert!(!rig.run().exit.success());
+    assert_eq!(rig.table_status("t")["state"], "quarantined");
+    rig.expect("resync --rebuild $db.t", 0, "");
+    rig.run_well();
+    assert_eq!(rig.query("SELECT v FROM up_$db.t ORDER BY id"), ["1", "2"]);
+}

@@ -104,8 +104,14 @@ impl Topology {
         if self.destination(no)?.is_quarantined() || is_of_new_table && self.keep_history(no, &failure.text)? {
             return Ok(());
         }
-        // Even the last target need not stop the run if it resumes automatically.
-        let cause = if self.resumes_by_itself(no, failure, context)? { Cause::Rejection } else { failure.cause };
+        // Even the last target need not stop the run if it resumes automatically. Nor may a damaged table stop it: only the
+        // quarantine remembers the lost values once someone has added the column or the table again.
+        let is_damaged = failure.why == StopReason::TargetChanged && failure.cause == Cause::Destination;
+        let cause = if is_damaged || self.resumes_automatically(no, failure, context)? {
+            Cause::Rejection
+        } else {
+            failure.cause
+        };
         if !self.may_quarantine(&[no], cause) {
             let advice = if self.started {
                 String::new()

@@ -79,7 +79,7 @@ impl Topology {
     }
 
     /// Whether a target that fails now would resume without a person.
-    pub(super) fn resumes_by_itself(
+    pub(super) fn resumes_automatically(
         &self,
         no: TargetNo,
         failure: &Failure,
