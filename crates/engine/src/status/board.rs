@@ -100,6 +100,8 @@ pub(crate) struct Sample {
 
 #[derive(Debug)]
 struct Notes {
+    /// When a Doris error first and last restarted the pipeline since the last commit.
+    doris_restarts: Option<(Instant, Instant)>,
     /// The stored part of the overview. `detail` and derived values such as the lag are filled in on each read.
     overview: Overview,
     detail: Tables,
@@ -213,6 +215,7 @@ impl Board {
             ..Overview::default()
         };
         Self(Arc::new(Mutex::new(Notes {
+            doris_restarts: None,
             overview,
             detail: Tables::default(),
             state_dir,
@@ -374,7 +377,19 @@ impl Board {
 
     /// Records the current time as the time of the last commit.
     pub(crate) fn committed(&self) {
-        self.notes().overview.last_commit = Some(Time::now());
+        let mut notes = self.notes();
+        (notes.overview.last_commit, notes.doris_restarts) = (Some(Time::now()), None);
+    }
+
+    /// Records that a Doris error restarts the pipeline, and returns for how long such errors have recurred. A start that
+    /// succeeds in between does not end the outage, because it loads nothing.
+    pub(crate) fn restarted_by_doris(&self) -> Duration {
+        const RECURS_WITHIN: Duration = Duration::from_secs(300);
+        let (mut notes, now) = (self.notes(), Instant::now());
+        let first =
+            notes.doris_restarts.filter(|(_, last)| last.elapsed() < RECURS_WITHIN).map_or(now, |(first, _)| first);
+        notes.doris_restarts = Some((first, now));
+        now.duration_since(first)
     }
 
     /// Updates the pause flags and returns their new values.
@@ -514,6 +529,21 @@ mod tests {
                 board.pulse(Pulse { wait, ..Pulse::default() });
             }
             board.tick(Time::now());
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn restarts_are_one_outage_until_a_commit_or_a_quiet_time() {
+        let board = Board::named("p", true, PathBuf::new());
+        for (pause, commits, lasted) in
+            [(0, false, 0), (200, false, 200), (200, false, 400), (30, true, 0), (30, false, 30), (300, false, 0)]
+        {
+            board.connected(Side::Doris);
+            if commits {
+                board.committed();
+            }
+            tokio::time::sleep(Duration::from_secs(pause)).await;
+            assert_eq!(board.restarted_by_doris().as_secs(), lasted);
         }
     }
 
