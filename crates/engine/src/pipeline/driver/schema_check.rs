@@ -48,10 +48,7 @@ impl Driver<'_> {
             return Err(RunError::away(format!("{}: a column name was changed in Doris", target.name())));
         }
         let failed = |t: &&OpenLoad| {
-            Some((
-                t.no,
-                wrong(t, changed.now.as_ref(), self.sink.is_visible_before_checkpoint() || t.shared_lane.is_some())?,
-            ))
+            Some((t.no, wrong(t, changed.now.as_ref(), !self.sink.uses_two_phase_commit() || t.shared_lane.is_some())?))
         };
         let failed: Vec<_> = targets.iter().filter_map(failed).collect();
         if failed.len() < targets.len() {
@@ -83,11 +80,11 @@ pub(super) fn damage(target: &OpenLoad, now: Option<&ExistingTable>) -> Option<S
         .then(|| format!("{name} is missing the column {} (dropped or renamed in Doris)", missing.join(", ")))
 }
 
-/// Like [`damage`], after an epoch's loads. `late` says whether some of their rows are already visible.
+/// Like [`damage`], after an epoch's loads. `late` says whether rows can become visible without a check that follows their load.
 fn wrong(target: &OpenLoad, now: Option<&ExistingTable>, late: bool) -> Option<String> {
     let rows = match now {
         None => "",
-        Some(_) if late => "; rows of the last epoch were loaded without these values",
+        Some(_) if late => "; the latest rows may have been loaded without these values",
         Some(_) => "; no incomplete rows were committed",
     };
     Some(damage(target, now)? + rows)

@@ -421,6 +421,10 @@ impl DorisSink {
         }
     }
 
+    pub(crate) const fn uses_two_phase_commit(&self) -> bool {
+        matches!(self.strategy, CommitStrategy::TwoPhases)
+    }
+
     /// Whether rows can be seen before an epoch's checkpoint is written.
     pub(crate) const fn is_visible_before_checkpoint(&self) -> bool {
         matches!(self.strategy, CommitStrategy::AtLeastOnce(_))
