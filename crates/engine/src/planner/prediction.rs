@@ -163,7 +163,7 @@ impl Trace {
         was_quarantined: bool,
     ) -> Fate {
         if plan.missing.contains(name) {
-            return fate(Action::Released, format!("is released, because the source no longer has {name}"));
+            return fate(Action::Released, format!("gets no more rows from {name}, which the source no longer has"));
         }
         let source = topology.source(name).ok();
         if let Some(source) = source.filter(|source| !source.is_captured()) {
