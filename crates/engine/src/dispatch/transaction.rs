@@ -122,7 +122,7 @@ impl Dispatcher {
                 .iter()
                 .zip(&self.cursor.ordinals)
                 .enumerate()
-                .any(|(table, (before, now))| before > now && self.reads(table))
+                .any(|(table, (before, now))| before > now && self.tables.contains(table) && self.reads(table))
         {
             return Err(RunError::away("the source resent a transaction with fewer rows than before"));
         }

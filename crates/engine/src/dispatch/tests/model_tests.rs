@@ -4,7 +4,7 @@
 //! No label may be used twice, and every table must rejoin the main cursor.
 //!
 //! The model repeats the calls of `pipeline/driver` and `pipeline/start` at random times, so change them together. It
-//! has no snapshots, rebuilds, renames or failovers.
+//! has no snapshots, rebuilds, renames or failovers. `FIRST_SEED` sets the first history.
 
 mod cursors;
 mod deliver;
@@ -106,10 +106,12 @@ fn run(seed: u64, flaw: Option<Flaw>, spill_dir: &Path) -> Result<BTreeSet<&'sta
 
 #[test]
 fn every_history_gets_each_change_once_and_every_table_rejoins() {
+    let first = std::env::var("FIRST_SEED").map_or(0, |seed| seed.parse().unwrap());
     let seeds = if std::env::var_os("MILLSTREAM_LONG").is_some() { 500 * SEEDS } else { SEEDS };
     let dir = tempfile::tempdir().unwrap();
-    let seen =
-        BTreeSet::from_iter((0..seeds).flat_map(|seed| run(seed, None, dir.path()).unwrap_or_else(|e| panic!("{e}"))));
+    let seen = BTreeSet::from_iter(
+        (first..seeds).flat_map(|seed| run(seed, None, dir.path()).unwrap_or_else(|e| panic!("{e}"))),
+    );
     for situation in [
         "parked",
         "parked inside a transaction",
@@ -124,6 +126,12 @@ fn every_history_gets_each_change_once_and_every_table_rejoins() {
     ] {
         assert!(seen.contains(situation), "{situation}");
     }
+}
+
+#[test]
+fn a_table_can_lose_its_last_target_before_an_interrupted_transaction_is_resent() {
+    let seen = run(12_629, None, tempfile::tempdir().unwrap().path()).unwrap();
+    assert!(seen.contains("reconnected") && seen.contains("quarantined"));
 }
 
 #[test]
