@@ -148,6 +148,8 @@ impl Topology {
         // The quarantine must be durable before any checkpoint that omits the target.
         let update = self.update(&name, [(no, Some((context.committed)(no)))])?;
         self.persist(TableWrite::Update(Box::new(TableUpdate { leftovers: leftovers.clone(), ..update })));
+        // Giving up a rebuild may just have reopened this target.
+        self.actions.retain(|action| !matches!(action, TableAction::Advance(other) if *other == no));
         self.actions.push(TableAction::Detach(no));
         self.drop_leftovers(leftovers);
         Ok(())

@@ -483,7 +483,8 @@ impl World {
 }
 
 fn seeds(few: u64) -> impl Iterator<Item = u64> {
-    (0..if std::env::var_os("MILLSTREAM_LONG").is_some() { few * 50 } else { few })
+    let first = std::env::var("FIRST_SEED").map_or(0, |seed| seed.parse().unwrap());
+    (first..if std::env::var_os("MILLSTREAM_LONG").is_some() { few * 50 } else { few })
         .inspect(|seed| println!("seed {seed}"))
 }
 
@@ -507,4 +508,9 @@ fn long_histories_with_many_crashes_end_equal() {
         feeds += world.feeds_checked;
     }
     assert!(actions > 10_000 && feeds > 100, "{actions} {feeds}");
+}
+
+#[test]
+fn a_history_can_fail_while_its_rebuild_drains() {
+    assert!(World::new(954, None).play(400, true) > 0);
 }
