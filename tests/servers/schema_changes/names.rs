@@ -55,12 +55,12 @@ fn a_table_is_widened_under_the_name_that_doris_stores() {
 
 #[test]
 fn the_column_check_describes_only_the_tables_of_the_epoch() {
-    for rig in rigs("nm_check", &plain(&["busy", "too", "idle", "`odd(1)`"])) {
+    for rig in rigs("nm_check", &plain(&["busy", "more", "too", "idle", "`odd(1)`"])) {
         rig.run_well();
         let mut engine = rig.start();
         // The health check describes all tables every 10 s, and so may spoil an epoch.
         let mut epochs = (3..8).map(|id| {
-            let tables = ["busy", "too", "odd(1)"];
+            let tables = ["busy", "more", "too", "odd(1)"];
             rig.sim().take_described_tables();
             let inserts = tables.map(|table| format!("INSERT INTO `{table}` (id) VALUES ({id});")).concat();
             rig.source_sql(&format!("BEGIN; {inserts} COMMIT"));
@@ -70,8 +70,23 @@ fn the_column_check_describes_only_the_tables_of_the_epoch() {
             println!("{described:?}");
             described
         });
-        let expected = ["log_nm_check.busy", "log_nm_check.too", "up_nm_check.busy", "up_nm_check.too"];
+        let expected = [
+            "log_nm_check.busy",
+            "log_nm_check.more",
+            "log_nm_check.too",
+            "up_nm_check.busy",
+            "up_nm_check.more",
+            "up_nm_check.too",
+        ];
         assert!(epochs.any(|described| described == expected));
+        // Few tables need no query on `information_schema`.
+        assert!((3..8).any(|id| {
+            rig.sim().take_statements();
+            rig.source_sql(&format!("INSERT INTO idle (id) VALUES ({id})"));
+            rig.wait_for_rows(&mut engine, &rig.log, "idle", id);
+            let sent = rig.sim().take_statements().join("\n");
+            sent.contains("SHOW COLUMNS FROM `log_nm_check`.`idle`") && !sent.contains("information_schema")
+        }));
         rig.stop_when_equal(engine, &["busy", "too"]);
     }
 }
