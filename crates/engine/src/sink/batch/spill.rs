@@ -301,7 +301,7 @@ impl SpillFile {
         cfg!(target_os = "linux") && rustix::fs::statfs(&self.dir).is_ok_and(|disk| disk.f_type == 0x0102_1994)
     }
 
-    /// While `reuses` is set, one file without rows is kept to be overwritten. That takes the kernel less than half as long
+    /// While `reuses` is set, one file without rows is kept to be overwritten. That takes the kernel about half as long
     /// as writing a new file. Call this regularly, since it also frees the other files.
     pub(crate) fn reuse_files(&mut self, reuses: bool) {
         let (mut kept, mut spare) = (self.kept.take().unwrap_or_default(), 0..1);
