@@ -121,7 +121,7 @@ reasons! {
          --on-existing MODE`: `replace` swaps in new tables and keeps the old ones under dated names, `keep` writes \
          over their rows, and `truncate` destroys them.";
     LoadRefused "E0204" "Doris rejects the loads of a table"
-        "Doris repeatedly rejected rows or the whole table, or accepted no load for this table for 15 minutes while \
+        "Doris repeatedly rejected rows, the whole table or its column check, or accepted no load for this table for 15 minutes while \
          it accepted loads for other tables."
         "Fix the Doris error that the message quotes. If the run has stopped, start millstream again. A \
          quarantined target usually resumes after `sink.retry_quarantined`, or on `millstream retry`. If it does not, \

@@ -4,6 +4,7 @@ mod bad_values;
 mod catalog_waits;
 mod catching_up;
 mod certificates;
+mod column_check;
 mod crashes;
 mod each_request;
 mod fallbacks;

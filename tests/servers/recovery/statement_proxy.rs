@@ -8,6 +8,8 @@ use std::sync::{Arc, Condvar, Mutex};
 const COM_QUERY: u8 = 0x03;
 const COM_STMT_PREPARE: u8 = 0x16;
 
+pub(super) const EVERY_KIND: &str = "*";
+
 #[derive(Default)]
 struct State {
     /// The name of the affected table.
@@ -83,7 +85,10 @@ impl StatementProxy {
         let mut state = self.0.0.lock().unwrap();
         let Some(kind) = kind(statement, &state.table) else { return false };
         state.seen.insert(kind.clone());
-        let Some(fault) = state.fault.clone().filter(|(affected, _)| *affected == kind) else { return false };
+        let Some(fault) = state.fault.clone().filter(|(affected, _)| *affected == kind || affected == EVERY_KIND)
+        else {
+            return false;
+        };
         state.hits += 1;
         drop(self.0.1.wait_while(state, |state| fault.1 && state.fault.as_ref() == Some(&fault)));
         true

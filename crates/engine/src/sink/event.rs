@@ -6,7 +6,7 @@ use millstream_doris_sink::classify::FatalCause;
 use crate::delivery::LoadId;
 use crate::error::RunError;
 use crate::sink::doris::atomic::{Group, Moved};
-use crate::sink::doris::schema_check::Changed;
+use crate::sink::doris::schema_check::Checked;
 use crate::sink::doris::txn::failed;
 
 /// A completed sink operation.
@@ -18,8 +18,8 @@ pub(crate) enum SinkEvent {
     Committed { id: LoadId, result: Result<Option<u64>, Failed> },
     /// Moving the staged rows of an atomic database succeeded or failed.
     Moved { group: Box<Group>, result: Result<Moved, RunError> },
-    /// The column check before a checkpoint finished. Lists the tables whose columns changed.
-    ColumnsChecked(Result<Vec<Changed>, RunError>),
+    /// The column check before a checkpoint finished.
+    ColumnsChecked(Result<Checked, RunError>),
     /// The search for a deadlock with an ALTER job finished.
     JobsChecked(Option<Deadlock>),
     /// A transaction was aborted.

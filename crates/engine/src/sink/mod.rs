@@ -12,12 +12,13 @@ pub(crate) mod verify;
 
 use millstream_doris_sink::client::{LoadBody, NameSum};
 use rustc_hash::FxHashMap;
+use std::collections::BTreeSet;
 use tokio::time::Instant;
 
 pub(crate) use doris::finish::finish;
 pub(crate) use doris::flight::Stuck;
 pub(crate) use doris::load::Ahead;
-pub(crate) use doris::schema_check::{Changed, TableRole, Watched};
+pub(crate) use doris::schema_check::{Changed, Checked, TableRole, Watched};
 pub(crate) use doris::txn::{Labels, fact, sweep, unanswered};
 pub(crate) use doris::{CommitStrategy, DorisSink};
 pub(crate) use event::{Failed, SinkEvent};
@@ -163,8 +164,8 @@ impl Sink {
 
     /// Starts to check whether the columns of these tables changed in Doris. Returns `false` if there is nothing to
     /// check.
-    pub(crate) fn look(&mut self, watched: Vec<Watched>) -> bool {
-        if let Self::Doris(doris) = self { doris.look(watched) } else { false }
+    pub(crate) fn look(&mut self, watched: Vec<Watched>, optional: BTreeSet<TableRole>) -> bool {
+        if let Self::Doris(doris) = self { doris.look(watched, optional) } else { false }
     }
 
     /// Fails if a change to the marker table shows that another process has taken over.

@@ -9,26 +9,41 @@ use crate::error::RunError;
 use crate::pipeline::driver::Driver;
 use crate::reason::StopReason;
 use crate::sink::batch::open_load::{OpenLoad, Writer};
-use crate::sink::{Changed, Sink, TableRole, Watched};
+use crate::sink::{Changed, Checked, Sink, TableRole, Watched};
 use std::collections::BTreeSet;
 
 impl Driver<'_> {
     /// Starts the column check for these targets. The epoch's checkpoint waits for the result.
     pub(crate) fn look(&mut self, targets: &[TargetNo]) {
+        let (delivery, topology) = (self.dispatcher.delivery(), self.dispatcher.topology());
+        // While a target's commit is in flight, checkpoints only repeat those of its loads that were checked before.
+        let parts = self.commits.committing.iter().flat_map(|id| delivery.parts(*id));
+        let committing = BTreeSet::from_iter(parts.map(|part| part.target));
+        let targets = || targets.iter().filter(|no| !committing.contains(no));
+        let required = targets().filter(|no| !topology.is_cheap_to_quarantine(**no)).chain(&committing);
+        let required = BTreeSet::from_iter(required.map(|no| delivery.lane(*no)));
         let mut lanes = BTreeSet::new();
-        let tables = targets.iter().filter_map(|no| self.dispatcher.numbered(*no)).filter(|t| lanes.insert(t.lane()));
+        let tables = targets().filter_map(|no| self.dispatcher.numbered(*no)).filter(|t| lanes.insert(t.lane()));
         let watched = tables.filter_map(|target| watched(&self.sink, target)).collect();
-        self.commits.looking = self.sink.look(watched);
+        let optional = lanes.difference(&required).copied().map(TableRole::Target).collect();
+        self.commits.looking = self.sink.look(watched, optional);
     }
 
-    /// Handles the result of the column check. A table that lacks a column is removed from the epoch, whose transactions can still be
-    /// aborted.
-    pub(crate) fn looked(&mut self, changed: Vec<Changed>) -> Result<(), RunError> {
+    /// Handles the result of the column check. A table that lacks a column or cannot be checked is removed from the epoch,
+    /// whose transactions can still be aborted.
+    pub(crate) fn looked(&mut self, checked: Checked) -> Result<(), RunError> {
         self.commits.looking = false;
-        for changed in changed {
+        for changed in checked.changed.into_values() {
             match changed.matter {
                 TableRole::Mark => self.sink.is_owned(&changed)?,
                 TableRole::Target(lane) => self.looked_at(lane, &changed)?,
+            }
+        }
+        for (role, reason) in checked.unconfirmed {
+            let is_loaded =
+                |t: &&OpenLoad| TableRole::Target(t.lane()) == role && self.dispatcher.delivery().has_uncommitted(t.no);
+            for (no, name) in Vec::from_iter(self.dispatcher.targets().filter(is_loaded).map(|t| (t.no, t.name()))) {
+                self.fail(no, StopReason::LoadRefused, format!("{name}: {reason}"))?;
             }
         }
         Ok(())

@@ -25,7 +25,7 @@ pub(crate) mod takeover;
 pub(crate) mod target_check;
 pub(crate) mod txn;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use millstream_doris_sink::client::{DorisClient, NameSum};
@@ -265,14 +265,15 @@ impl DorisSink {
 
     /// Starts to check whether the columns of these tables changed in Doris. Returns `false` if there is nothing to
     /// check.
-    pub(crate) fn look(&mut self, mut watched: Vec<Watched>) -> bool {
+    pub(crate) fn look(&mut self, mut watched: Vec<Watched>, optional: BTreeSet<TableRole>) -> bool {
         if watched.is_empty() {
             return false;
         }
         self.statement = Some(Instant::now());
         watched.extend(self.owned.watched(&watched));
         let client = Arc::clone(&self.client);
-        self.tasks.spawn(async move { SinkEvent::ColumnsChecked(schema_check::look(&client, &watched).await) });
+        self.tasks
+            .spawn(async move { SinkEvent::ColumnsChecked(schema_check::look(&client, &watched, &optional).await) });
         true
     }
 

@@ -2,13 +2,25 @@
 //! its values are silently discarded. All tables of an epoch are therefore checked together, before its checkpoint is
 //! written.
 
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use millstream_doris_sink::SinkError;
 use millstream_doris_sink::client::{DorisClient, NameSum};
 use millstream_doris_sink::table::ExistingTable;
+use tokio::time::{sleep, timeout};
 
 use crate::delivery::TargetNo;
-use crate::error::RunError;
+use crate::error::{RunError, chain};
+use crate::sink::doris::patience::TABLE_TIMEOUT;
 use crate::sink::doris::retry::tried;
 use crate::sink::doris::txn::unanswered;
+
+/// How often an optional table is described, and the pause in between.
+const ATTEMPTS: u32 = 3;
+const PAUSE: Duration = Duration::from_secs(1);
+/// An FE that answers within this time is not the reason for another statement's timeout.
+const PROMPT: Duration = Duration::from_secs(2);
 
 /// The role of a checked table, which determines how a change to it is handled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -39,23 +51,95 @@ pub(crate) struct Changed {
     pub(crate) names: Option<NameSum>,
 }
 
-/// Checks the column names of all tables, then describes each table that differs.
-pub(crate) async fn look(client: &DorisClient, watched: &[Watched]) -> Result<Vec<Changed>, RunError> {
+/// The result of a check. A table that is not listed is as expected.
+#[derive(Debug, Default)]
+pub(crate) struct Checked {
+    pub(crate) changed: BTreeMap<TableRole, Changed>,
+    /// The tables about which nothing is known, each with the reason.
+    pub(crate) unconfirmed: BTreeMap<TableRole, String>,
+    /// Why the columns could not be read. The tables were then only checked for existence.
+    pub(crate) degraded: Option<String>,
+}
+
+impl Checked {
+    pub(crate) fn failed(watched: &[Watched], error: &str) -> Self {
+        Self { unconfirmed: watched.iter().map(|it| (it.matter, unreadable(error))).collect(), ..Self::default() }
+    }
+}
+
+pub(super) fn unreadable(error: &str) -> String {
+    format!("its table in Doris cannot be checked: {error}")
+}
+
+/// The answer to a request, or why there was none within `limit`.
+pub(super) async fn within<T>(
+    limit: Duration,
+    request: impl Future<Output = Result<T, SinkError>>,
+) -> Result<T, String> {
+    timeout(limit, Box::pin(request)).await.map_err(|_| "no response".to_owned())?.map_err(|e| chain(&e))
+}
+
+/// Checks the column names of all tables, then describes each table that differs. An `optional` table stays unconfirmed
+/// if only its own statements fail or hang. All other tables are waited for.
+pub(crate) async fn look(
+    client: &DorisClient,
+    watched: &[Watched],
+    optional: &BTreeSet<TableRole>,
+) -> Result<Checked, RunError> {
     tried("synchronizing with the master FE", || client.catch_up()).await.map_err(unanswered)?;
     let tables: Vec<(&str, &str)> = watched.iter().map(|w| (w.database.as_str(), w.table.as_str())).collect();
     // The query for many tables needs a BE and may wait in a queue. DESC needs only the FE.
-    let found = client.name_sums(&tables).await;
-    let found = found.unwrap_or_else(|e| {
-        tracing::debug!(reason = %e, "describing the tables one at a time");
+    let limit = TABLE_TIMEOUT.saturating_add(Duration::from_secs(tables.len() as u64 / 50));
+    let found = within(limit, client.name_sums(&tables)).await.unwrap_or_else(|reason| {
+        tracing::debug!(reason, "describing the tables one at a time");
         vec![None; watched.len()]
     });
-    let mut changed = Vec::new();
+    let mut checked = Checked::default();
     for (Watched { matter, database, table, names: expected }, names) in watched.iter().zip(found) {
-        if names != Some(*expected) {
-            let name = format!("{database}.{table}");
-            let described = tried(&format!("describing {name}"), || client.describe_table(database, table)).await;
-            changed.push(Changed { matter: *matter, now: described.map_err(unanswered)?, names });
+        if names == Some(*expected) {
+            continue;
+        }
+        let marker = watched.iter().rfind(|it| it.matter == TableRole::Mark && it.database == *database);
+        let answer = match marker.filter(|_| optional.contains(matter)) {
+            Some(marker) => describe_unless_failing_alone(client, table, marker).await?,
+            None => Ok(describe(client, database, table).await?),
+        };
+        match answer {
+            Ok(now) => drop(checked.changed.insert(*matter, Changed { matter: *matter, now, names })),
+            Err(reason) => drop(checked.unconfirmed.insert(*matter, unreadable(&reason))),
         }
     }
-    Ok(changed)
+    Ok(checked)
+}
+
+async fn describe(client: &DorisClient, database: &str, table: &str) -> Result<Option<ExistingTable>, RunError> {
+    let what = format!("describing {database}.{table}");
+    Box::pin(tried(&what, || client.describe_table(database, table))).await.map_err(unanswered)
+}
+
+/// Gives up with the reason after `ATTEMPTS` failures in a row, if Doris described the database's marker table promptly
+/// after each. An outage therefore counts against no table.
+async fn describe_unless_failing_alone(
+    client: &DorisClient,
+    table: &str,
+    marker: &Watched,
+) -> Result<Result<Option<ExistingTable>, String>, RunError> {
+    let (mut failures, mut limit) = (0_u32, TABLE_TIMEOUT);
+    loop {
+        let answer = within(limit, client.describe_table(&marker.database, table)).await;
+        if answer.is_ok() {
+            return Ok(answer);
+        }
+        if within(PROMPT, client.describe_table(&marker.database, &marker.table)).await.is_ok() {
+            failures = failures.saturating_add(1);
+        } else {
+            describe(client, &marker.database, &marker.table).await?;
+            // An overloaded FE is slow for every table.
+            (failures, limit) = (0, limit.saturating_mul(2));
+        }
+        if failures == ATTEMPTS {
+            return Ok(answer);
+        }
+        sleep(PAUSE).await;
+    }
 }

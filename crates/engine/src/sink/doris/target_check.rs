@@ -1,35 +1,19 @@
 //! Asks Doris whether target tables still hold what was loaded into them. Only this notices that an idle table or one of
 //! its columns was dropped, or that another pipeline is replacing a merged table.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use millstream_doris_sink::{DorisClient, SinkError};
 
 use super::claims::Ledger;
-use super::schema_check::{Changed, TableRole, Watched};
+use super::patience::TABLE_TIMEOUT;
+use super::schema_check::{Changed, Checked, Watched, unreadable, within};
 use crate::error::chain;
 use crate::schema::ident::QualifiedName;
 use crate::topology::is_copy_by_other;
 
-/// The result of a check. A table that is not listed is as expected.
-#[derive(Debug, Default)]
-pub(crate) struct Checked {
-    pub(crate) changed: BTreeMap<TableRole, Changed>,
-    /// The tables about which nothing is known, each with the reason.
-    pub(crate) unconfirmed: BTreeMap<TableRole, String>,
-    /// Why the columns could not be read. The tables were then only checked for existence.
-    pub(crate) degraded: Option<String>,
-}
-
-impl Checked {
-    pub(crate) fn failed(watched: &[Watched], error: &str) -> Self {
-        Self { unconfirmed: watched.iter().map(|it| (it.matter, unreadable(error))).collect(), ..Self::default() }
-    }
-}
-
-fn unreadable(error: &str) -> String {
-    format!("its table in Doris cannot be checked: {error}")
-}
+/// If the check of at most this many tables fails, each is described.
+const FEW_TABLES: usize = 8;
 
 /// The tables that `SHOW TABLES` lists. If it fails, all tables of that database are described, which gives the error.
 async fn listed<'w>(client: &DorisClient, watched: &'w [Watched]) -> BTreeSet<(&'w str, String)> {
@@ -46,19 +30,22 @@ pub(crate) async fn columns(client: &DorisClient, watched: &[Watched]) -> Result
     let (mut checked, names) =
         (Checked::default(), Vec::from_iter(watched.iter().map(|it| (&*it.database, &*it.table))));
     // For many tables, this query needs a BE. The others need only the FE.
-    let found = match client.name_sums_by_database(&names).await {
+    let is_few = watched.len() <= FEW_TABLES;
+    let limit = TABLE_TIMEOUT.saturating_mul(if is_few { 1 } else { 4 });
+    let found = match within(limit, client.name_sums_by_database(&names)).await {
         Ok(found) => found,
-        Err(e) => {
-            checked.degraded = Some(chain(&e));
+        Err(_) if is_few => vec![None; watched.len()],
+        Err(reason) => {
+            checked.degraded = Some(reason);
             let listed = listed(client, watched).await;
             watched.iter().map(|it| listed.contains(&(&it.database, it.table.clone())).then_some(it.names)).collect()
         }
     };
     for (Watched { matter, database, table, names: expected }, names) in watched.iter().zip(found) {
         if names != Some(*expected) {
-            match client.describe_table(database, table).await {
+            match within(TABLE_TIMEOUT, client.describe_table(database, table)).await {
                 Ok(now) => drop(checked.changed.insert(*matter, Changed { matter: *matter, now, names })),
-                Err(e) => drop(checked.unconfirmed.insert(*matter, unreadable(&chain(&e)))),
+                Err(reason) => drop(checked.unconfirmed.insert(*matter, unreadable(&reason))),
             }
         }
     }
