@@ -118,8 +118,9 @@ impl RunOptions {
 ///
 /// # Errors
 /// [`RunErrorKind::Refused`] if nothing was changed yet, otherwise [`RunErrorKind::Stopped`].
-pub async fn run(config: &Config, options: &RunOptions) -> Result<Report, RunError> {
-    run_boxed(config, options, None).await
+#[allow(clippy::manual_async_fn, reason = "rustc compiles an unused `pub async fn` too, as in the unit tests")]
+pub fn run(config: &Config, options: &RunOptions) -> impl Future<Output = Result<Report, RunError>> {
+    async move { run_boxed(config, options, None).await }
 }
 
 /// Runs the pipeline over `store`, or over the configured state. The future is boxed because every crate that awaits an

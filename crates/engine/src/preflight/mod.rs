@@ -393,8 +393,9 @@ impl Findings {
 ///
 /// # Errors
 /// A run would fail. The error lists every problem found.
-pub async fn check(config: &Config) -> Result<Checked, Refused> {
-    Box::pin(check_with_state(config)).await.map(|(checked, _)| checked)
+#[allow(clippy::manual_async_fn, reason = "rustc compiles an unused `pub async fn` too, as in the unit tests")]
+pub fn check(config: &Config) -> impl Future<Output = Result<Checked, Refused>> {
+    async move { Box::pin(check_with_state(config)).await.map(|(checked, _)| checked) }
 }
 
 /// Like [`check`], but also returns a copy of the state if one is available.

@@ -41,18 +41,21 @@ use crate::standby::blocking;
 ///
 /// # Errors
 /// The problems that would prevent a run from starting.
-pub async fn check(config: &Config) -> Result<Checked, Refused> {
-    let (mut checked, store) = Box::pin(preflight::check_with_state(config)).await?;
-    let result = if let Some(store) = store {
-        // The steps log what they do, and none of that really happens.
-        Box::pin(dry_run(config, store, &mut checked)).with_subscriber(NoSubscriber::new()).await
-    } else {
-        let config = config.clone();
-        blocking(move || describe_restart(&config)).await.flatten().map(|lines| checked.extend(lines))
-    };
-    result.map_err(|e| Refused::by(e.to_string()))?;
-    checked.describe_targets();
-    Ok(checked)
+#[allow(clippy::manual_async_fn, reason = "rustc compiles an unused `pub async fn` too, as in the unit tests")]
+pub fn check(config: &Config) -> impl Future<Output = Result<Checked, Refused>> {
+    async move {
+        let (mut checked, store) = Box::pin(preflight::check_with_state(config)).await?;
+        let result = if let Some(store) = store {
+            // The steps log what they do, and none of that really happens.
+            Box::pin(dry_run(config, store, &mut checked)).with_subscriber(NoSubscriber::new()).await
+        } else {
+            let config = config.clone();
+            blocking(move || describe_restart(&config)).await.flatten().map(|lines| checked.extend(lines))
+        };
+        result.map_err(|e| Refused::by(e.to_string()))?;
+        checked.describe_targets();
+        Ok(checked)
+    }
 }
 
 /// Asks the running process what a restart with the changed shape settings would do. Used if that process did not send
