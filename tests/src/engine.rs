@@ -27,6 +27,14 @@ pub fn try_binary() -> Result<&'static Path, String> {
     BINARY.get_or_init(build).as_deref().map_err(Clone::clone)
 }
 
+/// Whether `cargo test-optimized` built this program.
+const IS_OPTIMIZED: bool = option_env!("MILLSTREAM_OPTIMIZED").is_some();
+
+/// Whether this program was built with cargo's `dev` profile, optimized or not.
+pub const fn is_dev_profile() -> bool {
+    IS_OPTIMIZED || cfg!(debug_assertions)
+}
+
 fn build() -> Result<PathBuf, String> {
     if let Some(built) = std::env::var_os("MILLSTREAM_BINARY") {
         return Ok(built.into());
@@ -40,11 +48,12 @@ fn build() -> Result<PathBuf, String> {
     // built with for the tests.
     command.args(["build", "--workspace", "--bin", "millstream"]);
     command.arg("--message-format=json-render-diagnostics");
-    if cfg!(debug_assertions) {
+    if is_dev_profile() {
         // Building an example enables the features of dev-dependencies. Otherwise the libraries would be rebuilt.
         command.args(["--example", "instructions"]);
-        if let Ok(level) = std::env::var("MILLSTREAM_OPT_LEVEL") {
-            command.arg(format!("--config=profile.dev.package.millstream-engine.opt-level={level}"));
+        if IS_OPTIMIZED {
+            let alias = include_str!("../../.cargo/config.toml");
+            command.args(alias.split('"').filter(|text| text.starts_with("--config=")));
         }
     } else if std::env::current_exe().is_ok_and(|program| program.starts_with(target.join("demo"))) {
         command.arg("--profile=demo");

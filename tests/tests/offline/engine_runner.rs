@@ -7,7 +7,7 @@ use millstream_tests::paths;
 fn the_binary_is_built_in_this_profile() {
     let binary = engine::binary();
     assert!(binary.starts_with(paths::target_dir()), "{}", binary.display());
-    let profile = if cfg!(debug_assertions) { "debug" } else { "release" };
+    let profile = if engine::is_dev_profile() { "debug" } else { "release" };
     assert_eq!(binary.parent().unwrap().file_name().unwrap(), profile);
     assert_eq!(binary, engine::binary());
 }

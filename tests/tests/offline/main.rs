@@ -18,6 +18,10 @@ mod readmes;
 mod selftest;
 mod wording;
 
+/// The models spend much of their time allocating.
+#[global_allocator]
+static MEMORY: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 fn main() -> std::process::ExitCode {
     millstream_test_runner::run(millstream_test_runner::Set::Quick, 1, &[])
 }

@@ -66,7 +66,8 @@ impl<R> Merge<R> {
         };
         // Check the index first: with thousands of tables, a table lookup costs several cache misses.
         let all_are = self.index.not_live.is_empty() && self.index.marked.is_empty() && self.index.ahead.is_empty();
-        debug_assert!(!all_are || look(), "the index is out of date");
+        #[cfg(any(debug_assertions, feature = "mutants"))]
+        assert!(!all_are || look(), "the index is out of date");
         all_are || look()
     }
 }

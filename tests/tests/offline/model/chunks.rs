@@ -275,7 +275,7 @@ impl Worker {
         let Some(opening) = run.merge.open(table, range.clone()) else { return Stage::Idle };
         run.chunks.insert(opening.chunk, table);
         say!(world, "engine: {:?} marks {range:?} of table {source}, D={}", opening.chunk, opening.covers);
-        debug_assert!(run.merge.ranges(table).is_some_and(|r| {
+        assert!(run.merge.ranges(table).is_some_and(|r| {
             range.hi.as_ref().is_none_or(|hi| *r.state(hi) == RangeState::Reading(opening.chunk))
         }));
         Stage::Opened(Chunk::new(opening, table, source, range, run))
