@@ -1,6 +1,6 @@
 //! A Doris table takes loads, but the statements that check its columns fail or hang.
 
-use millstream_tests::doris::{Fault, Op, Side};
+use millstream_tests::doris::{Fault, Op};
 use millstream_tests::rig::Rig;
 
 use super::statement_proxy::{EVERY_KIND, StatementProxy};
@@ -48,7 +48,7 @@ fn a_hanging_check_stops_one_target() {
 #[test]
 fn a_table_whose_commit_is_stuck_is_not_checked_again() {
     let Some((rig, proxy)) = start(|_| ()) else { return };
-    rig.fault("log_$db.a", Fault::Proxy { status: 500, at: Side::Be, after: false, op: Op::Commit });
+    rig.fault("log_$db.a", Fault::NotMaster { op: Op::Commit, text: Some("an error of a future version".into()) });
     rig.write(&["a", "b"]);
     rig.until("the stuck commit", || rig.table_status("a").to_string().contains("does not take loads"));
     break_statements(&rig, &proxy, "`log_$db`.`a`", true);

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use millstream_test_runner::is_long;
-use millstream_tests::doris::{Fault, Op, Side};
+use millstream_tests::doris::{Fault, Op};
 use millstream_tests::rig::Rig;
 
 use super::statement_proxy::StatementProxy;
@@ -33,7 +33,7 @@ fn http_faults() -> [Fault; 4] {
         Fault::SlowReply { op: Op::Load, ms: 600_000 },
         Fault::SlowReply { op: Op::Commit, ms: 600_000 },
         Fault::LoadFails { message: "an error of a future version".to_owned() },
-        Fault::Proxy { status: 500, at: Side::Be, after: false, op: Op::Commit },
+        Fault::NotMaster { op: Op::Commit, text: Some("an error of a future version".into()) },
     ]
 }
 
