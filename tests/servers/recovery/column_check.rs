@@ -10,7 +10,7 @@ fn start(adjust: impl FnOnce(&mut Rig)) -> Option<(Rig, StatementProxy)> {
     let (mut rig, proxy) = (on_mariadb()?, StatementProxy::default());
     let doris = rig.cluster.sql_addr.rsplit(':').next().unwrap().parse().unwrap();
     rig.edits.push((rig.cluster.sql_addr.clone(), format!("127.0.0.1:{}", proxy.listen(doris))));
-    rig.sink = "retry_quarantined = '1s'".to_owned();
+
     adjust(&mut rig);
     rig.go_live();
     Some((rig, proxy))
@@ -21,32 +21,47 @@ fn break_statements(rig: &Rig, proxy: &StatementProxy, name: &str, hangs: bool) 
     proxy.watch(&rig.expand(name), Some((EVERY_KIND.to_owned(), hangs)));
 }
 
-fn stops_alone_and_resumes(delivery: &str, hangs: bool) {
-    let Some((rig, proxy)) = start(|rig| rig.sink += &format!("\ndelivery = '{delivery}'")) else { return };
-    break_statements(&rig, &proxy, "`log_$db`.`a`", hangs);
+/// Writes rows that the history of `a` cannot commit.
+fn hold_the_history(rig: &Rig, proxy: &StatementProxy, hangs: bool) {
+    break_statements(rig, proxy, "`log_$db`.`a`", hangs);
     rig.write(&["a", "b"]);
-    let status = rig.quarantined("a", 1).to_string();
-    assert!(status.contains("cannot be checked"), "{status}");
+    rig.until("the held commit", || rig.table_status("a").to_string().contains("does not take loads"));
+}
+
+fn waits_alone_through_an_alter(delivery: &str, hangs: bool) {
+    let Some((rig, proxy)) = start(|rig| rig.sink = format!("delivery = '{delivery}'")) else { return };
+    hold_the_history(&rig, &proxy, hangs);
+    rig.source_sql("ALTER TABLE a ADD w INT");
     rig.write(&["a", "b"]);
     rig.assert_exact_after_wait(&["b"]);
     assert_eq!(rig.query("SELECT id FROM log_$db.a"), ["1", "2"], "rows were committed without a check");
     proxy.watch("", None);
-    rig.until("the end of the quarantine", || rig.control(&["wait", "--timeout", "1s"]).exit.success());
     rig.assert_resumed();
 }
 
 #[test]
-fn a_failing_check_stops_one_target() {
-    stops_alone_and_resumes("label", false);
+fn a_failing_check_delays_one_table() {
+    waits_alone_through_an_alter("label", false);
 }
 
 #[test]
-fn a_hanging_check_stops_one_target() {
-    stops_alone_and_resumes("exactly-once", true);
+fn a_hanging_check_delays_one_table() {
+    waits_alone_through_an_alter("exactly-once", true);
 }
 
 #[test]
-fn a_table_whose_commit_is_stuck_is_not_checked_again() {
+fn a_late_check_prevents_the_commit_of_incomplete_rows() {
+    let Some((rig, proxy)) = start(|_| ()) else { return };
+    hold_the_history(&rig, &proxy, false);
+    rig.query("ALTER TABLE log_$db.a DROP COLUMN v");
+    proxy.watch("", None);
+    let status = rig.quarantined("a", 1).to_string();
+    assert!(status.contains("no incomplete rows were committed"), "{status}");
+    assert_eq!(rig.query("SELECT id FROM log_$db.a"), ["1", "2"]);
+}
+
+#[test]
+fn a_table_whose_commit_and_check_are_stuck_waits_alone() {
     let Some((rig, proxy)) = start(|_| ()) else { return };
     rig.fault("log_$db.a", Fault::NotMaster { op: Op::Commit, text: Some("an error of a future version".into()) });
     rig.write(&["a", "b"]);

@@ -72,11 +72,7 @@ impl Password {
 
     /// Hints about possible mistakes in the password, to append to a login error.
     pub(crate) fn doubts(&self) -> String {
-        let mut doubts = match &self.current.origin {
-            Origin::Fixed => String::new(),
-            Origin::File(path) => format!("; the password was read from {path}"),
-            Origin::Command(key, _) => format!("; the password is the output of {key}"),
-        };
+        let mut doubts = String::new();
         if self.current.initial.trim() != self.current.initial.as_str() {
             doubts.push_str(
                 "; the password begins or ends with white space, such as the line break that many commands add to a \

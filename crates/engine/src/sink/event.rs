@@ -6,7 +6,7 @@ use millstream_doris_sink::classify::FatalCause;
 use crate::delivery::LoadId;
 use crate::error::RunError;
 use crate::sink::doris::atomic::{Group, Moved};
-use crate::sink::doris::schema_check::Checked;
+use crate::sink::doris::schema_check::{Changed, Checked};
 use crate::sink::doris::txn::failed;
 
 /// A completed sink operation.
@@ -20,6 +20,8 @@ pub(crate) enum SinkEvent {
     Moved { group: Box<Group>, result: Result<Moved, RunError> },
     /// The column check before a checkpoint finished.
     ColumnsChecked(Result<Checked, RunError>),
+    /// The table of a load was checked instead of committing the load. The commit can be requested again.
+    TableChecked(LoadId, Box<Changed>),
     /// The search for a deadlock with an ALTER job finished.
     JobsChecked(Option<Deadlock>),
     /// A transaction was aborted.

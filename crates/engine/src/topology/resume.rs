@@ -1,6 +1,6 @@
 //! Stores the positions from which quarantined targets can resume, and parks their tables there when they do.
 
-use super::{Cause, Context, DestinationState, Failure, Topology};
+use super::{Context, DestinationState, Failure, Topology};
 use crate::checkpoint::RetryPhase;
 use crate::checkpoint::parking::Parking;
 use crate::checkpoint::resume::{ResumePoint, Stop};
@@ -88,15 +88,6 @@ impl Topology {
         Ok(failure.why == StopReason::LoadRefused
             && self.policy.first_retry.is_some()
             && self.obstacle(no, failure, (context.resume_point)(no).as_ref())?.is_none())
-    }
-
-    /// Whether a quarantine would let other targets continue, and would normally end without a person or a new snapshot.
-    pub(crate) fn is_cheap_to_quarantine(&self, no: TargetNo) -> bool {
-        self.policy.first_retry.is_some()
-            && !self.is_feed(no)
-            && self.destination(no).is_ok_and(|destination| !destination.is_changing())
-            && self.source_of(no).and_then(|name| self.source(name)).is_ok_and(|source| !source.is_scanned())
-            && self.may_quarantine(&[no], Cause::Destination)
     }
 
     /// Records the resume point of a target that is about to be quarantined.

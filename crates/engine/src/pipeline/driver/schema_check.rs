@@ -10,17 +10,19 @@ use crate::pipeline::driver::Driver;
 use crate::reason::StopReason;
 use crate::sink::batch::open_load::{OpenLoad, Writer};
 use crate::sink::{Changed, Checked, Sink, TableRole, Watched};
+use crate::topology::Cause;
 use std::collections::BTreeSet;
 
 impl Driver<'_> {
     /// Starts the column check for these targets. The epoch's checkpoint waits for the result.
     pub(crate) fn look(&mut self, targets: &[TargetNo]) {
         let (delivery, topology) = (self.dispatcher.delivery(), self.dispatcher.topology());
-        // While a target's commit is in flight, checkpoints only repeat those of its loads that were checked before.
+        // While a target's commit is in flight, checkpoints only repeat its earlier loads.
         let parts = self.commits.committing.iter().flat_map(|id| delivery.parts(*id));
         let committing = BTreeSet::from_iter(parts.map(|part| part.target));
         let targets = || targets.iter().filter(|no| !committing.contains(no));
-        let required = targets().filter(|no| !topology.is_cheap_to_quarantine(**no)).chain(&committing);
+        // Once the checkpoint is written, only a quarantine keeps the next start from committing a load.
+        let required = targets().filter(|no| !topology.may_quarantine(&[**no], Cause::Rejection));
         let required = BTreeSet::from_iter(required.map(|no| delivery.lane(*no)));
         let mut lanes = BTreeSet::new();
         let tables = targets().filter_map(|no| self.dispatcher.numbered(*no)).filter(|t| lanes.insert(t.lane()));
@@ -29,27 +31,19 @@ impl Driver<'_> {
         self.commits.looking = self.sink.look(watched, optional);
     }
 
-    /// Handles the result of the column check. A table that lacks a column or cannot be checked is removed from the epoch,
-    /// whose transactions can still be aborted.
+    /// Handles the result of the column check. A table that lacks a column is removed from the epoch,
+    /// whose transactions can still be aborted. One that could not be checked is checked again before its commit.
     pub(crate) fn looked(&mut self, checked: Checked) -> Result<(), RunError> {
         self.commits.looking = false;
-        for changed in checked.changed.into_values() {
-            match changed.matter {
-                TableRole::Mark => self.sink.is_owned(&changed)?,
-                TableRole::Target(lane) => self.looked_at(lane, &changed)?,
-            }
+        if let Sink::Doris(doris) = &mut self.sink {
+            checked.unconfirmed.into_iter().for_each(|(table, reason)| doris.hold_commits(table, reason));
         }
-        for (role, reason) in checked.unconfirmed {
-            let is_loaded =
-                |t: &&OpenLoad| TableRole::Target(t.lane()) == role && self.dispatcher.delivery().has_uncommitted(t.no);
-            for (no, name) in Vec::from_iter(self.dispatcher.targets().filter(is_loaded).map(|t| (t.no, t.name()))) {
-                self.fail(no, StopReason::LoadRefused, format!("{name}: {reason}"))?;
-            }
-        }
-        Ok(())
+        checked.changed.values().try_for_each(|changed| self.looked_at(changed, false))
     }
 
-    fn looked_at(&mut self, lane: TargetNo, changed: &Changed) -> Result<(), RunError> {
+    /// Handles the description of one table. `is_recorded` says whether a checkpoint already lists its loads.
+    pub(super) fn looked_at(&mut self, changed: &Changed, is_recorded: bool) -> Result<(), RunError> {
+        let TableRole::Target(lane) = changed.matter else { return self.sink.is_owned(changed) };
         let own = self.dispatcher.numbered(lane).filter(|t| t.shared_lane.is_none());
         // Skip a shard whose loads are held back, because its new columns may not have been added yet.
         let is_loaded = |t: &&OpenLoad| {
@@ -60,7 +54,12 @@ impl Driver<'_> {
         if let (Some(client), Some(now), Some(target)) = (&self.preparer.client, &changed.now, targets.first())
             && client.has_misspelled(&target.database, &target.table, now)
         {
-            return Err(RunError::away(format!("{}: a column name was changed in Doris", target.name())));
+            let text = format!("{}: a column name was changed in Doris", target.name());
+            if !is_recorded {
+                return Err(RunError::away(text));
+            }
+            let targets = Vec::from_iter(targets.iter().map(|t| t.no));
+            return targets.into_iter().try_for_each(|no| self.fail(no, StopReason::LoadRefused, text.clone()));
         }
         let failed = |t: &&OpenLoad| {
             Some((t.no, wrong(t, changed.now.as_ref(), !self.sink.uses_two_phase_commit() || t.shared_lane.is_some())?))

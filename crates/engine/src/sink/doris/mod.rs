@@ -11,6 +11,7 @@ pub(crate) mod error_log;
 pub(crate) mod finish;
 pub(crate) mod flight;
 pub(crate) mod freshness;
+mod held_commit;
 pub(crate) mod last_loads;
 pub(crate) mod load;
 pub(crate) mod load_log;
@@ -129,6 +130,8 @@ pub(crate) struct DorisSink {
     staged: BTreeMap<TargetNo, (u64, u32)>,
     /// The column name checksums of tables whose columns differ from their planned definition.
     names: BTreeMap<TableRole, NameSum>,
+    /// The tables whose commits wait for a column check: the reason, and the load for which the check runs.
+    unchecked: BTreeMap<TableRole, (String, Option<LoadId>)>,
     /// The pipeline's marker tables in Doris, which identify the active process.
     marks: Marks,
     owned: Arc<Owned>,
@@ -173,6 +176,7 @@ impl DorisSink {
             last,
             staged: BTreeMap::new(),
             names: BTreeMap::new(),
+            unchecked: BTreeMap::new(),
             owned: Arc::new(marks.owned()),
             marks,
             hooks,
@@ -186,7 +190,7 @@ impl DorisSink {
     /// Commits one load. The permit proves that its epoch's checkpoint is durable.
     pub(crate) fn commit(&mut self, permit: &CommitPermit, target: &OpenLoad, id: LoadId, txn: u64, label: &str) {
         // A postponed load is committed with the permit of a later epoch, so only an earlier permit is invalid.
-        if permit.epoch() < id.epoch {
+        if permit.epoch() < id.epoch || self.check_before_commit(target, id) {
             return;
         }
         match &self.strategy {
@@ -365,6 +369,7 @@ impl DorisSink {
                                 self.flights.committed(self.last_commit);
                             }
                         }
+                        SinkEvent::TableChecked(id, _) => self.table_checked(*id),
                         SinkEvent::ColumnsChecked(_) | SinkEvent::Moved { .. } => self.statement = None,
                         _ => {}
                     }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use millstream_doris_sink::SinkError;
 use millstream_doris_sink::client::{DorisClient, NameSum};
 use millstream_doris_sink::table::ExistingTable;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
 use crate::delivery::TargetNo;
 use crate::error::{RunError, chain};
@@ -16,11 +16,8 @@ use crate::sink::doris::patience::TABLE_TIMEOUT;
 use crate::sink::doris::retry::tried;
 use crate::sink::doris::txn::unanswered;
 
-/// How often an optional table is described, and the pause in between.
-const ATTEMPTS: u32 = 3;
-const PAUSE: Duration = Duration::from_secs(1);
-/// An FE that answers within this time is not the reason for another statement's timeout.
-const PROMPT: Duration = Duration::from_secs(2);
+/// After this many failures, an epoch's other optional tables stay unconfirmed without being asked.
+const MAX_FAILURES: usize = 3;
 
 /// The role of a checked table, which determines how a change to it is handled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -80,7 +77,7 @@ pub(super) async fn within<T>(
 }
 
 /// Checks the column names of all tables, then describes each table that differs. An `optional` table stays unconfirmed
-/// if only its own statements fail or hang. All other tables are waited for.
+/// if its statements fail or hang. All other tables are waited for.
 pub(crate) async fn look(
     client: &DorisClient,
     watched: &[Watched],
@@ -95,14 +92,18 @@ pub(crate) async fn look(
         vec![None; watched.len()]
     });
     let mut checked = Checked::default();
-    for (Watched { matter, database, table, names: expected }, names) in watched.iter().zip(found) {
+    // The marker tables are last. Begin with them, so that an outage is waited for.
+    for (Watched { matter, database, table, names: expected }, names) in watched.iter().zip(found).rev() {
         if names == Some(*expected) {
             continue;
         }
-        let marker = watched.iter().rfind(|it| it.matter == TableRole::Mark && it.database == *database);
-        let answer = match marker.filter(|_| optional.contains(matter)) {
-            Some(marker) => describe_unless_failing_alone(client, table, marker).await?,
-            None => Ok(describe(client, database, table).await?),
+        let describe = || client.describe_table(database, table);
+        let answer = if !optional.contains(matter) {
+            Ok(tried(&format!("describing {database}.{table}"), describe).await.map_err(unanswered)?)
+        } else if checked.unconfirmed.len() < MAX_FAILURES {
+            within(TABLE_TIMEOUT, describe()).await
+        } else {
+            Err("the checks of other tables have failed".to_owned())
         };
         match answer {
             Ok(now) => drop(checked.changed.insert(*matter, Changed { matter: *matter, now, names })),
@@ -110,36 +111,4 @@ pub(crate) async fn look(
         }
     }
     Ok(checked)
-}
-
-async fn describe(client: &DorisClient, database: &str, table: &str) -> Result<Option<ExistingTable>, RunError> {
-    let what = format!("describing {database}.{table}");
-    Box::pin(tried(&what, || client.describe_table(database, table))).await.map_err(unanswered)
-}
-
-/// Gives up with the reason after `ATTEMPTS` failures in a row, if Doris described the database's marker table promptly
-/// after each. An outage therefore counts against no table.
-async fn describe_unless_failing_alone(
-    client: &DorisClient,
-    table: &str,
-    marker: &Watched,
-) -> Result<Result<Option<ExistingTable>, String>, RunError> {
-    let (mut failures, mut limit) = (0_u32, TABLE_TIMEOUT);
-    loop {
-        let answer = within(limit, client.describe_table(&marker.database, table)).await;
-        if answer.is_ok() {
-            return Ok(answer);
-        }
-        if within(PROMPT, client.describe_table(&marker.database, &marker.table)).await.is_ok() {
-            failures = failures.saturating_add(1);
-        } else {
-            describe(client, &marker.database, &marker.table).await?;
-            // An overloaded FE is slow for every table.
-            (failures, limit) = (0, limit.saturating_mul(2));
-        }
-        if failures == ATTEMPTS {
-            return Ok(answer);
-        }
-        sleep(PAUSE).await;
-    }
 }

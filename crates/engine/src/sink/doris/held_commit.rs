@@ -1,0 +1,59 @@
+//! Holds back the commit of a table whose columns could not be checked before the checkpoint. To the main loop it is a
+//! commit that Doris rejects, so the epoch continues without the table.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use millstream_doris_sink::retry::Backoff;
+use tokio::time::{Instant, sleep};
+
+use super::DorisSink;
+use super::schema_check::{Changed, TableRole, unreadable, within};
+use crate::delivery::LoadId;
+use crate::sink::batch::open_load::OpenLoad;
+use crate::sink::event::{Failed, SinkEvent};
+
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(60);
+/// As long as a rejected commit is retried.
+const GIVE_UP: Duration = Duration::from_secs(15 * 60);
+
+impl DorisSink {
+    /// Holds the next commit of a table until a check that begins after this call has succeeded.
+    pub(crate) fn hold_commits(&mut self, table: TableRole, reason: String) {
+        self.unchecked.insert(table, (reason, None));
+    }
+
+    /// Starts to check the table of a load instead of committing it, if its commits are held. Returns whether they are.
+    pub(super) fn check_before_commit(&mut self, target: &OpenLoad, id: LoadId) -> bool {
+        let matter = TableRole::Target(target.lane());
+        let Some((reason, check)) = self.unchecked.get_mut(&matter) else { return false };
+        *check = Some(id);
+        let (client, flights, mut reason) = (Arc::clone(&self.client), self.flights.clone(), reason.clone());
+        let (database, table) = (target.database.clone(), target.table.clone());
+        let task = self.tasks.spawn(async move {
+            let (flight, began) = (flights.begin(id, 0, None), Instant::now());
+            let mut backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(5));
+            while began.elapsed() < GIVE_UP {
+                flight.refused(&reason);
+                let describe = async {
+                    client.catch_up().await?;
+                    client.describe_table(&database, &table).await
+                };
+                match within(ATTEMPT_TIMEOUT, describe).await {
+                    Ok(now) => return SinkEvent::TableChecked(id, Box::new(Changed { matter, now, names: None })),
+                    Err(error) => reason = unreadable(&error),
+                }
+                sleep(backoff.next(&mut fastrand::Rng::new())).await;
+            }
+            // A restart would commit the load without its check, so the target stops in any case.
+            SinkEvent::Committed { id, result: Err(Failed::OfTable(format!("{database}.{table}: {reason}"))) }
+        });
+        self.commits.insert(id, task);
+        true
+    }
+
+    pub(super) fn table_checked(&mut self, id: LoadId) {
+        self.commits.remove(&id);
+        self.unchecked.retain(|_, (_, check)| *check != Some(id));
+    }
+}
