@@ -70,6 +70,15 @@ impl Password {
         Self { escaped: true, ..self }
     }
 
+    /// Where the password comes from, unless that is the configuration itself.
+    pub(crate) fn origin(&self) -> Option<String> {
+        match &self.current.origin {
+            Origin::Fixed => None,
+            Origin::File(path) => Some(format!("the password in the file {path}")),
+            Origin::Command(key, _) => Some(format!("the password that {key} prints")),
+        }
+    }
+
     /// Hints about possible mistakes in the password, to append to a login error.
     pub(crate) fn doubts(&self) -> String {
         let mut doubts = String::new();

@@ -39,7 +39,9 @@ pub(crate) fn source(config: &Config, address: &Address, e: &Error) -> String {
                  source.ssl_key"
             }
         };
-        &format!("; check the user and the password in source.url{}{certificate}", source.password.doubts())
+        let origin = source.password.origin().map(|password| format!("the user in source.url and {password}"));
+        let origin = origin.as_deref().unwrap_or("the user and the password in source.url");
+        &format!("; check {origin}{}{certificate}", source.password.doubts())
     } else if e.is_auth() && text.contains("allow_cleartext_password") {
         " (source.allow_cleartext_password = true, with source.ssl_mode = \"verify-identity\")"
     } else if e.is_tls() && text.contains("client certificate") {
@@ -59,7 +61,9 @@ pub(crate) fn doris(doris: &Doris, e: &SinkError) -> String {
     let of_sql_port = core::error::Error::source(e).and_then(|cause| cause.downcast_ref::<Error>());
     let hint = if e.is_auth() {
         let advice = if text.contains("sink.password") { "" } else { "; check sink.user and sink.password" };
-        &format!("{advice}{}", doris.password.doubts())
+        let origin =
+            doris.password.origin().map(|password| format!("; millstream used {password}")).unwrap_or_default();
+        &format!("{advice}{origin}{}", doris.password.doubts())
     } else if of_sql_port.is_some_and(Error::is_tls) {
         "; check sink.sql_ssl_mode and sink.tls_ca, and also sink.tls_cert and sink.tls_key if you use a client \
          certificate"
