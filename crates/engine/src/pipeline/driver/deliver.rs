@@ -349,7 +349,9 @@ impl Driver<'_> {
             SinkEvent::ColumnsChecked(result) => self.looked(result?)?,
             SinkEvent::TableChecked(id, changed) => {
                 self.commits.committing.remove(&id);
-                self.looked_at(&changed, true)?;
+                if self.dispatcher.delivery().has(id) {
+                    self.looked_at(&changed, true)?;
+                }
             }
             SinkEvent::JobsChecked(Some(deadlock)) => break_deadlock(&self.dispatcher, deadlock)?,
             SinkEvent::JobsChecked(None) | SinkEvent::Swept | SinkEvent::Aborted => {}
