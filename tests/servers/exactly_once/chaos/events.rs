@@ -138,9 +138,13 @@ fn doris_fault(run: &mut Run<'_>, rng: &mut Rng) {
 
 fn sql_fault(run: &mut Run<'_>, rng: &mut Rng) {
     let message = "an error of a future version".to_owned();
-    let knob = match rng.u8(..3) {
+    let knob = match rng.u8(..4) {
         0 => Knob::always(Fault::QueryQueueFull).lasting(a_few_seconds(rng)),
         1 => Knob::always(Fault::StatementFails { message }).lasting(a_few_seconds(rng)),
+        2 => {
+            let (_, table) = run.victims[rng.usize(..run.victims.len())].0.split_once('.').unwrap();
+            Knob::always(Fault::StatementFails { message }).table(table).lasting(a_few_seconds(rng) * 2)
+        }
         _ => Knob::once(Fault::NthStatementFails { skip: rng.u32(..30), message, applied: rng.bool() }),
     };
     run.trace.note(format!("{knob:?}"));
