@@ -57,6 +57,8 @@ fn statement_logged_write_in_the_gap_needs_a_resync() {
     rig.catch_up(&["b"]);
     rig.retry();
     assert_needs_resync(&rig, "a", "a replay would stop at the same change");
+    // A write during the rebuild could be in the history before its row's snapshot.
+    rig.assert_exact_after_wait(&["a"]);
     rig.write(&["a", "b"]);
     rig.assert_exact_after_wait(&["a", "b"]);
 }
