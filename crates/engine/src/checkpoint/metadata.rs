@@ -4,6 +4,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::checkpoint::{Backend, Store, StoreError, encode};
+use crate::offset::AwaitedXa;
 
 /// The key of a metadata value.
 #[derive(Clone, Copy, Debug)]
@@ -52,6 +53,8 @@ pub(crate) enum MetadataKey {
     Unpublished,
     /// The database and label of each load that the last checkpoint has passed without listing it.
     PostponedLoads,
+    /// The [`AwaitedXa`] since the stream began.
+    AwaitedXa,
     /// A pending request to rebuild all targets, stored as a [`RebuildWhen`].
     Rebuild,
 }
@@ -94,6 +97,7 @@ impl MetadataKey {
             | Self::ReplayHead
             | Self::RebuildIsAutomatic
             | Self::Unpublished
+            | Self::AwaitedXa
             | Self::Lineage
             | Self::Exposures => false,
         }
@@ -104,6 +108,7 @@ impl MetadataKey {
             Self::History => "remark/history",
             Self::Resume => "remark/resume",
             Self::Floor => "remark/floor",
+            Self::AwaitedXa => "remark/awaited_xa",
             Self::ReplayHead => "remark/replay_head",
             Self::RebuildIsAutomatic => "remark/rebuild_is_automatic",
             Self::Unpublished => "remark/unpublished",
@@ -138,6 +143,25 @@ impl<B: Backend + ?Sized> Store<B> {
 
     pub(crate) fn set_metadata<T: Serialize>(&mut self, metadata: MetadataKey, value: &T) -> Result<(), StoreError> {
         self.stage(&[encode(metadata.key(), value)?], &[])
+    }
+
+    /// Returns what [`Self::set_awaited_xa`] has stored since the stream began.
+    ///
+    /// # Errors
+    /// [`StoreError`].
+    #[doc(hidden)]
+    pub fn awaited_xa(&self) -> Result<Option<AwaitedXa>, StoreError> {
+        self.metadata(MetadataKey::AwaitedXa)
+    }
+
+    /// Writes immediately, because a load can be visible before the next checkpoint.
+    ///
+    /// # Errors
+    /// [`StoreError`].
+    #[doc(hidden)]
+    pub fn set_awaited_xa(&mut self, era: u32, awaited: &AwaitedXa) -> Result<(), StoreError> {
+        self.own(era)?;
+        self.apply(&[encode(MetadataKey::AwaitedXa.key(), awaited)?], &[])
     }
 
     /// Waits until all staged writes are durable.

@@ -561,7 +561,7 @@ impl<B: Backend + ?Sized> Store<B> {
             let (previous, next, xa) = (stream.clone(), stream.clone(), XaChange::default());
             batch.push(encode(RECORD, &EpochRecord { committed: true, previous, next, xa, ..record })?);
         }
-        self.backend.write(&batch)
+        self.backend.apply(&batch, &[MetadataKey::AwaitedXa.key().to_owned()])
     }
 
     /// Reads a target and its highest checkpointed sequence number.

@@ -19,6 +19,7 @@ use crate::key::Key;
 use crate::key::weight_cache::Question;
 use crate::merge::{ChunkId, Covered, GroupId, KeyRange, Merge, Opening, XaTracker, Xid};
 use crate::metrics::Report;
+use crate::offset::AwaitedXa;
 use crate::offset::history::History;
 use crate::sink::batch::batcher::Batcher;
 use crate::sink::batch::open_load::OpenLoad;
@@ -238,12 +239,13 @@ impl Dispatcher {
     }
 
     /// Records the source's list of prepared XA transactions.
-    pub(crate) fn xa_listed(&mut self, xids: BTreeSet<Xid>, end: Position) {
-        self.cursor.xa.book.listed(xids, end);
-    }
-
-    pub(crate) fn xa_not_listed(&mut self) {
-        self.cursor.xa.book.not_listed();
+    /// Reports the answer to XA RECOVER, or `None` if it was denied. Returns what must be stored before a chunk is opened.
+    pub(crate) fn xa_listed(&mut self, answer: Option<(BTreeSet<Xid>, Position)>) -> Option<AwaitedXa> {
+        match answer {
+            Some((xids, end)) => self.cursor.xa.book.listed(xids, end),
+            None => self.cursor.xa.book.not_listed(),
+        }
+        self.cursor.xa.book.update_awaited(self.merge.judged())
     }
 
     pub(crate) fn recent_xa_decisions(&self) -> Arc<BTreeSet<Xid>> {

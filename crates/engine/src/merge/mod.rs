@@ -39,7 +39,7 @@ pub use full_scan::DeferPolicy;
 pub use ranges::{RangeSet, RangeState, Watermark};
 pub(crate) use stream::Stream;
 use tables::Tables;
-pub use xa::{Decision, RecentXaDecisions, XaCheckpoint, XaCommit, XaPlaces, XaTracker, Xid};
+pub use xa::{AwaitedXa, Decision, RecentXaDecisions, XaCheckpoint, XaCommit, XaPlaces, XaTracker, Xid};
 
 use crate::delivery::{SourceOffset, TargetOffset, TargetState, TxnId};
 

@@ -7,4 +7,4 @@ mod xa;
 
 pub use source::{BinlogOffset, SourceKind, SourceOffset, TxnId};
 pub use target::{PartialTxn, TargetOffset};
-pub use xa::{XaCheckpoint, Xid};
+pub use xa::{AwaitedXa, XaCheckpoint, Xid};

@@ -65,3 +65,14 @@ impl XaCheckpoint {
         self.without_rows.extend(other.without_rows.iter().cloned());
     }
 }
+
+/// Of the transactions that were prepared before the stream began, those that no snapshot has read past. A target can
+/// have outdated rows of any other, even if its table is now waiting to be read again.
+#[doc(hidden)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AwaitedXa {
+    /// The result of the first XA RECOVER.
+    pub(crate) listed: BTreeSet<Xid>,
+    /// The end of the binlog at that time. Unlisted transactions that committed before it were already visible.
+    pub(crate) end: Option<SourceOffset>,
+}

@@ -240,6 +240,37 @@ fn commit_of_an_unknown_xid_stops_the_run_without_the_recover_privilege() {
 }
 
 #[test]
+fn resync_does_not_hide_a_transaction_that_the_first_snapshot_could_not_list() {
+    let Some(server) = server() else { return };
+    tables(server, "xa_late");
+    server.sql(
+        "CREATE USER late IDENTIFIED BY 'late'; GRANT REPLICATION SLAVE, REPLICATION CLIENT, SELECT ON *.* TO late",
+    );
+    let mut rig = Rig::new(server, &["xa_late.t"]);
+    rig.appends = false;
+    rig.source_url = format!("mysql://late:late@127.0.0.1:{}", server.port());
+    prepare(server, "'late'", "DELETE FROM xa_late.t WHERE id = 1");
+    rig.run_well();
+    server.sql("GRANT XA_RECOVER_ADMIN ON *.* TO late");
+    rig.succeeds(&["resync", "xa_late.t"]);
+    let mut engine = rig.spawn();
+    engine.logs("the snapshot waits for XA transactions");
+    decide(server, "COMMIT", "'late'");
+    let output = engine.finish(PATIENCE);
+    assert!(output.exit.code == 3 && output.stderr.contains("XA PREPARE was not seen"), "{output:?}");
+
+    // The advised rebuild starts a new stream, which can wait for the transactions before it.
+    prepare(server, "'later'", "DELETE FROM xa_late.t WHERE id = 2");
+    rig.succeeds(&["resync", "--all", "--rebuild"]);
+    let mut engine = rig.spawn();
+    engine.logs("continuing from the current binlog position");
+    engine.logs("the snapshot waits for XA transactions");
+    decide(server, "COMMIT", "'later'");
+    engine.wait_until("the rebuild", || rig.row_count("up_xa_late", "t") == 8);
+    rig.assert_upsert_equal(&server.endpoint(), "xa_late", &["t"]);
+}
+
+#[test]
 fn restart_needs_the_binlog_of_the_oldest_prepare_and_old_prepares_are_reported() {
     let Some(server) = server() else { return };
     tables(server, "xa5");

@@ -50,6 +50,8 @@ pub(crate) enum Flaw {
     UndecidedAtStart,
     /// XA RECOVER runs only before the binlog end is read, and not again afterwards.
     ListedOnce,
+    /// A restart forgets which older XA transactions the earlier snapshots have waited for.
+    AwaitedIsForgotten,
     /// Chunks of an added table do not wait for XA transactions that are prepared at that time.
     UndecidedAtAdding,
     /// A restart resumes at the checkpoint without rereading prepared XA transactions.

@@ -18,7 +18,7 @@
 //!
 //! A violation prints its seed; `MODEL_SEED=n [MODEL_MUTANT=name] cargo test --test offline
 //! model::replay -- --nocapture` prints its trace. `MILLSTREAM_LONG=1` runs a million histories. `MODEL_MEASURE=n`
-//! counts the violations of each broken rule in n histories.
+//! counts the violations of each broken rule in n histories. `MODEL_FIRST_SEED=n` continues an interrupted long run.
 
 #![allow(
     clippy::cast_possible_truncation,
@@ -106,6 +106,7 @@ fn mutated(tune: fn(&mut Config)) -> impl Fn(&mut Config) + Sync {
 }
 
 fn assert_none(seeds: Range<u64>, tune: impl Fn(&mut Config) + Sync) {
+    let seeds = number("MODEL_FIRST_SEED").map_or(seeds.start, |first| first.clamp(seeds.start, seeds.end))..seeds.end;
     let histories = seeds.end - seeds.start;
     if let Some((seed, violation)) = violations(seeds, &tune, 1).first() {
         let told = World::new(*seed, &tune, true).run().unwrap_err();
@@ -135,6 +136,14 @@ fn xa_commits_from_other_sessions_are_exact() {
             c.server.xa = 50;
         });
     }
+}
+
+#[test(full)]
+fn resync_does_not_hide_an_xa_transaction_that_a_snapshot_has_missed() {
+    // In these two histories, the PREPARE is logged but not listed yet at the first start.
+    assert_none(799_399..799_400, |_| {});
+    assert_none(14_665..14_666, mutants::restless);
+    assert_none(1..1 + run_length(500, 20_000), mutated(mutants::changing_xa_privilege));
 }
 
 #[test(full)]

@@ -103,6 +103,13 @@ pub(crate) fn restless(c: &mut Config) {
     (c.server.txns, c.speed[0]) = (15, 2);
 }
 
+/// Transactions stay prepared across resyncs, and only some runs can list them.
+pub(crate) fn changing_xa_privilege(c: &mut Config) {
+    restless(c);
+    (c.server.xa, c.server.xa_decides, c.warm_up, c.forgets) = (50, 1, 60, 0);
+    (c.xa_listed, c.xa_listed_in_even_eras) = (false, true);
+}
+
 /// Old copies of the state are used.
 pub(crate) fn copied(c: &mut Config) {
     calm(c);
@@ -543,6 +550,10 @@ pub(crate) const MUTANTS: &[Mutant] = &[
         prepared(c);
         c.warm_up = 60;
         flaw(c, Flaw::ListedOnce)
+    }),
+    mutant("xa_awaited_is_forgotten", 20_000, |c| {
+        changing_xa_privilege(c);
+        flaw(c, Flaw::AwaitedIsForgotten)
     }),
     mutant("whole_without_lock", 2_000, |c| {
         calm(c);

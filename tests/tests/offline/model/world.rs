@@ -46,6 +46,8 @@ pub(crate) struct Config {
     pub at_once: bool,
     /// Whether the engine may run XA RECOVER.
     pub xa_listed: bool,
+    /// Without `xa_listed`: the privilege is granted and revoked between starts.
+    pub xa_listed_in_even_eras: bool,
     /// Steps of the server before the engine starts.
     pub warm_up: usize,
     pub workers: usize,
@@ -127,6 +129,7 @@ impl Config {
             copies: 0,
             at_once: rng.percent(15),
             xa_listed: rng.percent(90),
+            xa_listed_in_even_eras: false,
             warm_up: [0, 20, 60][rng.below(3)],
             workers: 1 + rng.below(3),
             chunk_rows: 1 + rng.below(4),

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use millstream_binlog::Position;
+use millstream_engine::checkpoint::StoreError;
 use millstream_engine::delivery::{SourceOffset, TxnId};
 use millstream_engine::merge::{RecentXaDecisions, XaCheckpoint, XaPlaces, XaTracker, Xid};
 
@@ -28,8 +29,9 @@ impl Xa {
         let lacks = !world.cfg.server.fence.covers_xa() && world.cfg.flaw != Flaw::DecidedIsVisible;
         let listed = if world.cfg.flaw == Flaw::DecidedBeforeStart { BTreeSet::new() } else { world.server.prepared() };
         let recent = RecentXaDecisions::new(lacks, &listed, &place);
+        let awaited = world.store.awaited_xa().unwrap().filter(|_| world.cfg.flaw != Flaw::AwaitedIsForgotten);
         Self {
-            book: XaTracker::new(place.clone(), end, lists),
+            book: XaTracker::new(place.clone(), end, lists).with_awaited(awaited),
             places: XaPlaces::new(begin, place),
             recent,
             kept: BTreeMap::new(),
@@ -64,21 +66,21 @@ impl World {
     /// Runs one step of listing the prepared transactions: XA RECOVER, then reading the binlog end.
     pub(crate) fn list_step(&mut self) -> Result<(), String> {
         self.with_run(|world, run| {
-            run.list(world);
+            run.list(world).map_err(|e| e.to_string())?;
             Ok(Alive::Yes)
         })
     }
 }
 
 impl Run {
-    fn list(&mut self, world: &mut World) {
+    fn list(&mut self, world: &mut World) -> Result<(), StoreError> {
         if self.server != world.server.number {
-            return;
+            return Ok(());
         }
         if let Some((mut xids, end)) = self.xa.recovered.take() {
             let Some(end) = end else {
                 self.xa.recovered = Some((xids, Some(world.server.end())));
-                return;
+                return Ok(());
             };
             if world.cfg.flaw != Flaw::ListedOnce {
                 xids.extend(world.server.prepared());
@@ -86,11 +88,15 @@ impl Run {
             say!(world, "engine: XA RECOVER listed {xids:?}, the log ended at {end}");
             self.xa.book.listed(xids, end);
         } else if self.xa.book.wants_list() && self.groups.iter().any(|g| self.merge.may_open(g.table)) {
-            if world.cfg.xa_listed {
+            if world.cfg.xa_listed || world.cfg.xa_listed_in_even_eras && self.era.is_multiple_of(2) {
                 self.xa.recovered = Some((world.server.prepared(), None));
-            } else {
-                self.xa.book.not_listed();
+                return Ok(());
             }
+            self.xa.book.not_listed();
+        } else {
+            return Ok(());
         }
+        let awaited = self.xa.book.update_awaited(self.merge.judged());
+        awaited.map_or(Ok(()), |awaited| world.store.set_awaited_xa(self.era, &awaited))
     }
 }

@@ -17,7 +17,8 @@
 //! - Call [`XaTracker::passed`] after every transaction, rotate event and heartbeat.
 //! - Between transactions, once the stream has passed the merge's `start_fence` position and while
 //!   [`XaTracker::wants_list`] is true: read `XA RECOVER`, the end of the binlog, and `XA RECOVER` again. Pass all
-//!   results to [`XaTracker::listed`].
+//!   results to [`XaTracker::listed`]. Store the result of `XaTracker::update_awaited` before any chunk is opened, and
+//!   pass it to `XaTracker::with_awaited` at the next start.
 //! - Open a chunk only if [`XaTracker::may_open`] allows it.
 //! - **A table that is added later**: call [`XaTracker::fence`] at the moment from which its rows are kept.
 //! - **A checkpoint** stores the result of [`XaPlaces::close`]: [`XaTracker::place`] for its start position and for its
@@ -36,7 +37,7 @@ pub use places::XaPlaces;
 
 use crate::delivery::{SourceOffset, TxnId};
 use crate::merge::GroupId;
-pub use crate::offset::{XaCheckpoint, Xid};
+pub use crate::offset::{AwaitedXa, XaCheckpoint, Xid};
 
 /// What is known about an XA transaction that is being committed or rolled back.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -103,6 +104,8 @@ pub struct XaTracker {
     /// Until the stream passes this position, it is rereading transactions that were already processed.
     rereads: Option<(XaCheckpoint, Position)>,
     list: List,
+    /// `None` if the snapshots so far have waited for every older transaction.
+    awaited: Option<AwaitedXa>,
     /// For each table that was added without `Done` ranges, the transactions that were prepared at that time. Its
     /// snapshot waits for them, because their changes to it were not buffered.
     fences: BTreeMap<GroupId, BTreeSet<Xid>>,
@@ -114,10 +117,31 @@ impl XaTracker {
     #[must_use]
     pub fn new(place: XaCheckpoint, log_end: Position, lists: bool) -> Self {
         let list = if lists { List::Wanted } else { List::None };
-        let mut book = Self { undecided: BTreeMap::new(), rereads: None, list, fences: BTreeMap::new() };
+        let mut book = Self { undecided: BTreeMap::new(), rereads: None, list, awaited: None, fences: BTreeMap::new() };
         book.reset(&place);
         book.rereads = place.read_from.is_some().then_some((place, log_end));
         book
+    }
+
+    /// Restores what the snapshots of earlier runs have waited for.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_awaited(self, awaited: Option<AwaitedXa>) -> Self {
+        Self { awaited, ..self }
+    }
+
+    /// Accounts for the last answer to XA RECOVER. Returns the value to store, if it has changed.
+    #[doc(hidden)]
+    pub fn update_awaited(&mut self, judged: &SourceOffset) -> Option<AwaitedXa> {
+        let awaited = match (&self.list, &self.awaited, judged) {
+            (List::None, ..) => AwaitedXa::default(),
+            // A PREPARE is listed before it is in `gtid_executed`, but only after it is in the binlog.
+            (List::Read { listed, end, .. }, None, SourceOffset::Position(_)) => {
+                AwaitedXa { listed: listed.clone(), end: Some(end.clone().into()) }
+            }
+            _ => return None,
+        };
+        (self.awaited.replace(awaited.clone()).as_ref() != Some(&awaited)).then_some(awaited)
     }
 
     fn reset(&mut self, place: &XaCheckpoint) {
@@ -216,7 +240,12 @@ impl XaTracker {
             // list and that committed at or before `end` was already visible, so the chunks see it.
             List::Read { listed, end, waits } => waits.contains_key(xid) || position <= end && !listed.contains(xid),
         };
-        started.into_iter().find(|table| !(seen && self.fences.contains_key(table)))
+        // Reading a table again does not remove the rows of an earlier snapshot that the transaction deletes.
+        let was_awaited = self.awaited.as_ref().is_none_or(|AwaitedXa { listed, end }| {
+            listed.contains(xid)
+                || end.as_ref().and_then(SourceOffset::place).is_some_and(|end| *position <= end.position)
+        });
+        started.into_iter().find(|table| !(seen && was_awaited && self.fences.contains_key(table)))
     }
 
     /// Registers a table that has no Done ranges and whose XA rows are kept from now on. No chunk of it is opened until

@@ -124,31 +124,33 @@ impl Driver<'_> {
     }
 
     pub(crate) fn xa_listed(&mut self, answer: Answer) -> Result<(), RunError> {
-        match answer {
-            Answer::Listed(xids, end) => {
-                let prepared = xids.len();
-                self.dispatcher.xa_listed(xids, end);
-                if self.dispatcher.xa_tracker().wants_list() && !self.xa.told {
-                    self.xa.told = true;
-                    tracing::warn!(
-                        prepared,
-                        "the snapshot waits for XA transactions that were prepared before this pipeline started. List \
-                         them with XA RECOVER, then commit them or roll them back"
-                    );
-                }
-            }
+        let answer = match answer {
+            Answer::Listed(xids, end) => Some((xids, end)),
             Answer::Refused(e) => {
                 // Preflight has already warned about this.
                 tracing::debug!(reason = %e, "prepared XA transactions cannot be listed");
-                self.dispatcher.xa_not_listed();
+                None
             }
             Answer::Failed(failure @ Failure::OtherServer(_)) => return Err(RunError::away(failure.to_string())),
             Answer::Failed(failure) if failure.is_transient() => {
                 tracing::warn!(reason = %failure, "cannot list prepared XA transactions; retrying");
+                return Ok(());
             }
             Answer::Failed(failure) => {
                 return Err(StopReason::PreparedXa.stopped(format!("cannot list prepared XA transactions: {failure}")));
             }
+        };
+        let prepared = answer.as_ref().map_or(0, |(xids, _)| xids.len());
+        if let Some(awaited) = self.dispatcher.xa_listed(answer) {
+            self.store.set_awaited_xa(self.era, &awaited)?;
+        }
+        if self.dispatcher.xa_tracker().wants_list() && !self.xa.told {
+            self.xa.told = true;
+            tracing::warn!(
+                prepared,
+                "the snapshot waits for XA transactions that were prepared before this pipeline started. List \
+                 them with XA RECOVER, then commit them or roll them back"
+            );
         }
         Ok(())
     }

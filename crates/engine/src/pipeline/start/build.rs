@@ -30,7 +30,7 @@ use crate::error::{RESYNC_HINT, RunError};
 use crate::failpoint::Hooks;
 use crate::key::Collations;
 use crate::key::weight_cache::Weights;
-use crate::merge::{Merge, RecentXaDecisions, XaTracker};
+use crate::merge::{AwaitedXa, Merge, RecentXaDecisions, XaTracker};
 use crate::metrics::Report;
 use crate::mutants::Rules;
 use crate::pipeline::RunOptions;
@@ -84,7 +84,7 @@ pub(crate) async fn build<'r>(
     let failover_after = carried.hosts.are_several().then_some(FAILOVER_AFTER);
     let limits = Limits { failover_after, ..limits(config, session.workers) };
     let (dialect, rules, hooks) = (fencing.dialect, options.rules(), &options.hooks);
-    let stream = Stream { offset, era, dialect, rules, limits: &limits };
+    let stream = Stream { offset, awaited_xa: store.awaited_xa()?, era, dialect, rules, limits: &limits };
     let mut dispatcher = Box::pin(stream.dispatcher(&mut known, topology, session, &mut carried.total)).await?;
 
     dispatcher.remember(&pending.migrations);
@@ -163,6 +163,7 @@ struct Stream<'l> {
     dialect: ChunkReadMode,
     rules: Rules,
     limits: &'l Limits,
+    awaited_xa: Option<AwaitedXa>,
 }
 
 impl Stream<'_> {
@@ -174,7 +175,8 @@ impl Stream<'_> {
         session: &RunContext,
         report: &mut Report,
     ) -> Result<Dispatcher, RunError> {
-        let Self { offset: Offset { begin, source, xa: xa_place, history }, era, dialect, rules, limits } = self;
+        let Self { offset: Offset { begin, source, xa: xa_place, history }, awaited_xa, era, dialect, rules, limits } =
+            self;
         let listed = if dialect.covers_xa() { BTreeSet::new() } else { prepared_xa(control).await.map_err(unread)? };
         let start_fence = if listed.is_empty() {
             source.fence()
@@ -203,7 +205,8 @@ impl Stream<'_> {
             StopReason::StateDirectory.stopped(format!("{} cannot be read: {e}", config.state_dir.display()))
         })?;
         let (stream, history) = (TargetOffset::boundary(begin.clone()), HistoryTracker::new(history, &begin));
-        let tracker = XaTracker::new(xa_place.clone(), fence.clone(), logs_prepare(control.version()));
+        let tracker =
+            XaTracker::new(xa_place.clone(), fence.clone(), logs_prepare(control.version())).with_awaited(awaited_xa);
         let decided = RecentXaDecisions::new(!dialect.covers_xa(), &listed, &xa_place);
         let xa = Xa::new(tracker, buffer, begin, xa_place, decided);
         let (case, weights) = (facts.case, Weights::new(limits.weights));

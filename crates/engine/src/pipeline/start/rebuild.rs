@@ -43,6 +43,7 @@ pub(super) async fn rebuild_all(
         layout.executor.apply(TableEvent::ChangesLost { table, gap: gap.clone(), gone, emptied, is_automatic })?;
     }
     layout.executor.persist(store)?;
+    store.clear_metadata(MetadataKey::AwaitedXa)?;
     store.relocate(
         era,
         &Relocation {
