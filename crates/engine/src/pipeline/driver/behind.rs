@@ -44,6 +44,7 @@ impl CommitState {
 
     /// Logs a table's rejected loads at once and then at growing intervals, and records the reason for `status`.
     fn report_stuck(&mut self, dispatcher: &Dispatcher, stuck: &[Stuck], now: Instant) {
+        self.reported_late.retain(|no| self.refused.contains_key(no));
         let target = |stuck: &Stuck| dispatcher.target_of(stuck.load);
         let is_new = |stuck: &Stuck| target(stuck).is_some_and(|t| !self.refused.contains_key(&t.no));
         for stuck in stuck.iter().take(NAMED).filter(|s| s.told.is_some() || is_new(s)) {
@@ -162,10 +163,12 @@ impl Driver<'_> {
         let Some(index) = self.dispatcher.find_target(no) else { return Ok(()) };
         if let Some(target) = self.dispatcher.put_off(no).and_then(|index| self.dispatcher.target(index)) {
             self.commits.awaits_commits = false;
-            tracing::info!(
-                table = target.name(),
-                "closing the epoch without this table; its rows are delayed until Doris accepts them"
-            );
+            if self.commits.reported_late.insert(no) {
+                tracing::info!(
+                    table = target.name(),
+                    "closing the epoch without this table; its rows are delayed until Doris accepts them"
+                );
+            }
         }
         let Some(target) = self.dispatcher.target_mut(index).filter(|target| target.staging.is_none()) else {
             return Ok(());

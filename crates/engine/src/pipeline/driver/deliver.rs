@@ -45,6 +45,8 @@ pub(super) struct CommitState {
     pub(super) stuck: BTreeMap<TargetNo, Option<String>>,
     /// Targets that were stuck, and have had no commit since.
     pub(super) refused: BTreeMap<TargetNo, Retrying>,
+    /// Those of them for which the log has said that epochs close without them.
+    pub(super) reported_late: BTreeSet<TargetNo>,
 
     /// The epoch's rows in the atomic database's staging tables. Set from the checkpoint write until the transaction
     /// that makes them visible begins.
@@ -72,6 +74,7 @@ impl CommitState {
             recording: None,
             stuck: BTreeMap::new(),
             refused: BTreeMap::new(),
+            reported_late: BTreeSet::new(),
 
             group: None,
             uploading_bytes: 0,
