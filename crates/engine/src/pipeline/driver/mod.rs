@@ -681,7 +681,16 @@ impl Driver<'_> {
                 let seconds = self.chunks.snapshot_began.take().map_or(0.0, |at| now.duration_since(at).as_secs_f64());
                 self.dispatcher.report_mut().snapshot_seconds += seconds;
                 let seconds = (seconds * 10.0).round() / 10.0;
-                tracing::info!(rows = self.dispatcher.report().snapshot_rows, seconds, "every table is live");
+                let rows = self.dispatcher.report().snapshot_rows;
+                match self.dispatcher.topology().quarantined().len() {
+                    0 => tracing::info!(rows, seconds, "every table is live"),
+                    quarantined => tracing::info!(
+                        rows,
+                        seconds,
+                        quarantined,
+                        "every table is live, except for quarantined targets"
+                    ),
+                }
             }
             self.at(Point::AfterEntry).await?;
         }
