@@ -51,7 +51,8 @@ pub(crate) fn rejects_query(e: &Error) -> bool {
 /// The fix for a denied login or a missing privilege, to append to a message. Empty for other errors.
 pub(crate) fn way_on(e: &Error) -> String {
     if e.is_auth() {
-        return "; check the user and the password in source.url".to_owned();
+        return "; check the user and the password in source.url, source.password_file or source.password_command"
+            .to_owned();
     }
     let Some(refusal) = e.server_error().filter(|_| e.is_access_denied()) else { return String::new() };
     granting(refusal.code, &refusal.message)
