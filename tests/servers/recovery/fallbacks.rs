@@ -28,6 +28,7 @@ fn alter_that_a_sibling_target_has_applied_needs_a_resync() {
     rig.source_sql("ALTER TABLE a ADD w INT");
     rig.write(&["a", "b"]);
     rig.assert_exact_after_wait(&["b"]);
+    rig.logs("can no longer resume from the binlog");
     assert_needs_resync(&rig, "a", "changed for its other targets");
     rig.assert_exact_after_wait(&["a"]);
 }

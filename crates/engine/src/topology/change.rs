@@ -109,8 +109,22 @@ impl Topology {
     }
 
     pub(super) fn changed_in_place(&mut self, schema: Arc<TableSchema>, notes: TableNotes) -> Result<(), RunError> {
-        self.source_mut(&QualifiedName::of(&schema))?.notes = notes;
+        let name = QualifiedName::of(&schema);
+        self.report_missed_change(&name)?;
+        self.source_mut(&name)?.notes = notes;
         self.set_schema(schema, None)
+    }
+
+    /// Warns of the quarantined targets that could resume until this schema change.
+    fn report_missed_change(&self, name: &QualifiedName) -> Result<(), RunError> {
+        for (_, target) in self.targets_of(self.source(name)?).filter(|(no, _)| self.resumable(*no).is_some()) {
+            tracing::warn!(
+                table = %target.name,
+                "this quarantined target misses a schema change, and can no longer resume from the binlog. \
+                 `millstream status` shows how to recover it"
+            );
+        }
+        Ok(())
     }
 
     /// One write stores the new schema, each target's position after the statement, and the steps that are left to do.
@@ -132,6 +146,7 @@ impl Topology {
         for (feed, plan) in of_feeds {
             plans.extend(self.plan_feed(feed, plan, context)?.map(|plan| (feed, Ok(plan))));
         }
+        self.report_missed_change(&name)?;
         let source = self.source_mut(&name)?;
         notes.frozen_columns = core::mem::take(&mut source.notes.frozen_columns);
         notes.retries = core::mem::take(&mut source.notes.retries);
