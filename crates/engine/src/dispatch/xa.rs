@@ -437,9 +437,9 @@ impl Dispatcher {
                 let of = self.tables.iter().map(|(_, table)| table).find(|t| t.groups.iter().any(|g| g.id == table));
                 let name = of.map_or_else(String::new, |t| format!("{}.{}", t.schema.database, t.schema.table));
                 return Err(self.stop_for(StopReason::PreparedXa, format_args!(
-                    "XA COMMIT {xid}: its XA PREPARE was not seen, so changes to {name} may be missing. To recover, \
-                     {REBUILD_HINT}. To let millstream find prepared transactions at startup: GRANT XA_RECOVER_ADMIN \
-                     ON *.* TO the user of source.url"
+                    "XA COMMIT {xid}: its XA PREPARE was not seen, so changes to {name} or any other captured table \
+                     may be missing. To recover, {REBUILD_HINT}. If the user lacks the privilege to find prepared \
+                     transactions at startup: GRANT XA_RECOVER_ADMIN ON *.* TO the user of source.url"
                 )));
             }
         }

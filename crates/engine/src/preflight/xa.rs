@@ -16,7 +16,7 @@ pub(crate) async fn warnings(connection: &mut Connection, account: &Account) -> 
             .first()
             .map(|first| {
                 format!(
-                    "the source has prepared XA transactions ({} in total, such as {first}): no snapshot starts \
+                    "the source has prepared XA transactions ({} in total, such as {first}): a snapshot may wait \
                      until they are committed or rolled back",
                     list.len()
                 )
