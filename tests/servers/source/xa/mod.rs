@@ -265,6 +265,9 @@ fn resync_does_not_hide_a_transaction_that_the_first_snapshot_could_not_list() {
     let mut engine = rig.spawn();
     engine.logs("continuing from the current binlog position");
     engine.logs("the snapshot waits for XA transactions");
+    engine.wait_until("the cause in status", || {
+        rig.control(&["status"]).stdout.contains("snapshots wait until the prepared XA transaction X'6c61746572'")
+    });
     decide(server, "COMMIT", "'later'");
     engine.wait_until("the rebuild", || rig.row_count("up_xa_late", "t") == 8);
     rig.assert_upsert_equal(&server.endpoint(), "xa_late", &["t"]);

@@ -276,6 +276,12 @@ impl XaTracker {
         listed && undecided.is_empty()
     }
 
+    /// A listed transaction whose XA PREPARE the stream has not seen, and for which snapshots therefore wait.
+    pub(crate) fn blocking(&self) -> Option<&Xid> {
+        let List::Read { waits, .. } = &self.list else { return None };
+        waits.iter().find(|(_, end)| end.is_none() && !self.fences.is_empty()).map(|(xid, _)| xid)
+    }
+
     /// Whether a table is waiting for a result of XA RECOVER.
     #[must_use]
     pub fn wants_list(&self) -> bool {

@@ -371,6 +371,11 @@ impl Driver<'_> {
         tables.warnings.extend(self.stream.missing_privilege.map(|(privilege, object)| {
             format!("the lag omits the source's own delay; GRANT {privilege} ON {object} to the user in source.url")
         }));
+        tables.warnings.extend(
+            self.dispatcher.xa_tracker().blocking().map(|xid| {
+                format!("snapshots wait until the prepared XA transaction {xid} is committed or rolled back")
+            }),
+        );
         tables.throttled = self.throttle.reason();
         board.set_tables(tables);
         Ok(())
