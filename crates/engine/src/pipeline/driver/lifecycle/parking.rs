@@ -139,7 +139,15 @@ impl Lifecycle<'_> {
                 Parking { xa: milestone.xa, as_of, ..stored.clone() }
             });
             if parking.is_none() {
-                tracing::info!(table = %name, "table has caught up");
+                let topology = self.dispatcher.topology();
+                if topology
+                    .source(&name)
+                    .is_ok_and(|source| topology.targets_of(source).any(|(_, it)| it.is_quarantined()))
+                {
+                    tracing::info!(table = %name, "table has caught up, except for its quarantined targets");
+                } else {
+                    tracing::info!(table = %name, "table has caught up");
+                }
             }
             records.push((name, parking));
         }
