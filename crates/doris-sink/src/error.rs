@@ -196,7 +196,7 @@ impl fmt::Display for SinkError {
             Kind::Transport { what, .. } => write!(f, "{what} failed"),
             Kind::Refused { what, cause, text } => write!(f, "{what} failed: {text}; {cause}"),
             Kind::RowCount { what, text } => write!(f, "{what} did not load every row: {text}"),
-            Kind::GaveUp { what, text } => write!(f, "{what} did not succeed: {text}"),
+            Kind::GaveUp { what, text } => write!(f, "{what} has not completed: {text}"),
             Kind::LabelWornOut { what, text } => {
                 write!(f, "{what} was aborted too many times with the same label: {text}")
             }
