@@ -154,6 +154,12 @@ impl FileBackend {
         let broken = |reason: String| StoreError::Corrupt { key: path.display().to_string(), reason };
         match db.check_integrity() {
             Ok(_) => Ok(Self { path, db, upgrade: None, detects_removal: false }),
+            // The check also writes. A full or failing disk is no reason to give the state up.
+            Err(DatabaseError::Storage(redb::StorageError::Io(e)))
+                if !matches!(e.kind(), std::io::ErrorKind::InvalidData | std::io::ErrorKind::UnexpectedEof) =>
+            {
+                Err(StoreError::Io { path: path.display().to_string(), action: "opened", source: e.into() })
+            }
             Err(e) => Err(broken(e.to_string())),
         }
     }

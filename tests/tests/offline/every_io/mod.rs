@@ -155,6 +155,9 @@ async fn lives(cuts: &[(u64, Fault)], rng: &mut Rng) -> Result<Outcome, String> 
         match ended {
             _ if killed => outcome.ends.push(None),
             Some(Ok(Ok(_))) => break,
+            Some(Ok(Err(error))) if error.contains("is damaged") => {
+                return Err(format!("an intact state is rejected: {error}"));
+            }
             Some(Ok(Err(error))) => outcome.ends.push(Some(error)),
             Some(Err(_)) => return Err(format!("life {life} does not end; before: {:?}", outcome.ends)),
             None => outcome.ends.push(None),
