@@ -238,7 +238,6 @@ impl Dispatcher {
         &self.cursor.xa.book
     }
 
-    /// Records the source's list of prepared XA transactions.
     /// Reports the answer to XA RECOVER, or `None` if it was denied. Returns what must be stored before a chunk is opened.
     pub(crate) fn xa_listed(&mut self, answer: Option<(BTreeSet<Xid>, Position)>) -> Option<AwaitedXa> {
         match answer {
