@@ -255,6 +255,9 @@ fn resync_does_not_hide_a_transaction_that_the_first_snapshot_could_not_list() {
     rig.succeeds(&["resync", "xa_late.t"]);
     let mut engine = rig.spawn();
     engine.logs("the snapshot waits for XA transactions");
+    let warning = "an earlier snapshot did not wait for the prepared XA transaction";
+    engine.logs(warning);
+    engine.wait_until("the warning in status", || rig.control(&["status"]).stdout.contains(warning));
     decide(server, "COMMIT", "'late'");
     let output = engine.finish(PATIENCE);
     assert!(output.exit.code == 3 && output.stderr.contains("XA PREPARE was not seen"), "{output:?}");
@@ -268,6 +271,7 @@ fn resync_does_not_hide_a_transaction_that_the_first_snapshot_could_not_list() {
     engine.wait_until("the cause in status", || {
         rig.control(&["status"]).stdout.contains("snapshots wait until the prepared XA transaction X'6c61746572'")
     });
+    assert!(!rig.control(&["status"]).stdout.contains(warning));
     decide(server, "COMMIT", "'later'");
     engine.wait_until("the rebuild", || rig.row_count("up_xa_late", "t") == 8);
     rig.assert_upsert_equal(&server.endpoint(), "xa_late", &["t"]);

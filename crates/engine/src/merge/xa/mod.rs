@@ -282,6 +282,13 @@ impl XaTracker {
         waits.iter().find(|(_, end)| end.is_none() && !self.fences.is_empty()).map(|(xid, _)| xid)
     }
 
+    /// The prepared transactions that snapshots wait for, but that an earlier snapshot did not wait for.
+    pub(crate) fn missed(&self) -> impl Iterator<Item = &Xid> {
+        let waits = if let List::Read { waits, .. } = &self.list { Some(waits) } else { None };
+        let prepared = waits.into_iter().flatten().filter(|(_, end)| end.is_none()).map(|(xid, _)| xid);
+        prepared.filter(|xid| self.awaited.as_ref().is_some_and(|awaited| !awaited.listed.contains(*xid)))
+    }
+
     /// Whether a table is waiting for a result of XA RECOVER.
     #[must_use]
     pub fn wants_list(&self) -> bool {

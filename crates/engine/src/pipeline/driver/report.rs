@@ -376,6 +376,7 @@ impl Driver<'_> {
                 format!("snapshots wait until the prepared XA transaction {xid} is committed or rolled back")
             }),
         );
+        tables.warnings.extend(self.dispatcher.xa_tracker().missed().map(super::xa::missed_warning));
         tables.throttled = self.throttle.reason();
         board.set_tables(tables);
         Ok(())

@@ -69,6 +69,14 @@ impl XaTimers {
     }
 }
 
+/// The warning about a prepared transaction whose rows neither the stream nor an earlier snapshot has read.
+pub(super) fn missed_warning(xid: impl core::fmt::Display) -> String {
+    format!(
+        "an earlier snapshot did not wait for the prepared XA transaction {xid}. Its commit can stop the run with E0106, \
+         and all tables must then be rebuilt. Its rollback has no such effect"
+    )
+}
+
 impl Driver<'_> {
     /// Between transactions: releases chunks once the binlog has every commit that they may have seen. Once the stream
     /// has passed the high watermark, it has read the XA PREPARE of each such transaction, so the affected tables are
@@ -151,6 +159,7 @@ impl Driver<'_> {
                 "the snapshot waits for XA transactions that were prepared before this pipeline started. List \
                  them with XA RECOVER, then commit them or roll them back"
             );
+            self.dispatcher.xa_tracker().missed().for_each(|xid| tracing::warn!("{}", missed_warning(xid)));
         }
         Ok(())
     }
