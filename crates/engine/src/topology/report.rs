@@ -93,7 +93,7 @@ impl Topology {
         );
         let Some((due, attempts)) = self.next_retry(no) else { return manual };
         format!(
-            "millstream rebuilds this target automatically at {} (attempt {}). To recover sooner: {manual}",
+            "millstream rebuilds this target automatically at or after {} (attempt {}). To recover sooner: {manual}",
             utc(due),
             attempts.saturating_add(1)
         )
@@ -119,7 +119,7 @@ impl Topology {
         }
         let automatic = self.next_retry(no).map(|(due, attempts)| {
             format!(
-                " millstream also does this automatically at {} (attempt {}).",
+                " millstream also does this automatically at or after {} (attempt {}).",
                 utc(due),
                 attempts.saturating_add(1)
             )

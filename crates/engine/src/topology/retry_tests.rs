@@ -39,7 +39,11 @@ impl Bench {
 fn the_interval_doubles_up_to_a_day_and_a_history_is_left_alone() {
     for (state, history_is_out) in [("quarantined", false), ("all quarantined", true)] {
         let mut bench = Bench::in_state(state);
-        assert!(bench.topology.quarantined()[0].way_out.contains("automatically at 1970-01-01T00:01:00Z (attempt 1)"));
+        assert!(
+            bench.topology.quarantined()[0]
+                .way_out
+                .contains("automatically at or after 1970-01-01T00:01:00Z (attempt 1)")
+        );
         for attempt in 0..14 {
             assert_eq!(bench.retry(), (60 << attempt).min(86_400));
             let history = bench.topology.destination(HISTORY).unwrap();
