@@ -141,7 +141,9 @@ impl DetachedTable {
     /// Returns the `TableNotes` to use when the table is captured again.
     pub(crate) fn next_notes(&self) -> TableNotes {
         // For an altered table, `statement` may include advice to the user that is obsolete by now.
-        let cause = if self.altered {
+        let cause = if self.statement == "resync" {
+            "a resync or retry".to_owned()
+        } else if self.altered {
             "its schema was reloaded".to_owned()
         } else {
             format!("schema change {:?}", self.statement)
