@@ -147,6 +147,11 @@ fn resync_does_not_hide_an_xa_transaction_that_a_snapshot_has_missed() {
 }
 
 #[test(full)]
+fn output_is_exact_with_eight_workers() {
+    assert_none(1..1 + run_length(300, 30_000), |c| c.workers = 8);
+}
+
+#[test(full)]
 fn underestimated_low_watermark_is_safe() {
     let histories = run_length(2_000, 100_000);
     assert_none(1..1 + histories, |c| {

@@ -90,7 +90,10 @@ impl World {
 
 /// Returns the notable situations that occurred.
 fn run(seed: u64, flaw: Option<Flaw>, spill_dir: &Path) -> Result<BTreeSet<&'static str>, String> {
-    let mut world = World::new(seed, flaw, spill_dir);
+    run_world(seed, World::new(seed, flaw, spill_dir))
+}
+
+fn run_world(seed: u64, mut world: World) -> Result<BTreeSet<&'static str>, String> {
     let result = world
         .restart()
         .and_then(|()| (0..STEPS).try_for_each(|_| world.act(seed % 4 == 3)))
@@ -125,6 +128,24 @@ fn every_history_gets_each_change_once_and_every_table_rejoins() {
         "resumed",
     ] {
         assert!(seen.contains(situation), "{situation}");
+    }
+}
+
+#[test]
+#[ignore = "in the full set: cargo full"]
+fn histories_are_exact_with_any_number_of_threads() {
+    let seeds = if std::env::var_os("MILLSTREAM_LONG").is_some() { 50 * SEEDS } else { SEEDS };
+    let dir = tempfile::tempdir().unwrap();
+    for threads in [1, 2, 8] {
+        let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(threads.min(4)).build().unwrap();
+        let _inside = runtime.enter();
+        let seen = BTreeSet::from_iter((0..seeds).flat_map(|seed| {
+            let mut world = World::new(seed, None, dir.path());
+            world.threads = Some(threads);
+            run_world(seed, world).unwrap_or_else(|e| panic!("{e}, with {threads} threads"))
+        }));
+        // With fewer threads, the main loop may take every job itself.
+        assert!(threads < 8 || seen.contains("encoded by helpers"));
     }
 }
 

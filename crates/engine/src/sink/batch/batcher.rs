@@ -546,6 +546,12 @@ impl Batcher {
         self.snapshot_jobs.use_threads(threads);
     }
 
+    /// See [`Encoding::submit_each_event`].
+    #[cfg(test)]
+    pub(crate) const fn submit_each_event(&mut self) {
+        self.encoding.submit_each_event();
+    }
+
     fn join_encoders(&mut self) -> Result<(), RunError> {
         if self.encoding.is_busy() {
             let written = self.encoding.finish();

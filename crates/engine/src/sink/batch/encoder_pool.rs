@@ -101,6 +101,8 @@ pub(crate) struct Encoding {
     /// Recently created row layouts, kept so that tables with identical layouts can share one.
     recent: VecDeque<Arc<RowLayout>>,
     targets: Vec<Option<LastJob>>,
+    /// [`JOB_BYTES`], except in tests.
+    smallest_job: usize,
     /// The size limit in bytes for a job with many targets. `pending` is the size of the submitted jobs that are not
     /// collected yet.
     largest_job: usize,
@@ -121,6 +123,7 @@ impl Encoding {
             layouts: Vec::new(),
             recent: VecDeque::new(),
             targets: Vec::new(),
+            smallest_job: JOB_BYTES,
             largest_job: JOB_BYTES,
             pending: 0,
             beside: 0,
@@ -135,6 +138,12 @@ impl Encoding {
     /// Lets a job with many targets grow to `bytes`.
     pub(crate) fn set_largest_job(&mut self, bytes: usize) {
         self.largest_job = bytes.clamp(JOB_BYTES, 6 << 20);
+    }
+
+    /// Makes each event a job, so that a few rows reach the helpers.
+    #[cfg(test)]
+    pub(crate) const fn submit_each_event(&mut self) {
+        (self.smallest_job, self.largest_job) = (0, 0);
     }
 
     /// Reads an event with full row images, and returns the number of changes. Call [`push`](Self::push) next. For a system-versioned
@@ -182,12 +191,12 @@ impl Encoding {
             }
             self.filling.assign(&task, *place);
         });
-        if self.filling.bytes < JOB_BYTES && self.filling.held < JOB_HELD {
+        if self.filling.bytes < self.smallest_job && self.filling.held < JOB_HELD {
             return;
         }
         let limit = self.filling.written.len().saturating_mul(BYTES_PER_TARGET).min(self.largest_job);
         let holds_much = self.filling.held >= JOB_HELD && self.filling.has_several_buffers();
-        if self.filling.bytes >= limit.max(JOB_BYTES) || holds_much {
+        if self.filling.bytes >= limit.max(self.smallest_job) || holds_much {
             self.submit();
             self.queue.limit_backlog();
         }

@@ -89,6 +89,9 @@ impl World {
     }
 
     pub(super) fn restart(&mut self) -> Checked {
+        if self.dispatcher.report().changes_encoded_beside > 0 {
+            self.note("encoded by helpers", String::new());
+        }
         self.era = self.store.next_era()?;
         let (state, pending) = (self.store.read()?.unwrap(), self.store.pending_changes()?);
         let mut topology = Topology::restore(Policy::default(), (&state, &pending), &|_| true, self.random.fork());
@@ -120,6 +123,10 @@ impl World {
             Weights::new(1 << 20),
         );
         self.dispatcher.checksums(Checksum::None);
+        if let Some(threads) = self.threads {
+            self.dispatcher.outputs_mut().use_encoder_threads(threads);
+            self.dispatcher.outputs_mut().submit_each_event();
+        }
         self.settled = begin;
         self.apply(TableEvent::Started { states, new: BTreeSet::new() })
     }

@@ -46,6 +46,8 @@ impl Flaw {
 pub(super) struct World {
     pub(super) random: fastrand::Rng,
     flaw: Option<Flaw>,
+    /// The setting `threads`. Without it, rows are encoded inline, and a history depends only on its seed.
+    pub(super) threads: Option<usize>,
     pub(super) trace: Vec<(&'static str, String)>,
     pub(super) spill_dir: PathBuf,
     pub(super) source: Source,
@@ -104,6 +106,7 @@ impl World {
         Self {
             random,
             flaw,
+            threads: None,
             trace: Vec::new(),
             spill_dir: spill_dir.to_owned(),
             doris: Doris::default(),
