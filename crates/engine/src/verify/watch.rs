@@ -176,7 +176,8 @@ impl Watch {
             None => labels.len().saturating_sub(EARLIER_LOADS),
         };
         self.last_label = labels.last().copied().or(self.last_label);
-        labels.drain(..known);
+        // The list has room for all recent labels, and a long repair queues one for each load.
+        let labels = labels.split_off(known);
         if !labels.is_empty() || committed > self.publishing.back().map_or(self.visible, |(load, _)| *load) {
             self.publishing.push_back((committed, labels));
         }
