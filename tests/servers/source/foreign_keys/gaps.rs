@@ -45,7 +45,9 @@ fn without_a_snapshot_a_cascade_writes_only_the_rows_that_it_has_changed() {
 
 #[test]
 fn the_cascade_of_a_logged_statement_arrives_or_stops_the_child() {
-    for rig in rigs(server::database(), THREE_LEVELS) {
+    // With MySQL 8.4, the children are quarantined too. The run would stop if no table were left.
+    let tables = format!("{THREE_LEVELS} CREATE TABLE other (id INT PRIMARY KEY)");
+    for rig in rigs(server::database(), &tables) {
         rig.run_well();
         rig.source_sql("SET binlog_format = STATEMENT; DELETE FROM p WHERE id = 1");
         rig.run();
