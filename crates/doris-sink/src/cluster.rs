@@ -83,6 +83,12 @@ impl Cluster {
         self.release.is_some_and(|release| release < (2, 1, 5))
     }
 
+    /// Whether a BE can crash when an INSERT shuffles its rows by tablet and creates a partition. Doris fixed this in
+    /// November 2024 (apache/doris#44102); the versions here are the first ones of 2025.
+    pub(crate) fn crashes_in_tablet_shuffle(self) -> bool {
+        self.release.is_some_and(|release| release < (2, 1, 8) || ((3, 0, 0)..(3, 0, 4)).contains(&release))
+    }
+
     /// The default maximum length of a STRING value on this cluster's BEs, in bytes. For an unknown version, it is the
     /// lower limit that applies before 4.0.
     #[must_use]

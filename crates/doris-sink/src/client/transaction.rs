@@ -153,8 +153,8 @@ impl DorisClient {
         let mut session = self.sql.session(&what(), read_timeout).await?;
         let seconds = read_timeout.as_secs();
         let begin = [
-            // Invalid rows must fail the insert, and an abandoned session must not hold the label for hours.
-            format!("SET enable_insert_strict = true, insert_timeout = {seconds}, query_timeout = {seconds}"),
+            // An abandoned session must not hold the label for hours.
+            format!("{}, query_timeout = {seconds}", self.insert_settings(read_timeout).await?),
             format!("BEGIN WITH LABEL {label}"),
         ];
         for statement in begin {

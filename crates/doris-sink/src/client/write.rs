@@ -128,15 +128,20 @@ impl DorisClient {
         }
     }
 
+    /// The SET statement that every session needs before an INSERT of a table's rows. Invalid rows then fail it.
+    pub(super) async fn insert_settings(&self, timeout: Duration) -> Result<String, SinkError> {
+        // The shuffle gives equal keys the same order in all replicas. Here, sequence numbers decide between them.
+        let crashes = self.cluster().await?.crashes_in_tablet_shuffle();
+        let shuffle = if crashes { ", enable_strict_consistency_dml = false" } else { "" };
+        Ok(format!("SET enable_insert_strict = true, insert_timeout = {}{shuffle}", timeout.as_secs()))
+    }
+
     /// A session for statements that read and write rows.
     pub(super) async fn writing_session(&self, what: &str) -> Result<Connection, SinkError> {
         let mut session = self.sql.fresh_session(what, Rows::Live, SCAN_TIMEOUT).await?;
         // Set these explicitly, because their global values may have been changed.
-        let settings = format!(
-            "SET enable_insert_strict = true, enable_unique_key_partial_update = false, group_commit = 'off_mode', \
-             insert_timeout = {}",
-            SCAN_TIMEOUT.as_secs()
-        );
+        let settings = self.insert_settings(SCAN_TIMEOUT).await?
+            + ", enable_unique_key_partial_update = false, group_commit = 'off_mode'";
         session.execute(&settings).await.map_err(|error| self.sql.refused(&settings, what, error))?;
         Ok(session)
     }
