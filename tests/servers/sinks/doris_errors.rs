@@ -221,3 +221,14 @@ fn inserts_avoid_the_tablet_shuffle_only_where_it_crashes_a_be() {
         assert_eq!(statements.iter().any(|sql| sql.contains("enable_strict_consistency_dml = false")), crashes);
     }
 }
+
+#[test]
+fn the_column_of_automatic_partitions_is_renamed_by_a_copy() {
+    let Some(rig) = partitioned(Profile::V3_0, "") else { return };
+    rig.source_sql("ALTER TABLE t CHANGE day made DATE NOT NULL; INSERT INTO t VALUES (2, '2026-05-01')");
+    rig.run_well();
+    assert_eq!(rig.sim().take_statements().iter().find(|sql| sql.contains("RENAME COLUMN `day`")), None);
+    assert_eq!(rig.differences("t"), [""; 0]);
+    let history = rig.sim().sql(&format!("SELECT id FROM {}.t WHERE made IS NOT NULL", rig.log)).unwrap();
+    assert_eq!(history.len(), 2);
+}

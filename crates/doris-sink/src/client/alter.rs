@@ -282,6 +282,12 @@ impl DorisClient {
                     "Doris reported success, but the table does not show the change".into(),
                 ));
             }
+            // Recent versions reject this. Older ones keep the old name in the partition expression, and then reject every load.
+            if let SchemaStep::Rename { name, .. } = change
+                && self.definition(&what, database, table).await?.is_some_and(|it| it.has_automatic_partitions_by(name))
+            {
+                return Err(refused(FatalCause::Unknown, "Doris cannot rename an automatic partition column".into()));
+            }
             if let Some(ours) = ours.filter(|_| !change.is_light(&existing)) {
                 self.nothing_is_open(&what, database, ours).await?;
             }

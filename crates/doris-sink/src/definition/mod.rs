@@ -118,6 +118,11 @@ impl Definition {
         self.columns.iter().find(|column| same_name(&column.name, name))
     }
 
+    pub(crate) fn has_automatic_partitions_by(&self, column: &str) -> bool {
+        let is_by = |it: &Partitioning| it.is_automatic() && it.by.columns.iter().any(|name| same_name(name, column));
+        self.partitioning.as_ref().is_some_and(is_by)
+    }
+
     pub(crate) fn comments(&self) -> Comments {
         let columns = self.columns.iter().map(|column| (column.name.clone(), column.comment.clone())).collect();
         // Doris 2.1 shows the engine's name for a table without a comment.
