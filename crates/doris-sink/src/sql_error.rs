@@ -109,7 +109,10 @@ pub(crate) fn advice(message: &str) -> Option<&'static str> {
     if can_never_place(message) {
         Some("too few BEs have this resource tag and storage medium; correct replication_allocation or storage_medium")
     } else if lacks_backends(message) {
-        Some("start the missing BEs. If none is down, check the replica count, and that the BEs are on distinct hosts")
+        Some(
+            "start the missing BEs; the FE may avoid a restarted BE for two minutes. If none was down, check the replica \
+             count, and that the BEs are on distinct hosts",
+        )
     } else {
         message.contains("not in user's resource tag").then_some(
             "let the Doris user read from BEs with this tag: SET PROPERTY FOR 'USER' 'resource_tags.location' = \
