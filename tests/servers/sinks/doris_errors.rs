@@ -202,12 +202,13 @@ fn many_partitions_are_logged_and_a_truncate_frees_them() {
     assert_eq!(rig.sim().sql("SHOW PARTITIONS FROM up_de_days.t").unwrap().len(), 1);
 }
 
-/// A replicated table `t` whose targets have automatic partitions.
+/// A replicated table `t` whose targets have automatic partitions. The simulator records all statements.
 fn partitioned(profile: Profile, sink: &str) -> Option<Rig> {
     let table = "CREATE TABLE t (id INT PRIMARY KEY, day DATE NOT NULL); INSERT INTO t VALUES (1, '2026-01-01')";
     let mut rig = Rig::create_with(server::lease()?, server::database(), table, SimOptions::profile(profile))?;
     let sink = sink.replace("$up", &rig.up);
     rig.sink = format!("{sink}\n[[table]]\nmatch = '*.t'\npartition = {{ by = 'day', every = 'month' }}");
+    rig.sim().take_statements();
     rig.run_well();
     Some(rig)
 }
@@ -216,6 +217,8 @@ fn partitioned(profile: Profile, sink: &str) -> Option<Rig> {
 fn inserts_avoid_the_tablet_shuffle_only_where_it_crashes_a_be() {
     for (profile, crashes) in [(Profile::V3_0, true), (Profile::V4_0, false)] {
         let Some(rig) = partitioned(profile, "[[database]]\nname = '$up'\natomic = true") else { return };
+        rig.source_sql("INSERT INTO t VALUES (2, '2026-05-01')");
+        rig.run_well();
         let statements = rig.sim().take_statements();
         assert!(statements.iter().any(|sql| sql.starts_with("BEGIN WITH LABEL")));
         assert_eq!(statements.iter().any(|sql| sql.contains("enable_strict_consistency_dml = false")), crashes);
