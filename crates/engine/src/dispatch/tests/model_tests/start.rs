@@ -89,6 +89,7 @@ impl World {
     }
 
     pub(super) fn restart(&mut self) -> Checked {
+        self.dispatcher.finish_report();
         if self.dispatcher.report().changes_encoded_beside > 0 {
             self.note("encoded by helpers", String::new());
         }
