@@ -181,6 +181,14 @@ fn empty_state_file_is_detected_from_the_targets() {
     assert_right(&rig);
 }
 
+/// Another engine may have taken over just before it found that its own copy was old. This one then exits at its next load.
+fn signal_unless_taken_over(engine: &mut Engine, signal: &str) {
+    if let Err(error) = engine.signal(signal) {
+        let (exit, log) = (engine.wait(PATIENCE).unwrap(), engine.stderr());
+        assert!(exit.is_some() && log.contains("taken this pipeline over"), "{error}: {log}");
+    }
+}
+
 /// Starts engines on copies of the state while another one runs. Each time, one must stop with an error and the other
 /// continue.
 fn two_engines(database: &'static str, mode: &'static str, set: impl FnOnce(&mut Rig)) {
@@ -201,9 +209,9 @@ fn two_engines(database: &'static str, mode: &'static str, set: impl FnOnce(&mut
     while ended < 4 {
         std::fs::remove_dir_all(homes[1].path().join("state")).ok();
         write(&rig);
-        running.signal("STOP").unwrap();
+        signal_unless_taken_over(&mut running, "STOP");
         copy(&homes[0].path().join("state"), &homes[1].path().join("state"));
-        running.signal("CONT").unwrap();
+        signal_unless_taken_over(&mut running, "CONT");
         let mut second = homes[1].spawn(Some(&rig.config()), &["run"]).unwrap();
         while running.try_wait().unwrap().is_none() && second.try_wait().unwrap().is_none() {
             assert!(Instant::now() < deadline, "{}\n\n{}", running.stderr(), second.stderr());
@@ -227,9 +235,9 @@ fn two_engines(database: &'static str, mode: &'static str, set: impl FnOnce(&mut
             std::thread::sleep(Duration::from_millis(10));
         }
     }
-    running.sigterm().unwrap();
+    signal_unless_taken_over(&mut running, "TERM");
     let output = running.finish(PATIENCE);
-    // The last engine that tried to take over may have stopped this one before detecting that its own copy was old.
+
     assert!(output.exit.success() || output.stderr.contains("taken this pipeline over"), "{}", output.stderr);
     let last = homes[0].finish(Some(&rig.config()), &["run", "--until", "current"], PATIENCE);
     assert!(last.exit.success(), "{}", last.stderr);
