@@ -81,7 +81,7 @@ Self::UnknownCharset => f.write_str("the column's character set is not supported
             ),
             Self::InvalidDate => f.write_str(
                 "the date is zero or invalid, and Doris cannot store it; set sink.on_invalid_date to \"null\" (not \
-                 for key columns) or \"epoch\", or correct the row",
+                 for key or partition columns) or \"epoch\", or correct the row",
             ),
             Self::UnknownLabel(n) => write!(f, "the ENUM or SET value {n} is not in the column's definition"),
             Self::NotANumber => f.write_str("the value is not a finite number"),

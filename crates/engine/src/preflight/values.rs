@@ -86,8 +86,9 @@ fn zero_dates(config: &Config, catalog: &Catalog, found: &mut Findings) {
     };
     let columns: usize = catalog.tables.iter().map(dates).sum();
     if columns > 0 && config.values().zero_dates.unwrap_or(found.nulls_zero_dates) {
+        let exception = config.all_partitions().next().map_or("", |_| ", but are an error in a partition column");
         found.lines.push(format!(
-            "values   zero dates (0000-00-00) become NULL in {}; sink.on_invalid_date changes this",
+            "values   zero dates (0000-00-00) become NULL in {}{exception}; sink.on_invalid_date changes this",
             plural(columns as u64, "non-key date column")
         ));
     }

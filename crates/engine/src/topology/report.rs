@@ -113,8 +113,8 @@ impl Topology {
                 format!(" Then run `millstream retry -c FILE {name}`.")
             };
             return format!(
-                "Change the setting that the error names, or set sink.on_bad_value = \"null\" (not for keys and filters), \
-                 and restart millstream.{retry} The target resumes from the binlog. {reread}"
+                "Change the setting that the error names, or set sink.on_bad_value = \"null\" (not for keys, partition \
+                 columns and filters), and restart millstream.{retry} The target resumes from the binlog. {reread}"
             );
         }
         let automatic = self.next_retry(no).map(|(due, attempts)| {

@@ -37,7 +37,8 @@ impl Advice {
 
     /// Whether the target resumes after a restart with `sink.on_bad_value = "null"`.
     pub(crate) fn needs_setting(&self) -> bool {
-        self.text.contains("set sink.on_bad_value = \"null\" (not for keys and filters), and restart")
+        self.text
+            .contains("set sink.on_bad_value = \"null\" (not for keys, partition columns and filters), and restart")
     }
 
     /// The `retry` command in the advice, without its configuration file argument.
