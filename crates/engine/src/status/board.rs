@@ -312,7 +312,10 @@ impl Board {
         }
         let outage = self.notes().link(side).and_then(|link| link.connected(Time::now()));
         if let Some(seconds) = outage {
-            tracing::info!(away_seconds = rounded(seconds), "{} is available again", side.name());
+            // A start loads nothing, so it also succeeds while Doris still rejects loads.
+            let is_unproven = side == Side::Doris && self.notes().doris_restarts.is_some();
+            let caveat = if is_unproven { ", but no load has been committed yet" } else { "" };
+            tracing::info!(away_seconds = rounded(seconds), "{} is available again{caveat}", side.name());
         }
     }
 
