@@ -55,6 +55,25 @@ fn a_throttle_delays_a_frozen_table_but_not_a_refilled_one_on_mariadb_10_11() {
 }
 
 #[test]
+fn a_slow_cascade_is_named_as_the_cause_of_a_delay_on_mariadb_10_11() {
+    let Some(mut rig) = on_mariadb(&["parent"]) else { return };
+    // With a TIME key, the whole child table is compared, within the rate limit.
+    rig.source_sql("ALTER TABLE parent ADD at TIME UNIQUE; UPDATE parent SET at = id");
+    rig.source_sql("CREATE TABLE child (id INT PRIMARY KEY, at TIME REFERENCES parent (at) ON DELETE SET NULL)");
+    rig.source_sql("INSERT INTO child SELECT seq, 1 FROM seq_1_to_2000");
+    rig.run_well();
+    rig.snapshot = "chunk_rows = 5\nrows_per_second = 2".to_owned();
+    rig.go_live();
+    rig.source_sql("DELETE FROM parent WHERE id = 1");
+    await_status(&rig, 1, "a foreign key cascade is still being applied");
+    assert!(rig.table_status("parent")["delayed"].is_null());
+    rig.snapshot.clear();
+    rig.go_live();
+    rig.catch_up(&[]);
+    rig.assert_tables_equal(&["parent", "child"]);
+}
+
+#[test]
 fn a_long_interval_is_healthy_before_its_first_load_on_mariadb_10_11() {
     let Some(mut rig) = on_mariadb(&["t", "other"]) else { return };
     rig.run_well();

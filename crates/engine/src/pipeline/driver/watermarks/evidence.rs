@@ -13,14 +13,17 @@ use crate::status::Time;
 use crate::status::delay::Retrying;
 use crate::status::verdict::{Activity, Evidence, ReadsWait, TargetName};
 
+fn is_old(time: Option<Instant>, now: Instant) -> bool {
+    is_due(time, INTERVAL.saturating_mul(3), now)
+}
+
 impl Tracking<'_> {
     pub(super) fn report_evidence(&self, now: Instant) {
         let unpublished = BTreeMap::from_iter(self.sink.unpublished().into_iter().filter_map(|(lane, ms)| {
             let reason = "Doris has committed a load, but has not made it visible; check that its BEs are alive";
             Some((lane, Retrying { since: now.checked_sub(Duration::from_millis(ms))?, reason: reason.to_owned() }))
         }));
-        let read = self.watermarks.marks.newest(self.dispatcher.merge().judged(), None).map(|mark| mark.probe.began);
-        let is_old = |time| is_due(time, INTERVAL.saturating_mul(3), now);
+        let read = self.read_until(None);
         // The first load of a target with a long interval is far away. Until then, its data is as old as the checkpoint.
         let checkpoint = self.reporter.freshness.start_time().zip(read).and_then(|(time, read)| {
             Some(now.checked_sub(Duration::try_from_secs_f64(Time::now().since(time)).ok()?)?.min(read))
@@ -42,8 +45,8 @@ impl Tracking<'_> {
                 }),
                 awaits: match progress.hold.filter(|hold| hold.is_frozen) {
                     Some(hold) => hold.why,
-                    None if is_old(read) => NOT_READ,
-                    None if is_old(visible) => NOT_VISIBLE,
+                    None if is_old(read, now) => NOT_READ,
+                    None if is_old(visible, now) => NOT_VISIBLE,
                     None => NOT_CHECKED,
                 },
             };
@@ -62,6 +65,20 @@ impl Tracking<'_> {
         let paced = self.commits.schedule.planned_gap(&target.database, target.lane());
         let collected = self.dispatcher.outputs().bulk.planned_wait(target.lane());
         Duration::from_millis(target.throttle.planned_interval().max(paced).max(collected))
+    }
+
+    /// Explains the wait for a cascade of the time `oldest`, if it is throttled or keeps the target behind the stream.
+    fn cascade_cause(&self, oldest: u64, now: Instant) -> Option<String> {
+        if let Some(why) = self.throttle.reason() {
+            return Some(format!("a foreign key cascade waits for throttled table reads: {why}"));
+        }
+        let is_behind = is_old(self.read_until(Some(oldest)), now) && !is_old(self.read_until(None), now);
+        is_behind.then(|| "a foreign key cascade is still being applied".to_owned())
+    }
+
+    /// The time of the newest watermark that the stream has passed, before the cascade if there is one.
+    fn read_until(&self, oldest_cascade: Option<u64>) -> Option<Instant> {
+        self.watermarks.marks.newest(self.dispatcher.merge().judged(), oldest_cascade).map(|mark| mark.probe.began)
     }
 
     fn known_cause(
@@ -102,12 +119,9 @@ impl Tracking<'_> {
             }
             None if self.watermarks.marks.gap().is_some() => "the source has unlogged transactions".to_owned(),
             None => {
-                let has_cascade =
-                    table.is_some_and(|table| cascades.oldest(Some(&cascades.name(&table.schema))).is_some());
-                let throttle =
-                    self.throttle.reason().filter(|_| has_cascade && progress.activity() != Activity::Filling);
-                let cascade =
-                    throttle.map(|why| format!("a foreign key cascade waits for throttled table reads: {why}"));
+                let table = table.filter(|_| progress.activity() != Activity::Filling);
+                let oldest = table.and_then(|table| cascades.oldest(Some(&cascades.name(&table.schema))));
+                let cascade = oldest.and_then(|oldest| self.cascade_cause(oldest, now));
                 progress.unconfirmed.clone().or(cascade).or_else(|| self.throttle.failure().filter(|_| is_reading))?
             }
         };
