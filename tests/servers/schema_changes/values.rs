@@ -46,6 +46,9 @@ fn labels_are_learned_from_an_empty_table() {
     for server in
         [Flavor::Mysql84, Flavor::Mysql9, Flavor::Mariadb1011].into_iter().chain(more).filter_map(server::lease_of)
     {
+        if server.flavor() == Flavor::Mysql8019 {
+            server.sql("GRANT XA_RECOVER_ADMIN ON *.* TO repl");
+        }
         let Some(rig) = Rig::create(server, server::database(), table) else { return };
         rig.run_well();
         rig.source_sql("INSERT INTO t VALUES (1, 1, 3); SET binlog_row_image = MINIMAL; INSERT INTO t (id) VALUES (2)");
