@@ -191,6 +191,10 @@ fn statements(server: &Server, kind: Kind) {
         session.sql(&format!("INSERT INTO mark (id) VALUES ({round} + 3)")).unwrap();
         // The engine stays within ten statements of the source, so that kills are spread over all of them on a slow machine too.
         rig.wait_for_rows(&mut engine, &rig.up, "mark", u64::saturating_sub(round, 8));
+        // Parked tables fall behind `mark`, so the long variant also waits for them.
+        if round % 32 == 31 {
+            rig.catch_up(&[]);
+        }
         for _ in 0..rng.usize(..6) {
             let table = &mut tables[rng.usize(..3)];
             let changed = session.sql(&format!("{}; SELECT ROW_COUNT()", table.change(&mut rng))).unwrap();
