@@ -1,6 +1,7 @@
 //! Schema changes that reach the shards at different times.
 
 use millstream_test_runner::is_long;
+use millstream_tests::doris::{Fault, Knob};
 use millstream_tests::rig::assert_says;
 
 use super::merged_table::{COLUMNS, MergedTable as _, kill, sharded};
@@ -92,6 +93,26 @@ fn random_alters_in_any_order_with_kills_only_ever_grow_the_table() {
     kill(engine);
     rig.ends_exact();
     assert_eq!(rig.sim().knobs_fired(), 0);
+}
+
+#[test]
+fn a_key_is_renamed_while_an_unrelated_table_cannot_be_created() {
+    let Some(rig) = sharded("unrelated", 2) else { return };
+    rig.go_live();
+    rig.sim().set(
+        Knob::always(Fault::StatementFails {
+            message: "Failed to find enough backend, please check the replication num".to_owned(),
+        })
+        .table("`other`"),
+    );
+    rig.source_sql(&format!("CREATE TABLE other {COLUMNS}"));
+    rig.until("the failure", || rig.sim().knobs_fired() > 0);
+    rig.each(2, |n| format!("ALTER TABLE t_{n} RENAME COLUMN id TO renamed; UPDATE t_{n} SET v = 9"));
+    rig.until("the new name", || rig.columns("t").contains("renamed"));
+    rig.catch_up(&["t_0", "t_1"]);
+    assert_eq!(rig.merged_differences(), [""; 0]);
+    rig.sim().clear_faults();
+    rig.catch_up(&["other"]);
 }
 
 #[test]

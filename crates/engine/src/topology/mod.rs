@@ -81,7 +81,7 @@ use state::{DestinationId, Review, Target};
 use crate::checkpoint::{Leftover, Overlap, Removal};
 use crate::checkpoint::{Request, TableUpdate, TableWrite, TargetUpdate};
 use crate::config::Writers;
-use crate::config::{Config, NameCase, OnPoison, Sink, SnapshotMode, TableRules};
+use crate::config::{Config, NameCase, OnPoison, Routes, Sink, SnapshotMode, TableRules};
 use crate::delivery::{TargetNo, TargetState};
 use crate::error::RunError;
 use crate::mutants::Rules;
@@ -102,6 +102,8 @@ pub(crate) struct Policy {
     /// Whether `sink.retry_quarantined` is on.
     pub(crate) retries: bool,
     pub(crate) tables: TableRules,
+    /// Without routes, any table may be a shard of any merged table.
+    pub(crate) routes: Option<Routes>,
 }
 
 impl Policy {
@@ -117,6 +119,7 @@ impl Policy {
             first_retry,
             retries: config.retry_quarantined().is_some(),
             tables,
+            routes: Some(config.routes.clone()),
         }
     }
 }
@@ -131,6 +134,7 @@ impl Default for Policy {
             first_retry: None,
             retries: false,
             tables: TableRules::default(),
+            routes: None,
         }
     }
 }

@@ -122,8 +122,13 @@ impl Topology {
     }
 
     /// Whether any table could be added or resynced if the stream paused at `here`.
+    pub(crate) fn has_ready_table(&self, here: Option<&Position>, may_add: bool) -> bool {
+        self.next_ready(here, may_add).is_some()
+    }
+
+    /// Whether a table is ready, or the key column of a merged table can be renamed.
     pub(crate) fn wants_barrier(&self, here: Option<&Position>, may_add: bool) -> bool {
-        self.next_ready(here, may_add).is_some() || self.renamable().next().is_some()
+        self.has_ready_table(here, may_add) || self.renamable().next().is_some()
     }
 
     fn next_ready(&self, here: Option<&Position>, may_add: bool) -> Option<(&QualifiedName, &SourceTable)> {

@@ -4,7 +4,7 @@
 //! One shard runs such a step. The other shards of its table are held meanwhile, and run no steps.
 
 use super::names::rebuild_name;
-use super::{Barrier, Context, Destination, DestinationState, Topology};
+use super::{Barrier, Context, Destination, DestinationState, Policy, Topology};
 use crate::checkpoint::Leftover;
 use crate::checkpoint::{Altering, Step, TableUpdate, TableWrite};
 use crate::delivery::TargetNo;
@@ -117,9 +117,18 @@ impl Topology {
 
     /// The merged tables whose key columns get their new names at the next barrier.
     pub(crate) fn renamable(&self) -> impl Iterator<Item = &QualifiedName> {
-        let is_behind = |(no, _)| self.source_of(no).is_ok_and(|name| self.misses_barriers(name));
+        let is_behind =
+            |(no, _)| self.source_of(no).is_ok_and(|name| self.misses_barriers(name) || self.pending.contains(name));
         self.aliased.iter().filter(move |table| {
-            self.pending.is_empty() && !self.is_any_shard_held(table) && !self.members(table).any(is_behind)
+            !self.may_get_shard(table) && !self.is_any_shard_held(table) && !self.members(table).any(is_behind)
+        })
+    }
+
+    /// Whether a table that waits to be added is routed to `table`. It was planned with the present column names.
+    fn may_get_shard(&self, table: &QualifiedName) -> bool {
+        let Policy { routes, case, .. } = &self.policy;
+        self.pending.iter().any(|name| {
+            routes.as_ref().is_none_or(|routes| routes.shard_of(name.parts(), table.parts(), *case).is_some())
         })
     }
 

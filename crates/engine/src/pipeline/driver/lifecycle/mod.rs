@@ -146,9 +146,11 @@ impl Lifecycle<'_> {
 
     /// Whether a table is ready to be added or resynced, so that the stream should pause at its current position.
     pub(super) fn wants_barrier(&self) -> bool {
-        self.dispatcher.topology().wants_barrier(self.dispatcher.merge().position(), self.may_add())
-            && !(self.preparer.claims.is_some()
-                && self.background.claims.renames.is_awaited(self.dispatcher.topology()))
+        let (topology, here) = (self.dispatcher.topology(), self.dispatcher.merge().position());
+        if self.preparer.claims.is_some() && self.background.claims.renames.is_awaited(topology) {
+            return topology.has_ready_table(here, self.may_add());
+        }
+        topology.wants_barrier(here, self.may_add())
     }
 
     fn skips_snapshot(&self) -> bool {

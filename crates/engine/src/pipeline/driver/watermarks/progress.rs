@@ -103,7 +103,9 @@ impl View<'_> {
         let is_rebuilt = destination.rebuild.is_some();
         let feed = destination.feed().and_then(|feed| dispatcher.topology().destination(feed).ok());
         let visible = if is_rebuilt { feed } else { Some(destination) };
+        let is_renamed = dispatcher.topology().renamable().any(|it| *it == destination.name);
         let is_frozen = notes.parked.is_some()
+            || is_renamed
             || visible.is_none_or(|it| it.altering().is_some_and(|change| !is_maintenance(change)));
         let (request, is_read) = (dispatcher.topology().request(name), !dispatcher.merge().is_live(target.group));
         let (why, is_incomplete, activity) = if is_read || !self.sink.shows_snapshot(target, dispatcher.delivery()) {
@@ -113,7 +115,7 @@ impl View<'_> {
                 !is_rebuilt,
                 if has_rows { Activity::Rereading } else { Activity::Filling },
             )
-        } else if destination.is_changing() || dispatcher.topology().renamable().any(|it| *it == destination.name) {
+        } else if destination.is_changing() || is_renamed {
             ("its table is being changed", false, Activity::Streaming)
         } else if notes.parked.is_some() {
             ("it is parked, and has not caught up yet", false, Activity::Streaming)
