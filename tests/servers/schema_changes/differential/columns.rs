@@ -42,7 +42,8 @@ const FAMILIES: &[Family] = &[
     },
     Family {
         types: "CHAR|CHAR(4)|CHAR(12)|VARCHAR(3)|VARCHAR(12)|VARCHAR(12) BINARY|VARCHAR(300)|TINYTEXT|TEXT|TEXT(70)|MEDIUMTEXT|LONG",
-        values: "''|'a'|'A '|'ab      '|'café'|'男'|'🌱'|'1'|'what?'|REPEAT('é', 200)|REPEAT('x', 290)",
+        // MySQL can cut a text at byte 255, even inside a character, and invalid text quarantines the target.
+        values: "''|'a'|'A '|'ab      '|'café'|'男'|'🌱'|'1'|'what?'|CONCAT('x', REPEAT('é', 199))|REPEAT('x', 290)",
         plain_defaults: "",
         odd_defaults: "''|'a'|'a  '|'é'|'Köln'|'男'|'🌱'|'it''s'|'a\\\\b'|'a' 'b'|1|1.50|1e1|0x41|_latin1'é'|N'x'|TRUE|'NULL'|'?'",
         has_charset: true,

@@ -52,11 +52,13 @@ fn expression(name: &str, data_type: &str) -> String {
     }
 }
 
+fn has_odd_labels(text: &str) -> bool {
+    (text.contains("ENUM(") || text.contains("SET(")) && (!text.is_ascii() || text.contains("utf16"))
+}
+
 /// Whether millstream may have to read the statement's result from the catalog. That is exact only while millstream is
 /// running and caught up (docs/schema-changes.md, Limits).
 fn needs_catalog(clauses: &[String], columns: &[Column]) -> bool {
-    let has_odd_labels =
-        |text: &str| (text.contains("ENUM(") || text.contains("SET(")) && (!text.is_ascii() || text.contains("utf16"));
     let converts = clauses.iter().any(|clause| clause.starts_with("CONVERT"));
     clauses
         .iter()
@@ -64,11 +66,14 @@ fn needs_catalog(clauses: &[String], columns: &[Column]) -> bool {
         || converts && columns.iter().any(|column| has_odd_labels(&column.definition))
 }
 
-/// Whether MariaDB would store labels that are not valid text: 4-byte characters from a utf8mb3 session, or bytes in a
-/// binary column. That ends in a rejected table or a quarantine (`docs/types.md`).
+/// Whether MariaDB would store labels that are not valid text: 4-byte characters from a utf8mb3 session, bytes in a
+/// binary column, or unconverted bytes after CONVERT. That ends in a rejected table or a quarantine (`docs/types.md`).
 fn has_malformed_labels(table: &Table, settings: &str, statement: &str) -> bool {
     let is_binary = |sql: &str| sql.contains("CHARSET binary") || sql.contains("CHARACTER SET binary");
     let is_cut = settings.starts_with("NAMES utf8,") && statement.chars().any(|c| c.len_utf8() == 4);
+    if statement.contains("CONVERT") && table.columns.iter().any(|column| has_odd_labels(&column.definition)) {
+        return true;
+    }
     (statement.contains("ENUM(") || statement.contains("SET("))
         && !statement.is_ascii()
         && (is_cut || is_binary(statement) || table.trace.iter().any(|sql| is_binary(sql)))
