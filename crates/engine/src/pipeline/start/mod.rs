@@ -123,7 +123,7 @@ async fn attempt(
         session.board.starting("connecting to the source and the sink");
         let mut known = identify(config, store, &mut carried.hosts).await?;
         session.board.starting("finishing the last epoch and preparing the targets");
-        let mut layout = lay_out(&mut known, options, store, (&mut carried.hold, &mut carried.told)).await?;
+        let mut layout = Box::pin(lay_out(&mut known, options, store, (&mut carried.hold, &mut carried.told))).await?;
         session.board.starting("finding the binlog position");
         if let Some(offset) =
             Box::pin(find_offset(&mut known, &mut layout, store, (&mut carried.hosts, carried.is_purged))).await?
