@@ -273,7 +273,12 @@ async fn session_tracking_reports_state_changes() {
 async fn every_server_accepts_its_version_specific_statements() {
     on_every_server("wire_q_words", async |server, mut c| {
         let (flavor, version) = (server.flavor(), c.version());
-        let number = (u16::from(flavor.version().0), u16::from(flavor.version().1));
+        let mut number = (u16::from(flavor.version().0), u16::from(flavor.version().1));
+        if flavor == Flavor::Mysql9 {
+            // The main server can be any 9.x.
+            let text = c.query_all("SELECT VERSION()").await.unwrap();
+            number.1 = text.scalar().unwrap().split('.').nth(1).unwrap().parse().unwrap();
+        }
         assert_eq!(((version.major, version.minor), version.is_mariadb()), (number, flavor.is_mariadb()), "{version}");
 
         let status = c.query_all(statement(Ask::BinlogStatus, version)).await.unwrap();
