@@ -117,11 +117,16 @@ impl Topology {
 
     /// The merged tables whose key columns get their new names at the next barrier.
     pub(crate) fn renamable(&self) -> impl Iterator<Item = &QualifiedName> {
+        self.aliased.iter().filter(|table| self.is_renamable(table))
+    }
+
+    pub(crate) fn is_renamable(&self, table: &QualifiedName) -> bool {
         let is_behind =
             |(no, _)| self.source_of(no).is_ok_and(|name| self.misses_barriers(name) || self.pending.contains(name));
-        self.aliased.iter().filter(move |table| {
-            !self.may_get_shard(table) && !self.is_any_shard_held(table) && !self.members(table).any(is_behind)
-        })
+        self.aliased.contains(table)
+            && !self.is_any_shard_held(table)
+            && !self.members(table).any(is_behind)
+            && !self.may_get_shard(table)
     }
 
     /// Whether a table that waits to be added is routed to `table`. It was planned with the present column names.
