@@ -267,8 +267,8 @@ impl DorisClient {
             let existing =
                 existing.ok_or_else(|| refused(FatalCause::UnknownTable, "the table does not exist".into()))?;
             if change.is_done(&existing) {
-                // No view uses a temporary table or column.
-                let is_temporary = table.starts_with("ms_new_") || change.name().starts_with("_ms_swap_");
+                // No view uses a temporary column.
+                let is_temporary = change.name().starts_with("_ms_swap_");
                 if sent && !is_temporary && matches!(change, SchemaStep::Drop { .. } | SchemaStep::Rename { .. }) {
                     tracing::info!(
                         table = format!("{database}.{table}"),
