@@ -66,7 +66,7 @@ async fn days(
         return Ok(None);
     }
     let [d, t, c] = [database, table, column].map(quoted);
-    let span = lock_wait::query(connection, &format!("SELECT DATEDIFF(MAX({c}), MIN({c})) FROM {d}.{t}")).await?;
+    let span = lock_wait::scan(connection, &format!("SELECT DATEDIFF(MAX({c}), MIN({c})) FROM {d}.{t}")).await?;
     Ok(span.scalar().and_then(|days| days.parse().ok()))
 }
 

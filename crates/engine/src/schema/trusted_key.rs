@@ -23,7 +23,7 @@ pub(crate) async fn problem(connection: &mut Connection, schema: &TableSchema) -
     let (key, table) = (columns.join(", "), format!("{}.{}", quoted(&schema.database), quoted(&schema.table)));
     let is_null = columns.iter().map(|column| format!("{column} <=> NULL")).collect::<Vec<_>>().join(" OR ");
     let groups = format!("FROM {table} GROUP BY {key} HAVING COUNT(*) > 1 OR {is_null}");
-    let found = lock_wait::query(connection, &format!("SELECT MAX({is_null}) {groups} LIMIT 1")).await?;
+    let found = lock_wait::scan(connection, &format!("SELECT MAX({is_null}) {groups} LIMIT 1")).await?;
     Ok(found.scalar().map(|has_null| {
         format!(
             "{}.{}: the trusted key ({}) {}. Correct the rows, or choose another key. To list them: SELECT {key}, COUNT(*) {groups}",
