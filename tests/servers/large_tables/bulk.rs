@@ -15,8 +15,6 @@ use super::big_table::{BigTable as _, HOLD_MS, assert_contains, big_table, big_t
 const BULK_BYTES: u64 = 128 << 10;
 /// Enough rows for about 25 bulk loads.
 const ROWS: u64 = 3000;
-/// The percentage of them that is sent in full loads: all but the first six times their size, and the rest.
-const GROWN: u64 = 65;
 const SWITCH: &str = "switching to bulk loads";
 const DELIVERIES: [&str; 2] = ["exactly-once", "label"];
 
@@ -36,6 +34,16 @@ fn pipeline_on(server: &Server, delivery: &str, rows: u64) -> Option<Rig> {
 /// The delivery modes to test: both with `MILLSTREAM_LONG`, otherwise only `default`.
 fn deliveries(default: &str) -> impl Iterator<Item = &'static str> {
     DELIVERIES.into_iter().filter(move |delivery| is_long() || *delivery == default)
+}
+
+/// Loads start small. Once they have grown, 90 % of the bytes must be in full ones.
+#[track_caller]
+fn assert_loads_grow_to_full_size(rig: &Rig, db: &str) {
+    let sizes = Vec::from_iter(rig.sim().table_stats(db, "big").loads.iter().map(|load| load.bytes));
+    let first = (0..sizes.len()).find(|n| sizes[..*n].iter().sum::<u64>() >= 7 * BULK_BYTES).unwrap();
+    let full: u64 = sizes[first..].iter().filter(|bytes| **bytes >= BULK_BYTES).sum();
+    assert!(full * 100 > sizes[first..].iter().sum::<u64>() * 90, "{db}: {sizes:?}");
+    assert_mostly_bulk(rig, db, 65);
 }
 
 #[track_caller]
@@ -105,8 +113,8 @@ fn a_snapshot_arrives_in_bulk_loads() {
     for delivery in deliveries("exactly-once") {
         let Some(rig) = pipeline(delivery, ROWS) else { return };
         assert_eq!(rig.run_counting_rows(), ROWS);
-        assert_mostly_bulk(&rig, &rig.up, GROWN);
-        assert_mostly_bulk(&rig, &rig.log, GROWN);
+        assert_loads_grow_to_full_size(&rig, &rig.up);
+        assert_loads_grow_to_full_size(&rig, &rig.log);
         rig.assert_both_exact();
     }
 }
@@ -117,8 +125,8 @@ fn shards_share_bulk_loads() {
         let Some(mut rig) = pipeline(delivery, ROWS) else { return };
         rig.split_into_shards();
         assert_eq!(rig.run_counting_rows(), ROWS);
-        assert_mostly_bulk(&rig, &rig.up, GROWN);
-        assert_mostly_bulk(&rig, &rig.log, GROWN);
+        assert_loads_grow_to_full_size(&rig, &rig.up);
+        assert_loads_grow_to_full_size(&rig, &rig.log);
         rig.assert_both_exact();
     }
 }
