@@ -14,8 +14,7 @@ fn pipeline(backends: usize, flush: &str, sink: &str) -> Option<Rig> {
     let options = SimOptions { be_ports: vec![0; backends], ..SimOptions::profile(Profile::V4_0) };
     let mut rig = big_table_on(server::lease()?, options, 0)?;
     (rig.flush, rig.sink) = (format!("{{ interval = '100ms', bytes = '64KiB', {flush} }}"), sink.to_owned());
-    // With several encoder jobs in flight, the number of such small loads would depend on timing.
-    rig.top = "threads = 1\n".to_owned();
+    rig.source_sql("ALTER TABLE big MODIFY pad MEDIUMTEXT");
     Some(rig)
 }
 
@@ -30,9 +29,17 @@ fn count(rig: &Rig, db: &str, state: TxnState) -> usize {
     rig.sim().transactions(db).iter().filter(|txn| txn.table == "big" && txn.state == state).count()
 }
 
+/// Statements that each insert one row above the size of a load. Smaller rows pass through the encoder pool, and the
+/// number of loads then depends on timing.
+fn insert_large_rows(count: u64) -> String {
+    String::from_iter(
+        (0..count).map(|id| format!("INSERT INTO big VALUES ({id}, '2024-01-01', 0, REPEAT(SHA2({id}, 256), 4200));")),
+    )
+}
+
 /// Writes one transaction that needs many loads, and deletes some of its first rows in the last.
 fn write_transaction(rig: &Rig) {
-    rig.source_sql(&format!("BEGIN; {}; DELETE FROM big WHERE id < 9; COMMIT", insert("big", 0..ROWS)));
+    rig.source_sql(&format!("BEGIN; {} DELETE FROM big WHERE id < 2; COMMIT", insert_large_rows(8)));
 }
 
 #[test]
@@ -42,7 +49,7 @@ fn a_fresh_burst_fills_the_slots_of_the_cluster_or_of_the_setting() {
         rig.appends = false;
         let mut engine = start(&rig);
         rig.sim().set(Knob::always(HELD).table(".big"));
-        rig.source_sql(&String::from_iter((0..12_000).step_by(300).map(|id| insert("big", id..id + 300) + ";")));
+        rig.source_sql(&insert_large_rows(40));
         engine.wait_until("a load in each slot", || count(&rig, &rig.up, TxnState::Prepare) >= slots);
         engine.logs("switching to bulk loads");
         rig.assert_small_table_flows(&mut engine);
@@ -72,7 +79,7 @@ fn label_loads_upload_together_and_none_commits_before_the_first() {
     for (compression, kills) in [("none", true), ("lz4", true), ("gzip", false)] {
         let sink = format!("delivery = 'label'\ncompression = '{compression}'");
         let Some(mut rig) = pipeline(1, "bulk_bytes = 0", &sink) else { return };
-        rig.top += "memory = '16MiB'";
+        rig.top = "memory = '16MiB'".to_owned();
         let mut engine = overlap_label_loads(&rig);
         if kills {
             engine.kill9().unwrap();
@@ -89,7 +96,7 @@ fn label_loads_upload_together_and_none_commits_before_the_first() {
 #[test]
 fn early_label_loads_yield_to_a_rejected_one() {
     let Some(mut rig) = pipeline(1, "bulk_bytes = 0", "delivery = 'label'") else { return };
-    rig.top += "memory = '16MiB'";
+    rig.top = "memory = '16MiB'".to_owned();
     let mut engine = start(&rig);
     rig.sim().set(Knob::always(Fault::TabletError { err: -233, above_rows: 0 }).table(".big"));
     write_transaction(&rig);
@@ -147,6 +154,24 @@ fn a_table_with_slow_loads_delays_no_other_and_still_advances() {
         }
         rig.release();
         rig.finish(engine);
+    }
+}
+
+#[test]
+fn a_table_that_was_added_beside_an_unanswered_load_survives_a_kill() {
+    for delivery in ["exactly-once", "label"] {
+        let Some(rig) = pipeline(1, "bulk_bytes = 0", &format!("delivery = '{delivery}'")) else { return };
+        let mut engine = start(&rig);
+        rig.sim().set(Knob::always(HELD).table(".big"));
+        rig.source_sql(&insert("big", 0..9));
+        rig.source_sql("CREATE TABLE fresh (id INT PRIMARY KEY); INSERT INTO fresh VALUES (1)");
+        engine.wait_until("the new table", || rig.row_count(&rig.log, "fresh") == 1);
+        assert_eq!(rig.row_count(&rig.log, "big"), 0);
+        engine.kill9().unwrap();
+        rig.release();
+        rig.source_sql("INSERT INTO fresh VALUES (2)");
+        rig.run_well();
+        rig.assert_exact(&rig.server.endpoint(), rig.database, &["big", "fresh"]);
     }
 }
 
