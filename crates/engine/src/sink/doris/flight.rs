@@ -306,7 +306,7 @@ impl InFlightGuard {
         self.update(|flight| flight.allowance = flight.allowance.saturating_add(GROUP_COMMIT));
     }
 
-    /// Records whether the end of the load's body is held back. The wait for Doris begins anew.
+    /// Records whether the end of the load's body is held back. The wait for Doris starts again.
     pub(crate) fn set_held(&self, is_held: bool) {
         self.update(|flight| (flight.is_held, flight.began) = (is_held, flight.began.map(|_| Instant::now())));
     }
