@@ -85,6 +85,62 @@ fn history_continues_if_its_new_table_is_missing_at_a_start() {
 }
 
 #[test]
+fn new_history_is_kept_if_the_old_one_is_dropped_during_its_rebuild() {
+    let Some(rig) = live(|rig| (rig.upserts, rig.snapshot) = (false, "chunk_rows = 2".to_owned())) else { return };
+    rig.source_sql("INSERT INTO a (id) SELECT seq FROM seq_3_to_600");
+    rig.expect("set rows_per_second=2 workers=1", 0, "");
+    rig.expect("resync --rebuild $db.a", 0, "");
+    let is_kept = |condition: &str| {
+        let mut tables = rig.sim().tables(&rig.log);
+        tables.retain(|name| name.starts_with("ms_new_") || name.starts_with("a_"));
+        tables.iter().any(|name| {
+            rig.sql(&format!("SELECT id FROM {}.{name} WHERE {condition}", rig.log))
+                .is_ok_and(|(_, rows)| !rows.is_empty())
+        })
+    };
+    rig.until("the first chunk", || is_kept("id = 1"));
+    rig.source_sql("UPDATE a SET n = 777 WHERE id = 1; DELETE FROM a WHERE id = 1");
+    rig.until("the change", || is_kept("n = 777"));
+    rig.query("DROP TABLE log_$db.a");
+    rig.write(&["a"]);
+    assert_b_continues(&rig);
+    rig.expect("set rows_per_second=0", 0, "");
+    rig.until("the end of the rebuild", || !rig.sim().tables(&rig.log).iter().any(|name| name.starts_with("ms_new_")));
+    assert!(is_kept("n = 777") || !rig.query("SELECT id FROM log_$db.a WHERE n = 777").is_empty());
+}
+
+#[test]
+fn parked_table_catches_up_after_its_database_became_atomic() {
+    let Some(mut rig) = live(|rig| rig.appends = false) else { return };
+    alter_twice(&rig, "a");
+    rig.source_sql("ALTER TABLE a ADD x INT; UPDATE a SET x = 1; ALTER TABLE a ADD y INT; UPDATE a SET y = 1");
+    assert_b_continues(&rig);
+    rig.tail = "[[database]]\nname = 'up_$db'\natomic = true".to_owned();
+    end_jobs(&rig);
+    rig.launch();
+    rig.until("the catch-up", || {
+        rig.write(&["b"]);
+        rig.engine_log().contains("table has caught up")
+    });
+    rig.assert_exact_after_wait(&["a", "b"]);
+}
+
+#[test]
+fn new_route_follows_the_pending_removal_in_its_table() {
+    let follow = "[schema]\ndrops = 'follow'".to_owned();
+    let Some(mut rig) = live(|rig| (rig.appends, rig.tail) = (false, follow)) else { return };
+    rig.fault("`a`", lock_timeout());
+    rig.source_sql("INSERT INTO b (id) VALUES (3); DROP TABLE a");
+    assert_b_continues(&rig);
+    rig.kill();
+    rig.clear_faults();
+    assert_eq!(rig.row_count(&rig.up, "a"), 2);
+    rig.routes = "[[route]]\nmatch = '$db.b'\nto = 'up_$db.a'\n".to_owned();
+    rig.go_live();
+    assert_eq!(rig.rows(&rig.up, "a"), rig.rows(&rig.up, "b"));
+}
+
+#[test]
 fn job_that_was_cancelled_during_a_stop_is_not_submitted_again() {
     let Some(rig) = live(|rig| rig.upserts = false) else { return };
     start_job(&rig);
