@@ -1,5 +1,6 @@
 //! A Doris table that went back in time has a gap until the advised resync.
 
+use millstream_tests::doris::Fault;
 use millstream_tests::rig::Rig;
 
 use super::two_tables::{Recovery as _, on_mariadb};
@@ -56,6 +57,63 @@ fn truncation_is_found_in_a_table_that_was_empty_at_its_last_check() {
     rig.logs("lacks changes");
     close_gap(&rig, "a", "--sweep");
     rig.assert_tables_exact(&["a"]);
+}
+
+#[test]
+fn truncation_is_found_in_a_merged_table_that_was_empty_at_its_last_check() {
+    let Some(mut rig) = on_mariadb() else { return };
+    (rig.appends, rig.shard) = (false, "{table}".into());
+    rig.source_sql("CREATE TABLE t_1 LIKE a");
+    rig.go_live();
+    rig.write(&["t_1"]);
+    rig.until("a load", || rig.row_count(&rig.up, "t") > 0);
+    rig.query("TRUNCATE TABLE up_$db.t");
+    rig.logs("lacks changes");
+    close_gap(&rig, "t_1", "--sweep");
+    assert_eq!(rig.row_count(&rig.up, "t"), 1);
+}
+
+#[test]
+fn layout_copy_does_not_hide_a_truncation() {
+    let Some(mut rig) = on_mariadb() else { return };
+    rig.appends = false;
+    rig.run_well();
+    rig.tail = "[[table]]\nmatch = '$db.a'\nbuckets = 7".to_owned();
+    rig.go_live();
+    rig.fault("ms_new_", Fault::StatementFails { message: "tryLock timeout".to_owned() });
+    rig.expect("resync --layout $db.a", 0, "");
+    rig.until("the copy", || rig.table_status("a").to_string().contains("tryLock"));
+    rig.query("TRUNCATE TABLE up_$db.a");
+    rig.clear_faults();
+    rig.logs("has replaced the table");
+    close_gap(&rig, "a", "--sweep");
+    rig.assert_tables_equal(&["a"]);
+}
+
+#[test]
+fn truncation_right_after_a_rebuild_is_found() {
+    let Some(mut rig) = on_mariadb() else { return };
+    rig.appends = false;
+    rig.go_live();
+    rig.expect("resync --rebuild $db.a", 0, "");
+    rig.logs("rebuild done");
+    rig.query("TRUNCATE TABLE up_$db.a");
+    rig.logs("lacks changes");
+    close_gap(&rig, "a", "--sweep");
+    rig.assert_tables_equal(&["a"]);
+}
+
+#[test]
+fn renamed_shard_keeps_the_gap_of_its_history() {
+    let Some(mut rig) = on_mariadb() else { return };
+    rig.create_tables(&["shard_1"]);
+    rig.merge_shards();
+    rig.go_live();
+    rig.query("TRUNCATE TABLE log_$db.merged");
+    rig.assert_blocked("$db.shard_1", "it has a gap");
+    rig.source_sql("RENAME TABLE shard_1 TO shard_2");
+    rig.until("the new name", || rig.table_status("shard_2")["state"] == "live");
+    close_gap(&rig, "shard_2", "--rebuild");
 }
 
 #[test]

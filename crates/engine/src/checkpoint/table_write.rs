@@ -100,7 +100,9 @@ impl TargetUpdate {
         let needs_refill =
             self.quarantine.is_some() && notes.stops.iter().any(|it| it.target == self.no && it.obstacle.is_some());
         let replaces = |step: &Step| match step {
-            Step::Replace | Step::Rewrite { .. } => true,
+            Step::Replace => true,
+            // A copy keeps a gap, so the versions are compared once more before its swap.
+            Step::Rewrite { .. } => self.altering.as_ref().is_some_and(|change| change.proof.is_some()),
             Step::Empty | Step::Reset | Step::Clear if !is_shard => true,
             // The recovery of a shard creates a missing merged table again.
             Step::Adopt | Step::Reset => self.sweep.is_some_and(|sweep| !is_shard || sweep.has_gap),

@@ -276,6 +276,13 @@ impl Topology {
                 self.damaged(members, context)?;
                 return if self.gate(no).takes_rows() { self.advance(no, false) } else { Ok(()) };
             }
+            Outcome::WentBack => {
+                let members = self.members(&destination.name).map(|(no, _)| no).chain([no]);
+                for member in std::collections::BTreeSet::from_iter(members) {
+                    self.went_back(member, context)?;
+                }
+                return if self.gate(no).takes_rows() { self.advance(no, false) } else { Ok(()) };
+            }
             Outcome::Refused(why) | Outcome::Shared(why) if self.is_feed(no) => return self.freeze(no, &why, context),
             Outcome::NeedsRewrite if self.is_feed(no) => {
                 return self.freeze(no, "Doris cannot alter it in place", context);
@@ -284,7 +291,7 @@ impl Topology {
                 return self.keep_layout(no, &why);
             }
             Outcome::NeedsRefill => return self.needs_refill(no, &change.statement, context),
-            Outcome::NeedsRewrite => return self.begin_rewrite(no, change),
+            Outcome::NeedsRewrite => return self.begin_rewrite(no, Altering { proof: None, ..change }),
             Outcome::NeedsDatedTable => {
                 change.keep_as = Some(dated_name(&destination.name.table.clone(), context.now, &mut self.rng))
             }
@@ -294,7 +301,7 @@ impl Topology {
                 if change.step() == Some(&Step::Sweep) {
                     return self.end_sweep(no, context.now);
                 }
-                change.copied_key.clear();
+                (change.copied_key, change.proof) = Default::default();
                 (change.next, change.carried, change.job) = (change.next.saturating_add(1), None, None);
             }
             Outcome::Fitted { steps, kept } if !is_swap => {
@@ -303,7 +310,7 @@ impl Topology {
                 (change.steps, change.next) = (steps, 0);
             }
             Outcome::JobStarted { job, .. } => change.job = Some(job),
-            Outcome::Identified(proof) if is_swap => change.proof = Some(proof),
+            Outcome::Identified(proof) => change.proof = Some(proof),
             Outcome::NewTableLost(dated) if is_swap => {
                 let table = destination.name.clone();
                 self.source_mut(&name)?.notes.keep_old_table(&table.database, dated);

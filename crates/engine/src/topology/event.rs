@@ -203,6 +203,8 @@ pub(crate) enum Outcome {
     },
     /// The tables of a swap are identified. The step continues.
     Identified(SwapProof),
+    /// The table that is being copied was restored or truncated in Doris. The step continues.
+    WentBack,
     /// The new table was dropped instead of swapped in. The old one may have this dated name by now.
     NewTableLost(Option<String>),
     /// The step has started a job in Doris, and must be repeated for this reason.

@@ -6,7 +6,6 @@ use millstream_doris_sink::DorisClient;
 
 use super::executor::Executor;
 use crate::checkpoint::DynStore;
-use crate::delivery::sink_mode;
 use crate::error::RunError;
 use crate::schema::ident::QualifiedName;
 use crate::sink::doris::versions::{self, Answer, BRIEFLY, Question, Verdict};
@@ -35,16 +34,8 @@ pub(super) async fn check(
     if tables.len() > BRIEFLY.0 {
         fastrand::shuffle(&mut tables);
     }
-    for (table, targets) in tables.into_iter().take(BRIEFLY.0) {
-        if let (before @ Some(_), Some(&no)) = (store.versions(table)?, targets.first()) {
-            let last = topology.last_change(no, store.last_sequence(no)?);
-            questions.push(Question {
-                table: table.clone(),
-                mode: sink_mode(topology.destination(no)?.mode),
-                before,
-                last,
-            });
-        }
+    for no in tables.into_iter().take(BRIEFLY.0).filter_map(|(_, targets)| targets.first()) {
+        questions.extend(Some(Question::of(*no, topology, store)?).filter(|question| question.before.is_some()));
     }
     let (answers, mut changed, mut gaps) = (versions::check_briefly(client, &questions).await, Vec::new(), Vec::new());
     for (Question { table, .. }, answer) in questions.into_iter().zip(answers) {

@@ -9,9 +9,12 @@ use millstream_doris_sink::{DorisClient, Mode, SinkError};
 use tokio::time::{Instant, timeout};
 
 use super::patience::TABLE_TIMEOUT;
+use crate::checkpoint::DynStore;
 use crate::checkpoint::versions::Versions;
-use crate::error::chain;
+use crate::delivery::{TargetNo, sink_mode};
+use crate::error::{RunError, chain};
 use crate::schema::ident::QualifiedName;
+use crate::topology::Topology;
 
 /// How many of a table's partitions are remembered.
 const REMEMBERED: usize = 8;
@@ -25,6 +28,22 @@ pub(crate) struct Question {
     pub(crate) before: Option<Versions>,
     /// The present value of [`Versions::last`].
     pub(crate) last: Option<i64>,
+    /// Whether it is a merged table that had no writes `before`, and has been loaded. Such a table has no `last`.
+    is_newly_loaded: bool,
+}
+
+impl Question {
+    /// The question about the table that a target loads into.
+    pub(crate) fn of(no: TargetNo, topology: &Topology, store: &DynStore<'_>) -> Result<Self, RunError> {
+        let destination = topology.destination(no)?;
+        let table = QualifiedName::new(&destination.name.database, destination.loads_into());
+        let before = store.versions(&table)?;
+        let is_newly_loaded = destination.shard.is_some()
+            && before.as_ref().is_some_and(|before| !has_writes(before))
+            && topology.members(&table).any(|(no, _)| matches!(store.last_sequence(no), Ok(Some(_))));
+        let last = topology.last_change(no, store.last_sequence(no)?);
+        Ok(Self { table, mode: sink_mode(destination.mode), before, last, is_newly_loaded })
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -89,7 +108,7 @@ fn compare(before: &Versions, now: &[PartitionVersion]) -> Difference {
     }
 }
 
-async fn ask(client: &DorisClient, question: &Question) -> Result<Answer, SinkError> {
+pub(crate) async fn ask(client: &DorisClient, question: &Question) -> Result<Answer, SinkError> {
     let ((database, table), before) = (question.table.parts(), question.before.clone().unwrap_or_default());
     let mut now = client.partition_versions(database, table).await?;
     if now.as_ref().is_some_and(|now| compare(&before, now) != Difference::None) {
@@ -105,7 +124,9 @@ async fn ask(client: &DorisClient, question: &Question) -> Result<Answer, SinkEr
     let verdict = match compare(&before, &now) {
         // The table was empty at both checks, but it was loaded in between.
         Difference::None
-            if is_replaced && question.last > before.last && !client.has_retention(database, table).await? =>
+            if is_replaced
+                && (question.last > before.last || question.is_newly_loaded)
+                && !client.has_retention(database, table).await? =>
         {
             Verdict::WentBack
         }
@@ -152,6 +173,16 @@ pub(crate) async fn check_briefly(client: &DorisClient, questions: &[Question]) 
         return Vec::new();
     }
     check(client, questions, BRIEFLY.1).await
+}
+
+/// The versions of a table that the pipeline has just replaced. After an error, the next health check reads them.
+pub(crate) async fn baseline(client: &DorisClient, table: &QualifiedName) -> Option<Versions> {
+    let read = async {
+        client.catch_up().await?;
+        client.partition_versions(&table.database, &table.table).await
+    };
+    let partitions = timeout(BRIEFLY.1, Box::pin(read)).await.ok()?.ok()??;
+    Some(Versions { partitions: remembered(partitions), last: None })
 }
 
 #[cfg(test)]

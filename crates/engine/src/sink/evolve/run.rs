@@ -21,12 +21,15 @@ use millstream_doris_sink::table::{ExistingColumn, ExistingTable, Model, Source,
 use millstream_doris_sink::txn::TxnStatus;
 use millstream_doris_sink::{DorisType, Label, Mode, SinkError, TargetTable};
 
+use crate::checkpoint::versions::Versions;
 use crate::checkpoint::{Altering, Step, TableNotes};
 use crate::error::chain;
 use crate::failpoint::{Hooks, Point, Subject};
+use crate::schema::ident::QualifiedName;
 use crate::sink::doris::claims::Ledger;
 use crate::sink::doris::copy::ROWS_PER_COPY;
 use crate::sink::doris::empty::drop_unfinished;
+use crate::sink::doris::versions::{self, Question};
 use crate::sink::evolve::fit::{ExtraColumns, fitted, for_another_table};
 use crate::sink::shards::Members;
 use crate::topology::{Destination, Outcome};
@@ -43,7 +46,19 @@ pub(crate) fn is_running_job(reason: &str) -> bool {
 const POLLS: (u32, Duration) = (100, Duration::from_millis(100));
 
 /// How a step ended, or why it has to be tried again.
-pub(crate) type StepResult = Result<Outcome, String>;
+pub(crate) type StepResult = Result<StepEnd, String>;
+
+pub(crate) struct StepEnd {
+    pub(crate) outcome: Outcome,
+    /// The table that the change has replaced, with its versions before any new load.
+    pub(crate) baseline: Option<(QualifiedName, Versions)>,
+}
+
+impl From<Outcome> for StepEnd {
+    fn from(outcome: Outcome) -> Self {
+        Self { outcome, baseline: None }
+    }
+}
 
 /// A target's next schema change step, with the data needed to execute it.
 pub(crate) struct Work {
@@ -58,6 +73,7 @@ pub(crate) struct Work {
     /// The table that loads go into.
     pub(crate) plan: TargetTable,
     pub(crate) notes: TableNotes,
+    pub(crate) versions: Question,
     /// If the target is a shard: the shards that have rows in its merged table.
     pub(crate) members: Members,
     /// With `keep_deleted`: the deletion time that is stored in rows instead of removing them.
@@ -84,11 +100,31 @@ impl Work {
         let here = Subject::Target { database: &self.plan.database, table: &self.plan.table };
         hooks.at(Point::BeforeStep, here).await.map_err(|e| e.to_string())?;
         match Box::pin(self.run_with_job()).await {
-            Ok(Some(outcome)) => hooks.at(Point::AfterStep, here).await.map(|()| outcome).map_err(|e| e.to_string()),
+            Ok(Some(outcome)) => {
+                let baseline = self.baseline(&outcome).await;
+                hooks.at(Point::AfterStep, here).await.map_err(|e| e.to_string())?;
+                Ok(StepEnd { outcome, baseline })
+            }
             Ok(None) => Err("the last rows are committed but not visible yet".to_owned()),
             Err(e) if e.is_retryable() => Err(chain(&e)),
-            Err(e) => Ok(Outcome::Refused(format!("{}{}", chain(&e), self.advice(&e)))),
+            Err(e) => Ok(Outcome::Refused(format!("{}{}", chain(&e), self.advice(&e))).into()),
         }
+    }
+
+    async fn baseline(&self, outcome: &Outcome) -> Option<(QualifiedName, Versions)> {
+        let Altering { steps, next, .. } = &self.change;
+        let replaces = |step: &Step| match step {
+            Step::Rewrite { .. } => true,
+            Step::Empty | Step::Reset | Step::Clear => self.destination.shard.is_none(),
+            _ => false,
+        };
+        let is_last = next.saturating_add(1) == steps.len() && self.versions.before.is_none();
+        let table = match outcome {
+            Outcome::Swapped { .. } => &self.destination.name,
+            Outcome::Done if is_last && steps.iter().any(replaces) => &self.versions.table,
+            _ => return None,
+        };
+        Some((table.clone(), versions::baseline(&self.client, table).await?))
     }
 
     /// Whether the step may create a table or a column.

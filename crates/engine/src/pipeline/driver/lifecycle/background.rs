@@ -26,10 +26,10 @@ use crate::schema::ident::QualifiedName;
 use crate::sink::Sink;
 use crate::sink::evolve::leftover::{dispose, remove_overlap};
 use crate::sink::evolve::queue::Steps;
-use crate::sink::evolve::run::StepResult;
+use crate::sink::evolve::run::{StepEnd, StepResult};
 use crate::status::delay::Retrying;
 use crate::topology::CaptureState;
-use crate::topology::{Described, Description, NotCreated, Outcome, SourceTable, TableEvent, Topology};
+use crate::topology::{Described, Description, NotCreated, SourceTable, TableEvent, Topology};
 
 /// The minimum pause before a failed background task is retried.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -85,7 +85,7 @@ pub(crate) struct Background {
     others: JoinSet<Finished>,
     /// The task that watches MEMORY tables, if any may be captured.
     watching: JoinSet<Finished>,
-    pub(crate) steps: Steps<TargetNo, Outcome>,
+    pub(crate) steps: Steps<TargetNo, StepEnd>,
     pub(crate) removals: Steps<u32, Option<Removal>>,
     pub(crate) claims: super::claims::ClaimKeeper,
     pub(crate) comments: super::comments::CommentCopier,

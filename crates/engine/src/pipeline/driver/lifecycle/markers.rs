@@ -14,7 +14,7 @@ use crate::reason::StopReason;
 use crate::sink::Sink;
 use crate::sink::doris::takeover::Marks;
 use crate::sink::evolve::queue::Steps;
-use crate::topology::Outcome;
+use crate::sink::evolve::run::StepEnd;
 
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 
@@ -69,7 +69,7 @@ impl MarkRenewal {
         Written(marks, result): Written,
         sink: &mut Sink,
         store: &DynStore<'_>,
-        steps: &mut Steps<TargetNo, Outcome>,
+        steps: &mut Steps<TargetNo, StepEnd>,
     ) -> Result<(), RunError> {
         let Err(error) = result else {
             self.running.clear();

@@ -13,7 +13,8 @@ use crate::schema::ident::QualifiedName;
 use crate::schema::shape::deletion_mark;
 use crate::sink::Sink;
 use crate::sink::batch::open_load::Writer;
-use crate::sink::evolve::run::{StepResult, Work};
+use crate::sink::doris::versions::Question;
+use crate::sink::evolve::run::{StepEnd, StepResult, Work};
 use crate::sink::mapping::layout::ColumnNames;
 use crate::sink::shards::Members;
 use crate::topology::{AllCommitted, Destination, DestinationState, Outcome, TableEvent};
@@ -178,9 +179,9 @@ impl Lifecycle<'_> {
                 if let Some(stored) = stored {
                     stored.await.map_err(|e| e.to_string())?;
                 }
-                let Some((mut work, names)) = work else { return Ok(Outcome::Done) };
+                let Some((mut work, names)) = work else { return Ok(Outcome::Done.into()) };
                 if let Some(outcome) = super::claims::forbidden(&preparer, &source, &work).await? {
-                    return Ok(outcome);
+                    return Ok(outcome.into());
                 }
                 if let Some(reset) = reset {
                     reset.await?;
@@ -241,6 +242,7 @@ impl Lifecycle<'_> {
                 plan: (**plan).clone(),
                 present_rows: notes.history_end.filter(|_| continues).map(|end| outputs.sequence().given_since(end)),
                 notes,
+                versions: Question::of(no, topology, self.store)?,
                 members: members(self.dispatcher, &destination.name),
                 mark: target.mapping.shape().and_then(|shape| shape.mark(crate::sink::mapping::shaper::now())),
                 last: self.sink.last_label(target.lane()),
@@ -258,6 +260,10 @@ impl Lifecycle<'_> {
         // epoch's checkpoint would undo the reset of the snapshot progress.
         let is_in_epoch = self.dispatcher.delivery().committed_state(no).is_some();
 
+        let (result, baseline) = match result {
+            Ok(StepEnd { outcome, baseline }) => (Ok(outcome), baseline),
+            Err(e) => (Err(e), None),
+        };
         let result = match result {
             Ok(Outcome::Refused(why) | Outcome::Shared(why)) if is_in_epoch => Err(why),
             Ok(Outcome::NeedsRefill) if is_in_epoch => Err("an epoch is being committed".to_owned()),
@@ -274,7 +280,14 @@ impl Lifecycle<'_> {
                 self.apply(TableEvent::StepEnded(no, Outcome::JobStarted { job, reason: reason.clone() }))?;
                 return self.step_ended(no, Err(reason));
             }
-            Ok(outcome) => self.apply(TableEvent::StepEnded(no, outcome))?,
+            Ok(outcome) => {
+                self.apply(TableEvent::StepEnded(no, outcome))?;
+                let is_open =
+                    self.dispatcher.topology().destination(no).is_ok_and(|it| it.state == DestinationState::Open);
+                if let Some((table, versions)) = baseline.filter(|_| is_open) {
+                    self.store.set_versions(&[(table, Some(versions))])?;
+                }
+            }
             Err(reason) if self.background.steps.retry(no, &reason, Instant::now()) => {
                 let table = &self.dispatcher.topology().destination(no)?.name;
                 tracing::warn!(

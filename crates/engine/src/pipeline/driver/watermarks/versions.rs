@@ -7,10 +7,8 @@ use tokio::time::Instant;
 use super::Tracking;
 use crate::checkpoint::versions::Versions;
 use crate::delivery::TargetNo;
-use crate::delivery::sink_mode;
 use crate::error::RunError;
 use crate::pipeline::driver::lifecycle::Lifecycle;
-use crate::schema::ident::QualifiedName;
 use crate::sink::batch::open_load::OpenLoad;
 use crate::sink::doris::schema_check::{Checked, TableRole, unreadable};
 use crate::sink::doris::versions::{self, Answer, BRIEFLY, Question, Verdict};
@@ -72,11 +70,11 @@ impl Tracking<'_> {
             .last_change(target.no, self.store.last_sequence(target.no).ok()?.filter(|_| is_settled))
     }
 
-    fn question(&self, target: &OpenLoad) -> Question {
-        let table = QualifiedName::new(&target.database, &target.table);
-        // If the state is unreadable, storing the result reports that.
-        let before = self.store.versions(&table).ok().flatten();
-        Question { table, mode: sink_mode(target.mode), before, last: self.last_change(target) }
+    /// `None` if the state is unreadable, which the next checkpoint reports.
+    fn question(&self, target: &OpenLoad) -> Option<(TargetNo, Question)> {
+        let mut question = Question::of(target.no, self.dispatcher.topology(), self.store).ok()?;
+        question.last = self.last_change(target);
+        Some((target.lane(), question))
     }
 
     fn steady_lanes(&self) -> BTreeMap<TargetNo, &OpenLoad> {
@@ -97,7 +95,7 @@ impl Tracking<'_> {
         // Tables that hang must not use up the time of the others.
         let (failed, new): (Vec<_>, Vec<_>) = open.into_iter().partition(|(lane, _)| asked.contains_key(lane));
         let chosen = new.into_iter().chain(answered.into_iter().take(share)).chain(failed);
-        chosen.map(|(lane, target)| (lane, self.question(target))).unzip()
+        chosen.filter_map(|(_, target)| self.question(target)).unzip()
     }
 
     /// Takes the answers. Returns the lanes that this check cannot confirm.
@@ -148,7 +146,7 @@ impl Tracking<'_> {
         let is_shared = |table| self.preparer.claims.as_ref().is_some_and(|ledger| ledger.is_shared(&table));
         let is_outdated =
             |it: &Question| it.before.as_ref().is_none_or(|before| it.last.is_none() || before.last != it.last);
-        let all = self.steady_lanes().into_iter().map(|(lane, target)| (lane, self.question(target)));
+        let all = self.steady_lanes().into_values().filter_map(|target| self.question(target));
         let (outdated, others): (Vec<_>, Vec<_>) =
             all.filter(|(_, it)| !is_shared(it.table.clone())).partition(|(_, it)| is_outdated(it));
         let questions: Questions = outdated.into_iter().chain(others).take(BRIEFLY.0).unzip();

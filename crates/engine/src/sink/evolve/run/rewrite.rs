@@ -12,6 +12,7 @@ use super::Work;
 use crate::checkpoint::{Altering, Step};
 use crate::error::chain;
 use crate::sink::doris::empty::{OldTable, replace};
+use crate::sink::doris::versions::{self, Answer, Verdict};
 use crate::sink::evolve::fit::rewritten;
 use crate::sink::removal::{Archive, Permit, Reason, grant};
 use crate::topology::Outcome;
@@ -66,15 +67,19 @@ impl Work {
             let pairs = pairs([&old, &new], change);
             let columns = Vec::from_iter(pairs.iter().map(|[was, now]| (&*now.name, Copied::Column(&was.name))));
             let rows = RowSet::new(table, self.plan.mode, None).after(Some(copied).filter(|at| *at != CREATED));
-            if let Some(progress) =
-                limiting_unknown_errors(is_optional, || self.copy_part(rows, &old, (into, &columns)))
-                    .await
-                    .or_else(|e| give_up(e).map(Some))?
+            if self.change.proof.is_none()
+                && let Some(progress) =
+                    limiting_unknown_errors(is_optional, || self.copy_part(rows, &old, (into, &columns)))
+                        .await
+                        .or_else(|e| give_up(e).map(Some))?
             {
                 return Ok(progress);
             }
             if is_shared && self.change.keep_as.is_none() {
                 return Ok(Outcome::NeedsDatedTable);
+            }
+            if self.change.proof.is_none() {
+                return self.prepare_swap(into, is_shared).await.or_else(give_up);
             }
             if !is_shared && !limiting_unknown_errors(is_optional, || self.is_complete(into, &pairs)).await? {
                 let why = "a copy of the table with the new definition does not have the same rows";
@@ -95,6 +100,18 @@ impl Work {
         self.notify_owners().await?;
         tracing::info!(table = %self.destination.name, "the copy with the new definition has replaced the table");
         Ok(Outcome::Done)
+    }
+
+    /// After the swap, nothing would show that the copied table had been restored or truncated.
+    async fn prepare_swap(&self, into: &str, is_shared: bool) -> Result<Outcome, SinkError> {
+        // Another pipeline may have replaced a shared table.
+        if !is_shared
+            && self.notes.gap_of(&self.destination.name).is_none()
+            && let Answer::Found(_, Verdict::WentBack) = versions::ask(&self.client, &self.versions).await?
+        {
+            return Ok(Outcome::WentBack);
+        }
+        self.identify(&self.plan.table, into).await
     }
 
     pub(super) async fn compare_layout(&self) -> Result<Outcome, SinkError> {

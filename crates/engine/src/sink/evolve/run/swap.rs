@@ -40,6 +40,13 @@ impl Work {
         Ok(partitions.iter().max_by_key(|partition| &partition.name).map(|partition| partition.id))
     }
 
+    pub(super) async fn identify(&self, old: &str, new: &str) -> Result<Outcome, SinkError> {
+        Ok(Outcome::Identified(SwapProof::Partitions {
+            old: self.identity(old).await?,
+            new: self.identity(new).await?,
+        }))
+    }
+
     pub(super) async fn replace(&self) -> Result<Outcome, SinkError> {
         let (client, database) = (&self.client, &self.plan.database);
         if let Some(new) = client.describe_table(database, &self.plan.table).await?
@@ -108,8 +115,7 @@ impl Work {
     async fn swap(&self, new: &ExistingTable) -> Result<Option<Outcome>, SinkError> {
         let (client, database, visible) = (&self.client, &*self.plan.database, &*self.destination.name.table);
         if self.change.proof == Some(SwapProof::NotBegun) {
-            let (old, new) = (self.identity(visible).await?, self.identity(&self.plan.table).await?);
-            return Ok(Some(Outcome::Identified(SwapProof::Partitions { old, new })));
+            return self.identify(visible, &self.plan.table).await.map(Some);
         }
         let (mut archive, mut has_own_values) = (Archive::MIRROR, false);
         if let Some(old) = client.describe_table(database, visible).await? {
