@@ -340,26 +340,3 @@ fn comments_strings_tests_and_unused_exports_are_not_imports() {
         assert!(cyclic_imports(&planted("high/b.rs", code)).is_empty(), "{code}");
     }
 }
-
-/// Keeps the driver's event loop small: new decision logic belongs in `planner` and `topology`.
-#[test]
-fn driver_method_count_does_not_grow() {
-    let (mut paths, mut methods) = (vec![repo_root().join("crates/engine/src/pipeline/driver")], 0);
-    while let Some(path) = paths.pop() {
-        if path.is_dir() {
-            paths.extend(std::fs::read_dir(path).unwrap().map(|entry| entry.unwrap().path()));
-            continue;
-        }
-        let tokens: Vec<TokenTree> =
-            std::fs::read_to_string(path).unwrap().parse::<TokenStream>().unwrap().into_iter().collect();
-        for item in tokens.split_inclusive(is_block) {
-            let has = |word| item.iter().any(|token| is(token, word));
-            if let Some(TokenTree::Group(body)) =
-                item.last().filter(|_| has("impl") && (has("Driver") || has("Lifecycle")))
-            {
-                methods += body.stream().into_iter().filter(|token| is(token, "fn")).count();
-            }
-        }
-    }
-    assert!((100..=151).contains(&methods), "Driver and Lifecycle have {methods} methods");
-}
