@@ -20,6 +20,7 @@
 //! | Definitions | `checkpoint`, `schema`, `config`, `expr` |
 //! | Algorithms | `merge`, `delivery`, `offset`, `key` |
 #![forbid(unsafe_code)]
+#![allow(clippy::disallowed_types, reason = "the list in clippy.toml is for `pipeline`")]
 
 pub(crate) mod cascades;
 #[doc(hidden)]
@@ -64,6 +65,7 @@ pub mod snapshot;
 pub mod source;
 pub(crate) mod standby;
 pub(crate) mod status;
+pub(crate) mod tasks;
 pub(crate) mod text;
 pub(crate) mod topology;
 #[doc(hidden)]

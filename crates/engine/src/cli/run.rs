@@ -72,7 +72,7 @@ pub(super) fn run(args: &RunArgs, verifies: bool, on_existing: Option<ExistingRo
     let ended = runtime.block_on(async {
         tokio::spawn(survive_hangups()?);
         tokio::spawn(force_exit(Signals::listen()?, config.operation().shutdown_timeout));
-        Box::pin(pipeline::check_and_run(&mut config, &options, terminal)).await
+        crate::tasks::supervise(Box::pin(pipeline::check_and_run(&mut config, &options, terminal))).await
     });
     // Do not wait for a pending DNS lookup.
     runtime.shutdown_timeout(Duration::from_millis(100));

@@ -513,10 +513,6 @@ impl Dispatcher {
         }
     }
 
-    pub(crate) fn has_altered_targets(&self) -> bool {
-        !self.statements.altered.is_empty()
-    }
-
     /// The targets whose source tables were altered since the last call.
     pub(crate) fn take_altered_targets(&mut self) -> BTreeSet<TargetNo> {
         core::mem::take(&mut self.statements.altered)

@@ -9,7 +9,6 @@ use std::time::Duration;
 use millstream_doris_sink::client::RowSet;
 use millstream_doris_sink::table::quote_name;
 use millstream_doris_sink::{DorisClient, Mode, SinkError};
-use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use crate::checkpoint::exposure::Exposure;
@@ -19,6 +18,7 @@ use crate::error::chain;
 use crate::schema::hidden::is_among;
 use crate::schema::ident::QualifiedName;
 use crate::sink::doris::claims::Ledger;
+use crate::tasks::{Spec, Tasks};
 use crate::topology::{Topology, dated_prefix};
 
 const INTERVAL: Duration = Duration::from_secs(10);
@@ -31,7 +31,7 @@ pub(crate) struct ClearTextSearch {
     ended: Option<Instant>,
     /// How many affected targets were being changed when the last search began.
     changing: usize,
-    running: JoinSet<Vec<Exposure>>,
+    running: Tasks<Vec<Exposure>>,
 }
 
 /// Whether the target with the clear text is still to be rebuilt or altered. `status` reports that separately.
@@ -121,11 +121,6 @@ impl ClearTextSearch {
         self.exposures().iter().filter(|exposure| is_changing(exposure, topology)).count()
     }
 
-    /// Whether the search result is missing or out of date.
-    pub(crate) fn is_busy(&self, topology: &Topology) -> bool {
-        !self.exposures().is_empty() && (self.ended.is_none() || self.changing != self.changing_now(topology))
-    }
-
     /// Runs at every tick: stores a result, and starts the next search when it is due.
     pub(crate) fn tick(
         &mut self,
@@ -136,13 +131,14 @@ impl ClearTextSearch {
         if self.exposures.is_none() {
             self.exposures = Some(store.metadata(MetadataKey::Exposures)?.unwrap_or_default());
         }
-        if let Some(Ok(left)) = self.running.try_join_next() {
+        if let Some(left) = self.running.try_next() {
             if left != self.exposures() {
                 store.set_metadata(MetadataKey::Exposures, &left)?;
             }
             (self.exposures, self.ended) = (Some(left), Some(Instant::now()));
         }
-        let is_due = self.is_busy(topology) || self.ended.is_some_and(|ended| ended.elapsed() >= INTERVAL);
+        let is_due =
+            self.changing != self.changing_now(topology) || self.ended.is_none_or(|ended| ended.elapsed() >= INTERVAL);
         if is_due && self.running.is_empty() && !self.exposures().is_empty() {
             let job = |it: &Exposure| {
                 // Unknown shards of a shared table belong to other pipelines, which have their own settings.
@@ -161,7 +157,8 @@ impl ClearTextSearch {
                 }
                 (Exposure { known_shards, ..it.clone() }, is_changing(it, topology), is_gone(it, topology))
             };
-            self.running.spawn(search_all(Arc::clone(client), self.exposures().iter().map(job).collect()));
+            let spec = Spec::required("a search for clear text in Doris");
+            self.running.spawn(spec, search_all(Arc::clone(client), self.exposures().iter().map(job).collect()));
             (self.ended, self.changing) = (None, self.changing_now(topology));
         }
         Ok(())

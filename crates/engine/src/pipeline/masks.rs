@@ -9,7 +9,6 @@ use std::time::Duration;
 
 use millstream_doris_sink::client::{Claim, ClaimState};
 use millstream_doris_sink::{DorisClient, SinkError};
-use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use crate::checkpoint::TableNotes;
@@ -24,6 +23,7 @@ use crate::schema::catalog::Catalog;
 use crate::schema::ident::QualifiedName;
 use crate::schema::lineage::{Ancestry, Lineage};
 use crate::sink::unanswered;
+use crate::tasks::{Spec, Tasks};
 use crate::topology::names::name_hash;
 
 /// The `target` and the `pipeline` of these rows.
@@ -40,7 +40,7 @@ type Rows = BTreeMap<String, Vec<Claim>>;
 pub(crate) struct MaskCopier {
     waiting: Rows,
     /// Returns the rows that must be written again.
-    writing: JoinSet<Rows>,
+    writing: Tasks<Rows>,
     failed_at: Option<Instant>,
     queued_lineage: Lineage,
 }
@@ -103,19 +103,15 @@ impl MaskCopier {
         }
     }
 
-    /// Whether a first attempt is due or running.
-    pub(crate) fn is_busy(&self) -> bool {
-        self.failed_at.is_none() && !(self.waiting.is_empty() && self.writing.is_empty())
-    }
-
     pub(crate) fn tick(&mut self, client: &Arc<DorisClient>, now: Instant) {
-        if let Some(Ok(failed)) = self.writing.try_join_next() {
+        if let Some(failed) = self.writing.try_next() {
             self.failed_at = (!failed.is_empty()).then_some(now);
             failed.into_iter().for_each(|(database, rows)| self.waiting.entry(database).or_default().extend(rows));
         }
         let is_due = self.failed_at.is_none_or(|at| now.saturating_duration_since(at) >= RETRY);
         if is_due && self.writing.is_empty() && !self.waiting.is_empty() {
-            self.writing.spawn(write(Arc::clone(client), core::mem::take(&mut self.waiting)));
+            let spec = Spec::required_if(self.failed_at.is_none(), "Doris to record the hidden columns");
+            self.writing.spawn(spec, write(Arc::clone(client), core::mem::take(&mut self.waiting)));
         }
     }
 }

@@ -4,6 +4,8 @@
 //! (`driver`), which connects the source, the snapshot readers, the sink and the state. `dispatch` and `sink` turn
 //! binlog events into loads.
 
+#![deny(clippy::disallowed_types)]
+
 mod add_table;
 mod claims;
 mod clear_text;
@@ -44,6 +46,7 @@ pub use crate::{control, failpoint as hooks};
 use crate::error::chain;
 use crate::failpoint::Hooks;
 use crate::status::{Board, Phase, Problem, Side};
+use crate::tasks::supervise;
 use session::RunContext;
 use signals::Signals;
 pub use start::dry_run::check;
@@ -131,7 +134,7 @@ fn run_boxed<'r>(
     options: &'r RunOptions,
     store: Option<&'r mut DynStore<'r>>,
 ) -> LocalBoxFuture<'r, Result<Report, RunError>> {
-    Box::pin(async move {
+    Box::pin(supervise(Box::pin(async move {
         let terminal = std::io::stderr().is_terminal();
         match (store, config.remote_state()) {
             (Some(store), _) => watched(config, options, store, Signals::listen()?, terminal).await,
@@ -141,7 +144,7 @@ fn run_boxed<'r>(
                 watched(config, options, &mut Store::new(open_state(config).await?), signals, terminal).await
             }
         }
-    })
+    })))
 }
 
 /// Runs preflight and then [`run`], as the CLI does. `terminal` allows a progress line on standard error.

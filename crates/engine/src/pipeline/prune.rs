@@ -4,8 +4,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use tokio::task::JoinSet;
-
 use crate::checkpoint::{DetachedTable, DynStore, StoreError, TableWrite};
 use crate::config::Config;
 use crate::config::NameCase;
@@ -13,6 +11,7 @@ use crate::delivery::TableMode;
 use crate::pipeline::claims::routes;
 use crate::schema::ident::QualifiedName;
 use crate::sink::doris::claims::Ledger;
+use crate::tasks::{Spec, Tasks};
 use crate::topology::{Topology, dated_prefix};
 use crate::verify::Verifier;
 
@@ -21,7 +20,7 @@ use crate::verify::Verifier;
 #[derive(Default)]
 pub(super) struct Pruner {
     is_due: bool,
-    task: JoinSet<Vec<DetachedTable>>,
+    task: Tasks<Vec<DetachedTable>>,
 }
 
 impl Pruner {
@@ -53,7 +52,7 @@ impl Pruner {
             let protection = config.protection(name, &pending.lineage.of(name, case).origins, case);
             table.notes.unmasked.is_empty() && !protection.exists()
         });
-        self.task.spawn(without_targets(Arc::clone(ledger), databases, dropped));
+        self.task.spawn(Spec::optional("a list of tables"), without_targets(Arc::clone(ledger), databases, dropped));
         Ok(())
     }
 
@@ -66,7 +65,7 @@ impl Pruner {
         verifier: &mut Verifier,
     ) -> Result<(), StoreError> {
         let (mut names, mut appended) = (Vec::new(), BTreeSet::new());
-        for table in self.task.try_join_next().and_then(Result::ok).unwrap_or_default() {
+        for table in self.task.try_next().unwrap_or_default() {
             let name = QualifiedName::new(&table.database, &table.table);
             if topology.source(&name).is_err() && store.renewal(&table.database, &table.table)?.as_ref() == Some(&table)
             {

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::watch;
-use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use crate::config::Config;
@@ -20,6 +19,7 @@ use crate::source::status_connection::StatusConnection;
 use crate::status::Board;
 use crate::status::CascadeStatus;
 use crate::status::table_totals::TableTotals;
+use crate::tasks::{Spec, Tasks};
 use crate::{http, preflight};
 
 /// The state that survives pipeline restarts within a run.
@@ -49,7 +49,7 @@ pub(crate) struct RunContext {
     source: watch::Sender<Option<Arc<StatusConnection>>>,
     /// When a probe last found the source to be a writable primary.
     pub(crate) primary_seen: Option<Instant>,
-    _services: JoinSet<()>,
+    _services: Tasks<()>,
     began: Instant,
 }
 
@@ -60,10 +60,10 @@ impl RunContext {
         let board = Board::new(config);
         let (control, wishes) = Control::open(&config.state_dir, board.clone());
         let (source, host) = watch::channel(None);
-        let mut services = JoinSet::new();
-        services.spawn(preflight::probe::serve(board.clone(), host, wishes));
+        let mut services = Tasks::default();
+        services.spawn(Spec::optional("the binlog status"), preflight::probe::serve(board.clone(), host, wishes));
         if let Some(address) = config.operation().listen {
-            services.spawn(http::serve(address, control.observer().clone()));
+            services.spawn(Spec::optional("HTTP requests"), http::serve(address, control.observer().clone()));
         }
         let (rate, workers) = (RowRate::new(config.snapshot.rows_per_second, Duration::ZERO), config.snapshot.workers);
         Self {

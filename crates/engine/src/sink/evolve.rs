@@ -5,7 +5,6 @@ pub(crate) mod columns;
 pub(crate) mod fit;
 pub(crate) mod leftover;
 pub(crate) mod plan;
-pub(crate) mod queue;
 pub(crate) mod reshape;
 pub(crate) mod run;
 mod shaped;

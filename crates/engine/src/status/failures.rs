@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use tokio::time::Instant;
 
-use super::delay::Retrying;
+use crate::tasks::Retrying;
 
 /// A recurring background task.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -12,7 +12,8 @@ use crate::status::link::{Link, LinkState};
 use crate::status::ownership::Ownership;
 use crate::status::snapshot::Progress;
 use crate::status::time::Time;
-use crate::topology::QuarantinedTarget;
+use crate::tasks::{Registry, Scope};
+use crate::topology::{QuarantinedTarget, Topology};
 
 /// The phase of a pipeline's process.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -126,6 +127,9 @@ pub(crate) struct Table {
     pub(crate) lag_seconds: Option<f64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) reason: Option<String>,
+    /// The background task for which it has waited longest.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) waiting_for: Option<Delay>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) quarantine: Vec<Problem>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -247,7 +251,21 @@ impl Tables {
         self.gaps.retain(|gap| !gap.at.is_some_and(is_verified));
     }
 
-    pub(crate) fn note_clear_text(&mut self, exposures: &[Exposure], topology: &crate::topology::Topology) {
+    pub(crate) fn note_waits(&mut self, topology: &Topology, tasks: &Registry, now: tokio::time::Instant) {
+        let removed = topology.removals().map(|(_, removal)| &removal.source);
+        for name in topology.sources().map(|(name, _)| name).chain(removed) {
+            let targets = topology.source(name).into_iter().flat_map(|source| topology.writers_of(source));
+            let scopes = Vec::from_iter(targets.map(|(no, _)| Scope::Target(no)).chain([Scope::Table(name.clone())]));
+            if let Some(task) = tasks.oldest(&scopes)
+                && let Some(table) = self.find(&name.to_string())
+            {
+                let seconds = now.saturating_duration_since(task.since).as_secs();
+                table.waiting_for = (seconds > 0).then(|| Delay { seconds, reason: task.what.to_owned() });
+            }
+        }
+    }
+
+    pub(crate) fn note_clear_text(&mut self, exposures: &[Exposure], topology: &Topology) {
         let found = exposures.iter().flat_map(|it| it.found.iter().map(|(table, fix)| (table, &it.column, fix)));
         let problem = |(table, column, fix): (&String, &String, &String)| Problem {
             code: None,

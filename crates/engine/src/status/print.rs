@@ -231,6 +231,7 @@ fn table_details(table: &Table, now: Time) -> String {
             0 => verified.proved_since.map(|since| format!("verified {} ago", span(now.since(since)))),
             keys => Some(format!("differs in {}", plural(keys, "key"))),
         }),
+        table.waiting_for.as_ref().map(|wait| format!("waiting {} for {}", span(wait.seconds as f64), wait.reason)),
         // The reason for a refusal is listed with the problems.
         table.reason.clone().filter(|_| table.state != "refused"),
     ];

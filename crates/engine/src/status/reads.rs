@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::delay::Retrying;
 use crate::schema::ident::QualifiedName;
+use crate::tasks::Retrying;
 
 /// Failed reads are retried within a minute. A table without a newer failure is waiting for something else.
 const FAILURE_HOLDS: Duration = Duration::from_secs(90);

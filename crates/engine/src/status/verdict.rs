@@ -8,10 +8,11 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::delay::{Delay, Retrying};
+use super::delay::Delay;
 use super::failures::{Failures, Task};
 use super::reads::Reads;
 use crate::schema::ident::QualifiedName;
+use crate::tasks::Retrying;
 
 /// A target may be this old, plus twice the planned interval between its loads.
 const ALLOWANCE: Duration = Duration::from_secs(60);

@@ -123,7 +123,7 @@ impl Verifier {
             let (sender, calls) = mpsc::unbounded_channel();
             let work =
                 task::run(Link { setup, calls: sender, lane: Lane::Verify }, Arc::clone(&self.shared), state.task);
-            Task { handle: tokio::spawn(work), calls, call: None }
+            Task { handle: tokio::spawn(crate::tasks::supervised(work)), calls, call: None }
         });
     }
 

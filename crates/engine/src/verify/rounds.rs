@@ -20,7 +20,7 @@ use crate::error::RunError;
 use crate::reason::StopReason;
 use crate::schema::ident::QualifiedName;
 use crate::sink::batch::open_load::OpenLoad;
-use crate::status::delay::Retrying;
+use crate::tasks::Retrying;
 use crate::topology::{Cause, Failure};
 use crate::verify::context::Context;
 use crate::verify::link::{Call, Halt, Link, Setup, Stream};
@@ -361,7 +361,11 @@ impl Verifier {
         tracing::debug!(%table, whole = work.whole, "a cascade round begins");
         dispatcher.overtake_tap(source);
         let (sender, calls) = mpsc::unbounded_channel();
-        let handle = tokio::spawn(run(Link { setup: Arc::clone(setup), calls: sender, lane }, targets, work));
+        let handle = tokio::spawn(crate::tasks::supervised(run(
+            Link { setup: Arc::clone(setup), calls: sender, lane },
+            targets,
+            work,
+        )));
         *lane.of(&mut self.rounds.running) =
             Some(Round { table, began: now, active: now, is_whole, handle, calls, call: None, ended: None });
     }

@@ -146,6 +146,13 @@ impl Driver<'_> {
         self.background.is_due = true;
         let settled = self.settled();
         self.lifecycle().finish_rebuilds(settled)?;
+        self.advance_tasks(now)?;
+        self.pausing |= !self.ending && self.dispatcher.topology().is_altering_atomic();
+        Ok(())
+    }
+
+    /// Takes the results of the tasks that the loop does not await, and starts those that are due.
+    pub(super) fn advance_tasks(&mut self, now: Instant) -> Result<(), RunError> {
         self.lifecycle().copy_comments(now)?;
         if let Some(client) = &self.preparer.client {
             self.background.clear_text.tick(
@@ -154,9 +161,7 @@ impl Driver<'_> {
                 self.store,
             )?;
         }
-        self.lifecycle().keep_claims(now)?;
-        self.pausing |= !self.ending && self.dispatcher.topology().is_altering_atomic();
-        Ok(())
+        self.lifecycle().keep_claims(now)
     }
 }
 

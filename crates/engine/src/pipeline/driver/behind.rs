@@ -15,7 +15,7 @@ use crate::sink::batch::open_load::OpenLoad;
 use crate::sink::batch::shared_load;
 use crate::sink::batch::spill::lost;
 use crate::sink::{Failed, Sink, Stuck};
-use crate::status::delay::Retrying;
+use crate::tasks::Retrying;
 use crate::topology::{Cause, Failure, TableEvent};
 
 /// The maximum number of tables with stuck loads to log at a time. If more are stuck, the cause is not specific to

@@ -11,7 +11,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::Driver;
@@ -26,7 +25,7 @@ use crate::reason::StopReason;
 use crate::schema::ident::QualifiedName;
 use crate::source::identity::SourceFacts;
 use crate::status::Board;
-use crate::status::delay::Retrying;
+use crate::tasks::{Retrying, Spec, Tasks};
 use crate::text::span;
 use crate::topology::{Cause, Failure, TableEvent};
 use pass::{Pass, PassInput};
@@ -41,7 +40,7 @@ const PAUSES: (Duration, Duration) = (Duration::from_secs(15), Duration::from_se
 #[derive(Default)]
 pub(super) struct CatchUp {
     pass: Option<Box<Pass>>,
-    listing: JoinSet<Result<SourceFacts, String>>,
+    listing: Tasks<Result<SourceFacts, String>>,
     binlogs: Option<(Instant, SourceFacts)>,
     purges: purges::PurgeWatch,
     checks: checks::Checks,
@@ -73,22 +72,13 @@ impl CatchUp {
         self.pass.is_some()
     }
 
-    pub(super) fn is_busy(&self) -> bool {
-        self.is_running() || !self.listing.is_empty()
-    }
-
     /// Whether the main cursor waits, so that the tables can rejoin it.
     pub(super) fn pauses_main(&self) -> bool {
         self.pass.as_ref().is_some_and(|pass| pass.main_waits_until.is_some())
     }
 
-    /// Why a parked table cannot catch up, apart from its steps and loads.
-    pub(super) fn hindrance_of(&self, dispatcher: &Dispatcher, table: usize) -> Option<&Retrying> {
-        dispatcher.role(table)?;
-        dispatcher.numbers_of(table).into_iter().find_map(|no| self.checks.hindrance(no)).or_else(|| self.hindrance())
-    }
-
-    pub(super) fn hindrance(&self) -> Option<&Retrying> {
+    /// Why parked tables cannot read the binlog.
+    pub(super) fn last_failure(&self) -> Option<&Retrying> {
         self.failure.as_ref().map(|(retrying, _)| retrying)
     }
 
@@ -101,7 +91,7 @@ impl CatchUp {
     pub(super) async fn next(&mut self, wants_batch: bool) -> Input {
         tokio::select! {
             biased;
-            Some(Ok(listed)) = self.listing.join_next() => Input::Binlogs(Box::new(listed)),
+            listed = self.listing.next() => Input::Binlogs(Box::new(listed)),
             input = Pass::next(self.pass.as_deref_mut(), wants_batch) => Input::Pass(input),
         }
     }
@@ -117,17 +107,19 @@ impl CatchUp {
         if self.binlogs.is_none() && self.listing.is_empty() && self.failure.as_ref().is_none_or(|(_, due)| now >= *due)
         {
             let (preparer, kind) = (Arc::clone(preparer), dispatcher.merge().judged().kind());
-            self.listing.spawn(async move { preparer.binlogs(kind).await });
+            let spec = Spec::optional("the source to list its binlogs")
+                .for_tables(dispatcher.topology().parked().map(|(name, _)| name));
+            self.listing.spawn(spec, async move { preparer.binlogs(kind).await });
         }
         self.binlogs.as_ref().map(|(_, facts)| facts)
     }
 
     fn failed(&mut self, why: &str, now: Instant) {
         let reason = format!("its second binlog connection has failed: {why}");
-        if self.hindrance().is_none_or(|earlier| earlier.reason != reason) {
+        if self.last_failure().is_none_or(|earlier| earlier.reason != reason) {
             tracing::warn!(reason = why, "parked tables cannot read the binlog; retrying");
         }
-        let retrying = Retrying::after(self.hindrance(), reason, now);
+        let retrying = Retrying::after(self.last_failure(), reason, now);
         let pause =
             now.saturating_duration_since(retrying.since).div_f32(4.0).clamp(Duration::from_millis(200), PAUSES.0);
         (self.failure, self.binlogs) = (Some((retrying, later(now, pause))), None);
@@ -152,7 +144,7 @@ impl CatchUp {
     ) -> Option<String> {
         let parking = dispatcher.topology().parking(name)?;
         let table = dispatcher.served(name)?;
-        let state = match (dispatcher.role(table)?, detail, self.hindrance_of(dispatcher, table)) {
+        let state = match (dispatcher.role(table)?, detail, self.last_failure()) {
             (Role::Waiting | Role::CatchingUp, None, Some(failure)) => &failure.reason,
             (_, Some(detail), _) => detail,
             (Role::Waiting, ..) => "it is about to catch up",

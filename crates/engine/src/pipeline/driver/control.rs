@@ -11,6 +11,7 @@ use crate::merge::RangeState;
 use crate::pipeline::driver::watermarks::Tracking;
 use crate::pipeline::driver::{Driver, chunk_bytes};
 use crate::schema::ident::QualifiedName;
+use crate::tasks::Scope;
 use crate::topology::{SourceTable, TableEvent};
 
 impl Driver<'_> {
@@ -161,8 +162,9 @@ impl Driver<'_> {
                 let (.., why) = groups().find_map(|group| self.chunks.altered.get(&group.id))?;
                 Some(format!("its snapshot is waiting, because the table cannot be read: {why}"))
             })
-            .or_else(|| topology.activity(source, |no| Some(&self.background.steps.hindrance(no)?.reason)))
-            .or_else(|| Some(self.cascades.reader.hindrance(self.dispatcher.cascades(), name)?.reason));
+            .or_else(|| topology.activity(source, |no| Some(&self.background.steps.last_failure(no)?.reason)))
+            .or_else(|| Some(self.tasks.retrying(&Vec::from_iter(targets().map(|t| Scope::Target(t.no))))?.reason))
+            .or_else(|| Some(self.cascades.reader.last_failure(self.dispatcher.cascades(), name)?.reason));
         let reason = self
             .catch_up
             .describe(&self.dispatcher, &self.session.board, name, reason.as_deref())

@@ -25,7 +25,7 @@ use crate::sink::event::Deadlock;
 use crate::sink::{Sink, SinkEvent};
 use crate::status::Phase;
 use crate::status::bottleneck::Resource;
-use crate::status::delay::Retrying;
+use crate::tasks::Retrying;
 use crate::verify::Verifier;
 
 /// How long a shutdown waits for loads that Doris does not accept, when everything else is done.

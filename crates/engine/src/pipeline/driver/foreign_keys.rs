@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use millstream_binlog::Position;
 use millstream_wire::Connection;
-use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::cascades::catalog::{self, Definition};
@@ -16,12 +15,14 @@ use crate::pipeline::add_table::{PrepareError, TablePreparer};
 use crate::schema::exact::is_locked;
 use crate::schema::ident::QualifiedName;
 use crate::snapshot::reader;
-use crate::status::delay::Retrying;
+use crate::tasks::{Retrying, Spec, Tasks};
 
 /// The time limit of a lookup, and what each table adds to it. Exceeding it costs a comparison of the child tables.
 const PATIENCE: (Duration, Duration) = (Duration::from_secs(8), Duration::from_millis(50));
 /// The pause after a failed lookup of an overdue table.
 const PAUSE: Duration = Duration::from_secs(1);
+
+const LOOKUP: &str = "the source to list its foreign keys";
 
 /// The tables' definitions with the end of the binlog after they were read, and whether the server logs cascades.
 type Definitions = ((BTreeMap<QualifiedName, Definition>, Position), bool);
@@ -40,8 +41,8 @@ pub(super) struct Answer {
 
 #[derive(Default)]
 pub(super) struct ForeignKeyReader {
-    awaited: JoinSet<Answer>,
-    overdue: JoinSet<Answer>,
+    awaited: Tasks<Answer>,
+    overdue: Tasks<Answer>,
     last_overdue: Option<QualifiedName>,
     /// Set while any table is overdue. `has_failed` is about the last lookup alone.
     failure: Option<Retrying>,
@@ -94,16 +95,13 @@ async fn look_up(
 }
 
 impl ForeignKeyReader {
-    pub(super) fn is_busy(&self) -> bool {
-        !self.awaited.is_empty() || !self.overdue.is_empty()
-    }
-
     /// Starts the lookups that are due.
     pub(super) fn ask(&mut self, preparer: &Arc<TablePreparer>, cascades: &Cascades) {
         let Some(scope) = cascades.scope() else { return };
         if cascades.is_waiting() && self.awaited.is_empty() {
             let result = look_up(Arc::clone(preparer), scope.clone(), cascades.question());
-            self.awaited.spawn(async move { Answer { result: Box::pin(result).await, overdue_at: None } });
+            let spec = Spec::optional(LOOKUP).for_tables(&cascades.question().0);
+            self.awaited.spawn(spec, async move { Answer { result: Box::pin(result).await, overdue_at: None } });
         }
         if !self.overdue.is_empty() {
             return;
@@ -115,7 +113,7 @@ impl ForeignKeyReader {
         let result = look_up(Arc::clone(preparer), scope.clone(), ([table.clone()].into(), known));
         let (pause, overdue_at) = (if self.has_failed { PAUSE } else { Duration::ZERO }, Some(cascades.changes()));
         self.last_overdue = Some(table);
-        self.overdue.spawn(async move {
+        self.overdue.spawn(Spec::optional(LOOKUP).for_tables(&self.last_overdue), async move {
             sleep(pause).await;
             Answer { result: Box::pin(result).await, overdue_at }
         });
@@ -124,10 +122,8 @@ impl ForeignKeyReader {
     /// Cancel-safe.
     pub(super) async fn next(&mut self) -> Answer {
         tokio::select! {
-            Some(Ok(answer)) = self.awaited.join_next() => answer,
-            Some(Ok(answer)) = self.overdue.join_next() => answer,
-            // These tasks do not panic.
-            else => core::future::pending().await,
+            answer = self.awaited.next() => answer,
+            answer = self.overdue.next() => answer,
         }
     }
 
@@ -157,7 +153,7 @@ impl ForeignKeyReader {
     }
 
     /// Why the cascades of a table cannot be applied, if that is for lack of a definition.
-    pub(super) fn hindrance(&self, cascades: &Cascades, table: &QualifiedName) -> Option<Retrying> {
+    pub(super) fn last_failure(&self, cascades: &Cascades, table: &QualifiedName) -> Option<Retrying> {
         let Retrying { since, reason } = self.failure.as_ref()?;
         let table = cascades.scope()?.name(&table.database, &table.table);
         let overdue = cascades.overdue_ancestor(&table)?;

@@ -100,8 +100,7 @@ impl Driver<'_> {
             || dispatcher.is_held()
             || dispatcher.has_parked()
             || self.verifier.is_busy()
-            || self.background.comments.is_busy()
-            || self.background.clear_text.is_busy(dispatcher.topology());
+            || self.tasks.blocks_goal();
         read && delivered && !changing && dispatcher.is_live() && !self.ending && self.may_read()
     }
 }

@@ -2,25 +2,17 @@
 
 use tokio::time::Instant;
 
-use super::catch_up::CatchUp;
-use super::foreign_keys::ForeignKeyReader;
-use super::lifecycle::Background;
-use super::read_failures::ReadFailures;
-use crate::dispatch::Dispatcher;
+use super::Driver;
 use crate::error::RunError;
 use crate::pipeline::add_table::TablePreparer;
 use crate::reason::StopReason;
 use crate::schema::ident::QualifiedName;
-use crate::sink::evolve::run::is_running_job;
-use crate::status::delay::Retrying;
+use crate::tasks::{Retrying, Scope};
 
 /// Returns the run's error if each unfinished table has failed for `connect_timeout`, or was rejected by the source.
-pub(super) fn give_up(
-    dispatcher: &Dispatcher,
-    (reads, background, catch_up, foreign_keys): (&ReadFailures, &Background, &CatchUp, &ForeignKeyReader),
-    TablePreparer { config, case, .. }: &TablePreparer,
-    now: Instant,
-) -> Option<RunError> {
+pub(super) fn give_up(driver: &Driver<'_>, now: Instant) -> Option<RunError> {
+    let Driver { dispatcher, tasks, background, catch_up, .. } = driver;
+    let TablePreparer { config, case, .. } = &*driver.preparer;
     let (topology, limit) = (dispatcher.topology(), config.operation().connect_timeout);
     let overdue = |table: &dyn core::fmt::Display, Retrying { since, reason }: &Retrying| {
         (now.saturating_duration_since(*since) >= limit).then(|| {
@@ -31,11 +23,9 @@ pub(super) fn give_up(
     };
     // Everything else of a table waits for its failing step or binlog connection.
     let blocked = |table: usize| {
-        let step = dispatcher
-            .numbers_of(table)
-            .into_iter()
-            .find_map(|no| background.steps.hindrance(no).filter(|step| !is_running_job(&step.reason)));
-        overdue(&dispatcher.table_name(table), step.or_else(|| catch_up.hindrance_of(dispatcher, table))?)
+        let task = tasks.failing(&Vec::from_iter(dispatcher.numbers_of(table).into_iter().map(Scope::Target)));
+        let connection = dispatcher.role(table).and_then(|_| catch_up.last_failure());
+        overdue(&dispatcher.table_name(table), task.as_ref().or(connection)?)
     };
     let changing = topology
         .changing()
@@ -46,13 +36,13 @@ pub(super) fn give_up(
         if let Some(error) = blocked(dispatcher.group(group)?.0) {
             return Some(error);
         }
-        let (failing, table) = (reads.of(group)?, dispatcher.name_of(group));
+        let (failing, table) = (driver.chunks.failures.of(group)?, dispatcher.name_of(group));
         let rejected = failing.code.map(|code| code.stopped(format!("{table}: {}", failing.retrying.reason)));
         rejected.or_else(|| overdue(&table, &failing.retrying))
     });
     let removals = topology.removals().map(|(_, removal)| {
         let table = removal.table.clone();
-        overdue(&table, background.removals.hindrance(topology.removal_in(&table)?)?)
+        overdue(&table, background.removals.last_failure(topology.removal_in(&table)?)?)
     });
     let additions = topology.pending().map(|name| {
         if let Some(table) = dispatcher.served(name) {
@@ -60,11 +50,11 @@ pub(super) fn give_up(
         }
         let targets = config.routes.targets(&name.database, &name.table, *case);
         let mut targets = targets.iter().map(|to| QualifiedName::new(&to.database, &to.table));
-        overdue(name, targets.find_map(|target| background.hindrance(topology, (&target, name)))?)
+        overdue(name, targets.find_map(|target| background.last_failure(topology, (&target, name)))?)
     });
     let suspects = dispatcher.cascades().suspect_tables().into_iter();
-    let cascades =
-        suspects.filter_map(|name| Some(overdue(name, &foreign_keys.hindrance(dispatcher.cascades(), name)?)));
+    let cascades = suspects
+        .filter_map(|name| Some(overdue(name, &driver.cascades.reader.last_failure(dispatcher.cascades(), name)?)));
     let errors: Vec<RunError> =
         snapshots.chain(removals).chain(additions).chain(waiting).chain(cascades).collect::<Option<_>>()?;
     errors.into_iter().next()

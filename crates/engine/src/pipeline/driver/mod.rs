@@ -85,6 +85,7 @@ use crate::snapshot::weights::{Answers, WeightFetcher};
 use crate::snapshot::xa_recover::XaPoller;
 use crate::source::throttle::ReadThrottle;
 use crate::status::Phase;
+use crate::tasks::Registry;
 use crate::verify::Verifier;
 use chunks::ChunkScheduler;
 use deliver::CommitState;
@@ -238,6 +239,7 @@ pub(crate) struct Driver<'r> {
     chunks: ChunkScheduler,
     commits: CommitState,
     xa: XaTimers,
+    tasks: Registry,
     background: Background,
     inherited: Inherited,
     questions: Questions,
@@ -313,6 +315,7 @@ impl<'r> Driver<'r> {
             chunks: ChunkScheduler::new(),
             commits: CommitState::new(now, schedule),
             xa: XaTimers::new(now),
+            tasks: Registry::current(),
             background: Background::default(),
             inherited: parts.inherited,
             questions: Questions::default(),
@@ -468,17 +471,18 @@ impl Driver<'_> {
             outcome = self.workers.next() => self.chunks.outcomes.push_back(outcome),
             answers = self.weight_fetcher.next(), if self.weight_fetcher.is_busy() => on_weights(&mut self.dispatcher, answers)?,
             asked = self.session.control.next() => self.on_request(asked)?,
-            finished = self.background.next(), if self.dispatcher.topology().is_busy() || self.background.is_watching() => self.lifecycle().finished(finished)?,
+            finished = self.background.next() => self.lifecycle().finished(finished)?,
             answer = self.xa_poller.next(), if self.xa_poller.is_busy() => self.xa_listed(answer)?,
             answer = self.questions.next(), if awaits_answer => questions::answered_or_parked(&mut self.lifecycle(), answer)?,
-            answer = self.cascades.reader.next(), if self.cascades.reader.is_busy() => self.on_foreign_keys(answer)?,
+            answer = self.cascades.reader.next() => self.on_foreign_keys(answer)?,
             () = self.verifier.next(), if self.verifier.is_busy() => {}
-            examined = self.resumer.next(), if self.resumer.is_busy() => self.resumer.examined.push(examined),
+            examined = self.resumer.tasks.next() => self.resumer.examined.push(examined),
+            () = self.tasks.task_ended(), if wait == TickWait::Rest => {}
             () = ticks.next(wait, &mut self.stop) => {
                 ticked = true;
                 self.on_tick()?;
             }
-            input = self.catch_up.next(wants_past_batch), if self.catch_up.is_busy() => self.catch_up.on_input(&mut lifecycle_of!(self), input)?,
+            input = self.catch_up.next(wants_past_batch) => self.catch_up.on_input(&mut lifecycle_of!(self), input)?,
             () = core::future::ready(()), if has_past_events && is_its_turn => self.catch_up_events()?,
             () = core::future::ready(()), if has_events => self.events()?,
             batch = source::next_batch(&mut self.stream.source), if wants_batch => {
@@ -710,17 +714,14 @@ impl Driver<'_> {
         }
         self.lifecycle().apply_found()?;
         if !self.ending {
-            if self.goal_reached() && self.cascades.are_cascades_followed(&self.dispatcher) && self.is_last_sweep_over()
+            if self.goal_reached(now)?
+                && self.cascades.are_cascades_followed(&self.dispatcher)
+                && self.is_last_sweep_over()
             {
                 self.ending = true;
             } else if self.goal.is_passed(&self.dispatcher)
                 && !self.resumer.is_pending()
-                && let Some(error) = incomplete::give_up(
-                    &self.dispatcher,
-                    (&self.chunks.failures, &self.background, &self.catch_up, &self.cascades.reader),
-                    &self.preparer,
-                    now,
-                )
+                && let Some(error) = incomplete::give_up(self, now)
             {
                 (self.stopped, self.ending) = (Some((error, now)), true);
             } else if !pausing && !self.reporter.paused().is_any() {
@@ -739,21 +740,15 @@ impl Driver<'_> {
         self.close_epoch(now)
     }
 
-    fn goal_reached(&self) -> bool {
-        if self.resumer.is_pending()
-            || self.dispatcher.has_parked()
-            || self.background.comments.is_busy()
-            || self.background.clear_text.is_busy(self.dispatcher.topology())
-            || self.background.claims.is_busy()
-            || self.dispatcher.has_altered_targets()
-        {
-            return false;
+    fn goal_reached(&mut self, now: Instant) -> Result<bool, RunError> {
+        if !self.goal.is_passed(&self.dispatcher) || !self.dispatcher.is_live() || self.dispatcher.has_parked() {
+            return Ok(false);
         }
+        // The registry knows only of work that has started.
+        self.advance_tasks(now)?;
         let topology = self.dispatcher.topology();
-        if !self.dispatcher.is_live() || topology.is_busy() || topology.unchecked().next().is_some() {
-            return false;
-        }
-        self.goal.is_passed(&self.dispatcher)
+        let is_changing = topology.is_busy() || topology.unchecked().next().is_some() || self.resumer.is_pending();
+        Ok(!is_changing && !self.tasks.blocks_goal())
     }
 }
 

@@ -2,13 +2,12 @@
 
 use std::sync::Arc;
 
-use tokio::task::JoinSet;
-
 use super::lifecycle::Lifecycle;
 use crate::dispatch::Dispatcher;
 use crate::error::RunError;
 use crate::pipeline::add_table::{PrepareError, TablePreparer};
 use crate::schema::ddl::{Facts, Question};
+use crate::tasks::{Spec, Tasks};
 
 /// Catalog queries in flight.
 #[derive(Default)]
@@ -16,12 +15,12 @@ pub(crate) struct Questions {
     /// A query starts only when it is awaited. Its tables may be parked before, and MySQL blocks a host after many
     /// abandoned logins in a row (`max_connect_errors`).
     unsent: Option<Box<(Arc<TablePreparer>, Question)>>,
-    tasks: JoinSet<Result<Facts, PrepareError>>,
+    tasks: Tasks<Result<Facts, PrepareError>>,
 }
 
 impl Questions {
     pub(crate) fn ask(&mut self, preparer: &Arc<TablePreparer>, question: Question) {
-        *self = Self { unsent: Some(Box::new((Arc::clone(preparer), question))), tasks: JoinSet::new() };
+        *self = Self { unsent: Some(Box::new((Arc::clone(preparer), question))), tasks: Tasks::default() };
     }
 
     /// Whether a query is running. Cancels it if its statement no longer waits, because its tables were parked or the
@@ -38,13 +37,11 @@ impl Questions {
     /// Waits for the next result. Never completes if no query is running. Cancel-safe.
     pub(crate) async fn next(&mut self) -> Result<Facts, PrepareError> {
         if let Some((preparer, question)) = self.unsent.take().map(|unsent| *unsent) {
-            self.tasks.spawn(async move { preparer.answer(&question).await });
+            let spec = Spec::optional("the source to answer a catalog query")
+                .for_tables(question.definitions.union(&question.tables));
+            self.tasks.spawn(spec, async move { preparer.answer(&question).await });
         }
-        match self.tasks.join_next().await {
-            Some(Ok(answer)) => answer,
-            // These tasks do not panic.
-            Some(Err(_)) | None => core::future::pending().await,
-        }
+        self.tasks.next().await
     }
 }
 

@@ -11,7 +11,7 @@ use crate::error::chain;
 use crate::merge::GroupId;
 use crate::reason::StopReason;
 use crate::snapshot::pool::Failure;
-use crate::status::delay::Retrying;
+use crate::tasks::Retrying;
 
 const PAUSES: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(10));
 

@@ -338,6 +338,7 @@ impl Driver<'_> {
                 table.reason = Some(retrying.reason.clone());
             }
         }
+        tables.note_waits(self.dispatcher.topology(), &self.tasks, now);
         let mut gaps: Vec<_> = self.store.metadata(MetadataKey::AcceptedGaps)?.unwrap_or_default();
         gaps.extend(self.watermarks.marks.gap());
         tables.gaps = Gap::with_histories(self.dispatcher.topology(), gaps);

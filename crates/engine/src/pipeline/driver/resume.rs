@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::catch_up::CatchUp;
@@ -18,6 +17,7 @@ use crate::delivery::{SourceKind, TargetNo};
 use crate::error::{RunError, chain};
 use crate::pipeline::add_table::TablePreparer;
 use crate::pipeline::clock::unix_seconds;
+use crate::tasks::{Spec, Tasks};
 use crate::topology::TableEvent;
 
 const CONCURRENT_TABLES: usize = 4;
@@ -38,25 +38,15 @@ struct Wanted {
 #[derive(Default)]
 pub(super) struct Resumer {
     wanted: BTreeMap<TargetNo, Wanted>,
-    tasks: JoinSet<Examined>,
+    pub(super) tasks: Tasks<Examined>,
     /// Verdicts that wait for the end of the open transaction.
     pub(super) examined: Vec<Examined>,
 }
 
 impl Resumer {
-    pub(super) fn is_busy(&self) -> bool {
-        !self.tasks.is_empty()
-    }
-
     /// Whether a target has yet to get its first verdict. A run with a stop condition waits for that.
     pub(super) fn is_pending(&self) -> bool {
         self.wanted.values().any(|wanted| wanted.postponed.is_none())
-    }
-
-    /// Cancel-safe.
-    pub(super) async fn next(&mut self) -> Examined {
-        // These tasks are never cancelled, and a panic aborts a release build.
-        self.tasks.join_next().await.and_then(Result::ok).unwrap_or_default()
     }
 
     /// A new process retries every resumable target, because the configuration may have been corrected.
@@ -149,7 +139,8 @@ impl Resumer {
                     may_rebuild: !wanted.is_manual && topology.is_rebuilt_automatically(target),
                 });
             }
-            tasks.spawn(examine(Arc::clone(run.preparer), run.dispatcher.merge().judged().kind(), candidates));
+            let spec = Spec::optional("Doris to show which of its loads have arrived").for_tables([table]);
+            tasks.spawn(spec, examine(Arc::clone(run.preparer), run.dispatcher.merge().judged().kind(), candidates));
         }
         Ok(())
     }

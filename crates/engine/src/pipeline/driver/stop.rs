@@ -8,6 +8,7 @@ use crate::error::RunError;
 use crate::pipeline::driver::Driver;
 use crate::reason::StopReason;
 use crate::status::{Phase, Wait};
+use crate::tasks::Scope;
 
 /// How long a stop waits for a sink that rejects everything.
 const REJECTED_TIMEOUT: Duration = Duration::from_secs(10);
@@ -80,7 +81,7 @@ impl Driver<'_> {
         } else if !paused.stream && dispatcher.topology().has_pending() {
             Wait::Long("a table to be added or resynced")
         } else {
-            return None;
+            Wait::Long(self.tasks.oldest(&[Scope::Run]).filter(|_| self.goal.is_passed(dispatcher))?.what)
         };
         Some(if self.ending { Wait::Short(wait.what()) } else { wait })
     }

@@ -32,6 +32,7 @@ use crate::sink::doris::empty::drop_unfinished;
 use crate::sink::doris::versions::{self, Question};
 use crate::sink::evolve::fit::{ExtraColumns, fitted, for_another_table};
 use crate::sink::shards::Members;
+use crate::tasks::StepError;
 use crate::topology::{Destination, Outcome};
 
 /// How long one attempt waits for a Doris job. The job keeps running, and the next attempt finds it.
@@ -46,7 +47,7 @@ pub(crate) fn is_running_job(reason: &str) -> bool {
 const POLLS: (u32, Duration) = (100, Duration::from_millis(100));
 
 /// How a step ended, or why it has to be tried again.
-pub(crate) type StepResult = Result<StepEnd, String>;
+pub(crate) type StepResult = Result<StepEnd, StepError>;
 
 pub(crate) struct StepEnd {
     pub(crate) outcome: Outcome,
@@ -105,8 +106,9 @@ impl Work {
                 hooks.at(Point::AfterStep, here).await.map_err(|e| e.to_string())?;
                 Ok(StepEnd { outcome, baseline })
             }
-            Ok(None) => Err("the last rows are committed but not visible yet".to_owned()),
-            Err(e) if e.is_retryable() => Err(chain(&e)),
+            Ok(None) => Err("the last rows are committed but not visible yet".to_owned().into()),
+            Err(e) if is_running_job(&chain(&e)) => Err(StepError::StillRunning(chain(&e))),
+            Err(e) if e.is_retryable() => Err(StepError::Failed(chain(&e))),
             Err(e) => Ok(Outcome::Refused(format!("{}{}", chain(&e), self.advice(&e))).into()),
         }
     }

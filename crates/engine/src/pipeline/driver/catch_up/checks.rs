@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use futures_util::FutureExt as _;
 use millstream_doris_sink::client::Numbers;
 use millstream_doris_sink::table::FoundTable;
 use millstream_doris_sink::{DorisClient, SinkError};
@@ -16,8 +15,7 @@ use crate::pipeline::prepare::changed_in_doris;
 use crate::planner::Target;
 use crate::reason::StopReason;
 use crate::sink::doris::patience::{PostponedCheck, PostponedChecks};
-use crate::sink::evolve::queue::Steps;
-use crate::status::delay::Retrying;
+use crate::tasks::{Spec, StepError, Steps};
 use crate::topology::{Cause, Destination, Failure, TableEvent};
 
 struct Answer {
@@ -72,17 +70,14 @@ impl Checks {
         self.open.as_ref().is_none_or(|open| open.contains_key(&no))
     }
 
-    pub(super) fn hindrance(&self, no: TargetNo) -> Option<&Retrying> {
-        self.tasks.hindrance(no)
-    }
-
     /// Acts on the answers, and starts the checks that are due.
     pub(super) fn advance(&mut self, run: &mut Lifecycle<'_>, now: Instant) -> Result<(), RunError> {
         let Self { open, tasks } = self;
+        let spec = |no| Spec::optional("Doris to answer the check of its table").for_targets([no]);
         if open.is_none() {
             for no in open.insert(run.store.metadata(MetadataKey::PostponedChecks)?.unwrap_or_default()).keys() {
-                tasks.add(*no, now);
-                tasks.retry(*no, "Doris has not answered the check of its table yet", now);
+                tasks.add(*no, spec(*no), now);
+                tasks.retry(*no, &StepError::Failed("Doris has not answered the check of its table yet".into()), now);
             }
         }
         let (Some(open), Some(client)) = (open.as_mut().filter(|open| !open.is_empty()), run.preparer.client.clone())
@@ -98,14 +93,14 @@ impl Checks {
         for (no, _) in open.extract_if(.., |no, _| run.dispatcher.numbered(*no).is_none()) {
             tasks.remove(no);
         }
-        while let Some((no, result)) = tasks.next().now_or_never() {
+        while let Some((no, result)) = tasks.try_next() {
             match result {
                 Ok(answer) if is_ready(run, no) => {
                     consequence(run, no, &answer)?.map_or(Ok(()), |event| run.apply(event))?;
                     open.remove(&no);
                     tasks.remove(no);
                 }
-                Ok(_) => tasks.add(no, now),
+                Ok(_) => tasks.add(no, spec(no), now),
                 Err(reason) if tasks.retry(no, &reason, now) => tracing::warn!("{reason}; retrying"),
                 Err(_) => {}
             }
@@ -116,7 +111,7 @@ impl Checks {
             tasks.spawn(no, async move {
                 Box::pin(ask(&client, &target, &check))
                     .await
-                    .map_err(|e| format!("cannot check {}: {}", target.name, chain(&e)))
+                    .map_err(|e| format!("cannot check {}: {}", target.name, chain(&e)).into())
             });
         }
         if open.len() < before {

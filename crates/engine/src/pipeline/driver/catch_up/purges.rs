@@ -3,12 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use crate::dispatch::{Dispatcher, Role};
 use crate::pipeline::add_table::TablePreparer;
 use crate::source::identity::SourceFacts;
+use crate::tasks::{Spec, Tasks};
 
 const INTERVAL: Duration = Duration::from_secs(10);
 
@@ -20,19 +20,19 @@ pub(super) fn is_purged(dispatcher: &Dispatcher, binlogs: &SourceFacts, table: u
 /// Only `status` uses its results, so it ignores errors.
 #[derive(Default)]
 pub(super) struct PurgeWatch {
-    listing: JoinSet<Result<SourceFacts, String>>,
+    listing: Tasks<Result<SourceFacts, String>>,
     asked: Option<Instant>,
     binlogs: Option<SourceFacts>,
 }
 
 impl PurgeWatch {
     pub(super) fn poll(&mut self, preparer: &Arc<TablePreparer>, dispatcher: &Dispatcher, now: Instant) {
-        if let Some(Ok(Ok(binlogs))) = self.listing.try_join_next() {
+        if let Some(Ok(binlogs)) = self.listing.try_next() {
             self.binlogs = Some(binlogs);
         }
         if self.listing.is_empty() && now.saturating_duration_since(*self.asked.get_or_insert(now)) >= INTERVAL {
             let (preparer, kind) = (Arc::clone(preparer), dispatcher.merge().judged().kind());
-            self.listing.spawn(async move { preparer.binlogs(kind).await });
+            self.listing.spawn(Spec::optional("the binlog list"), async move { preparer.binlogs(kind).await });
             self.asked = Some(now);
         }
     }

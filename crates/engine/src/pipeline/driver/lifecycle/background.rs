@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use millstream_doris_sink::client::DorisClient;
-use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::Lifecycle;
@@ -25,9 +24,8 @@ use crate::planner::siblings::Siblings;
 use crate::schema::ident::QualifiedName;
 use crate::sink::Sink;
 use crate::sink::evolve::leftover::{dispose, remove_overlap};
-use crate::sink::evolve::queue::Steps;
 use crate::sink::evolve::run::{StepEnd, StepResult};
-use crate::status::delay::Retrying;
+use crate::tasks::{Retrying, Spec, StepError, Steps, Tasks};
 use crate::topology::CaptureState;
 use crate::topology::{Described, Description, NotCreated, SourceTable, TableEvent, Topology};
 
@@ -46,9 +44,10 @@ pub(crate) enum Finished {
     Described(Box<Answer>),
     Step(TargetNo, StepResult),
     Creation(Box<Progress>),
-    Removal(u32, Result<Option<Box<Removal>>, String>),
+    Removal(u32, Result<Option<Box<Removal>>, StepError>),
     Marked(Box<Written>),
     Event(Box<TableEvent>),
+    Nothing,
 }
 
 pub(crate) struct Answer {
@@ -80,11 +79,11 @@ pub(crate) struct Background {
     pub(super) creations: Creations,
     /// The epoch that was filling when each resumable target was quarantined.
     pub(crate) detached_in: BTreeMap<TargetNo, u64>,
-    describing: JoinSet<Finished>,
-    /// Tasks that end with an event for the topology.
-    others: JoinSet<Finished>,
+    describing: Tasks<Finished>,
+    /// Tasks without a limit on their number.
+    pub(super) others: Tasks<Finished>,
     /// The task that watches MEMORY tables, if any may be captured.
-    watching: JoinSet<Finished>,
+    watching: Tasks<Finished>,
     pub(crate) steps: Steps<TargetNo, StepEnd>,
     pub(crate) removals: Steps<u32, Option<Removal>>,
     pub(crate) claims: super::claims::ClaimKeeper,
@@ -95,31 +94,18 @@ pub(crate) struct Background {
     pub(super) markers: MarkRenewal,
 }
 
-async fn next_of<T: 'static>(tasks: &mut JoinSet<T>) -> T {
-    match tasks.join_next().await {
-        Some(Ok(finished)) => finished,
-        // These tasks are never cancelled, and a panic aborts a release build.
-        Some(Err(_)) | None => core::future::pending().await,
-    }
-}
-
 impl Background {
-    /// Whether a task is running that can finish even while no table change is pending.
-    pub(crate) fn is_watching(&self) -> bool {
-        !self.watching.is_empty() || self.creations.is_busy() || !self.markers.task.is_empty()
-    }
-
     /// Waits for the next task to finish. Never completes if nothing runs. Cancel-safe.
     pub(crate) async fn next(&mut self) -> Finished {
         tokio::select! {
             biased;
             (target, result) = self.steps.next() => Finished::Step(target, result),
-            finished = next_of(&mut self.describing) => finished,
+            finished = self.describing.next() => finished,
             (id, result) = self.removals.next() => Finished::Removal(id, result.map(|rest| rest.map(Box::new))),
-            progress = next_of(&mut self.creations.tasks) => Finished::Creation(Box::new(progress)),
-            written = next_of(&mut self.markers.task) => Finished::Marked(written),
-            finished = next_of(&mut self.watching) => finished,
-            finished = next_of(&mut self.others) => finished,
+            progress = self.creations.tasks.next() => Finished::Creation(Box::new(progress)),
+            written = self.markers.task.next() => Finished::Marked(written),
+            finished = self.watching.next() => finished,
+            finished = self.others.next() => finished,
         }
     }
 
@@ -163,7 +149,7 @@ impl Background {
     pub(super) fn drop_leftover(&mut self, client: Option<Arc<DorisClient>>, leftover: Leftover, sink: &Sink) {
         let unseen = sink.unseen_loads().into_iter().filter(|(_, database, _)| **database == *leftover.table.database);
         let unseen = Vec::from_iter(unseen.filter_map(|(.., label)| label.parse().ok()));
-        self.others.spawn(async move {
+        self.others.spawn(Spec::optional("Doris to drop the table of an abandoned rebuild"), async move {
             let kept = match client {
                 Some(client) => dispose(&client, &leftover, &unseen).await,
                 None => None,
@@ -176,7 +162,7 @@ impl Background {
     }
 
     pub(super) fn remove_overlap(&mut self, client: Option<Arc<DorisClient>>, dated: QualifiedName, overlap: Overlap) {
-        self.others.spawn(async move {
+        self.others.spawn(Spec::optional("Doris to trim an old history"), async move {
             if let Some(client) = client {
                 remove_overlap(&client, &dated, &overlap).await;
             }
@@ -202,22 +188,22 @@ impl Background {
                 if let Some(stored) = stored {
                     stored.await.map_err(|e| e.to_string())?;
                 }
-                gone::advance(&preparer, removal).await.map_err(|why| format!("{what}: {why}"))
+                gone::advance(&preparer, removal).await.map_err(|why| format!("{what}: {why}").into())
             });
         }
     }
 
     /// Why the last attempt to add a table, or to remove rows from its Doris table, has failed.
-    pub(crate) fn hindrance(
+    pub(crate) fn last_failure(
         &self,
         topology: &Topology,
         (target, source): (&QualifiedName, &QualifiedName),
     ) -> Option<&Retrying> {
-        self.not_added.get(source).or_else(|| self.removals.hindrance(topology.removal_in(target)?))
+        self.not_added.get(source).or_else(|| self.removals.last_failure(topology.removal_in(target)?))
     }
 
     pub(super) fn find_log_end(&mut self, preparer: Arc<TablePreparer>, ticket: u64) {
-        self.others.spawn(async move {
+        self.others.spawn(Spec::optional("the binlog position for a resync"), async move {
             loop {
                 match preparer.log_end().await {
                     Ok(end) => return Finished::Event(Box::new(TableEvent::LogEnd { ticket, end })),
@@ -244,7 +230,7 @@ impl Lifecycle<'_> {
         self.background.not_added.retain(|table, _| self.dispatcher.topology().source(table).is_ok_and(is_waiting));
         if self.background.watching.is_empty() && self.preparer.config.table_rules.capture().allows_any_read_lock() {
             let (preparer, board) = (Arc::clone(self.preparer), self.board.clone());
-            self.background.watching.spawn(async move {
+            self.background.watching.spawn(Spec::optional("a restart of the source"), async move {
                 memory_tables::watch(preparer, board).await;
                 Finished::SourceRestarted
             });
@@ -271,7 +257,8 @@ impl Lifecycle<'_> {
             );
             let (request, ancestry) = (self.dispatcher.topology().request(&table), self.dispatcher.ancestry(&table));
             let siblings = Siblings::of(&preparer.config, preparer.case, self.dispatcher.topology(), &table);
-            self.background.describing.spawn(async move {
+            let spec = Spec::optional("the source to describe it").for_tables([&table]);
+            self.background.describing.spawn(spec, async move {
                 let found = preparer.describe(&table, renewal.as_deref(), request, (&siblings, &ancestry)).await;
                 let absence = if matches!(found, Err(PrepareError::Gone(_))) {
                     Box::pin(is_absent(&preparer, &table)).await
@@ -308,6 +295,7 @@ impl Lifecycle<'_> {
             Finished::Marked(written) => {
                 self.background.markers.ended(*written, self.sink, self.store, &mut self.background.steps)
             }
+            Finished::Nothing => Ok(()),
             Finished::Event(event) => self.apply(*event),
         }
     }

@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::Lifecycle;
@@ -23,6 +22,7 @@ use crate::sink::batch::open_load::OpenLoad;
 use crate::sink::batch::schedule::{Turns, millis};
 use crate::sink::doris::claims::{History, Ledger, TableOwners, Wanted, obstacles};
 use crate::sink::evolve::run::Work;
+use crate::tasks::{Spec, Tasks};
 use crate::topology::{Outcome, TableEvent};
 
 /// The interval between reads of `ms_claims`. It starts at `FIRST_INTERVAL` if other pipelines may be starting at the
@@ -33,17 +33,19 @@ const FIRST_INTERVAL: Duration = Duration::from_secs(1);
 /// The interval while a table waits for another pipeline's claim.
 const WAITING_INTERVAL: Duration = Duration::from_secs(15);
 
+const RELEASE: &str = "Doris to release unused claims";
+
 #[derive(Default)]
 pub(crate) struct ClaimKeeper {
     /// Cleared when a claim may have become unused, and set again when the search for such claims starts.
     is_tidy: bool,
-    releasing: JoinSet<()>,
+    releasing: Tasks<()>,
     pruner: Pruner,
     pub(super) renames: RenameCheck,
     pub(crate) masks: MaskCopier,
     /// The task that reads the claims again. It returns the waiting tables whose targets no other pipeline claims any
     /// more.
-    refreshing: JoinSet<Result<Vec<QualifiedName>, RunError>>,
+    refreshing: Tasks<Result<Vec<QualifiedName>, RunError>>,
     /// When the last refresh began, and the time until the next one.
     schedule: Option<(Instant, Duration)>,
 }
@@ -57,11 +59,6 @@ impl ClaimKeeper {
     /// Reads the claims more often, because a table has begun to wait for one.
     pub(super) fn refresh_soon(&mut self) {
         self.schedule = Some((Instant::now(), FIRST_INTERVAL));
-    }
-
-    /// Whether a first attempt to release claims is due or running.
-    pub(crate) fn is_busy(&self) -> bool {
-        !self.is_tidy || !self.releasing.is_empty() || self.masks.is_busy()
     }
 }
 
@@ -139,14 +136,11 @@ impl Lifecycle<'_> {
     /// Runs at every tick: handles the results of the background tasks, and refreshes or releases claims when that is
     /// due.
     pub(crate) fn keep_claims(&mut self, now: Instant) -> Result<(), RunError> {
-        let Some(ledger) = self.preparer.claims.clone() else {
-            self.background.claims.is_tidy = true;
-            return Ok(());
-        };
+        let Some(ledger) = self.preparer.claims.clone() else { return Ok(()) };
         ledger.is_active()?;
         self.background.claims.renames.tick(&ledger, self.dispatcher.topology(), now);
         self.preparer.client.iter().for_each(|client| self.background.claims.masks.tick(client, now));
-        if let Some(Ok(free)) = self.background.claims.refreshing.try_join_next() {
+        if let Some(free) = self.background.claims.refreshing.try_next() {
             self.background.claims.touch();
             self.share_loads(&ledger, now);
             for table in free? {
@@ -163,10 +157,8 @@ impl Lifecycle<'_> {
             self.apply(TableEvent::Damaged(members))?;
             self.store.flush()?;
             let ledger = Arc::clone(&ledger);
-            self.background
-                .claims
-                .releasing
-                .spawn(async move { ledger.release([(database, vec![notice])].into(), Vec::new()).await });
+            let release = async move { ledger.release([(database, vec![notice])].into(), Vec::new()).await };
+            self.background.claims.releasing.spawn(Spec::required(RELEASE), release);
         }
         self.release_claims(&ledger)?;
         if self.background.claims.schedule.is_none() {
@@ -184,7 +176,7 @@ impl Lifecycle<'_> {
             let longest = if waiting.is_empty() { INTERVAL } else { WAITING_INTERVAL };
             keeper.schedule = Some((now, interval.saturating_mul(2).min(longest)));
             keeper.pruner.start(self.store, &ledger, (&self.preparer.config, self.preparer.case))?;
-            keeper.refreshing.spawn(refresh(Arc::clone(self.preparer), ledger, waiting));
+            keeper.refreshing.spawn(Spec::optional("the claims"), refresh(Arc::clone(self.preparer), ledger, waiting));
         }
         Ok(())
     }
@@ -213,7 +205,7 @@ impl Lifecycle<'_> {
     /// may still have to be deleted.
     fn release_claims(&mut self, ledger: &Arc<Ledger>) -> Result<(), RunError> {
         let (keeper, topology) = (&mut self.background.claims, self.dispatcher.topology());
-        keeper.releasing.try_join_next();
+        keeper.releasing.try_next();
         if keeper.is_tidy || topology.is_busy() || self.background.creations.is_busy() || !keeper.releasing.is_empty() {
             return Ok(());
         }
@@ -226,7 +218,7 @@ impl Lifecycle<'_> {
             self.store.flush()?;
             keeper.pruner.request();
             let (ledger, unseen) = (Arc::clone(ledger), sink.unseen());
-            keeper.releasing.spawn(async move { ledger.release(writes, unseen).await });
+            keeper.releasing.spawn(Spec::required(RELEASE), async move { ledger.release(writes, unseen).await });
         }
         Ok(())
     }

@@ -10,7 +10,6 @@ use std::time::Duration;
 use millstream_doris_sink::layout::Comments;
 use millstream_doris_sink::{DorisClient, SinkError};
 use sha2::{Digest as _, Sha256};
-use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
 use super::Lifecycle;
@@ -21,6 +20,7 @@ use crate::pipeline::add_table::{PrepareError, TablePreparer};
 use crate::schema::ident::QualifiedName;
 use crate::sink::batch::open_load::Writer;
 use crate::sink::mapping::layout::ColumnNames;
+use crate::tasks::{Spec, Tasks};
 
 /// The most targets that one task handles.
 const AT_ONCE: usize = 1000;
@@ -33,18 +33,13 @@ pub(crate) struct CommentCopier {
     due: BTreeSet<TargetNo>,
     /// Targets whose last attempt met a temporary error, and when they are due again.
     postponed: Option<(Instant, Vec<TargetNo>)>,
-    running: JoinSet<Ended>,
+    running: Tasks<Ended>,
 }
 
 impl CommentCopier {
     /// Queues a target whose comments, or whose source's comments, may have changed.
     pub(super) fn add(&mut self, target: TargetNo) {
         self.due.insert(target);
-    }
-
-    /// Whether comments are queued or being copied. Postponed retries do not count.
-    pub(crate) fn is_busy(&self) -> bool {
-        !self.due.is_empty() || !self.running.is_empty()
     }
 }
 
@@ -138,7 +133,7 @@ impl Lifecycle<'_> {
     pub(crate) fn copy_comments(&mut self, now: Instant) -> Result<(), RunError> {
         let copier = &mut self.background.comments;
         copier.due.extend(self.dispatcher.take_altered_targets());
-        if let Some(Ok(Ended { copied, failed })) = copier.running.try_join_next() {
+        if let Some(Ended { copied, failed }) = copier.running.try_next() {
             self.store.set_copied_comments(&copied)?;
             if !failed.is_empty() {
                 let again = now.checked_add(RETRY_AFTER).unwrap_or(now);
@@ -149,10 +144,12 @@ impl Lifecycle<'_> {
         if !copier.running.is_empty() {
             return Ok(());
         }
-        let due: Vec<TargetNo> = core::iter::from_fn(|| copier.due.pop_first()).take(AT_ONCE).collect();
-        let jobs: Vec<Job> = due.into_iter().filter_map(|no| self.comment_job(no)).collect();
+        let mut due = core::mem::take(&mut copier.due).into_iter();
+        let jobs: Vec<Job> = due.by_ref().filter_map(|no| self.comment_job(no)).take(AT_ONCE).collect();
+        self.background.comments.due.extend(due);
         if let Some(client) = self.preparer.client.clone().filter(|_| !jobs.is_empty()) {
-            self.background.comments.running.spawn(copy_all(Arc::clone(self.preparer), client, jobs));
+            let spec = Spec::required("comments to be copied");
+            self.background.comments.running.spawn(spec, copy_all(Arc::clone(self.preparer), client, jobs));
         }
         Ok(())
     }

@@ -9,7 +9,6 @@ use std::time::Duration;
 
 use millstream_doris_sink::client::Right;
 use tokio::sync::Semaphore;
-use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use super::Lifecycle;
@@ -29,6 +28,7 @@ use crate::sink::doris::claims::{Acquired, Wanted};
 use crate::sink::doris::takeover::Marks;
 use crate::sink::shards::Members;
 use crate::sink::{Sink, unanswered};
+use crate::tasks::{Spec, Tasks};
 use crate::topology::{Description, NotCreated, TableEvent};
 
 const CONCURRENT_TABLES: usize = 8;
@@ -71,7 +71,7 @@ pub(crate) struct Creations {
     pub(super) running: BTreeMap<QualifiedName, Creation>,
     /// The databases in which a batch is being claimed.
     claiming: BTreeSet<String>,
-    pub(super) tasks: JoinSet<Progress>,
+    pub(super) tasks: Tasks<Progress>,
     slots: Arc<Semaphore>,
 }
 
@@ -203,7 +203,9 @@ impl Lifecycle<'_> {
             creations.claiming.extend(databases.iter().cloned());
             creations
                 .tasks
-                .spawn(async move { Progress::Claimed(tables, databases, claim(&preparer, &claims, marks).await) });
+                .spawn(Spec::required("Doris to record the claims of its targets").for_tables(&tables), async move {
+                    Progress::Claimed(tables, databases, claim(&preparer, &claims, marks).await)
+                });
         }
         Ok(())
     }
@@ -246,7 +248,7 @@ impl Lifecycle<'_> {
                 let known = (members, annotations.clone().filter(|all| all.contains_key(&table)));
                 let (creations, mut unused) = (&mut self.background.creations, unused.of(&creation.destinations));
                 let (preparer, slots) = (Arc::clone(self.preparer), Arc::clone(&creations.slots));
-                creations.tasks.spawn(async move {
+                creations.tasks.spawn(Spec::required("Doris to create its targets").for_tables([&table]), async move {
                     let _slot = slots.acquire().await;
                     let result = Box::pin(prepare(&preparer, creation, known, &mut unused)).await;
                     let result = preparer.with_advice(&table, result).await;

@@ -4,7 +4,6 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
 use crate::checkpoint::DynStore;
@@ -13,8 +12,8 @@ use crate::error::RunError;
 use crate::reason::StopReason;
 use crate::sink::Sink;
 use crate::sink::doris::takeover::Marks;
-use crate::sink::evolve::queue::Steps;
 use crate::sink::evolve::run::StepEnd;
+use crate::tasks::{Spec, Steps, Tasks};
 
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 
@@ -25,7 +24,7 @@ pub(super) struct MarkRenewal {
     /// The targets that wait for the next renewal, and those that wait for the running one.
     queued: BTreeSet<TargetNo>,
     running: BTreeSet<TargetNo>,
-    pub(super) task: JoinSet<Box<Written>>,
+    pub(super) task: Tasks<Box<Written>>,
 }
 
 impl MarkRenewal {
@@ -56,11 +55,14 @@ impl MarkRenewal {
 
     fn write(&mut self, store: &DynStore<'_>, mut marks: Marks, pause: Duration) -> Result<(), RunError> {
         let claims = store.claims()?;
-        self.task.spawn(async move {
-            sleep(pause).await;
-            let result = marks.write(&claims).await;
-            Box::new(Written(marks, result))
-        });
+        self.task.spawn(
+            Spec::optional("Doris to update the marker table").for_targets(self.running.clone()),
+            async move {
+                sleep(pause).await;
+                let result = marks.write(&claims).await;
+                Box::new(Written(marks, result))
+            },
+        );
         Ok(())
     }
 
@@ -81,7 +83,7 @@ impl MarkRenewal {
         if matches!(error.reason(), Some(StopReason::TakenOver | StopReason::Retired)) {
             return Err(error);
         }
-        let reason = format!("cannot update the marker table before a target is emptied: {error}");
+        let reason = format!("cannot update the marker table before a target is emptied: {error}").into();
         if self.running.union(&self.queued).filter(|no| steps.retry(**no, &reason, Instant::now())).count() > 0 {
             tracing::warn!("{reason}; retrying");
         }

@@ -46,6 +46,7 @@ use crate::sink::doris::last_loads::LastLoads;
 use crate::snapshot::weights::WeightFetcher;
 use crate::status::Board;
 use crate::status::table_totals::TableTotals;
+use crate::tasks::Spec;
 use crate::topology::{AllCommitted, Barrier, TableAction, TableEvent, impossible};
 use crate::verify::Verifier;
 
@@ -131,7 +132,10 @@ impl Lifecycle<'_> {
                 self.background.remove_overlap(self.preparer.client.clone(), dated, overlap)
             }
             TableAction::Remove(id) => {
-                self.background.removals.add(id, Instant::now());
+                let removals = self.dispatcher.topology().removals();
+                let source = removals.filter(|(other, _)| *other == id).map(|(_, removal)| &removal.source);
+                let spec = Spec::required("Doris to remove its rows").for_tables(source);
+                self.background.removals.add(id, spec, Instant::now());
                 self.background.is_due = true;
             }
             TableAction::ForgetChecksums(history) => {
@@ -322,7 +326,7 @@ impl Lifecycle<'_> {
         Ok(())
     }
 
-    fn learn(&mut self, collations: Collations) {
+    pub(super) fn learn(&mut self, collations: Collations) {
         self.collations.learn(&collations);
         self.weight_fetcher.learn(collations);
     }

@@ -5,11 +5,11 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
 use crate::schema::ident::QualifiedName;
 use crate::sink::doris::claims::Ledger;
+use crate::tasks::{Spec, Tasks};
 use crate::topology::Topology;
 
 const ATTEMPTS: u32 = 5;
@@ -24,7 +24,7 @@ struct Answer {
 
 #[derive(Default)]
 pub(super) struct RenameCheck {
-    task: JoinSet<Answer>,
+    task: Tasks<Answer>,
     answer: Option<Answer>,
 }
 
@@ -46,12 +46,13 @@ async fn may_be_shared(ledger: &Ledger, table: &QualifiedName) -> bool {
 impl RenameCheck {
     pub(super) fn tick(&mut self, ledger: &Arc<Ledger>, topology: &Topology, now: Instant) {
         let next = topology.renamable().next();
-        let latest = self.task.try_join_next().and_then(Result::ok).or_else(|| self.answer.take());
+        let latest = self.task.try_next().or_else(|| self.answer.take());
         self.answer = latest.filter(|answer| Some(&answer.table) == next);
         let is_due = self.answer.as_ref().is_none_or(|answer| now.saturating_duration_since(answer.at) >= PAUSE);
         if let Some(table) = next.filter(|_| is_due && self.task.is_empty()).cloned() {
             let ledger = Arc::clone(ledger);
-            self.task.spawn(async move {
+            let shards = topology.members(&table).map(|(no, _)| no);
+            self.task.spawn(Spec::optional("the claims of its merged table").for_targets(shards), async move {
                 Answer { may_be_shared: may_be_shared(&ledger, &table).await, table, at: Instant::now() }
             });
         }

@@ -3,6 +3,7 @@
 use tokio::time::{Instant, timeout};
 
 use super::Lifecycle;
+use super::background::Finished;
 use crate::checkpoint::{MetadataKey, Step};
 use crate::delivery::{TableMode, TargetNo};
 use crate::dispatch::Dispatcher;
@@ -17,6 +18,7 @@ use crate::sink::doris::versions::Question;
 use crate::sink::evolve::run::{StepEnd, StepResult, Work};
 use crate::sink::mapping::layout::ColumnNames;
 use crate::sink::shards::Members;
+use crate::tasks::{Spec, StepError};
 use crate::topology::{AllCommitted, Destination, DestinationState, Outcome, TableEvent};
 use std::sync::Arc;
 use std::time::Duration;
@@ -38,7 +40,11 @@ impl Lifecycle<'_> {
         let (gate, destination) = (topology.gate(no), topology.destination(no)?);
         self.background.markers.cancel(no);
         if destination.altering().is_some() {
-            self.background.steps.add(no, Instant::now());
+            self.background.steps.add(
+                no,
+                Spec::required("Doris to change its table").for_targets([no]),
+                Instant::now(),
+            );
             self.background.is_due = true;
             if empties(destination) {
                 self.background.markers.request(no);
@@ -54,10 +60,11 @@ impl Lifecycle<'_> {
                 // Check before the next flush whether the table accepts flexible partial updates. If this fails, the
                 // first partial load checks again.
                 let (client, database, table) = (Arc::clone(client), destination.name.database.clone(), table.clone());
-                tokio::spawn(async move {
+                self.background.others.spawn(Spec::optional("the columns of a changed table"), async move {
                     if let Err(reason) = client.find_table(&database, &table).await {
                         tracing::info!(table, %reason, "cannot describe a changed table; its next partial update does");
                     }
+                    Finished::Nothing
                 });
             }
         }
@@ -221,7 +228,7 @@ impl Lifecycle<'_> {
         layout.partition = target.mapping.partition_by();
         Ok(Some((
             Work {
-                is_overdue: self.background.steps.hindrance(no).is_some()
+                is_overdue: self.background.steps.last_failure(no).is_some()
                     && (notes.parked.is_some()
                         || self.dispatcher.statement_tables(true).any(|table| table == target.source)),
                 is_superseded: topology.request(topology.source_of(no)?).rebuild
@@ -265,8 +272,8 @@ impl Lifecycle<'_> {
             Err(e) => (Err(e), None),
         };
         let result = match result {
-            Ok(Outcome::Refused(why) | Outcome::Shared(why)) if is_in_epoch => Err(why),
-            Ok(Outcome::NeedsRefill) if is_in_epoch => Err("an epoch is being committed".to_owned()),
+            Ok(Outcome::Refused(why) | Outcome::Shared(why)) if is_in_epoch => Err(why.into()),
+            Ok(Outcome::NeedsRefill) if is_in_epoch => Err("an epoch is being committed".to_owned().into()),
             Ok(Outcome::NeedsRestart) => {
                 let table = self.dispatcher.topology().source_of(no)?;
                 return Err(RunError::away(format!(
@@ -278,7 +285,7 @@ impl Lifecycle<'_> {
         match result {
             Ok(Outcome::JobStarted { job, reason }) => {
                 self.apply(TableEvent::StepEnded(no, Outcome::JobStarted { job, reason: reason.clone() }))?;
-                return self.step_ended(no, Err(reason));
+                return self.step_ended(no, Err(StepError::StillRunning(reason)));
             }
             Ok(outcome) => {
                 self.apply(TableEvent::StepEnded(no, outcome))?;
@@ -292,7 +299,7 @@ impl Lifecycle<'_> {
                 let table = &self.dispatcher.topology().destination(no)?.name;
                 tracing::warn!(
                     %table,
-                    reason,
+                    %reason,
                     "a change of the table in Doris has not finished; its rows are delayed until it does"
                 );
             }

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use millstream_doris_sink::DorisClient;
-use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
 use super::progress::{Hold, Progress};
@@ -21,6 +20,7 @@ use crate::sink::{Checked, TableRole};
 use crate::status::Time;
 use crate::status::failures::Task;
 use crate::status::verdict::{Activity, TargetName};
+use crate::tasks::{Spec, Tasks};
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -38,7 +38,7 @@ pub(super) struct Ended {
 pub(super) struct Checks {
     /// A client with an SQL session of its own, so that an epoch's column check never waits for this one.
     client: Option<Arc<DorisClient>>,
-    pub(super) task: JoinSet<Ended>,
+    pub(super) task: Tasks<Ended>,
     /// When the last check began, and when the last check of all tables ended.
     began: Option<Instant>,
     regular: Option<Instant>,
@@ -103,7 +103,7 @@ impl Tracking<'_> {
         let (client, ledger, began) = (checks.client.clone(), preparer.claims.clone(), Time::now());
         checks.began = Some(Instant::now());
         let (questions, mut answers) = (self.version_questions(Some(&lanes).filter(|_| !is_regular)), Vec::new());
-        self.watermarks.checks.task.spawn(async move {
+        self.watermarks.checks.task.spawn(Spec::optional("a check of the targets"), async move {
             let Some(client) = client else {
                 return Ended { began, targets, checked: Checked::default(), is_regular, questions, answers };
             };
@@ -124,8 +124,7 @@ impl Tracking<'_> {
 
     /// Takes the result of a finished check. Returns whether there was one.
     pub(super) fn collect_check(&mut self) -> bool {
-        // The task is never cancelled, and a panic aborts a release build.
-        let Some(Ok(ended)) = self.watermarks.checks.task.try_join_next() else { return false };
+        let Some(ended) = self.watermarks.checks.task.try_next() else { return false };
         self.check_ended(ended);
         true
     }

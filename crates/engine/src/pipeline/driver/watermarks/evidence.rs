@@ -10,8 +10,8 @@ use super::{INTERVAL, NOT_CHECKED, NOT_READ, NOT_VISIBLE, Tracking, is_due};
 use crate::delivery::{TableMode, TargetNo};
 use crate::sink::batch::open_load::OpenLoad;
 use crate::status::Time;
-use crate::status::delay::Retrying;
 use crate::status::verdict::{Activity, Evidence, ReadsWait, TargetName};
+use crate::tasks::{Registry, Retrying, Scope};
 
 fn is_old(time: Option<Instant>, now: Instant) -> bool {
     is_due(time, INTERVAL.saturating_mul(3), now)
@@ -89,7 +89,11 @@ impl Tracking<'_> {
         now: Instant,
     ) -> Option<Retrying> {
         let Some(no) = progress.no else {
-            return self.background.hindrance(self.dispatcher.topology(), (table, source)).cloned();
+            let task = Registry::current()
+                .oldest(&[Scope::Table(source.clone())])
+                .filter(|task| is_old(Some(task.since), now));
+            let waiting = task.map(|task| Retrying { since: now, reason: format!("it is waiting for {}", task.what) });
+            return self.background.last_failure(self.dispatcher.topology(), (table, source)).cloned().or(waiting);
         };
         let (target, topology) = (self.dispatcher.numbered(no)?, self.dispatcher.topology());
         let cascades = self.dispatcher.cascades();
@@ -97,12 +101,13 @@ impl Tracking<'_> {
             .dispatcher
             .table(target.source)
             .filter(|_| cascades.has_suspects() && target.mode == TableMode::Upsert);
-        let unknown_keys = table.and_then(|_| self.foreign_keys.hindrance(cascades, source));
+        let unknown_keys = table.and_then(|_| self.foreign_keys.last_failure(cascades, source));
+        let step = Registry::current().retrying(&[Scope::Target(no)]);
         let failures = [
             unknown_keys.as_ref(),
             self.commits.refused.get(&no),
             progress.feed.and_then(|feed| self.commits.refused.get(&feed).or_else(|| unpublished.get(&feed))),
-            self.background.steps.hindrance(no),
+            step.as_ref(),
             unpublished.get(&target.lane()),
             table.and_then(|table| self.verifier.failing_rounds(&cascades.name(&table.schema))),
         ];

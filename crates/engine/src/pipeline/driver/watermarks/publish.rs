@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{INTERVAL, Tracking, is_due};
 use crate::error::RunError;
 use crate::reason::StopReason;
 use crate::sink::doris::freshness::ALL_TABLES;
+use crate::tasks::{Spec, Tasks};
 
 /// Each check of all Doris tables is followed by a write. This is the interval if there are no such checks.
 const LONGEST_INTERVAL: Duration = Duration::from_secs(15);
@@ -17,7 +17,7 @@ const LONGEST_INTERVAL: Duration = Duration::from_secs(15);
 #[derive(Default)]
 pub(super) struct Publisher {
     published: Option<Instant>,
-    writer: JoinSet<Result<(), String>>,
+    writer: Tasks<Result<(), String>>,
     /// Why the last write failed.
     pub(super) problem: Option<String>,
 }
@@ -33,7 +33,7 @@ impl Publisher {
     }
 
     async fn finish(&mut self) {
-        if let Some(Ok(result)) = self.writer.join_next().await {
+        if let Some(result) = self.writer.join().await {
             self.ended(result);
         }
     }
@@ -44,7 +44,7 @@ impl Tracking<'_> {
     pub(super) fn publish_if_due(&mut self, now: Instant) {
         let (Some(table), tracker) = (self.sink.freshness(), &mut self.watermarks) else { return };
         let publisher = &mut tracker.publisher;
-        if let Some(Ok(result)) = publisher.writer.try_join_next() {
+        if let Some(result) = publisher.writer.try_next() {
             publisher.ended(result);
         }
         if !publisher.writer.is_empty() || !is_due(publisher.published, LONGEST_INTERVAL, now) {
@@ -59,7 +59,8 @@ impl Tracking<'_> {
         }
         let marks: Option<Vec<_>> = tracker.targets.values().map(|it| it.complete.proven.as_ref()).collect();
         let oldest = marks.into_iter().flatten().min_by_key(|mark| mark.probe.began);
-        publisher.writer.spawn(table.publish(rows, oldest.map(|mark| mark.offset.to_string()).as_deref()));
+        let write = table.publish(rows, oldest.map(|mark| mark.offset.to_string()).as_deref());
+        publisher.writer.spawn(Spec::optional("a write of ms_freshness"), write);
         publisher.published = Some(now);
     }
 
@@ -86,10 +87,10 @@ impl Tracking<'_> {
         while !self.sink.unseen_loads().is_empty() {
             sleep(Duration::from_millis(20)).await;
         }
-        self.watermarks.checks.task.shutdown().await;
+        self.watermarks.checks.task = Tasks::default();
         self.refresh_watermarks(Instant::now());
         self.check_targets(true, &|_, _| true);
-        if let Some(Ok(ended)) = self.watermarks.checks.task.join_next().await {
+        if let Some(ended) = self.watermarks.checks.task.join().await {
             self.check_ended(ended);
         }
         self.refresh_watermarks(Instant::now());

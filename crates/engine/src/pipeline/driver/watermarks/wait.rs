@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use millstream_binlog::Position;
-use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::progress::Progress;
@@ -18,6 +17,7 @@ use crate::source::position_check::{self, Membership};
 use crate::status::Time;
 use crate::status::failures::Task;
 use crate::status::watermark::{Clock, Watermark};
+use crate::tasks::{Spec, Tasks};
 
 /// A source that was a writable primary this recently may be in a switchover, after which it can prove times again.
 const SWITCHOVER: Duration = Duration::from_secs(600);
@@ -30,7 +30,7 @@ const NAMED: usize = 20;
 #[derive(Default)]
 pub(super) struct Positions {
     known: BTreeMap<Position, Result<Membership, String>>,
-    task: JoinSet<(Position, Result<Membership, String>)>,
+    task: Tasks<(Position, Result<Membership, String>)>,
 }
 
 fn invalid(why: String) -> WaitReply {
@@ -60,7 +60,7 @@ impl Tracking<'_> {
         if positions.known.len() >= POSITIONS {
             positions.known.clear();
         }
-        positions.known.extend(positions.task.try_join_next().and_then(Result::ok));
+        positions.known.extend(positions.task.try_next());
         let foreign = |why: &str| {
             invalid(format!(
                 "{position} is no position in the binlog of the server that this pipeline reads: {why}. For a write on \
@@ -79,7 +79,7 @@ impl Tracking<'_> {
         };
         if positions.task.is_empty() {
             let (source, position) = (Arc::clone(&self.monitor.connection), position.clone());
-            positions.task.spawn(async move {
+            positions.task.spawn(Spec::optional("a search in the binlog"), async move {
                 let found = position_check::check(source, &position).await;
                 (position, found.map_err(|e| e.to_string()))
             });
@@ -125,7 +125,7 @@ impl Tracking<'_> {
             (it.hold.is_none(), it.unconfirmed.is_none(), is_reached(it.complete.visible.as_ref()))
         });
         blockers.extend(behind.into_iter().take(NAMED).map(|((target, source), progress)| {
-            let unknown_keys = self.foreign_keys.hindrance(self.dispatcher.cascades(), source);
+            let unknown_keys = self.foreign_keys.last_failure(self.dispatcher.cascades(), source);
             let cause = progress.unconfirmed.as_deref().or_else(|| Some(&unknown_keys.as_ref()?.reason));
             let why = match progress.hold.map(|hold| hold.why).or(cause) {
                 Some(why) => why,
