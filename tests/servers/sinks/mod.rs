@@ -3,6 +3,7 @@
 pub(crate) mod conformance;
 pub(crate) mod degraded;
 mod doris_errors;
+mod histories;
 mod jsonl;
 mod one_table;
 mod rejected_loads;

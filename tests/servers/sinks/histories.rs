@@ -1,0 +1,74 @@
+//! The queries in `docs/histories.md` return the current rows of the source.
+//!
+//! The simulator cannot execute them, so they run on the source server, over a copy of each history.
+
+use millstream_tests::rig::Rig;
+use millstream_tests::server;
+
+const PAGE: &str = include_str!("../../../docs/histories.md");
+
+const TABLES: &str = "CREATE TABLE orders (id INT PRIMARY KEY, status VARCHAR(20), total INT);
+    CREATE TABLE visits (page VARCHAR(20), visitor INT)";
+
+/// The tables that the page's queries read. They are not replicated.
+const COPIES: &str = "CREATE DATABASE shop;
+    CREATE TABLE shop.orders (_ms_seq BIGINT, _ms_op CHAR(1), id INT, status VARCHAR(20), total INT);
+    CREATE TABLE shop.visits (_ms_seq BIGINT, _ms_op CHAR(1), page VARCHAR(20), visitor INT)";
+
+const ROWS: &str = "INSERT INTO orders VALUES (1, 'new', 10), (2, 'new', 20), (3, NULL, 30);
+    INSERT INTO visits VALUES ('a', 1), ('a', 1), ('a', 1), ('b', NULL), ('b', NULL), ('c', 2)";
+
+/// Moves each key to that of another row, and changes only one of several duplicates.
+const CHANGES: &str = "UPDATE orders SET id = id + 1 ORDER BY id DESC; UPDATE orders SET status = 'paid' WHERE id = 2;
+    DELETE FROM orders WHERE id = 3; DELETE FROM visits WHERE page = 'a' LIMIT 1;
+    UPDATE visits SET visitor = 7 WHERE page = 'b' LIMIT 1; DELETE FROM visits WHERE page = 'c'";
+
+const REPLACEMENT: &str = "CREATE TABLE shop.fresh LIKE orders; INSERT INTO shop.fresh VALUES (9, 'new', 90);
+    RENAME TABLE orders TO shop.stale, shop.fresh TO orders";
+
+fn documented_query(heading: &str) -> &'static str {
+    let section = PAGE.split_once(&format!("### {heading}\n")).unwrap().1;
+    section.split_once("```sql\n").unwrap().1.split_once(";\n```").unwrap().0
+}
+
+fn copy_history(rig: &Rig, table: &str, columns: &[&str]) {
+    let literal = |value: Option<String>| value.map_or_else(|| "NULL".to_owned(), |text| format!("'{text}'"));
+    let rows = rig.history_of(table, columns).into_iter();
+    let values = Vec::from_iter(rows.map(|row| Vec::from_iter(row.into_iter().map(literal)).join(", "))).join("), (");
+    rig.source_sql(&format!("DELETE FROM shop.{table}; INSERT INTO shop.{table} VALUES ({values})"));
+}
+
+fn sorted_rows(rig: &Rig, query: &str) -> Vec<Vec<String>> {
+    let mut rows = rig.source_sql(query);
+    rows.sort();
+    rows
+}
+
+fn replicate_and_compare(rig: &Rig, statements: &str) {
+    rig.source_sql(statements);
+    rig.run_well();
+    copy_history(rig, "orders", &["_ms_seq", "_ms_op", "id", "status", "total"]);
+    copy_history(rig, "visits", &["_ms_seq", "_ms_op", "page", "visitor"]);
+    for (heading, source) in [
+        ("With a key", "SELECT id, status, total FROM orders"),
+        ("Without a key", "SELECT page, visitor, COUNT(*) FROM visits GROUP BY page, visitor"),
+    ] {
+        assert_eq!(sorted_rows(rig, documented_query(heading)), sorted_rows(rig, source), "{heading}: {statements}");
+    }
+}
+
+#[test]
+fn the_documented_queries_return_the_current_rows() {
+    let Some(server) = server::lease() else { return };
+    let Some(mut rig) = Rig::create(server, "histories", TABLES) else { return };
+    rig.upserts = false;
+    rig.tail = "[schema]\ntruncate_markers = true\n".to_owned();
+    server.sql("GRANT LOCK TABLES ON histories.* TO repl");
+    server.sql(COPIES);
+    for statements in [ROWS, CHANGES, "TRUNCATE orders; TRUNCATE visits", ROWS] {
+        replicate_and_compare(&rig, statements);
+    }
+    rig.succeeds(&["resync", "--rebuild", "histories.*"]);
+    replicate_and_compare(&rig, CHANGES);
+    replicate_and_compare(&rig, REPLACEMENT);
+}
