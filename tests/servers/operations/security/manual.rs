@@ -15,10 +15,10 @@ fn blocks(page: &str, language: &str) -> Vec<String> {
 fn migration_example_needs_exactly_the_documented_privileges() {
     let Some(server) = server::lease() else { return };
     let Some(rig) = Rig::simulated(server, &["shop.*"]) else { return };
-    let [source, doris, ..] = &blocks("security.md", "sql")[..] else { panic!("a block for each side") };
+    let doris = &blocks("security.md", "sql").remove(0);
     assert!(blocks("getting-started.md", "sql").contains(doris));
-    // rights.rs tests that each of these source privileges is needed.
-    assert!(blocks("source.md", "sql").contains(source));
+    // source/privileges.rs tests that each of these source privileges is needed.
+    let source = blocks("source.md", "sql").remove(0);
     server.sql("CREATE DATABASE shop; USE shop; CREATE TABLE t (id INT PRIMARY KEY); CREATE TABLE tmp_1 LIKE t; INSERT INTO t VALUES (1)");
     server.sql(source.trim().trim_end_matches(';'));
     // The migrated pipeline routes its tables to another database.
