@@ -48,7 +48,7 @@ use crate::failpoint::Hooks;
 use crate::status::{Board, Phase, Problem, Side};
 use crate::tasks::supervise;
 use session::RunContext;
-use signals::Signals;
+use signals::{Signals, StopRequest};
 pub use start::dry_run::check;
 #[cfg(feature = "mutants")]
 #[doc(hidden)]
@@ -119,11 +119,28 @@ impl RunOptions {
 /// Runs the pipeline until it reaches its end position, receives SIGTERM or SIGINT, or hits an error that needs
 /// manual action.
 ///
+/// It installs handlers for both signals, which stay for the life of the process; [`run_with_shutdown`] installs none.
+/// The future is not `Send`, so await it in `block_on` or on a thread of its own.
+///
 /// # Errors
 /// [`RunErrorKind::Refused`] if nothing was changed yet, otherwise [`RunErrorKind::Stopped`].
 #[allow(clippy::manual_async_fn, reason = "rustc compiles an unused `pub async fn` too, as in the unit tests")]
 pub fn run(config: &Config, options: &RunOptions) -> impl Future<Output = Result<Report, RunError>> {
-    async move { run_boxed(config, options, None).await }
+    async move { run_boxed(config, options, None, Signals::listen()?.into_request()).await }
+}
+
+/// Like [`run`], but stops when `shutdown` completes, and leaves all signals to the calling program.
+///
+/// The run then commits its last changes, and returns within the configured `shutdown_timeout`.
+///
+/// # Errors
+/// The same as for [`run`].
+pub fn run_with_shutdown<'r>(
+    config: &'r Config,
+    options: &'r RunOptions,
+    shutdown: impl Future<Output = ()> + 'r,
+) -> impl Future<Output = Result<Report, RunError>> {
+    run_boxed(config, options, None, Box::pin(shutdown))
 }
 
 /// Runs the pipeline over `store`, or over the configured state. The future is boxed because every crate that awaits an
@@ -133,15 +150,17 @@ fn run_boxed<'r>(
     config: &'r Config,
     options: &'r RunOptions,
     store: Option<&'r mut DynStore<'r>>,
+    request: StopRequest<'r>,
 ) -> LocalBoxFuture<'r, Result<Report, RunError>> {
     Box::pin(supervise(Box::pin(async move {
         let terminal = std::io::stderr().is_terminal();
         match (store, config.remote_state()) {
-            (Some(store), _) => watched(config, options, store, Signals::listen()?, terminal).await,
-            (None, Some(remote)) => Box::pin(shared::run(&mut config.clone(), remote, options, terminal)).await,
+            (Some(store), _) => watched(config, options, store, request, terminal).await,
+            (None, Some(remote)) => {
+                Box::pin(shared::run(&mut config.clone(), remote, options, request, terminal)).await
+            }
             (None, None) => {
-                let signals = Signals::listen()?;
-                watched(config, options, &mut Store::new(open_state(config).await?), signals, terminal).await
+                watched(config, options, &mut Store::new(open_state(config).await?), request, terminal).await
             }
         }
     })))
@@ -153,10 +172,11 @@ pub(crate) async fn check_and_run(
     options: &RunOptions,
     terminal: bool,
 ) -> Result<Report, RunError> {
+    let request = Signals::listen()?.into_request();
     if let Some(remote) = config.remote_state().cloned() {
-        return Box::pin(shared::run(config, &remote, options, terminal)).await;
+        return Box::pin(shared::run(config, &remote, options, request, terminal)).await;
     }
-    let (signals, dir) = (Signals::listen()?, &config.state_dir);
+    let dir = &config.state_dir;
     let (had_dir, had_file) = (dir.exists(), FileBackend::exists(dir));
     let mut store = Store::new(open_state(config).await?);
     let mut session = RunContext::open(config);
@@ -167,7 +187,7 @@ pub(crate) async fn check_and_run(
         ready::wait(config, &store, &session.board, limit, stop.clone()).await?;
         attempts(config, options, &mut store, &mut session, stop).await
     };
-    let ended = beside(config, Box::pin(work), observer, (signals, sender), terminal).await;
+    let ended = beside(config, Box::pin(work), observer, request, sender, terminal).await;
     drop(session);
     match &ended {
         // Remove the state file if the pipeline never started.
@@ -197,14 +217,14 @@ fn remember_stop(store: &mut DynStore<'_>, e: &RunError) {
 /// The same as for [`run`].
 pub async fn run_over<B: Backend>(config: &Config, options: &RunOptions, state: B) -> Result<Report, RunError> {
     let mut store = Store::new(state);
-    run_boxed(config, options, Some(&mut store)).await
+    run_boxed(config, options, Some(&mut store), Signals::listen()?.into_request()).await
 }
 
 async fn watched(
     config: &Config,
     options: &RunOptions,
     store: &mut DynStore<'_>,
-    signals: Signals,
+    request: StopRequest<'_>,
     terminal: bool,
 ) -> Result<Report, RunError> {
     if !ending::has_run(store) {
@@ -212,14 +232,8 @@ async fn watched(
     }
     let mut session = RunContext::open(config);
     let (observer, (sender, stop)) = (session.control.observer().clone(), watch::channel(false));
-    beside(
-        config,
-        Box::pin(attempts(config, options, store, &mut session, stop)),
-        observer,
-        (signals, sender),
-        terminal,
-    )
-    .await
+    beside(config, Box::pin(attempts(config, options, store, &mut session, stop)), observer, request, sender, terminal)
+        .await
 }
 
 /// Runs `work` while reporting its progress and enforcing the stop timeout.
@@ -227,13 +241,14 @@ async fn beside(
     config: &Config,
     work: impl Future<Output = Result<Report, RunError>>,
     observer: control::Observer,
-    (signals, stop): (Signals, watch::Sender<bool>),
+    request: StopRequest<'_>,
+    stop: watch::Sender<bool>,
     terminal: bool,
 ) -> Result<Report, RunError> {
     tokio::select! {
         // A busy main loop must not starve the other futures.
         biased;
-        error = signals.overdue(stop, observer.board(), config.operation().shutdown_timeout) => Err(error),
+        error = signals::overdue(request, stop, observer.board(), config.operation().shutdown_timeout) => Err(error),
         never = progress::tell(observer.clone(), terminal) => match never {},
         ended = work => ended,
     }

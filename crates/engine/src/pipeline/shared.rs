@@ -12,7 +12,7 @@ use crate::config::remote::RemoteState;
 use crate::error::RunError;
 use crate::metrics::Report;
 use crate::pipeline::session::RunContext;
-use crate::pipeline::signals::Signals;
+use crate::pipeline::signals::StopRequest;
 use crate::pipeline::{RunOptions, attempts, beside, ready, remember_stop};
 use crate::reason::StopReason;
 use crate::standby::{DirectoryLock, Member, blocking};
@@ -27,9 +27,10 @@ pub(super) async fn run(
     config: &mut Config,
     remote: &RemoteState,
     options: &RunOptions,
+    request: StopRequest<'_>,
     terminal: bool,
 ) -> Result<Report, RunError> {
-    let (signals, head) = (Signals::listen()?, Head::open(remote)?);
+    let head = Head::open(remote)?;
     let seat = DirectoryLock::take(&config.state_dir).map_err(RunError::before_any_change)?;
     let (given, dir) = (config.clone(), seat.dir.clone());
     config.state_dir = dir;
@@ -38,7 +39,7 @@ pub(super) async fn run(
     let member = Member::new(&given, head, seat, session.board.clone());
     let (observer, (sender, stop)) = (session.control.observer().clone(), watch::channel(false));
     let mut run = Run { config, options, session, member, stop, lease: None };
-    let ended = beside(config, Box::pin(run.terms()), observer, (signals, sender), terminal).await;
+    let ended = beside(config, Box::pin(run.terms()), observer, request, sender, terminal).await;
     if let Some(lease) = run.lease {
         tokio::time::timeout(RELEASE_TIMEOUT, blocking(move || lease.release())).await.ok();
     }

@@ -50,17 +50,28 @@ impl Signals {
         }
     }
 
-    /// Forwards the first signal to `stop`. Completes shortly before `timeout` has passed since then.
-    pub(super) async fn overdue(mut self, stop: watch::Sender<bool>, board: &Board, timeout: Duration) -> RunError {
-        self.next().await;
-        stop.send_replace(true);
-        let timeout = timeout.saturating_sub(timeout.div_f32(5.0).min(Duration::from_secs(1)));
-        sleep(timeout.min(START_GRACE)).await;
-        if matches!(board.phase(), Phase::Running | Phase::Stopping) {
-            sleep(timeout.saturating_sub(START_GRACE)).await;
-        }
-        let doing = board.summary().doing.unwrap_or_else(|| "waiting for the source or the sink".to_owned());
-        StopReason::StoppedInside
-            .stopped(format!("stopped while {doing}; the next start resumes from the last checkpoint"))
+    pub(super) fn into_request(mut self) -> StopRequest<'static> {
+        Box::pin(async move { self.next().await })
     }
+}
+
+/// Completes when the run should stop.
+pub(super) type StopRequest<'r> = futures_util::future::LocalBoxFuture<'r, ()>;
+
+/// Forwards the `request` to `stop`. Completes shortly before `timeout` has passed since then.
+pub(super) async fn overdue(
+    request: StopRequest<'_>,
+    stop: watch::Sender<bool>,
+    board: &Board,
+    timeout: Duration,
+) -> RunError {
+    request.await;
+    stop.send_replace(true);
+    let timeout = timeout.saturating_sub(timeout.div_f32(5.0).min(Duration::from_secs(1)));
+    sleep(timeout.min(START_GRACE)).await;
+    if matches!(board.phase(), Phase::Running | Phase::Stopping) {
+        sleep(timeout.saturating_sub(START_GRACE)).await;
+    }
+    let doing = board.summary().doing.unwrap_or_else(|| "waiting for the source or the sink".to_owned());
+    StopReason::StoppedInside.stopped(format!("stopped while {doing}; the next start resumes from the last checkpoint"))
 }
