@@ -282,8 +282,10 @@ fn report_retry(board: &Board, error: &RunError, pause: Duration) {
         _ => {}
     }
     if let Some((side, _)) = sides {
-        let lasted = if side == Side::Doris { board.restarted_by_doris() } else { Duration::ZERO };
-        board.away(side, lasted, chain(error).trim_start_matches("Doris is unavailable: "));
+        if side == Side::Doris {
+            board.restarted_by_doris();
+        }
+        board.away(side, Duration::ZERO, chain(error).trim_start_matches("Doris is unavailable: "));
     }
     board.enter(Phase::Waiting, Some(format!("preparing to restart from the last checkpoint ({error})")));
 }

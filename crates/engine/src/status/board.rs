@@ -100,8 +100,10 @@ pub(crate) struct Sample {
 
 #[derive(Debug)]
 struct Notes {
-    /// When a Doris error first and last restarted the pipeline since the last commit.
-    doris_restarts: Option<(Instant, Instant)>,
+    /// When a Doris error last restarted the pipeline, if no commit or watermark has followed.
+    doris_restart: Option<Instant>,
+    /// The time of the last outage or restart, until a commit or a watermark shows that replication works again.
+    doubted: Option<Instant>,
     /// The stored part of the overview. `detail` and derived values such as the lag are filled in on each read.
     overview: Overview,
     detail: Tables,
@@ -155,7 +157,7 @@ impl Notes {
 
     /// The last reported tables, with the present verdicts on their targets. Also returns whether any is unproven.
     fn judged_tables(&self) -> (Tables, bool) {
-        let (mut detail, mut is_unproven, mut ageless) = (self.detail.clone(), false, Vec::new());
+        let (mut detail, mut is_unproven, mut ageless) = (self.detail.clone(), self.doubted.is_some(), Vec::new());
         for (source, verdict) in self.proofs.verdicts(Instant::now()) {
             let name = source.to_string();
             // The list of tables is out of date if the main loop does not answer.
@@ -215,7 +217,8 @@ impl Board {
             ..Overview::default()
         };
         Self(Arc::new(Mutex::new(Notes {
-            doris_restarts: None,
+            doris_restart: None,
+            doubted: None,
             overview,
             detail: Tables::default(),
             state_dir,
@@ -285,6 +288,7 @@ impl Board {
         if let Some(link) = self.notes().link(side) {
             link.away(Time(now.0 - lasted.as_secs_f64()), reason);
         }
+        self.notes().doubted = Some(Instant::now());
         self.report(side, now);
     }
 
@@ -307,15 +311,13 @@ impl Board {
     }
 
     pub(crate) fn connected(&self, side: Side) {
-        if side == Side::Source && self.is_source_stalled() {
+        // A start loads nothing, so it also succeeds while Doris still rejects loads.
+        if side == Side::Source && self.is_source_stalled() || side == Side::Doris && self.is_retrying_doris() {
             return;
         }
         let outage = self.notes().link(side).and_then(|link| link.connected(Time::now()));
         if let Some(seconds) = outage {
-            // A start loads nothing, so it also succeeds while Doris still rejects loads.
-            let is_unproven = side == Side::Doris && self.notes().doris_restarts.is_some();
-            let caveat = if is_unproven { ", but no load has been committed yet" } else { "" };
-            tracing::info!(away_seconds = rounded(seconds), "{} is available again{caveat}", side.name());
+            tracing::info!(away_seconds = rounded(seconds), "{} is available again", side.name());
         }
     }
 
@@ -335,8 +337,11 @@ impl Board {
 
     /// Stores the main loop's status report. Returns what is paused, and by how many seconds the source's clock is
     /// ahead.
-    pub(crate) fn pulse(&self, pulse: Pulse) -> (Paused, f64) {
+    pub(crate) fn pulse(&self, mut pulse: Pulse) -> (Paused, f64) {
         let mut notes = self.notes();
+        if let (Some(now), Some(before)) = (&mut pulse.committed, notes.pulse.committed.take()) {
+            now.position = now.position.take().or(before.position);
+        }
         notes.pulse = Pulse {
             visible: pulse.visible.or(notes.pulse.visible),
             writer: pulse.writer.or(notes.pulse.writer),
@@ -351,7 +356,7 @@ impl Board {
     pub(crate) fn interrupted(&self, counters: Counters) {
         let mut notes = self.notes();
         (notes.pulse.caught_up, notes.pulse.blocked, notes.pulse.counters) = (false, false, counters);
-        notes.snapshots = Snapshots::default();
+        (notes.snapshots, notes.doubted) = (Snapshots::default(), Some(Instant::now()));
     }
 
     pub(crate) fn set_ownership(&self, ownership: Ownership) {
@@ -362,7 +367,7 @@ impl Board {
     pub(crate) fn stand_by(&self) {
         let mut notes = self.notes();
         (notes.pulse, notes.snapshots, notes.overview.paused, notes.overview.last_commit) = Default::default();
-        (notes.upstream, notes.proofs) = ((0.0, false), Proofs::default());
+        (notes.upstream, notes.proofs, notes.doris_restart) = Default::default();
         (notes.overview.state, notes.overview.doing, notes.watchdog) = (Phase::Standby, None, Watchdog::default());
         notes.overview.ownership = Ownership { role: Some(Role::Waiting), ..Ownership::default() };
     }
@@ -381,18 +386,23 @@ impl Board {
     /// Records the current time as the time of the last commit.
     pub(crate) fn committed(&self) {
         let mut notes = self.notes();
-        (notes.overview.last_commit, notes.doris_restarts) = (Some(Time::now()), None);
+        (notes.overview.last_commit, notes.doris_restart, notes.doubted) = (Some(Time::now()), None, None);
     }
 
-    /// Records that a Doris error restarts the pipeline, and returns for how long such errors have recurred. A start that
-    /// succeeds in between does not end the outage, because it loads nothing.
-    pub(crate) fn restarted_by_doris(&self) -> Duration {
-        const RECURS_WITHIN: Duration = Duration::from_secs(300);
-        let (mut notes, now) = (self.notes(), Instant::now());
-        let first =
-            notes.doris_restarts.filter(|(_, last)| last.elapsed() < RECURS_WITHIN).map_or(now, |(first, _)| first);
-        notes.doris_restarts = Some((first, now));
-        now.duration_since(first)
+    /// Records that a target shows all changes that the source had logged at this time.
+    pub(crate) fn watermark_visible(&self, probed: Instant) {
+        let mut notes = self.notes();
+        notes.doubted.take_if(|doubted| probed >= *doubted);
+        notes.doris_restart.take_if(|last| probed >= *last);
+    }
+
+    /// Whether a Doris error has restarted the pipeline, and neither a commit nor a watermark has followed.
+    pub(crate) fn is_retrying_doris(&self) -> bool {
+        self.notes().doris_restart.is_some()
+    }
+
+    pub(crate) fn restarted_by_doris(&self) {
+        self.notes().doris_restart = Some(Instant::now());
     }
 
     /// Updates the pause flags and returns their new values.
@@ -538,17 +548,20 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn restarts_are_one_outage_until_a_commit_or_a_quiet_time() {
-        let board = Board::named("p", true, PathBuf::new());
-        for (pause, commits, lasted) in
-            [(0, false, 0), (200, false, 200), (200, false, 400), (30, true, 0), (30, false, 30), (300, false, 0)]
-        {
+    async fn restarts_are_one_outage_until_a_commit_or_a_later_watermark() {
+        let proofs: [fn(&Board); 2] = [Board::committed, |board| board.watermark_visible(Instant::now())];
+        for prove in proofs {
+            let (board, earlier) = (Board::named("p", true, PathBuf::new()), Instant::now());
+            tokio::time::sleep(Duration::from_secs(1)).await;
+            board.restarted_by_doris();
+            board.away(Side::Doris, Duration::ZERO, "denied");
+            board.enter(Phase::Running, None);
+            board.watermark_visible(earlier);
             board.connected(Side::Doris);
-            if commits {
-                board.committed();
-            }
-            tokio::time::sleep(Duration::from_secs(pause)).await;
-            assert_eq!(board.restarted_by_doris().as_secs(), lasted);
+            assert_eq!((board.overview().state, board.overview().unproven), (Phase::Waiting, true));
+            prove(&board);
+            board.connected(Side::Doris);
+            assert_eq!((board.overview().state, board.overview().unproven), (Phase::Running, false));
         }
     }
 

@@ -53,10 +53,18 @@ impl Freshness {
         }
     }
 
-    /// Records the stream's start position. Everything before it is committed.
-    pub(crate) fn began(&mut self, position: &Position, as_of: Time) {
+    /// Records the source time at the stream's start position.
+    pub(crate) fn began(&mut self, as_of: Time) {
         self.first.get_or_insert(as_of);
-        self.settled.1.position.get_or_insert_with(|| position.clone());
+    }
+
+    pub(crate) const fn lacks_position(&self) -> bool {
+        self.settled.1.position.is_none()
+    }
+
+    /// Records where the stream's first transaction begins. Everything before it is committed.
+    pub(crate) fn began_at(&mut self, position: Position) {
+        self.settled.1.position = Some(position);
     }
 
     /// The source time at the stream's start position.
@@ -168,7 +176,7 @@ mod tests {
     #[test]
     fn the_slowest_target_determines_the_committed_position() {
         let mut freshness = Freshness::new((*at(4).passed).clone());
-        freshness.began(&Position::new("b.1", 4), Time(4.0));
+        freshness.began(Time(4.0));
         let mut before = 4;
         for (end, without, want) in
             [(10, &[][..], 10), (20, &[1], 10), (30, &[1, 2], 10), (40, &[2], 20), (50, &[], 50)]

@@ -175,7 +175,11 @@ impl Overview {
         all.extend(tables.iter().filter_map(refusal));
         add_some(&mut all, &mut self.delays(), "table", "delayed");
         if self.unproven && self.state == Phase::Running {
-            all.push(finding(Kind::UNPROVEN, "the targets have not caught up since the start".to_owned(), ""));
+            all.push(finding(
+                Kind::UNPROVEN,
+                "the targets have not caught up since the start or the last outage".to_owned(),
+                "",
+            ));
         }
         add_some(&mut all, &mut gaps(Kind::ACCEPTED_GAP), "table", "with an accepted gap");
         if let Some((_, kept)) =

@@ -358,7 +358,7 @@ pub(crate) struct Overview {
     /// Whether `doing` only says why tables are loaded less often.
     #[serde(skip_serializing_if = "core::ops::Not::not")]
     pub(crate) paced: bool,
-    /// Whether a target has had no watermark since the process started.
+    /// Whether a target has had no watermark since the process started, or nothing is proven since the last outage.
     #[serde(skip_serializing_if = "core::ops::Not::not")]
     pub(crate) unproven: bool,
     pub(crate) started: Option<Time>,

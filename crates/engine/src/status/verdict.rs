@@ -114,6 +114,11 @@ impl Proofs {
             {
                 cause.since = cause.since.min(earlier.since);
             }
+            // A reported delay ends with a watermark, not with a restart or a new attempt.
+            let unchanged = old.map(|old| &old.evidence).filter(|old| old.proven == evidence.proven);
+            if evidence.cause.is_none() && evidence.activity == Activity::Streaming {
+                evidence.cause = unchanged.and_then(|old| old.cause.clone()).filter(|cause| cause.delay(now).is_some());
+            }
             let appeared = old.map_or((now, is_running), |old| old.appeared);
             evidence.proven = evidence.proven.or_else(|| evidence.checkpoint.filter(|_| !appeared.1));
             // The changes of a table in its snapshot queue behind the snapshot's rows.
@@ -261,6 +266,20 @@ mod tests {
             it.evidence.proven = Some(it.start);
         };
         check(throttled_and_frozen, 65, "the cause is unknown");
+    }
+
+    #[test]
+    fn only_a_watermark_ends_a_delay() {
+        let (start, mut proofs) = (Instant::now(), Proofs::default());
+        let (now, failure) = (start + Duration::from_secs(25), Retrying::after(None, "denied".to_owned(), start));
+        for (cause, proven, is_delayed) in
+            [(Some(failure), Some(start), true), (None, None, true), (None, Some(now), false)]
+        {
+            let (activity, interval) = (Activity::Streaming, Duration::ZERO);
+            let evidence = Evidence { activity, proven, checkpoint: None, interval, cause, awaits: "x" };
+            proofs.report(vec![((table(), table()), evidence)], None, now);
+            assert_eq!(proofs.verdicts(now).next().unwrap().1.delay.is_some(), is_delayed);
+        }
     }
 
     #[test]

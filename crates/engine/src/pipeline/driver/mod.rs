@@ -339,7 +339,8 @@ impl<'r> Driver<'r> {
             live = self.dispatcher.live_tables(),
             begins_at = %self.dispatcher.merge().judged(),
             chunks = self.preparer.dialect.describe(),
-            "running"
+            "{}",
+            if self.session.board.is_retrying_doris() { "trying Doris again" } else { "running" }
         );
         self.preparer.config.retry_denied_logins(true);
         self.session.without_bulk.iter().for_each(|lane| self.dispatcher.outputs_mut().bulk.exclude(*lane));
@@ -569,6 +570,9 @@ impl Driver<'_> {
                 }
                 Err(e) => return Err(e.in_transaction(self.dispatcher.open_transaction())),
             };
+            if self.reporter.freshness.lacks_position() && self.dispatcher.is_cursor_inside() {
+                self.reporter.freshness.began_at(self.dispatcher.position());
+            }
             if let Some(changed) = self.dispatcher.take_proposed() {
                 let is_applied = self.lifecycle().evolve_in_place(&changed)?;
                 self.dispatcher.proposed(is_applied);

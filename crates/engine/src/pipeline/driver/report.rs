@@ -232,9 +232,7 @@ impl Driver<'_> {
         let wait = self.wait();
         let (as_of, dispatcher, reporter) = (self.read_as_of(), &self.dispatcher, &mut self.reporter);
         let first = dispatcher.activity().times().map(|(first, _)| reporter.local(first)).or(as_of);
-        if let Some((position, first)) = dispatcher.merge().position().zip(first) {
-            reporter.freshness.began(position, first);
-        }
+        first.into_iter().for_each(|first| reporter.freshness.began(first));
         let nothing_new = !dispatcher.outputs().has_emitted() && !dispatcher.is_inside() && !dispatcher.is_held();
         if nothing_new {
             reporter.freshness.nothing_new(dispatcher.merge().position(), as_of);

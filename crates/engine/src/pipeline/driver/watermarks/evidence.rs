@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::progress::Progress;
+use super::progress::{PARKED, Progress};
 use super::{INTERVAL, NOT_CHECKED, NOT_READ, NOT_VISIBLE, Tracking, is_due};
 use crate::delivery::{TableMode, TargetNo};
 use crate::sink::batch::open_load::OpenLoad;
@@ -39,7 +39,7 @@ impl Tracking<'_> {
                 checkpoint: checkpoint.filter(|_| interval >= INTERVAL),
                 interval,
                 cause: self.known_cause(name, progress, &unpublished, now).map(|cause| {
-                    let detail = Some(&*cause.reason).filter(|reason| !reason.starts_with("it is parked"));
+                    let detail = Some(&*cause.reason).filter(|reason| *reason != PARKED);
                     let parked = self.catch_up.describe(self.dispatcher, &self.session.board, &name.1, detail);
                     Retrying { reason: parked.unwrap_or(cause.reason), ..cause }
                 }),
@@ -52,6 +52,12 @@ impl Tracking<'_> {
             };
             (name.clone(), evidence)
         }));
+        let fed = self.watermarks.targets.values().filter(|progress| progress.fed(self.dispatcher).is_some());
+        let newest = fed.map(|progress| Some(progress.current.visible.as_ref()?.probe.began)).max();
+        // If nothing can be loaded, `status` reports the cause of that instead.
+        if let Some(probed) = newest.filter(|_| !self.reporter.paused().stream).unwrap_or(Some(now)) {
+            self.session.board.watermark_visible(probed);
+        }
         let paused = self.reporter.paused().is_any().then_some(ReadsWait::Paused);
         let reads_wait = paused.or_else(|| self.throttle.reason().map(ReadsWait::Throttled));
         let compared = self.verifier.comparison_progress();

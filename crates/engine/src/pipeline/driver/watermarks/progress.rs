@@ -17,6 +17,8 @@ use crate::status::watermark::{Watermark, Watermarks};
 use crate::status::{Freshness, Time};
 use crate::topology::{Destination, SourceTable};
 
+pub(super) const PARKED: &str = "it is parked, and has not caught up yet";
+
 /// The parts of the main loop from which watermarks are computed.
 #[derive(Clone, Copy)]
 pub(super) struct View<'d> {
@@ -118,7 +120,7 @@ impl View<'_> {
         } else if destination.is_changing() || is_renamed {
             ("its table is being changed", false, Activity::Streaming)
         } else if notes.parked.is_some() {
-            ("it is parked, and has not caught up yet", false, Activity::Streaming)
+            (PARKED, false, Activity::Streaming)
         } else if request.is_any() {
             ("a resync is requested", request.truncate, Activity::Rereading)
         } else if notes.gap_of(&destination.name).is_some() {
