@@ -451,7 +451,7 @@ impl LiveTables {
         for line in plain(lines).lines() {
             if line.contains("every table is live") || is_resumed_live(line) {
                 news.all = true;
-            } else if line.contains("table is live") {
+            } else if line.contains("table is read") {
                 let named = |table: &&str| line.contains(&format!("{DATABASE}.{table}"));
                 news.tables.extend(Workload::TABLES.into_iter().filter(|table| named(table)));
             }

@@ -244,9 +244,9 @@ impl Dispatcher {
             self.outputs.close_soon();
         }
         if self.names.tables.len() <= LOGGED_TABLES {
-            tracing::info!(table = self.name_of(id), "table is live");
+            tracing::info!(table = self.name_of(id), "table is read; loading its last rows");
         } else {
-            tracing::debug!(table = self.name_of(id), "table is live");
+            tracing::debug!(table = self.name_of(id), "table is read; loading its last rows");
         }
     }
 

@@ -49,6 +49,8 @@ pub(crate) struct RunContext {
     source: watch::Sender<Option<Arc<StatusConnection>>>,
     /// When a probe last found the source to be a writable primary.
     pub(crate) primary_seen: Option<Instant>,
+    /// For how many seconds and until when the snapshots were read, until the log has said that the sink shows them.
+    pub(crate) snapshot_read: Option<(f64, Instant)>,
     _services: Tasks<()>,
     began: Instant,
 }
@@ -82,6 +84,7 @@ impl RunContext {
             cascades: CascadeStatus::default(),
             source,
             primary_seen: None,
+            snapshot_read: None,
             _services: services,
             began: Instant::now(),
         }

@@ -100,6 +100,7 @@ impl Driver<'_> {
             || dispatcher.is_held()
             || dispatcher.has_parked()
             || self.verifier.is_busy()
+            || self.session.snapshot_read.is_some()
             || self.tasks.blocks_goal();
         read && delivered && !changing && dispatcher.is_live() && !self.ending && self.may_read()
     }

@@ -428,6 +428,7 @@ impl Driver<'_> {
             if self.is_finished().await? && !self.postpone_switch() {
                 self.check_before_stop().await;
                 self.report_snapshots(now, true)?;
+                self.announce_live(self.stop_seen.is_none() && self.switching.is_none());
                 self.restart_for_gtids()?;
                 if self.stop_seen.is_none() {
                     Box::pin(Tracking::of(self).publish_last_watermarks()).await;
@@ -660,6 +661,7 @@ impl Driver<'_> {
         }
         self.report_xa(now);
         self.pulse(now);
+        self.announce_live(false);
         self.report_snapshots(now, false)
     }
 
@@ -695,24 +697,9 @@ impl Driver<'_> {
             self.chunks.pending.retain(|chunk, _| merge.is_open(*chunk));
             self.chunks.tables.retain(|chunk, _| merge.is_open(*chunk));
             if !was_live && self.dispatcher.is_live() {
-                // Flush first, so that a full disk is reported before success is logged.
-                self.sink.flush_lines(self.dispatcher.outputs_mut().lines_mut())?;
-                if matches!(self.sink, Sink::Jsonl(_)) && self.dispatcher.outputs().has_emitted() {
-                    self.session.board.committed();
-                }
                 let seconds = self.chunks.snapshot_began.take().map_or(0.0, |at| now.duration_since(at).as_secs_f64());
                 self.dispatcher.report_mut().snapshot_seconds += seconds;
-                let seconds = (seconds * 10.0).round() / 10.0;
-                let rows = self.dispatcher.report().snapshot_rows;
-                match self.dispatcher.topology().quarantined().len() {
-                    0 => tracing::info!(rows, seconds, "every table is live"),
-                    quarantined => tracing::info!(
-                        rows,
-                        seconds,
-                        quarantined,
-                        "every table is live, except for quarantined targets"
-                    ),
-                }
+                self.session.snapshot_read = Some((seconds, now));
             }
             self.at(Point::AfterEntry).await?;
         }

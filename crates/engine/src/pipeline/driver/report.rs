@@ -253,6 +253,27 @@ impl Driver<'_> {
         });
     }
 
+    /// Logs that the snapshots are complete, once queries see their rows.
+    pub(super) fn announce_live(&mut self, is_all_visible: bool) {
+        let (dispatcher, topology) = (&self.dispatcher, self.dispatcher.topology());
+        let is_live = |_: &mut _| {
+            dispatcher.is_live()
+                && !dispatcher.has_parked()
+                && topology.changing().all(|(_, destination)| destination.rebuild.is_none())
+                && (is_all_visible
+                    || dispatcher.targets().all(|target| self.sink.shows_snapshot(target, dispatcher.delivery())))
+        };
+        let Some((seconds, read_at)) = self.session.snapshot_read.take_if(is_live) else { return };
+        let seconds = ((seconds + read_at.elapsed().as_secs_f64()) * 10.0).round() / 10.0;
+        let rows = dispatcher.report().snapshot_rows;
+        match topology.quarantined().len() {
+            0 => tracing::info!(rows, seconds, "every table is live"),
+            quarantined => {
+                tracing::info!(rows, seconds, quarantined, "every table is live, except for quarantined targets")
+            }
+        }
+    }
+
     /// Reports a silent stream. Returns whether the source has nothing more to send.
     fn report_source(&mut self, now: Instant) -> bool {
         if !self.may_read() || self.dispatcher.is_paused() {
