@@ -16,6 +16,7 @@ use crate::status::freshness::Reached;
 use crate::status::link::{Link, LinkState};
 use crate::status::overview::{Counters, Disk, Overview, Paused, Phase, Table, Tables};
 use crate::status::ownership::{Ownership, Role};
+use crate::status::rereading::Rereading;
 use crate::status::snapshot::Snapshots;
 use crate::status::time::Time;
 use crate::status::verdict::Proofs;
@@ -113,6 +114,7 @@ struct Notes {
     is_throttle_on: bool,
     table_metrics: usize,
     pulse: Pulse,
+    rereading: Rereading,
     log: SourceLog,
     snapshots: Snapshots,
     proofs: Proofs,
@@ -227,6 +229,7 @@ impl Board {
             is_throttle_on: true,
             table_metrics: usize::MAX,
             pulse: Pulse::default(),
+            rereading: Rereading::default(),
             log: SourceLog::default(),
             snapshots: Snapshots::default(),
             proofs: Proofs::default(),
@@ -359,6 +362,17 @@ impl Board {
         (notes.snapshots, notes.doubted) = (Snapshots::default(), Some(Instant::now()));
     }
 
+    /// Stops counting transactions and changes, because a restart reads them again.
+    pub(crate) fn begin_rereading(&self, counters: Counters) {
+        self.notes().rereading.begin(counters);
+    }
+
+    pub(crate) fn end_rereading(&self, counters: Counters) {
+        let mut notes = self.notes();
+        notes.pulse.counters = counters;
+        notes.rereading.end(counters);
+    }
+
     pub(crate) fn set_ownership(&self, ownership: Ownership) {
         self.notes().overview.ownership = ownership;
     }
@@ -367,7 +381,7 @@ impl Board {
     pub(crate) fn stand_by(&self) {
         let mut notes = self.notes();
         (notes.pulse, notes.snapshots, notes.overview.paused, notes.overview.last_commit) = Default::default();
-        (notes.upstream, notes.proofs, notes.doris_restart) = Default::default();
+        (notes.upstream, notes.proofs, notes.doris_restart, notes.rereading) = Default::default();
         (notes.overview.state, notes.overview.doing, notes.watchdog) = (Phase::Standby, None, Watchdog::default());
         notes.overview.ownership = Ownership { role: Some(Role::Waiting), ..Ownership::default() };
     }
@@ -461,7 +475,11 @@ impl Board {
             if notes.history.len() >= SAMPLES {
                 notes.history.pop_front();
             }
-            let sample = Sample { time: now.0, lag_seconds: notes.lag(now), counters: notes.pulse.counters };
+            let sample = Sample {
+                time: now.0,
+                lag_seconds: notes.lag(now),
+                counters: notes.rereading.shown(notes.pulse.counters),
+            };
             notes.history.push_back(sample);
         }
         drop(notes);
@@ -506,7 +524,7 @@ impl Board {
             backlog_bytes: if notes.stream_lag(Time::now()) == Some(0.0) { Some(0) } else { behind() },
             log_retention_seconds: notes.log.retention_seconds,
             snapshot: notes.snapshots.progress(),
-            counters: notes.pulse.counters,
+            counters: notes.rereading.shown(notes.pulse.counters),
             ..notes.overview.clone()
         }
     }

@@ -17,6 +17,8 @@ pub(crate) struct TableCounts {
 pub(crate) struct TableTotals {
     /// The totals of each captured table at the latest restart.
     pub(crate) at_restart: BTreeMap<String, TableCounts>,
+    /// How far the stream was read before a restart, until it is there again.
+    pub(crate) counted: Option<crate::delivery::SourceOffset>,
     pub(crate) zero_dates: ZeroDates,
 }
 

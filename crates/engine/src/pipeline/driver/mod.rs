@@ -353,6 +353,7 @@ impl<'r> Driver<'r> {
         self.dispatcher.finish_report();
         self.reporter.refresh_quarantines(&mut self.dispatcher);
         self.reporter.carry_counts(&self.dispatcher, &mut self.session.totals);
+        self.session.board.begin_rereading(self.dispatcher.report().into());
         let paces = self.dispatcher.targets().map(|t| (t.no, t.throttle.carried())).collect();
         let partial_updates = self.dispatcher.targets().filter(|t| t.partial_updates).map(|t| t.no).collect();
         Ended { result, report: core::mem::take(self.dispatcher.report_mut()), paces, partial_updates }
@@ -571,6 +572,9 @@ impl Driver<'_> {
                 }
                 Err(e) => return Err(e.in_transaction(self.dispatcher.open_transaction())),
             };
+            if self.session.totals.counted.is_some() && !self.dispatcher.is_cursor_inside() {
+                self.resume_counting();
+            }
             if self.reporter.freshness.lacks_position() && self.dispatcher.is_cursor_inside() {
                 self.reporter.freshness.began_at(self.dispatcher.position());
             }

@@ -105,7 +105,7 @@ impl Reporter {
         let activity = dispatcher.activity().of(index);
         let recent = TableCounts {
             snapshot_rows: dispatcher.table(index).map_or(0, |table| table.snapshot_rows),
-            changes: activity.changes,
+            changes: if totals.counted.is_some() { 0 } else { activity.changes },
             last_change: activity.last.map(|micros| self.local(micros)),
         };
         totals.of(&dispatcher.table_name(index), recent)
@@ -115,6 +115,7 @@ impl Reporter {
     pub(super) fn carry_counts(&self, dispatcher: &Dispatcher, totals: &mut TableTotals) {
         let of_table = |(index, _)| (dispatcher.table_name(index), self.counts(dispatcher, index, totals));
         totals.at_restart = dispatcher.tables().map(of_table).collect();
+        totals.counted.get_or_insert_with(|| dispatcher.merge().judged().clone());
     }
 
     /// Drops the state of a detached target.
@@ -251,6 +252,24 @@ impl Driver<'_> {
             counters: dispatcher.report().into(),
             wait,
         });
+    }
+
+    /// Lets the counters continue once the stream has passed what was read before the last restart.
+    pub(super) fn resume_counting(&mut self) {
+        let (dispatcher, totals, read) = (&self.dispatcher, &mut self.session.totals, self.dispatcher.merge().judged());
+        // After a failover, the two may not be comparable.
+        let is_passed = |counted: &mut SourceOffset| {
+            read.is_superset(counted) || !counted.is_superset(read) || dispatcher.activity().is_at_end()
+        };
+        if totals.counted.take_if(is_passed).is_none() {
+            return;
+        }
+        self.session.board.end_rereading(dispatcher.report().into());
+        for (index, _) in dispatcher.tables() {
+            if let Some(counts) = totals.at_restart.get_mut(&dispatcher.table_name(index)) {
+                counts.changes = counts.changes.saturating_sub(dispatcher.activity().of(index).changes);
+            }
+        }
     }
 
     /// Logs that the snapshots are complete, once queries see their rows.
