@@ -11,6 +11,9 @@ use crate::offset::AwaitedXa;
 pub(crate) enum MetadataKey {
     /// Why the last run ended, unless a user stopped it.
     LastStop,
+    /// The targets whose first snapshot may be unfinished. With at-least-once delivery, their stored positions look like
+    /// those of a resync.
+    FirstSnapshots,
     /// The number of rows read so far for each unfinished snapshot.
     SnapshotRows,
     /// Digests of the targets that passed validation at the last start.
@@ -80,6 +83,7 @@ impl MetadataKey {
     const fn is_expendable(self) -> bool {
         match self {
             Self::LastStop
+            | Self::FirstSnapshots
             | Self::SnapshotRows
             | Self::CheckedTargets
             | Self::Worker
@@ -129,6 +133,7 @@ impl MetadataKey {
             Self::Selection => "remark/selection",
             Self::ProtectedTables => "remark/protected_tables",
             Self::LastStop => "remark/last_stop",
+            Self::FirstSnapshots => "remark/first_snapshots",
             Self::CheckedTargets => "remark/checked_targets",
             Self::PostponedChecks => "remark/postponed_checks",
             Self::SnapshotRows => "remark/snapshot_rows",

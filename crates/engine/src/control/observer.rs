@@ -43,13 +43,16 @@ impl Observer {
     }
 
     /// Asks the main loop, if it is running, to pick up pause requests and to publish the current table status.
-    async fn refresh(&self) {
+    pub(crate) fn request_refresh(&self) -> oneshot::Receiver<()> {
         let (done, refreshed) = oneshot::channel();
-        if matches!(self.board.phase(), Phase::Running | Phase::Stopping)
-            && self.requests.try_send(Asked::Refresh(done)).is_ok()
-        {
-            timeout(LOOP_TIMEOUT, refreshed).await.ok();
+        if matches!(self.board.phase(), Phase::Running | Phase::Stopping) {
+            self.requests.try_send(Asked::Refresh(done)).ok();
         }
+        refreshed
+    }
+
+    async fn refresh(&self) {
+        timeout(LOOP_TIMEOUT, self.request_refresh()).await.ok();
     }
 
     /// Pauses or resumes the stream, snapshots or both, as selected by `what`. Returns a description of the resulting

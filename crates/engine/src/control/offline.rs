@@ -119,6 +119,7 @@ pub(crate) fn store_retry(store: &mut DynStore<'_>, retry: &super::retry::Retry)
 pub(crate) fn stored_tables(store: &DynStore<'_>, state: &StoredState) -> Result<Tables, StoreError> {
     let (status, topology) = status_and_topology(store, state)?;
     let mut tables = Tables::from(status);
+    tables.note_states(&topology, &store.metadata::<Vec<_>>(MetadataKey::FirstSnapshots)?.unwrap_or_default());
     tables.note_shards(&topology);
     tables.gaps = Gap::with_histories(&topology, store.metadata(MetadataKey::AcceptedGaps)?.unwrap_or_default());
     tables.note_clear_text(&store.metadata::<Vec<_>>(MetadataKey::Exposures)?.unwrap_or_default(), &topology);

@@ -334,7 +334,7 @@ impl Dispatcher {
         self.tables.iter().map(|(_, table)| table).filter(|t| t.groups.iter().all(|g| self.merge.is_live(g.id))).count()
     }
 
-    fn position(&self) -> Position {
+    pub(crate) fn position(&self) -> Position {
         self.cursor.at.position().clone()
     }
 

@@ -3,7 +3,7 @@
 /**
  * @typedef {{state: string, since: ?string, reason: ?string}} Link
  * @typedef {{code: ?string, reason: string, way_out: string, target?: string}} Problem
- * @typedef {{table: string, state: string, targets: string[], snapshot_rows?: number, snapshot_percent?: number, changes?: number,
+ * @typedef {{table: string, state: string, parked?: boolean, targets: string[], snapshot_rows?: number, snapshot_percent?: number, changes?: number,
  *   last_change?: string, lag_seconds?: number, reason?: string, quarantine?: Problem[], delayed?: {seconds: number, reason: string},
  *   verified?: {proved_since: ?string, differing: number}}} Table
  * @typedef {{tables_left: number, rows: number, bytes: number, estimated_rows: number, estimated_bytes: number, percent: ?number,
@@ -45,7 +45,7 @@ const TITLES = {
 /** From the most urgent to the least. */
 const TONES = {
   bad: ["unavailable", "waiting", "quarantined", "refused", "differs", "unreachable"],
-  warn: ["delayed", "paused", "stopping", "unknown", "none"],
+  warn: ["parked", "delayed", "paused", "stopping", "unknown", "none"],
   busy: ["starting", "standby", "snapshot", "resync", "requested", "adding"],
   good: ["running", "connected", "live"],
 };
@@ -81,9 +81,9 @@ const keysDiffer = (n) => (n === 1 ? "1 key differs" : `${count(n)} keys differ`
  * A table's state, and the problems that the state does not show.
  * @param {Table} table
  */
-function tags({ state, quarantine, verified, delayed }) {
+function tags({ state, parked, quarantine, verified, delayed }) {
   const problems = Object.entries({ quarantined: quarantine?.length, differs: verified?.differing, delayed });
-  return [...new Set([state, ...problems.flatMap(([tag, has]) => (has ? [tag] : []))])];
+  return [...new Set([parked && state === "live" ? "parked" : state, ...problems.flatMap(([tag, has]) => (has ? [tag] : []))])];
 }
 
 /** @param {number} seconds */

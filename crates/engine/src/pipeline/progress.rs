@@ -7,8 +7,8 @@ use indicatif::{ProgressBar, ProgressDrawTarget, ProgressFinish, ProgressStyle};
 use tokio::time::{Instant, sleep};
 
 use crate::control::Observer;
-use crate::status::{Overview, Phase, Time};
-use crate::text::{count, one_line};
+use crate::status::{Phase, Time};
+use crate::text::one_line;
 
 const TICK: Duration = Duration::from_millis(500);
 /// The timer interval while all tables are live and no progress line is shown. It is long because each wake-up costs as
@@ -16,6 +16,8 @@ const TICK: Duration = Duration::from_millis(500);
 const QUIET_TICK: Duration = Duration::from_millis(1700);
 /// How often the source is probed for status data while table sizes are unknown.
 const PROBE: Duration = Duration::from_secs(4);
+/// How often the progress line asks for the states of the tables.
+const REFRESH: Duration = Duration::from_secs(1);
 
 /// The interval between progress log lines in a phase.
 const fn every(phase: Phase) -> Duration {
@@ -51,7 +53,11 @@ pub(super) async fn tell(observer: Observer, terminal: bool) -> Infallible {
             drop(observer.probe());
         }
         if let Some(bar) = &bar {
-            bar.set_message(one_line(&line(&summary)).into_owned());
+            if told.elapsed() >= REFRESH {
+                told = Instant::now();
+                drop(observer.request_refresh());
+            }
+            bar.set_message(one_line(&board.overview().progress_line(Time::now())).into_owned());
             bar.tick();
         } else if core::mem::replace(&mut phase, summary.state) != phase {
             told = Instant::now();
@@ -59,20 +65,12 @@ pub(super) async fn tell(observer: Observer, terminal: bool) -> Infallible {
             told = Instant::now();
             match (phase, &summary.snapshot) {
                 (Phase::Starting | Phase::Stopping, _) => tracing::info!("{}", summary.headline()),
-                (Phase::Running, Some(_)) => {
+                (Phase::Running, Some(progress)) if !summary.paused.is_any() => {
                     let table = board.snapshots(|all| all.current());
-                    tracing::info!(table, "copying tables; {}", line(&summary));
+                    tracing::info!(table, "copying tables; snapshot {progress}");
                 }
                 _ => {}
             }
         }
-    }
-}
-
-fn line(summary: &Overview) -> String {
-    match &summary.snapshot {
-        _ if summary.state != Phase::Running || summary.paused.is_any() => summary.headline(),
-        Some(progress) => format!("snapshot {progress}"),
-        None => format!("live, {} changes, lag {}", count(summary.counters.changes), summary.lag()),
     }
 }

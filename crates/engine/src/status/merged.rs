@@ -30,8 +30,11 @@ fn verified(shards: &[&Table]) -> Option<Verified> {
 }
 
 fn summed(name: &str, shards: &[&Table]) -> Table {
-    let counts = Table::STATES.map(|state| (shards.iter().filter(|shard| shard.state == state).count(), state));
-    let counts = counts.iter().filter(|(n, _)| *n > 0).map(|(n, state)| format!("{} {state}", count(*n as u64)));
+    let counts = Table::STATES
+        .into_iter()
+        .chain(["parked"])
+        .map(|state| (shards.iter().filter(|shard| shard.shown_state() == state).count(), state));
+    let counts = counts.filter(|(n, _)| *n > 0).map(|(n, state)| format!("{} {state}", count(n as u64)));
     let quarantine =
         shards.iter().flat_map(|shard| &shard.quarantine).filter(|why| why.target.as_deref() == Some(name));
     Table {

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::checkpoint::exposure::Exposure;
+use crate::delivery::TargetNo;
 use crate::metrics::Report;
 use crate::reason::StopReason;
 use crate::status::bottleneck::Bottleneck;
@@ -97,6 +98,9 @@ pub(crate) struct Table {
     pub(crate) table: String,
     /// One of [`Table::STATES`].
     pub(crate) state: String,
+    /// Whether it will catch up from the binlog. Its `state` describes only its snapshot.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub(crate) parked: bool,
     pub(crate) targets: Vec<String>,
     /// The source table's shard name in each merged table that it is replicated to.
     #[serde(default, skip_serializing_if = "std::collections::BTreeMap::is_empty")]
@@ -153,6 +157,11 @@ pub(crate) struct Verified {
 impl Table {
     pub(crate) const STATES: [&str; 7] =
         ["live", "snapshot", "resync", "requested", "adding", "refused", "quarantined"];
+
+    /// The state in texts. JSON and the metrics keep the released values.
+    pub(crate) fn shown_state(&self) -> &str {
+        if self.parked && self.state == "live" { "parked" } else { &self.state }
+    }
 
     /// The number of keys that differ from the source and are not repaired.
     pub(crate) fn differing(&self) -> u64 {
@@ -249,6 +258,18 @@ impl Tables {
         }
         let is_verified = |at: Time| self.tables.iter().all(|t| t.verified.and_then(|it| it.proved_since) >= Some(at));
         self.gaps.retain(|gap| !gap.at.is_some_and(is_verified));
+    }
+
+    /// `first_snapshots` is the value of [`crate::checkpoint::MetadataKey::FirstSnapshots`].
+    pub(crate) fn note_states(&mut self, topology: &Topology, first_snapshots: &[TargetNo]) {
+        for (name, _) in topology.parked() {
+            self.find(&name.to_string()).into_iter().for_each(|table| table.parked = true);
+        }
+        for name in first_snapshots.iter().filter_map(|no| topology.source_of(*no).ok()) {
+            if let Some(table) = self.find(&name.to_string()).filter(|table| table.state == "resync") {
+                "snapshot".clone_into(&mut table.state);
+            }
+        }
     }
 
     pub(crate) fn note_waits(&mut self, topology: &Topology, tasks: &Registry, now: tokio::time::Instant) {

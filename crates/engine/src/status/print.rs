@@ -79,13 +79,7 @@ impl Overview {
     fn summary(&self, now: Time, problems: usize) -> Vec<String> {
         let problems = if problems == 0 { String::new() } else { format!("; {}", plural(problems as u64, "problem")) };
         let mut lines = vec![format!("pipeline {}: {}{problems}", self.pipeline, self.headline())];
-        let tables = &self.detail.tables;
-        let in_state = |state| (tables.iter().filter(|table| table.state == state).count(), state);
-        let differing = (tables.iter().filter(|table| table.differing() > 0).count(), "with differences");
-        let delayed =
-            (tables.iter().filter(|table| table.delayed.is_some() && !table.needs_action()).count(), "with delays");
-        let counts = Table::STATES.into_iter().map(in_state).chain([delayed, differing]).filter(|(n, _)| *n > 0);
-        let counts: Vec<String> = counts.map(|(n, what)| format!("{} {what}", count(n as u64))).collect();
+        let counts = self.table_counts();
         lines.extend((!counts.is_empty()).then(|| format!("tables   {}", counts.join(", "))));
         if self.started.is_some() {
             lines.push(format!("source   {}", link(&self.source, now)));
@@ -105,6 +99,40 @@ impl Overview {
         }));
         lines.extend(self.ownership.lines());
         lines
+    }
+
+    fn table_counts(&self) -> Vec<String> {
+        let tables = &self.detail.tables;
+        let in_state = |state| (tables.iter().filter(|table| table.shown_state() == state).count(), state);
+        let differing = (tables.iter().filter(|table| table.differing() > 0).count(), "with differences");
+        let delayed =
+            (tables.iter().filter(|table| table.delayed.is_some() && !table.needs_action()).count(), "with delays");
+        let counts = Table::STATES
+            .into_iter()
+            .chain(["parked"])
+            .map(in_state)
+            .chain([delayed, differing])
+            .filter(|(n, _)| *n > 0);
+        counts.map(|(n, what)| format!("{} {what}", count(n as u64))).collect()
+    }
+
+    /// The line that `run` keeps up to date on a terminal.
+    pub(crate) fn progress_line(&self, now: Time) -> String {
+        let problems = Vec::from_iter(self.findings(now).into_iter().filter(|found| found.kind.is_problem()));
+        let state = match &self.snapshot {
+            _ if self.state != Phase::Running || self.paused.is_any() => return self.headline(),
+            Some(progress) => format!("snapshot {progress}"),
+            None if self.unproven => format!("catching up, lag {}", self.lag()),
+            None => format!(
+                "{}, {}, lag {}",
+                self.table_counts().join(", "),
+                plural(self.counters.changes, "change"),
+                self.lag()
+            ),
+        };
+        let Some(first) = problems.first() else { return state };
+        let total = problems.iter().map(|found| found.count as u64).sum();
+        format!("{}; {state}; {}", plural(total, "problem"), first.text)
     }
 
     fn is_working(&self) -> bool {
@@ -138,7 +166,8 @@ impl Overview {
         let is_listed = |t: &&Table| {
             !t.is_only_shard()
                 || !wanted.is_empty()
-                || (t.state != "live" || t.needs_action() || t.delayed.is_some()) && busy_shards.next().is_some()
+                || (t.shown_state() != "live" || t.needs_action() || t.delayed.is_some())
+                    && busy_shards.next().is_some()
         };
         let mut all: Vec<&Table> = self.detail.tables.iter().collect();
         all.sort_by_key(|t| !t.needs_action());
@@ -148,7 +177,12 @@ impl Overview {
         let selected = all.iter().zip(selected).filter(|(_, how)| wanted.is_empty() || *how != Selected::No);
         let mut tables: Vec<&Table> = selected.map(|(table, _)| *table).collect();
         tables.sort_by_key(|t| {
-            (t.state != "merged", !t.needs_action(), t.state == "live" && t.lag_seconds.is_none(), t.reason.is_none())
+            (
+                t.state != "merged",
+                !t.needs_action(),
+                t.shown_state() == "live" && t.lag_seconds.is_none(),
+                t.reason.is_none(),
+            )
         });
         tables
     }
@@ -207,7 +241,7 @@ fn table_list(tables: &[&Table], now: Time, view: View<'_>, rows: usize) -> Vec<
         format!("{name}  {state:states$} {}", with_file(details, view.file)).trim_end().to_owned()
     };
     let mut lines = vec![String::new(), row("TABLE", "STATE", "DETAILS")];
-    lines.extend(shown().map(|table| row(&table.table, &table.state, &table_details(table, now))));
+    lines.extend(shown().map(|table| row(&table.table, table.shown_state(), &table_details(table, now))));
     let more = tables.len().saturating_sub(fits) as u64;
     lines.extend((more > 0).then(|| format!("... and {}", plural(more, "more table"))));
     lines
@@ -294,6 +328,10 @@ d.订单表  live        -> ods.t; differs in 2 keys
 d.b       snapshot    -> ods.t
 d.a       live        -> ods.t
 "
+        );
+        assert_eq!(
+            overview.progress_line(NOW),
+            "2 problems; 2 live, 1 snapshot, 1 quarantined, 1 with differences, 0 changes, lag 0 s; quarantined ods.t (from d.주문): bad date"
         );
         let only = overview.text(NOW, View { tables: &["d.?".to_owned(), "!d.b".to_owned()], ..View::default() });
         assert!(only.contains("2 problems") && only.ends_with("DETAILS\nd.a    live      -> ods.t\n"), "{only}");

@@ -370,6 +370,8 @@ impl Driver<'_> {
         self.report_snapshots(now, true)?;
         let (reporter, board) = (&self.reporter, &self.session.board);
         let mut tables = Tables::from(self.status());
+        let first_snapshots: Vec<_> = self.store.metadata(MetadataKey::FirstSnapshots)?.unwrap_or_default();
+        tables.note_states(self.dispatcher.topology(), &first_snapshots);
         tables.note_shards(self.dispatcher.topology());
         for (name, retrying) in &self.background.not_added {
             if let Some(table) = tables.find(&name.to_string()) {

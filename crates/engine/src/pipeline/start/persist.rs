@@ -140,8 +140,15 @@ pub(super) fn store_tables(
     let holds_more = |t: &StoredTarget| {
         is_early(config) && !whole.contains(&(&*t.source.0, &*t.source.1)) && !pending.begins_empty(t)
     };
-    for target in plan.routing.targets.iter().filter(|t| holds_more(t)) {
-        recovered.entry(target.target).and_modify(|state| state.may_hold_more = true);
+    let earlier: BTreeSet<TargetNo> = store.metadata(MetadataKey::FirstSnapshots)?.unwrap_or_default();
+    let mut first_snapshots = BTreeSet::new();
+    for no in plan.routing.targets.iter().filter(|t| holds_more(t)).map(|t| t.target) {
+        let Some(state) = recovered.get_mut(&no) else { continue };
+        let is_first = !core::mem::replace(&mut state.may_hold_more, true) || earlier.contains(&no);
+        first_snapshots.extend((is_first && state.done != [crate::key::KeyRange::default()]).then_some(no));
+    }
+    if first_snapshots != earlier {
+        store.set_metadata(MetadataKey::FirstSnapshots, &first_snapshots)?;
     }
     let rerouted = parking::rerouted(executor.topology(), &survey.continued, store)?;
     // Remove targets that are no longer configured before marking the checkpoint as committed, because recovery skipped

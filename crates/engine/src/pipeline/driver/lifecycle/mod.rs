@@ -23,7 +23,7 @@ pub(super) use background::Background;
 use super::chunks::ChunkScheduler;
 use super::deliver::CommitState;
 use super::report::Reporter;
-use crate::checkpoint::{DynStore, TableNotes, TableWrite};
+use crate::checkpoint::{DynStore, MetadataKey, TableNotes, TableWrite};
 use crate::config::SnapshotMode;
 use crate::delivery::{TableMode, TargetNo, TargetState};
 use crate::dispatch::{Detached, Dispatcher, Role};
@@ -320,6 +320,11 @@ impl Lifecycle<'_> {
             indexes.push(index);
         }
         if reread {
+            let mut first: Vec<TargetNo> = self.store.metadata(MetadataKey::FirstSnapshots)?.unwrap_or_default();
+            let own = self.dispatcher.numbers_of(source);
+            if first.extract_if(.., |no| own.contains(no)).count() > 0 {
+                self.store.set_metadata(MetadataKey::FirstSnapshots, &first)?;
+            }
             let gone = self.dispatcher.regroup(source, &indexes);
             self.forget_groups(gone);
         }
