@@ -81,7 +81,9 @@ impl Rig {
 
     /// The output of `status --json`, or null if there is none.
     pub fn status(&self) -> Value {
-        self.command(&["status", "--json"]).json()
+        let (asked, status) = (std::time::Instant::now(), self.command(&["status", "--json"]).json());
+        self.signals.observe(&status, asked);
+        status
     }
 
     /// The output of `status`.

@@ -9,6 +9,7 @@ mod compare;
 mod config;
 mod machine;
 mod scenarios;
+mod signals;
 mod source;
 mod targets;
 
@@ -18,6 +19,7 @@ use std::time::Duration;
 pub use background::Background;
 pub use commands::{assert_says, report};
 pub use machine::Machine;
+pub use signals::Signals;
 pub use source::{SourceServer, plain, servers};
 
 use crate::doris::{DorisTarget, Profile, SimOptions};
@@ -35,6 +37,8 @@ pub const PATIENCE: Duration = crate::wait::TIMEOUT;
 pub struct Rig {
     /// The process of [`Self::launch`]. Declared first, so that it is killed before its directory is removed.
     pub background: Background,
+    /// Checks the results of [`Self::status`].
+    pub signals: Signals,
     /// The source server.
     pub server: SourceServer,
     /// The source database: that of the first table pattern.
@@ -116,6 +120,7 @@ impl Rig {
         let database = tables.first().and_then(|pattern| pattern.split('.').next()).unwrap_or_default();
         let rig = Self {
             background: Background::default(),
+            signals: Signals::default(),
             server: server.into(),
             database: database.to_owned().leak(),
             up: format!("up_{database}"),

@@ -404,10 +404,15 @@ impl Board {
     }
 
     /// Records that a target shows all changes that the source had logged at this time.
-    pub(crate) fn watermark_visible(&self, probed: Instant) {
+    pub(crate) fn watermark_proven(&self, probed: Instant) {
         let mut notes = self.notes();
         notes.doubted.take_if(|doubted| probed >= *doubted);
         notes.doris_restart.take_if(|last| probed >= *last);
+    }
+
+    /// The time of the last outage or restart, if nothing has been proven since.
+    pub(crate) fn doubted(&self) -> Option<Instant> {
+        self.notes().doubted
     }
 
     /// Whether a Doris error has restarted the pipeline, and neither a commit nor a watermark has followed.
@@ -567,14 +572,14 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn restarts_are_one_outage_until_a_commit_or_a_later_watermark() {
-        let proofs: [fn(&Board); 2] = [Board::committed, |board| board.watermark_visible(Instant::now())];
+        let proofs: [fn(&Board); 2] = [Board::committed, |board| board.watermark_proven(Instant::now())];
         for prove in proofs {
             let (board, earlier) = (Board::named("p", true, PathBuf::new()), Instant::now());
             tokio::time::sleep(Duration::from_secs(1)).await;
             board.restarted_by_doris();
             board.away(Side::Doris, Duration::ZERO, "denied");
             board.enter(Phase::Running, None);
-            board.watermark_visible(earlier);
+            board.watermark_proven(earlier);
             board.connected(Side::Doris);
             assert_eq!((board.overview().state, board.overview().unproven), (Phase::Waiting, true));
             prove(&board);

@@ -259,7 +259,7 @@ impl Driver<'_> {
         let (dispatcher, totals, read) = (&self.dispatcher, &mut self.session.totals, self.dispatcher.merge().judged());
         // After a failover, the two may not be comparable.
         let is_passed = |counted: &mut SourceOffset| {
-            read.is_superset(counted) || !counted.is_superset(read) || dispatcher.activity().is_at_end()
+            read.is_superset(counted) || !counted.is_superset(read) || self.reporter.idle_at.is_some()
         };
         if totals.counted.take_if(is_passed).is_none() {
             return;

@@ -67,7 +67,11 @@ impl Tracking<'_> {
         if is_due(Some(*checks.regular.get_or_insert(now)), INTERVAL, now) {
             self.check_targets(true, &|_, _| true);
         } else if is_due(checks.began, REFRESH.0, now) {
-            self.check_targets(false, &|_, progress| has_caught_up(progress));
+            let doubted = self.session.board.doubted();
+            let ends_doubt = |it: &Progress| {
+                doubted.is_some() && it.current.visible.as_ref().map(|mark| mark.probe.began) >= doubted
+            };
+            self.check_targets(false, &|_, progress| has_caught_up(progress) || ends_doubt(progress));
         }
     }
 

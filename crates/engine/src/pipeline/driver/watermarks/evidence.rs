@@ -53,10 +53,10 @@ impl Tracking<'_> {
             (name.clone(), evidence)
         }));
         let fed = self.watermarks.targets.values().filter(|progress| progress.fed(self.dispatcher).is_some());
-        let newest = fed.map(|progress| Some(progress.current.visible.as_ref()?.probe.began)).max();
+        let newest = fed.map(|progress| Some(progress.current.proven.as_ref()?.probe.began)).max();
         // If nothing can be loaded, `status` reports the cause of that instead.
         if let Some(probed) = newest.filter(|_| !self.reporter.paused().stream).unwrap_or(Some(now)) {
-            self.session.board.watermark_visible(probed);
+            self.session.board.watermark_proven(probed);
         }
         let paused = self.reporter.paused().is_any().then_some(ReadsWait::Paused);
         let reads_wait = paused.or_else(|| self.throttle.reason().map(ReadsWait::Throttled));
