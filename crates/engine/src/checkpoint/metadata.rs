@@ -11,6 +11,8 @@ use crate::offset::AwaitedXa;
 pub(crate) enum MetadataKey {
     /// Why the last run ended, unless a user stopped it.
     LastStop,
+    /// When the last run stopped cleanly. It is null from the start of a run until then.
+    CleanStop,
     /// The targets whose first snapshot may be unfinished. With at-least-once delivery, their stored positions look like
     /// those of a resync.
     FirstSnapshots,
@@ -84,6 +86,7 @@ impl MetadataKey {
         match self {
             Self::LastStop
             | Self::FirstSnapshots
+            | Self::CleanStop
             | Self::SnapshotRows
             | Self::CheckedTargets
             | Self::Worker
@@ -134,6 +137,7 @@ impl MetadataKey {
             Self::ProtectedTables => "remark/protected_tables",
             Self::LastStop => "remark/last_stop",
             Self::FirstSnapshots => "remark/first_snapshots",
+            Self::CleanStop => "remark/clean_stop",
             Self::CheckedTargets => "remark/checked_targets",
             Self::PostponedChecks => "remark/postponed_checks",
             Self::SnapshotRows => "remark/snapshot_rows",

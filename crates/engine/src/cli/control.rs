@@ -16,7 +16,7 @@ use crate::control::resync::Asking;
 use crate::control::resync::Kind;
 use crate::control::{exchange, full_status, store_request, stored_tables};
 use crate::standby;
-use crate::status::{Overview, Ownership, Phase, Role, Time, View};
+use crate::status::{Disk, Overview, Ownership, Phase, Problem, Role, Time, View};
 use crate::text::rounded;
 
 /// One `NAME=N` of `millstream set`.
@@ -75,7 +75,12 @@ pub(super) fn engine_dir(pipeline: &Locator) -> PathBuf {
 /// Downloads the state from the object store. Also returns which process holds its lease, if any.
 pub(super) fn copy(head: &Head) -> Result<(Store<MemoryBackend>, Ownership), String> {
     let seen = head.read(None).map_err(|e| e.to_string())?;
-    let seen = seen.ok_or_else(|| format!("there is no state in {}: this pipeline has not run yet", head.place))?;
+    let seen = seen.ok_or_else(|| {
+        format!(
+            "there is no state in {}: this pipeline has not run yet, or its first start has failed (see its log)",
+            head.place
+        )
+    })?;
     let header = Some(&seen.header).filter(|header| !header.free);
     let ownership = Ownership {
         owner: header.map(|header| header.writer.name.clone()),
@@ -169,7 +174,7 @@ pub(super) fn overview(pipeline: &Locator) -> Result<Overview, String> {
         // The process runs an earlier release.
         Holder::Engine(_) => table_states(pipeline).map(overview_of),
         Holder::Nobody(store) => {
-            let mut overview = stored_overview(pipeline, &store)?;
+            let mut overview = stored_overview(pipeline, &store, Ownership::default())?;
             // If the verification state is unreadable, no table counts as verified.
             overview
                 .detail
@@ -178,16 +183,22 @@ pub(super) fn overview(pipeline: &Locator) -> Result<Overview, String> {
         }
         Holder::Remote(head) => {
             let (store, ownership) = copy(&head)?;
-            Ok(Overview { ownership, ..stored_overview(pipeline, &store)? })
+            stored_overview(pipeline, &store, ownership)
         }
     }
 }
 
-fn stored_overview(pipeline: &Locator, store: &Store<impl Backend>) -> Result<Overview, String> {
+fn stored_overview(pipeline: &Locator, store: &Store<impl Backend>, ownership: Ownership) -> Result<Overview, String> {
     let detail = stored_tables(store, &stored(pipeline, store)?).map_err(|e| e.to_string())?;
+    let clean_stop: Option<Option<Time>> = store.metadata(MetadataKey::CleanStop).unwrap_or_default();
+    let unknown = (clean_stop == Some(None) && ownership.owner.is_none()).then(Problem::unknown_end);
+    let stop = store.metadata(MetadataKey::LastStop).unwrap_or_default().or(unknown);
     Ok(Overview {
         pipeline: pipeline.name.clone(),
-        stop: store.metadata(MetadataKey::LastStop).unwrap_or_default(),
+        clean_stop: clean_stop.flatten().filter(|_| stop.is_none()),
+        stop,
+        disk: Disk::of(&pipeline.state_dir),
+        ownership,
         detail,
         ..Overview::default()
     })

@@ -28,6 +28,21 @@ pub(super) fn locate(file: &Path) -> Result<Locator, Failure> {
     read(file, Locator::load)
 }
 
+/// The mistakes that would make a start fail. Secrets and files may be available only to the service, so errors in
+/// settings that refer to them do not count.
+pub(super) fn mistakes(file: &Path) -> Vec<String> {
+    let table = std::fs::read_to_string(file).ok().and_then(|text| text.parse().ok()).map(toml::Value::Table);
+    let (Some(table), Err(error)) = (table, Config::load(file)) else { return Vec::new() };
+    let is_external = |key: &str| {
+        let value = key.split('.').try_fold(&table, |value, name| value.get(name.split('[').next()?));
+        value.is_some_and(|value| {
+            value.to_string().contains("${") || ["_file", "_ca", "_cert", "_key"].iter().any(|end| key.ends_with(end))
+        })
+    };
+    let own = error.problems().iter().filter(|problem| !is_external(&problem.key));
+    own.map(|problem| format!("a start would fail: {}: {}: {}", file.display(), problem.key, problem.message)).collect()
+}
+
 /// Loads the file with `load`.
 pub(super) fn read<T>(file: &Path, load: fn(&Path) -> Result<T, ConfigError>) -> Result<T, Failure> {
     *LOADED.lock().unwrap_or_else(PoisonError::into_inner) = shell_word(file);

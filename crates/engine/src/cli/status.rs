@@ -32,10 +32,10 @@ pub(super) fn show(args: &StatusArgs, options: &Options) -> Result<(), Failure> 
     if options.watch {
         return watch(&pipeline, args, options);
     }
-    let (mut overview, began) = (control::overview(&pipeline).map_err(Failure::refused)?, Instant::now());
+    let (mut overview, began) = (read(&pipeline, args).map_err(Failure::refused)?, Instant::now());
     while options.exit_code && overview.unproven && began.elapsed() < FIRST_PROOF {
         std::thread::sleep(Duration::from_millis(200));
-        overview = control::overview(&pipeline).map_err(Failure::refused)?;
+        overview = read(&pipeline, args).map_err(Failure::refused)?;
     }
     let text = render(&overview, args, options, None)?;
     ignore_closed(write!(io::stdout().lock(), "{text}")).map_err(|e| Failure::new(FAILED, &e))?;
@@ -54,11 +54,19 @@ pub(super) fn show(args: &StatusArgs, options: &Options) -> Result<(), Failure> 
     Err(Failure { code, message: message.to_owned(), causes: Vec::new() })
 }
 
+fn read(pipeline: &Locator, args: &StatusArgs) -> Result<Overview, String> {
+    let mut overview = control::overview(pipeline)?;
+    if !overview.running {
+        overview.detail.warnings.extend(file::mistakes(&args.config));
+    }
+    Ok(overview)
+}
+
 /// Prints the status repeatedly until standard output is closed, even if the pipeline stops or restarts.
 fn watch(pipeline: &Locator, args: &StatusArgs, options: &Options) -> Result<(), Failure> {
     loop {
         let screen = screen().filter(|_| !args.json);
-        let text = match control::overview(pipeline) {
+        let text = match read(pipeline, args) {
             Ok(overview) => render(&overview, args, options, screen)?,
             Err(problem) if args.json => format!("{}\n", serde_json::json!({ "error": problem })),
             Err(problem) => {

@@ -100,14 +100,16 @@ impl Locator {
                 dir.display()
             ),
             None => "state.dir is relative to the working directory. If millstream was started in another directory, \
-                     run the command there, or make state.dir an absolute path. Otherwise, this pipeline has not run yet"
+                     run the command there, or make state.dir an absolute path. Otherwise, this pipeline has not run yet, or its first start has failed (see its log)"
                 .to_owned(),
         })
     }
 
     /// The error for a local state directory without a state.
     pub(crate) fn no_state(&self) -> String {
-        let why = self.other_directory().unwrap_or_else(|| "this pipeline has not run yet".to_owned());
+        let why = self
+            .other_directory()
+            .unwrap_or_else(|| "this pipeline has not run yet, or its first start has failed (see its log)".to_owned());
         format!("there is no state in {}: {why}", absolute(&self.state_dir).display())
     }
 }
@@ -136,7 +138,10 @@ mod tests {
         let file = Path::new("a.toml");
         let local = parse(file, "dir = '/nonexistent/state'").unwrap();
         assert!(local.is_doris && local.remote.is_none() && local.name == "shop");
-        assert_eq!(local.no_state(), "there is no state in /nonexistent/state: this pipeline has not run yet");
+        assert_eq!(
+            local.no_state(),
+            "there is no state in /nonexistent/state: this pipeline has not run yet, or its first start has failed (see its log)"
+        );
         let shared = parse(file, "dir = 's'\nurl = 's3://b/p'\naccess_key = 'a'\nsecret_key = '${KEY}'").unwrap();
         assert!(shared.remote.unwrap().unwrap_err().contains("the environment variable KEY is not set"));
         assert!(parse(file, "dir = '${DIR}'").unwrap_err().to_string().contains("DIR is not set"));

@@ -1,11 +1,36 @@
-//! Decides which errors end a pipeline that has run before. docs/operations.md has the same list.
+//! Decides which errors end a pipeline that has run before, and stores how a run has ended.
+//! docs/operations.md has the same list.
 
-use crate::checkpoint::DynStore;
+use crate::checkpoint::{DynStore, MetadataKey, StoreError};
+use crate::error::RunError;
 use crate::reason::StopReason;
+use crate::status::{Problem, Time};
 
 /// Whether the pipeline has completed a start.
 pub(super) fn has_run(store: &DynStore<'_>) -> bool {
     matches!(store.read(), Ok(Some(state)) if state.source.is_some())
+}
+
+/// Makes `status` report an unknown end, unless the run stores another one.
+pub(super) fn remember_start(store: &mut DynStore<'_>) -> Result<(), StoreError> {
+    store.clear_metadata(MetadataKey::LastStop)?;
+    match store.metadata::<Option<Time>>(MetadataKey::CleanStop)? {
+        Some(None) => Ok(()),
+        _ => store.set_metadata(MetadataKey::CleanStop, &None::<Time>),
+    }
+}
+
+pub(super) fn remember_clean_stop(store: &mut DynStore<'_>) {
+    if let Err(reason) = store.set_metadata(MetadataKey::CleanStop, &Time::now()) {
+        tracing::warn!(%reason, "cannot record the clean stop; `millstream status` will report an unknown end");
+    }
+}
+
+/// Stores why a run ended, for `status`. If that write fails, only the returned error reports it.
+pub(super) fn remember_stop(store: &mut DynStore<'_>, e: &RunError) {
+    if e.reason() != Some(StopReason::OtherPipeline) && matches!(store.read(), Ok(Some(_))) {
+        store.set_metadata(MetadataKey::LastStop, &Problem::stop(e.reason(), e.to_string())).ok();
+    }
 }
 
 /// Whether an error ends a continuous run. After any other, the run restarts from its checkpoint and reports why.

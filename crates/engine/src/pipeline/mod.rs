@@ -45,7 +45,7 @@ pub use crate::{control, failpoint as hooks};
 
 use crate::error::chain;
 use crate::failpoint::Hooks;
-use crate::status::{Board, Phase, Problem, Side};
+use crate::status::{Board, Phase, Side};
 use crate::tasks::supervise;
 use session::RunContext;
 use signals::{Signals, StopRequest};
@@ -54,7 +54,7 @@ pub use start::dry_run::check;
 #[doc(hidden)]
 pub use start::facade;
 
-use crate::checkpoint::{Backend, DynStore, FileBackend, MetadataKey, Store, StoreError};
+use crate::checkpoint::{Backend, DynStore, FileBackend, Store, StoreError};
 use crate::config::{Config, Locator, SnapshotMode, Until};
 use crate::delivery::TxnId;
 use crate::merge::Rules;
@@ -184,7 +184,7 @@ pub(crate) async fn check_and_run(
     let (observer, (sender, stop)) = (session.control.observer().clone(), watch::channel(false));
     show_stored(&store, &session.board);
     let work = async {
-        ready::wait(config, &store, &session.board, limit, stop.clone()).await?;
+        ready::wait(config, &mut store, &session.board, limit, stop.clone()).await?;
         attempts(config, options, &mut store, &mut session, stop).await
     };
     let ended = beside(config, Box::pin(work), observer, request, sender, terminal).await;
@@ -197,17 +197,10 @@ pub(crate) async fn check_and_run(
                 std::fs::remove_dir(dir).ok();
             }
         }
-        Err(e) => remember_stop(&mut store, e),
+        Err(e) => ending::remember_stop(&mut store, e),
         Ok(_) => {}
     }
     ended
-}
-
-/// Stores why a run ended, for `status`. If that write fails, only the returned error reports it.
-fn remember_stop(store: &mut DynStore<'_>, e: &RunError) {
-    if e.reason() != Some(StopReason::OtherPipeline) && matches!(store.read(), Ok(Some(_))) {
-        store.set_metadata(MetadataKey::LastStop, &Problem::stop(e.reason(), e.to_string())).ok();
-    }
 }
 
 /// Like [`run`], but stores the state in `state` instead of a file in `state.dir`. Nothing else may use that backend
@@ -322,7 +315,10 @@ async fn attempts(
             }
             // Whatever the result, nothing after that transaction can be delivered.
             (_, Some((_, stopped))) => return Err(stopped),
-            (Ok(()), None) => return Ok(carried.total),
+            (Ok(()), None) => {
+                ending::remember_clean_stop(store);
+                return Ok(carried.total);
+            }
             (Err(e), None) => {
                 let Some(txn) = e.stopped_inside() else { return Err(e) };
                 // The batches mix this transaction's rows with earlier ones. Run again and stop just before it, so that the earlier ones

@@ -17,7 +17,7 @@ use crate::status::{Board, Side};
 /// Repeats the preflight until it passes. `limit`: how long servers are waited for.
 pub(super) async fn wait(
     config: &Config,
-    store: &DynStore<'_>,
+    store: &mut DynStore<'_>,
     board: &Board,
     limit: Option<Duration>,
     mut stop: watch::Receiver<bool>,
@@ -26,6 +26,10 @@ pub(super) async fn wait(
     board.starting("checking the source, its tables and the sink");
     let (has_run, mut pauses) =
         (super::ending::has_run(store), Backoff::new(Duration::from_secs(1), Duration::from_secs(30)));
+    if matches!(store.read(), Ok(Some(state)) if state.name == config.name) {
+        // The preflight reports a state that cannot be written.
+        super::ending::remember_start(store).ok();
+    }
     loop {
         let checked = match config.fetch_passwords().await.map_err(|e| e.to_string()) {
             Ok(()) => Box::pin(preflight::before_run(config, store)).await,

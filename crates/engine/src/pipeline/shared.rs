@@ -13,7 +13,7 @@ use crate::error::RunError;
 use crate::metrics::Report;
 use crate::pipeline::session::RunContext;
 use crate::pipeline::signals::StopRequest;
-use crate::pipeline::{RunOptions, attempts, beside, ready, remember_stop};
+use crate::pipeline::{RunOptions, attempts, beside, ending, ready};
 use crate::reason::StopReason;
 use crate::standby::{DirectoryLock, Member, blocking};
 use crate::status::Side;
@@ -89,7 +89,7 @@ impl Run<'_> {
         let moved_in = move_in(member.seat(), &mut store);
         let work = async {
             moved_in?;
-            ready::wait(config, &store, &session.board, options.connect_limit(config), stop.clone()).await?;
+            ready::wait(config, &mut store, &session.board, options.connect_limit(config), stop.clone()).await?;
             attempts(config, options, &mut store, session, stop.clone()).await
         };
         let ended = tokio::select! {
@@ -97,7 +97,7 @@ impl Run<'_> {
             () = member.own(lease) => return None,
             ended = Box::pin(work) => ended,
         };
-        Some(ended.inspect_err(|e| remember_stop(&mut store, e)))
+        Some(ended.inspect_err(|e| ending::remember_stop(&mut store, e)))
     }
 }
 

@@ -545,10 +545,7 @@ impl Board {
         if let Some(committed) = committed {
             detail.durable = committed.passed.to_string();
         }
-        let disk = rustix::fs::statvfs(dir).ok().map(|fs| Disk {
-            free_bytes: fs.f_bavail.saturating_mul(fs.f_frsize),
-            size_bytes: fs.f_blocks.saturating_mul(fs.f_frsize),
-        });
+        let disk = Disk::of(&dir);
         // During an outage, no setting helps.
         detail.bottleneck.take_if(|_| summary.state != Phase::Running || !summary.away().is_empty());
         Overview { detail, disk, unproven, ..summary }

@@ -216,7 +216,7 @@ impl Overview {
         all.extend(conflicts.chain(self.detail.warnings.clone()).map(|text| finding(Kind::OTHER, text, "")));
         if let Some(disk) = self.disk.filter(|disk| disk.free_bytes < disk.size_bytes / 10) {
             let text = format!("the disk of the state directory is nearly full: {} is free", bytes(disk.free_bytes));
-            all.push(finding(Kind::DISK, text, ""));
+            all.push(finding(Kind::DISK, text, "Free some space, or enlarge the volume. Do not delete the state."));
         }
         all
     }

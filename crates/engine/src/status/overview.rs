@@ -85,6 +85,13 @@ impl Problem {
         Self { code: why.map(|why| why.code().to_owned()), reason, way_out, target: None, at: Some(Time::now()) }
     }
 
+    pub(crate) fn unknown_end() -> Self {
+        let reason = "the last run did not stop cleanly, and recorded no reason: it was killed, it crashed, or it could not \
+                      write its state";
+        let way_out = "Read the end of its log. Then start millstream again, which resumes from the last checkpoint.";
+        Self { code: None, reason: reason.to_owned(), way_out: way_out.to_owned(), target: None, at: None }
+    }
+
     /// Describes a quarantined target. Reasons stored by the first release have no error code.
     pub(crate) fn quarantine(QuarantinedTarget { target, way_out, .. }: QuarantinedTarget) -> Self {
         let code = StopReason::of_marked(&target.reason).map(|why| why.code().to_owned());
@@ -366,6 +373,14 @@ pub(crate) struct Disk {
     pub(crate) size_bytes: u64,
 }
 
+impl Disk {
+    pub(crate) fn of(dir: &std::path::Path) -> Option<Self> {
+        let fs = rustix::fs::statvfs(dir).ok()?;
+        let [free_bytes, size_bytes] = [fs.f_bavail, fs.f_blocks].map(|blocks| blocks.saturating_mul(fs.f_frsize));
+        Some(Self { free_bytes, size_bytes })
+    }
+}
+
 /// The status of a pipeline at one moment. Unknown values are `None`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
@@ -409,6 +424,9 @@ pub(crate) struct Overview {
     pub(crate) counters: Counters,
     /// Why the last run ended, if not by request.
     pub(crate) stop: Option<Problem>,
+    /// When the last run ended by request or at its end position.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) clean_stop: Option<Time>,
     #[serde(flatten)]
     pub(crate) detail: Tables,
 }

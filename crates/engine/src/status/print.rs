@@ -79,6 +79,7 @@ impl Overview {
     fn summary(&self, now: Time, problems: usize) -> Vec<String> {
         let problems = if problems == 0 { String::new() } else { format!("; {}", plural(problems as u64, "problem")) };
         let mut lines = vec![format!("pipeline {}: {}{problems}", self.pipeline, self.headline())];
+        lines.extend(self.clean_stop.map(|at| format!("last run stopped cleanly at {}", at.ago(now))));
         let counts = self.table_counts();
         lines.extend((!counts.is_empty()).then(|| format!("tables   {}", counts.join(", "))));
         if self.started.is_some() {

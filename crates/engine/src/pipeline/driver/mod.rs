@@ -96,7 +96,7 @@ use questions::Questions;
 use report::Reporter;
 use source::StreamState;
 
-use crate::checkpoint::{DynStore, MetadataKey};
+use crate::checkpoint::DynStore;
 use crate::delivery::{SourceOffset, TargetNo};
 use crate::source::events::Events;
 use crate::source::monitor::Monitor;
@@ -378,7 +378,7 @@ fn ask_for_weights(dispatcher: &mut Dispatcher, backlog: &Events, fetcher: &mut 
 impl Driver<'_> {
     /// Runs the main loop until the stop condition is met, a stop is requested, or an error occurs.
     async fn turn(&mut self) -> Result<(), RunError> {
-        self.store.clear_metadata(MetadataKey::LastStop)?;
+        super::ending::remember_start(self.store)?;
         // Most runs with an end position finish before the first regular probe, and need none.
         if matches!(self.goal, StopCondition::None) || self.sink.freshness().is_some() {
             self.monitor.request(None);
