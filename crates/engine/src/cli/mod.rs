@@ -163,7 +163,7 @@ enum Commands {
     Accept(recovery::AcceptArgs),
     /// Release the Doris tables of a pipeline that no longer exists, so that another pipeline can write to them
     Retire(retire::RetireArgs),
-    /// Compare the Doris tables with the source while replication continues
+    /// Compare upsert targets with the source, and histories with what was sent, while replication continues
     Verify(verify::VerifyArgs),
     /// Test the Doris features that replication relies on, in scratch tables. Does not need the source
     Selftest(selftest::SelftestArgs),

@@ -63,11 +63,16 @@ fn equal_shards(sweep: &Sweep, columns: usize) -> (Vec<String>, BTreeSet<&str>) 
     tables.retain(|_, shards| shards.len() > 1);
     let mut lines = Vec::new();
     for (table, shards) in &tables {
-        let all = rows(shards.iter().fold(0, |sum, outcome| sum.saturating_add(outcome.rows())));
+        let all = shards.iter().fold(0, |sum: u64, outcome| sum.saturating_add(outcome.rows()));
         let from = shards.first().and_then(|outcome| outcome.from.as_ref());
         let from = from.map(|from| format!(", each verified at or after {}", from.position)).unwrap_or_default();
         let shard_count = plural(report::count(shards.len()), "shard");
-        lines.push(format!("{}   equal in {shard_count}: {all}{from}", width::padded(&one_line(table), columns)));
+        let result = if sweep.targets.iter().any(|report| report.target == *table && report.mode == TableMode::Append) {
+            format!("history intact in {shard_count}: {}", as_sent(all))
+        } else {
+            format!("equal in {shard_count}: {}{from}", rows(all))
+        };
+        lines.push(format!("{}   {result}", width::padded(&one_line(table), columns)));
         let left_out: BTreeSet<String> = shards.iter().flat_map(|outcome| notes(outcome)).collect();
         lines.extend(left_out.iter().map(|line| format!("  {line}")));
     }
@@ -78,13 +83,22 @@ fn rows(n: u64) -> String {
     plural(n, "row")
 }
 
+/// What is known of a history without findings.
+fn as_sent(changes: u64) -> String {
+    format!("{} as sent; not compared with the source", plural(changes, "change"))
+}
+
 fn verdict(TargetReport { mode, outcome, .. }: &TargetReport) -> String {
     let all = rows(outcome.rows());
     let differ = report::count(outcome.findings.len());
     let what = if *mode == TableMode::Upsert { "key" } else { "range" };
+    let is_finished = !matches!(outcome.stage, Stage::Unfinished(_));
     let found = match (differ, outcome.from.as_ref().zip(outcome.to.as_ref())) {
         (0, _) if outcome.rows() == 0 && outcome.not_compared > 0 => "nothing verified".to_owned(),
         (0, None) => "nothing verified".to_owned(),
+        (0, _) if *mode == TableMode::Append => {
+            format!("{}{}", if is_finished { "history intact: " } else { "" }, as_sent(outcome.rows()))
+        }
         (0, Some((from, to))) => {
             let excused = [(outcome.tally.omitted, "missing"), (outcome.tally.kept, "only in Doris")];
             let excused = excused.iter().filter(|(n, _)| *n > 0).map(|(n, how)| format!("{} {how}", rows(*n)));
@@ -92,12 +106,8 @@ fn verdict(TargetReport { mode, outcome, .. }: &TargetReport) -> String {
                 .reduce(|a, b| format!("{a} and {b}"))
                 .map(|rows| format!(" except for {rows}"))
                 .unwrap_or_default();
-            format!(
-                "equal{except}: {all}, each verified at or after {} ({} to {})",
-                from.position,
-                from.utc(),
-                to.utc()
-            )
+            let result = if is_finished || !except.is_empty() { format!("equal{except}: ") } else { String::new() };
+            format!("{result}{all}, each verified at or after {} ({} to {})", from.position, from.utc(), to.utc())
         }
         (1, _) => format!("1 {what} differs, of {all}"),
         _ => format!("{} {what}s differ, of {all}", count(differ)),
@@ -106,7 +116,7 @@ fn verdict(TargetReport { mode, outcome, .. }: &TargetReport) -> String {
         Stage::Refused(reason) => format!("not verified: {reason}"),
         Stage::Unfinished(reason) if outcome.schema_differs => format!("the schema differs: {reason}"),
         Stage::Unfinished(reason) => {
-            format!("not finished: {reason}; result so far: {}", found.trim_start_matches("equal: "))
+            format!("not finished: {reason}; result so far: {found}")
         }
         Stage::Open | Stage::Done if outcome.columns_left_out.is_empty() => found,
         Stage::Open | Stage::Done => {
