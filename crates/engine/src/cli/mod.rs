@@ -218,7 +218,7 @@ impl Program {
             Commands::Accept(args) => return print_reply(recovery::accept(&locate(&args.config)?, &args.gtids)),
 
             Commands::Retry(args) => return print_reply(recovery::retry(&locate(&args.config)?, &args)),
-            Commands::Wait(args) => return wait::wait(locate(&args.config)?, &args),
+            Commands::Wait(args) => return wait::wait(&locate(&args.config)?, &args),
             Commands::Retire(args) => return retire::retire(&args),
             Commands::Selftest(args) => return selftest::selftest(&args),
             Commands::Binlog(args) => Command::Binlog(args),

@@ -1,5 +1,6 @@
 //! Implements `millstream wait`.
 
+use std::io::Write as _;
 use std::path::PathBuf;
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
@@ -15,8 +16,11 @@ use crate::control::exchange;
 use crate::control::protocol::REQUEST_LIMIT;
 use crate::control::wait::{Goal, Wait};
 use crate::status::Time;
+use crate::text::one_line;
 
 const POLL: Duration = Duration::from_millis(200);
+/// When the status is first read, and the pause after that.
+const STATUS_POLLS: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(2));
 /// The time that `--timeout 0s` leaves for the proof, which needs a query in the source and one in Doris.
 const ONE_CHECK: Duration = Duration::from_secs(3);
 
@@ -40,7 +44,7 @@ pub(super) struct WaitArgs {
     tables: Vec<String>,
 }
 
-pub(super) fn wait(pipeline: Locator, args: &WaitArgs) -> Result<(), Failure> {
+pub(super) fn wait(pipeline: &Locator, args: &WaitArgs) -> Result<(), Failure> {
     let until = match Goal::parse(&args.until).map_err(|why| Failure::refused(format!("--until: {why}")))? {
         Goal::Binlog(Until::Gtids(gtids)) if !gtids.is_empty() => gtids.to_string(),
         _ => args.until.clone(),
@@ -54,18 +58,26 @@ pub(super) fn wait(pipeline: Locator, args: &WaitArgs) -> Result<(), Failure> {
     }
     let ((sender, answers), began) = (mpsc::channel(), Instant::now());
     // Poll on a separate thread: a request to a pipeline that is starting can block for longer than `--timeout`.
-    std::thread::spawn(move || {
-        while sender.send(exchange(&engine_dir(&pipeline), &command)).is_ok() {
-            std::thread::sleep(POLL);
-        }
-    });
-    let mut causes = vec!["the pipeline has not answered".to_owned()];
+    for (command, first, pause) in
+        [(command, Duration::ZERO, POLL), (Command::Overview, STATUS_POLLS.0, STATUS_POLLS.1)]
+    {
+        let (sender, pipeline) = (sender.clone(), pipeline.clone());
+        std::thread::spawn(move || {
+            std::thread::sleep(first);
+            while sender.send(exchange(&engine_dir(&pipeline), &command)).is_ok() {
+                std::thread::sleep(pause);
+            }
+        });
+    }
+    // The problems of the whole pipeline, and those of the awaited tables.
+    let (mut problems, mut causes, mut has_noted) = (Vec::new(), Vec::new(), false);
     let timeout = if args.timeout.is_zero() { ONE_CHECK } else { args.timeout };
     while let Ok(answer) = answers.recv_timeout(timeout.saturating_sub(began.elapsed())) {
-        causes = match answer {
+        match answer {
+            Ok(Some(Answer::Overview(overview))) => problems = overview.pipeline_problems(),
             Ok(Some(Answer::Wait(reply))) => match reply.invalid {
                 Some(why) => return Err(Failure::refused(why)),
-                None if !reply.blockers.is_empty() => reply.blockers,
+                None if !reply.blockers.is_empty() => causes = reply.blockers,
                 None if reply.is_replica && args.until == "current" => {
                     let text = "Complete up to the source's position. Warning: the source may be a replica, and behind its primary. \
                                 Pass the primary's GTIDs to --until instead.";
@@ -73,10 +85,24 @@ pub(super) fn wait(pipeline: Locator, args: &WaitArgs) -> Result<(), Failure> {
                 }
                 None => return print_reply(Ok(format!("Complete up to {}.", args.until))),
             },
-            Ok(Some(Answer::Error(why))) | Err(why) => vec![why],
-            Ok(_) => vec!["the pipeline is not running on this host".to_owned()],
-        };
+            Ok(Some(Answer::Error(why))) | Err(why) => causes = vec![why],
+            Ok(_) => (problems, causes) = (vec!["the pipeline is not running on this host".to_owned()], Vec::new()),
+        }
+        if let Some(problem) = problems.first().filter(|_| !core::mem::replace(&mut has_noted, true)) {
+            writeln!(
+                std::io::stderr(),
+                "note: {}; waiting for up to {}",
+                one_line(problem),
+                humantime::format_duration(timeout)
+            )
+            .ok();
+        }
     }
+    if !problems.is_empty() {
+        // All tables wait for the same cause.
+        causes = problems.into_iter().chain(causes.into_iter().take(2)).collect();
+    }
+    causes.extend(causes.is_empty().then(|| "the pipeline has not answered".to_owned()));
     causes.insert(0, format!("not complete after {}", humantime::format_duration(timeout)));
     Err(Failure::new(FAILED, &std::io::Error::other(crate::text::lines(&causes))))
 }

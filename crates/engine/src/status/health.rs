@@ -110,6 +110,17 @@ impl Overview {
         serde_json::to_string(&Judged { overview: self, health: self.health(), findings: self.findings(Time::now()) })
     }
 
+    /// Why no table can advance.
+    pub(crate) fn pipeline_problems(&self) -> Vec<String> {
+        let all = self.findings(Time::now()).into_iter();
+        let all = all.filter(|found| [Kind::UNAVAILABLE, Kind::PAUSED].contains(&found.kind));
+        let mut all = Vec::from_iter(all.map(|found| found.text));
+        all.extend(
+            (all.is_empty() && self.state != Phase::Running).then(|| format!("the pipeline is {}", self.headline())),
+        );
+        all
+    }
+
     fn delays(&self) -> impl Iterator<Item = Finding> {
         // Do not list delayed tables during an outage: it delays all of them, and is reported separately.
         self.detail.tables.iter().filter(|_| self.state == Phase::Running).filter_map(|table| {
