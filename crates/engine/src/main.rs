@@ -4,7 +4,6 @@
 use std::io::{self, Write};
 use std::panic::{self, PanicHookInfo};
 
-use clap::Parser;
 use millstream_engine::checkpoint::MEND;
 use millstream_engine::cli::{FAILED, Failure, NEEDS_A_PERSON, Program, exit};
 
@@ -18,8 +17,7 @@ fn main() {
     // for the next small allocation in it.
     #[cfg(target_os = "linux")]
     rustix::thread::disable_transparent_huge_pages(true).ok();
-    // On invalid arguments, `parse` prints a usage message and exits with code 2.
-    match Program::parse().execute() {
+    match Program::from_env().execute() {
         Ok(()) => {
             io::stdout().flush().ok();
             exit(0)

@@ -1,6 +1,7 @@
 //! Loads the configuration file of a command, and remembers its path so that advice can name it.
 
-use std::path::Path;
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 
 use crate::cli::{Failure, REFUSED};
@@ -9,6 +10,26 @@ use crate::text::advice::shell_word;
 
 /// The default of `-c`.
 pub(super) const DEFAULT: &str = "millstream.toml";
+
+/// The file that a command without `-c` reads.
+pub(super) fn default_file() -> PathBuf {
+    std::env::var_os("MILLSTREAM_CONFIG").filter(|path| !path.is_empty()).unwrap_or_else(|| DEFAULT.into()).into()
+}
+
+/// Moves a leading `-c FILE` behind the command, whose option it is.
+pub(super) fn after_command(mut args: Vec<OsString>) -> Vec<OsString> {
+    let words = match args.get(1).and_then(|first| first.to_str()) {
+        Some("-c" | "--config") => 2,
+        Some(first) if first.starts_with("-c") || first.starts_with("--config=") => 1,
+        _ => 0,
+    };
+    let end = args.iter().position(|arg| arg == "--").unwrap_or(args.len());
+    args.get_mut(1..end)
+        .into_iter()
+        .filter(|options| options.len() > words)
+        .for_each(|options| options.rotate_left(words));
+    args
+}
 
 /// The file that was loaded last, as a shell word.
 static LOADED: Mutex<Option<String>> = Mutex::new(None);
@@ -48,7 +69,8 @@ pub(super) fn read<T>(file: &Path, load: fn(&Path) -> Result<T, ConfigError>) ->
     *LOADED.lock().unwrap_or_else(PoisonError::into_inner) = shell_word(file);
     if file == Path::new(DEFAULT) && file.try_exists().is_ok_and(|exists| !exists) {
         return Err(Failure::refused(format!(
-            "{DEFAULT}: cannot be read: there is no such file in this directory. Name the configuration file with -c"
+            "{DEFAULT}: cannot be read: there is no such file in this directory. Create it with `millstream init`. Name the \
+             configuration file with -c if it is elsewhere"
         )));
     }
     load(file).map_err(|e| Failure::new(REFUSED, &e))

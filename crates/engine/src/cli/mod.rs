@@ -7,6 +7,7 @@ pub mod control;
 mod exit;
 mod file;
 mod generate;
+mod help;
 mod init;
 mod log;
 mod recovery;
@@ -36,7 +37,7 @@ use crate::text::one_line;
 use binlog::BinlogArgs;
 use control::Setting;
 pub use exit::exit;
-use file::{DEFAULT, load, locate};
+use file::{default_file, load, locate};
 use runtime::runtime;
 
 /// Replicates MySQL into Apache Doris, exactly once.
@@ -54,7 +55,11 @@ pub struct Cli {
     name = "millstream",
     version,
     about = "Replicates MySQL into Apache Doris, exactly once",
-    after_help = "Examples:
+    help_template = help::template(&Commands::augment_subcommands(clap::Command::new("millstream"))),
+    after_help = "Commands read ./millstream.toml, unless -c FILE or MILLSTREAM_CONFIG names another file.
+
+Examples:
+  millstream init --source mysql://user@db/shop --doris http://user@fe:8030
   millstream check                check the setup in ./millstream.toml
   millstream run -c shop.toml     replicate until stopped
   millstream status --watch       show lag, progress and problems
@@ -180,6 +185,13 @@ enum Commands {
 }
 
 impl Program {
+    /// Parses the arguments of this process, in which `-c FILE` may also precede the command. For invalid ones, it prints
+    /// the usage and exits with code 2.
+    #[must_use]
+    pub fn from_env() -> Self {
+        Self::parse_from(file::after_command(std::env::args_os().collect()))
+    }
+
     /// Runs the command until it finishes.
     ///
     /// # Errors
@@ -239,7 +251,7 @@ impl Program {
 #[derive(Debug, Args)]
 struct PauseArgs {
     /// Configuration file (TOML)
-    #[arg(short, long, value_name = "FILE", default_value = DEFAULT)]
+    #[arg(short, long, value_name = "FILE", default_value_os_t = default_file())]
     config: PathBuf,
     /// What to pause or resume. The default is both. Pausing the stream also pauses snapshots
     #[arg(value_enum)]
@@ -282,7 +294,7 @@ pub enum Command {
 #[derive(Debug, Args)]
 pub struct RunArgs {
     /// Configuration file (TOML)
-    #[arg(short, long, value_name = "FILE", default_value = DEFAULT)]
+    #[arg(short, long, value_name = "FILE", default_value_os_t = default_file())]
     pub config: PathBuf,
     /// Exit when every table is live and the sink has all changes up to this position: current (the source's position
     /// at startup), a GTID set, or FILE:POS
@@ -307,7 +319,7 @@ struct ExplainArgs {
 #[derive(Debug, Args)]
 pub struct CheckArgs {
     /// Configuration file (TOML)
-    #[arg(short, long, value_name = "FILE", default_value = DEFAULT)]
+    #[arg(short, long, value_name = "FILE", default_value_os_t = default_file())]
     pub config: PathBuf,
     /// Format of the log on stderr
     #[arg(long, value_enum, default_value_t)]
@@ -318,7 +330,7 @@ pub struct CheckArgs {
 #[derive(Debug, Args)]
 pub struct StatusArgs {
     /// Configuration file (TOML)
-    #[arg(short, long, value_name = "FILE", default_value = DEFAULT)]
+    #[arg(short, long, value_name = "FILE", default_value_os_t = default_file())]
     pub config: PathBuf,
     /// Print one JSON object
     #[arg(long)]
@@ -329,7 +341,7 @@ pub struct StatusArgs {
 #[derive(Debug, Args)]
 pub struct SetArgs {
     /// Configuration file (TOML)
-    #[arg(short, long, value_name = "FILE", default_value = DEFAULT)]
+    #[arg(short, long, value_name = "FILE", default_value_os_t = default_file())]
     pub config: PathBuf,
     /// rows_per_second=N (total for all readers; 0 means no limit) or workers=N (1 to 64)
     #[arg(required = true, value_name = "NAME=N")]
@@ -340,7 +352,7 @@ pub struct SetArgs {
 #[derive(Debug, Args)]
 pub struct ResyncArgs {
     /// Configuration file (TOML)
-    #[arg(short, long, value_name = "FILE", default_value = DEFAULT)]
+    #[arg(short, long, value_name = "FILE", default_value_os_t = default_file())]
     pub config: PathBuf,
     /// Destroy the rows that only Doris has, such as histories, by emptying all targets of the tables first. They are
     /// incomplete until the snapshot finishes. --rebuild loses nothing
@@ -523,6 +535,10 @@ mod tests {
             }
         }
         assert!(examples > 10);
+        let help = program.render_help().to_string();
+        let at = ["Start:", "  init ", "Operate:", "  status ", "Rarely needed:", "  retire "]
+            .map(|text| help.find(text).unwrap());
+        assert!(at.is_sorted() && !help.contains("generate"), "{help}");
     }
 
     #[test]

@@ -7,7 +7,7 @@ use clap::Args;
 
 use crate::checkpoint::{DynStore, Store};
 use crate::cli::control::{Command, Holder, copy, hold, stored, unexpected};
-use crate::cli::file::DEFAULT;
+use crate::cli::file::default_file;
 use crate::config::Locator;
 use crate::control::protocol::Reply;
 use crate::control::recovery;
@@ -18,7 +18,7 @@ use crate::standby;
 #[derive(Debug, Args)]
 pub(super) struct AcceptArgs {
     /// Configuration file (TOML)
-    #[arg(short, long, value_name = "FILE", default_value = DEFAULT)]
+    #[arg(short, long, value_name = "FILE", default_value_os_t = default_file())]
     pub(super) config: PathBuf,
     /// The transactions, as the error message names them
     pub(super) gtids: String,
@@ -60,7 +60,7 @@ pub(super) fn accept(pipeline: &Locator, gtids: &str) -> Result<String, String> 
 #[derive(Debug, Args)]
 pub(super) struct RetryArgs {
     /// Configuration file (TOML)
-    #[arg(short, long, value_name = "FILE", default_value = DEFAULT)]
+    #[arg(short, long, value_name = "FILE", default_value_os_t = default_file())]
     pub(super) config: PathBuf,
     /// The longest pause of the other tables while these rejoin them, such as 10s. The default is sink.retry_max_delay
     #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration)]

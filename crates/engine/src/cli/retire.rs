@@ -7,7 +7,7 @@ use std::sync::Arc;
 use clap::Args;
 use millstream_doris_sink::DorisClient;
 
-use super::file::DEFAULT;
+use super::file::default_file;
 use super::{FAILED, Failure, REFUSED, print_reply, runtime};
 use crate::config::Config;
 use crate::error::{RunError, RunErrorKind, chain};
@@ -19,7 +19,7 @@ use crate::text::{plural, some_of};
 #[derive(Debug, Args)]
 pub(super) struct RetireArgs {
     /// Configuration file (TOML) of any pipeline that uses the same Doris cluster. Only [sink] is used
-    #[arg(short, long, value_name = "FILE", default_value = DEFAULT)]
+    #[arg(short, long, value_name = "FILE", default_value_os_t = default_file())]
     config: PathBuf,
     /// The name of the pipeline, or its ID of 16 hex digits
     pipeline: String,

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 
-use crate::cli::file::{self, DEFAULT};
+use crate::cli::file::{self, default_file};
 use crate::cli::{FAILED, Failure, LogFormat, ignore_closed, log, runtime};
 use crate::config::Config;
 use crate::pipeline::signals::Signals;
@@ -16,7 +16,7 @@ use crate::selftest::{Options, Report, SelfTest};
 #[derive(Debug, Args)]
 pub(super) struct SelftestArgs {
     /// Configuration file (TOML)
-    #[arg(short, long, value_name = "FILE", default_value = DEFAULT)]
+    #[arg(short, long, value_name = "FILE", default_value_os_t = default_file())]
     config: PathBuf,
     /// Print the report as JSON, for a bug report. It contains no passwords
     #[arg(long)]

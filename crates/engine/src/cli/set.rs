@@ -6,7 +6,7 @@ use std::str::FromStr;
 use clap::Args;
 
 use super::control::{Command, Setting, set_speed, tell_engine};
-use super::file::{DEFAULT, locate};
+use super::file::{default_file, locate};
 use super::{Failure, print_reply};
 
 #[derive(Clone, Copy, Debug)]
@@ -30,7 +30,7 @@ impl FromStr for Change {
 #[derive(Debug, Args)]
 pub(super) struct Arguments {
     /// Configuration file (TOML)
-    #[arg(short, long, value_name = "FILE", default_value = DEFAULT)]
+    #[arg(short, long, value_name = "FILE", default_value_os_t = default_file())]
     config: PathBuf,
     /// rows_per_second=N (total for all readers; 0 means no limit), workers=N (1 to 64), or throttle=off or on
     /// (whether snapshot.throttle_query and max_threads_running apply)

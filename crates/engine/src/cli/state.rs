@@ -7,7 +7,7 @@ use clap::{Args, Subcommand};
 use crate::checkpoint::moving::{MoveError, carry};
 use crate::checkpoint::remote::Head;
 use crate::checkpoint::{FileBackend, MetadataKey, Store, StoreError};
-use crate::cli::file::DEFAULT;
+use crate::cli::file::default_file;
 use crate::config::Locator;
 use crate::sink::doris::load_log::LoadLog;
 use crate::standby;
@@ -21,7 +21,7 @@ pub(super) enum StateCommand {
 #[derive(Debug, Args)]
 pub(super) struct MoveArgs {
     /// Configuration file (TOML)
-    #[arg(short, long, value_name = "FILE", default_value = DEFAULT)]
+    #[arg(short, long, value_name = "FILE", default_value_os_t = default_file())]
     pub(super) config: PathBuf,
     /// Move from state.url to state.dir
     #[arg(long)]

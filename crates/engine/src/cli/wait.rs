@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use clap::Args;
 
 use super::control::engine_dir;
-use super::file::DEFAULT;
+use super::file::default_file;
 use super::{FAILED, Failure, print_reply};
 use crate::config::{Locator, Until};
 use crate::control::command::{Answer, Command};
@@ -31,7 +31,7 @@ const ONE_CHECK: Duration = Duration::from_secs(3);
 )]
 pub(super) struct WaitArgs {
     /// Configuration file (TOML)
-    #[arg(short, long, value_name = "FILE", default_value = DEFAULT)]
+    #[arg(short, long, value_name = "FILE", default_value_os_t = default_file())]
     pub(super) config: PathBuf,
     /// current, GTIDs, a binlog FILE:POS, or a time such as 2026-12-01T00:00:00+08:00
     #[arg(long, value_name = "GOAL", default_value = "current")]

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use clap::Args;
 use tokio::signal::unix::{SignalKind, signal};
 
-use crate::cli::file::{DEFAULT, locate};
+use crate::cli::file::{default_file, locate};
 use crate::cli::{FAILED, Failure, NEEDS_A_PERSON, ignore_closed, print_reply, runtime};
 use crate::config::{Config, Locator, Until};
 use crate::control::command::{Answer, Command};
@@ -39,7 +39,7 @@ const RESTART_TIMEOUT: Duration = Duration::from_secs(600);
 Exit codes: 0 equal, 1 not finished, 2 could not start, 3 different (even if repaired).")]
 pub(super) struct VerifyArgs {
     /// Configuration file (TOML)
-    #[arg(short, long, value_name = "FILE", default_value = DEFAULT)]
+    #[arg(short, long, value_name = "FILE", default_value_os_t = default_file())]
     config: PathBuf,
     /// Source tables or individual targets, as names or as patterns like those of source.tables. The default is all tables
     #[arg(value_name = "DB.TABLE")]
