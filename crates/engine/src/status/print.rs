@@ -17,6 +17,9 @@ const REASON_LINES: usize = 3;
 /// The maximum number of non-live shards that are listed individually.
 const BUSY_SHARDS: usize = 20;
 
+/// With more tables than the first number, only the second are listed, so that the problems stay in view.
+const MANY_TABLES: (usize, usize) = (40, 10);
+
 /// The terminal size for `status --watch`.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Screen {
@@ -232,6 +235,8 @@ fn table_list(tables: &[&Table], now: Time, view: View<'_>, rows: usize) -> Vec<
         return vec![String::new(), format!("no table matches {}", view.tables.join(" "))];
     }
     let fits = if tables.len().saturating_add(2) <= rows { tables.len() } else { rows.saturating_sub(3) };
+    let is_shortened = view.screen.is_none() && view.tables.is_empty() && tables.len() > MANY_TABLES.0;
+    let fits = if is_shortened { MANY_TABLES.1 } else { fits };
     let shown = || tables.iter().take(fits);
     let Some(names) = shown().map(|table| width::of(&one_line(&table.table))).max() else { return Vec::new() };
     // A long name must not push the state off the screen.
@@ -244,7 +249,8 @@ fn table_list(tables: &[&Table], now: Time, view: View<'_>, rows: usize) -> Vec<
     let mut lines = vec![String::new(), row("TABLE", "STATE", "DETAILS")];
     lines.extend(shown().map(|table| row(&table.table, table.shown_state(), &table_details(table, now))));
     let more = tables.len().saturating_sub(fits) as u64;
-    lines.extend((more > 0).then(|| format!("... and {}", plural(more, "more table"))));
+    let rest = with_file(if is_shortened { "; `millstream status -c FILE '*.*'` lists all" } else { "" }, view.file);
+    lines.extend((more > 0).then(|| format!("... and {}{rest}", plural(more, "more table"))));
     lines
 }
 
@@ -345,6 +351,9 @@ d.a       live        -> ods.t
                 (0..500).map(|n| table(&format!("d.{}{n}", "表".repeat(n % 50)), "live")).collect();
             tables.extend((0..broken).map(|n| quarantined(&format!("d.z{n}"), &"a long reason ".repeat(40))));
             let overview = running(tables);
+            let lines = |tables| overview.text(NOW, View { tables, ..View::default() }).lines().count();
+            assert_eq!(lines(&[]), 21 + 2 * broken);
+            assert!(overview.text(NOW, View { tables: &["*.*".to_owned()], ..View::default() }).lines().count() > 500);
             for (columns, rows) in [(120, 34), (100, 23), (80, 23), (50, 12), (9, 5), (1, 1), (0, 0)] {
                 let screen = Some(Screen { columns, rows });
                 let text = overview.text(NOW, View { file: Some("a.toml"), screen, ..View::default() });
