@@ -42,6 +42,23 @@ fn table_is_parked_while_its_statement_lacks_an_answer() {
     }
 }
 
+#[test]
+fn other_tables_do_not_wait_for_the_collation_of_a_new_key() {
+    let Some((rig, proxy)) = start() else { return };
+    proxy.watch("as pads", Some((super::statement_proxy::EVERY_KIND.to_owned(), true)));
+    rig.source_sql("ALTER TABLE victim MODIFY id VARCHAR(9) COLLATE utf8mb4_unicode_ci");
+    assert_b_continues(&rig);
+    assert!(proxy.was_hit());
+    rig.until("the wait", || {
+        rig.table_status("victim")["waiting_for"]["reason"] == "the source to answer a catalog query"
+    });
+    assert_says(&rig.status_text(), &["2 live, 1 parked"]);
+    proxy.watch("", None);
+    rig.catch_up(&[]);
+    rig.assert_tables_equal(&["victim"]);
+    assert!(!rig.engine_log().contains("restarting"), "{}", rig.engine_log());
+}
+
 /// MySQL blocks a host after `max_connect_errors` abandoned logins in a row.
 #[test]
 fn tables_that_are_parked_at_once_abandon_no_login() {

@@ -21,6 +21,7 @@ use crate::delivery::TargetNo;
 use crate::delivery::{TableMode, TargetOffset, TxnId};
 use crate::dispatch::{Dispatcher, Transaction};
 use crate::error::{REBUILD_HINT, RunError};
+use crate::key::Collations;
 use crate::reason::StopReason;
 use crate::schema::ddl::{
     self, Certainty, Context, Effect, Evolution, Facts, Follow, Known, Question, Rows, Session, SkipRule, Statement,
@@ -217,7 +218,9 @@ impl Dispatcher {
             migrations: &self.cursor.statements.migrations,
         };
         let tables = ByName { dispatcher: self };
-        let effect = match ddl::judge(statement, &context, &tables) {
+        let effect = match ddl::judge(statement, &context, &tables)
+            .and_then(|effect| with_key_collations(effect, context.facts))
+        {
             Ok(effect) => effect,
             Err(question) => {
                 let question = Question { at: Some(self.cursor.at.position().clone()), ..question };
@@ -582,6 +585,20 @@ impl Dispatcher {
         self.write_events(&held.events)?;
         self.statement_done()
     }
+}
+
+/// Asks for the collations of the keys that a statement may have changed, unless they were read.
+fn with_key_collations(effect: Effect, facts: &Facts) -> Result<Effect, Question> {
+    let mut question = Question::default();
+    for impact in &effect.impacts {
+        if let Follow::Evolve(evolution) = &impact.follow
+            && (evolution.reordered || evolution.catalog.is_some())
+        {
+            question.tables.insert(impact.table.clone());
+            question.key_collations.extend(Collations::needed([&evolution.schema]).difference(&facts.key_collations));
+        }
+    }
+    if question.key_collations.is_empty() { Ok(effect) } else { Err(question) }
 }
 
 /// The name that a table has after a statement which renames it.

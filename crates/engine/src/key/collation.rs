@@ -101,13 +101,21 @@ impl Collations {
         connection: &mut Connection,
         tables: impl IntoIterator<Item = &'t TableSchema>,
     ) -> Result<Self, Error> {
-        let wanted: BTreeSet<u16> = tables
+        Self::read_ids(connection, Self::needed(tables)).await
+    }
+
+    /// The IDs of the collations that [`Self::read`] asks for.
+    pub(crate) fn needed<'t>(tables: impl IntoIterator<Item = &'t TableSchema>) -> BTreeSet<u16> {
+        tables
             .into_iter()
             .flat_map(|t| t.key.iter().filter_map(|i| t.columns.get(*i)))
             .filter(|c| matches!(c.ty, ColumnType::Char { .. } | ColumnType::VarChar { .. }))
             .filter(|c| order(c.collation, c.charset) == Order::Weights)
             .map(|c| c.collation)
-            .collect();
+            .collect()
+    }
+
+    pub(crate) async fn read_ids(connection: &mut Connection, wanted: BTreeSet<u16>) -> Result<Self, Error> {
         let mut collations = Self::default();
         for id in wanted.into_iter().filter(|id| !SEVERAL_PASSES.contains(id)) {
             collations.ask(connection, id).await?;

@@ -4,7 +4,7 @@ use core::error::Error as _;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use millstream_binlog::{Position, TableSchema};
+use millstream_binlog::Position;
 use millstream_doris_sink::SinkError;
 use millstream_doris_sink::client::DorisClient;
 use millstream_doris_sink::merged::SHARD;
@@ -250,9 +250,11 @@ impl TablePreparer {
     }
 
     /// Queries the source's catalog for the objects that a binlog statement refers to.
-    pub(crate) async fn answer(&self, question: &Question) -> Result<Facts, PrepareError> {
+    pub(crate) async fn answer(&self, question: &Question) -> Result<(Facts, Collations), PrepareError> {
         let mut connection = self.connection().await?;
         let mut facts = reach::answer(&mut connection, question).await?;
+        let collations = Collations::read_ids(&mut connection, question.key_collations.clone()).await?;
+        facts.key_collations.clone_from(&question.key_collations);
         for name in &question.definitions {
             let found = match self.look(&mut connection, name).await {
                 Ok((table, _)) if table.engine_problem(&self.config, self.case).is_none() => {
@@ -282,20 +284,7 @@ impl TablePreparer {
             };
             facts.definitions.extend(unfit.into_iter().map(|name| (name.clone(), None)));
         }
-        Ok(facts)
-    }
-
-    /// Reads the collations of a table's text key columns.
-    pub(crate) async fn collations(&self, schema: &TableSchema) -> Result<Collations, RunError> {
-        let read = async {
-            let mut connection = crate::connect::connect(&self.connect).await?;
-            let collations = Collations::read(&mut connection, [schema]).await;
-            connection.close().await;
-            collations
-        };
-        read.await.map_err(|e| {
-            RunError::away(format!("cannot read the collations of a key from the source: {e}")).source_lost()
-        })
+        Ok((facts, collations))
     }
 
     /// Reads the comments of `tables` from the source and, if `sizes` is set, their estimated sizes.

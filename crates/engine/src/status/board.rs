@@ -118,8 +118,6 @@ struct Notes {
     log: SourceLog,
     snapshots: Snapshots,
     proofs: Proofs,
-    /// Whether the main loop has begun to change a table since its last report.
-    changes_table: bool,
     history: VecDeque<Sample>,
     turned: Instant,
     /// When the main loop last reported its status.
@@ -142,11 +140,7 @@ impl Notes {
     fn wait(&self) -> Option<Wait> {
         let is_working =
             matches!(self.overview.state, Phase::Running | Phase::Stopping) && self.overview.away().is_empty();
-        let request = if self.changes_table {
-            Wait::Long("a table to be changed")
-        } else {
-            Wait::Short("a request to the source or to Doris")
-        };
+        let request = Wait::Short("a request to the source or to Doris");
         let blocked = (self.pulsed.elapsed() >= BLOCKED).then_some(request);
         blocked.or(self.pulse.wait).filter(|_| is_working)
     }
@@ -233,7 +227,6 @@ impl Board {
             log: SourceLog::default(),
             snapshots: Snapshots::default(),
             proofs: Proofs::default(),
-            changes_table: false,
             history: VecDeque::new(),
             turned: Instant::now(),
             pulsed: Instant::now(),
@@ -350,7 +343,7 @@ impl Board {
             writer: pulse.writer.or(notes.pulse.writer),
             ..pulse
         };
-        (notes.pulsed, notes.changes_table) = (Instant::now(), false);
+        notes.pulsed = Instant::now();
         (notes.overview.paused, notes.log.clock_ahead)
     }
 
@@ -455,11 +448,6 @@ impl Board {
     /// Why the last attempt of a background task failed.
     pub(crate) fn failure(&self, task: Task) -> Option<String> {
         Some(self.notes().proofs.failures.of(task)?.reason.clone())
-    }
-
-    /// Records that the main loop is about to wait for the change of one table. A restart would only repeat that wait.
-    pub(crate) fn changes_table(&self) {
-        self.notes().changes_table = true;
     }
 
     /// See [`Pulse::blocked`].

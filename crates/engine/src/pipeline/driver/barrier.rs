@@ -102,7 +102,6 @@ impl Driver<'_> {
             if self.dispatcher.is_held() {
                 self.apply_held(proof).await?;
             } else {
-                self.session.board.changes_table();
                 self.lifecycle().barrier(proof)?;
             }
             self.pausing = self.dispatcher.topology().is_altering_atomic();
@@ -125,9 +124,8 @@ impl Driver<'_> {
     pub(super) async fn apply_held(&mut self, proof: AllCommitted) -> Result<(), RunError> {
         let Some(held) = self.dispatcher.take_held() else { return Ok(()) };
         if !held.tables.is_empty() {
-            self.session.board.changes_table();
             self.at(Point::BeforeSchemaChange).await?;
-            self.lifecycle().apply_statement(&held, proof).await?;
+            self.lifecycle().apply_statement(&held, proof)?;
             self.at(Point::AfterSchemaChange).await?;
         }
         self.dispatcher.pass(held)

@@ -5,9 +5,12 @@ use std::sync::Arc;
 use super::lifecycle::Lifecycle;
 use crate::dispatch::Dispatcher;
 use crate::error::RunError;
+use crate::key::Collations;
 use crate::pipeline::add_table::{PrepareError, TablePreparer};
 use crate::schema::ddl::{Facts, Question};
 use crate::tasks::{Spec, Tasks};
+
+pub(super) type Answer = Result<(Facts, Collations), PrepareError>;
 
 /// Catalog queries in flight.
 #[derive(Default)]
@@ -15,7 +18,7 @@ pub(crate) struct Questions {
     /// A query starts only when it is awaited. Its tables may be parked before, and MySQL blocks a host after many
     /// abandoned logins in a row (`max_connect_errors`).
     unsent: Option<Box<(Arc<TablePreparer>, Question)>>,
-    tasks: Tasks<Result<Facts, PrepareError>>,
+    tasks: Tasks<Answer>,
 }
 
 impl Questions {
@@ -35,7 +38,7 @@ impl Questions {
     }
 
     /// Waits for the next result. Never completes if no query is running. Cancel-safe.
-    pub(crate) async fn next(&mut self) -> Result<Facts, PrepareError> {
+    pub(crate) async fn next(&mut self) -> Answer {
         if let Some((preparer, question)) = self.unsent.take().map(|unsent| *unsent) {
             let spec = Spec::optional("the source to answer a catalog query")
                 .for_tables(question.definitions.union(&question.tables));
@@ -49,17 +52,20 @@ impl Questions {
 pub(super) const UNANSWERED: &str = "a statement had to wait for the source's catalog";
 
 /// Like [`answered`], for the main cursor. A query that the source rejects delays only the tables that it is about.
-pub(super) fn answered_or_parked(run: &mut Lifecycle<'_>, answer: Result<Facts, PrepareError>) -> Result<(), RunError> {
+pub(super) fn answered_or_parked(run: &mut Lifecycle<'_>, answer: Answer) -> Result<(), RunError> {
     let tables = run.dispatcher.questioned_tables(true);
     match answer {
         Err(PrepareError::Denied(_)) if !tables.is_empty() => run.park(&tables, Some(UNANSWERED)),
-        answer => answered(run.dispatcher, answer),
+        answer => answered(run, answer),
     }
 }
 
-pub(crate) fn answered(dispatcher: &mut Dispatcher, answer: Result<Facts, PrepareError>) -> Result<(), RunError> {
+pub(super) fn answered(run: &mut Lifecycle<'_>, answer: Answer) -> Result<(), RunError> {
     match answer {
-        Ok(facts) => dispatcher.learn(facts),
+        Ok((facts, collations)) => {
+            run.learn(collations);
+            run.dispatcher.learn(facts);
+        }
         Err(PrepareError::Later(reason) | PrepareError::Refused(reason) | PrepareError::Denied(reason)) => {
             return Err(RunError::away(format!("cannot query the source for the effect of a statement: {reason}"))
                 .source_lost());

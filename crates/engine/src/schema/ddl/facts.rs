@@ -33,6 +33,8 @@ pub(crate) struct Question {
     pub(crate) routines: BTreeSet<QualifiedName>,
     /// Tables whose current definition is needed.
     pub(crate) definitions: BTreeSet<QualifiedName>,
+    /// The collations of changed keys, whose sort order is needed.
+    pub(crate) key_collations: BTreeSet<u16>,
     /// The binlog position from which row events must match the requested definitions.
     pub(crate) at: Option<Position>,
 }
@@ -44,6 +46,8 @@ pub(crate) struct Facts {
     pub(crate) tables: BTreeMap<QualifiedName, bool>,
     /// Collation ids by name. The name of a character set gives its default collation.
     pub(crate) collations: BTreeMap<String, u16>,
+    /// The key collations that the main loop has read.
+    pub(crate) key_collations: BTreeSet<u16>,
     /// Whether TIMESTAMP columns are NOT NULL by default (`explicit_defaults_for_timestamp` is off).
     pub(crate) implicit_timestamps: bool,
     /// Whether the server's SYSTEM time zone is UTC.
@@ -71,6 +75,7 @@ impl Facts {
     pub(crate) fn learn(&mut self, more: Self) {
         self.tables.extend(more.tables);
         self.collations.extend(more.collations);
+        self.key_collations.extend(more.key_collations);
         self.implicit_timestamps |= more.implicit_timestamps;
         self.system_is_utc |= more.system_is_utc;
         self.definitions.extend(more.definitions);

@@ -13,10 +13,8 @@ use crate::delivery::SourceOffset;
 use crate::dispatch::Flow;
 use crate::error::{RunError, chain};
 use crate::key::weight_cache::Weights;
-use crate::pipeline::add_table::PrepareError;
-use crate::pipeline::driver::questions::{Questions, answered};
+use crate::pipeline::driver::questions::{Answer, Questions, answered};
 use crate::pipeline::driver::{Driver, EVENTS_PER_TURN, ask_for_weights, budget, on_weights, source, stream_decoder};
-use crate::schema::ddl::Facts;
 use crate::snapshot::weights::{Answers, WeightFetcher};
 use crate::source::events::Events;
 use crate::source::unwanted::Unwanted;
@@ -52,7 +50,7 @@ pub(super) struct Pass {
 
 pub(crate) enum PassInput {
     Batch(Option<Result<ReadAhead, StreamEnd>>),
-    Answer(Result<Facts, PrepareError>),
+    Answer(Answer),
     Weights(Answers),
 }
 
@@ -198,7 +196,8 @@ impl CatchUp {
                 StreamEnd::BinlogChanged(how) => how,
             }),
             PassInput::Answer(answer) => {
-                on_catch_up_cursor(run, |run| answered(run.dispatcher, answer)).map_err(|e| e.to_string())
+                answer.iter().for_each(|(_, collations)| pass.weights.learn(collations.clone()));
+                on_catch_up_cursor(run, |run| answered(run, answer)).map_err(|e| e.to_string())
             }
             PassInput::Weights(answers) => {
                 on_catch_up_cursor(run, |run| on_weights(run.dispatcher, answers)).map_err(|e| e.to_string())

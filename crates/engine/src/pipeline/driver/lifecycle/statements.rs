@@ -44,7 +44,7 @@ struct Evolved {
 
 impl Lifecycle<'_> {
     /// Applies the pending statement to each of its tables.
-    pub(crate) async fn apply_statement(&mut self, held: &Held, proof: AllCommitted) -> Result<(), RunError> {
+    pub(crate) fn apply_statement(&mut self, held: &Held, proof: AllCommitted) -> Result<(), RunError> {
         let behind = self.dispatcher.behind(held);
         if let Some(history) = self.dispatcher.history_with(&behind) {
             self.store.set_metadata(MetadataKey::History, &history)?;
@@ -62,7 +62,7 @@ impl Lifecycle<'_> {
                 }
                 (_, None) => {}
                 (Follow::Evolve(evolution), Some(table)) => {
-                    self.evolve((table, changed), evolution, (&behind, marker.clone()), proof).await?
+                    self.evolve(table, changed, evolution, &behind, marker.clone(), proof)?
                 }
                 (Follow::Renew, _) => self.renew(changed, &changed.what)?,
                 (Follow::LeaveOut, Some(table)) => {
@@ -83,11 +83,13 @@ impl Lifecycle<'_> {
     }
 
     /// Applies `evolution` to a table. The new schema is valid from the position `behind`.
-    async fn evolve(
+    fn evolve(
         &mut self,
-        (index, changed): (usize, &ChangedTable),
+        index: usize,
+        changed: &ChangedTable,
         evolution: &Evolution,
-        (behind, marker): (&TargetOffset, Marker),
+        behind: &TargetOffset,
+        marker: Marker,
         proof: AllCommitted,
     ) -> Result<(), RunError> {
         let (before, notes) = self.store.table(&changed.name.database, &changed.name.table)?;
@@ -95,11 +97,7 @@ impl Lifecycle<'_> {
         // change of key order, which invalidates the chunks read so far.
         let is_read_differently = evolution.catalog.as_ref().is_some_and(|catalog| catalog.whole != before.whole);
         let evolution = &Evolution { reordered: evolution.reordered || is_read_differently, ..evolution.clone() };
-        if evolution.reordered {
-            let collations = self.preparer.collations(&evolution.schema).await?;
-            self.learn(collations);
-        }
-        let Evolved { table, version, mut notes, plans } = match self.plan((index, marker), evolution, &before, notes) {
+        let Evolved { table, version, mut notes, plans } = match self.plan(index, marker, evolution, &before, notes) {
             Ok(evolved) => evolved,
             Err(why) => return self.renew(changed, &format!("{}; {why}", changed.what)),
         };
@@ -139,7 +137,7 @@ impl Lifecycle<'_> {
         };
         let (before, known) = self.store.table(&changed.name.database, &changed.name.table)?;
         let Ok(Evolved { table, version, mut notes, plans }) =
-            self.plan((index, Marker::default()), evolution, &before, known.clone())
+            self.plan(index, Marker::default(), evolution, &before, known.clone())
         else {
             return Ok(false);
         };
@@ -192,7 +190,8 @@ impl Lifecycle<'_> {
     /// Computes a table's schema after a statement and the plan for each target, or why the table can no longer be captured.
     fn plan(
         &self,
-        (index, marker): (usize, Marker),
+        index: usize,
+        marker: Marker,
         evolution: &Evolution,
         before: &StoredTable,
         mut notes: TableNotes,
