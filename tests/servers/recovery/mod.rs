@@ -21,6 +21,7 @@ mod restores;
 mod resuming;
 mod shared_waits;
 
+mod signals;
 mod start_requests;
 mod statement_proxy;
 mod two_tables;
