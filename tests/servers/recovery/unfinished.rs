@@ -141,6 +141,32 @@ fn new_route_follows_the_pending_removal_in_its_table() {
 }
 
 #[test]
+fn comparison_after_a_migration_does_not_wait_behind_a_parked_table() {
+    let Some(mut rig) = live(|rig| rig.appends = false) else { return };
+    rig.source_sql("INSERT INTO a (id) SELECT seq FROM seq_3_to_5000");
+    rig.snapshot = "rows_per_second = 25\nchunk_rows = 20".to_owned();
+    rig.go_live();
+    let migration =
+        "CREATE TABLE _$t_gho LIKE $t; ALTER TABLE _$t_gho ADD m INT; INSERT INTO _$t_gho SELECT *, NULL FROM $t;
+                     RENAME TABLE $t TO _$t_del, _$t_gho TO $t; DROP TABLE _$t_del";
+    rig.source_sql(&migration.replace("$t", "a"));
+    rig.assert_blocked("$db.a", "being compared");
+    alter_twice(&rig, "a");
+    rig.source_sql(&migration.replace("$t", "b"));
+    assert_b_continues(&rig);
+}
+
+#[test]
+fn minimal_images_without_a_snapshot_are_rejected() {
+    let Some(mut rig) = on_mariadb() else { return };
+    (rig.appends, rig.snapshot) = (false, "mode = 'never'".to_owned());
+    rig.source_sql("SET GLOBAL binlog_row_image = MINIMAL");
+    let check = rig.command(&["check"]);
+    rig.source_sql("SET GLOBAL binlog_row_image = FULL");
+    check.expect(2, &["requires full row images"]);
+}
+
+#[test]
 fn job_that_was_cancelled_during_a_stop_is_not_submitted_again() {
     let Some(rig) = live(|rig| rig.upserts = false) else { return };
     start_job(&rig);
