@@ -103,10 +103,8 @@ fn new_history_is_kept_if_the_old_one_is_dropped_during_its_rebuild() {
     rig.until("the change", || is_kept("n = 777"));
     rig.query("DROP TABLE log_$db.a");
     rig.write(&["a"]);
-    assert_b_continues(&rig);
-    rig.expect("set rows_per_second=0", 0, "");
-    rig.until("the end of the rebuild", || !rig.sim().tables(&rig.log).iter().any(|name| name.starts_with("ms_new_")));
-    assert!(is_kept("n = 777") || !rig.query("SELECT id FROM log_$db.a WHERE n = 777").is_empty());
+    rig.logs("kept the old table under this name");
+    assert!(is_kept("n = 777"));
 }
 
 #[test]
@@ -143,7 +141,7 @@ fn new_route_follows_the_pending_removal_in_its_table() {
 #[test]
 fn comparison_after_a_migration_does_not_wait_behind_a_parked_table() {
     let Some(mut rig) = live(|rig| rig.appends = false) else { return };
-    rig.source_sql("INSERT INTO a (id) SELECT seq FROM seq_3_to_5000");
+    rig.source_sql("INSERT INTO a (id) SELECT seq FROM seq_5000_to_9999");
     rig.snapshot = "rows_per_second = 25\nchunk_rows = 20".to_owned();
     rig.go_live();
     let migration =
