@@ -17,6 +17,9 @@ pub(crate) const CATALOG: &str = "internal";
 /// The only compute group in decoupled mode.
 pub(crate) const COMPUTE_GROUP: &str = "default_compute_group";
 
+/// The only storage vault in decoupled mode.
+pub(crate) const STORAGE_VAULT: &str = "built_in_storage_vault";
+
 /// A privilege, in the order in which Doris lists them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Privilege {
@@ -131,6 +134,7 @@ pub(crate) enum On<'a> {
     Database(&'a str),
     Table(&'a str, &'a str),
     ComputeGroup(&'a str),
+    StorageVault(&'a str),
 }
 
 /// The object of a GRANT. Variants are in the order of SHOW GRANTS.
@@ -141,13 +145,14 @@ pub(crate) enum Place {
     Database(String, String),
     Table(String, String, String),
     ComputeGroup(String),
+    StorageVault(String),
 }
 
 impl Place {
     /// The object on which the grantor needs the GRANT privilege.
     pub(crate) fn asked(&self) -> On<'_> {
         match self {
-            Self::Global | Self::Catalog(_) | Self::ComputeGroup(_) => On::Cluster,
+            Self::Global | Self::Catalog(_) | Self::ComputeGroup(_) | Self::StorageVault(_) => On::Cluster,
             Self::Database(_, db) => On::Database(db),
             Self::Table(_, db, table) => On::Table(db, table),
         }
@@ -241,8 +246,10 @@ impl Account {
         self.rights.iter().fold(Privileges::default(), |held, (place, rights)| {
             let counts = match (place, on) {
                 (Place::Global, _) => true,
-                (Place::ComputeGroup(name), On::ComputeGroup(wanted)) => name == wanted,
-                (_, On::Cluster | On::ComputeGroup(_)) | (Place::ComputeGroup(_), _) => false,
+                (Place::ComputeGroup(name), On::ComputeGroup(wanted))
+                | (Place::StorageVault(name), On::StorageVault(wanted)) => name == wanted,
+                (_, On::Cluster | On::ComputeGroup(_) | On::StorageVault(_))
+                | (Place::ComputeGroup(_) | Place::StorageVault(_), _) => false,
                 (Place::Catalog(c), _) => c == CATALOG,
                 (Place::Database(c, db), On::Database(wanted) | On::Table(wanted, _)) => c == CATALOG && db == wanted,
                 (Place::Table(c, db, table), On::Table(d, t)) => c == CATALOG && db == d && table == t,

@@ -22,7 +22,7 @@ pub(crate) async fn serve(stream: Socket, shared: Arc<Shared>, index: usize) {
         if !shared.backends.is_alive(index) {
             return conn.reset();
         }
-        let head = shared.misread_head(head);
+        let head = shared.misread_head(shared.behind_proxy(Side::Be, head));
         conn.exchange = shared.is_journaling().then(Default::default);
         let after = Box::pin(request(&mut conn, &head, &shared, index)).await;
         if let Some(exchange) = conn.exchange.take() {
@@ -66,8 +66,10 @@ pub(crate) fn operation(head: &Head) -> Option<Op> {
 /// The status line and page for [`Fault::Proxy`].
 pub(crate) fn proxy_page(status: u16) -> (&'static str, &'static [u8]) {
     let line = match status {
+        400 => "400 Bad Request",
         401 => "401 Unauthorized",
         403 => "403 Forbidden",
+        404 => "404 Not Found",
         429 => "429 Too Many Requests",
         503 => "503 Service Unavailable",
         _ => "500 Internal Server Error",

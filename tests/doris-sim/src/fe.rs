@@ -32,6 +32,7 @@ pub(crate) enum Answer {
 pub(crate) async fn serve(stream: Socket, shared: Arc<Shared>, role: Role) {
     let mut conn = Conn::new(stream);
     while let Ok(Some(head)) = conn.read_head().await {
+        let head = shared.behind_proxy(Side::Fe, head);
         let served = Box::pin(request(&mut conn, &head, &shared, role)).await;
         let drained = served.is_ok() && conn.drain(DRAIN, Duration::from_millis(200)).await;
         shared.seen(Port::Fe, &head, conn.body_bytes);

@@ -10,6 +10,11 @@ use std::time::Duration;
 /// Injected faults are meant for data loads, so they affect this table only if `Knob::table` names it.
 pub(crate) const CLAIMS: &str = "ms_claims";
 
+/// The table and the label prefix of the requests with which millstream tests the path to the BEs.
+///
+/// Only lasting faults of that path affect them, so they do not use up a fault that is meant for a load.
+const PROBE: &str = "ms_probe";
+
 /// The operation that a fault applies to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -88,6 +93,26 @@ pub enum Fault {
         /// What the cluster reads.
         to: String,
     },
+    /// A proxy removes request headers.
+    #[serde(rename = "drop_headers")]
+    DropHeaders {
+        /// The server behind the proxy.
+        at: Side,
+        /// Headers whose lower-case names contain this text are removed.
+        containing: String,
+    },
+    /// The FE lists its BEs with addresses that refuse connections. Its redirects still work.
+    #[serde(rename = "private_backends")]
+    PrivateBackends,
+    /// The compute group is suspended: the FE knows no live BE until `USE @group` or a scan of a table ends this fault.
+    #[serde(rename = "suspended")]
+    Suspended,
+    /// Decoupled mode of Doris 3.0.2: `ExistingJobStatus` is empty, and there is no `SHOW TRANSACTION`.
+    #[serde(rename = "no_job_status")]
+    NoJobStatus,
+    /// The lookup of an unused label fails, as after the meta service has died while it began a transaction.
+    #[serde(rename = "half_written_label")]
+    HalfWrittenLabel,
     /// A Stream Load stays in PREPARE after its body has arrived, for the sum of these delays.
     #[serde(rename = "load_cost")]
     LoadCost {
@@ -276,7 +301,7 @@ pub enum Fault {
     /// A proxy in front of the server answers.
     #[serde(rename = "F22")]
     Proxy {
-        /// 500, 503, 429, 401 or 403.
+        /// 400, 401, 403, 404, 429, 500 or 503.
         status: u16,
         /// The server behind the proxy.
         #[serde(default)]
@@ -421,6 +446,20 @@ pub struct Knob {
 }
 
 impl Knob {
+    fn affects_probes(&self) -> bool {
+        self.times.is_none()
+            && matches!(
+                self.fault,
+                Fault::Proxy { .. }
+                    | Fault::DropHeaders { .. }
+                    | Fault::Misread { .. }
+                    | Fault::RedirectForm { .. }
+                    | Fault::RedirectAgain { .. }
+                    | Fault::DeadBackend
+                    | Fault::FrontendRefuses { .. }
+            )
+    }
+
     /// A fault that happens once.
     pub fn once(fault: Fault) -> Self {
         Self { fault, table: None, label: None, times: Some(1), for_ms: None }
@@ -498,6 +537,7 @@ impl Knobs {
     ) -> Option<(usize, T)> {
         let fits = |want: &Option<String>, have: &str| want.as_ref().is_none_or(|w| have.contains(w.as_str()));
         let is_claims = table.split_once('.').is_some_and(|(_, table)| table == CLAIMS);
+        let is_probe = table.ends_with(PROBE) || label.starts_with(PROBE);
         let is_meant = |knob: &Knob| {
             !is_claims
                 || matches!(
@@ -511,7 +551,7 @@ impl Knobs {
         };
         self.set.retain(|(_, ends)| ends.is_none_or(|at| now < at));
         self.set.iter().enumerate().find_map(|(i, (k, _))| {
-            if is_meant(k) && fits(&k.table, table) && fits(&k.label, label) {
+            if is_meant(k) && (!is_probe || k.affects_probes()) && fits(&k.table, table) && fits(&k.label, label) {
                 pick(&k.fault).map(|t| (i, t))
             } else {
                 None

@@ -182,6 +182,15 @@ impl Shared {
         lock(&self.knobs).standing(table, self.clock.now_ms(), pick)
     }
 
+    /// Whether a fault of the whole cluster is active.
+    fn has_fault(&self, fault: &Fault) -> bool {
+        self.standing("", |f| (f == fault).then_some(())).is_some()
+    }
+
+    fn resume_compute_group(&self) {
+        lock(&self.knobs).remove(|fault| *fault == Fault::Suspended);
+    }
+
     /// The simulated release.
     fn release(&self) -> Release {
         self.opts.release

@@ -2,7 +2,7 @@
 
 use super::Shared;
 use super::http1::Head;
-use super::knob::{Fault, Part};
+use super::knob::{Fault, Part, Side};
 
 /// `text` with every `from` replaced by `to`.
 fn replaced(text: &[u8], from: &str, to: &str) -> Vec<u8> {
@@ -28,6 +28,17 @@ impl Shared {
     pub(crate) fn ignores_statement(&self, sql: &str) -> bool {
         let is_it = |fault: &Fault| matches!(fault, Fault::IgnoreStatement { containing } if sql.contains(containing));
         self.knob(sql, "", |fault| is_it(fault).then_some(())).is_some()
+    }
+
+    /// Applies [`Fault::DropHeaders`].
+    pub(crate) fn behind_proxy(&self, side: Side, mut head: Head) -> Head {
+        let (table, label) = super::be::scope(&head);
+        let dropped = self.knob(&table, &label, |fault| match fault {
+            Fault::DropHeaders { at, containing } if *at == side => Some(containing.clone()),
+            _ => None,
+        });
+        head.headers.retain(|(name, _)| dropped.as_ref().is_none_or(|part| !name.to_lowercase().contains(part)));
+        head
     }
 
     /// The head that a BE sees. Each header is matched as `name: value`.

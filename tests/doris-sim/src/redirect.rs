@@ -115,12 +115,12 @@ fn compute_group(shared: &Shared, head: &Head, who: &Identity) -> Option<Refusal
     if !shared.opts.cloud {
         return None;
     }
-    let wrong = match head.header("cloud_cluster").filter(|name| !name.is_empty()) {
-        Some(COMPUTE_GROUP) => return None,
+    let named = head.header("cloud_cluster").filter(|name| !name.is_empty());
+    let wrong = match named.or_else(|| may_compute(shared, who).then_some(COMPUTE_GROUP)) {
+        Some(COMPUTE_GROUP) if !shared.has_fault(&Fault::Suspended) => return None,
         Some(name) => {
             format!("No backend available for load, please check the status of your backends., cluster: {name}")
         }
-        None if may_compute(shared, who) => return None,
         None => "No cloud cluster name selected.".to_owned(),
     };
     Some(Refusal::front_end(wrong))

@@ -203,8 +203,12 @@ fn backends(shared: &Shared, head: &Head) -> Answer {
     // `Fault::DeadBackend` adds an unreachable BE that is listed as alive.
     let dead = shared.standing("", |f| (*f == Fault::DeadBackend).then_some(())).map(|()| one(&shared.dead_addr, true));
     let only_alive = head.param("is_alive").is_some_and(|value| value.eq_ignore_ascii_case("true"));
-    let listed = shared.backends.all().into_iter().filter(|be| be.is_alive() || !only_alive);
-    let all = dead.into_iter().chain(listed.map(|be| one(&be.address, be.is_alive())));
+    let (is_private, is_suspended) = (shared.has_fault(&Fault::PrivateBackends), shared.has_fault(&Fault::Suspended));
+    let listed = shared.backends.all().into_iter();
+    let listed =
+        listed.map(|be| (if is_private { shared.dead_addr } else { be.address }, be.is_alive() && !is_suspended));
+    let all =
+        dead.into_iter().chain(listed.filter(|(_, alive)| *alive || !only_alive).map(|(at, alive)| one(&at, alive)));
     success(object([("backends", list(all))]))
 }
 
@@ -215,7 +219,12 @@ fn label_state(shared: &Shared, head: &Head, db: &str) -> Answer {
         return if is_system_database(db) { success(quoted("UNKNOWN")) } else { error(&unknown_db(db)) };
     };
     if entry.txns.newest(&label).is_none() && shared.is_cloud("") {
-        let refusal = Refusal::front_end(format!("getLabelState failed, errMsg:Label [{label}] has not found"));
+        let why = if shared.has_fault(&Fault::HalfWrittenLabel) {
+            format!("label_pb->ParseFromString() failed, label={label}")
+        } else {
+            format!("Label [{label}] has not found")
+        };
+        let refusal = Refusal::front_end(format!("getLabelState failed, errMsg:{why}"));
         return error(&refusal.words(Dialect::ErrCode));
     }
     success(quoted(entry.txns.label_state(&label)))

@@ -93,6 +93,12 @@ fn operate(head: &Head, shared: &Arc<Shared>, index: usize, db: &str, host: &str
         Ok(asked) => asked,
         Err(refusal) => return refused(&refusal),
     };
+    // In decoupled mode, the BE ignores the result of an abort by label.
+    let hides_errors = shared.opts.cloud && op == Op::Abort && matches!(selector, Selector::Label(_));
+    let refused = |refusal: &Refusal| match hides_errors {
+        true => Some(unnamed(two_phase_json("Success", &format!("{names}abort successfully.")))),
+        false => refused(refusal),
+    };
     let scope = match &selector {
         Selector::Id(id) => shared.world().txn(db, *id).map(|t| (t.table.clone(), t.label.clone())),
         Selector::Label(label) => Some((String::new(), label.clone())),

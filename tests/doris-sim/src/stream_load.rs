@@ -444,7 +444,7 @@ impl Stream<'_> {
         };
         if let Some(state) = refused.1 {
             reply.status = "Label Already Exists";
-            reply.existing = Some(job_status(state));
+            reply.existing = Some(if self.shared.has_fault(&Fault::NoJobStatus) { "" } else { job_status(state) });
         }
         reply.message = self.message(&refused.0);
         Err(())

@@ -1,6 +1,6 @@
 //! The cluster's state behind one lock: databases, tables and transactions.
 
-use super::accounts::{Accounts, COMPUTE_GROUP, Identity, Place, Privilege, Privileges};
+use super::accounts::{Accounts, COMPUTE_GROUP, Identity, Place, Privilege, Privileges, STORAGE_VAULT};
 use super::alter::{Job, current};
 use super::backends::Backends;
 use super::group_commit::Group;
@@ -113,8 +113,9 @@ impl World {
     pub(crate) fn with_account(mut self, opts: &SimOptions) -> Self {
         self.accounts.add(&opts.user, &opts.password, &opts.databases);
         if opts.cloud {
-            let group = Place::ComputeGroup(COMPUTE_GROUP.into());
-            self.accounts.grant(&Identity::anywhere(&opts.user), group, Privileges::of(&[Privilege::Usage]));
+            for place in [Place::ComputeGroup(COMPUTE_GROUP.into()), Place::StorageVault(STORAGE_VAULT.into())] {
+                self.accounts.grant(&Identity::anywhere(&opts.user), place, Privileges::of(&[Privilege::Usage]));
+            }
         }
         self
     }

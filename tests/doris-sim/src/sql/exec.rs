@@ -111,7 +111,10 @@ fn execute(shared: &Shared, session: &mut Session, statement: Statement) -> Resu
         Statement::CreateTable(definition) => ddl::create_table(shared, session, &definition),
         Statement::Use(db) => use_db(shared, session, &db).map(|()| Outcome::Ok(0)),
         Statement::Set(assignments) => variables::set(shared, session, &assignments),
-        Statement::Nothing => Ok(Outcome::Ok(0)),
+        Statement::UseComputeGroup => {
+            shared.resume_compute_group();
+            Ok(Outcome::Ok(0))
+        }
         Statement::Sync => {
             shared.world().replayed.clear();
             Ok(Outcome::Ok(0))

@@ -136,6 +136,9 @@ fn what(p: &mut Parser) -> Result<(Privileges, Place), String> {
     if p.words("COMPUTE GROUP") || p.word("CLUSTER") {
         return Ok((rights, Place::ComputeGroup(name_or_text(p)?)));
     }
+    if p.words("STORAGE VAULT") {
+        return Ok((rights, Place::StorageVault(name_or_text(p)?)));
+    }
     let mut parts = Vec::new();
     loop {
         parts.push(if p.symbol("*") { "*".to_owned() } else { p.name()? });
@@ -284,9 +287,9 @@ pub(super) fn run(shared: &Shared, session: &Session, grant: Grant) -> Result<Ou
 /// Checks that this account may grant or revoke these privileges on the object.
 fn check(shared: &Shared, session: &Session, rights: Privileges, on: &Place) -> Result<(), Fail> {
     let (old, usage) = (shared.release() < Release::V3_0, rights.has_any(Privileges::of(&[Privilege::Usage])));
-    if matches!(on, Place::ComputeGroup(_)) {
+    if matches!(on, Place::ComputeGroup(_) | Place::StorageVault(_)) {
         if rights != Privileges::of(&[Privilege::Usage]) {
-            return Err(detail("the simulator does not know other rights on compute groups"));
+            return Err(detail("the simulator does not know other rights on compute groups and vaults"));
         }
     } else if usage && !old {
         return Err(detail("Can not grant/revoke Usage_priv to/from any other users or roles"));
@@ -320,7 +323,7 @@ fn exists(shared: &Shared, rights: Privileges, on: &Place) -> Result<(), Fail> {
         return Ok(());
     }
     let (catalog, db, table) = match on {
-        Place::Global | Place::ComputeGroup(_) => return Ok(()),
+        Place::Global | Place::ComputeGroup(_) | Place::StorageVault(_) => return Ok(()),
         Place::Catalog(c) => (c, None, None),
         Place::Database(c, db) => (c, Some(db), None),
         Place::Table(c, db, table) => (c, Some(db), Some(table)),
@@ -393,7 +396,7 @@ fn grants(account: &Account, old: bool) -> Vec<Option<String>> {
         None,
         groups.clone(),
         None,
-        None,
+        of(|place| if let Place::StorageVault(name) = place { Some(format!("{name}: ")) } else { None }),
         Some(format!("normal: {}", list(Privileges::of(&[Privilege::Usage])))),
         groups,
     ]

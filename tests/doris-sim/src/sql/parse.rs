@@ -17,39 +17,23 @@ use crate::table_case::StoredNames;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Statement {
-    CreateDatabase {
-        name: String,
-        if_not_exists: bool,
-        properties: Vec<(String, String)>,
-    },
-    DropDatabase {
-        name: String,
-        if_exists: bool,
-    },
+    CreateDatabase { name: String, if_not_exists: bool, properties: Vec<(String, String)> },
+    DropDatabase { name: String, if_exists: bool },
     CreateTable(Box<Definition>),
-    Begin {
-        label: Option<String>,
-    },
+    Begin { label: Option<String> },
     Commit,
     Rollback,
     Insert(Box<Insert>),
 
-    Delete {
-        table: Name,
-        filter: Vec<Condition>,
-    },
+    Delete { table: Name, filter: Vec<Condition> },
     Use(String),
     Set(Vec<Assignment>),
     Sync,
-    /// A statement that has no effect in the simulator.
-    Nothing,
+    UseComputeGroup,
     Select(Box<Select>),
     Explain(Box<Select>),
     Show(Show),
-    ShowTransaction {
-        db: Option<String>,
-        which: Which,
-    },
+    ShowTransaction { db: Option<String>, which: Which },
     Alter(Alter),
     Delegated(Delegated),
 }
@@ -325,7 +309,7 @@ impl Parser {
         if self.word("USE") {
             // `@name` selects a compute group.
             if self.symbol("@") {
-                return self.name().map(|_| Statement::Nothing);
+                return self.name().map(|_| Statement::UseComputeGroup);
             }
             return self.dotted_name().map(|name| Statement::Use(name.table));
         }

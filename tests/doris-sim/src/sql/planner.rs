@@ -29,6 +29,9 @@ pub(super) fn check_scan(
     let readable = shared.world().table(db, table).map(|table| shared.backends.check_readable(table));
     // System tables have no replicas and bypass the queue.
     let Some(readable) = readable else { return Ok(()) };
+    if !session.is_direct {
+        shared.resume_compute_group();
+    }
     readable.map_err(detail)?;
     enqueue(shared, session, &format!("{db}.{table}"))
 }

@@ -91,8 +91,9 @@ pub(super) fn run(shared: &Shared, session: &Session, db: Option<&str>, which: &
         .dbs
         .get(&db)
         .ok_or_else(|| sql_error(release, Planner::Commands, 1049, format!("Unknown database '{db}'")))?;
-    let cloud = shared.is_cloud("");
+    let (cloud, lacks_statement) = (shared.is_cloud(""), shared.has_fault(&crate::Fault::NoJobStatus));
     let found = match &wanted {
+        _ if lacks_statement => return Err(detail("Not supported in cloud mode")),
         Wanted::Status(_) | Wanted::LabelLike(_) if cloud => return Err(detail("Not supported in cloud mode")),
         Wanted::Status(status) => newest_first(&entry.txns, |t| t.state == *status),
         Wanted::LabelLike(pattern) => newest_first(&entry.txns, |t| pattern.fits(&t.label)),

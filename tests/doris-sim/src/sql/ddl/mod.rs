@@ -9,9 +9,9 @@ mod properties;
 mod types;
 
 use super::errors::{Planner, database, sql_error};
-use super::privileges::{needs, needs_database};
+use super::privileges::{ADDRESS, needs, needs_database};
 use super::{Fail, Outcome, Session};
-use crate::accounts::{On, Privileges};
+use crate::accounts::{On, Privilege, Privileges, STORAGE_VAULT};
 use crate::table::Table;
 use crate::{Shared, lock};
 pub(super) use check::Rules;
@@ -74,6 +74,13 @@ pub(super) fn create_table(shared: &Shared, session: &Session, d: &Definition) -
         (_, Some(true)) => return refused(1050, format!("Table '{}' already exists", d.table.table)),
         (Ok(made), Some(false)) => made,
     };
+    let usage = Privileges::of(&[Privilege::Admin, Privilege::Usage]);
+    if shared.opts.cloud && !world.accounts.may(&session.who, usage, On::StorageVault(STORAGE_VAULT)) {
+        let user = &session.who.name;
+        return Err(
+            rules.refused(format!("USAGE denied to user '{user}'@'{ADDRESS}' for storage vault '{STORAGE_VAULT}'"))
+        );
+    }
     if d.properties.iter().any(|(key, _)| key == "replication_allocation") {
         shared.backends.check_allocation(&schema).map_err(|text| rules.refused(text))?;
     }
