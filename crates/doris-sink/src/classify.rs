@@ -28,6 +28,9 @@ pub enum RetryCause {
     RolledBack,
     /// A proxy or server reports that it is overloaded.
     Overload,
+    /// In compute-storage decoupled mode, the label has too many aborted transactions. Its last one is aborted too, and
+    /// no other can begin until they expire, so only another label helps.
+    LabelUsedUp,
 }
 
 /// The reason why retrying a load, commit or abort cannot succeed.
@@ -202,8 +205,8 @@ impl fmt::Display for FatalCause {
 }
 Self::TooManySegments => "the load has too many segments (-238); reduce sink.flush.bytes",
             Self::TooLarge => {
-                "the load exceeds the BE's size limit; reduce sink.flush.bytes or increase streaming_load_max_mb on \
-                 the BEs"
+                "the load exceeds a size limit; reduce sink.flush.bytes, or increase streaming_load_max_mb on the BEs or \
+                 the limit of a proxy (nginx: client_max_body_size)"
             }
             Self::Auth => "check sink.user and sink.password, and the privileges of that user",
             Self::UnknownTable => "the database or table does not exist; check whether it was dropped",
@@ -225,7 +228,7 @@ Self::TooManySegments => "the load has too many segments (-238); reduce sink.flu
             Self::BadRequest => "Doris rejected the request as invalid; check that its version is 2.1 or later",
             Self::LabelFinished => {
                 "the label is already committed; two millstream processes may be using copies of the same state \
-                 directory"
+                 directory, or a proxy has removed the header two_phase_commit"
             }
             Self::WrongState => "the transaction is in an unexpected state",
             Self::Unknown => "millstream has no specific advice for this Doris error",
@@ -259,6 +262,7 @@ const LOAD_TEXTS: &[(&str, Verdict)] = &[
     ("[e-7003]", Verdict::Fatal(FatalCause::DataQuality)),
     ("can't append new rows in partial update", Verdict::Fatal(FatalCause::DataQuality)),
     // Match phrases before single words: an identifier or a parser's expected token may equal a word below.
+    ("too many aborted txn", Verdict::Retry(RetryCause::LabelUsedUp)),
     ("syntaxparseexception", Verdict::Fatal(FatalCause::ColumnNames)),
     ("syntax error in line", Verdict::Fatal(FatalCause::ColumnNames)),
     ("unmatched string literal", Verdict::Fatal(FatalCause::ColumnNames)),
@@ -480,7 +484,7 @@ pub fn classify_load(reply: Result<LoadReply, NoReply>, rows: u64, two_phase: Tw
             let message = http_message(status, &text);
             return LoadOutcome::Fatal { cause: FatalCause::Auth, message, error_url: None };
         }
-        Err(NoReply::Http { status, text }) if matches!(status, 400 | 404 | 405 | 411 | 413 | 431) => {
+        Err(NoReply::Http { status, text }) if matches!(status, 400 | 405 | 411 | 413 | 414 | 431) => {
             let cause = match status {
                 413 => FatalCause::TooLarge,
                 431 => FatalCause::ColumnNames,
@@ -488,7 +492,7 @@ pub fn classify_load(reply: Result<LoadReply, NoReply>, rows: u64, two_phase: Tw
             };
             return LoadOutcome::Fatal { cause, message: http_message(status, &text), error_url: None };
         }
-        // A proxy's 5xx or 429 does not say whether the request went through.
+        // A proxy's 5xx or 429 does not say whether the request went through. An ingress answers 404 while it has no route.
         Err(NoReply::Http { status, text }) => {
             return LoadOutcome::Ambiguous { message: http_message(status, &text).to_string() };
         }
@@ -557,7 +561,7 @@ pub fn classify_no_redirect(reply: Result<LoadReply, NoReply>) -> LoadOutcome {
         Err(NoReply::Http { status: 429, text }) => {
             LoadOutcome::Retry { cause: RetryCause::Overload, message: http_message(429, &text) }
         }
-        Err(NoReply::Http { status, text }) if status < 500 && status != 408 => {
+        Err(NoReply::Http { status, text }) if status < 500 && !matches!(status, 404 | 408) => {
             let cause = if is_auth_status(status) { FatalCause::Auth } else { FatalCause::BadRequest };
             LoadOutcome::Fatal { cause, message: http_message(status, &text), error_url: None }
         }
@@ -606,7 +610,7 @@ fn txn_failure(reply: Result<TxnReply, NoReply>) -> TxnFailure {
         Err(NoReply::Http { status, text }) if is_auth_status(status) => {
             TxnFailure::Fatal(FatalCause::Auth, http_message(status, &text))
         }
-        Err(NoReply::Http { status, text }) if matches!(status, 400 | 404 | 405) => {
+        Err(NoReply::Http { status, text }) if matches!(status, 400 | 405) => {
             TxnFailure::Fatal(FatalCause::BadRequest, http_message(status, &text))
         }
         Err(NoReply::Http { status, text }) => TxnFailure::Retry(http_message(status, &text).to_string()),

@@ -28,19 +28,35 @@ pub(crate) enum Kind {
     Transport { what: String, source: Source },
     /// Doris rejected the request permanently.
     Refused { what: String, cause: FatalCause, text: String },
+    /// A privilege is missing. `grant` is the statement that adds it.
+    Denied { what: String, text: String, grant: String },
+    /// A request does not reach Doris as it was sent. `text` includes the fix.
+    Path { fault: PathFault, text: String },
     /// Doris loaded a different number of rows than were sent. A two-phase load was aborted; a one-phase load is
     /// visible.
     RowCount { what: String, text: String },
     /// The retry timeout expired.
     GaveUp { what: String, text: String },
-    /// The label has been aborted too often; a new one is needed.
-    LabelWornOut { what: String, text: String },
+    /// The label has been aborted too often; a new one is needed. `is_rejected` says that Doris itself refuses it.
+    LabelWornOut { what: String, text: String, is_rejected: bool },
     /// Another transaction has the label of a statement.
     LabelTaken { what: String, txn_id: Option<u64> },
     /// An error on the SQL port.
     Sql { what: String, failure: SqlFailure, source: Source },
     /// A reply over the SQL port that cannot be read.
     Unexpected { what: String, text: String },
+}
+
+/// What is wrong between the client and Doris.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum PathFault {
+    /// No connection to a BE.
+    Unreachable,
+    HeaderRemoved,
+    /// Something other than Doris answers, with this HTTP status.
+    Answered(u16),
+    /// The loads of one table get this HTTP status, although other requests pass.
+    RejectsTable(u16),
 }
 
 /// An error from the Doris sink. It never contains a password.
@@ -56,6 +72,60 @@ impl SinkError {
     #[cold]
     pub(crate) fn config(text: impl Into<String>) -> Self {
         Self::new(Kind::Config { text: text.into() })
+    }
+
+    #[cold]
+    pub(crate) fn path(fault: PathFault, text: String) -> Self {
+        Self::new(Kind::Path { fault, text })
+    }
+
+    pub(crate) fn path_fault(&self) -> Option<PathFault> {
+        if let Kind::Path { fault, .. } = *self.0 { Some(fault) } else { None }
+    }
+
+    /// Doris' message, without the request's name and the advice.
+    pub(crate) fn server_text(&self) -> String {
+        match &*self.0 {
+            Kind::Refused { text, .. }
+            | Kind::Denied { text, .. }
+            | Kind::GaveUp { text, .. }
+            | Kind::LabelWornOut { text, .. } => text.clone(),
+            Kind::Sql { source, .. } => source.to_string(),
+            _ => String::new(),
+        }
+    }
+
+    /// Whether Doris' own words contain the lower-case `phrase`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn doris_says(&self, phrase: &str) -> bool {
+        says(&self.server_text(), phrase)
+    }
+
+    /// The GRANT statement that fixes this error.
+    #[must_use]
+    pub fn grant(&self) -> Option<&str> {
+        if let Kind::Denied { grant, .. } = &*self.0 { Some(grant) } else { None }
+    }
+
+    /// Whether the message says how to fix the error.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_advice(&self) -> bool {
+        matches!(*self.0, Kind::Config { .. } | Kind::Refused { .. } | Kind::Denied { .. } | Kind::Path { .. })
+    }
+
+    /// Whether the error comes from a proxy or an address, and not from Doris itself.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_of_path(&self) -> bool {
+        self.path_fault().is_some()
+    }
+
+    /// Whether Doris rejects the load's label. No load with that label has committed, and none can.
+    #[must_use]
+    pub fn is_label_used_up(&self) -> bool {
+        matches!(*self.0, Kind::LabelWornOut { is_rejected: true, .. })
     }
 
     pub(crate) fn kind(&self) -> &Kind {
@@ -101,7 +171,8 @@ impl SinkError {
     #[must_use]
     pub fn domain(&self) -> Domain {
         match &*self.0 {
-            Kind::Config { .. } => Domain::User,
+            Kind::Path { fault: PathFault::Unreachable, .. } => Domain::External,
+            Kind::Config { .. } | Kind::Denied { .. } | Kind::Path { .. } => Domain::User,
             Kind::Refused { cause, .. } => match cause {
                 FatalCause::LabelFinished | FatalCause::WrongState => Domain::Internal,
                 _ => Domain::User,
@@ -119,6 +190,7 @@ impl SinkError {
     pub fn is_retryable(&self) -> bool {
         match &*self.0 {
             Kind::Transport { .. } | Kind::GaveUp { .. } | Kind::LabelTaken { .. } | Kind::LabelWornOut { .. } => true,
+            Kind::Path { fault, .. } => *fault == PathFault::Unreachable,
             Kind::Sql { failure, .. } => *failure != SqlFailure::Rejected,
             _ => false,
         }
@@ -134,7 +206,7 @@ impl SinkError {
     #[must_use]
     pub fn waits_for_schema_change(&self) -> bool {
         let phrases = ["is not normal", "is doing schema change", "undergoing a", "blocked on schema change"];
-        self.is_retryable() && phrases.iter().any(|phrase| says(&self.to_string(), phrase))
+        self.is_retryable() && phrases.iter().any(|phrase| self.doris_says(phrase))
     }
 
     /// Whether the load must be sent again with a new label, which means in a new epoch.
@@ -148,6 +220,12 @@ impl SinkError {
     pub fn fatal_cause(&self) -> Option<FatalCause> {
         match &*self.0 {
             Kind::Refused { cause, .. } => Some(*cause),
+            Kind::Denied { .. } | Kind::Path { fault: PathFault::Answered(403) | PathFault::RejectsTable(403), .. } => {
+                Some(FatalCause::Auth)
+            }
+            Kind::Path { fault: PathFault::RejectsTable(_) | PathFault::HeaderRemoved, .. } => {
+                Some(FatalCause::BadRequest)
+            }
             _ => None,
         }
     }
@@ -162,6 +240,7 @@ impl SinkError {
     #[must_use]
     pub fn is_of_table(&self) -> bool {
         self.is_row_count()
+            || matches!(self.path_fault(), Some(PathFault::RejectsTable(_)))
             || matches!(
                 self.fatal_cause(),
                 Some(
@@ -192,17 +271,26 @@ impl SinkError {
 impl fmt::Display for SinkError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &*self.0 {
-            Kind::Config { text } => f.write_str(text),
+            Kind::Config { text } | Kind::Path { text, .. } => f.write_str(text),
+            Kind::Denied { what, text, grant } => {
+                write!(f, "{what} failed: {text}; the Doris user (sink.user) lacks a privilege. Run: {grant}")
+            }
             Kind::Transport { what, .. } => write!(f, "{what} failed"),
             Kind::Refused { what, cause, text } => write!(f, "{what} failed: {text}; {cause}"),
             Kind::RowCount { what, text } => write!(f, "{what} did not load every row: {text}"),
             Kind::GaveUp { what, text } => write!(f, "{what} has not completed: {text}"),
-            Kind::LabelWornOut { what, text } => {
+            Kind::LabelWornOut { what, text, .. } => {
                 write!(f, "{what} was aborted too many times with the same label: {text}")
             }
             Kind::LabelTaken { what, .. } => write!(f, "{what} must wait for an earlier attempt with the same label"),
             Kind::Sql { what, source, .. } => {
                 write!(f, "{what} failed on the Doris SQL port: {source}")?;
+                if source.downcast_ref::<millstream_wire::Error>().is_some_and(|e| e.is_transport() && !e.is_connect())
+                {
+                    f.write_str(
+                        "; if only slow statements fail, raise the timeout of any proxy in front of that port",
+                    )?;
+                }
                 advice(&source.to_string()).map_or(Ok(()), |advice| write!(f, "; {advice}"))
             }
             Kind::Unexpected { what, text } => write!(f, "{what}: unexpected reply: {text}"),

@@ -1,8 +1,11 @@
-//! Determines which privilege is missing from a Doris error message.
+//! Determines which privilege is missing from a Doris error message, and builds every GRANT statement for Doris.
 //!
 //! Doris up to 3.0 uses MySQL's error codes (1044, 1142, 1227), but 4.0 and later use 1105 for everything. The message
 //! text is therefore matched instead of the code.
 
+use crate::classify::FatalCause;
+use crate::error::{Kind, SinkError};
+use crate::table::quote_name;
 use crate::words::OwnWords;
 
 /// A privilege that an account lacks.
@@ -70,19 +73,58 @@ pub(crate) fn missing(text: &str) -> Option<Missing<'_>> {
     Some(Missing { right: "CREATE_PRIV", database: Some(database) })
 }
 
-/// The GRANT statement for the privilege that `text` reports as missing. `database` is that of the request, if known.
-/// Without a database, the result is a description instead of a statement.
-pub(crate) fn grant(text: &str, user: &str, database: Option<&str>) -> Option<String> {
-    if let Some(group) = between(text, " for cloud cluster '", "'").filter(|_| text.contains("USAGE denied")) {
-        return Some(format!("GRANT USAGE_PRIV ON COMPUTE GROUP '{group}' TO '{user}'"));
-    }
-    let missing = missing(text)?;
-    let place = match (missing.right, missing.database.or(database)) {
-        ("ADMIN_PRIV", _) => "*.*.*".to_owned(),
-        (_, Some(database)) => format!("internal.{database}.*"),
-        (right, None) => return Some(format!("the user '{user}' needs {right} on each target database")),
+/// What a privilege is granted on.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Object<'a> {
+    Cluster,
+    Database(&'a str),
+    ComputeGroup(&'a str),
+    StorageVault(&'a str),
+}
+
+/// A GRANT statement. Without a `host`, it is for the account that may log in from anywhere.
+pub(crate) fn grant(privileges: &str, on: Object<'_>, user: &str, host: Option<&str>) -> String {
+    let text = |text: &str| format!("'{}'", text.replace('\\', r"\\").replace('\'', "''"));
+    let on = match on {
+        Object::Cluster => "*.*.*".to_owned(),
+        Object::Database(name) => format!("internal.{}.*", quote_name(name)),
+        Object::ComputeGroup(name) => format!("COMPUTE GROUP {}", text(name)),
+        Object::StorageVault(name) => format!("STORAGE VAULT {}", text(name)),
     };
-    Some(format!("GRANT {} ON {place} TO '{user}'", missing.right))
+    let host = host.filter(|host| *host != "%").map(|host| format!("@{}", text(host))).unwrap_or_default();
+    format!("GRANT {privileges} ON {on} TO {}{host}", text(user))
+}
+
+/// The privilege that `text` reports as missing, and its object if that is known.
+fn needed<'t>(text: &'t str, database: Option<&'t str>) -> Option<(&'static str, Option<Object<'t>>)> {
+    if let Some((_, rest)) = text.split_once("USAGE denied") {
+        let named = |kind: &str| between(rest, &format!(" for {kind} '"), "'");
+        let group = named("cloud cluster").or_else(|| named("compute group")).map(Object::ComputeGroup);
+        return Some(("USAGE_PRIV", Some(group.or_else(|| named("storage vault").map(Object::StorageVault))?)));
+    }
+    Some(match missing(text)? {
+        Missing { right: right @ "ADMIN_PRIV", .. } => (right, Some(Object::Cluster)),
+        found => (found.right, found.database.or(database).map(Object::Database)),
+    })
+}
+
+/// The error for a request that Doris has rejected with `text`, with the GRANT that it needs. `database` is that of the
+/// request, if known.
+pub(crate) fn refusal(what: String, cause: FatalCause, text: String, user: &str, database: Option<&str>) -> SinkError {
+    let text = match (cause, needed(&text, database)) {
+        (FatalCause::Auth, Some((right, Some(on)))) => {
+            return SinkError::new(Kind::Denied { grant: grant(right, on, user, None), what, text });
+        }
+        (FatalCause::Auth, Some((right, None))) => {
+            format!("{text}; the user '{user}' needs {right} on each target database")
+        }
+        (FatalCause::NoComputeGroup, _) => format!(
+            "{text}; if the user may use no compute group, run this with a name from SHOW COMPUTE GROUPS: {}",
+            grant("USAGE_PRIV", Object::ComputeGroup("default_compute_group"), user, None)
+        ),
+        _ => text,
+    };
+    SinkError::new(Kind::Refused { what, cause, text })
 }
 
 #[cfg(test)]
@@ -122,10 +164,15 @@ mod tests {
             assert!(missing(text).is_none() && !is_denied(text), "{text}");
         }
         let text = "Access denied; you need (at least one of) the (DROP) privilege(s) for this operation";
-        assert_eq!(grant(text, "ms", Some("ods")).unwrap(), "GRANT DROP_PRIV ON internal.ods.* TO 'ms'");
-        let group = "USAGE denied to user ms'@'127.0.0.1' for cloud cluster 'cdc'";
-        assert!(is_denied(group));
-        assert_eq!(grant(group, "ms", None).unwrap(), "GRANT USAGE_PRIV ON COMPUTE GROUP 'cdc' TO 'ms'");
-        assert_eq!(grant(text, "ms", None).unwrap(), "the user 'ms' needs DROP_PRIV on each target database");
+        let denied = |text: &str, database| refusal(String::new(), FatalCause::Auth, text.to_owned(), "ms", database);
+        assert_eq!(denied(text, Some("order")).grant(), Some("GRANT DROP_PRIV ON internal.`order`.* TO 'ms'"));
+        assert!(denied(text, None).to_string().contains("the user 'ms' needs DROP_PRIV on each target database"));
+        for (kind, object) in
+            [("cloud cluster", "COMPUTE GROUP"), ("compute group", "COMPUTE GROUP"), ("storage vault", "STORAGE VAULT")]
+        {
+            let text = format!("USAGE denied to user ms'@'127.0.0.1' for {kind} 'cdc'");
+            assert!(is_denied(&text));
+            assert_eq!(denied(&text, None).grant().unwrap(), format!("GRANT USAGE_PRIV ON {object} 'cdc' TO 'ms'"));
+        }
     }
 }

@@ -118,11 +118,15 @@ fn name_in_path(name: &str) -> impl fmt::Display {
     utf8_percent_encode(name, PATH)
 }
 
+pub(crate) fn load_path(database: &str, table: &str) -> String {
+    format!("/api/{}/{}/_stream_load", name_in_path(database), name_in_path(table))
+}
+
 impl LoadRequest<'_> {
     /// The request path, which is the same for the FE and the BE.
     #[must_use]
     pub fn path(&self) -> String {
-        format!("/api/{}/{}/_stream_load", name_in_path(self.database), name_in_path(self.table))
+        load_path(self.database, self.table)
     }
 
     fn headers(&self, credentials: &Credentials) -> Result<HeaderMap, BadHeader> {

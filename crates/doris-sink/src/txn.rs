@@ -137,6 +137,8 @@ pub enum Failure {
     },
     /// Too many aborts of one label.
     LabelWornOut,
+    /// Doris rejects the label itself: see [`RetryCause::LabelUsedUp`].
+    LabelUsedUp,
 }
 
 /// The retry delays and timeouts of the state machine.
@@ -144,7 +146,7 @@ pub enum Failure {
 pub struct Limits {
     /// The delay before the first retry. It doubles with each further retry.
     pub retry_base: Duration,
-    /// The maximum delay between retries. After a `-235` error, the maximum is 30 times this value.
+    /// The maximum delay between retries. It is tripled after many aborts, and 30 times as long after a `-235` error.
     pub retry_cap: Duration,
     /// How long to wait for an earlier attempt with the same label that is still running, before aborting it.
     pub running_wait: Duration,
@@ -153,6 +155,8 @@ pub struct Limits {
 /// The maximum number of aborts for one label. In compute-storage decoupled mode, Doris rejects a label that has 100
 /// aborted transactions.
 const MAX_ABORTS: u32 = 90;
+/// After this many aborts, the delays are tripled, so that a label lasts longer.
+const MANY_ABORTS: u32 = 30;
 
 /// The state machine for loading one batch into Doris.
 #[derive(Debug)]
@@ -211,7 +215,7 @@ impl LoadMachine {
         if self.aborts >= MAX_ABORTS {
             return (NOW, Step::Fail(Failure::LabelWornOut));
         }
-        (self.wait(), Step::Send)
+        (self.wait().saturating_mul(if self.aborts > MANY_ABORTS { 3 } else { 1 }), Step::Send)
     }
 
     fn finished(&self, txn_id: Option<u64>) -> Next {
@@ -260,6 +264,7 @@ impl LoadMachine {
                 (self.wait(), Step::Inspect)
             }
             LoadOutcome::Exists { .. } => (self.wait(), Step::Inspect),
+            LoadOutcome::Retry { cause: RetryCause::LabelUsedUp, .. } => (NOW, Step::Fail(Failure::LabelUsedUp)),
             LoadOutcome::Retry { cause, .. } => {
                 self.aborts = self.aborts.saturating_add(1);
                 if cause == RetryCause::TooManyVersions && self.aborts < MAX_ABORTS {
@@ -452,7 +457,8 @@ mod tests {
                 assert_eq!(step, Step::Fail(Failure::LabelWornOut));
                 break;
             }
-            assert!(wait >= Duration::from_millis(50) && wait <= Duration::from_secs(10));
+            let expected = if steps < MANY_ABORTS { 50..=10_000 } else { 15_000..=30_000 };
+            assert!(expected.contains(&wait.as_millis()), "{steps}: {wait:?}");
             steps += 1;
         }
         assert!((80..100).contains(&steps), "{steps}");

@@ -195,7 +195,8 @@ fn an_invalid_reply_is_never_a_success() {
     assert!(matches!(be(502, ""), LoadOutcome::Ambiguous { .. }));
     assert!(matches!(be(429, ""), LoadOutcome::Ambiguous { .. }));
     assert!(matches!(be(401, ""), LoadOutcome::Fatal { cause: FatalCause::Auth, .. }));
-    assert!(matches!(be(404, "Not Found"), LoadOutcome::Fatal { cause: FatalCause::BadRequest, .. }));
+    assert!(matches!(be(400, "Bad Request"), LoadOutcome::Fatal { cause: FatalCause::BadRequest, .. }));
+    assert!(matches!(be(404, "Not Found"), LoadOutcome::Ambiguous { .. }));
     assert!(matches!(be(413, ""), LoadOutcome::Fatal { cause: FatalCause::TooLarge, .. }));
     let unauthorized = r#"{"msg":"Unauthorized","code":401,"data":"x","count":0}"#;
     assert!(matches!(be(200, unauthorized), LoadOutcome::Fatal { cause: FatalCause::Auth, .. }));
@@ -207,7 +208,8 @@ fn an_invalid_reply_is_never_a_success() {
     assert!(matches!(fe(200, ""), LoadOutcome::Retry { .. }));
     assert!(matches!(fe(503, ""), LoadOutcome::Retry { .. }));
     assert!(matches!(fe(429, ""), LoadOutcome::Retry { cause: RetryCause::Overload, .. }));
-    assert!(matches!(fe(404, ""), LoadOutcome::Fatal { .. }));
+    assert!(matches!(fe(405, ""), LoadOutcome::Fatal { .. }));
+    assert!(matches!(fe(404, ""), LoadOutcome::Retry { .. }));
     assert!(matches!(fe(200, &load("Success", "", "OK")), LoadOutcome::Fatal { .. }), "a BE in sink.fe");
 }
 

@@ -151,7 +151,7 @@ fn find<'t>(table: &'t ExistingTable, name: &str) -> Option<&'t ExistingColumn> 
 /// Whether the FE threw an exception in the middle of RENAME COLUMN, as Doris 2.1 and 3.0 do before 2025. The table then
 /// shows the new name, but the FE has not logged it.
 fn is_half_renamed(step: &SchemaStep, error: &SinkError) -> bool {
-    matches!(step, SchemaStep::Rename { .. }) && error.to_string().contains("Unexpected exception")
+    matches!(step, SchemaStep::Rename { .. }) && error.server_text().contains("Unexpected exception")
 }
 
 /// How a schema change was applied.

@@ -52,6 +52,10 @@ impl DorisClient {
         timeout(PROBE_TIMEOUT, self.health(server)).await.ok()?.ok()
     }
 
+    pub(super) async fn is_frontend(&self, server: &Endpoint) -> bool {
+        self.answer(server).await.as_ref().and_then(role) == Some(Role::Frontend)
+    }
+
     async fn speaks_tls(&self, server: &Endpoint) -> bool {
         let server = Endpoint { tls: true, ..server.clone() };
         match timeout(PROBE_TIMEOUT, self.transport.connect(&server)).await {

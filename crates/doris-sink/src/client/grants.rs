@@ -3,7 +3,7 @@
 use super::DorisClient;
 use super::catalog::name;
 use crate::error::SinkError;
-use crate::privileges;
+use crate::privileges::{self, Object};
 
 /// A privilege on a database.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -66,7 +66,7 @@ impl DorisClient {
             let Err(error) = self.sql.query("checking privileges", &right.statement(database, &table)).await else {
                 continue;
             };
-            match privileges::missing(&error.to_string()) {
+            match privileges::missing(&error.server_text()) {
                 // Count only the tested privilege: CREATE TABLE LIKE also needs CREATE.
                 Some(found) if found.right == right.name() => missing.push(right.name()),
                 Some(_) => {}
@@ -80,7 +80,12 @@ impl DorisClient {
         if !missing.is_empty() && rights.contains(&Right::Create) && !missing.contains(&Right::Create.name()) {
             missing.push(Right::Create.name());
         }
-        let user = self.credentials.user();
-        Ok((!missing.is_empty()).then(|| format!("GRANT {} ON internal.{database}.* TO '{user}'", missing.join(", "))))
+        if missing.is_empty() {
+            return Ok(None);
+        }
+        let account = self.sql.query("reading the account's host", "SHOW GRANTS").await.ok();
+        let host =
+            account.as_ref().and_then(|rows| rows.text(0, "UserIdentity")?.rsplit_once("'@'")?.1.strip_suffix('\''));
+        Ok(Some(privileges::grant(&missing.join(", "), Object::Database(database), self.credentials.user(), host)))
     }
 }

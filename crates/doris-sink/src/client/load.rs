@@ -4,7 +4,8 @@ use core::time::Duration;
 use std::borrow::Cow;
 use std::sync::atomic::Ordering;
 
-use http::{HeaderMap, Method};
+use http::header::EXPECT;
+use http::{HeaderMap, HeaderValue, Method};
 use tokio::time::{Instant, sleep};
 
 use super::body::LoadBody;
@@ -12,26 +13,29 @@ use super::compression::{Compression, RequestBody};
 use super::endpoint::{Endpoint, follow};
 use super::http::{Connected, Reply, SendError};
 use super::pacing::{Callbacks, Pacing};
+use super::path::{PASS_HEADERS, disarmed, unreachable_redirect};
 use super::{DorisClient, pick};
 use crate::classify::{
     AbortOutcome, CommitOutcome, FatalCause, LoadOutcome, classify_abort, classify_commit, classify_load,
-    classify_no_redirect, rejects_dotted_name,
+    classify_no_redirect, rejects_dotted_name, says,
 };
 use crate::cluster::Cluster;
 use crate::columns::renamed;
 use crate::encode::Format;
-use crate::error::{Kind, SinkError};
+use crate::error::{Kind, PathFault, SinkError};
 use crate::label::Label;
 use crate::privileges;
 use crate::request::{
     GroupCommit, LoadRequest, TwoPhase, TxnOperation, TxnRef, backend_txn_path, txn_headers, txn_path,
 };
-use crate::response::{Message, excerpt, parse_load, parse_txn};
+use crate::response::{Existing, Message, excerpt, parse_load, parse_txn};
 use crate::retry::Backoff;
-use crate::txn::{Failure, Limits, LoadMachine, Step, TxnFact};
+use crate::txn::{Failure, Limits, LoadMachine, Step, TxnFact, TxnStatus};
 
 /// The maximum number of consecutive redirects.
 pub(super) const MAX_HOPS: usize = 5;
+/// How often a label is aborted in one call if Doris reports success, but leaves its transaction open.
+const ABORT_TRIES: usize = 3;
 
 /// One load: its destination, label and body. The body must be the same on every attempt.
 #[derive(Clone, Debug)]
@@ -84,12 +88,15 @@ struct Replies {
     problem: String,
     /// The label that Doris chose for a group commit.
     group: Option<String>,
+    /// The server that has answered the last one with a client error, and the HTTP status.
+    rejected: Option<(Endpoint, u16)>,
 }
 
 /// Where a request goes next.
 enum Route {
     To(Endpoint, String),
-    Outcome(LoadOutcome),
+    /// The second value is [`Replies::rejected`].
+    Outcome(LoadOutcome, Option<(Endpoint, u16)>),
     Transport(SendError),
 }
 
@@ -99,8 +106,12 @@ fn refused(text: String) -> LoadOutcome {
 
 impl Route {
     fn refused(text: String) -> Self {
-        Self::Outcome(refused(text))
+        Self::Outcome(refused(text), None)
     }
+}
+
+fn client_error(server: Endpoint, reply: &Reply) -> Option<(Endpoint, u16)> {
+    reply.status.is_client_error().then(|| (server, reply.status.as_u16()))
 }
 
 fn note(outcome: &LoadOutcome) -> String {
@@ -250,9 +261,65 @@ impl DorisClient {
                     let too_many_versions = machine.too_many_versions();
                     return Ok((Loaded { txn_id, label: load.label, too_many_versions }, replies.group));
                 }
-                Step::Fail(failure) => return Err(self.failure(what(), load.database, failure, replies.problem).await),
+                Step::Fail(failure) => {
+                    if let Failure::Fatal { cause, text, .. } = &failure
+                        && let Some(error) =
+                            Box::pin(self.blame_path(load, *cause, text, replies.rejected.take())).await
+                    {
+                        if error.path_fault() != Some(PathFault::HeaderRemoved) {
+                            return Err(error);
+                        }
+                        replies.problem = error.to_string();
+                        machine.on_transport(false)
+                    } else {
+                        return Err(self.failure(what(), load.database, failure, replies.problem).await);
+                    }
+                }
             };
         }
+    }
+
+    /// Finds out with a probe whether a proxy has made a load fail, and whether only this table is affected.
+    async fn blame_path(
+        &self,
+        load: &Load<'_>,
+        cause: FatalCause,
+        text: &str,
+        rejected: Option<(Endpoint, u16)>,
+    ) -> Option<SinkError> {
+        let Load { database, table, .. } = load;
+        match (cause, rejected) {
+            (FatalCause::Disobeyed | FatalCause::LabelFinished, _) => {
+                self.distrusts_path.store(true, Ordering::Relaxed);
+                None
+            }
+            (FatalCause::BadRequest, Some((server, status))) | (FatalCause::Auth, Some((server, status @ 403))) => {
+                Some(self.probe_path(&server, database).await.err().unwrap_or_else(|| {
+                    let text = format!(
+                        "{server} rejects the loads of {database}.{table}, but not other requests: {text}; check the rules \
+                         of the proxy there, and that it allows a header of {} bytes (nginx: large_client_header_buffers)",
+                        load.columns.len()
+                    );
+                    SinkError::path(PathFault::RejectsTable(status), text)
+                }))
+            }
+            (FatalCause::BadRequest | FatalCause::UnknownColumn | FatalCause::DataQuality, _) => {
+                self.removed_header(database).await.inspect(|_| self.distrusts_path.store(true, Ordering::Relaxed))
+            }
+            _ => None,
+        }
+    }
+
+    /// Adds the state of a used label if the reply lacks it, as in the decoupled mode of Doris 3.0.2.
+    async fn with_label_state(&self, load: &Load<'_>, outcome: LoadOutcome) -> LoadOutcome {
+        let LoadOutcome::Exists { existing: Existing::Unknown, txn_id } = outcome else { return outcome };
+        let existing = match self.label_status(load.database, load.label).await {
+            Ok(TxnStatus::Visible | TxnStatus::Committed) => Existing::Finished,
+            Ok(TxnStatus::PreCommitted) => Existing::PreCommitted,
+            Ok(TxnStatus::Prepare) => Existing::Running,
+            _ => Existing::Unknown,
+        };
+        LoadOutcome::Exists { existing, txn_id }
     }
 
     /// The timeout for a load. It grows with the size of the body.
@@ -268,8 +335,16 @@ impl DorisClient {
         compression: Compression,
         pacing: &dyn Pacing,
         machine: &mut LoadMachine,
-        Replies { problem: last, group }: &mut Replies,
+        Replies { problem: last, group, rejected }: &mut Replies,
     ) -> Result<(Duration, Step), SinkError> {
+        *rejected = None;
+        if self.distrusts_path.load(Ordering::Relaxed) {
+            if let Some(error) = self.removed_header(load.database).await {
+                *last = error.to_string();
+                return Ok(machine.on_transport(false));
+            }
+            self.distrusts_path.store(false, Ordering::Relaxed);
+        }
         let whole = self.whole_names.load(Ordering::Relaxed);
         // If the version is unknown, quote each part of a dotted name. An older FE rejects that, so no data is lost.
         let cluster = if whole || !load.columns.contains('.') {
@@ -309,7 +384,8 @@ impl DorisClient {
         for _ in 0..MAX_HOPS {
             let (endpoint, target) = match route {
                 Route::To(endpoint, target) => (endpoint, target),
-                Route::Outcome(outcome) => {
+                Route::Outcome(outcome, by) => {
+                    *rejected = by;
                     *last = note(&outcome);
                     self.skip_frontend(frontend);
                     return Ok(machine.on_outcome(outcome));
@@ -323,10 +399,15 @@ impl DorisClient {
             let mut headers =
                 self.in_group(request.backend_headers(&self.credentials, load.body.size()).map_err(bad_header)?);
             compression.announce(&mut headers);
+            // A configured address may be a proxy that asks an FE first, and the FE requires this header.
+            let is_configured = self.backends.contains(&endpoint) || self.frontends.contains(&endpoint);
+            if is_configured {
+                headers.insert(EXPECT, HeaderValue::from_static("100-continue"));
+            }
             let connected: Connected = match self.transport.connect(&endpoint).await {
                 Ok(connected) => connected,
                 Err(error) => {
-                    *last = error.to_string();
+                    *last = if is_configured { error.to_string() } else { unreachable_redirect(&endpoint, &error) };
                     return Ok(machine.on_transport(false));
                 }
             };
@@ -351,7 +432,9 @@ impl DorisClient {
                     self.whole_names.store(true, Ordering::Relaxed);
                     return Ok((Duration::ZERO, Step::Send));
                 }
-                let outcome = classify_load(parsed, load.rows, load.two_phase);
+                let outcome =
+                    Box::pin(self.with_label_state(load, classify_load(parsed, load.rows, load.two_phase))).await;
+                *rejected = client_error(endpoint, &reply);
                 *last = self.shown(note(&outcome), "");
                 return Ok(machine.on_outcome(outcome));
             }
@@ -392,17 +475,19 @@ impl DorisClient {
         match self.route(self.frontend()?, &request.path(), &self.in_group(headers)).await {
             Route::To(..) => Ok(()),
             Route::Transport(error) => Err(error.into_sink_error()),
-            Route::Outcome(LoadOutcome::Fatal { cause, message, .. }) => {
-                let text = self.with_grant(cause, message.to_string(), database);
-                Err(SinkError::new(Kind::Refused { what: what(), cause, text }))
+            Route::Outcome(LoadOutcome::Fatal { cause, message, .. }, _) => {
+                Err(self.refusal(what(), cause, message.to_string(), database))
             }
-            Route::Outcome(outcome) => Err(SinkError::new(Kind::GaveUp { what: what(), text: note(&outcome) })),
+            Route::Outcome(outcome, _) => Err(SinkError::new(Kind::GaveUp { what: what(), text: note(&outcome) })),
         }
     }
 
     /// Asks an FE, without a body, where a request should go. An FE may first name another FE.
+    ///
+    /// A proxy may follow the redirect itself. The load then goes to that proxy, and this request must not use up its label.
     async fn route(&self, frontend: &Endpoint, path: &str, headers: &HeaderMap) -> Route {
         let (mut endpoint, mut target) = (frontend.clone(), path.to_owned());
+        let headers = disarmed(headers.clone());
         for _ in 0..MAX_HOPS {
             let asked =
                 self.transport.request(&endpoint, Method::PUT, &target, headers.clone(), self.options.reply_timeout);
@@ -411,7 +496,10 @@ impl DorisClient {
                 Err(error) => return Route::Transport(error),
             };
             if !reply.is_redirect() {
-                return Route::Outcome(classify_no_redirect(parse_load(reply.status.as_u16(), &reply.body)));
+                return match parse_load(reply.status.as_u16(), &reply.body) {
+                    Ok(of_backend) if of_backend.txn_id.is_none() => Route::To(endpoint, target),
+                    other => Route::Outcome(classify_no_redirect(other), client_error(endpoint, &reply)),
+                };
             }
             match self.redirected(&endpoint, &target, &reply) {
                 Ok((next, next_target)) if self.frontends.contains(&next) => {
@@ -433,11 +521,9 @@ impl DorisClient {
         Ok((to, target))
     }
 
-    /// Adds the required GRANT statement to an error about a missing privilege.
-    fn with_grant(&self, cause: FatalCause, text: String, database: &str) -> String {
-        let grant =
-            privileges::grant(&text, self.credentials.user(), Some(database)).filter(|_| cause == FatalCause::Auth);
-        grant.map_or_else(|| text.clone(), |grant| format!("{text}; {grant}"))
+    /// The error for a rejected request, with any GRANT that it needs.
+    pub(super) fn refusal(&self, what: String, cause: FatalCause, text: String, database: &str) -> SinkError {
+        privileges::refusal(what, cause, text, self.credentials.user(), Some(database))
     }
 
     /// Formats a load's error message. Row data is redacted unless the client may quote rows.
@@ -455,10 +541,18 @@ impl DorisClient {
         };
         SinkError::new(match failure {
             Failure::Fatal { cause, text, error_url } => {
-                Kind::Refused { what, cause, text: self.with_grant(cause, explained(text, error_url).await, database) }
+                // No reply to a probe shows whether this header arrives.
+                let lacks_header = says(&text, "need to specify the sequence column");
+                let mut text = explained(text, error_url).await;
+                if lacks_header {
+                    text =
+                        format!("{text}; if a proxy removes the header function_column.sequence_col, {PASS_HEADERS}");
+                }
+                return self.refusal(what, cause, text, database);
             }
             Failure::RowCount { text, error_url } => Kind::RowCount { what, text: explained(text, error_url).await },
-            Failure::LabelWornOut => Kind::LabelWornOut { what, text: last },
+            Failure::LabelWornOut => Kind::LabelWornOut { what, text: last, is_rejected: false },
+            Failure::LabelUsedUp => Kind::LabelWornOut { what, text: last, is_rejected: true },
         })
     }
 
@@ -568,8 +662,7 @@ impl DorisClient {
         match outcome {
             CommitOutcome::Fatal { cause, message } => {
                 let what = format!("commit of transaction {txn_id} in {database}");
-                let text = self.with_grant(cause, message.to_string(), database);
-                Err(SinkError::new(Kind::Refused { what, cause, text }))
+                Err(self.refusal(what, cause, message.to_string(), database))
             }
             CommitOutcome::Aborted { message } => Ok(CommitOutcome::Aborted { message: self.shown(message, "") }),
             other => Ok(other),
@@ -596,8 +689,26 @@ impl DorisClient {
                 TxnFact::Visible(_) | TxnFact::Committed(_) => Ok(AbortOutcome::AlreadyCommitted),
                 TxnFact::Aborted(_) | TxnFact::Unknown => Ok(AbortOutcome::NotFound),
             },
+            AbortOutcome::Done if self.cluster().await.is_ok_and(|cluster| cluster.is_cloud()) => {
+                Box::pin(self.confirm_abort(database, label)).await
+            }
             other => Ok(other),
         }
+    }
+
+    /// In compute-storage decoupled mode, an abort by label always reports success. Only the label's state shows its result.
+    async fn confirm_abort(&self, database: &str, label: Label) -> Result<AbortOutcome, SinkError> {
+        for _ in 0..ABORT_TRIES {
+            match self.label_status(database, label).await? {
+                TxnStatus::Aborted => return Ok(AbortOutcome::Done),
+                TxnStatus::Unknown => return Ok(AbortOutcome::NotFound),
+                TxnStatus::Committed | TxnStatus::Visible => return Ok(AbortOutcome::AlreadyCommitted),
+                TxnStatus::Prepare | TxnStatus::PreCommitted => sleep(self.options.retry_base).await,
+            }
+            self.abort_as(database, TxnRef::Label(label)).await?;
+        }
+        let what = request_name(TxnOperation::Abort, TxnRef::Label(label), database);
+        Err(SinkError::new(Kind::GaveUp { what, text: "its transaction is still open".to_owned() }))
     }
 
     async fn abort_as(&self, database: &str, txn: TxnRef) -> Result<AbortOutcome, SinkError> {
@@ -612,8 +723,7 @@ impl DorisClient {
         match outcome {
             AbortOutcome::Fatal { cause, message } => {
                 let what = request_name(TxnOperation::Abort, txn, database);
-                let text = self.with_grant(cause, message.to_string(), database);
-                Err(SinkError::new(Kind::Refused { what, cause, text }))
+                Err(self.refusal(what, cause, message.to_string(), database))
             }
             other => Ok(other),
         }

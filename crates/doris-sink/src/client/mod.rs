@@ -8,6 +8,7 @@ mod catalog;
 mod claims;
 mod comments;
 mod compression;
+mod compute_group;
 mod copy;
 mod diagnose;
 mod endpoint;
@@ -26,6 +27,7 @@ mod options;
 mod overlap;
 mod pacing;
 mod partitions;
+mod path;
 mod pool;
 mod probe;
 mod replace;
@@ -99,6 +101,9 @@ pub struct DorisClient {
     load_backend: AtomicUsize,
     /// The compute group to use in compute-storage decoupled mode.
     compute_group: Option<HeaderValue>,
+    redirect_policy: Option<HeaderValue>,
+    /// Set when a load suggests that a proxy removes headers. No rows are sent while a probe confirms that.
+    distrusts_path: AtomicBool,
     compression: Compression,
     replication: Option<Replication>,
     /// Whether to quote a dotted column name as one identifier. Set once the FE has rejected separately quoted parts.
@@ -176,6 +181,8 @@ impl DorisClient {
             load_backend: AtomicUsize::new(0),
             options,
             compute_group: None,
+            redirect_policy: None,
+            distrusts_path: AtomicBool::new(false),
             compression: Compression::None,
             replication: None,
             positions: POSITIONS.to_owned(),
@@ -201,6 +208,16 @@ impl DorisClient {
             Some(header.ok_or_else(|| SinkError::config("sink.compute_group: must be the name of a compute group"))?);
         self.sql.compute_group = Some(name.to_owned());
         Ok(self)
+    }
+
+    /// Sends the header `redirect-policy`, which tells the FE which address of a BE to redirect to.
+    ///
+    /// # Errors
+    /// Fails if `policy` is not a valid HTTP header value.
+    pub fn with_redirect_policy(self, policy: &str) -> Result<Self, SinkError> {
+        let header =
+            HeaderValue::from_str(policy).map_err(|e| SinkError::config(format!("sink.redirect_policy: {e}")))?;
+        Ok(Self { redirect_policy: Some(header), ..self })
     }
 
     /// Sets whether errors quote the rows that Doris rejects, which is the default. If false, they give only the column
@@ -260,8 +277,9 @@ impl DorisClient {
         self
     }
 
-    /// Adds the compute group to `headers`, under both the current and the former header name.
+    /// Adds the redirect policy to `headers`, and the compute group under its current and its former header name.
     fn in_group(&self, mut headers: HeaderMap) -> HeaderMap {
+        headers.extend(self.redirect_policy.clone().map(|policy| (HeaderName::from_static("redirect-policy"), policy)));
         if let Some(group) = &self.compute_group {
             for name in ["compute_group", "cloud_cluster"] {
                 headers.insert(HeaderName::from_static(name), group.clone());

@@ -1,13 +1,16 @@
 //! Preflight checks that the cluster's servers are usable with the current configuration.
 
+use std::collections::BTreeSet;
+
 use http::Method;
 
 use super::DorisClient;
 use super::diagnose::{self, Role};
 use super::endpoint::Endpoint;
+use super::path::PROBE;
 use super::state::all;
 use crate::classify::FatalCause;
-use crate::error::{Kind, SinkError};
+use crate::error::{Kind, PathFault, SinkError};
 use crate::request::BACKENDS_PATH;
 use crate::response::{Backend, NoReply, backends, parse_frontend};
 
@@ -23,6 +26,18 @@ pub struct Probe {
     pub version: Option<String>,
     /// Warnings about possible later problems, one sentence each.
     pub warnings: Vec<String>,
+}
+
+/// Adds the fix to a failed connection to a BE.
+fn explained(error: SinkError) -> SinkError {
+    let error = diagnose::explain_tls_error(error);
+    let Some(cause) = core::error::Error::source(&error) else { return error };
+    SinkError::path(
+        PathFault::Unreachable,
+        format!(
+            "BE: {error}: {cause}; check that the BE is reachable from this host, or set other addresses in sink.be"
+        ),
+    )
 }
 
 impl DorisClient {
@@ -61,7 +76,13 @@ impl DorisClient {
             Err(NoReply::Frontend { code: Some(401 | 403), message }) => {
                 Err(SinkError::new(Kind::Refused { what: what(), cause: FatalCause::Auth, text: message.to_string() }))
             }
-            Err(NoReply::Http { status: status @ (401 | 403), .. }) => {
+            Err(NoReply::Http { status: 403, .. }) => Err(SinkError::path(
+                PathFault::Answered(403),
+                format!(
+                    "{frontend} returned HTTP 403; check sink.user and sink.password, and the rules of any proxy there"
+                ),
+            )),
+            Err(NoReply::Http { status: status @ 401, .. }) => {
                 let text = format!("HTTP {status}");
                 Err(SinkError::new(Kind::Refused { what: what(), cause: FatalCause::Auth, text }))
             }
@@ -71,24 +92,48 @@ impl DorisClient {
             Err(NoReply::Frontend { message, .. }) => {
                 Err(SinkError::new(Kind::GaveUp { what: what(), text: message.to_string() }))
             }
-            Err(_) => Err(SinkError::config(format!(
-                "{frontend} returned HTTP {} and does not appear to be an FE; set sink.fe to the FE's http_port \
-                 (8030 by default)",
-                reply.status.as_u16()
-            ))),
+            Err(_) => Err(SinkError::path(
+                PathFault::Answered(reply.status.as_u16()),
+                format!(
+                    "{frontend} returned HTTP {} and does not appear to be an FE; set sink.fe to the FE's http_port \
+                 (8030 by default), or check the route of a proxy there",
+                    reply.status.as_u16()
+                ),
+            )),
         }
     }
 
-    /// Checks every FE, the BEs that loads will use, the SQL port, and the label retention limits that recovery depends
+    /// Checks every FE, the path of loads to the BEs, the SQL port, and the label retention limits that recovery depends
     /// on.
     ///
     /// # Errors
     /// Fails if no FE is usable, no BE is usable, or the SQL port is unusable. The error is `is_retryable` if the
     /// problem may be temporary.
     pub async fn probe(&self) -> Result<Probe, SinkError> {
-        let mut warnings = Vec::new();
-        let listed = self.probe_frontends(&mut warnings).await?;
-        self.probe_backends(&listed, &mut warnings).await?;
+        self.probe_for(None).await
+    }
+
+    /// Like `probe`, with the requests that loads into `database` would use.
+    #[doc(hidden)]
+    pub async fn probe_for(&self, database: Option<&str>) -> Result<Probe, SinkError> {
+        let (database, mut warnings) = (database.unwrap_or(PROBE), Vec::new());
+        let (frontend, mut listed) = self.probe_frontends(&mut warnings).await?;
+        let mut loads = Box::pin(self.probe_loads(frontend, listed.len(), database)).await;
+        let refusal = loads.as_ref().err().filter(|error| error.is_retryable()).map(SinkError::server_text);
+        if (listed.is_empty() || refusal.is_some()) && self.cluster().await.is_ok_and(|cluster| cluster.is_cloud()) {
+            match Box::pin(self.resume_compute_group(database, &refusal.unwrap_or_default())).await {
+                Ok(()) => {
+                    listed = self.backends_of(frontend, BACKENDS_PATH).await?;
+                    loads = Box::pin(self.probe_loads(frontend, listed.len(), database)).await;
+                }
+                Err(error) => tracing::debug!(%error, "could not resume the compute group"),
+            }
+        }
+        if self.backends.is_empty() && !listed.iter().any(|backend| backend.alive) {
+            let text = "the FE reports that no BE is alive".to_owned();
+            return Err(SinkError::new(Kind::GaveUp { what: "connecting to a BE".to_owned(), text }));
+        }
+        warnings.extend(loads?);
         warnings.extend(self.plain_backend());
         warnings.extend(self.unlisted_backend(&listed));
         let version = diagnose::with_diagnosis(self.version(), self.diagnose_sql()).await?;
@@ -106,8 +151,8 @@ impl DorisClient {
         Ok(Probe { backends: listed, version, warnings })
     }
 
-    /// The BEs listed by the first FE that responds.
-    async fn probe_frontends(&self, warnings: &mut Vec<String>) -> Result<Vec<Backend>, SinkError> {
+    /// The first FE that responds, and the BEs that it lists.
+    async fn probe_frontends(&self, warnings: &mut Vec<String>) -> Result<(&Endpoint, Vec<Backend>), SinkError> {
         let (mut listed, mut errors) = (None, Vec::new());
         for frontend in &self.frontends {
             match diagnose::with_diagnosis(
@@ -116,7 +161,7 @@ impl DorisClient {
             )
             .await
             {
-                Ok(found) => listed = listed.or(Some(found)),
+                Ok(found) => listed = listed.or(Some((frontend, found))),
                 Err(error) if error.is_retryable() => errors.push(diagnose::explain_tls_error(error)),
                 Err(error) => return Err(error),
             }
@@ -127,47 +172,40 @@ impl DorisClient {
         listed.ok_or_else(|| error.unwrap_or_else(|| SinkError::config("sink.fe: at least one FE is required")))
     }
 
-    async fn probe_backends(&self, listed: &[Backend], warnings: &mut Vec<String>) -> Result<(), SinkError> {
-        let alive = listed.iter().filter(|backend| backend.alive);
-        let named = alive.map(|backend| Endpoint { tls: false, host: backend.host.clone(), port: backend.http_port });
-        let targets: Vec<Endpoint> = if self.backends.is_empty() { named.collect() } else { self.backends.clone() };
-        let mut errors = Vec::new();
-        for some in targets.chunks(PROBES_AT_ONCE) {
+    /// Probes each configured BE, or as many redirects as there are `listed` BEs. Returns a warning for each BE that is
+    /// down, unless all are.
+    async fn probe_loads(&self, frontend: &Endpoint, listed: usize, database: &str) -> Result<Vec<String>, SinkError> {
+        let mut results = Vec::new();
+        if self.backends.is_empty() {
+            let probes =
+                Vec::from_iter((0..listed.clamp(1, PROBES_AT_ONCE)).map(|_| self.probe_path(frontend, database)));
+            results = all(probes.into_iter()).await;
+        }
+        for some in self.backends.chunks(PROBES_AT_ONCE) {
             let mut probes = Vec::new();
             for backend in some {
-                probes.push(diagnose::with_diagnosis(
-                    self.probe_backend(backend),
-                    self.diagnose_http(backend, Role::Backend),
-                ));
+                probes.push(self.probe_configured(backend, database));
             }
-            for result in all(probes.into_iter()).await {
-                match result {
-                    Ok(()) => {}
-                    Err(error) if error.is_retryable() => errors.push(diagnose::explain_tls_error(error)),
-                    Err(error) => return Err(error),
-                }
+            results.extend(all(probes.into_iter()).await);
+        }
+        let (mut has_passed, mut errors) = (false, Vec::new());
+        for result in results {
+            match result {
+                Ok(()) => has_passed = true,
+                // `may_load` reports a redirect that the settings forbid.
+                Err(error) if error.fatal_cause() == Some(FatalCause::Redirect) => has_passed = true,
+                Err(error) if error.is_retryable() => errors.push(explained(error)),
+                Err(error) => return Err(error),
             }
         }
-        let told = errors.iter().map(|error| match core::error::Error::source(error) {
-            Some(cause) => {
-                format!(
-                    "BE: {error}: {cause}; check that the BE is reachable from this host, or set other addresses in \
-                     sink.be"
-                )
-            }
-            None => error.to_string(),
-        });
-        if errors.len() < targets.len() {
-            warnings.extend(told);
-            return Ok(());
-        }
-        let text = told.collect::<Vec<_>>().join("; ");
-        let away = |text| SinkError::new(Kind::GaveUp { what: "connecting to a BE".to_owned(), text });
-        Err(match errors.iter().map(SinkError::is_retryable).max() {
-            None => away("the FE reports that no BE is alive".to_owned()),
-            Some(true) => away(text),
-            Some(false) => SinkError::config(text),
-        })
+        let warnings = BTreeSet::from_iter(errors.iter().map(ToString::to_string));
+        let error = errors.into_iter().max_by_key(SinkError::is_retryable).filter(|_| !has_passed);
+        error.map_or_else(|| Ok(warnings.into_iter().collect()), Err)
+    }
+
+    async fn probe_configured(&self, backend: &Endpoint, database: &str) -> Result<(), SinkError> {
+        diagnose::with_diagnosis(self.probe_backend(backend), self.diagnose_http(backend, Role::Backend)).await?;
+        self.probe_path(backend, database).await
     }
 
     async fn probe_backend(&self, backend: &Endpoint) -> Result<(), SinkError> {

@@ -154,11 +154,9 @@ impl SqlPort {
         let mut failure = SqlFailure::Rejected;
         if let Some(error) = source.server_error() {
             let text = Message::parse(&error.message).to_string();
-            let refused = |cause, text| SinkError::new(Kind::Refused { what: what.clone(), cause, text });
+            let refused = |cause, text| privileges::refusal(what.clone(), cause, text, &self.user, database_of(sql));
             if source.is_auth() || source.is_access_denied() || privileges::is_denied(&text) {
-                let grant = privileges::grant(&text, &self.user, database_of(sql));
-                let grant = grant.map(|grant| format!("; {grant}")).unwrap_or_default();
-                return refused(FatalCause::Auth, self.secrets.hide(&text) + &grant);
+                return refused(FatalCause::Auth, self.secrets.hide(&text));
             }
             if says(&text, "not supported in cloud mode") {
                 return refused(FatalCause::TransactionUnsupported, self.secrets.hide(&text));

@@ -170,9 +170,12 @@ impl DorisClient {
                         Err(NoReply::Http { status: status @ (401 | 403), .. }) => {
                             return refused(FatalCause::Auth, format!("HTTP {status}"));
                         }
-                        // In compute-storage decoupled mode, the message for an unknown label is "has not found".
+                        // In compute-storage decoupled mode, the message for an unknown label is "has not found". A label
+                        // cannot be parsed if the meta service died before it gave the label its first transaction.
                         Err(NoReply::Frontend { message, .. })
-                            if ["unknown database", "has not found"].iter().any(|t| message.lower().contains(t)) =>
+                            if ["unknown database", "has not found", "parsefromstring() failed"]
+                                .iter()
+                                .any(|t| message.lower().contains(t)) =>
                         {
                             return Ok(TxnStatus::Unknown);
                         }

@@ -185,7 +185,12 @@ impl Draft {
             {
                 self.lost.push(format!("AUTO_INCREMENT of column `{name}`"));
             }
-            columns.push(Column { name, ty: now.to_string(), ..column });
+            // The user may have given a VARIANT typed paths or properties.
+            let is_typed = now == DorisType::Variant && now.matches_described(&column.ty) && column.ty.contains('<');
+            let keeps_type = is_typed && self.caution != Caution::High;
+            self.lost.extend((is_typed && !keeps_type).then(|| format!("the type {} of column `{name}`", column.ty)));
+            let ty = if keeps_type { column.ty.clone() } else { now.to_string() };
+            columns.push(Column { name, ty, ..column });
         }
         let is_planned = |name: &&String| target.columns.iter().any(|column| same_name(&column.name, name));
         for own in carried.own.iter().filter(|name| !is_planned(name)).filter_map(|name| self.table.column(name)) {

@@ -146,3 +146,23 @@ fn a_rebuild_follows_the_renames_that_the_old_table_missed() {
     );
     assert_eq!(lost, "");
 }
+
+#[test]
+fn a_rebuild_keeps_the_typed_paths_of_a_variant() {
+    let typed = "`j` variant<'a b':int,'c':array<text>,PROPERTIES (\"variant_max_subcolumns_count\" = \"9\")> NULL";
+    let text =
+        shown(&format!("`id` int NOT NULL,\n  {typed}"), "UNIQUE KEY(`id`)\nDISTRIBUTED BY HASH(`id`) BUCKETS 1", "");
+    let column = |name: &str, doris_type| TargetColumn {
+        name: name.into(),
+        doris_type,
+        nullable: true,
+        source: Source::Column(0),
+    };
+    let (columns, database, table) =
+        (vec![column("id", DorisType::Int), column("j", DorisType::Variant)], String::new(), String::new());
+    let target = TargetTable { database, table, mode: Mode::Upsert, columns, key_columns: 1, staged: false };
+    let rebuilt =
+        |caution| Definition::parse(&text, &[]).unwrap().adapted(Some((&target, &Carried::default())), caution);
+    assert_has(&rebuilt(Caution::Usual).0.create_sql("`new`"), &[typed]);
+    assert_has(&rebuilt(Caution::High).1.concat(), &["the type variant<"]);
+}
