@@ -5,6 +5,8 @@ use std::time::Duration;
 use millstream_wire::{ConnectOptions, Connection, Error, Flavor, Request, ServerVersion};
 use tokio::time::timeout;
 
+use crate::schema::account::{Account, Object};
+
 /// How many seconds a statement waits for a metadata lock. The servers' default is a day or more.
 const LOCK_WAIT: u32 = 5;
 const ER_LOCK_WAIT_TIMEOUT: u16 = 1205;
@@ -77,31 +79,43 @@ pub(crate) fn rejects_query(e: &Error) -> bool {
                 .is_some_and(|e| e.code != TOO_MANY_PREPARED_STATEMENTS && e.sqlstate().starts_with("42"))
 }
 
-/// The fix for a denied login or a missing privilege, to append to a message. Empty for other errors.
-pub(crate) fn way_on(e: &Error) -> String {
+/// The fix for a denied login or a missing privilege, to append to a message. Empty for other errors. `table` is the one
+/// that was being read.
+pub(crate) fn way_on(e: &Error, account: &Account, table: Option<Object<'_>>) -> String {
     if e.is_auth() {
-        return "; check the user and the password in source.url, source.password_file or source.password_command"
-            .to_owned();
+        return "; check the user and the password in [source]".to_owned();
     }
     let Some(refusal) = e.server_error().filter(|_| e.is_access_denied()) else { return String::new() };
-    granting(refusal.code, &refusal.message)
+    match missing_privilege(refusal.code, &refusal.message, table) {
+        Some((privilege, on)) => format!(". Run: {}", account.grant(privilege, on)),
+        None => ". Run `millstream check` to see the missing privileges".to_owned(),
+    }
 }
 
-fn granting(code: u16, text: &str) -> String {
+fn missing_privilege<'a>(code: u16, text: &'a str, table: Option<Object<'a>>) -> Option<(&'a str, Object<'a>)> {
     // "SELECT command denied to user 'u'@'h' for table 't'"
     let command = text.split_once(" command denied").map(|(command, _)| command);
     // "Access denied; you need (at least one of) the SUPER, BACKUP_ADMIN privilege(s) for this operation"
     let needed =
         text.split_once(") the ").and_then(|(_, rest)| rest.split_once(" privilege")).map(|(privileges, _)| privileges);
-    match (code, command, needed) {
-        (_, Some(command), _) => format!("; GRANT {command} on that table to the user in source.url"),
-        (_, _, Some(privileges)) => {
-            format!("; GRANT {} ON *.* to the user in source.url", privileges.replace(", ", " or "))
+    match (code, command, needed, table) {
+        (_, Some("SELECT"), ..)
+            if text.ends_with("'log_status'") && !matches!(table, Some(Object::Table(_, "log_status"))) =>
+        {
+            Some(("SELECT", Object::LOG_STATUS))
         }
-        // The error for a denied LOCK TABLES names only the database, not the privilege.
-        (1044, ..) => "; GRANT LOCK TABLES on the database to the user in source.url".to_owned(),
+        (_, Some("SELECT"), ..) => Some(("SELECT", table?)),
+        // A locking read, or LOCK TABLES, whose error does not name the privilege.
+        (_, Some(_), _, Some(Object::Table(database, _))) | (1044, _, _, Some(Object::Table(database, _))) => {
+            Some(("LOCK TABLES", Object::Database(database)))
+        }
+        (_, None, Some(any), _) => {
+            let choices = any.split(',').flat_map(|part| part.split(" or ")).map(str::trim);
+            Some((choices.min_by_key(|privilege| *privilege == "SUPER")?, Object::Server))
+        }
         // The server denies a binlog dump with the same message as a failed login.
-        _ => "; GRANT REPLICATION SLAVE ON *.* to the user in source.url".to_owned(),
+        (1045, ..) => Some(("REPLICATION SLAVE", Object::Server)),
+        _ => None,
     }
 }
 
@@ -110,18 +124,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_right_that_is_missing_is_the_servers_word() {
+    fn a_denial_gives_the_least_privilege_that_helps() {
         for (code, text, want) in [
-            (1142, "SELECT command denied to user 'u'@'h' for table 't'", "GRANT SELECT on that table"),
+            (1142, "SELECT command denied to user 'u'@'h' for table 't'", "SELECT `d`.`t`"),
             (
-                1227,
-                "Access denied; you need (at least one of) the SUPER, BACKUP_ADMIN privilege(s) for this operation",
-                "GRANT SUPER or BACKUP_ADMIN ON *.*",
+                1142,
+                "SELECT command denied to user 'u'@'h' for table 'log_status'",
+                "SELECT `performance_schema`.`log_status`",
             ),
-            (1044, "Access denied for user 'u'@'%' to database 'd'", "GRANT LOCK TABLES on the database"),
-            (1045, "Access denied for user 'u'@'%' (using password: YES)", "GRANT REPLICATION SLAVE ON *.*"),
+            (1142, "SELECT with locking clause command denied to user 'u'@'h' for table 't'", "LOCK TABLES `d`.*"),
+            (1227, "you need (at least one of) the SUPER, BACKUP_ADMIN privilege(s)", "BACKUP_ADMIN *.*"),
+            (1227, "you need (at least one of) the SUPER,REPLICATION CLIENT privilege(s)", "REPLICATION CLIENT *.*"),
+            (1044, "Access denied for user 'u'@'%' to database 'd'", "LOCK TABLES `d`.*"),
+            (1045, "Access denied for user 'u'@'%' (using password: YES)", "REPLICATION SLAVE *.*"),
         ] {
-            assert!(granting(code, text).contains(want), "{text}: {}", granting(code, text));
+            let (privilege, on) = missing_privilege(code, text, Some(Object::Table("d", "t"))).unwrap();
+            assert_eq!(format!("{privilege} {on}"), want);
         }
     }
 }

@@ -138,6 +138,12 @@ impl Error {
         }
     }
 
+    /// The login has failed in the client because the account's plugin takes a cleartext password, as for PAM or LDAP.
+    #[must_use]
+    pub fn needs_cleartext_password(&self) -> bool {
+        matches!(&*self.0, Kind::Auth { plugin: Some(name), .. } if name == "mysql_clear_password" || name == "dialog")
+    }
+
     /// The account lacks a required privilege. The server's message may name it. A dump needs REPLICATION SLAVE, but
     /// the server rejects it with the same message as a failed login.
     #[must_use]

@@ -6,8 +6,9 @@ use std::sync::Arc;
 use crate::cascades::catalog::Definition;
 use crate::cascades::graph::Graph;
 use crate::config::{Config, NameCase, Sink, TableMode};
+use crate::schema::account::{Account, Object};
 use crate::schema::ddl::ForeignKey;
-use crate::schema::ident::{QualifiedName, quoted};
+use crate::schema::ident::QualifiedName;
 
 /// The maximum number of tables that a warning names for each reason.
 const NAMED: usize = 5;
@@ -121,9 +122,9 @@ impl Unfollowed {
     }
 
     /// The warning text, or `None` if all cascades are replicated.
-    pub(crate) fn warning(&self) -> Option<String> {
+    pub(crate) fn warning(&self, account: &Account) -> Option<String> {
         let mut groups: BTreeMap<&str, Vec<String>> = BTreeMap::new();
-        let mut hidden = Vec::new();
+        let mut grants = BTreeSet::new();
         for (reason, table) in self.0.keys() {
             let text = match reason {
                 Reason::Lines => "JSON Lines output contains only the changes in the binlog",
@@ -134,15 +135,15 @@ impl Unfollowed {
                 Reason::Ignored => "cascades = \"ignore\" is set",
                 Reason::Append => "append targets contain only the changes in the binlog",
                 Reason::Hidden(parent) => {
-                    hidden.push(format!("{}.{}", quoted(&parent.database), quoted(&parent.table)));
+                    grants.insert(account.grant("SELECT", Object::Table(&parent.database, &parent.table)));
                     ""
                 }
             };
             groups.entry(text).or_default().push(table.to_string());
         }
         let grant = format!(
-            "the source user cannot read all foreign keys that may lead to them; GRANT SELECT ON {}",
-            listed(hidden)
+            "the source user cannot read all foreign keys that may lead to them; {}",
+            Vec::from_iter(grants.into_iter().take(NAMED)).join("; ")
         );
         let group = |(reason, tables): (&str, Vec<String>)| {
             format!("{} ({})", listed(tables), if reason.is_empty() { &grant } else { reason })

@@ -59,6 +59,8 @@ pub(crate) enum MetadataKey {
     AwaitedXa,
     /// A pending request to rebuild all targets, stored as a [`RebuildWhen`].
     Rebuild,
+    /// Set once the pipeline has used `label` as the default of `sink.delivery`.
+    ChoseLabels,
 }
 
 /// The condition under which the next start skips to the current binlog position and rebuilds all targets.
@@ -101,6 +103,7 @@ impl MetadataKey {
             | Self::RebuildIsAutomatic
             | Self::Unpublished
             | Self::AwaitedXa
+            | Self::ChoseLabels
             | Self::Lineage
             | Self::Exposures => false,
         }
@@ -116,6 +119,7 @@ impl MetadataKey {
             Self::RebuildIsAutomatic => "remark/rebuild_is_automatic",
             Self::Unpublished => "remark/unpublished",
             Self::PostponedLoads => "remark/postponed_loads",
+            Self::ChoseLabels => "remark/chose_labels",
             Self::Lineage => "remark/lineage",
             Self::Exposures => "remark/exposures",
             Self::Accepted => "remark/accepted",

@@ -315,6 +315,12 @@ impl<B: Backend + ?Sized> Store<B> {
         Ok(self.backend.value(state::AUTO_FORMAT)?.is_some())
     }
 
+    /// Whether the pipeline has run with the default `sink.delivery` of two-phase commit, and can do so on every cluster.
+    pub(crate) fn keeps_two_phase(&self, state: &StoredState) -> Result<bool, StoreError> {
+        let only_appends = state.targets.iter().all(|target| target.mode == crate::delivery::TableMode::Append);
+        Ok(state.source.is_some() && only_appends && self.metadata(MetadataKey::ChoseLabels)? != Some(true))
+    }
+
     /// Whether zero dates become NULL by default. Pipelines created before this default treat them as an error.
     pub(crate) fn nulls_zero_dates(&self) -> Result<bool, StoreError> {
         Ok(self.backend.value(state::NULL_ZERO_DATES)?.is_some())

@@ -4,7 +4,7 @@ use millstream_doris_sink::encode::STRING_LIMIT;
 use millstream_doris_sink::{ClientOptions, Cluster, DorisClient, Replication, SinkError};
 use millstream_wire::ConnectOptions;
 
-use crate::config::{Address, Config, Doris, Sink, Source, SslMode};
+use crate::config::{Address, Config, Delivery, Doris, Sink, Source, SslMode};
 
 const fn ssl_mode(mode: SslMode) -> millstream_wire::SslMode {
     match mode {
@@ -94,6 +94,9 @@ impl Config {
         if let Some(certificate) = &login.certificate {
             client = client.with_client_certificate(certificate)?;
         }
+        if let Some(policy) = self.routes.added.redirect_policy {
+            client = client.with_redirect_policy(policy)?;
+        }
         let client =
             client.quoting_rows(self.operation().log_values).with_compression(self.routes.added.load_compression);
         let in_properties = Replication::of(&self.routes.added.layouts.sink_properties);
@@ -102,6 +105,13 @@ impl Config {
             Some(group) => client.in_compute_group(group),
             None => Ok(client),
         }
+    }
+
+    /// Whether `sink.delivery` is not set and defaults to `label`, as in compute-storage decoupled mode, which has no
+    /// two-phase commit for upsert targets.
+    pub(crate) fn defaults_to_labels(&self, cluster: Cluster) -> bool {
+        let is_default = |doris: &Doris| doris.delivery == Delivery::ExactlyOnce && !self.routes.added.has_delivery;
+        cluster.is_cloud() && matches!(&self.sink, Sink::Doris(doris) if is_default(doris) && doris.atomic.is_none())
     }
 
     /// `sink.string_limit`. Its default depends on the cluster's version.

@@ -128,7 +128,8 @@ pub(crate) struct Flush {
     pub(crate) bytes: Option<u64>,
 }
 
-const DORIS_KEYS: [&str; 31] = [
+const DORIS_KEYS: [&str; 32] = [
+    "redirect_policy",
     "password_command",
     "properties",
     "compression",
@@ -170,6 +171,7 @@ const SSL_MODES: [(&str, SslMode); 5] = [
 ];
 const LOAD_COMPRESSIONS: [(&str, LoadCompression); 3] =
     [("none", LoadCompression::None), ("lz4", LoadCompression::Lz4), ("gzip", LoadCompression::Gzip)];
+const REDIRECT_POLICIES: [&str; 5] = ["public", "private", "direct", "public-private", "random-be"];
 const CASCADES: [(&str, bool); 2] = [("follow", true), ("ignore", false)];
 const MODES: [(&str, TableMode); 2] = [("upsert", TableMode::Upsert), ("append", TableMode::Append)];
 
@@ -199,6 +201,8 @@ pub(crate) fn read(r: &mut Reading<'_>, table: Table) -> RawConfig {
         layouts.sink_properties = layout::properties(r, &mut of_sink);
     }
     let load_compression = is_doris.then(|| of_sink.choice(r, "compression", &LOAD_COMPRESSIONS)).flatten();
+    let redirect_policy =
+        is_doris.then(|| of_sink.choice(r, "redirect_policy", &REDIRECT_POLICIES.map(|it| (it, it)))).flatten();
     let mut shapes = ShapeRules::read(r, &mut of_sink);
     let mut values = ValueSettings::default();
     let mut capture = CaptureRules::read(r, &mut of_sink);
@@ -243,6 +247,9 @@ pub(crate) fn read(r: &mut Reading<'_>, table: Table) -> RawConfig {
         load_compression: load_compression.unwrap_or_default(),
         values,
         auto_format,
+        redirect_policy,
+        has_login_keys: (source.user.is_some(), source.url.as_ref().is_none_or(|url| url.password.is_none())),
+        has_delivery: matches!(&sink, Sink::Doris(doris) if doris.delivery.is_some()),
         has_string_limit: matches!(&sink, Sink::Doris(doris) if doris.string_limit.is_some()),
         operation: operation::read(r, &mut top),
         pacing,

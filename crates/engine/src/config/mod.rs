@@ -64,6 +64,7 @@ pub use pattern::{Pattern, TablePatterns};
 pub(crate) use position::start_time;
 pub use position::{Start, Until};
 pub(crate) use protection::{Origins, Protection};
+pub(crate) use resolve::REMOTE_LABELS;
 pub use route::{Route, Routes, TableMode, Target, TargetClash};
 pub(crate) use schema::{Changes, Drops, Reread, SchemaPolicy};
 pub(crate) use shape::{Rule, ShapeSection};
@@ -106,6 +107,14 @@ pub(crate) struct Added {
     pub(crate) auto_format: Option<bool>,
     /// Whether the file sets `sink.string_limit`.
     has_string_limit: bool,
+    /// Whether the file sets `sink.delivery`.
+    has_delivery: bool,
+    /// `sink.redirect_policy`.
+    redirect_policy: Option<&'static str>,
+    /// Whether `source.url` lacks the user and the password, which then have keys of their own.
+    pub(crate) has_login_keys: (bool, bool),
+    /// The source's `CURRENT_USER()`, once a run has logged in.
+    pub(crate) source_account: Option<String>,
     pub(crate) operation: Operation,
     /// `sink.compression`.
     load_compression: millstream_doris_sink::client::Compression,

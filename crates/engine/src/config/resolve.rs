@@ -120,6 +120,10 @@ pub(crate) fn resolve(path: &Path, mut typed: RawConfig, mut problems: Problems)
     }
 }
 
+pub(crate) const REMOTE_LABELS: &str = "with delivery = \"label\", every load is written to state.url first. A load \
+    that arrives after Doris has removed its label is applied twice. Keep the FE setting label_num_threshold above the \
+    number of loads in 15 minutes";
+
 /// Reports sink settings that rule out a takeover by a standby. Returns a warning if a takeover could fail in rare
 /// cases.
 fn can_be_taken_over(p: &mut Problems, sink: &Sink) -> Option<String> {
@@ -133,14 +137,7 @@ fn can_be_taken_over(p: &mut Problems, sink: &Sink) -> Option<String> {
             "\"at-least-once\" cannot be used with state.url, because after a takeover the old process could restore \
              deleted rows: use \"exactly-once\" or \"label\"",
         ),
-        Sink::Doris(doris) if doris.delivery == Delivery::Label => {
-            return Some(
-                "with delivery = \"label\", every load is written to state.url first. A load that arrives after \
-                 Doris has removed its label is applied twice. Keep the FE setting label_num_threshold above the \
-                 number of loads in 15 minutes"
-                    .to_owned(),
-            );
-        }
+        Sink::Doris(doris) if doris.delivery == Delivery::Label => return Some(REMOTE_LABELS.to_owned()),
         Sink::Doris(_) => {}
     }
     None

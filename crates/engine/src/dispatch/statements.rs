@@ -22,6 +22,7 @@ use crate::delivery::{TableMode, TargetOffset, TxnId};
 use crate::dispatch::{Dispatcher, Transaction};
 use crate::error::{REBUILD_HINT, RunError};
 use crate::reason::StopReason;
+use crate::schema::account::Object;
 use crate::schema::ddl::{
     self, Certainty, Context, Effect, Evolution, Facts, Follow, Known, Question, Rows, Session, SkipRule, Statement,
     TableName, Unseen, Writer,
@@ -366,10 +367,9 @@ impl Dispatcher {
                 statement = text,
                 "a change was logged as a statement, and the source user cannot see the triggers or view definition \
                  of {database}.{table}. Any changes they make to captured tables are not replicated (possibly \
-                 affected: {}). To let millstream check this: GRANT TRIGGER, SHOW VIEW ON {}.* TO the user of \
-                 source.url",
+                 affected: {}). To let millstream check this: {}",
                 listed(may.iter().map(ToString::to_string)),
-                quoted(database)
+                self.topology().account().grant("TRIGGER, SHOW VIEW", Object::Database(database))
             );
         }
     }

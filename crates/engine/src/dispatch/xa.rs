@@ -17,6 +17,7 @@ use crate::error::{REBUILD_HINT, RunError};
 use crate::merge::GroupId;
 use crate::merge::{Decision, RecentXaDecisions, XaCheckpoint, XaCommit, XaPlaces, XaTracker, Xid};
 use crate::reason::StopReason;
+use crate::schema::account::Object;
 use crate::schema::ident::QualifiedName;
 use crate::source::events::EventRef;
 
@@ -450,10 +451,11 @@ impl Dispatcher {
             XaCommit::Missing(table) => {
                 let of = self.tables.iter().map(|(_, table)| table).find(|t| t.groups.iter().any(|g| g.id == table));
                 let name = of.map_or_else(String::new, |t| format!("{}.{}", t.schema.database, t.schema.table));
+                let grant = self.topology().account().grant("XA_RECOVER_ADMIN", Object::Server);
                 return Err(self.stop_for(StopReason::PreparedXa, format_args!(
                     "XA COMMIT {xid}: its XA PREPARE was not seen, so changes to {name} or any other captured table \
                      may be missing. To recover, {REBUILD_HINT}. If the user lacks the privilege to find prepared \
-                     transactions at startup: GRANT XA_RECOVER_ADMIN ON *.* TO the user of source.url"
+                     transactions at startup: {grant}"
                 )));
             }
         }

@@ -204,6 +204,7 @@ fn following_a_warning_removes_it() {
         ("lower(s) = 'a'", "Use rtrim()", "rtrim(lower(s)) = 'a'"),
         ("lower(e) = 'X'", "in lower case", "lower(e) = 'x'"),
         ("CASE e WHEN 'X' THEN 1 END", "may ignore case", "CASE e WHEN 'x' THEN 1 END"),
+        ("e IN ('x', 'yy')", "'yy', which is not one of its labels. The closest is 'y'", "e IN ('x', 'y')"),
         ("j <> '[]'", "JSON values", "CAST(j AS CHAR) <> '[]'"),
         ("rating BETWEEN 4.7 AND 5", "at its scale", "rating >= 4.7 AND rating <= 5"),
         ("CAST(b AS STRING)", "hex", "lower(hex(b))"),

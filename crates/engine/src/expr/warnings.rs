@@ -130,6 +130,11 @@ Func::DateFormat if args.last().and_then(Node::text_literal).is_some_and(|format
         if only_literals && names_labels && (func.is_equality() || func == Func::FindInSet) {
             return;
         }
+        if only_literals
+            && let Some(warning) = args.iter().find_map(|arg| self.unknown_label(func, arg.column()?, &literals))
+        {
+            return self.add(warning);
+        }
         let (has_upper, has_lower) = (has(char::is_uppercase), has(char::is_lowercase));
         let is_padded = literals.iter().any(|text| text.ends_with(' '));
         for Source { column, folded, trimmed } in args.iter().flat_map(sources) {
@@ -162,6 +167,25 @@ Func::DateFormat if args.last().and_then(Node::text_literal).is_some_and(|format
                 _ => {}
             }
         }
+    }
+
+    /// The warning for a literal that is no label of an ENUM or SET, even if case and trailing spaces are ignored.
+    fn unknown_label(&self, func: Func, column: &Column, literals: &[&str]) -> Option<String> {
+        let labels = match &column.ty {
+            ColumnType::Enum { labels, .. } if func.is_equality() => labels,
+            ColumnType::Set { labels, .. } if func.is_equality() || func == Func::FindInSet => labels,
+            _ => return None,
+        };
+        let is_label =
+            |text: &str| text.is_empty() || labels.iter().any(|it| it.to_lowercase() == text.trim_end().to_lowercase());
+        let is_set = matches!(column.ty, ColumnType::Set { .. });
+        let unknown =
+            literals.iter().flat_map(|text| text.split(move |c| is_set && c == ',')).find(|text| !is_label(text))?;
+        let nearest = labels.iter().min_by_key(|label| strsim::osa_distance(label, unknown))?;
+        Some(format!(
+            "compares {} with '{unknown}', which is not one of its labels. The closest is '{nearest}'",
+            self.name(column)
+        ))
     }
 
     fn comparison(&mut self, args: &[Node]) {

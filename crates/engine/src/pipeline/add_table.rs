@@ -21,9 +21,9 @@ use crate::schema::lineage::Ancestry;
 use crate::schema::lock_wait;
 use crate::sink::doris::patience::Patience;
 use crate::sink::shards::has_live_rows;
-use crate::source::ScanError;
 use crate::source::identity::{SourceFacts, source_facts};
 use crate::source::lookahead::altered_after_rows;
+use crate::source::{ScanError, SourceServer};
 
 use crate::checkpoint::{DetachedTable, TableNotes};
 use crate::config::{Config, NameCase, TablePatterns};
@@ -265,7 +265,7 @@ impl TablePreparer {
             };
             facts.definitions.insert(name.clone(), found);
         }
-        let source = (&self.connect, connection.version().is_mariadb(), self.case);
+        let source = (self.server(), connection.version().is_mariadb(), self.case);
         connection.close().await;
         let ends = facts.definitions.values().flatten().map(|found| found.log_end.clone());
         let end = ends.reduce(|_, last| last);
@@ -274,6 +274,7 @@ impl TablePreparer {
                 Err(ScanError::Wire(e)) if e.is_retryable() || e.is_transport() || e.is_connect() => {
                     return Err(e.into());
                 }
+                Err(e @ ScanError::OtherServer(_)) => return Err(PrepareError::Later(e.to_string())),
                 Err(e) => {
                     tracing::warn!(reason = %e, "cannot read ahead in the binlog, so the catalog's definition is not used");
                     question.definitions.iter().collect()
@@ -288,10 +289,10 @@ impl TablePreparer {
     /// Reads the collations of a table's text key columns.
     pub(crate) async fn collations(&self, schema: &TableSchema) -> Result<Collations, RunError> {
         let read = async {
-            let mut connection = crate::connect::connect(&self.connect).await?;
+            let mut connection = self.server().connect().await?;
             let collations = Collations::read(&mut connection, [schema]).await;
             connection.close().await;
-            collations
+            collations.map_err(ScanError::Wire)
         };
         read.await.map_err(|e| {
             RunError::away(format!("cannot read the collations of a key from the source: {e}")).source_lost()
@@ -312,6 +313,11 @@ impl TablePreparer {
         let end = reader::high_watermark(&mut connection).await?;
         connection.close().await;
         Ok(end)
+    }
+
+    /// The server that the stream comes from.
+    pub(crate) fn server(&self) -> SourceServer<'_> {
+        SourceServer::new(&self.connect, &self.server_uuid)
     }
 
     /// A connection to the server that the stream comes from.

@@ -32,8 +32,8 @@ async fn open_and_wait(
     preparer: &TablePreparer,
     board: &Board,
     last_seen: &mut Option<Instant>,
-) -> Result<(), CatalogError> {
-    let mut connection = crate::connect::connect(&preparer.connect).await?;
+) -> Result<(), Box<dyn core::error::Error + Send + Sync>> {
+    let mut connection = preparer.server().connect().await?;
     let tables = catalog::memory_tables(&mut connection, &preparer.config.source.tables, preparer.case).await?;
     for (database, table) in &tables {
         storage::open(&mut connection, database, table).await?;

@@ -279,6 +279,7 @@ async fn attempts(
 ) -> Result<Report, RunError> {
     let mut backoff = Backoff::new(Duration::from_millis(200), Duration::from_secs(30));
     let mut carried = start::RetryState::new(&config.source);
+    carried.hosts.is_patient = options.connect_limit(config).is_none();
     carried.total.guarantee = config.guarantee();
     // The transaction that cannot be replicated, and why.
     let mut barrier: Option<(TxnId, RunError)> = None;

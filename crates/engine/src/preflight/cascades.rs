@@ -10,6 +10,7 @@ use crate::config::Config;
 use crate::config::Origins;
 use crate::preflight::Findings;
 use crate::preflight::settings::Facts;
+use crate::schema::account::Account;
 use crate::schema::catalog::Catalog;
 use crate::schema::hidden::is_among;
 use crate::schema::ident::QualifiedName;
@@ -17,6 +18,7 @@ use crate::schema::ident::QualifiedName;
 pub(super) async fn look(
     connection: &mut Connection,
     (config, facts, captured): (&Config, &Facts, &Catalog),
+    account: &Account,
     found: &mut Findings,
 ) {
     if catalog::are_logged(facts.setting("innodb_native_foreign_keys")) {
@@ -27,7 +29,7 @@ pub(super) async fn look(
     let is_captured = |name: &QualifiedName| scope.captures(name);
     match catalog::read(connection, (scope.case(), is_captured), names, &BTreeSet::new()).await {
         Ok(tables) => {
-            found.warnings.extend(scope.unfollowed(&tables).warning());
+            found.warnings.extend(scope.unfollowed(&tables).warning(account));
             for schema in captured.tables.iter().map(|table| &table.schema) {
                 let name = scope.name(&schema.database, &schema.table);
                 let Some(table) = tables

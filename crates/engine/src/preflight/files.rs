@@ -16,12 +16,15 @@ use crate::sink::batch::spill::SpillFile;
 pub(super) fn state_directory(dir: &Path) -> Result<(), String> {
     let there = dir.ancestors().find(|path| path.symlink_metadata().is_ok()).unwrap_or(dir);
     check_writable(there).map_err(|e| {
-        format!(
-            "state.dir: the state cannot be written to {}: {}: {e}; choose a directory that has free space and is \
-             writable by this user",
-            dir.display(),
-            there.display()
-        )
+        // Another directory would start a new pipeline.
+        let fix = match e.kind() {
+            io::ErrorKind::StorageFull => "free some space on that disk or enlarge it, but delete nothing in state.dir",
+            _ if dir.read_dir().map_or_else(|_| dir.is_dir(), |mut files| files.next().is_some()) => {
+                "make it writable by this user"
+            }
+            _ => "choose a directory that has free space and is writable by this user",
+        };
+        format!("state.dir: the state cannot be written to {}: {}: {e}; {fix}", dir.display(), there.display())
     })
 }
 

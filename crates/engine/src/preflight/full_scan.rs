@@ -1,9 +1,11 @@
 //! Reports the tables that need a full table scan, and checks that the user may lock them.
 
+use std::collections::BTreeSet;
+
 use millstream_wire::{Connection, Error};
 
 use crate::preflight::Findings;
-use crate::preflight::account::Account;
+use crate::schema::account::{Account, Object};
 use crate::schema::catalog::Catalog;
 use crate::schema::lock_wait;
 use crate::schema::storage::{self, Storage};
@@ -16,7 +18,7 @@ pub(crate) async fn look(
     account: &Account,
     found: &mut Findings,
 ) -> Result<(), Error> {
-    let (mut names, mut waits) = (Vec::new(), Vec::new());
+    let (mut names, mut waits, mut denied) = (Vec::new(), Vec::new(), BTreeSet::new());
     for table in catalog.tables.iter().filter(|t| t.whole) {
         let (database, name) = (&table.schema.database, &table.schema.table);
         let needs_read_lock = storage::needs_read_lock(&table.engine);
@@ -28,6 +30,12 @@ pub(crate) async fn look(
         match locked {
             Ok(_) => drop(connection.execute("UNLOCK TABLES").await?),
             Err(e) if e.is_access_denied() => {
+                // After the first start, each table's problem is shown on its own.
+                let fix = if denied.insert(database) || found.known.is_some() {
+                    account.lacks("LOCK TABLES", Object::Database(database))
+                } else {
+                    "the same privilege covers it".to_owned()
+                };
                 let problem = format!(
                     "{database}.{name} {} and needs a full table scan: {}",
                     if needs_read_lock {
@@ -35,7 +43,7 @@ pub(crate) async fn look(
                     } else {
                         "has no usable key".to_owned()
                     },
-                    account.lacks("LOCK TABLES", &format!("{}.*", quoted(database)))
+                    fix
                 );
                 found.table_problem(database, name, problem);
             }

@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 use millstream_doris_sink::DorisClient;
 use millstream_wire::{Connection, Error};
 
-use super::Account;
 use crate::config::{Config, NameCase, Pattern};
 use crate::error::chain;
-use crate::schema::ident::{grant_scope, quoted};
+use crate::schema::account::{Account, Object};
+use crate::schema::ident::quoted;
 
 const WILDCARDS: [char; 2] = ['*', '?'];
 
@@ -45,7 +45,10 @@ pub(crate) async fn source_grant(
     } else {
         return Ok(None);
     };
-    Ok(Some(format!("a new table{which} cannot be copied while {}", account.lacks(privileges, &grant_scope(database)))))
+    Ok(Some(format!(
+        "a new table{which} cannot be copied while {}",
+        account.lacks(privileges, Object::Database(database))
+    )))
 }
 
 pub(super) async fn source(

@@ -39,15 +39,19 @@ pub(crate) fn source(config: &Config, address: &Address, e: &Error) -> String {
                  source.ssl_key"
             }
         };
-        let origin = source.password.origin().map(|password| format!("the user in source.url and {password}"));
-        let origin = origin.as_deref().unwrap_or("the user and the password in source.url");
+        let (has_user_key, has_password_key) = config.routes.added.has_login_keys;
+        let password = source.password.origin().or_else(|| has_password_key.then(|| "source.password".to_owned()));
+        let origin = match (has_user_key, password) {
+            (true, Some(password)) => format!("source.user and {password}"),
+            (false, Some(password)) => format!("the user in source.url and {password}"),
+            (true, None) => "source.user and the password in source.url".to_owned(),
+            (false, None) => "the user and the password in source.url".to_owned(),
+        };
         &format!("; check {origin}{}{certificate}", source.password.doubts())
-    } else if e.is_auth() && text.contains("allow_cleartext_password") {
+    } else if e.needs_cleartext_password() {
         " (source.allow_cleartext_password = true, with source.ssl_mode = \"verify-identity\")"
-    } else if e.is_tls() && text.contains("client certificate") {
-        "; check source.ssl_cert and source.ssl_key"
     } else if e.is_tls() {
-        "; check source.ssl_mode and source.ssl_ca"
+        "; check source.ssl_mode and source.ssl_ca. For a client certificate, check source.ssl_cert and source.ssl_key"
     } else if e.is_connect() {
         "; check the address in source.url, and that the server is running and reachable from this machine"
     } else {
@@ -59,18 +63,22 @@ pub(crate) fn source(config: &Config, address: &Address, e: &Error) -> String {
 pub(crate) fn doris(doris: &Doris, e: &SinkError) -> String {
     let text = chain(e);
     let of_sql_port = core::error::Error::source(e).and_then(|cause| cause.downcast_ref::<Error>());
-    let hint = if e.is_auth() {
-        let advice = if text.contains("sink.password") { "" } else { "; check sink.user and sink.password" };
+    let hint = if e.grant().is_some() {
+        ""
+    } else if e.is_auth() {
+        let advice = if e.has_advice() { "" } else { "; check sink.user and sink.password" };
         let origin =
             doris.password.origin().map(|password| format!("; millstream used {password}")).unwrap_or_default();
         &format!("{advice}{origin}{}", doris.password.doubts())
     } else if of_sql_port.is_some_and(Error::is_tls) {
         "; check sink.sql_ssl_mode and sink.tls_ca, and also sink.tls_cert and sink.tls_key if you use a client \
          certificate"
-    } else if text.contains("allow_cleartext_password") {
+    } else if of_sql_port.is_some_and(Error::needs_cleartext_password) {
         " (sink.allow_cleartext_password = true, with sink.sql_ssl_mode = \"verify-identity\")"
-    } else if text.contains("sink.") {
+    } else if e.has_advice() {
         ""
+    } else if of_sql_port.is_none() && doris.fe.iter().any(|fe| fe.tls && fe.at.port == 8030) {
+        "; check sink.fe, sink.be and sink.sql. The default port of sink.fe is 8030 also with https, so write :443 if needed"
     } else {
         "; check sink.fe, sink.be and sink.sql"
     };

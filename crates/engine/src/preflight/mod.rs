@@ -2,8 +2,8 @@
 //! anything is changed, and report all problems at once, each with its fix. `millstream check` prints the result, and
 //! `millstream run` performs them at startup.
 
-mod account;
 mod atomic;
+mod balancer;
 mod cascades;
 mod claims;
 mod effects;
@@ -41,7 +41,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use millstream_binlog::TableSchema;
 use millstream_wire::statements::{Ask, statement};
-use millstream_wire::{BinlogDump, Connection, DumpStart, Error, Flavor};
+use millstream_wire::{Connection, DumpStart, Error, Flavor};
 
 use crate::checkpoint::{DynStore, MemoryBackend, MetadataKey, PendingChanges, Store, StoredState, TableNotes};
 use crate::config::{Address, Config, Sink, SnapshotMode, Target};
@@ -50,6 +50,7 @@ use crate::connect::prepare_pipelined;
 use crate::delivery::SourceKind;
 use crate::error::chain;
 use crate::planner::prediction::Predictions;
+use crate::schema::account::{Account, Object};
 use crate::schema::annotations::{self, Annotations};
 use crate::schema::catalog::{self, Catalog};
 use crate::schema::exact::is_locked;
@@ -59,7 +60,6 @@ use crate::snapshot::dialect::ChunkReadMode;
 use crate::snapshot::watermark::dialect_facts;
 use crate::status::Side;
 use crate::text::{lines, one_line};
-pub(crate) use account::Account;
 use settings::Facts;
 
 /// Up to this many tables are queried individually.
@@ -130,7 +130,7 @@ impl Refused {
 
     /// Like [`Self::away`], but includes the problems that are fixed on a server rather than in the configuration.
     pub(crate) fn of_servers(&self) -> Option<&[(Side, String)]> {
-        let is_of_server = |problem: &String| self.of_servers.iter().any(|(_, known)| problem.ends_with(known));
+        let is_of_server = |problem: &String| self.of_servers.iter().any(|(_, known)| problem == known);
         self.problems.iter().all(is_of_server).then_some(&self.of_servers)
     }
 
@@ -181,6 +181,10 @@ struct Findings {
     hash_version: u8,
     /// Whether the pipeline has started before.
     has_run: bool,
+    /// See [`Store::keeps_two_phase`].
+    keeps_two_phase: bool,
+    /// The warning about the first route that matches no table.
+    unused_route: Option<String>,
     /// Whether the stored position is a binlog file and offset.
     has_file_position: bool,
     /// Whether the pipeline is running during this check.
@@ -279,6 +283,7 @@ impl Findings {
         let pending = store.pending_changes().unwrap_or_default();
         let state = state.ok().flatten().filter(|state| state.source.is_some());
         let has_file_position = state.as_ref().is_some_and(|state| state.stream.passed.place().is_some());
+        let keeps_two_phase = state.as_ref().is_some_and(|state| store.keeps_two_phase(state).unwrap_or_default());
         let targets = state.as_ref().map(|state| stored_targets(state, &pending));
         let known: Option<BTreeSet<_>> = state.map(|state| {
             let left_out = state.left_out();
@@ -295,6 +300,7 @@ impl Findings {
             nulls_zero_dates,
             has_run: known.is_some(),
             has_file_position,
+            keeps_two_phase,
             hash_version: store.semantics().map_or(0, |(_, version)| version),
             has_same_shapes: known.is_some()
                 && store.shaping(config.shaping()).is_ok_and(|stored| stored.settings == *config.shaping()),
@@ -497,6 +503,7 @@ async fn source(config: &Config, found: &mut Findings) -> Option<Catalog> {
             }
         };
         let before = (found.lines.len(), found.warnings.len(), found.problems.len(), found.away.len());
+        let of_servers = found.of_servers.len();
         let catalog = match examine(config, &address, &mut connection, found).await {
             Ok(catalog) => {
                 connection.close().await;
@@ -515,7 +522,9 @@ async fn source(config: &Config, found: &mut Findings) -> Option<Catalog> {
         found.lines.truncate(before.0);
         found.warnings.truncate(before.1);
         outages.extend(found.away.drain(before.3..).map(|(_, problem)| problem));
-        passed_over.extend(found.problems.drain(before.2..).map(|problem| format!("{address}: {problem}")));
+        let of_host = |problem: &str| format!("{address}: {problem}");
+        found.of_servers.iter_mut().skip(of_servers).for_each(|(_, problem)| *problem = of_host(problem));
+        passed_over.extend(found.problems.drain(before.2..).map(|problem| of_host(&problem)));
     }
     // With failover, the pipeline needs only one host to recover. So if any host has an outage, treat the problems of
     // all hosts as temporary.
@@ -548,6 +557,12 @@ async fn examine(
         found.failed(Side::Source, true, problem);
         return Ok(None);
     }
+    if found.is_check
+        && let Some(problem) = Box::pin(balancer::problem(config, address, connection)).await
+    {
+        found.failed(Side::Source, false, problem);
+        return Ok(None);
+    }
     facts.problems(config.source.server_id).into_iter().for_each(|problem| found.failed(Side::Source, false, problem));
     found.warnings.extend(facts.durability_warning());
     found.warnings.extend(facts.fragment_warning());
@@ -558,7 +573,7 @@ async fn examine(
     let logs = facts.setting("log_bin").eq_ignore_ascii_case("ON");
     replication_grants(connection, (config, address), &mut facts, &account, logs, found).await?;
 
-    let Some(catalog) = read_catalog(config, connection, &account, found).await else { return Ok(None) };
+    let Some(catalog) = read_catalog(config, connection, found).await else { return Ok(None) };
     full_scan::open_memory_tables(connection, &catalog).await?;
     replication::check(connection, (&config.source.tables, &catalog), &account, found).await?;
     let to_try = found.to_try(&catalog);
@@ -595,7 +610,7 @@ async fn examine(
     ));
     let Some(dialect) = choose_read_mode(connection, &facts, found).await else { return Ok(None) };
     reads::throttle(address, config, found).await;
-    cascades::look(connection, (config, &facts, &catalog), found).await;
+    cascades::look(connection, (config, &facts, &catalog), &account, found).await;
     keys::prove(connection, &catalog, found).await?;
     if config.snapshot.mode != SnapshotMode::Never {
         full_scan::look(connection, &catalog, &account, found).await?;
@@ -609,12 +624,7 @@ async fn examine(
     Ok(Some(catalog))
 }
 
-async fn read_catalog(
-    config: &Config,
-    connection: &mut Connection,
-    account: &Account,
-    found: &mut Findings,
-) -> Option<Catalog> {
+async fn read_catalog(config: &Config, connection: &mut Connection, found: &mut Findings) -> Option<Catalog> {
     let known = |_: &str, _: &str| found.known.is_none();
     let catalog = match catalog::read_known(connection, &config.source.tables, &config.table_rules, known).await {
         Ok(mut catalog) => {
@@ -635,14 +645,14 @@ async fn read_catalog(
                     );
                 }
                 None if e.problems().is_empty() => found.problems.push(e.to_string()),
-                None => found.problems.extend(e.problems().iter().map(|p| account.describe(p))),
+                None => found.problems.extend_from_slice(e.problems()),
             }
             return None;
         }
     };
     for (database, table, problems) in &catalog.left_out {
         for problem in problems {
-            found.shape_problem(database, table, account.describe(problem));
+            found.shape_problem(database, table, problem.clone());
         }
     }
     found.warnings.extend(catalog.warnings.iter().cloned());
@@ -706,7 +716,7 @@ async fn replication_grants(
         Err(e) if e.is_access_denied() => {
             let renamed = version.is_at_least(Flavor::MariaDb, (10, 5, 2));
             let privilege = if renamed { "BINLOG MONITOR" } else { "REPLICATION CLIENT" };
-            found.failed(Side::Source, false, account.lacks(privilege, "*.*"));
+            found.failed(Side::Source, false, account.lacks(privilege, Object::Server));
             // The end of the binlog is unknown, so test the dump privilege from the start of the oldest file.
             end = logs.then(|| (String::new(), 4));
         }
@@ -715,8 +725,7 @@ async fn replication_grants(
         Err(e) => return Err(e),
     }
     let tried = if version.is_mariadb() {
-        // Listing replicas needs another privilege on this server, so test a dump. Skip it if the pipeline is running:
-        // a dump with the same server ID would disconnect its stream.
+        // Listing replicas needs another privilege on this server, so test a dump. A running pipeline has one.
         probe_dump(config, address, end.filter(|_| !found.running)).await
     } else {
         // Listing replicas requires the same privilege as a binlog dump.
@@ -725,7 +734,7 @@ async fn replication_grants(
     match tried {
         Ok(()) => Ok(()),
         Err(e) if e.is_access_denied() => {
-            found.failed(Side::Source, false, account.lacks("REPLICATION SLAVE", "*.*"));
+            found.failed(Side::Source, false, account.lacks("REPLICATION SLAVE", Object::Server));
             Ok(())
         }
         Err(e) => Err(e),
@@ -737,13 +746,10 @@ async fn probe_dump(config: &Config, address: &Address, end: Option<(String, u64
     let Some((file, position)) = end else { return Ok(()) };
     let connection = crate::connect::connect(&config.source.connect_options_to(address)).await?;
     let start = DumpStart::Position { file, position: u32::try_from(position).map_or(4, u64::from) };
-    let mut dump = BinlogDump::new(start, config.source.server_id, "00000000-0000-4000-8000-000000000001");
-    dump.non_blocking = true;
-    dump.register = false;
-    let first = async { connection.dump(dump).await?.next().await.map(drop) };
+    let first = async { connection.dump(crate::source::short_dump(start)).await?.next().await.map(drop) };
     match first.await {
-        // A replica with this server ID is connected, possibly this pipeline. The privilege check has passed.
-        Err(e) if e.is_duplicate_replica() => Ok(()),
+        // The privilege check has passed, but this connection has reached another server or binlog.
+        Err(e) if e.is_bad_position() || e.is_purged() => Ok(()),
         first => first,
     }
 }
@@ -771,11 +777,14 @@ fn targets(config: &Config, catalog: &Catalog, found: &mut Findings) -> Vec<Plan
     // A table that has a problem, which is reported separately, still matches its routes.
     let matched = [names, catalog.left_out.iter().map(|(d, t, _)| (d.clone(), t.clone())).collect()].concat();
     for route in config.routes.unused(&matched, catalog.case) {
-        found.warnings.push(format!(
-            "route: no captured table matches \"{}\"{}",
+        let nearest = route.pattern.suggestion(matched.iter().map(|(d, t)| (&**d, &**t)));
+        let warning = format!(
+            "route: no captured table matches \"{}\"{nearest}{}",
             route.pattern,
             catalog::doubt(&route.pattern)
-        ));
+        );
+        found.unused_route.get_or_insert_with(|| warning.clone());
+        found.warnings.push(warning);
     }
     let plans = |(table, t): (usize, &catalog::CatalogTable)| {
         config.targets(&t.schema, catalog.case).into_iter().map(move |target| Plan { table, target })

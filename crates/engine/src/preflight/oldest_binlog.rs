@@ -4,11 +4,10 @@
 use std::time::UNIX_EPOCH;
 
 use millstream_binlog::Position;
-use millstream_wire::ConnectOptions;
 
 use crate::error::chain;
-use crate::source::file_created;
 use crate::source::status_connection::Failure;
+use crate::source::{SourceServer, creation_time};
 
 /// Remembers the creation time of the oldest file, since reading it takes a binlog dump.
 #[derive(Default)]
@@ -16,12 +15,11 @@ pub(super) struct OldestBinlog(Option<(String, u32)>);
 
 impl OldestBinlog {
     /// The age of the oldest of `files` in seconds. `None` if the server has not purged any yet.
-    pub(super) async fn age(&mut self, source: &ConnectOptions, files: &[Position]) -> Result<Option<u64>, Failure> {
+    pub(super) async fn age(&mut self, source: SourceServer<'_>, files: &[Position]) -> Result<Option<u64>, Failure> {
         let number = |end: &Position| end.file.rsplit('.').next()?.parse::<u64>().ok();
         let Some(Position { file, .. }) = files.first().filter(|end| number(end) > Some(1)) else { return Ok(None) };
         if self.0.as_ref().is_none_or(|(known, _)| **known != **file) {
-            // A dump with the pipeline's server ID would disconnect its stream.
-            let created = Box::pin(file_created(source, fastrand::u32(1 << 31..), file)).await;
+            let created = Box::pin(creation_time(source, file)).await;
             self.0 = Some((file.to_string(), created.map_err(|e| Failure::Rejected(chain(&e)))?));
         }
         let now = UNIX_EPOCH.elapsed().unwrap_or_default().as_secs();

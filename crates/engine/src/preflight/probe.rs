@@ -11,6 +11,7 @@ use tokio::time::Instant;
 use super::oldest_binlog::OldestBinlog;
 use crate::control::ProbeRequests;
 use crate::preflight::retention;
+use crate::source::SourceServer;
 use crate::source::status_connection::{Failure, StatusConnection, TIMEOUT, within};
 use crate::status::failures::Task;
 use crate::status::{Board, Time};
@@ -39,7 +40,7 @@ pub(crate) async fn serve(
         let is_due = wanted && is_old(asked, if has_failed { TIMEOUT } else { END_TTL });
         let source = source.borrow().clone();
         if let Some(source) = source.filter(|_| is_due) {
-            let result = probe(&board, &source, settings).await;
+            let result = probe(&board, &source, settings).await.map_err(|e| source.advise(e));
             has_failed = result.is_err();
             board.note(Task::BinlogStatus, result);
             if has_failed {
@@ -47,7 +48,7 @@ pub(crate) async fn serve(
             } else if settings {
                 settings_asked = Some(Instant::now());
                 let files = board.source_log(|log| log.files.clone());
-                let age = within(TIMEOUT, oldest.age(&source.options, &files)).await;
+                let age = within(TIMEOUT, oldest.age(SourceServer::new(&source.options, &source.server), &files)).await;
                 let shorten = |age| {
                     board.source_log(|log| log.retention_seconds = log.retention_seconds.into_iter().chain(age).min());
                 };

@@ -3,9 +3,9 @@
 use millstream_wire::{Connection, Flavor};
 
 use super::Findings;
-use super::account::Account;
 use crate::config::throttle::ReadLimits;
 use crate::config::{Address, Config};
+use crate::schema::account::{Account, Object};
 use crate::snapshot::dialect::ChunkReadMode;
 use crate::source::throttle::poll_once;
 
@@ -38,7 +38,9 @@ pub(super) async fn avoid_locks(connection: &mut Connection, found: &mut Finding
     {
         found.warnings.push(format!(
             "snapshots lock the rows of each chunk while they read it. To avoid that, keep performance_schema enabled and run: \
-             GRANT BACKUP_ADMIN, XA_RECOVER_ADMIN ON *.* TO {account}; GRANT SELECT ON performance_schema.log_status TO {account}"
+             {}; {}",
+            account.grant("BACKUP_ADMIN, XA_RECOVER_ADMIN", Object::Server),
+            account.grant("SELECT", Object::LOG_STATUS)
         ));
     }
 }

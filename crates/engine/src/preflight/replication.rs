@@ -5,7 +5,7 @@ use millstream_wire::{Connection, Error};
 
 use crate::config::TablePatterns;
 use crate::preflight::Findings;
-use crate::preflight::account::Account;
+use crate::schema::account::Account;
 use crate::schema::catalog::Catalog;
 use crate::schema::ident::QualifiedName;
 use crate::source::upstream::Upstream;

@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use millstream_wire::{Connection, Error};
 
 use crate::config::SnapshotMode;
-use crate::preflight::account::Account;
 use crate::preflight::settings::{Facts, Managed};
+use crate::schema::account::{Account, Object};
 use crate::schema::ident::QualifiedName;
 use crate::status::Size;
 
@@ -182,9 +182,10 @@ fn describe(facts: &Facts, kept: Retention, account: &Account, snapshot: Option<
              read them by then, it needs a new snapshot. To keep them for a week: {way}"
         )),
         (Retention::Unknown, _) => told.push(format!(
-            "cannot read the source's binlog retention. Run GRANT SELECT ON mysql.rds_configuration TO {account}, or \
+            "cannot read the source's binlog retention. Run {}, or \
              check it with CALL mysql.rds_show_configuration. By default, binlogs are purged as soon as possible. To \
-             keep them for a week: {SET_HOURS}"
+             keep them for a week: {SET_HOURS}",
+            account.grant("SELECT", Object::Table("mysql", "rds_configuration"))
         )),
         (Retention::For(..) | Retention::Unlimited, _) => {}
     }
@@ -247,7 +248,7 @@ mod tests {
             (&[("binlog_space_limit", "1073741824")], None, &["more than 1024 MiB (binlog_space_limit): a pause"]),
         ] {
             let facts = facts("8.4.0", changes);
-            let told = describe(&facts, by_variables(&facts), &Account::named("'u'@'%'"), snapshot);
+            let told = describe(&facts, by_variables(&facts), &Account::named("u@%"), snapshot);
             assert_eq!(told.len(), wants.len(), "{changes:?}: {told:?}");
             for (told, want) in told.iter().zip(wants) {
                 assert!(told.contains(want), "{want:?}: {told}");
@@ -264,9 +265,9 @@ mod tests {
         for (kept, want) in [
             (by_hours(None), "CALL mysql.rds_set_configuration('binlog retention hours', 168)"),
             (by_variables(&azure), "binlog_expire_logs_seconds = 604800"),
-            (Retention::Unknown, "GRANT SELECT ON mysql.rds_configuration TO 'u'@'%'"),
+            (Retention::Unknown, "GRANT SELECT ON `mysql`.`rds_configuration` TO 'u'@'%'"),
         ] {
-            let told = describe(&own, kept, &Account::named("'u'@'%'"), None);
+            let told = describe(&own, kept, &Account::named("u@%"), None);
             assert!(told.len() == 1 && told[0].contains(want), "{told:?}");
         }
     }

@@ -10,7 +10,7 @@ use millstream_doris_sink::{Cluster, DorisClient, Mode, SinkError, TargetTable};
 
 use super::planned::Planned;
 use super::{partitions, replicas};
-use crate::config::{Config, Delivery, Doris, Jsonl};
+use crate::config::{Config, Delivery, Doris, Jsonl, REMOTE_LABELS};
 use crate::planner::merged::MergedTable;
 use crate::preflight::atomic::atomic;
 use crate::preflight::{Findings, Plan, chain, login};
@@ -69,7 +69,7 @@ pub(crate) async fn doris(
             return;
         }
     };
-    if !check_cluster((doris, &client), &targets, found).await {
+    if !Box::pin(check_cluster((config, doris, &client), &targets, found)).await {
         return;
     }
     let mut databases: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
@@ -96,6 +96,12 @@ pub(crate) async fn doris(
             Ok(warning) => found.warnings.extend(warning),
             Err((passes, problem)) => {
                 let sources = targets.iter().filter(|t| t.target.database == database);
+                // A table that no route matches keeps the name of its database.
+                let is_unrouted = !passes && sources.clone().any(|t| t.schema.database == database);
+                let problem = match found.unused_route.as_ref().filter(|_| is_unrouted) {
+                    Some(route) => format!("{route}. If that is a mistake, correct it first. Otherwise {problem}"),
+                    None => problem,
+                };
                 if passes || !known.is_empty() {
                     found.failed(Side::Doris, passes, problem);
                 } else {
@@ -152,12 +158,30 @@ async fn freshness((config, client): (&Config, &DorisClient), has_shards: bool, 
 }
 
 /// Checks the cluster's version, mode and BEs. Returns whether its tables can be checked.
-async fn check_cluster((doris, client): (&Doris, &DorisClient), targets: &[Planned<'_>], found: &mut Findings) -> bool {
-    let probed = async { Ok::<_, SinkError>((client.probe().await?, client.cluster().await?)) };
-    let (probe, cluster) = match probed.await {
+async fn check_cluster(
+    (config, doris, client): (&Config, &Doris, &DorisClient),
+    targets: &[Planned<'_>],
+    found: &mut Findings,
+) -> bool {
+    let database = targets.first().map(|it| &*it.target.database);
+    let probed = async {
+        let (probe, cluster) = (client.probe_for(database).await?, client.cluster().await?);
+        let chooses_labels = config.defaults_to_labels(cluster) && !found.keeps_two_phase;
+        let delivery = if chooses_labels { Delivery::Label } else { doris.delivery };
+        if let (Delivery::ExactlyOnce, Some(database)) = (delivery, database) {
+            client.probe_commits(database).await?;
+        }
+        Ok::<_, SinkError>((probe, cluster, delivery))
+    };
+    let (probe, cluster, delivery) = match probed.await {
         Ok(probed) => probed,
         Err(e) => {
-            found.login_failed(Side::Doris, e.is_retryable(), login::doris(doris, &e));
+            let (passes, problem) = (e.is_retryable() || found.has_run && e.is_of_path(), login::doris(doris, &e));
+            if e.grant().is_some() || e.fatal_cause().is_some_and(|cause| cause != FatalCause::Auth) {
+                found.failed(Side::Doris, passes, problem);
+            } else {
+                found.login_failed(Side::Doris, passes, problem);
+            }
             return false;
         }
     };
@@ -167,7 +191,7 @@ async fn check_cluster((doris, client): (&Doris, &DorisClient), targets: &[Plann
     let version = probe.version.as_deref().unwrap_or("Doris (unknown version)");
     let backends = if alive == 1 { "BE" } else { "BEs" };
     found.lines.push(format!("sink     {version} at {}, {alive} live {backends}", sql.join(", ")));
-    if cluster.is_cloud() && doris.delivery == Delivery::ExactlyOnce {
+    if cluster.is_cloud() && delivery == Delivery::ExactlyOnce {
         let upserts = targets.iter().filter(|t| t.target.mode == Mode::Upsert);
         let upserts: Vec<String> = upserts.map(|t| format!("{}.{}", t.target.database, t.target.table)).collect();
         if !upserts.is_empty() {
@@ -178,7 +202,11 @@ async fn check_cluster((doris, client): (&Doris, &DorisClient), targets: &[Plann
             ));
         }
     }
-    found.lines.push(format!("delivery {}", doris.delivery.describe()));
+    found.lines.push(format!("delivery {}", delivery.describe()));
+    if delivery != doris.delivery {
+        found.lines.push("         \"label\" is the default in compute-storage decoupled mode".to_owned());
+        found.warnings.extend(config.remote_state().map(|_| REMOTE_LABELS.to_owned()));
+    }
     found.warnings.extend(probe.warnings);
     if cluster.has_partition_bugs() && targets.iter().any(|t| t.layout.partition.is_some()) {
         found.warnings.push(

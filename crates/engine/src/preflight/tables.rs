@@ -6,9 +6,9 @@ use millstream_wire::{Connection, Error};
 
 use crate::config::Config;
 use crate::delivery::SourceKind;
-use crate::preflight::account::Account;
 use crate::preflight::settings::Facts;
 use crate::preflight::{Findings, ONE_BY_ONE};
+use crate::schema::account::{Account, Object};
 use crate::schema::catalog::{Catalog, CatalogTable};
 use crate::schema::exact::is_locked;
 use crate::schema::hidden;
@@ -61,7 +61,7 @@ pub(super) async fn look(
                     unlocked.get_or_insert_with(|| format!("{database}.{name}"));
                     continue;
                 }
-                let problem = account.lacks("SELECT", &format!("{}.{}", quoted(database), quoted(name)));
+                let problem = account.lacks("SELECT", Object::Table(database, name));
                 found.table_problem(database, name, problem);
             }
             // The server checks the privileges before it takes the lock.
@@ -84,7 +84,8 @@ pub(super) async fn look(
         };
         let problem = format!(
             "{account} can read tables such as {table}, but cannot lock their rows. On this server, a snapshot needs \
-             row locks unless the user has {privileges}. Run: GRANT {privileges} ON *.* TO {account}"
+             row locks unless the user has {privileges}. Run: {}",
+            account.grant(privileges, Object::Server)
         );
         // Only a warning after the first start, since live tables need no snapshot.
         if found.known.is_none() { found.problems.push(problem) } else { found.warnings.push(problem) }

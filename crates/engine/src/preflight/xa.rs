@@ -2,7 +2,7 @@
 
 use millstream_wire::{Connection, Flavor};
 
-use crate::preflight::account::Account;
+use crate::schema::account::{Account, Object};
 use crate::snapshot::watermark::prepared_xa;
 use crate::snapshot::xa_recover::{is_refused, logs_prepare};
 
@@ -34,7 +34,8 @@ pub(crate) async fn warnings(connection: &mut Connection, account: &Account) -> 
             };
             vec![format!(
                 "{account} cannot see prepared XA transactions. If one was prepared before the pipeline started, the \
-                 run stops when it commits{locks}. Run: GRANT XA_RECOVER_ADMIN ON *.* TO {account}"
+                 run stops when it commits{locks}. Run: {}",
+                account.grant("XA_RECOVER_ADMIN", Object::Server)
             )]
         }
         Err(e) => vec![format!("prepared XA transactions cannot be listed: {e}")],

@@ -9,6 +9,7 @@ use millstream_wire::{Connection, Flavor, ResultSet, ServerVersion};
 use crate::config::Config;
 use crate::config::{NameCase, Pattern, TablePatterns, TableRules, column_names, is_key};
 use crate::key::{Collations, KeyCodec, UnsupportedKey, can_be_key};
+use crate::schema::account::{Account, Object};
 use crate::schema::column_type::{ColumnRow, column};
 use crate::schema::default::{ColumnDefault, DefaultRow, set_booleans, set_table_collation};
 use crate::schema::described::{AT_ONCE, Described, among, describe};
@@ -16,7 +17,7 @@ use crate::schema::exact;
 use crate::schema::format;
 use crate::schema::hidden::Denied;
 use crate::schema::ident::QualifiedName;
-use crate::schema::ident::{grant_scope, quoted, text_literal};
+use crate::schema::ident::text_literal;
 use crate::schema::storage;
 use crate::schema::trusted_key::NO_INDEX;
 use crate::schema::versioned::Period;
@@ -309,7 +310,10 @@ pub async fn read_known(
     // A missing table is an error only for a new pipeline. An existing pipeline will read the DROP from the binlog, and
     // keeps replicating its other tables.
     let begins = known("", "");
-    let Selection { chosen, mut problems, warnings } = select(patterns, case, &listed, begins);
+    let has_match = |pattern: &Pattern| listed.iter().any(|l| pattern.matches(&l.database, &l.table, case));
+    let needs_advice = !patterns.include().iter().all(has_match);
+    let account = if needs_advice { Box::pin(Account::read(connection)).await? } else { Account::default() };
+    let Selection { chosen, mut problems, warnings } = select(patterns, case, &listed, begins, &account);
     if !begins && chosen.is_empty() {
         // An existing pipeline tolerates finding no tables at all, since they may be missing only temporarily.
         problems.clear();
@@ -495,7 +499,13 @@ struct Selection<'a> {
 
 /// Selects the matching base tables, and reports patterns without a match. For a new pipeline (`begins`), a missing
 /// named table is an error.
-fn select<'a>(patterns: &TablePatterns, case: NameCase, listed: &'a [Listed], begins: bool) -> Selection<'a> {
+fn select<'a>(
+    patterns: &TablePatterns,
+    case: NameCase,
+    listed: &'a [Listed],
+    begins: bool,
+    account: &Account,
+) -> Selection<'a> {
     let chosen: Vec<&Listed> =
         listed.iter().filter(|l| l.base && patterns.captures(&l.database, &l.table, case)).collect();
     let (mut problems, mut warnings) = (Vec::new(), Vec::new());
@@ -513,9 +523,9 @@ fn select<'a>(patterns: &TablePatterns, case: NameCase, listed: &'a [Listed], be
                     ),
                     (None, None) => format!(
                         "source.tables: table {pattern} does not exist, or the user has no privileges on it. Create \
-                         the table, correct the name, or GRANT SELECT ON {}.{} TO the user",
-                        quoted(pattern.database()),
-                        quoted(pattern.table())
+                         the table, correct the name, or {}{}",
+                        account.grant("SELECT", Object::Table(pattern.database(), pattern.table())),
+                        account.or_role()
                     ),
                 });
             }
@@ -559,15 +569,14 @@ fn select<'a>(patterns: &TablePatterns, case: NameCase, listed: &'a [Listed], be
         let all = Vec::from_iter(patterns.include().iter().map(|pattern| format!("\"{pattern}\""))).join(", ");
         let is_unmatched = |it: &&Pattern| !listed.iter().any(|l| it.matches(&l.database, &l.table, case));
         let unmatched = patterns.include().iter().filter(is_unmatched).filter(|it| it.doubt().is_none());
-        let grants = BTreeSet::from_iter(
-            unmatched.map(|it| format!("GRANT SELECT ON {} TO the user", grant_scope(it.database()))),
-        );
+        let grants = BTreeSet::from_iter(unmatched.map(|it| account.grant("SELECT", Object::Database(it.database()))));
         problems.push(format!(
             "source.tables: no table to capture: no pattern ({all}) matches a table that this user may see, or \
-             exclusions remove all matches{}{}{}",
+             exclusions remove all matches{}{}{}{}",
             doubts.into_iter().collect::<String>(),
             if grants.is_empty() { "" } else { ". If the tables exist, run: " },
-            Vec::from_iter(grants).join("; ")
+            Vec::from_iter(grants).join("; "),
+            account.or_role()
         ));
     }
     Selection { chosen, problems, warnings }
@@ -592,6 +601,11 @@ pub(crate) async fn collation_ids(
     Ok((0..rows.len())
         .filter_map(|row| Some((rows.text(row, "n")?.to_owned(), rows.text(row, "i")?.parse().ok()?)))
         .collect())
+}
+
+async fn select_grant(connection: &mut Connection, of: &Listed) -> Result<String, millstream_wire::Error> {
+    let account = Box::pin(Account::read(connection)).await?;
+    Ok(account.grant("SELECT", Object::Table(&of.database, &of.table)) + account.or_role())
 }
 
 async fn table(
@@ -629,11 +643,8 @@ async fn table(
         }
     }
     if schema.columns.is_empty() && problems.is_empty() {
-        problems.push(format!(
-            "{database}.{table}: the user has no privileges on its columns; GRANT SELECT ON {}.{} TO the user",
-            quoted(database),
-            quoted(table)
-        ));
+        let grant = select_grant(connection, listed).await?;
+        problems.push(format!("{database}.{table}: the user has no privileges on its columns. Run: {grant}"));
     }
     let period = if listed.versioned { Some(Period::read(connection, database, table).await?) } else { None };
     if let Some(Err(why)) = period.as_ref().map(|period| period.complete(&mut schema, &mut defaults)) {
@@ -643,7 +654,7 @@ async fn table(
         ));
     }
     if let Some(Err(problem)) = denied.map(|denied| denied.behind(&schema, &mut defaults)) {
-        problems.push(problem);
+        problems.push(format!("{problem}, or run: {}", select_grant(connection, listed).await?));
     }
     // MariaDB implements a unique key on long values as a hidden hash column, which comes last in the binlog. Such an
     // index does not support range scans.
@@ -823,12 +834,12 @@ mod tests {
             (vec!["crm.*", "!`crm`.`x`"], vec!["users"], 0, 1),
         ] {
             let parsed = TablePatterns::parse(&patterns).unwrap();
-            let selection = select(&parsed, NameCase::Sensitive, &all, true);
+            let selection = select(&parsed, NameCase::Sensitive, &all, true, &Account::default());
             let names: Vec<&str> = selection.chosen.iter().map(|l| l.table.as_str()).collect();
             assert_eq!(names, chosen, "{patterns:?}");
             assert_eq!(selection.problems.len(), problems, "{patterns:?} {:?}", selection.problems);
             assert_eq!(selection.warnings.len(), warnings, "{patterns:?} {:?}", selection.warnings);
-            let later = select(&parsed, NameCase::Sensitive, &all, false);
+            let later = select(&parsed, NameCase::Sensitive, &all, false, &Account::default());
             assert_eq!(
                 later.problems.is_empty(),
                 !names.is_empty() || problems == 0,

@@ -180,10 +180,8 @@ impl Denied {
         if self.found > self.names.len() {
             let (database, table) = (&schema.database, &schema.table);
             return Err(format!(
-                "{database}.{table}: the user has the SELECT privilege on only some columns; GRANT SELECT ON {}.{} TO \
-                 the user, or list the other columns in \"exclude\" of a [[table]] section",
-                quoted(database),
-                quoted(table)
+                "{database}.{table}: the user has the SELECT privilege on only some columns; list the other columns in \
+                 \"exclude\" of a [[table]] section"
             ));
         }
         if self.found < self.names.len() {

@@ -77,9 +77,3 @@ pub(crate) fn text_literal(text: &str) -> String {
     literal.push('\'');
     literal
 }
-
-/// All tables of a database name or pattern, as GRANT writes them.
-pub(crate) fn grant_scope(database: &str) -> String {
-    let like = database.replace('_', r"\_").replace('%', r"\%").replace('*', "%").replace('?', "_");
-    format!("{}.*", quoted(if database.contains(['*', '?']) { &like } else { database }))
-}

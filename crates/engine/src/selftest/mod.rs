@@ -121,7 +121,7 @@ impl SelfTest {
         let setup = Setup {
             scratch,
             cluster,
-            delivery: doris.delivery,
+            delivery: if config.defaults_to_labels(cluster) { crate::config::Delivery::Label } else { doris.delivery },
             has_upsert_targets: database::has_upsert_targets(config),
             has_atomic_database: doris.atomic.is_some(),
             replicas,

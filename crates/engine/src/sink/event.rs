@@ -54,6 +54,8 @@ pub(crate) enum Failed {
     Run(RunError),
     /// A temporary error outlasted all retries.
     GaveUp(String, RunError),
+    /// The load can never commit under its label.
+    LabelUsedUp(RunError),
     /// The load must be smaller.
     TooLarge(String),
     /// Doris repeatedly rejected the load because of the table.
@@ -71,7 +73,13 @@ impl Failed {
             Some(FatalCause::DataQuality | FatalCause::TooManyPartitions | FatalCause::VariantPaths)
         ) {
             Self::OfRows(format!("{table}: {e}"))
+        } else if e.is_label_used_up() {
+            Self::LabelUsedUp(failed(table, e))
         } else if e.is_of_table() {
+            Self::OfTable(format!("{table}: {e}"))
+        } else if matches!(e.fatal_cause(), Some(FatalCause::Disobeyed | FatalCause::LabelFinished)) {
+            // The rows are visible without a checkpoint. A restart would send them again, but a quarantined target
+            // resumes only after its rows were counted.
             Self::OfTable(format!("{table}: {e}"))
         } else if e.fatal_cause() == Some(FatalCause::WrongState) {
             // Recovery aborts the transaction, and its rows are sent again.

@@ -68,7 +68,7 @@ pub async fn server_identity(connection: &mut Connection) -> Result<String, Read
     scalar(connection, identity_statement(connection.version()), "reading the server's identity").await
 }
 
-pub(super) fn identity_statement(version: ServerVersion) -> &'static str {
+pub(crate) fn identity_statement(version: ServerVersion) -> &'static str {
     if version.is_mariadb() {
         "SELECT CONCAT(@@GLOBAL.server_id, '@', @@GLOBAL.hostname, ':', @@GLOBAL.port)"
     } else {

@@ -38,6 +38,8 @@ pub(crate) struct Hosts {
     first_server: Option<String>,
     /// The number of switches away from a stalled host, and the time of the last one.
     switches: Option<(u32, Instant)>,
+    /// Whether the run has no end position, and so can wait for a single address that leads to a lagging replica.
+    pub(crate) is_patient: bool,
 }
 
 impl Hosts {
@@ -47,7 +49,13 @@ impl Hosts {
             address,
             refused: None,
         };
-        Self { hosts: source.addresses().map(host).collect(), at: 0, first_server: None, switches: None }
+        Self {
+            hosts: source.addresses().map(host).collect(),
+            at: 0,
+            first_server: None,
+            switches: None,
+            is_patient: false,
+        }
     }
 
     /// Whether `source.url` lists more than one host.
@@ -143,10 +151,12 @@ impl Hosts {
         }
     }
 
-    /// Moves on from a host that lags behind the processed position. It will be tried again.
-    pub(crate) fn wait_for(&mut self, why: RunError) -> RunError {
+    /// Moves on from a host that lags behind the processed position. It will be tried again. The only host is waited for
+    /// if it `is_replica`: it may catch up, or a proxy may lead to the primary again.
+    pub(crate) fn wait_for(&mut self, why: RunError, is_replica: bool) -> RunError {
         if !self.are_several() {
-            return why;
+            let text = format!("waiting for a replica that is behind. If it cannot catch up: {why}");
+            return if is_replica && self.is_patient { RunError::away(text).source_lost() } else { why };
         }
         self.next();
         RunError::away(why.to_string())
@@ -178,19 +188,20 @@ mod tests {
             connect: ConnectOptions::tcp("127.0.0.1", n),
             refused: None,
         };
-        Hosts { hosts: (1..=count).map(host).collect(), at: 0, first_server: None, switches: None }
+        Hosts { hosts: (1..=count).map(host).collect(), at: 0, first_server: None, switches: None, is_patient: true }
     }
 
     #[test]
     fn rejected_host_is_fatal_only_without_other_hosts() {
         let mut one = hosts(1);
         assert_eq!(one.refuse(RunError::stopped("it lacks x:1")).kind(), RunErrorKind::Stopped);
-        assert_eq!(one.wait_for(RunError::stopped("it lacks x:1")).kind(), RunErrorKind::Stopped);
+        assert_eq!(one.wait_for(RunError::stopped("it lacks x:1"), false).kind(), RunErrorKind::Stopped);
+        assert_eq!(one.wait_for(RunError::stopped("it lacks x:1"), true).kind(), RunErrorKind::Away);
         let mut two = hosts(2);
         let e = two.refuse(RunError::stopped("it lacks x:1"));
         assert_eq!((e.kind(), e.to_string().as_str()), (RunErrorKind::Away, "cannot replicate from h1: it lacks x:1"));
         assert_eq!(two.to_string(), "h2");
-        assert_eq!(two.wait_for(RunError::stopped("behind")).kind(), RunErrorKind::Away);
+        assert_eq!(two.wait_for(RunError::stopped("behind"), false).kind(), RunErrorKind::Away);
         assert_eq!(two.to_string(), "h1");
     }
 

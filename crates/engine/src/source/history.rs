@@ -2,10 +2,10 @@
 
 use millstream_binlog::event::EventBody;
 use millstream_binlog::{Gtid, GtidSet};
-use millstream_wire::{ConnectOptions, Connection, DumpStart};
+use millstream_wire::{Connection, DumpStart};
 
 use crate::offset::history::{Fingerprint, History, ReadPosition, table_map_time};
-use crate::source::scan::{ScanError, dump_from, files, is_at_anonymous};
+use crate::source::scan::{ScanError, SourceServer, dump_from, files, is_at_anonymous};
 
 /// The current state of the binlog file that the pipeline read last.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -21,7 +21,7 @@ pub(crate) enum Binlog {
 /// Checks that the binlog file that the pipeline read last is unchanged on the server.
 pub(crate) async fn compare(
     connection: &mut Connection,
-    (connect, server_id): (&ConnectOptions, u32),
+    source: SourceServer<'_>,
     history: &History,
 ) -> Result<Binlog, ScanError> {
     let Some(ReadPosition { position, created, last_offset }) = &history.read else { return Ok(Binlog::Same) };
@@ -42,12 +42,13 @@ pub(crate) async fn compare(
     let last = history.last.as_ref().zip(*last_offset);
     let start = DumpStart::Position { file: file.to_string(), position: last.map_or(4, |(_, offset)| offset) };
     let other = || Binlog::Changed(format!("the source's binlog file {file} is not the one that this pipeline read"));
-    Ok(match first_transaction((connect, server_id), start, last.is_some()).await {
+    Ok(match first_transaction(source, start, last.is_some()).await {
         Ok(found) if found.created != Some(*created) => other(),
         Ok(found) if last.is_some_and(|(last, _)| !found.may_be(last)) => other(),
         Ok(_) => Binlog::Same,
         Err(ScanError::Wire(e)) if e.is_purged() => Binlog::Purged,
         Err(ScanError::Wire(e)) if !e.is_bad_position() => return Err(e.into()),
+        Err(e @ ScanError::OtherServer(_)) => return Err(e),
         Err(_) => other(),
     })
 }
@@ -55,7 +56,7 @@ pub(crate) async fn compare(
 /// Whether the server's transaction with the GTID of `last` matches that fingerprint. `None` if the binlog is
 /// inconclusive.
 pub(crate) async fn has_same(
-    server: (&ConnectOptions, u32),
+    server: SourceServer<'_>,
     (executed, purged): (&GtidSet, &GtidSet),
     last: &Fingerprint,
 ) -> Result<Option<bool>, ScanError> {
@@ -92,12 +93,8 @@ impl Found {
 
 /// Reads the first events of a binlog dump from `start`. If `wanted` is set, also reads the start of the first
 /// transaction.
-async fn first_transaction(
-    (connect, server_id): (&ConnectOptions, u32),
-    start: DumpStart,
-    wanted: bool,
-) -> Result<Found, ScanError> {
-    let (mut stream, mut decoder) = dump_from(connect, server_id, start).await?;
+async fn first_transaction(source: SourceServer<'_>, start: DumpStart, wanted: bool) -> Result<Found, ScanError> {
+    let (mut stream, mut decoder) = dump_from(source, start).await?;
     let mut found = Found::default();
     while let Some(raw) = stream.next().await.transpose() {
         if raw.as_ref().is_err_and(is_at_anonymous) {

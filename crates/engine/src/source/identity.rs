@@ -16,6 +16,7 @@ use crate::reason::StopReason;
 use crate::snapshot::watermark::prepared_xa;
 use crate::snapshot::xa_recover::{is_refused, logs_prepare};
 use crate::snapshot::{ReadError, reader};
+use crate::source::scan::{SourceServer, creation_time, gtids_before};
 use crate::source::{ScanError, StreamPlan, files, start_time};
 
 /// Whether the server prints integral doubles in JSON like integers, as MySQL 5.7 does. The binlog's binary JSON
@@ -43,6 +44,11 @@ pub(crate) struct SourceFacts {
 }
 
 impl SourceFacts {
+    /// This server, at the address in `options`.
+    pub(crate) fn at<'a>(&'a self, options: &'a ConnectOptions) -> SourceServer<'a> {
+        SourceServer::new(options, &self.server_uuid)
+    }
+
     /// The server UUIDs in the executed GTID set; empty without GTIDs.
     pub(crate) fn servers(&self) -> Vec<String> {
         let mut servers: Vec<String> = self.executed.tsids().map(|(tsid, _)| tsid.uuid.to_string()).collect();
@@ -138,7 +144,7 @@ pub(crate) async fn missing_set(plan: &StreamPlan, judged: &SourceOffset) -> Opt
         SourceOffset::Gtids(set) => set,
         SourceOffset::Position(place) => return Some(format!("events after {}", place.position)),
     };
-    let mut connection = crate::connect::connect(&plan.connect).await.ok()?;
+    let mut connection = SourceServer::new(&plan.connect, &plan.server_uuid).connect().await.ok()?;
     let answer = connection.query_all("SELECT @@GLOBAL.gtid_purged").await.ok()?;
     let mut purged: GtidSet = answer.scalar()?.parse().ok()?;
     purged.subtract(judged);
@@ -167,10 +173,8 @@ pub(crate) async fn check_xa(control: &mut Connection) -> Result<(), RunError> {
 fn unreadable(at: &dyn core::fmt::Display, e: ScanError) -> RunError {
     let text = format!("source.start: {at} cannot be read: {e}");
     match e {
-        // The server is unreachable, or has ended this dump because another one has the same server ID.
-        ScanError::Wire(e) if e.is_retryable() || e.is_transport() || e.is_duplicate_replica() => {
-            RunError::away(text).with_source(e)
-        }
+        ScanError::OtherServer(_) => RunError::away(text),
+        ScanError::Wire(e) if e.is_retryable() || e.is_transport() => RunError::away(text).with_source(e),
         _ => StopReason::StartPosition.refused(text),
     }
 }
@@ -186,7 +190,7 @@ pub(crate) async fn first_position(
     if *start == Start::Current {
         return Ok(position);
     }
-    match super::past_start::obstacle(config, connect, (&position, facts.case))
+    match super::past_start::obstacle(config, facts.at(connect), (&position, facts.case))
         .await
         .map_err(|e| unreadable(&position, e))?
     {
@@ -201,11 +205,11 @@ async fn locate(
     connect: &ConnectOptions,
     facts: &SourceFacts,
 ) -> Result<SourceOffset, RunError> {
-    let server_id = config.source.server_id;
+    let server = facts.at(connect);
     let by_time;
     let start = match config.start_time().filter(|_| *start != Start::Current) {
         Some(time) => {
-            let found = start_time::position(config, connect, time).await;
+            let found = start_time::position(server, time).await;
             let found = found.map_err(|e| unreadable(&facts.end, e))?;
             by_time = Start::Position(
                 found.map_err(|why| StopReason::StartPosition.refused(format!("source.start: {why}")))?,
@@ -229,7 +233,7 @@ async fn locate(
             return Ok(set.clone().into());
         }
         (SourceKind::Gtid, Start::Position(at)) => {
-            let set = crate::source::gtids_at(connect, server_id, at).await.map_err(|e| unreadable(at, e))?;
+            let set = gtids_before(server, at).await.map_err(|e| unreadable(at, e))?;
             return Ok(set.into());
         }
         (SourceKind::Position, Start::Gtids(_)) => {
@@ -244,7 +248,7 @@ async fn locate(
         }
         (SourceKind::Position, Start::Position(at)) => at.clone(),
     };
-    let created = crate::source::file_created(connect, server_id, &at.file).await.map_err(|e| unreadable(&at, e))?;
+    let created = creation_time(server, &at.file).await.map_err(|e| unreadable(&at, e))?;
     Ok(SourceOffset::Position(BinlogOffset { position: at, created: Some(created) }))
 }
 

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use millstream_binlog::event::EventBody;
 use millstream_binlog::{GtidSet, Position, PositionTracker};
-use millstream_wire::{ConnectOptions, Connection, DumpStart};
+use millstream_wire::{Connection, DumpStart};
 use tokio::time::Instant;
 
-use crate::source::scan::{ScanError, dump_from, files, is_at_anonymous};
+use crate::source::scan::{ScanError, SourceServer, dump_from, files, is_at_anonymous};
 
 /// The most binlog that a start reads for the conversion. A pipeline that is further behind catches up first.
 const MAX_BYTES: u64 = 4 << 30;
@@ -38,7 +38,7 @@ impl GtidSwitch {
 /// Returns the transactions before each position. `None` unless a dump by GTID can replace the dump from each of them.
 pub(crate) async fn gtid_sets(
     control: &mut Connection,
-    connect: (&ConnectOptions, u32),
+    source: SourceServer<'_>,
     wanted: BTreeSet<Position>,
 ) -> Result<Option<BTreeMap<Position, GtidSet>>, ScanError> {
     let server = control.query_all("SELECT @@GLOBAL.gtid_mode AS mode, @@GLOBAL.gtid_purged AS purged").await?;
@@ -52,7 +52,7 @@ pub(crate) async fn gtid_sets(
     let Some(end) = ends.last().filter(|_| ends.len() == 1 || bytes <= MAX_BYTES) else { return Ok(None) };
     // The first file may have transactions without GTIDs before the position, and can then be read only from there.
     for offset in [FILE_START, first.offset] {
-        match scan(connect, (offset, end), purged.clone(), wanted.clone()).await {
+        match scan(source, (offset, end), purged.clone(), wanted.clone()).await {
             Err(ScanError::Wire(e)) if is_at_anonymous(&e) => {}
             found => return found,
         }
@@ -62,14 +62,14 @@ pub(crate) async fn gtid_sets(
 
 /// Reads the binlog from `offset` in the file of the first wanted position up to `end`.
 async fn scan(
-    (connect, server_id): (&ConnectOptions, u32),
+    source: SourceServer<'_>,
     (offset, end): (u64, &Position),
     mut passed: GtidSet,
     mut wanted: BTreeSet<Position>,
 ) -> Result<Option<BTreeMap<Position, GtidSet>>, ScanError> {
     let Some(first) = wanted.first().cloned() else { return Ok(None) };
     let start = DumpStart::Position { file: first.file.to_string(), position: offset };
-    let (mut stream, mut decoder) = dump_from(connect, server_id, start).await?;
+    let (mut stream, mut decoder) = dump_from(source, start).await?;
     let mut at = PositionTracker::new(Position { offset, ..first.clone() });
     let (mut found, mut has_gtid, mut file_has_anonymous) = (BTreeMap::new(), false, false);
     while at.position() < end

@@ -5,16 +5,16 @@ use std::collections::BTreeSet;
 
 use millstream_binlog::event::EventBody;
 use millstream_binlog::{Position, PositionTracker};
-use millstream_wire::{ConnectOptions, DumpStart};
+use millstream_wire::DumpStart;
 
-use super::scan::{ScanError, dump_from};
+use super::scan::{ScanError, SourceServer, dump_from};
 use crate::config::NameCase;
 use crate::schema::ddl::{self, Statement};
 use crate::schema::ident::QualifiedName;
 
 /// Returns the `tables` that have row events after `from`, and are then altered or replaced before `to`.
 pub(crate) async fn altered_after_rows<'t>(
-    (connect, is_mariadb, case): (&ConnectOptions, bool, NameCase),
+    (source, is_mariadb, case): (SourceServer<'_>, bool, NameCase),
     tables: &'t BTreeSet<QualifiedName>,
     (from, to): (&Position, &Position),
 ) -> Result<BTreeSet<&'t QualifiedName>, ScanError> {
@@ -23,8 +23,7 @@ pub(crate) async fn altered_after_rows<'t>(
     };
     let (mut written, mut altered, mut at) = (BTreeSet::new(), BTreeSet::new(), PositionTracker::new(from.clone()));
     let start = DumpStart::Position { file: from.file.to_string(), position: from.offset };
-    // Use a random server ID. Reusing the pipeline's ID would make the server close the pipeline's binlog connection.
-    let (mut stream, mut decoder) = dump_from(connect, fastrand::u32(1 << 31..), start).await?;
+    let (mut stream, mut decoder) = dump_from(source, start).await?;
     while at.position() < to
         && altered.len() < tables.len()
         && let Some(raw) = stream.next().await?

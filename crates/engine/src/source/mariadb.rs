@@ -5,12 +5,12 @@
 
 use millstream_binlog::event::EventBody;
 use millstream_binlog::{MariaGtid, MariaGtidList, MariaGtidPos, Position, PositionTracker};
-use millstream_wire::{ConnectOptions, Connection, Error};
+use millstream_wire::{Connection, Error};
 
 use crate::delivery::BinlogOffset;
 use crate::offset::history::{Fingerprint, table_map_time};
 use crate::schema::ddl::{Captured, Verdict, classify_query, concerns};
-use crate::source::scan::{ScanError, dump, files};
+use crate::source::scan::{ScanError, SourceServer, dump, files};
 
 /// The GTID state of a server's binlog at `position`. `None` if it is unavailable, or if the server's GTIDs are not
 /// valid on other servers.
@@ -110,7 +110,7 @@ impl<E: Into<ScanError>> From<E> for NotFound {
 /// A scan of a server that [lacks](Server::lacks) none of the wanted transactions.
 pub(crate) struct Search<'a> {
     pub(crate) server: &'a Server,
-    pub(crate) connect: (&'a ConnectOptions, u32),
+    pub(crate) connect: SourceServer<'a>,
     pub(crate) wanted: &'a [Wanted],
     pub(crate) last: Option<&'a Fingerprint>,
     pub(crate) captured: &'a (dyn Captured + Sync),
@@ -122,7 +122,7 @@ impl Search<'_> {
     /// Scans the binlog and returns the translated positions, in the order of `wanted`.
     pub(crate) async fn run(&self, connection: &mut Connection) -> Result<Vec<BinlogOffset>, NotFound> {
         let file = self.first_file(connection).await?;
-        let (mut stream, mut decoder) = dump(self.connect.0, self.connect.1, &file).await?;
+        let (mut stream, mut decoder) = dump(self.connect, &file).await?;
         let (mut at, mut created) = (PositionTracker::new(Position::new(file, 4)), None);
         let mut found: Vec<Option<BinlogOffset>> = vec![None; self.wanted.len()];
         let (mut state, mut open, mut is_timed) = (MariaGtidList::new(), None, false);
@@ -233,7 +233,7 @@ impl Search<'_> {
     }
 
     async fn state_before(&self, file: &str) -> Result<MariaGtidList, ScanError> {
-        let (mut stream, mut decoder) = dump(self.connect.0, self.connect.1, file).await?;
+        let (mut stream, mut decoder) = dump(self.connect, file).await?;
         while let Some(raw) = stream.next().await? {
             if let EventBody::GtidList(list) = decoder.decode(&raw)?.body {
                 return Ok(list.state());

@@ -27,5 +27,5 @@ pub(crate) mod upstream;
 pub use events::RawEvent;
 pub(crate) use reader::ReadAhead;
 pub use reader::{Batch, SourceReader, StreamEnd, StreamPlan};
-pub(crate) use scan::files;
 pub use scan::{ScanError, file_created, gtids_at};
+pub(crate) use scan::{SourceServer, creation_time, files, short_dump};

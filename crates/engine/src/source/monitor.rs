@@ -128,10 +128,10 @@ impl Poller {
                 match self.connection.renew().await {
                     // The poll logs in again, and finds the same.
                     Err(Failure::OtherServer(_)) => {}
-                    result => self.board.note(Task::Login, result),
+                    result => self.board.note(Task::Login, result.map_err(|e| self.connection.advise(e))),
                 }
             }
-            let result = poll(&self.connection).await;
+            let result = poll(&self.connection).await.map_err(|e| self.connection.advise(e));
             let pause = if result.is_ok() { MIN_INTERVAL } else { INTERVAL.div_f32(2.0) };
             self.polled(result);
             self.look_for_better_host(quota.max(INTERVAL)).await;
@@ -177,7 +177,7 @@ impl Poller {
             match within(TIMEOUT, Box::pin(is_better(other, &self.connection.server))).await {
                 Ok(true) => return drop(self.findings.try_send(Finding::BetterHost(index, stall.to_owned()))),
                 Ok(false) => {}
-                Err(failure) => self.board.note(Task::OtherHosts, Err(failure)),
+                Err(failure) => self.board.note(Task::OtherHosts, Err(self.connection.advise(failure))),
             }
         }
     }
@@ -239,7 +239,8 @@ mod tests {
         );
         let hosts = vec![ConnectOptions::unix(dir.path().join("absent.sock"))];
         let readers = Sessions::new(hosts[0].clone(), String::new(), ChunkReadMode::ExecutedSet);
-        let connection = StatusConnection::new(hosts[0].clone(), String::new(), readers);
+        let connection =
+            StatusConnection::new(hosts[0].clone(), String::new(), readers, crate::schema::account::Account::default());
         let watched = Watched { hosts, current: 0, patience: Duration::ZERO };
         let _monitor =
             Monitor::start(watched, connection, &Upstream::default(), Board::named("p", true, dir.path().to_owned()));

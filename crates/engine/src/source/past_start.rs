@@ -6,19 +6,19 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use humantime::format_rfc3339_seconds as utc;
 use millstream_binlog::event::EventBody;
-use millstream_wire::{ConnectOptions, DumpStart};
+use millstream_wire::DumpStart;
 
 use crate::config::{Config, NameCase};
 use crate::offset::SourceOffset;
 use crate::schema::catalog;
 use crate::schema::ddl::{self, Classified, Statement};
 use crate::schema::ident::QualifiedName;
-use crate::source::scan::{ScanError, dump_from};
+use crate::source::scan::{ScanError, SourceServer, dump_from};
 
 /// Reads the binlog from `start` to its end. Returns why the pipeline cannot start there, or `None` if it can.
 pub(super) async fn obstacle(
     config: &Config,
-    connect: &ConnectOptions,
+    source: SourceServer<'_>,
     (start, case): (&SourceOffset, NameCase),
 ) -> Result<Option<String>, ScanError> {
     let start = match start {
@@ -27,8 +27,8 @@ pub(super) async fn obstacle(
             DumpStart::Position { file: at.position.file.to_string(), position: at.position.offset }
         }
     };
-    let mut control = crate::connect::connect(connect).await?;
-    let (mut stream, mut decoder) = dump_from(connect, config.source.server_id, start).await?;
+    let mut control = source.connect().await?;
+    let (mut stream, mut decoder) = dump_from(source, start).await?;
     let (mut written, mut has_compressed_rows, mut prepared) =
         (BTreeSet::<QualifiedName>::new(), false, BTreeSet::new());
     while let Some(raw) = stream.next().await? {

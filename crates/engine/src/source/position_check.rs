@@ -49,8 +49,8 @@ async fn ask(connection: &mut Connection, position: &Position) -> Result<Members
 }
 
 pub(crate) async fn check(source: Arc<StatusConnection>, position: &Position) -> Result<Membership, Failure> {
-    let mut lease = source.lease().await?;
-    let membership = within(TIMEOUT, ask(&mut lease.connection, position)).await?;
+    let mut lease = source.lease().await.map_err(|e| source.advise(e))?;
+    let membership = within(TIMEOUT, ask(&mut lease.connection, position)).await.map_err(|e| source.advise(e))?;
     lease.release().await;
     Ok(membership)
 }

@@ -19,7 +19,7 @@ use crate::source::events::{Events, RawEvent};
 use crate::source::history::{Binlog, compare};
 use crate::source::pacer::Pacer;
 use crate::source::payload::PayloadDecompressor;
-use crate::source::scan::ScanError;
+use crate::source::scan::{ScanError, SourceServer};
 use crate::source::unwanted::Unwanted;
 
 /// The number of bytes that one semaphore permit of the memory budget represents.
@@ -209,12 +209,13 @@ impl BatchSender {
         if server != plan.server_uuid {
             return Err(StreamEnd::OtherServer(server));
         }
-        match Box::pin(compare(&mut connection, (&plan.connect, plan.server_id), history)).await {
+        match Box::pin(compare(&mut connection, SourceServer::new(&plan.connect, &server), history)).await {
             Ok(Binlog::Same) => {}
             Ok(Binlog::Purged) => {
                 return Err(StreamEnd::BinlogChanged("the binlog file that was read last was purged".to_owned()));
             }
             Ok(Binlog::Changed(how)) => return Err(StreamEnd::BinlogChanged(how)),
+            Err(ScanError::OtherServer(other)) => return Err(StreamEnd::OtherServer(other)),
             Err(ScanError::Wire(e)) => return Err(StreamEnd::Wire(e)),
             Err(e) => return Err(StreamEnd::BinlogChanged(e.to_string())),
         }

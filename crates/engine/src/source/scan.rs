@@ -1,6 +1,7 @@
 //! Scans a binlog file to find its creation time, or the GTID set at a position: the file's previous GTIDs plus the
 //! transactions before that position.
 
+use crate::snapshot::reader::identity_statement;
 use crate::source::dump::Dump;
 
 use std::sync::Arc;
@@ -29,6 +30,41 @@ pub enum ScanError {
     /// The file ends before the position.
     #[error("the binlog file ends at {0}")]
     Beyond(String),
+    /// The connection has reached another server than the earlier ones. Contains its identity.
+    #[error("the source's address now leads to a different server ({0}); a load balancer must use only one at a time")]
+    OtherServer(String),
+}
+
+/// An address of the source, and the server that it must lead to.
+#[derive(Clone, Copy)]
+pub(crate) struct SourceServer<'a> {
+    options: &'a ConnectOptions,
+    identity: Option<&'a str>,
+}
+
+impl<'a> SourceServer<'a> {
+    pub(crate) const fn new(options: &'a ConnectOptions, identity: &'a str) -> Self {
+        Self { options, identity: Some(identity) }
+    }
+
+    pub(crate) async fn connect(self) -> Result<Connection, ScanError> {
+        let mut connection = Box::pin(crate::connect::connect(self.options)).await?;
+        let found = connection.query_all(identity_statement(connection.version())).await?;
+        if self.identity.is_none() || found.scalar() == self.identity {
+            return Ok(connection);
+        }
+        connection.close().await;
+        Err(ScanError::OtherServer(found.scalar().unwrap_or_default().to_owned()))
+    }
+}
+
+/// A request for a dump that ends at the end of the binlog. A server ends other dumps with the same UUID or server ID,
+/// except for the ID 0, so this one disconnects nobody.
+pub(crate) fn short_dump(start: DumpStart) -> BinlogDump {
+    let uuid = format!("{:08x}-0000-4000-8000-{:012x}", fastrand::u32(..), fastrand::u64(..1 << 48));
+    let mut dump = BinlogDump::new(start, 0, uuid);
+    (dump.non_blocking, dump.register, dump.annotate_rows) = (true, false, true);
+    dump
 }
 
 /// Whether a dump has reached a transaction without a GTID, which MySQL does not send while `gtid_mode` is `ON`.
@@ -37,28 +73,16 @@ pub(super) fn is_at_anonymous(e: &millstream_wire::Error) -> bool {
 }
 
 /// Starts a binlog dump that ends at the end of the binlog instead of waiting for new events.
-pub(super) async fn dump_from(
-    connect: &ConnectOptions,
-    server_id: u32,
-    start: DumpStart,
-) -> Result<(Dump, EventDecoder), ScanError> {
-    let connection = crate::connect::connect(connect).await?;
-    // Reusing the pipeline's UUID would end its running dump.
-    let mut dump = BinlogDump::new(start, server_id, "00000000-0000-4000-8000-000000000001");
-    (dump.non_blocking, dump.register, dump.annotate_rows) = (true, false, true);
+pub(super) async fn dump_from(server: SourceServer<'_>, start: DumpStart) -> Result<(Dump, EventDecoder), ScanError> {
     let decoder =
         EventDecoder::new(DecoderOptions { stream_checksum: Some(Checksum::Crc32), ..DecoderOptions::default() });
-    let dump = Dump::open(connection, dump).await?;
+    let dump = Dump::open(server.connect().await?, short_dump(start)).await?;
     Ok((dump.ok_or_else(|| ScanError::Beyond("another offset".to_owned()))?, decoder))
 }
 
 /// Starts a non-blocking dump at the beginning of a file.
-pub(super) async fn dump(
-    connect: &ConnectOptions,
-    server_id: u32,
-    file: &str,
-) -> Result<(Dump, EventDecoder), ScanError> {
-    dump_from(connect, server_id, DumpStart::Position { file: file.to_owned(), position: 4 }).await
+pub(super) async fn dump(server: SourceServer<'_>, file: &str) -> Result<(Dump, EventDecoder), ScanError> {
+    dump_from(server, DumpStart::Position { file: file.to_owned(), position: 4 }).await
 }
 
 /// The end of each binlog file, oldest first.
@@ -68,12 +92,17 @@ pub(crate) async fn files(connection: &mut Connection) -> Result<Vec<Position>, 
     Ok((0..rows.len()).filter_map(end).collect())
 }
 
-/// The timestamp of a file's FORMAT_DESCRIPTION, in seconds of Unix time.
+/// The timestamp of a file's FORMAT_DESCRIPTION, in seconds of Unix time. The server ID is not used.
 ///
 /// # Errors
 /// The file cannot be read, or does not contain the requested information. See [`ScanError`].
-pub async fn file_created(connect: &ConnectOptions, server_id: u32, file: &str) -> Result<u32, ScanError> {
-    let (mut stream, mut decoder) = dump(connect, server_id, file).await?;
+pub async fn file_created(connect: &ConnectOptions, _server_id: u32, file: &str) -> Result<u32, ScanError> {
+    creation_time(SourceServer { options: connect, identity: None }, file).await
+}
+
+/// [`file_created`] on a known server.
+pub(crate) async fn creation_time(server: SourceServer<'_>, file: &str) -> Result<u32, ScanError> {
+    let (mut stream, mut decoder) = dump(server, file).await?;
     while let Some(raw) = stream.next().await? {
         let event = decoder.decode(&raw)?;
         if matches!(event.body, EventBody::FormatDescription(_)) {
@@ -84,12 +113,17 @@ pub async fn file_created(connect: &ConnectOptions, server_id: u32, file: &str) 
 }
 
 /// Returns the transactions that ended at or before `at`. It reads the file from the start on a separate connection,
-/// and does not wait for new events.
+/// and does not wait for new events. The server ID is not used.
 ///
 /// # Errors
 /// The file cannot be read, or does not contain the requested information. See [`ScanError`].
-pub async fn gtids_at(connect: &ConnectOptions, server_id: u32, at: &Position) -> Result<GtidSet, ScanError> {
-    let (mut stream, mut decoder) = dump(connect, server_id, &at.file).await?;
+pub async fn gtids_at(connect: &ConnectOptions, _server_id: u32, at: &Position) -> Result<GtidSet, ScanError> {
+    gtids_before(SourceServer { options: connect, identity: None }, at).await
+}
+
+/// [`gtids_at`] on a known server.
+pub(super) async fn gtids_before(server: SourceServer<'_>, at: &Position) -> Result<GtidSet, ScanError> {
+    let (mut stream, mut decoder) = dump(server, &at.file).await?;
     let mut set: Option<GtidSet> = None;
     let mut open = None;
     let mut place = PositionTracker::new(Position { file: Arc::clone(&at.file), offset: 4 });

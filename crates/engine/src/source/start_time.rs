@@ -5,11 +5,9 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use humantime::format_rfc3339_seconds as utc;
 use millstream_binlog::event::EventBody;
 use millstream_binlog::{Position, PositionTracker};
-use millstream_wire::ConnectOptions;
 
-use crate::config::Config;
 use crate::schema::ddl;
-use crate::source::scan::{ScanError, dump, file_created, files};
+use crate::source::scan::{ScanError, SourceServer, creation_time, dump, files};
 
 /// The safety margin before `source.start`, for binlogs that record only when a statement began and not when it
 /// committed.
@@ -19,20 +17,19 @@ const MARGIN: Duration = Duration::from_secs(300);
 
 /// The start of the first transaction that may have been committed at or after `time`; the inner error says why there is none.
 pub(super) async fn position(
-    config: &Config,
-    connect: &ConnectOptions,
+    source: SourceServer<'_>,
     time: SystemTime,
 ) -> Result<Result<Position, String>, ScanError> {
     if time > SystemTime::now() {
         return Ok(Err(format!("{} is in the future", utc(time))));
     }
-    let (wanted, server_id) = (time.duration_since(UNIX_EPOCH).unwrap_or_default(), config.source.server_id);
-    let mut connection = crate::connect::connect(connect).await?;
+    let wanted = time.duration_since(UNIX_EPOCH).unwrap_or_default();
+    let mut connection = source.connect().await?;
     let (files, is_mariadb) = (files(&mut connection).await?, connection.version().is_mariadb());
     connection.close().await;
     let mut first = None;
     for end in files.iter().rev() {
-        let created = u64::from(file_created(connect, server_id, &end.file).await?);
+        let created = u64::from(creation_time(source, &end.file).await?);
         first = Some((&end.file, created));
         if created < wanted.as_secs() {
             break;
@@ -46,7 +43,7 @@ pub(super) async fn position(
             utc(oldest.unwrap_or(time))
         )));
     };
-    let (mut stream, mut decoder) = dump(connect, server_id, file).await?;
+    let (mut stream, mut decoder) = dump(source, file).await?;
     let (mut at, mut found, mut has_gtids) = (PositionTracker::new(Position::new(&**file, 4)), None, false);
     while let Some(raw) = stream.next().await? {
         let event = decoder.decode(&raw)?;

@@ -10,6 +10,7 @@ use tokio::time::timeout;
 
 use crate::connect::{connect, is_connection_limit, way_on};
 use crate::error::chain;
+use crate::schema::account::Account;
 use crate::snapshot::ReadError;
 use crate::snapshot::reader::server_identity;
 use crate::snapshot::sessions::Sessions;
@@ -28,14 +29,19 @@ pub(crate) enum Failure {
     Unreachable(String),
     #[error("{0}")]
     Rejected(String),
+    /// A denied login or a missing privilege. [`StatusConnection::advise`] adds the fix.
+    #[error("{}", chain(.0))]
+    Denied(ReadError),
     #[error("the source's address leads to a different server ({0})")]
     OtherServer(String),
 }
 
 impl From<millstream_wire::Error> for Failure {
     fn from(e: millstream_wire::Error) -> Self {
-        if e.server_error().is_some() || e.is_auth() {
-            Self::Rejected(chain(&e) + &way_on(&e))
+        if e.is_auth() || e.is_access_denied() {
+            Self::Denied(ReadError::wire("reading the source's status", e))
+        } else if e.server_error().is_some() {
+            Self::Rejected(chain(&e))
         } else {
             Self::Unreachable(chain(&e))
         }
@@ -46,7 +52,8 @@ impl From<ReadError> for Failure {
     fn from(e: ReadError) -> Self {
         match e.connection() {
             Some(cause) if cause.server_error().is_none() => Self::Unreachable(chain(&e)),
-            cause => Self::Rejected(chain(&e) + &cause.map(way_on).unwrap_or_default()),
+            Some(cause) if cause.is_access_denied() => Self::Denied(e),
+            _ => Self::Rejected(chain(&e)),
         }
     }
 }
@@ -108,6 +115,7 @@ pub(crate) struct StatusConnection {
     pub(crate) server: String,
     /// The table readers' pool, which gives up a connection if the source allows no more.
     readers: Sessions,
+    account: Account,
     slot: Mutex<Slot>,
 }
 
@@ -129,8 +137,14 @@ impl Lease<'_> {
 }
 
 impl StatusConnection {
-    pub(crate) fn new(options: ConnectOptions, server: String, readers: Sessions) -> Arc<Self> {
-        Arc::new(Self { options, server, readers, slot: Mutex::default() })
+    pub(crate) fn new(options: ConnectOptions, server: String, readers: Sessions, account: Account) -> Arc<Self> {
+        Arc::new(Self { options, server, readers, account, slot: Mutex::default() })
+    }
+
+    /// Adds the fix to a denial.
+    pub(crate) fn advise(&self, failure: Failure) -> Failure {
+        let Failure::Denied(e) = &failure else { return failure };
+        Failure::Rejected(chain(e) + &e.connection().map(|e| way_on(e, &self.account, None)).unwrap_or_default())
     }
 
     async fn identify(&self, connection: &mut Connection) -> Result<(), Failure> {

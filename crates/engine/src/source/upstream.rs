@@ -8,6 +8,7 @@ use millstream_wire::statements::{Ask, statement};
 use millstream_wire::{Connection, Error, Flavor, ResultSet};
 
 use crate::config::NameCase;
+use crate::schema::account::Object;
 use crate::source::filters::{self, Filters};
 
 const VARIABLES: [&str; 13] = [
@@ -50,7 +51,7 @@ pub(crate) struct Upstream {
     /// Whether MySQL's `gtid_mode` is `ON`.
     pub(crate) has_gtids: bool,
     /// The missing privilege that is needed to read the delay, and the object to grant it on.
-    pub(crate) missing_privilege: Option<(&'static str, &'static str)>,
+    pub(crate) missing_privilege: Option<(&'static str, Object<'static>)>,
     pub(super) is_read_only: bool,
     pub(super) preserves_commit_order: bool,
     /// Whether the source is a replica that does not write replicated changes to its own binlog.
@@ -150,10 +151,10 @@ impl Upstream {
             return;
         }
         self.channels.push(Filters::read(|name| variables.get(name).to_owned()));
-        self.missing_privilege = Some(("SLAVE MONITOR", "*.*"));
+        self.missing_privilege = Some(("SLAVE MONITOR", Object::Server));
         self.stall = (status.get("slave_running") != "ON").then(|| {
             "it is or was a replica, and its default replication connection is not running. Restart its replication. \
-             If it is the primary now or has named connections, GRANT SLAVE MONITOR ON *.* to the user in source.url"
+             If it is the primary now or has named connections, the source user needs the privilege SLAVE MONITOR"
                 .to_owned()
         });
     }
@@ -193,7 +194,8 @@ impl Upstream {
                         number("applied").zip(number("waiting")).map(|(applied, waiting)| Queue { applied, waiting });
                 }
                 Err(e) if e.is_access_denied() => {
-                    self.missing_privilege = Some(("SELECT", "performance_schema.replication_group_member_stats"));
+                    self.missing_privilege =
+                        Some(("SELECT", Object::Table("performance_schema", "replication_group_member_stats")));
                 }
                 Err(e) => return Err(e),
             }

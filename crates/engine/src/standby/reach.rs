@@ -12,6 +12,7 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::config::Config;
 use crate::connect::{connect, way_on};
 use crate::error::chain;
+use crate::schema::account::Account;
 use crate::status::Side;
 
 /// Long enough to time out on one FE and one BE and try the next.
@@ -63,10 +64,10 @@ pub(super) async fn serve(config: Config, pause: Duration, wanted: Arc<AtomicBoo
 /// Succeeds if any source host accepts a login.
 async fn source(config: &Config) -> Result<(), String> {
     let hosts = config.source.addresses().map(|host| {
-        let options = config.source.connect_options_to(&host);
+        let (options, account) = (config.source.connect_options_to(&host), Account::of(config));
         // A separate task ensures that the handshake completes. MySQL blocks hosts that abort too many.
         let tried = tokio::spawn(async move {
-            connect(&options).await.map_err(|e| format!("{}{}", chain(&e), way_on(&e)))?.close().await;
+            connect(&options).await.map_err(|e| format!("{}{}", chain(&e), way_on(&e, &account, None)))?.close().await;
             Ok(())
         });
         Box::pin(async { tried.await.map_err(|e| e.to_string())? })

@@ -18,7 +18,8 @@ use crate::delivery::{TableMode, TargetNo, TargetState};
 use crate::error::RunError;
 use crate::key::KeyRange;
 use crate::mutants::Broken;
-use crate::schema::ident::{QualifiedName, quoted};
+use crate::schema::account::Object;
+use crate::schema::ident::QualifiedName;
 
 impl Topology {
     pub(super) fn appeared(&mut self, name: &QualifiedName) {
@@ -185,10 +186,9 @@ impl Topology {
                 continue;
             }
             let reason = format!(
-                "the table appears in the binlog, but the source user cannot see it. GRANT SELECT ON {}.{} TO the \
-                 user of source.url, or exclude it with \"!{name}\" in source.tables",
-                quoted(&name.database),
-                quoted(&name.table)
+                "the table appears in the binlog, but the source user cannot see it. Exclude it with \"!{name}\" in \
+                 source.tables, or run: {}",
+                self.account().grant("SELECT", Object::Table(&name.database, &name.table))
             );
             self.refuse(&name, reason)?;
         }

@@ -88,6 +88,7 @@ use crate::delivery::{TargetNo, TargetState};
 use crate::error::RunError;
 use crate::mutants::Rules;
 use crate::reason::StopReason;
+use crate::schema::account::Account;
 use crate::schema::ident::QualifiedName;
 
 /// The configuration settings that affect the topology's state transitions.
@@ -108,6 +109,8 @@ pub(crate) struct Policy {
     pub(crate) tables: TableRules,
     /// Without routes, any table may be a shard of any merged table.
     pub(crate) routes: Option<Routes>,
+    /// The source account, for messages about missing privileges.
+    pub(crate) account: Account,
 }
 
 impl Policy {
@@ -124,6 +127,7 @@ impl Policy {
             retries: config.retry_quarantined().is_some(),
             replaces_bad_values: config.recovery().max_bad_values.is_some(),
             tables,
+            account: Account::of(config),
             routes: Some(config.routes.clone()),
         }
     }
@@ -132,6 +136,7 @@ impl Policy {
 impl Default for Policy {
     fn default() -> Self {
         Self {
+            account: Account::default(),
             stops_for_one: false,
             atomic: None,
             case: NameCase::Sensitive,
@@ -215,6 +220,10 @@ pub(crate) fn impossible(what: impl core::fmt::Display) -> RunError {
 }
 
 impl Topology {
+    pub(crate) const fn account(&self) -> &Account {
+        &self.policy.account
+    }
+
     /// Applies an event, and returns what has to be done about it, in order.
     ///
     /// # Errors

@@ -116,7 +116,7 @@ fn cleartext_needs_permission_and_a_secure_transport() {
         [(false, false, "allow_cleartext_password"), (true, false, "allow_cleartext_password"), (false, true, "TLS")]
     {
         let e = start(&Given { secure, cleartext, ..given("secret") }).err().unwrap();
-        assert!(e.is_auth() && e.to_string().contains(text), "{e}");
+        assert!(e.is_auth() && e.needs_cleartext_password() && e.to_string().contains(text), "{e}");
     }
     assert_eq!(sent(start(&Given { secure: true, cleartext: true, ..given("secret") }).unwrap()), b"secret\0");
 }

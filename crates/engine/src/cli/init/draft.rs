@@ -54,6 +54,8 @@ pub(super) struct Draft {
     pub(super) sections: Vec<String>,
     /// How many tables are replicated.
     pub(super) tables: usize,
+    /// The tables that get append targets.
+    pub(super) histories: Vec<String>,
     /// Findings that are printed after the file is written.
     pub(super) notes: Vec<String>,
 }
@@ -83,6 +85,7 @@ impl Draft {
             routes: None,
             sections: Vec::new(),
             tables: 0,
+            histories: Vec::new(),
             notes: Vec::new(),
         }
     }
@@ -107,10 +110,10 @@ impl Draft {
 
 impl fmt::Display for Draft {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Servers { source, hosts, databases, doris, fe, sql, target, .. } = &self.servers;
+        let Servers { source, hosts, databases, tables, doris, fe, be, sql, target, .. } = &self.servers;
         let name = pipeline_name(databases);
         let hosts: Vec<String> = hosts.iter().map(ToString::to_string).collect();
-        let all = databases.iter().map(|name| string(&format!("{name}.*"))).collect::<Vec<_>>().join(", ");
+        let all = tables.iter().map(|pattern| string(pattern)).collect::<Vec<_>>().join(", ");
         writeln!(
             f,
             "# Written by `millstream init`. Run `millstream check` after you change it.\nname = {}",
@@ -124,7 +127,9 @@ impl fmt::Display for Draft {
         )?;
         self.source.iter().try_for_each(|line| writeln!(f, "{line}"))?;
         writeln!(f, "server_id = {}  # must differ between the pipelines and replicas of one server", self.server_id)?;
-        if self.excluded.is_empty() {
+        if self.excluded.is_empty() && !tables.iter().any(|pattern| is_pattern(pattern)) {
+            writeln!(f, "tables = [{all}]")?;
+        } else if self.excluded.is_empty() {
             writeln!(f, "tables = [{all}]  # includes tables that are created later")?;
         } else {
             writeln!(f, "tables = [\n  {all},")?;
@@ -140,6 +145,9 @@ impl fmt::Display for Draft {
         )?;
         let (fe, sql) = (list(fe), if let [one] = &sql[..] { string(&one.to_string()) } else { list(sql) });
         writeln!(f, "\n[sink]\ntype = \"doris\"\nfe = {fe}\nsql = {sql}\nuser = {}", string(&doris.user))?;
+        if !be.is_empty() {
+            writeln!(f, "be = {}  # loads go here, and not to the addresses that the FE names", list(be))?;
+        }
         self.sink.iter().try_for_each(|line| writeln!(f, "{line}"))?;
         writeln!(
             f,
@@ -148,6 +156,7 @@ impl fmt::Display for Draft {
         writeln!(f, "# on_existing = \"replace\"  # take over Doris tables that another tool has filled")?;
         writeln!(f, "\n[schema]\ntruncate_markers = true  # a history gets a row with _ms_op = 't' at a TRUNCATE")?;
         writeln!(f, "\n[state]\ndir = {}  # checkpoints; keep this directory", string(&self.state_dir))?;
+        writeln!(f, "\n# [http]\n# listen = \"127.0.0.1:9870\"  # a status page, health checks and metrics")?;
         self.routes.iter().try_for_each(|routes| writeln!(f, "\n{routes}"))?;
         if target.is_some() && target.as_deref() != self.servers.only_database() {
             let (database, table) = self.servers.target_of("{db}", "{table}");

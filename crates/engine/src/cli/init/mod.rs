@@ -1,4 +1,4 @@
-//! Implements `millstream init`: inspects both servers, and writes a configuration for every table of the given databases.
+//! Implements `millstream init`: inspects both servers, and writes a configuration for the tables of the given databases.
 
 mod draft;
 mod options;
@@ -24,7 +24,7 @@ use super::{FAILED, Failure, ignore_closed, runtime};
 use crate::config::{Config, Sink};
 use crate::preflight::login;
 use crate::text::advice::shell_word;
-use crate::text::{one_line, plural};
+use crate::text::{one_line, plural, some_of};
 use draft::Draft;
 use password::Passwords;
 use servers::Servers;
@@ -42,12 +42,18 @@ pub(super) struct InitArgs {
     /// The databases to replicate, as mysql://user@host:3306/crm,shop_* or as a JDBC URL
     #[arg(long, value_name = "URL")]
     source: String,
+    /// Only these tables, as orders,item_*,crm.users. A leading ! excludes tables
+    #[arg(long, value_name = "PATTERNS", value_delimiter = ',')]
+    tables: Vec<String>,
     /// The Doris FEs, as http://user@fe1:8030,fe2:8030. Add /database to write to a database with another name
     #[arg(long, value_name = "URL")]
     doris: String,
     /// The SQL port of the FEs. The default is port 9030 on the hosts of --doris
     #[arg(long, value_name = "[HOST:]PORT")]
     sql: Option<String>,
+    /// The Doris BEs, as be1:8040,be2:8040, if this host cannot reach the addresses that the FEs name
+    #[arg(long, value_name = "URL")]
+    be: Option<String>,
     /// Allow a login to MySQL 8 without TLS, by asking the server for its RSA key
     #[arg(long)]
     allow_public_key_retrieval: bool,
@@ -74,6 +80,8 @@ pub(super) fn init(args: &InitArgs) -> Result<(), Failure> {
         ));
     }
     let mut servers = Servers::parse(&args.source, &args.doris, args.sql.as_deref()).map_err(Failure::refused)?;
+    servers.select_tables(&args.tables).map_err(Failure::refused)?;
+    args.be.iter().try_for_each(|be| servers.set_backends(be)).map_err(Failure::refused)?;
     servers.source.options.allow_public_key_retrieval |= args.allow_public_key_retrieval;
     if path.symlink_metadata().is_ok() {
         return Err(unwritable(path, &io::ErrorKind::AlreadyExists.into()));
@@ -103,6 +111,13 @@ pub(super) fn init(args: &InitArgs) -> Result<(), Failure> {
     } else {
         format!(" -c {}", shell_word(path).unwrap_or_else(|| "FILE".to_owned()))
     };
+    if !draft.histories.is_empty() {
+        lines.push(format!(
+            "warning: these tables become histories, with one row for each change: {}. A query such as COUNT(*) also \
+             counts deleted rows and old versions; _ms_op tells them apart",
+            some_of(&draft.histories)
+        ));
+    }
     match &checked {
         Ok(checked) => lines.extend(
             checked
@@ -111,14 +126,7 @@ pub(super) fn init(args: &InitArgs) -> Result<(), Failure> {
                 .filter(|it| !draft.notes.contains(it))
                 .map(|warning| format!("warning: {warning}")),
         ),
-        Err(refused) => {
-            // Print each suggested SQL fix only once, even if many tables need it.
-            let mut statements = std::collections::BTreeSet::new();
-            let is_new = |problem: &&String| {
-                problem.split_once("Run: ").is_none_or(|(_, statement)| statements.insert(statement.to_owned()))
-            };
-            lines.extend(refused.problems().iter().filter(is_new).map(|problem| format!("to fix: {problem}")));
-        }
+        Err(refused) => lines.extend(refused.problems().iter().map(|problem| format!("to fix: {problem}"))),
     }
     lines.extend(passwords.reminders());
     lines.push(match checked {
@@ -134,7 +142,7 @@ pub(super) fn init(args: &InitArgs) -> Result<(), Failure> {
 
 /// Adds the settings that both servers need to the draft. Returns the problems that prevent writing it.
 async fn inspect(config: &Config, draft: &mut Draft) -> Vec<String> {
-    let probed = Box::pin(probe_doris(config)).await;
+    let probed = Box::pin(probe_doris(config, &draft.servers)).await;
     let cluster = probed.as_ref().copied().unwrap_or_default();
     let mut problems = Box::pin(survey::source(config, cluster, draft)).await.err().unwrap_or_default();
     problems.extend(probed.err());
@@ -147,12 +155,13 @@ async fn inspect(config: &Config, draft: &mut Draft) -> Vec<String> {
     problems
 }
 
-async fn probe_doris(config: &Config) -> Result<Cluster, String> {
+async fn probe_doris(config: &Config, servers: &Servers) -> Result<Cluster, String> {
     let Sink::Doris(doris) = &config.sink else { return Ok(Cluster::default()) };
-    let probed = async { config.doris_client_with(doris, doris.client_options())?.probe().await };
+    let database = servers.target.as_deref().or_else(|| servers.only_database());
+    let probed = async { config.doris_client_with(doris, doris.client_options())?.probe_for(database).await };
     match Box::pin(probed).await {
         Ok(probe) => Ok(Cluster::of(probe.version.as_deref().unwrap_or_default())),
-        Err(e) => Err(format!("{} (--doris, --sql and DORIS_PASSWORD set these)", login::doris(doris, &e))),
+        Err(e) => Err(format!("{} (--doris, --be, --sql and DORIS_PASSWORD set these)", login::doris(doris, &e))),
     }
 }
 

@@ -1,4 +1,4 @@
-//! Interprets `--source`, `--doris` and `--sql`, and fills in their defaults.
+//! Interprets the addresses and table names on the command line, and fills in their defaults.
 
 use super::options::Options;
 use super::url::{Scheme, Url, distinct};
@@ -7,6 +7,7 @@ use crate::config::{HostPort, HttpEndpoint, Password};
 /// The user that the manual creates on both servers.
 const DEFAULT_USER: &str = "millstream";
 const HTTP_PORT: u16 = 8030;
+const BE_PORT: u16 = 8040;
 const SQL_PORT: u16 = 9030;
 
 /// How to log in to one server.
@@ -37,8 +38,12 @@ pub(super) struct Servers {
     pub(super) hosts: Vec<HostPort>,
     /// Names, or patterns with `*` and `?`.
     pub(super) databases: Vec<String>,
+    /// The patterns for `source.tables`.
+    pub(super) tables: Vec<String>,
     pub(super) doris: Login,
     pub(super) fe: Vec<HttpEndpoint>,
+    /// Empty if loads follow the FE's redirects.
+    pub(super) be: Vec<HttpEndpoint>,
     pub(super) sql: Vec<HostPort>,
     /// The Doris database, if an address names one.
     pub(super) target: Option<String>,
@@ -99,7 +104,40 @@ impl Servers {
             _ => return Err("--doris and --sql can name only one database. Omit it to keep the source's names".into()),
         };
         let (source, doris) = (Login::new(source, "--source", &mut notes)?, Login::new(doris, doris_flag, &mut notes)?);
-        Ok(Self { source, hosts, databases, doris, fe, sql, target, notes })
+        let tables = databases.iter().map(|name| format!("{name}.*")).collect();
+        Ok(Self { source, hosts, databases, tables, doris, fe, be: Vec::new(), sql, target, notes })
+    }
+
+    /// Applies `--be`. Without a scheme, it has that of the FEs.
+    pub(super) fn set_backends(&mut self, text: &str) -> Result<(), String> {
+        let invalid = |e: String| format!("--be {e}. Example: be1:8040,be2:8040");
+        let url = Url::parse(text).map_err(invalid)?;
+        let tls = match url.scheme {
+            Some(Scheme::Mysql) => return Err(invalid("must be an HTTP address".to_owned())),
+            Some(scheme) => scheme == Scheme::Https,
+            None => self.fe.iter().any(|fe| fe.tls),
+        };
+        self.be = url.hosts(BE_PORT).map_err(invalid)?.into_iter().map(|at| HttpEndpoint { tls, at }).collect();
+        Ok(())
+    }
+
+    /// Applies `--tables`. A name without a database applies to each database.
+    pub(super) fn select_tables(&mut self, patterns: &[String]) -> Result<(), String> {
+        if patterns.iter().any(|pattern| !pattern.trim().starts_with('!')) {
+            self.tables.clear();
+        }
+        for pattern in patterns.iter().map(|pattern| pattern.trim()) {
+            let (sign, name) = pattern.strip_prefix('!').map_or(("", pattern), |name| ("!", name));
+            match name.split_once('.') {
+                None if name.is_empty() => return Err("--tables has an empty name".to_owned()),
+                None => self.tables.extend(self.databases.iter().map(|database| format!("{sign}{database}.{name}"))),
+                Some((database, _)) if self.databases.iter().any(|it| it == database || is_pattern(it)) => {
+                    self.tables.push(pattern.to_owned())
+                }
+                Some(_) => return Err("--tables names a database that is not in --source".to_owned()),
+            }
+        }
+        Ok(())
     }
 
     /// The source database, unless there can be several.

@@ -9,15 +9,17 @@ use millstream_wire::{Connection, Error};
 use super::draft::{Draft, comment, list, string};
 use super::servers::is_pattern;
 use super::time_zone;
+use super::url::distinct;
 use crate::config::{Config, Pattern};
 use crate::error::chain;
 use crate::preflight::future_tables::source_grant;
-use crate::preflight::{self, Account, generated, login};
+use crate::preflight::{self, generated, login};
+use crate::schema::account::{Account, Object};
 use crate::schema::catalog::{self, Catalog, CatalogTable};
 use crate::schema::ident::QualifiedName;
-use crate::schema::ident::grant_scope;
 use crate::schema::ident::quoted;
 use crate::schema::storage::{self, Storage};
+use crate::schema::{exact, lock_wait};
 use crate::source::throttle::threads_running;
 use crate::text::some_of;
 
@@ -38,11 +40,20 @@ pub(super) async fn source(config: &Config, cluster: Cluster, draft: &mut Draft)
     let read = catalog::read_known(&mut connection, &config.source.tables, &config.table_rules, |database, _| {
         database.is_empty()
     });
-    let catalog = match read.await {
+    let (catalog, of_patterns) = match read.await {
         Err(e) if e.problems().is_empty() => return Err(vec![chain(&e)]),
-        read => read.ok(),
+        Err(e)
+            if !config.source.tables.exclude().is_empty()
+                || config.source.tables.include().iter().any(|it| it.table() != "*") =>
+        {
+            return Err(e.problems().to_vec());
+        }
+        Err(e) => (None, e.problems().to_vec()),
+        Ok(catalog) => (Some(catalog), Vec::new()),
     };
-    let is_unmatched = |pattern: &&Pattern| !catalog.as_ref().is_some_and(|catalog| has_match(catalog, pattern));
+    let is_unmatched = |pattern: &&Pattern| {
+        pattern.table() == "*" && !catalog.as_ref().is_some_and(|catalog| has_match(catalog, pattern))
+    };
     let unmatched: Vec<&Pattern> = config.source.tables.include().iter().filter(is_unmatched).collect();
     let catalog = match catalog {
         Some(catalog) if unmatched.is_empty() => catalog,
@@ -56,10 +67,11 @@ pub(super) async fn source(config: &Config, cluster: Cluster, draft: &mut Draft)
             return Err(unmatched
                 .into_iter()
                 .map(|pattern| no_tables(pattern.database(), &account))
-                .chain(others.into_iter().filter(|problem| !problem.starts_with("source.tables")))
+                .chain(others.into_iter().filter(|problem| !of_patterns.contains(problem)))
                 .collect());
         }
     };
+    exclude_unsupported(&mut connection, &catalog, draft).await;
     let tables = choose_tables(config, cluster, catalog, draft);
     super::shards::suggest(&tables, draft);
     settings(&mut connection, &tables, draft)
@@ -81,13 +93,14 @@ fn no_tables(database: &str, account: &Account) -> String {
     } else {
         format!("the database {database} does not exist or has no tables")
     };
-    format!("{problem}, or {}", account.lacks("SELECT", &grant_scope(database)))
+    format!("{problem}, or {}", account.lacks("SELECT", Object::Database(database)))
 }
 
 /// Names the privilege that `keyless = "append"` needs once a table without a key is created.
 async fn suggest_lock_grants(connection: &mut Connection, draft: &mut Draft) -> Result<(), Error> {
     let account = Account::read(connection).await?;
-    for database in &draft.servers.databases {
+    let open = draft.servers.tables.iter().filter(|it| is_pattern(it) && !it.starts_with('!'));
+    for database in distinct(open.filter_map(|it| Some(it.split_once('.')?.0)).collect()) {
         draft.notes.extend(source_grant(connection, &account, database, true).await?);
     }
     Ok(())
@@ -106,16 +119,21 @@ fn invalid_name(cluster: Cluster, schema: &TableSchema, name: String) -> Option<
     cluster.refused_names(&target).first().map(|refused| format!("{}. To include it, {}", refused.reason, refused.hint))
 }
 
+/// Excludes the tables with unsupported definitions. A missing privilege or a lock is temporary, so such a table stays
+/// included and the final check reports it.
+async fn exclude_unsupported(connection: &mut Connection, catalog: &Catalog, draft: &mut Draft) {
+    for (database, table, problems) in &catalog.left_out {
+        let probe = format!("SELECT * FROM {}.{} LIMIT 0", quoted(database), quoted(table));
+        if !lock_wait::query(connection, &probe).await.is_err_and(|e| e.is_access_denied() || exact::is_locked(&e)) {
+            draft.exclude(&format!("{database}.{table}"), &problems.join("; "));
+        }
+    }
+}
+
 /// Excludes the tables that cannot be replicated, and returns the others.
 fn choose_tables(config: &Config, cluster: Cluster, mut catalog: Catalog, draft: &mut Draft) -> Vec<CatalogTable> {
     let helpers = catalog.migration_helpers(&config.source.tables);
     catalog.read_whole(|_, _| true);
-    for (database, table, problems) in &catalog.left_out {
-        // A missing privilege or a lock is temporary, so the table stays included and the final check reports it.
-        if !problems.iter().any(|problem| problem.contains("GRANT") || problem.contains("is locked")) {
-            draft.exclude(&format!("{database}.{table}"), &problems.join("; "));
-        }
-    }
     let mut tables = catalog.tables;
     tables.retain(|CatalogTable { schema, engine, .. }| {
         if helpers.contains(&QualifiedName::new(&schema.database, &schema.table)) {
@@ -153,12 +171,14 @@ async fn settings(connection: &mut Connection, tables: &[CatalogTable], draft: &
         "keyless = \"append\"  {}",
         comment(&format!("tables without a key get one row for each change: {now}"))
     ));
+    draft.histories = keyless;
 
     let mut waits = Vec::new();
     for table @ CatalogTable { schema, engine, .. } in tables {
         let target = draft.servers.target_of(&schema.database, &schema.table);
         let plan = |mode| TargetTable::plan(schema, &target.0, &target.1, mode);
         if let (false, Err(refused), Ok(_)) = (schema.key.is_empty(), plan(Mode::Upsert), plan(Mode::Append)) {
+            draft.histories.push(full_name(schema));
             draft.section(
                 &full_name(schema),
                 &format!("Doris cannot use this key, so each change becomes a row: {refused}"),

@@ -67,6 +67,20 @@ fn doris_addresses_are_parsed() {
 }
 
 #[test]
+fn tables_and_backends_are_selected() {
+    for (tables, expected) in
+        [("t, b.u*", Some("a.t,b.t,b.u*")), ("!a.t", Some("a.*,b.*,!a.t")), ("c.t", None), ("", None)]
+    {
+        let mut servers = Servers::parse("h/a,b", "f", None).unwrap();
+        let selected = servers.select_tables(&Vec::from_iter(tables.split(',').map(str::to_owned)));
+        assert_eq!(selected.ok().map(|()| joined(&servers.tables)).as_deref(), expected);
+    }
+    let mut servers = Servers::parse("h/d", "https://f", None).unwrap();
+    servers.set_backends("a,b:1").unwrap();
+    assert_eq!(joined(&servers.be), "https://a:8040,https://b:1");
+}
+
+#[test]
 fn options_become_settings_or_notes() {
     for (options, expected) in [
         ("useSSL=false", "\nssl_mode = \"disabled\""),
@@ -112,7 +126,7 @@ fn errors_name_the_flag_and_quote_no_password() {
         ("u:SECRET@h", "f", None, "--source names no database"),
         ("postgres://u:SECRET@h/d", "f", None, "--source has an unsupported scheme"),
         ("http://h/d", "f", None, "--source must not be an HTTP"),
-        ("h/a.b", "f", None, "edit source.tables"),
+        ("h/a.b", "f", None, "use --tables"),
         ("h/shop_.*", "f", None, "Use the wildcards"),
         ("h/d;password=SECRET", "f", None, "Write options as"),
         ("h/d?user=u;password=SECRET", "f", None, "in its user name"),

@@ -114,8 +114,7 @@ impl Url {
             } else if name.contains(['\\', '[', '|', '^']) || name.contains(".*") {
                 Err("has a regular expression. Use the wildcards * and ?, as in shop_*".to_owned())
             } else if name.contains(['.', '{', '}', '/']) || name.starts_with('!') {
-                Err("has one of . { } / ! in a database name. To select tables, edit source.tables afterwards"
-                    .to_owned())
+                Err("has one of . { } / ! in a database name. To select tables, use --tables".to_owned())
             } else {
                 Ok(name)
             }

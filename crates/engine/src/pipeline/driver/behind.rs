@@ -127,7 +127,7 @@ impl Driver<'_> {
             }
         }
         let text = match failed {
-            Failed::Run(e) | Failed::GaveUp(_, e) => return Err(e),
+            Failed::Run(e) | Failed::GaveUp(_, e) | Failed::LabelUsedUp(e) => return Err(e),
             Failed::TooLarge(text) => match self.dispatcher.target_mut(index).and_then(|t| t.throttle.too_large(bytes))
             {
                 Some(bytes) => {

@@ -12,6 +12,7 @@ use crate::cascades::{Cascades, Scope, Stored, Unfollowed, Unions};
 use crate::dispatch::Dispatcher;
 use crate::error::{RunError, chain};
 use crate::pipeline::driver::Driver;
+use crate::schema::account::Account;
 use crate::schema::ident::QualifiedName;
 use crate::status::CascadeStatus;
 use crate::verify::link::Stream;
@@ -32,9 +33,9 @@ pub(super) struct CascadeState {
 
 impl CascadeState {
     /// Logs the queued warning about unreplicated cascades, if its delay has passed or the run is ending.
-    pub(super) fn warn(&mut self, ends: bool) {
+    pub(super) fn warn(&mut self, ends: bool, account: &Account) {
         let due = self.unreported.take_if(|(_, since)| ends || since.elapsed() >= QUIET);
-        if let Some(warning) = due.and_then(|(unfollowed, _)| unfollowed.warning()) {
+        if let Some(warning) = due.and_then(|(unfollowed, _)| unfollowed.warning(account)) {
             tracing::warn!("{warning}");
         }
     }
@@ -95,7 +96,7 @@ impl Driver<'_> {
     /// changes are applied.
     pub(super) fn serve_cascades(&mut self) -> Result<(), RunError> {
         self.dispatcher.cascades_mut().set_time(unix_millis());
-        self.cascades.warn(false);
+        self.cascades.warn(false, self.dispatcher.topology().account());
         if !self.dispatcher.cascades().has_suspects() {
             return Ok(());
         }

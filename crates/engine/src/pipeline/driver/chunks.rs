@@ -337,7 +337,7 @@ impl Driver<'_> {
         if self.fewer_readers(error, now) {
             return;
         }
-        let (code, reason) = explain(error, self.workers.locks());
+        let (code, reason) = explain(error, self.workers.locks(), &self.dispatcher, group);
         tracing::warn!(
             table = group.map(|id| self.dispatcher.name_of(id)),
             reason,

@@ -10,11 +10,10 @@ use millstream_binlog::Position;
 use millstream_doris_sink::retry::Backoff;
 use tokio::time::Instant;
 
-use crate::connect::way_on;
 use crate::error::RunError;
 use crate::merge::{GroupId, KeyRange};
 use crate::pipeline::driver::Driver;
-use crate::pipeline::driver::read_failures::explain;
+use crate::pipeline::driver::read_failures::{advice, explain};
 use crate::pipeline::driver::report::read_failed;
 use crate::reason::StopReason;
 use crate::schema::ident::QualifiedName;
@@ -184,7 +183,7 @@ impl Driver<'_> {
             _ => None,
         };
         if let (Some(denied), Some((table, ..))) = (denied, self.dispatcher.group(id)) {
-            let way = way_on(denied);
+            let way = advice(denied, &self.dispatcher, Some(id));
             let text = format!(
                 "the full table scan of {name} needs a short lock, and the source denied access: {failure}{way}"
             );
@@ -210,7 +209,7 @@ impl Driver<'_> {
         if !failure.is_transient() && !matches!(failure, Failure::OtherServer(_)) {
             // Each attempt after the scan has begun would lock the table and empty its targets again.
             if let ((Some(code), text), Some((table, ..)), true) =
-                (explain(failure, false), self.dispatcher.group(id), begun)
+                (explain(failure, false, &self.dispatcher, Some(id)), self.dispatcher.group(id), begun)
             {
                 self.dispatcher.fail_table(table, code, &text);
                 return self.lifecycle().apply_found();

@@ -344,7 +344,7 @@ impl<'r> Driver<'r> {
         let result = self.turn().await;
         Tracking::of(&mut self).withdraw_watermarks_if_retired(&result).await;
         self.monitor.connection.close().await;
-        self.cascades.warn(true);
+        self.cascades.warn(true, self.dispatcher.topology().account());
         self.warn_of_pending_cascades();
         self.dispatcher.finish_report();
         self.reporter.refresh_quarantines(&mut self.dispatcher);

@@ -7,9 +7,11 @@ use millstream_doris_sink::retry::Backoff;
 use tokio::time::Instant;
 
 use crate::connect::{rejects_query, way_on};
+use crate::dispatch::Dispatcher;
 use crate::error::chain;
 use crate::merge::GroupId;
 use crate::reason::StopReason;
+use crate::schema::account::Object;
 use crate::snapshot::pool::Failure;
 use crate::status::delay::Retrying;
 
@@ -49,8 +51,19 @@ impl ReadFailures {
     }
 }
 
+/// The fix for a denied read of a group's table.
+pub(super) fn advice(e: &millstream_wire::Error, dispatcher: &Dispatcher, group: Option<GroupId>) -> String {
+    let schema = group.and_then(|id| dispatcher.group(id)).map(|(_, table, _)| &table.schema);
+    way_on(e, dispatcher.topology().account(), schema.map(|it| Object::Table(&it.database, &it.table)))
+}
+
 /// The [`Failing::code`] and the message for a failed read. `locks` says that the reads lock rows.
-pub(super) fn explain(error: &Failure, locks: bool) -> (Option<StopReason>, String) {
+pub(super) fn explain(
+    error: &Failure,
+    locks: bool,
+    dispatcher: &Dispatcher,
+    group: Option<GroupId>,
+) -> (Option<StopReason>, String) {
     let unreadable = |why: String| (Some(StopReason::SnapshotRow), format!("cannot read a snapshot row: {why}"));
     let rejected =
         |why: String| (Some(StopReason::SourceRefuses), format!("the source rejected a snapshot query{why}"));
@@ -60,11 +73,11 @@ pub(super) fn explain(error: &Failure, locks: bool) -> (Option<StopReason>, Stri
         Failure::Read(e) => match e.connection() {
             None => unreadable(chain(e)),
             Some(cause) if rejects_query(cause) => {
-                rejected(format!(" {e}: {cause}{}{}", way_on(cause), if locks { grant } else { "" }))
+                rejected(format!(" {e}: {cause}{}{}", advice(cause, dispatcher, group), if locks { grant } else { "" }))
             }
             Some(_) => (None, chain(e)),
         },
-        Failure::Wire(e) if rejects_query(e) => rejected(format!(": {e}{}", way_on(e))),
+        Failure::Wire(e) if rejects_query(e) => rejected(format!(": {e}{}", advice(e, dispatcher, group))),
         other => (None, other.to_string()),
     }
 }

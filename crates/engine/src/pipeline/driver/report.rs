@@ -372,7 +372,10 @@ impl Driver<'_> {
         }
         tables.warnings.extend(self.watermarks.problem().or_else(|| self.sink.freshness()?.rejection()));
         tables.warnings.extend(self.stream.missing_privilege.map(|(privilege, object)| {
-            format!("the lag omits the source's own delay; GRANT {privilege} ON {object} to the user in source.url")
+            format!(
+                "the lag omits the source's own delay. Run: {}",
+                self.dispatcher.topology().account().grant(privilege, object)
+            )
         }));
         tables.warnings.extend(
             self.dispatcher.xa_tracker().blocking().map(|xid| {

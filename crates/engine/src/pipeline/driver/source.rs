@@ -11,6 +11,7 @@ use crate::connect::{is_permanent, way_on};
 use crate::error::{KEEP_LONGER, REBUILD_HINT, RunError, accept_hint, chain};
 use crate::pipeline::driver::{Driver, StopCondition, stream_decoder};
 use crate::reason::StopReason;
+use crate::schema::account::Object;
 use crate::source::events::Events;
 use crate::source::monitor::{Finding, poll};
 use crate::source::status_connection::within;
@@ -39,7 +40,7 @@ pub(super) struct StreamState {
     /// The transactions that were last reported as missing from the binlog.
     unlogged: GtidSet,
     /// The privilege that is needed to read the source's own delay, and the object to grant it on.
-    pub(super) missing_privilege: Option<(&'static str, &'static str)>,
+    pub(super) missing_privilege: Option<(&'static str, Object<'static>)>,
     /// The unprocessed events of the current batch, and the batch's share of the memory budget.
     pub(super) backlog: Events,
     pub(super) memory: Option<OwnedSemaphorePermit>,
@@ -196,7 +197,10 @@ impl Driver<'_> {
         }
         if e.is_auth() || e.is_access_denied() {
             return Err(StopReason::SourceRefuses
-                .stopped(format!("the source denied access to the binlog: {e}{}", way_on(&e)))
+                .stopped(format!(
+                    "the source denied access to the binlog: {e}{}",
+                    way_on(&e, self.dispatcher.topology().account(), None)
+                ))
                 .with_source(e));
         }
         if e.is_duplicate_replica() {

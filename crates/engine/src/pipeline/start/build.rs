@@ -14,6 +14,7 @@ use crate::pipeline::start::offset::Offset;
 use crate::pipeline::start::survey::Survey;
 use crate::pipeline::start::{RetryState, lines};
 use crate::planner::StartPlan;
+use crate::schema::account::Account;
 use crate::sink::batch::bulk::Bulk;
 use crate::sink::doris::error_log::ErrorLog;
 use crate::sink::doris::freshness::FreshnessTable;
@@ -120,7 +121,8 @@ pub(crate) async fn build<'r>(
     let large = LargePackets::over(chunk_bytes(limits.chunks, 1));
     let reads = (fencing, config.snapshot.backfill);
     let sessions = Sessions::new(connect.clone(), server_uuid.clone(), fencing.dialect);
-    let status_connection = StatusConnection::new(connect.clone(), server_uuid.clone(), sessions.clone());
+    let status_connection =
+        StatusConnection::new(connect.clone(), server_uuid.clone(), sessions.clone(), Account::of(&config));
     let mut driver = Driver::new(Parts {
         monitor: Monitor::start(carried.hosts.watched(), status_connection, &upstream, session.board.clone()),
         workers: Workers::start(session.workers, sessions.clone(), large, reads, hooks, rules),

@@ -96,7 +96,7 @@ pub(super) async fn check(
     // A MariaDB server is named by its server ID, host name and port, and a new container has a new host name.
     let may_be_same = before.split('@').next() == now.split('@').next();
     let binlog = if may_be_same {
-        let connect = (server.connect, server.config.source.server_id);
+        let connect = server.facts.at(server.connect);
         Some(compare(server.control, connect, &stored.positions.history).await.map_err(unscanned)?)
     } else {
         None
@@ -126,7 +126,7 @@ async fn by_gtids(
     stored: &Stored,
     binlog: Option<Binlog>,
 ) -> Result<Result<Continuation, Unfit>, RunError> {
-    let (Candidate { control, connect, facts, config }, at) = (server, &stored.positions);
+    let (Candidate { control, connect, facts, .. }, at) = (server, &stored.positions);
     identity::wait_until_listed(control, at, facts).await?;
     if let Some(to) = with_accepted(stored, facts) {
         return Ok(Ok(Continuation::Relocated(Box::new(to))));
@@ -141,7 +141,7 @@ async fn by_gtids(
     }
     let mut is_same = None;
     if let Some(last) = &at.history.last {
-        let connect = (&**connect, config.source.server_id);
+        let connect = facts.at(connect);
         is_same = has_same(connect, (&facts.executed, &facts.purged), last).await.map_err(unscanned)?;
         if is_same == Some(false) {
             let how =
@@ -232,8 +232,7 @@ async fn by_position(
         return Ok(Err(unfit));
     }
     if binlog == Some(Binlog::Same)
-        && let Some(to) =
-            Box::pin(translate::to_gtids(control, (connect, config.source.server_id), at)).await.map_err(unscanned)?
+        && let Some(to) = Box::pin(translate::to_gtids(control, facts.at(connect), at)).await.map_err(unscanned)?
     {
         return Ok(Ok(Continuation::Relocated(Box::new(to))));
     }

@@ -73,7 +73,7 @@ fn describe_restart(config: &Config) -> Result<Vec<String>, RunError> {
 
 async fn dry_run(config: &Config, store: Store<MemoryBackend>, checked: &mut Checked) -> Result<(), RunError> {
     let config = &config.clone().with_default_hash_version(store.semantics()?.1);
-    // A binlog dump would disconnect a running process.
+    // A running process has checked the binlog itself, and has moved on since it sent its state.
     let (hosts, checks_binlog) = (Hosts::new(&config.source), !checked.is_running);
     let mut run = DryRun { config, store, hosts, checks_binlog, went_back: Vec::new(), trace: Trace::default() };
     while let Some(state) = run.store.read()?.filter(|state| state.source.is_some()) {

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use millstream_doris_sink::client::DorisClient;
 
+use crate::schema::account::Account;
 use crate::source::identity::{SourceFacts, source_facts, unavailable, unread};
 use millstream_binlog::Position;
 use millstream_wire::{ConnectOptions, Connection};
@@ -94,9 +95,12 @@ pub(crate) async fn identify(config: &Config, store: &mut DynStore<'_>, hosts: &
         return Err(hosts.refuse(StopReason::Preflight.stopped(problem)));
     }
     let doris = doris_client(config, store.lease())?;
-    let config = with_cluster_defaults(config, doris.as_deref()).await?.with_default_format(store.has_auto_format()?);
-    let config =
+    let config = with_cluster_defaults(config, doris.as_deref(), store, &state)
+        .await?
+        .with_default_format(store.has_auto_format()?);
+    let mut config =
         config.with_default_for_zero_dates(store.nulls_zero_dates()?).with_default_hash_version(store.semantics()?.1);
+    config.routes.added.source_account = Some(Account::current_user(&mut control).await.map_err(unavailable)?);
     let row_image = control.query_all("SELECT @@GLOBAL.binlog_row_image").await.map_err(unavailable)?;
     let partial_row_images = row_image.scalar().is_some_and(|image| !image.eq_ignore_ascii_case("FULL"));
     doris.iter().for_each(|client| client.expect_partial_rows(partial_row_images));
@@ -112,11 +116,22 @@ fn doris_client(config: &Config, lease: Option<&Lease>) -> Result<Option<Arc<Dor
     Ok(client.map(fenced).map(Arc::new))
 }
 
-/// Fills in the defaults that depend on the Doris version.
-async fn with_cluster_defaults(given: &Config, client: Option<&DorisClient>) -> Result<Config, RunError> {
+/// Fills in the defaults that depend on the Doris cluster's version and mode.
+async fn with_cluster_defaults(
+    given: &Config,
+    client: Option<&DorisClient>,
+    store: &mut DynStore<'_>,
+    state: &StoredState,
+) -> Result<Config, RunError> {
     let mut config = given.clone();
     if let (config::Sink::Doris(doris), Some(client)) = (&mut config.sink, client) {
-        doris.string_limit = given.string_limit_on(client.cluster().await.map_err(sink::unanswered)?);
+        let cluster = client.cluster().await.map_err(sink::unanswered)?;
+        doris.string_limit = given.string_limit_on(cluster);
+        if given.defaults_to_labels(cluster) && !store.keeps_two_phase(state)? {
+            tracing::info!("Doris is in compute-storage decoupled mode, so sink.delivery defaults to \"label\"");
+            doris.delivery = config::Delivery::Label;
+            store.set_metadata(MetadataKey::ChoseLabels, &true)?;
+        }
     }
     Ok(config)
 }

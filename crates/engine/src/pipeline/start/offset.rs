@@ -100,7 +100,7 @@ pub(crate) async fn find_offset(
             }
 
             Err(Unfit::Behind(e)) if store.metadata(MetadataKey::Rebuild)? != Some(RebuildWhen::Requested) => {
-                return Err(hosts.wait_for(e));
+                return Err(hosts.wait_for(e, known.upstream.standalone_channels() != Some(0)));
             }
             Err(Unfit::Behind(e) | Unfit::Other(e)) => {
                 if e.reason() != Some(StopReason::LogPurged) || hosts.are_several() && !is_purged {

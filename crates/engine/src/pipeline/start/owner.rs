@@ -32,6 +32,13 @@ pub(crate) async fn own(
     let config::Sink::Doris(doris) = &config.sink else { return Err(StopReason::Fault.stopped("no Doris to ask")) };
     let known = databases((config, facts.case), &state.targets, pending);
     let all: BTreeSet<String> = targets.iter().map(|t| t.sink.0.clone()).chain(known.iter().cloned()).collect();
+    if let (Hold::Known, Delivery::ExactlyOnce, Some(database)) = (&*hold, doris.delivery, all.first())
+        && let Some(error) = Box::pin(client.removed_header(database)).await
+    {
+        // A load may have committed without a checkpoint, so the next attempt searches the targets for unknown rows.
+        *hold = Hold::Marked;
+        return Err(RunError::away(error.to_string()).with_source(error));
+    }
     let mut marks = Marks::find(client, state.pipeline, &all).await?;
     if past == StartMode::Dropped && marks.is_worn_out(store)? {
         sink::sweep(client, &sink::Labels::of(state, &state.targets, u32::MAX), &[]).await?;

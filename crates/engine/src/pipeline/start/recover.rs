@@ -12,7 +12,7 @@ use crate::delivery::{in_order, plan_shared};
 use crate::error::RunError;
 use crate::failpoint::Hooks;
 use crate::pipeline::start::executor::Executor;
-use crate::pipeline::start::resend::{ABANDONED, Resender, has_rows};
+use crate::pipeline::start::resend::{ABANDONED, REJECTED, Resender, has_rows};
 use crate::reason::StopReason;
 use crate::sink;
 use crate::sink::doris::atomic::{Group, Moved, make_positions};
@@ -132,8 +132,8 @@ async fn fates(
             fates.insert(load.txn, staged);
             continue;
         }
-        if load.txn == ABANDONED {
-            fates.insert(load.txn, LoadFate::Lost { maybe: true });
+        if matches!(load.txn, ABANDONED | REJECTED) {
+            fates.insert(load.txn, LoadFate::Lost { maybe: load.txn == ABANDONED });
             continue;
         }
         // A load from the load log has already been resent if it was missing.

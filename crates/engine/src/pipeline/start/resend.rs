@@ -27,6 +27,9 @@ use crate::sink::{self, Ahead, Failed};
 /// The placeholder transaction ID for a load that Doris did not accept when it was resent from the load log. Its rows
 /// are read from the source again.
 pub(super) const ABANDONED: u64 = u64::MAX;
+/// Like [`ABANDONED`], for a load that has not committed and never will: its label is used up, or it waits for such a
+/// load. Only this allows an append target to get the rows again, under labels that a later checkpoint stores.
+pub(super) const REJECTED: u64 = u64::MAX - 1;
 
 pub(super) struct Resender<'r> {
     pub(super) state: &'r StoredState,
@@ -91,7 +94,8 @@ impl Upload<'_> {
 }
 
 impl Resender<'_> {
-    /// Resends the loads in the load log. Returns the checkpoint, with rejected loads marked as [`ABANDONED`].
+    /// Resends the loads in the load log. Returns the checkpoint, with rejected loads marked as [`ABANDONED`] or
+    /// [`REJECTED`].
     pub(super) async fn resend(&self, record: &EpochRecord, executor: &mut Executor) -> Result<EpochRecord, RunError> {
         let (loads, mut tables) = (saved_in_order(record), BTreeMap::<_, Vec<_>>::new());
         for load in &loads {
@@ -115,7 +119,7 @@ impl Resender<'_> {
         let (mut resent, abandoned) = (record.clone(), progress.into_inner().abandoned);
         for load in resent.loads.iter_mut().filter(|l| abandoned.get(&l.id.target).is_some_and(|first| l.id >= *first))
         {
-            load.txn = ABANDONED;
+            load.txn = if load.mode == TableMode::Append { REJECTED } else { ABANDONED };
         }
         Ok(resent)
     }
@@ -130,17 +134,24 @@ impl Resender<'_> {
     ) -> Result<(), RunError> {
         let late = BTreeSet::from_iter(loads.iter().filter(|l| l.id.epoch < record.epoch).map(|l| l.id.target));
         let is_out = |no| progress.borrow().executor.is_out(no);
-        let is_abandoned = |no| progress.borrow().abandoned.contains_key(&no);
+        // A shared load must not commit if the rows of one of its shards are read again.
+        let is_abandoned = |label: &str| {
+            let abandoned = &progress.borrow().abandoned;
+            !abandoned.is_empty() && loads.iter().any(|it| it.label == label && abandoned.contains_key(&it.id.target))
+        };
         let mut early = VecDeque::new();
-        // Whether each load is committed. The shards of a merged table share loads, and each is sent once.
-        let mut done: BTreeMap<&str, bool> = BTreeMap::new();
+        // The committed loads. The shards of a merged table share loads, and each is sent once.
+        let mut done = BTreeSet::new();
         for (index, load) in loads.iter().enumerate() {
             let no = load.id.target;
             let Some(target) = self.target(no).filter(|_| !is_out(no)) else { continue };
-            let sent = if is_abandoned(no) {
-                None
-            } else if let Some(is_committed) = done.get(&*load.label) {
-                is_committed.then_some(Ok(()))
+            let sent = if done.contains(&*load.label) {
+                Some(Ok(()))
+            } else if is_abandoned(&load.label) {
+                let is_visible =
+                    load.mode == TableMode::Append && has_rows(self.client, target, self.pending, load).await?;
+                is_visible
+                    .then(|| Err(Failed::OfTable(format!("load {} is visible, but an earlier one is not", load.label))))
             } else {
                 let own = early.pop_front_if(|it: &mut Upload<'_>| it.label == load.label);
                 let upload = own.unwrap_or_else(|| self.upload(load, target, record));
@@ -150,8 +161,8 @@ impl Resender<'_> {
                     }
                     let (no, label) = (next.id.target, &*next.label);
                     let is_new =
-                        label != load.label && !done.contains_key(label) && early.iter().all(|it| it.label != label);
-                    if is_new && !is_abandoned(no) && !is_out(no) {
+                        label != load.label && !done.contains(label) && early.iter().all(|it| it.label != label);
+                    if is_new && !is_abandoned(label) && !is_out(no) {
                         early.extend(self.target(no).map(|target| self.upload(next, target, record)));
                     }
                 }
@@ -163,7 +174,7 @@ impl Resender<'_> {
             let Progress { executor, loaded, abandoned } = &mut *progress.borrow_mut();
             match sent {
                 Some(Ok(())) => {
-                    done.insert(&load.label, true);
+                    done.insert(&*load.label);
                     loaded.insert(no);
                 }
                 Some(Err(Failed::GaveUp(reason, _)))
@@ -175,13 +186,12 @@ impl Resender<'_> {
                 Some(Err(Failed::TooLarge(reason) | Failed::OfTable(reason) | Failed::OfRows(reason))) => {
                     executor.fail(no, StopReason::LoadRefused, &reason)?;
                 }
-                None => {
+                None | Some(Err(Failed::LabelUsedUp(_))) => {
                     tracing::warn!(
                         label = load.label,
                         "Doris does not accept a saved load; its rows are read from the source again"
                     );
                     abandoned.entry(no).or_insert(load.id);
-                    done.insert(&load.label, false);
                 }
             }
         }

@@ -12,10 +12,10 @@ use crate::delivery::{SourceOffset, TxnId};
 use crate::error::{REBUILD_HINT, accept_hint};
 use crate::offset::history::GtidsAt;
 use crate::reason::StopReason;
-use crate::source::ScanError;
 use crate::source::identity::{SourceFacts, Unfit};
 use crate::source::late_gtids::gtid_sets;
 use crate::source::mariadb::{NotFound, Search, Server, Wanted};
+use crate::source::{ScanError, SourceServer};
 
 /// The number of polls of a server that is behind, and the pause between them.
 const TRIES: u32 = 30;
@@ -49,7 +49,7 @@ pub(super) fn in_other_binlog(mut to: Relocation, facts: &SourceFacts) -> Reloca
 /// Converts file positions to GTID sets, if MySQL has GTIDs by now and no target would need a new snapshot.
 pub(super) async fn to_gtids(
     control: &mut Connection,
-    connect: (&ConnectOptions, u32),
+    connect: SourceServer<'_>,
     stored: &Relocation,
 ) -> Result<Option<Relocation>, ScanError> {
     let mut to = Relocation { keeps_ids: false, ..stored.clone() };
@@ -113,7 +113,7 @@ pub(super) async fn to_mariadb(
         Ok(server) => server,
         Err(unfit) => return Ok(Err(unfit)),
     };
-    let (connect, captured) = ((connect, config.source.server_id), &(&config.source.tables, facts.case));
+    let (connect, captured) = (facts.at(connect), &(&config.source.tables, facts.case));
     let search = Search {
         server: &server,
         connect,

@@ -10,7 +10,6 @@ use millstream_doris_sink::table::quote_name;
 use millstream_doris_sink::types::doris_type;
 use millstream_doris_sink::{DorisType, Mode, Op, SinkError};
 
-use crate::error::chain;
 use crate::selftest::check::Check;
 use crate::selftest::context::Context;
 use crate::selftest::table::{Change, INT, SHORT_TEXT, Table, column, text};
@@ -103,7 +102,7 @@ async fn rename(cx: &Context<'_>, mode: Mode) -> Verdict {
     table.load(&[Change::simple(Op::Create, 1, 1, "a")]).await?;
     let has_known_bug = mode == Mode::Upsert && cx.setup.cluster.is_before(3, 1);
     match apply(&table, SchemaStep::Rename { name: "v".to_owned(), to: "w".to_owned() }).await {
-        Err(error) if has_known_bug && chain(&error).contains("Unexpected exception") => {
+        Err(error) if has_known_bug && error.doris_says("unexpected exception") => {
             let reason = "builds from before January 2025 cannot rename columns of tables with a sequence column";
             return Err(Problem::Unsupported(reason.to_owned()));
         }

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use millstream_doris_sink::classify::{FatalCause, says};
+use millstream_doris_sink::classify::FatalCause;
 use millstream_doris_sink::client::{Begun, DorisClient, PositionRow, SqlTransaction, StagedRows};
 use millstream_doris_sink::retry::Backoff;
 use millstream_doris_sink::{Label, SinkError, TargetTable};
@@ -123,8 +123,7 @@ impl Group {
                 Ok(Some(moved)) => return Ok(moved),
                 Ok(None) => None,
                 Err(e) => {
-                    let unknown =
-                        e.fatal_cause() == Some(FatalCause::Unknown) || says(&e.to_string(), "sql block rule");
+                    let unknown = e.fatal_cause() == Some(FatalCause::Unknown) || e.doris_says("sql block rule");
                     if !e.is_retryable() && !unknown {
                         return Err(StopReason::DorisRefuses.stopped(format!("{}: {e}", self.database)).with_source(e));
                     }

@@ -252,6 +252,8 @@ pub(super) async fn load_with_retries(
             Ok(loaded) => return Ok(loaded),
             // Doris creates no partition and takes no partial update during a schema change job, which may take hours.
             Err(e) if e.waits_for_schema_change() => pacing.refused(&e.to_string()),
+            // Such a load is already visible, so a retry would report success.
+            Err(e) if e.is_row_count() && load.two_phase == TwoPhase::No => return Err(Failed::of(&name, e)),
             Err(e) if may_be_transient(&e) && backoff.tries().saturating_add(1) < TABLE_TRIES => {
                 tracing::warn!(table = name, label = %load.label, reason = %e, "Doris rejected a load; retrying");
                 pacing.refused(&e.to_string());
