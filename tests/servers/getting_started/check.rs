@@ -326,12 +326,12 @@ async fn missing_doris_privileges_are_reported_with_their_grant() {
                 .replace(&format!("password = \"{}\"", sim.password()), "password = \"pw\"")
         };
         let mut grants = vec![(
-            "GRANT SELECT_PRIV, LOAD_PRIV, CREATE_PRIV, ALTER_PRIV ON internal.check_rights.* TO 'bare'",
+            "GRANT SELECT_PRIV, LOAD_PRIV, CREATE_PRIV, ALTER_PRIV ON internal.`check_rights`.* TO 'bare'",
             config(""),
         )];
         if matches!(profile, Profile::V3_0 | Profile::V4_0) {
             let atomic = config("[[database]]\nname = \"check_rights\"\natomic = true\n");
-            grants.push(("GRANT DROP_PRIV, CREATE_PRIV ON internal.check_rights.* TO 'bare'", atomic));
+            grants.push(("GRANT DROP_PRIV, CREATE_PRIV ON internal.`check_rights`.* TO 'bare'", atomic));
         }
         let mut last = String::new();
         for (grant, config) in grants {

@@ -84,7 +84,7 @@ fn a_new_database_without_grants_stops_no_start_and_needs_only_the_advised_grant
     doris(&rig, rig.table_status("c")["reason"].as_str().unwrap().split_once("Run: ").unwrap().1);
     rig.until("the new table", || rig.row_count("other", "c") == 2);
     rig.sink = "freshness_database = 'ods'".to_owned();
-    rig.command(&["check"]).expect(0, &["GRANT SELECT_PRIV, LOAD_PRIV, CREATE_PRIV ON internal.ods.*"]);
+    rig.command(&["check"]).expect(0, &["GRANT SELECT_PRIV, LOAD_PRIV, CREATE_PRIV ON internal.`ods`.*"]);
 }
 
 #[test]

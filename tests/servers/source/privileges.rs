@@ -36,6 +36,45 @@ fn check(rig: &Rig) -> Output {
     Home::new().unwrap().finish(Some(&rig.config()), &["check"], PATIENCE)
 }
 
+/// Executes every GRANT in a message.
+fn run_grants(server: &Server, text: &str) {
+    for rest in text.split("GRANT ").skip(1) {
+        let (start, host) = rest.split_once("@'").unwrap_or_else(|| panic!("no account: {rest}"));
+        server.sql(&format!("GRANT {start}@'{}'", host.split_once('\'').unwrap().0));
+    }
+}
+
+#[test]
+fn the_printed_grants_work_for_awkward_names_at_a_start_and_during_a_run() {
+    for server in [server::lease(), server::lease_of(Flavor::Mariadb1011)].into_iter().flatten() {
+        let tables = "CREATE TABLE `order` (id INT PRIMARY KEY); CREATE TABLE `a-b` (n INT)";
+        let Some(mut rig) = Rig::create(server, server::database(), tables) else { return };
+        let account = "`o'$db`@'127.0.0.1'";
+        rig.source_sql(&format!("CREATE USER {account} IDENTIFIED BY 'pw'"));
+        rig.source_url = format!("mysql://o%27$db:pw@127.0.0.1:{}", server.port());
+        rig.tables = ["order", "a-b", "later*"].map(|table| format!("{}.{table}", rig.database)).into();
+        rig.upserts = false;
+        for _ in 0..2 {
+            let errors = check(&rig).stderr;
+            run_grants(server, &errors);
+        }
+        rig.go_live();
+        rig.source_sql("CREATE TABLE `later-1` (id INT PRIMARY KEY); INSERT INTO `later-1` VALUES (1)");
+        rig.logs("`later-1` TO ");
+        run_grants(server, &rig.engine_log());
+        rig.source_sql(&format!("REVOKE REPLICATION CLIENT ON *.* FROM {account}"));
+        let others =
+            "SELECT id FROM information_schema.processlist WHERE user = 'o''$db' AND command NOT LIKE 'Binlog%'";
+        rig.source_sql(others).concat().iter().for_each(|id| drop(server.try_sql(&format!("KILL {id}"))));
+        let privilege = if server.flavor().is_mariadb() { "BINLOG MONITOR" } else { "REPLICATION CLIENT" };
+        rig.until("the advice", || rig.status_text().contains(&format!("GRANT {privilege} ON")));
+        run_grants(server, &rig.status_text());
+        rig.kill();
+        rig.succeeds(&["check"]);
+        rig.source_sql(&format!("DROP USER {account}"));
+    }
+}
+
 fn has_what_it_needs(server: &Server, database: &str, gtids: bool) {
     let flavor = server.flavor();
     let statements = statements(heading(flavor, gtids), database);
@@ -50,13 +89,6 @@ fn has_what_it_needs(server: &Server, database: &str, gtids: bool) {
         |output: &Output| output.stdout.split("chunks: ").nth(1).map(|rest| rest.lines().next().unwrap().to_owned());
     let whole = check(&rig);
     assert_eq!(whole.exit.code, 0, "{flavor}: {whole:?}");
-    rig.run_well();
-    server.sql(&format!("UPDATE {database}.t SET v = 'c'"));
-    let output = rig.run_well();
-    for text in [&whole.stdout, &output.stderr] {
-        assert!(!text.contains("GRANT"), "{flavor}: {text}");
-    }
-    rig.assert_exact(&server.endpoint(), database, &["t"]);
     for (right, on) in rights(&statements) {
         server.sql(&format!("REVOKE {right} ON {on} FROM '{database}'@'%'"));
         let less = check(&rig);
@@ -64,8 +96,18 @@ fn has_what_it_needs(server: &Server, database: &str, gtids: bool) {
         let names_it = text.contains(&format!("GRANT {right} ON "));
         // A missing optional privilege shows as a different snapshot method.
         assert!(names_it || chunks(&less) != chunks(&whole), "{flavor}: without {right} on {on}: {text}");
+        run_grants(server, &text);
+        let again = check(&rig);
+        assert!(again.exit.success() && !again.text().contains("GRANT"), "{flavor}: {text}\n{again:?}");
         server.sql(&format!("GRANT {right} ON {on} TO '{database}'@'%'"));
     }
+    rig.run_well();
+    server.sql(&format!("UPDATE {database}.t SET v = 'c'"));
+    let output = rig.run_well();
+    for text in [&whole.stdout, &output.stderr] {
+        assert!(!text.contains("GRANT"), "{flavor}: {text}");
+    }
+    rig.assert_exact(&server.endpoint(), database, &["t"]);
 }
 
 #[test]

@@ -39,6 +39,7 @@ pub(super) const EVENTS: &[Kind<Event>] = &[
     kind("purge", 1, purge),
     kind("wait", 3, |run, _| run.start(&format!("wait --timeout 20s {}", heartbeat::TABLE))),
     kind("kill_readers", 2, kill_readers),
+    kind("proxy_fault", 3, proxy_fault),
 ];
 
 /// The events that can recover a target, and so hide that it needs manual intervention.
@@ -132,6 +133,29 @@ fn doris_fault(run: &mut Run<'_>, rng: &mut Rng) {
         brief(Fault::FalseFail { op }),
     ];
     let knob = rng.choice(knobs).unwrap();
+    run.trace.note(format!("{knob:?}"));
+    run.rig.sim().set(knob);
+}
+
+/// A fault between the engine and Doris, or of a decoupled cluster.
+fn proxy_fault(run: &mut Run<'_>, rng: &mut Rng) {
+    let (table, _) = &run.victims[rng.usize(..run.victims.len())];
+    let at = if rng.bool() { Side::Fe } else { Side::Be };
+    let answer = |status, op| Knob::always(Fault::Proxy { status, at, after: false, op });
+    let mut knobs = vec![
+        answer(404, Op::Load),
+        answer(404, Op::Commit),
+        answer(400, Op::Load).table(table),
+        Knob::always(Fault::PrivateBackends),
+        Knob::always(Fault::DropHeaders { at: Side::Fe, containing: "expect".to_owned() }),
+        Knob::always(Fault::DropHeaders { at: Side::Be, containing: "txn_operation".to_owned() }),
+    ];
+    if run.settings.is_decoupled() {
+        // The failed loads use up their labels.
+        let outage = Fault::LoadFails { message: "[CANCELLED]failed to put object: code=503".to_owned() };
+        knobs.extend([outage.clone(), outage, Fault::Suspended, Fault::HalfWrittenLabel].map(Knob::always));
+    }
+    let knob = rng.choice(knobs).unwrap().lasting(a_few_seconds(rng));
     run.trace.note(format!("{knob:?}"));
     run.rig.sim().set(knob);
 }

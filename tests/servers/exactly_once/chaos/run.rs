@@ -60,8 +60,11 @@ pub(super) fn run(seed: u64, rounds: u64) -> Result<(), Failure> {
     let settings = Settings::choose(&mut rng);
     let Some(server) = server::or_skip(Server::start(settings.server())) else { return Ok(()) };
     let patterns = [format!("{DATABASE}.*")];
-    let cluster =
+    let mut cluster =
         SimOptions { be_ports: vec![0; 3], be_hosts: BeHosts::Distinct, ..SimOptions::profile(settings.doris()) };
+    if settings.is_decoupled() {
+        cluster.limits.aborts_per_label = 3;
+    }
     let Some(rig) = Rig::simulated_with(&server, &[&patterns[0]], cluster) else {
         return Ok(());
     };

@@ -48,6 +48,10 @@ pub(super) const CHOICES: &[(&str, &[&str])] = &[
     // The engine also parks tables at random points, with this seed. It then discards their rows half of the time.
     ("parking", &["1", "2", "3", "off"]),
     ("concurrency", &["default", "default", "2", "3", "16"]),
+    // `listed`: `sink.be` is set.
+    ("be", &["redirected", "redirected", "listed"]),
+    // `yes` replaces `doris` and `delivery`.
+    ("decoupled", &["no", "no", "no", "yes"]),
 ];
 
 /// The settings for `config=init`. Only `retry` differs from what `init` writes, so that a run does not wait for
@@ -75,7 +79,14 @@ impl Settings {
         if settings.is_init() {
             settings.0.extend(INIT.map(|(name, value)| (name, value.to_owned())));
         }
+        if settings.is_decoupled() {
+            settings.0.extend([("doris", "cloud".to_owned()), ("delivery", "label".to_owned())]);
+        }
         settings
+    }
+
+    pub(super) fn is_decoupled(&self) -> bool {
+        self.get("decoupled") == "yes"
     }
 
     pub(super) fn is_init(&self) -> bool {
@@ -172,6 +183,13 @@ dir = "state"
         );
         if self.is_init() {
             config = INIT_OMITS.split_whitespace().fold(config, |config, key| without_key(&config, key));
+        }
+        if self.is_decoupled() {
+            config = without_key(&config, "delivery");
+        }
+        if let Some(sim) = doris.sim_or_skip("chaos").filter(|_| self.get("be") == "listed") {
+            let backends = Vec::from_iter(sim.be_addrs().iter().map(|address| format!("http://{address}")));
+            config = config.replace("[sink]\n", &format!("[sink]\nbe = {backends:?}\n"));
         }
         if let Some(port) = store_port {
             writeln!(config, "url = \"s3://states/chaos\"\nendpoint = \"http://127.0.0.1:{port}\"\nlease = \"3s\"")

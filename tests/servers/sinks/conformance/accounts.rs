@@ -16,6 +16,7 @@ async fn with_privileges(sink: &SinkClient, profile: Profile, user: &str, rights
     sink.sql(&format!("GRANT {rights} ON internal.{}.* TO '{user}'", sink.database)).await;
     if profile == Profile::Cloud {
         sink.sql(&format!("GRANT USAGE_PRIV ON COMPUTE GROUP 'default_compute_group' TO '{user}'")).await;
+        sink.sql(&format!("GRANT USAGE_PRIV ON STORAGE VAULT 'built_in_storage_vault' TO '{user}'")).await;
     }
     let options = ClientOptions { user: user.into(), password: "pw".into(), ..sink.options() };
     let client = DorisClient::new(options).unwrap();
@@ -137,7 +138,7 @@ async fn privilege_checks_have_no_side_effects() {
             let missing = client.missing_grant(&sink.database, &all).await.unwrap();
             // With CREATE_PRIV, GRANT accepts a database that does not exist yet.
             let more = if lacks == "CREATE_PRIV" { "" } else { ", CREATE_PRIV" };
-            let grant = format!("GRANT {lacks}{more} ON internal.{}.* TO '{user}'", sink.database);
+            let grant = format!("GRANT {lacks}{more} ON internal.`{}`.* TO '{user}'", sink.database);
             assert_eq!(missing.as_deref(), Some(&*grant), "{profile:?}");
             sink.sql(&grant).await;
             assert_eq!(client.missing_grant(&sink.database, &all).await.unwrap(), None, "{profile:?}");

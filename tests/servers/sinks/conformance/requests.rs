@@ -39,11 +39,8 @@ async fn t01_probes_the_cluster_and_skips_dead_bes() {
     sink.set(Knob::once(Fault::DeadBackend).times(3));
     let probe = sink.client.probe().await.unwrap();
     assert_eq!(probe.backends.len(), 2, "the FE takes the dead one for alive");
-    assert!(
-        probe.warnings.iter().any(|w| w.contains("check that the BE is reachable from this host")),
-        "{:?}",
-        probe.warnings
-    );
+    assert!(probe.warnings.is_empty(), "a listed address is only information: {probe:?}");
+    sink.sim().clear_requests();
     let loaded = t.load(&sink.client, &body, label(0), TwoPhase::Yes).await.unwrap();
     sink.commit(loaded).await;
     assert_eq!(sink.loads().0.len(), 4, "three redirects led to the dead one");
@@ -145,7 +142,9 @@ async fn t04_the_be_gets_every_header() {
             headers
         };
         let headers = of(&back[0]);
-        let for_front: Vec<_> = headers.iter().filter(|(name, _)| name != "columns").cloned().collect();
+        let mut for_front: Vec<_> = headers.iter().filter(|(name, _)| name != "columns").cloned().collect();
+        // A proxy may take the request for the FE to a BE, where it must not use the label.
+        for_front.iter_mut().find(|(name, _)| name == "format").unwrap().1 = "ms_probe".to_owned();
         assert_eq!(of(&front[0]), for_front);
         let value = |name: &str| headers.iter().find(|(n, _)| n == name).map(|(_, v)| v.as_str());
         for (name, want) in [

@@ -96,3 +96,43 @@ fn a_name_that_moves_to_another_server_is_followed() {
     assert_says(&engine.stop().stderr, &["now leads to a different server"]);
     rig.assert_exact(&new.endpoint(), "d", &["t"]);
 }
+
+#[test]
+fn one_address_may_lead_to_a_lagging_replica_for_a_while_but_not_to_two_servers() {
+    for flavor in flavors(Flavor::Mariadb1011, &[Flavor::Mysql9]) {
+        let (Some(primary), Some(replica)) = (start(flavor), start(flavor)) else { continue };
+        primary.sql(TABLE);
+        follow(&replica, &primary);
+        catch_up(&replica, &primary);
+        replication(&replica, "STOP REPLICA SQL_THREAD");
+        let Some(mut rig) = Rig::simulated(&primary, &["d.*"]) else { return };
+        let proxy = std::sync::Arc::new(Proxy::to_port(primary.port()).unwrap());
+        let [first, second] =
+            [&primary, &replica].map(|server| std::net::SocketAddr::from(([127, 0, 0, 1], server.port())));
+        rig.source_url = rig.source_url.replace(&primary.port().to_string(), &proxy.port().to_string());
+        primary.sql("INSERT INTO d.t VALUES (2, 2)");
+        let mut engine = rig.spawn();
+        wait_until_equal(&rig, &mut engine, &primary);
+
+        // A `check` without the state does not know that the pipeline runs.
+        let dumps = || primary.sql("SELECT id FROM information_schema.processlist WHERE command LIKE 'Binlog%'");
+        let before = dumps();
+        millstream_tests::engine::Home::new().unwrap().finish(Some(&rig.config()), &["check"], rig.timeout);
+        assert!(dumps().iter().any(|id| before.contains(id)));
+
+        proxy.retarget(second);
+        proxy.cut_now();
+        engine.logs("waiting for a replica that is behind");
+        proxy.retarget(first);
+        primary.sql("INSERT INTO d.t VALUES (3, 3)");
+        wait_until_equal(&rig, &mut engine, &primary);
+        engine.stop();
+        rig.assert_exact(&primary.endpoint(), "d", &["t"]);
+
+        let balancer = std::sync::Arc::downgrade(&proxy);
+        proxy.inspect(move |connection, _, _| {
+            balancer.upgrade().iter().for_each(|it| it.retarget(if connection % 2 == 0 { first } else { second }))
+        });
+        rig.expect("check", 2, "leads to several servers");
+    }
+}

@@ -153,6 +153,7 @@ impl Source {
                 rows(&["Log_name", "File_size"], &[&[Some(binlog::FILE), Some(&state.end.to_string())]])
             }
             _ if sql.contains("@@timestamp") => rows(&["t"], &[&[None]]),
+            "SELECT CURRENT_USER()" => rows(&["u"], &[&[Some("repl@%")]]),
             "SELECT @@max_user_connections" => rows(&["m"], &[&[Some("0")]]),
             "SHOW CREATE USER CURRENT_USER()" => rows(&["u"], &[&[Some("CREATE USER repl")]]),
             _ if sql.starts_with("SHOW") && sql.contains("VARIABLES") => rows(&["Variable_name", "Value"], &[]),

@@ -38,8 +38,8 @@ impl Cluster {
     fn new(profile: Profile) -> Self {
         let sim = Arc::new(DorisSim::in_memory(SimOptions { fe_role: Role::Follower, ..SimOptions::profile(profile) }));
         sim.sql(&format!("CREATE USER 'millstream' IDENTIFIED BY '{PASSWORD}'")).unwrap();
-        let grants = ["GRANT SELECT_PRIV", "GRANT USAGE_PRIV"];
-        for start in &grants[..if profile == Profile::Cloud { 2 } else { 1 }] {
+        let grants = ["GRANT SELECT_PRIV", "GRANT USAGE_PRIV ON COMPUTE", "GRANT USAGE_PRIV ON STORAGE"];
+        for start in &grants[..if profile == Profile::Cloud { 3 } else { 1 }] {
             let grant = SECURITY.lines().find(|line| line.starts_with(start)).unwrap();
             sim.sql(&grant.trim_end_matches(';').replace("internal.shop.", "internal.ods.")).unwrap();
         }
@@ -168,7 +168,7 @@ async fn the_database_comes_from_the_routes_and_the_privileges() {
     };
     assert_eq!(database(&cluster, "'shop.*', 'ods.orders'", None).await.unwrap(), "ods");
     let denied = database(&cluster, "'shop.*'", None).await.unwrap_err();
-    assert!(denied.contains("GRANT ") && denied.contains("ON internal.shop.* TO 'millstream'"), "{denied}");
+    assert!(denied.contains("GRANT ") && denied.contains("ON internal.`shop`.* TO 'millstream'"), "{denied}");
     assert!(database(&cluster, "'od?.*'", None).await.unwrap_err().contains("--database"));
     assert_eq!(database(&cluster, "'od?.*'", Some("ods")).await.unwrap(), "ods");
     cluster.rest += "[[route]]\nmatch = 'shop_1.orders'\nto = 'ods.{table}'\n";
