@@ -262,6 +262,7 @@ fn delivery_by_label_is_exact_where_two_phases_are_refused() {
     workload.load(&endpoint, 1000, &AtomicU64::new(0)).unwrap();
     let Some(mut rig) = Rig::simulated(server, &["sf_l.*"]) else { return };
     rig.sim().set(Knob::always(Fault::Cloud));
+    rig.sink = "delivery = \"exactly-once\"".to_owned();
     let output = rig.run();
     // Since 4.0, the preflight check detects this from the version. On older versions, the first load fails.
     let code = if Profile::from_env().release() < Release::V4_0 { 3 } else { 2 };
