@@ -37,6 +37,8 @@ pub(crate) enum Kind {
     RowCount { what: String, text: String },
     /// The retry timeout expired.
     GaveUp { what: String, text: String },
+    /// A schema change job has outlasted the wait, or Doris has cancelled it for a cause that may pass.
+    Job { what: String, text: String, is_running: bool },
     /// The label has been aborted too often; a new one is needed. `is_rejected` says that Doris itself refuses it.
     LabelWornOut { what: String, text: String, is_rejected: bool },
     /// Another transaction has the label of a statement.
@@ -89,6 +91,7 @@ impl SinkError {
             Kind::Refused { text, .. }
             | Kind::Denied { text, .. }
             | Kind::GaveUp { text, .. }
+            | Kind::Job { text, .. }
             | Kind::LabelWornOut { text, .. } => text.clone(),
             Kind::Sql { source, .. } => source.to_string(),
             _ => String::new(),
@@ -178,7 +181,9 @@ impl SinkError {
                 _ => Domain::User,
             },
             Kind::RowCount { .. } => Domain::User,
-            Kind::Transport { .. } | Kind::GaveUp { .. } | Kind::Unexpected { .. } => Domain::External,
+            Kind::Transport { .. } | Kind::GaveUp { .. } | Kind::Job { .. } | Kind::Unexpected { .. } => {
+                Domain::External
+            }
             Kind::Sql { failure: SqlFailure::Rejected, .. } => Domain::User,
             Kind::Sql { .. } | Kind::LabelTaken { .. } | Kind::LabelWornOut { .. } => Domain::External,
         }
@@ -189,7 +194,11 @@ impl SinkError {
     #[must_use]
     pub fn is_retryable(&self) -> bool {
         match &*self.0 {
-            Kind::Transport { .. } | Kind::GaveUp { .. } | Kind::LabelTaken { .. } | Kind::LabelWornOut { .. } => true,
+            Kind::Transport { .. }
+            | Kind::GaveUp { .. }
+            | Kind::Job { .. }
+            | Kind::LabelTaken { .. }
+            | Kind::LabelWornOut { .. } => true,
             Kind::Path { fault, .. } => *fault == PathFault::Unreachable,
             Kind::Sql { failure, .. } => *failure != SqlFailure::Rejected,
             _ => false,
@@ -207,6 +216,18 @@ impl SinkError {
     pub fn waits_for_schema_change(&self) -> bool {
         let phrases = ["is not normal", "is doing schema change", "undergoing a", "blocked on schema change"];
         self.is_retryable() && phrases.iter().any(|phrase| self.doris_says(phrase))
+    }
+
+    /// Whether the wait for a schema change job has ended while the job is still running.
+    #[must_use]
+    pub fn is_job_running(&self) -> bool {
+        matches!(*self.0, Kind::Job { is_running: true, .. })
+    }
+
+    /// Whether Doris has cancelled a schema change job that may succeed if it is submitted again.
+    #[must_use]
+    pub fn is_job_interrupted(&self) -> bool {
+        matches!(*self.0, Kind::Job { is_running: false, .. })
     }
 
     /// Whether the load must be sent again with a new label, which means in a new epoch.
@@ -278,7 +299,7 @@ impl fmt::Display for SinkError {
             Kind::Transport { what, .. } => write!(f, "{what} failed"),
             Kind::Refused { what, cause, text } => write!(f, "{what} failed: {text}; {cause}"),
             Kind::RowCount { what, text } => write!(f, "{what} did not load every row: {text}"),
-            Kind::GaveUp { what, text } => write!(f, "{what} has not completed: {text}"),
+            Kind::GaveUp { what, text } | Kind::Job { what, text, .. } => write!(f, "{what} has not completed: {text}"),
             Kind::LabelWornOut { what, text, .. } => {
                 write!(f, "{what} was aborted too many times with the same label: {text}")
             }

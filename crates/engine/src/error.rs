@@ -2,6 +2,9 @@
 
 use core::fmt;
 
+use millstream_doris_sink::SinkError;
+use millstream_wire::Error as WireError;
+
 use crate::delivery::TxnId;
 use crate::reason::StopReason;
 
@@ -27,12 +30,73 @@ pub(crate) const REPLACE_HINT: &str = "move this state away and start once with 
 pub(crate) const RESYNC_HINT: &str =
     "resync all tables (`millstream resync -c FILE --all --truncate`, then `millstream run`)";
 
+/// What ends an outage.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Fix {
+    ServerId,
+    PasswordSource,
+    Password,
+    /// The message has a GRANT.
+    Statement,
+    /// The server answers, and the message names a setting or a privilege.
+    Setting,
+    #[default]
+    #[serde(other)]
+    Server,
+}
+
+impl Fix {
+    /// The fix for the first error in a chain that has one.
+    pub(crate) fn of(error: &(dyn core::error::Error + 'static)) -> Self {
+        let (doris, wire) = (error.downcast_ref::<SinkError>(), error.downcast_ref::<WireError>());
+        match (doris, wire) {
+            (Some(e), _) if e.grant().is_some() => Self::Statement,
+            (Some(e), _) if e.is_of_path() && !e.is_retryable() => Self::Setting,
+            (Some(e), _) if e.is_auth() => Self::Password,
+            (Some(e), _) if error.source().is_none() => Self::of_reply(&e.to_string()),
+            (_, Some(e)) if e.is_duplicate_replica() => Self::ServerId,
+            (_, Some(e)) if e.is_auth() => Self::Password,
+            (_, Some(e)) if e.is_access_denied() => Self::Setting,
+            _ => error.source().map_or(Self::Server, Self::of),
+        }
+    }
+
+    /// The fix for a request that is being retried. `text` quotes the server's reply, whose words these are.
+    pub(crate) fn of_reply(text: &str) -> Self {
+        if text.contains("Access denied for") || text.contains("User is blocked") {
+            Self::Password
+        } else {
+            Self::Server
+        }
+    }
+
+    pub(crate) const fn text(self) -> &'static str {
+        match self {
+            Self::ServerId => "Give each pipeline and replica its own server ID.",
+            Self::PasswordSource => {
+                "Fix the password command, its secret store or the password file. Replication then resumes automatically."
+            }
+            Self::Password => {
+                "Update the password or unlock the account. A password in the configuration itself needs a restart."
+            }
+            Self::Statement => "Run that statement on the server. Replication then resumes automatically.",
+            Self::Setting => "Correct what the message names. Replication then resumes automatically.",
+            Self::Server => {
+                "Restore the server, or correct what the message names. Replication then resumes automatically."
+            }
+        }
+    }
+}
+
 /// An error that ends or interrupts a run.
 pub struct RunError(Box<Inner>);
 
 struct Inner {
     kind: RunErrorKind,
     text: String,
+    advice: Option<String>,
+    needs_rebuild: bool,
     inside: Option<TxnId>,
     source_lost: bool,
     better_host: Option<usize>,
@@ -72,12 +136,41 @@ impl RunError {
         Self(Box::new(Inner {
             kind,
             text: text.into(),
+            advice: None,
+            needs_rebuild: false,
             inside: None,
             source_lost: false,
             better_host: None,
             reason: None,
             source: None,
         }))
+    }
+
+    /// Adds the sentence that says what to do.
+    #[must_use]
+    pub(crate) fn with_advice(mut self, advice: String) -> Self {
+        self.0.advice = Some(advice);
+        self
+    }
+
+    /// Marks an error that a rebuild of all tables gets past. `lead` starts the sentence that advises it.
+    #[must_use]
+    pub(crate) fn advising_rebuild(mut self, lead: &str) -> Self {
+        self.0.needs_rebuild = true;
+        self.with_advice(format!("{lead} {REBUILD_HINT}"))
+    }
+
+    pub(crate) fn needs_rebuild(&self) -> bool {
+        self.0.needs_rebuild
+    }
+
+    /// The message without its advice.
+    pub(crate) fn problem(&self) -> &str {
+        &self.0.text
+    }
+
+    pub(crate) fn advice(&self) -> Option<&str> {
+        self.0.advice.as_deref()
     }
 
     /// Records that the error interrupted this transaction after some of its rows were already emitted.
@@ -201,7 +294,7 @@ impl fmt::Debug for RunError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("RunError")
             .field("kind", &self.0.kind)
-            .field("text", &self.0.text)
+            .field("text", &self.to_string())
             .field("source", &self.0.source)
             .finish()
     }
@@ -209,7 +302,8 @@ impl fmt::Debug for RunError {
 
 impl fmt::Display for RunError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0.text)
+        f.write_str(&self.0.text)?;
+        self.0.advice.iter().try_for_each(|advice| write!(f, ". {advice}"))
     }
 }
 

@@ -368,7 +368,7 @@ impl DorisClient {
                     if deadline.is_some_and(|deadline| Instant::now() >= deadline) {
                         let reason = if now.message.is_empty() { String::new() } else { format!(": {}", now.message) };
                         let text = format!("schema change job {} is still in state {}{reason}", now.id, now.state);
-                        return Err(SinkError::new(Kind::GaveUp { what: what.to_owned(), text }));
+                        return Err(SinkError::new(Kind::Job { what: what.to_owned(), text, is_running: true }));
                     }
                 }
                 Some(now) if now.state.eq_ignore_ascii_case("CANCELLED") => {
@@ -377,7 +377,7 @@ impl DorisClient {
                     // Doris also cancels a job when a BE dies or runs out of memory.
                     return Err(SinkError::new(match SqlFailure::of(&now.message) {
                         SqlFailure::Rejected => Kind::Refused { what, cause, text },
-                        _ => Kind::GaveUp { what, text },
+                        _ => Kind::Job { what, text, is_running: false },
                     }));
                 }
                 _ => return Ok(()),

@@ -70,6 +70,10 @@ impl Config {
     /// Fails if a `password_command` does not give a password.
     pub(crate) async fn fetch_passwords(&self) -> std::io::Result<()> {
         self.source.password.source().password().await?;
+        self.fetch_doris_password().await
+    }
+
+    pub(crate) async fn fetch_doris_password(&self) -> std::io::Result<()> {
         if let Sink::Doris(doris) = &self.sink {
             doris.password.source().password().await?;
         }

@@ -50,7 +50,7 @@ pub(crate) use xa::Xa;
 
 use crate::config::{NameCase, TableRules};
 use crate::delivery::{Delivery, SourceKind, TargetOffset, TxnId};
-use crate::error::{REBUILD_HINT, RunError};
+use crate::error::RunError;
 use crate::key::weight_cache::Weights;
 use crate::merge::{GroupId, Merge, Xid};
 use crate::metrics::Report;
@@ -519,8 +519,8 @@ impl Dispatcher {
             Ok(()) => Ok(()),
             Err(before) => Err(self.stop_for(StopReason::OtherSource, format_args!(
                 "this binlog file was replaced (created at Unix time {created}, not {before}): the binlog was reset, \
-                 or this is a different server. Point source.url at the right server, or {REBUILD_HINT}"
-            ))),
+                 or this is a different server"
+            )).advising_rebuild("Point source.url at the right server, or")),
         }
     }
 
@@ -549,17 +549,20 @@ impl Dispatcher {
             EventBody::Gtid(ref gtid) => {
                 let commit = gtid.immediate_commit_micros;
                 let ts_micros = if commit > 0 { Some(commit) } else { written_at(event) };
-                let id =
-                    match (self.merge.judged().kind(), gtid.gtid) {
-                        (SourceKind::Position, _) => TxnId::At(self.begins(event)),
-                        (SourceKind::Gtid, Some(gtid)) => gtid.into(),
-                        (SourceKind::Gtid, None) => {
-                            return Err(self.stop_for(StopReason::GtidsTurnedOff, format_args!(
-                            "found a transaction without a GTID, but the pipeline started with gtid_mode=ON. Set \
-                             gtid_mode=ON again, or {REBUILD_HINT}"
-                        )));
-                        }
-                    };
+                let id = match (self.merge.judged().kind(), gtid.gtid) {
+                    (SourceKind::Position, _) => TxnId::At(self.begins(event)),
+                    (SourceKind::Gtid, Some(gtid)) => gtid.into(),
+                    (SourceKind::Gtid, None) => {
+                        return Err(self
+                            .stop_for(
+                                StopReason::GtidsTurnedOff,
+                                format_args!(
+                                    "found a transaction without a GTID, but the pipeline started with gtid_mode=ON"
+                                ),
+                            )
+                            .advising_rebuild("Set gtid_mode=ON again, or"));
+                    }
+                };
                 let offset = self.cursor.at.position().offset.saturating_sub(u64::from(event.header.length));
                 self.history.begin(history::Id::MySql(gtid.gtid), gtid.original_commit_micros, offset);
                 self.cursor.activity.set_transit(commit, gtid.original_commit_micros);
@@ -653,11 +656,12 @@ impl Dispatcher {
                 self.report.skip("start-encryption");
                 Ok(())
             }
-            EventBody::Incident { number, message } => Err(self.stop(format_args!(
-                "the source reports that events are missing from its binlog (incident {number}: {:?}). To recover, \
-                 {REBUILD_HINT}",
-                String::from_utf8_lossy(message)
-            ))),
+            EventBody::Incident { number, message } => Err(self
+                .stop(format_args!(
+                    "the source reports that events are missing from its binlog (incident {number}: {:?})",
+                    String::from_utf8_lossy(message)
+                ))
+                .advising_rebuild("To recover,")),
             EventBody::Ignored { rule } => {
                 self.report.skip(rule);
                 Ok(())

@@ -14,7 +14,7 @@ use std::collections::HashMap;
 use millstream_binlog::event::{Event, EventBody};
 
 use crate::dispatch::Dispatcher;
-use crate::error::{REBUILD_HINT, RunError};
+use crate::error::RunError;
 use crate::metrics::Report;
 
 /// The name of the report counter for rollbacks that undid captured rows. The count survives a pipeline restart.
@@ -80,9 +80,9 @@ impl Dispatcher {
         match self.cursor.rollbacks.savepoints.get(&name) {
             Some(&at) => self.undo(at),
             None if progress == 0 => Ok(()),
-            None => Err(self.stop(format_args!(
-                "ROLLBACK TO names the savepoint {name:?}, which is not in the binlog. To recover, {REBUILD_HINT}"
-            ))),
+            None => Err(self
+                .stop(format_args!("ROLLBACK TO names the savepoint {name:?}, which is not in the binlog"))
+                .advising_rebuild("To recover,")),
         }
     }
 

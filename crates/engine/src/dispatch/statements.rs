@@ -20,7 +20,7 @@ use crate::config::{Changes, NameCase};
 use crate::delivery::TargetNo;
 use crate::delivery::{TableMode, TargetOffset, TxnId};
 use crate::dispatch::{Dispatcher, Transaction};
-use crate::error::{REBUILD_HINT, RunError};
+use crate::error::RunError;
 use crate::key::Collations;
 use crate::reason::StopReason;
 use crate::schema::account::Object;
@@ -391,11 +391,15 @@ impl Dispatcher {
             let stops = !is_change && !is_only_copied && !self.follows_changes(table);
             // A requested rebuild takes the table's new schema from the catalog.
             if stops && !self.topology.request(&self.qualified(table)?).rebuild {
-                return Err(self.stop_for(StopReason::Statement, format_args!(
-                    "{}: {text:?}. Schema changes are not applied (schema.changes = \"stop\"). Set schema.changes = \
-                     \"follow\", or {REBUILD_HINT}",
-                    harm.what
-                )));
+                return Err(self
+                    .stop_for(
+                        StopReason::Statement,
+                        format_args!(
+                            "{}: {text:?}. Schema changes are not applied (schema.changes = \"stop\")",
+                            harm.what
+                        ),
+                    )
+                    .advising_rebuild("Set schema.changes = \"follow\", or"));
             }
             let reason = format!("{}: {text:?}", harm.what);
             tables.push(ChangedTable {
@@ -412,13 +416,12 @@ impl Dispatcher {
         let lost: Vec<usize> = lost.collect();
         if !self.may_continue_without(&lost) {
             let what = listed(tables.into_iter().map(|table| table.what));
-            return Err(self.stop_for(
-                StopReason::Statement,
-                format_args!(
-                    "{what}: {text:?}. Changes that are logged as statements cannot be replicated. To recover, \
-                     {REBUILD_HINT}"
-                ),
-            ));
+            return Err(self
+                .stop_for(
+                    StopReason::Statement,
+                    format_args!("{what}: {text:?}. Changes that are logged as statements cannot be replicated"),
+                )
+                .advising_rebuild("To recover,"));
         }
         Ok(tables)
     }
@@ -504,7 +507,7 @@ impl Dispatcher {
         } else if self.may_continue_without(&[table]) {
             self.fail_table(table, StopReason::Statement, what);
         } else {
-            return Err(self.stop_for(StopReason::Statement, format_args!("{what}. To recover, {REBUILD_HINT}")));
+            return Err(self.stop_for(StopReason::Statement, what).advising_rebuild("To recover,"));
         }
         Ok(())
     }

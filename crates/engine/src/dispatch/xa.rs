@@ -454,9 +454,8 @@ impl Dispatcher {
                 let grant = self.topology().account().grant("XA_RECOVER_ADMIN", Object::Server);
                 return Err(self.stop_for(StopReason::PreparedXa, format_args!(
                     "XA COMMIT {xid}: its XA PREPARE was not seen, so changes to {name} or any other captured table \
-                     may be missing. To recover, {REBUILD_HINT}. If the user lacks the privilege to find prepared \
-                     transactions at startup: {grant}"
-                )));
+                     may be missing"
+)).with_advice(format!("To recover, {REBUILD_HINT}. If the user lacks the privilege to find prepared transactions at startup: {grant}")));
             }
         }
         self.xa_decided(xid)

@@ -399,7 +399,7 @@ impl TablePreparer {
         result: Result<T, PrepareError>,
     ) -> Result<T, PrepareError> {
         match result {
-            Err(PrepareError::Denied(reason)) if reason.contains("_PRIV") => {
+            Err(PrepareError::Denied(reason)) => {
                 let targets = self.config.routes.targets(&table.database, &table.table, self.case);
                 let databases = targets.into_iter().map(|target| target.database).collect();
                 Err(PrepareError::Denied(self.missing_privileges(databases).await.unwrap_or(reason)))

@@ -29,7 +29,7 @@ pub(super) fn remember_clean_stop(store: &mut DynStore<'_>) {
 /// Stores why a run ended, for `status`. If that write fails, only the returned error reports it.
 pub(super) fn remember_stop(store: &mut DynStore<'_>, e: &RunError) {
     if e.reason() != Some(StopReason::OtherPipeline) && matches!(store.read(), Ok(Some(_))) {
-        store.set_metadata(MetadataKey::LastStop, &Problem::stop(e.reason(), e.to_string())).ok();
+        store.set_metadata(MetadataKey::LastStop, &Problem::stop(e)).ok();
     }
 }
 

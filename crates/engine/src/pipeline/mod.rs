@@ -43,7 +43,7 @@ pub use crate::metrics::{Quarantined, Report};
 #[doc(hidden)]
 pub use crate::{control, failpoint as hooks};
 
-use crate::error::chain;
+use crate::error::{Fix, chain};
 use crate::failpoint::Hooks;
 use crate::status::{Board, Phase, Side};
 use crate::tasks::supervise;
@@ -278,7 +278,8 @@ fn report_retry(board: &Board, error: &RunError, pause: Duration) {
         if side == Side::Doris {
             board.restarted_by_doris();
         }
-        board.away(side, Duration::ZERO, chain(error).trim_start_matches("Doris is unavailable: "));
+        let cause = error.source().filter(|_| side == Side::Doris).unwrap_or(error);
+        board.outage(side, Duration::ZERO, &chain(cause), Fix::of(error));
     }
     board.enter(Phase::Waiting, Some(format!("preparing to restart from the last checkpoint ({error})")));
 }

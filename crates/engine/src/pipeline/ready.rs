@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::checkpoint::DynStore;
 use crate::config::Config;
-use crate::error::RunError;
+use crate::error::{Fix, RunError};
 use crate::preflight::{self, Refused};
 use crate::reason::StopReason;
 use crate::status::{Board, Side};
@@ -31,12 +31,15 @@ pub(super) async fn wait(
         super::ending::remember_start(store).ok();
     }
     loop {
-        let checked = match config.fetch_passwords().await.map_err(|e| e.to_string()) {
+        let passwords = match config.source.password.source().password().await {
+            Ok(_) => config.fetch_doris_password().await.map_err(|e| (Side::Doris, e.to_string())),
+            Err(e) => Err((Side::Source, e.to_string())),
+        };
+        let lacks_password = passwords.is_err();
+        let checked = match passwords {
             Ok(()) => Box::pin(preflight::before_run(config, store)).await,
-            Err(why) if has_run => {
-                Err(Refused::by_outage(if why.starts_with("sink") { Side::Doris } else { Side::Source }, why))
-            }
-            Err(why) => return Err(StopReason::Preflight.refused(why)),
+            Err((side, why)) if has_run => Err(Refused::by_outage(side, why)),
+            Err((_, why)) => return Err(StopReason::Preflight.refused(why)),
         };
         let refused = match checked {
             Ok(checked) => {
@@ -56,7 +59,14 @@ pub(super) async fn wait(
         }
         for side in [Side::Source, Side::Doris] {
             match away.iter().find(|(of, _)| *of == side) {
-                Some((_, reason)) => board.away(side, Duration::ZERO, reason),
+                Some((_, reason)) => {
+                    let fix = match Fix::of_reply(reason) {
+                        _ if lacks_password => Fix::PasswordSource,
+                        Fix::Server if refused.away().is_none() => Fix::Setting,
+                        fix => fix,
+                    };
+                    board.outage(side, Duration::ZERO, reason, fix);
+                }
                 None => board.connected(side),
             }
         }

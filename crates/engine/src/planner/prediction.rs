@@ -61,6 +61,8 @@ pub(crate) struct Prediction<'p> {
 pub(crate) struct Predictions {
     /// The prediction for each target, keyed by Doris table and source table.
     fates: BTreeMap<(QualifiedName, QualifiedName), Fate>,
+    /// Why targets are rejected, with the same keys.
+    rejections: BTreeMap<(QualifiedName, QualifiedName), String>,
     /// The estimated rows of each source table.
     pub(crate) rows: HashMap<QualifiedName, u64>,
 }
@@ -118,12 +120,14 @@ impl Predictions {
 
     /// Why a target of this source table is rejected, if one is.
     pub(crate) fn rejection(&self, source: &QualifiedName, target: &QualifiedName) -> Option<&str> {
-        let (action, phrase) = self.fates.get(&(target.clone(), source.clone()))?;
-        Some(phrase.as_deref().filter(|_| *action == Action::Rejected)?.trim_start_matches(REJECTED))
+        let key = (target.clone(), source.clone());
+        let (_, phrase) = self.fates.get(&key).filter(|(action, _)| *action == Action::Rejected)?;
+        self.rejections.get(&key).or(phrase.as_ref()).map(String::as_str)
     }
 
     pub(crate) fn reject(&mut self, names: (QualifiedName, QualifiedName), why: &str) {
-        self.set(names, Action::Rejected, Some(format!("{REJECTED}{why}")));
+        self.rejections.insert((names.1.clone(), names.0.clone()), why.to_owned());
+        self.set(names, Action::Rejected, Some(format!("is rejected: {why}")));
     }
 
     /// Adds the targets that were in the state. `topology` is the result of the dry run.
@@ -134,8 +138,6 @@ impl Predictions {
         }
     }
 }
-
-const REJECTED: &str = "is rejected: ";
 
 /// What happened during a dry run, as far as the final topology does not show it.
 #[derive(Default)]

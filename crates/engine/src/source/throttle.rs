@@ -15,6 +15,7 @@ use crate::connect::connect;
 use crate::error::chain;
 use crate::snapshot::sessions::Sessions;
 use crate::status::Board;
+use crate::status::verdict::ReadsWait;
 
 const INTERVAL: Duration = Duration::from_millis(250);
 /// The time limit of a poll, and the time without readers after which polling ends.
@@ -39,7 +40,7 @@ async fn busy_reason(connection: &mut Connection, limits: &ReadLimits) -> Answer
             .map_err(|e| format!("snapshot.max_threads_running: cannot read Threads_running: {}", chain(&e)))?;
         let running = running.ok_or("snapshot.max_threads_running: the source does not report Threads_running")?;
         if running > limit {
-            return Ok(Some(format!("Threads_running is {running}, above snapshot.max_threads_running = {limit}")));
+            return Ok(Some(Busy::Threads { running, limit }));
         }
     }
     let Some(query) = &limits.query else { return Ok(None) };
@@ -49,11 +50,19 @@ async fn busy_reason(connection: &mut Connection, limits: &ReadLimits) -> Answer
     let value = result.scalar().map_or(Ok(0.0), str::parse::<f64>);
     let value =
         value.map_err(|_| "snapshot.throttle_query must return a number, which is above 0 while reads should wait")?;
-    Ok((value > 0.0).then(|| format!("snapshot.throttle_query returned {value}")))
+    Ok((value > 0.0).then_some(Busy::Query(value)))
 }
 
 /// Why reads must wait, if they must, or why that is unknown.
-type Answer = Result<Option<String>, String>;
+type Answer = Result<Option<Busy>, String>;
+
+#[derive(Clone, Debug, PartialEq, thiserror::Error)]
+pub(crate) enum Busy {
+    #[error("Threads_running is {running}, above snapshot.max_threads_running = {limit}")]
+    Threads { running: i64, limit: i64 },
+    #[error("snapshot.throttle_query returned {0}")]
+    Query(f64),
+}
 
 #[derive(Default)]
 struct Shared {
@@ -96,7 +105,16 @@ impl ReadThrottle {
 
     /// Why reads are waiting, if any are.
     pub(crate) fn reason(&self) -> Option<String> {
-        self.failure().or_else(|| self.0.as_ref()?.0.last().as_ref()?.1.clone().ok()?)
+        self.failure().or_else(|| Some(self.busy()?.to_string()))
+    }
+
+    pub(crate) fn reads_wait(&self) -> Option<ReadsWait> {
+        let is_for_threads = matches!(self.busy(), Some(Busy::Threads { .. }));
+        self.reason().map(if is_for_threads { ReadsWait::TooManyThreads } else { ReadsWait::Throttled })
+    }
+
+    fn busy(&self) -> Option<Busy> {
+        self.0.as_ref()?.0.last().as_ref()?.1.clone().ok()?
     }
 
     /// Why the source's load cannot be determined. Reads then wait although the source may be idle.
@@ -160,7 +178,9 @@ async fn poll(sessions: Sessions, limits: ReadLimits, board: Board, shared: Arc<
         }
         let answer =
             if board.is_throttle_on() { in_time(Box::pin(poll_shared(&sessions, &limits))).await } else { Ok(None) };
-        let (pause, reason) = answer.clone().map_or_else(|error| (TIMEOUT, Some(error)), |reason| (INTERVAL, reason));
+        let (pause, reason) = answer
+            .clone()
+            .map_or_else(|error| (TIMEOUT, Some(error)), |busy| (INTERVAL, busy.map(|busy| busy.to_string())));
         if reason.is_some() && logged.is_none_or(|at| at.elapsed() >= LOG_INTERVAL) {
             logged = Some(Instant::now());
             tracing::info!(reason, "table reads are throttled; the binlog is still replicated");

@@ -11,6 +11,7 @@ use serde::Serialize;
 use tokio::time::Instant;
 
 use crate::config::{Config, Sink};
+use crate::error::Fix;
 use crate::status::failures::Task;
 use crate::status::freshness::Reached;
 use crate::status::link::{Link, LinkState};
@@ -280,9 +281,14 @@ impl Board {
 
     /// Records that a server has been unavailable for `lasted`.
     pub(crate) fn away(&self, side: Side, lasted: Duration, reason: &str) {
+        self.outage(side, lasted, reason, Fix::of_reply(reason));
+    }
+
+    /// The same for an error whose kind is known.
+    pub(crate) fn outage(&self, side: Side, lasted: Duration, reason: &str, fix: Fix) {
         let now = Time::now();
         if let Some(link) = self.notes().link(side) {
-            link.away(Time(now.0 - lasted.as_secs_f64()), reason);
+            link.away(Time(now.0 - lasted.as_secs_f64()), reason, fix);
         }
         self.notes().doubted = Some(Instant::now());
         self.report(side, now);

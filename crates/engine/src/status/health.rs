@@ -149,18 +149,7 @@ impl Overview {
         }
         for (name, link) in self.links().filter(|(_, link)| link.state == LinkState::Away) {
             let text = format!("{name} is unavailable: {}", link.reason.as_deref().unwrap_or("it does not answer"));
-            let fix = if text.contains("source.server_id") {
-                "Give each pipeline and replica its own server ID."
-            } else if text.contains("password_command") {
-                "Fix the password command or its secret store. Replication then resumes automatically."
-            } else if text.contains("GRANT ") || text.contains("SET GLOBAL") || text.contains("SET PERSIST") {
-                "Run that statement on the server. Replication then resumes automatically."
-            } else if text.contains("Access denied") || text.contains("User is blocked") {
-                "Update the password or unlock the account. A password in the configuration itself needs a restart."
-            } else {
-                "Restore the server. Replication then resumes automatically."
-            };
-            all.push(finding(Kind::UNAVAILABLE, text, fix));
+            all.push(finding(Kind::UNAVAILABLE, text, link.fix.unwrap_or_default().text()));
         }
         all.extend(self.stall().map(|stall| finding(Kind::STALLED, stall.to_owned(), "")));
         if self.paused.is_any() {
@@ -275,7 +264,7 @@ mod tests {
         let table = |state: &str| Table { state: state.to_owned(), ..Table::default() };
         let verified = |differing| Some(Verified { proved_since: None, rows: 9, differing, repairs: 1 });
         let paused = Paused { stream: false, snapshots: true };
-        let quarantine = vec![Problem::stop(None, String::new())];
+        let quarantine = vec![Problem::unknown_end()];
         for (overview, want) in [
             (with(Phase::Running, table("snapshot")), Health::Healthy),
             (with(Phase::Running, Table { verified: verified(0), ..table("live") }), Health::Healthy),
@@ -301,8 +290,11 @@ mod tests {
 
     #[test]
     fn a_stop_at_a_statement_shows_its_advice_only_once() {
-        let reason = "d.t was altered. Run `millstream resync -c FILE --all --truncate`".to_owned();
-        let stop = Problem { at: None, ..Problem::stop(Some(StopReason::Statement), reason) };
+        let advice = "Run `millstream resync -c FILE --all --truncate`".to_owned();
+        let stop = Problem {
+            at: None,
+            ..Problem::stop(&StopReason::Statement.stopped("d.t was altered").with_advice(advice))
+        };
         let found = Overview { stop: Some(stop), ..Overview::default() }.findings(Time(0.0));
         assert_eq!(found[0].text, "d.t was altered. (E0108)");
         assert_eq!(found[0].fix.as_deref(), Some("Run `millstream resync -c FILE --all --truncate`"));

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::error::Fix;
 use crate::status::time::Time;
 
 /// The initial and maximum interval between log messages about an outage, in seconds. It doubles each time.
@@ -27,6 +28,8 @@ pub(crate) struct Link {
     pub(crate) since: Option<Time>,
     /// The cause of the outage.
     pub(crate) reason: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) fix: Option<Fix>,
     /// When the outage was reported last, and the pause until the next report.
     #[serde(skip)]
     reported: Option<(Time, f64)>,
@@ -34,11 +37,11 @@ pub(crate) struct Link {
 
 impl Link {
     /// Starts an outage, or updates the reason of the current one.
-    pub(super) fn away(&mut self, since: Time, reason: &str) {
+    pub(super) fn away(&mut self, since: Time, reason: &str, fix: Fix) {
         if self.state != LinkState::Away {
             *self = Self { state: LinkState::Away, since: Some(since), ..Self::default() };
         }
-        self.reason = Some(reason.to_owned());
+        (self.reason, self.fix) = (Some(reason.to_owned()), Some(fix));
     }
 
     /// Marks the server as connected. If this ends an outage, returns its duration in seconds.
@@ -77,7 +80,7 @@ mod tests {
         let mut link = Link::default();
         assert_eq!(link.connected(Time(0.0)), None);
         let reports = (0..3000).filter_map(|second| {
-            link.away(Time(second.into()), "refused");
+            link.away(Time(second.into()), "refused", Fix::Server);
             link.report(Time(second.into()))
         });
         assert_eq!(reports.collect::<Vec<_>>(), [0.0, 15.0, 45.0, 105.0, 225.0, 465.0, 945.0, 1845.0, 2745.0]);

@@ -74,10 +74,10 @@ pub(crate) struct Problem {
 
 impl Problem {
     /// Describes an error that stops the run now.
-    pub(crate) fn stop(why: Option<StopReason>, reason: String) -> Self {
-        // If an SQL statement stopped the run, the fix is specific to it, and is the last sentence of `reason`.
-        let own = reason.rsplit_once(". ").map(|(_, last)| last).filter(|last| last.contains("`millstream resync"));
-        let way_out = match (why, own) {
+    pub(crate) fn stop(error: &crate::error::RunError) -> Self {
+        let (why, reason) = (error.reason(), error.to_string());
+        // If an SQL statement stopped the run, the fix is specific to it.
+        let way_out = match (why, error.advice()) {
             (Some(StopReason::Statement), Some(own)) => own,
             _ => why.map_or("Start millstream again.", StopReason::way_on),
         };

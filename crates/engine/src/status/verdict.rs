@@ -68,10 +68,12 @@ struct Proof {
 }
 
 /// Why table reads are not started.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum ReadsWait {
     Paused,
     Throttled(String),
+    /// Throttled by `snapshot.max_threads_running`.
+    TooManyThreads(String),
 }
 
 #[derive(Debug)]
@@ -129,7 +131,7 @@ impl Proofs {
             let deadline = proven.map_or(deadline, |old| deadline.max(old.deadline.min(later(now, TRANSITION))));
             let may_rest = match reads_wait {
                 Some(ReadsWait::Paused) => true,
-                Some(ReadsWait::Throttled(_)) => evidence.activity == Activity::Rereading,
+                Some(_) => evidence.activity == Activity::Rereading,
                 None => false,
             };
             let continued = old.filter(|old| old.evidence.activity == evidence.activity && !may_rest);
@@ -165,13 +167,14 @@ impl Proofs {
             },
         });
         let idle = since(self.reads.advanced.map_or(proof.reading_since, |at| at.max(proof.reading_since)));
-        let is_for_threads =
-            matches!(&self.reads_wait, Some(ReadsWait::Throttled(why)) if why.contains("max_threads_running"));
+        let is_for_threads = matches!(&self.reads_wait, Some(ReadsWait::TooManyThreads(_)));
         let stalled =
             (is_reading && idle >= if is_for_threads { THREADS_ALLOWANCE } else { READ_ALLOWANCE }).then(|| Delay {
                 seconds: idle.as_secs(),
                 reason: match &self.reads_wait {
-                    Some(ReadsWait::Throttled(why)) => format!("its snapshot is throttled: {why}"),
+                    Some(ReadsWait::Throttled(why) | ReadsWait::TooManyThreads(why)) => {
+                        format!("its snapshot is throttled: {why}")
+                    }
                     _ => "reading it makes no progress".to_owned(),
                 },
             });
@@ -257,7 +260,7 @@ mod tests {
         check(|it| it.throttled(Activity::Filling), 600, "throttled: busy");
         let too_many_threads: fn(&mut Moment<'_>) = |it| {
             it.evidence.activity = Activity::Filling;
-            it.wait = Some(ReadsWait::Throttled("above snapshot.max_threads_running".to_owned()));
+            it.wait = Some(ReadsWait::TooManyThreads("above snapshot.max_threads_running".to_owned()));
         };
         check(too_many_threads, 40, "max_threads_running");
         check(|it| it.evidence.activity = Activity::Rereading, 600, "no progress");

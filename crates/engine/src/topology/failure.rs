@@ -118,12 +118,15 @@ impl Topology {
             failure.cause
         };
         if !self.may_quarantine(&[no], cause) {
-            let advice = if self.started {
-                String::new()
-            } else {
-                format!(". Fix the cause, or run `millstream resync -c FILE --rebuild {}`", argument(&name))
-            };
-            return Err(failure.why.stopped(format!("{}{advice}", failure.text)));
+            let (error, resync) = (
+                failure.why.stopped(&failure.text),
+                format!("`millstream resync -c FILE --rebuild {}`", argument(&name)),
+            );
+            return Err(match failure.why {
+                StopReason::Statement => error.with_advice(format!("Run {resync}")),
+                _ if self.started => error,
+                _ => error.with_advice(format!("Fix the cause, or run {resync}")),
+            });
         }
         let is_copy = self.end_feed(no, context)?;
         let destination = self.destination(no)?;
@@ -177,11 +180,7 @@ impl Topology {
         cause: Cause,
         context: &Context<'_>,
     ) -> Result<(), RunError> {
-        let mut text = format!("{} stopped at {statement:?}: {why}", self.destination(no)?.name);
-        if !self.may_quarantine(&[no], cause) {
-            let name = argument(self.source_of(no)?);
-            text = format!("{text}. Run `millstream resync -c FILE --rebuild {name}`");
-        }
+        let text = format!("{} stopped at {statement:?}: {why}", self.destination(no)?.name);
         self.quarantine(no, &Failure { why: StopReason::Statement, text, cause }, context)
     }
 

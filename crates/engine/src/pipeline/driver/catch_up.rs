@@ -280,10 +280,7 @@ impl Driver<'_> {
         if matches!(why, StopReason::UnreadableLog | StopReason::PreparedXa | StopReason::OtherSource)
             && self.session.barrier.is_none()
         {
-            let text = format!(
-                "it cannot catch up: {}",
-                error.to_string().replace(crate::error::REBUILD_HINT, "resync this table")
-            );
+            let text = format!("it cannot catch up: {}", error.problem());
             return fail_targets(&mut lifecycle_of!(self), targets, &Failure { why, text, cause: Cause::Decision });
         }
         (self.stopped, self.ending) = (Some((error, Instant::now())), true);

@@ -8,7 +8,7 @@ use tokio::time::Instant;
 
 use crate::checkpoint::MetadataKey;
 use crate::connect::{is_permanent, way_on};
-use crate::error::{KEEP_LONGER, REBUILD_HINT, RunError, accept_hint, chain};
+use crate::error::{Fix, KEEP_LONGER, REBUILD_HINT, RunError, accept_hint, chain};
 use crate::pipeline::driver::{Driver, StopCondition, stream_decoder};
 use crate::reason::StopReason;
 use crate::schema::account::Object;
@@ -80,9 +80,9 @@ impl Driver<'_> {
             ))),
             // Restart the pipeline. Startup then checks whether the changed binlog affects committed data.
             Some(Err(StreamEnd::BinlogChanged(how))) => Err(RunError::away(how)),
-            Some(Err(StreamEnd::Read(e))) => self.source_lost(&e.to_string(), Duration::ZERO),
+            Some(Err(StreamEnd::Read(e))) => self.source_lost(&e.to_string(), Fix::of(&e)),
             Some(Err(StreamEnd::Wire(e))) => self.lost(e).await,
-            None => self.source_lost("the source closed the binlog stream", Duration::ZERO),
+            None => self.source_lost("the source closed the binlog stream", Fix::Server),
         }
     }
 
@@ -218,15 +218,14 @@ impl Driver<'_> {
         }
         if e.is_duplicate_replica() {
             let why = format!("{}. Stop the other replica, or set another source.server_id", chain(&e));
-            // Two replicas with the same server ID disconnect each other, so limit the reconnection rate.
-            return self.source_lost(&why, Duration::from_secs(5));
+            return self.source_lost(&why, Fix::ServerId);
         }
-        self.source_lost(&chain(&e), Duration::ZERO)
+        self.source_lost(&chain(&e), Fix::of(&e))
     }
 
-    /// Schedules a reconnection after at least `least`. The stream resumes after the last complete transaction, and open chunks are read
+    /// Schedules a reconnection. The stream resumes after the last complete transaction, and open chunks are read
     /// again.
-    pub(crate) fn source_lost(&mut self, why: &str, least: Duration) -> Result<(), RunError> {
+    pub(crate) fn source_lost(&mut self, why: &str, fix: Fix) -> Result<(), RunError> {
         // A full scan that the stream has not reached may have seen transactions that the server has since lost.
         let ahead: Vec<_> = self.dispatcher.merge().whole_ahead().collect();
         self.lifecycle().interrupt_scans(&ahead, why)?;
@@ -236,8 +235,10 @@ impl Driver<'_> {
             self.abandon_chunk(chunk);
             self.dispatcher.count(|report| &mut report.chunks_abandoned);
         }
+        // Two replicas with the same server ID disconnect each other, so limit the reconnection rate.
+        let least = if fix == Fix::ServerId { Duration::from_secs(5) } else { Duration::ZERO };
         let pause = self.stream.backoff.next(&mut fastrand::Rng::new()).max(least);
-        self.session.board.away(Side::Source, Duration::ZERO, why);
+        self.session.board.outage(Side::Source, Duration::ZERO, why, fix);
         let now = Instant::now();
         self.stream.lost_at.get_or_insert(now);
         self.stream.reconnect_at = now.checked_add(pause);

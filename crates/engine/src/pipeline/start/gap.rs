@@ -7,7 +7,7 @@ use super::executor::Executor;
 use crate::checkpoint::{DynStore, MetadataKey, RebuildWhen, Relocation, Request, TableWrite};
 use crate::config::Config;
 use crate::delivery::{SourceOffset, TargetOffset};
-use crate::error::{REBUILD_HINT, RunError};
+use crate::error::RunError;
 use crate::reason::StopReason;
 use crate::source::files;
 use crate::source::identity::{SourceFacts, unavailable};
@@ -35,7 +35,7 @@ pub(super) fn skip_on_request(error: &RunError, store: &mut DynStore<'_>) -> Res
             | StopReason::PreparedXa
             | StopReason::UnreadableLog,
         ) => true,
-        reason => reason.is_some() && error.to_string().contains(REBUILD_HINT),
+        _ => error.needs_rebuild(),
     };
     if !is_lost {
         return Ok(false);

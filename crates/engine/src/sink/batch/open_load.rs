@@ -8,7 +8,7 @@ use millstream_doris_sink::jsonl::EventEncoder;
 use millstream_doris_sink::{Batch, Format, Label, RowEncoder, TargetTable};
 
 use crate::delivery::{LoadId, TableMode, TargetNo, TargetState, sink_mode};
-use crate::error::{REBUILD_HINT, RunError};
+use crate::error::RunError;
 use crate::merge::{DeferPolicy, GroupId};
 use crate::reason::StopReason;
 use crate::sink::batch::account::{RowAccount, count};
@@ -203,11 +203,13 @@ impl OpenLoad {
     /// The error for a partial update in an atomic database, which needs full rows.
     #[cold]
     pub(crate) fn partial_row_error(&self) -> RunError {
-        StopReason::PartialRows.stopped(format!(
-            "{}.{}: the binlog contains a partial row (binlog_row_image is not FULL), but the atomic database {} \
-             requires full rows. Set binlog_row_image = FULL for every session, then {REBUILD_HINT}",
-            self.database, self.table, self.database
-        ))
+        StopReason::PartialRows
+            .stopped(format!(
+                "{}.{}: the binlog contains a partial row (binlog_row_image is not FULL), but the atomic database {} \
+             requires full rows",
+                self.database, self.table, self.database
+            ))
+            .advising_rebuild("Set binlog_row_image = FULL for every session, then")
     }
 
     /// Handles a partial update whose row may be in an uncommitted load of the same epoch, where Doris would not find

@@ -38,11 +38,6 @@ use crate::topology::{Destination, Outcome};
 /// How long one attempt waits for a Doris job. The job keeps running, and the next attempt finds it.
 const JOB_WAIT: Duration = Duration::from_secs(10);
 
-/// Whether a step is retried only because Doris' job has outlasted [`JOB_WAIT`].
-pub(crate) fn is_running_job(reason: &str) -> bool {
-    reason.contains("schema change job") && reason.contains("is still in state")
-}
-
 /// The number and interval of polls in one attempt while waiting for a merged table's last load to become visible.
 const POLLS: (u32, Duration) = (100, Duration::from_millis(100));
 
@@ -107,7 +102,7 @@ impl Work {
                 Ok(StepEnd { outcome, baseline })
             }
             Ok(None) => Err("the last rows are committed but not visible yet".to_owned().into()),
-            Err(e) if is_running_job(&chain(&e)) => Err(StepError::StillRunning(chain(&e))),
+            Err(e) if e.is_job_running() => Err(StepError::StillRunning(chain(&e))),
             Err(e) if e.is_retryable() => Err(StepError::Failed(chain(&e))),
             Err(e) => Ok(Outcome::Refused(format!("{}{}", chain(&e), self.advice(&e))).into()),
         }

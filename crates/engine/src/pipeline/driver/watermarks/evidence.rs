@@ -59,7 +59,7 @@ impl Tracking<'_> {
             self.session.board.watermark_proven(probed);
         }
         let paused = self.reporter.paused().is_any().then_some(ReadsWait::Paused);
-        let reads_wait = paused.or_else(|| self.throttle.reason().map(ReadsWait::Throttled));
+        let reads_wait = paused.or_else(|| self.throttle.reads_wait());
         let compared = self.verifier.comparison_progress();
         self.session.board.proofs(|proofs| {
             proofs.reads.compared(compared, now);

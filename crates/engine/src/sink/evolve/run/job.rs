@@ -2,7 +2,7 @@
 
 use millstream_doris_sink::SinkError;
 
-use super::{JOB_WAIT, Work, is_running_job};
+use super::{JOB_WAIT, Work};
 use crate::checkpoint::Step;
 use crate::error::chain;
 use crate::topology::Outcome;
@@ -19,7 +19,7 @@ impl Work {
             }
             match client.await_job(table, job, JOB_WAIT).await {
                 // Doris itself has given up, for a cause that may have passed.
-                Err(e) if e.is_retryable() && chain(&e).contains("was cancelled") => {}
+                Err(e) if e.is_job_interrupted() => {}
                 result => result?,
             }
         }
@@ -27,7 +27,7 @@ impl Work {
         let is_own = self.destination.shard.is_some()
             || matches!(self.change.step(), Some(Step::Modify { .. })) && client.running_job(table).await?.is_none();
         match self.run().await {
-            Err(e) if is_own && is_running_job(&chain(&e)) => {
+            Err(e) if is_own && e.is_job_running() => {
                 let (job, reason) = (client.running_job(table).await?, chain(&e));
                 job.map(|job| Some(Outcome::JobStarted { job, reason })).ok_or(e)
             }

@@ -24,8 +24,7 @@ const ATTEMPTS: u32 = 3;
 
 /// Whether Doris has rejected a change because the column decides where rows are stored.
 pub(super) fn is_about_layout(error: &SinkError) -> bool {
-    let text = chain(error).to_lowercase();
-    ["partition column", "distribution column"].iter().any(|words| text.contains(words))
+    ["partition column", "distribution column"].iter().any(|words| error.doris_says(words))
 }
 
 /// Each column of the `old` table with its successor in the `new` one.
