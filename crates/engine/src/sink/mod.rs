@@ -111,8 +111,8 @@ impl Sink {
     }
 
     /// See [`DorisSink::outage`].
-    pub(crate) fn outage(&self, now: Instant) -> Option<(Instant, String)> {
-        if let Self::Doris(doris) = self { doris.outage(now) } else { None }
+    pub(crate) fn outage(&self, has_one_table: bool, now: Instant) -> Option<(Instant, String)> {
+        if let Self::Doris(doris) = self { doris.outage(has_one_table, now) } else { None }
     }
 
     /// The source time that readers see, if Doris does not show everything up to `committed` yet.

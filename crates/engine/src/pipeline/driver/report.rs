@@ -222,7 +222,7 @@ impl Driver<'_> {
     /// Updates the shared status data, except for the per-table status.
     pub(super) fn pulse(&mut self, now: Instant) {
         let at_end = self.report_source(now);
-        match self.sink.outage(now) {
+        match self.sink.outage(self.dispatcher.targets().nth(1).is_none(), now) {
             Some((since, reason)) => {
                 self.session.board.away(Side::Doris, now.saturating_duration_since(since), &reason)
             }

@@ -25,7 +25,7 @@ impl Driver<'_> {
         if self.stop_seen.is_none() && self.stopped.is_none() {
             return Ok(());
         }
-        let awaited = match self.sink.outage(now) {
+        let awaited = match self.sink.outage(true, now) {
             Some((_, reason)) => format!("Doris ({reason})"),
             None if self.dispatcher.is_inside() => "the end of the source's open transaction".to_owned(),
             None if !self.commits.committing.is_empty() => {

@@ -91,6 +91,8 @@ struct State {
     slots: Slots,
     commits: Commits,
     overdue_after: Duration,
+    /// How long recent loads have taken. It falls slowly, because fast tables are answered between the slow ones.
+    response_time: Duration,
 }
 
 impl State {
@@ -139,6 +141,7 @@ impl Flights {
             last_ticket: 0,
             slots: Slots::new(concurrency, files.map_or(MAX_RUNNING, |files| files.clamp(1, MAX_RUNNING))),
             commits: Commits::default(),
+            response_time: Duration::ZERO,
             overdue_after: interval.clamp(MIN_OVERDUE, SILENT),
         })))
     }
@@ -243,9 +246,11 @@ impl Flights {
         state.flights.values().filter(is_slow).map(|flight| flight.load).collect()
     }
 
-    /// Returns the start and reason of the oldest persistent rejection or missing response since `last_commit`.
-    pub(super) fn outage(&self, last_commit: Instant, now: Instant) -> Option<(Instant, String)> {
-        let state = self.lock();
+    /// Returns the start and reason of the oldest persistent rejection or missing response since `last_commit`. The
+    /// silence of one table says nothing about Doris, unless the pipeline `has_one_table`.
+    pub(super) fn outage(&self, last_commit: Instant, has_one_table: bool, now: Instant) -> Option<(Instant, String)> {
+        let (state, mut silent) = (self.lock(), BTreeSet::new());
+        let silence = OUTAGE.max(state.response_time.saturating_mul(2));
         let troubles = state.flights.values().filter_map(|flight| {
             let (since, limit, reason) = match &flight.refused {
                 // A "too many versions" error affects only one table, and shows that Doris is up.
@@ -253,11 +258,15 @@ impl Flights {
                 Some((since, reason)) => (*since, REFUSED.saturating_mul(2), reason.as_str()),
                 None => (
                     flight.awaited_since()?,
-                    OUTAGE.saturating_add(flight.allowance),
+                    silence.saturating_add(flight.allowance),
                     "no response to a load or commit",
                 ),
             };
-            (since >= last_commit && now.saturating_duration_since(since) >= limit).then_some((since, reason))
+            if since < last_commit || now.saturating_duration_since(since) < limit {
+                return None;
+            }
+            silent.insert(flight.request.map_or(flight.load.target, |(queue, _)| queue.lane));
+            (flight.refused.is_some() || has_one_table || silent.len() > 1).then_some((since, reason))
         });
         troubles.min().map(|(since, reason)| (since, reason.to_owned()))
     }
@@ -314,13 +323,16 @@ impl InFlightGuard {
     /// Records that Doris has accepted the request.
     pub(crate) fn succeeded(&self) {
         let (mut state, now) = (self.flights.lock(), Instant::now());
-        let State { flights, slots, overdue_after, .. } = &mut *state;
+        let State { flights, slots, overdue_after, response_time, .. } = &mut *state;
         let Some(&Flight { request: Some((queue, kind)), began: Some(began), allowance, .. }) =
             flights.get(&self.ticket)
         else {
             return;
         };
         let waited = now.saturating_duration_since(began);
+        if kind == Kind::Load {
+            *response_time = waited.min(SILENT).max(response_time.mul_f32(0.98));
+        }
         if waited < *overdue_after {
             slots.slow.remove(&queue);
         } else if let Some(time) = slots.slow.get_mut(&queue) {
@@ -443,6 +455,21 @@ mod tests {
         assert!(flights.is_all_refused());
         drop(refused);
         assert!(!flights.is_all_refused() && seen(99).is_empty());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn one_silent_table_and_usual_response_times_are_no_outage() {
+        let (flights, began) = (flights(4), Instant::now());
+        let is_outage = |has_one_table, seconds| {
+            flights.outage(began, has_one_table, began + Duration::from_secs(seconds)).is_some()
+        };
+        let [first, _same_table] = [1, 1].map(|table| load(&flights, table, 1));
+        assert!(!is_outage(false, 60) && is_outage(true, 10));
+        let _other_table = load(&flights, 2, 1);
+        assert!(is_outage(false, 10));
+        advance(Duration::from_secs(10)).await;
+        first.succeeded();
+        assert!(!is_outage(false, 19) && is_outage(false, 20));
     }
 
     #[tokio::test(start_paused = true)]

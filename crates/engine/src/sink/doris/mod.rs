@@ -394,12 +394,12 @@ impl DorisSink {
     }
 
     /// The start and the reason of the current Doris outage. Rejections while other loads commit are table errors, not an outage.
-    pub(crate) fn outage(&self, now: Instant) -> Option<(Instant, String)> {
+    pub(crate) fn outage(&self, has_one_table: bool, now: Instant) -> Option<(Instant, String)> {
         let statement = self.statement.filter(|since| now.saturating_duration_since(*since) >= flight::OUTAGE);
         let question =
             || self.publishing.trouble().filter(|(since, _)| now.saturating_duration_since(*since) >= flight::REFUSED);
         let statement = || Some((statement?, "a statement on the SQL port is failing or not responding".to_owned()));
-        self.flights.outage(self.last_commit, now).or_else(question).or_else(statement)
+        self.flights.outage(self.last_commit, has_one_table, now).or_else(question).or_else(statement)
     }
 
     /// Whether no FE answers. Unlike rejected loads, this cannot be the fault of one table.
