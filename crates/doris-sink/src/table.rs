@@ -341,7 +341,11 @@ impl TargetTable {
         let same_keys = keys.len() == existing.keys.len()
             && keys.iter().zip(&existing.keys).all(|(a, b)| a.eq_ignore_ascii_case(b));
         if !same_keys {
-            out.push(format!("the key is ({}), but must be ({})", existing.keys.join(", "), keys.join(", ")));
+            out.push(format!(
+                "the key is ({}) in Doris, but the source table needs ({})",
+                existing.keys.join(", "),
+                keys.join(", ")
+            ));
         }
         for column in &self.columns {
             let Some(found) = existing.columns.iter().find(|found| found.name.eq_ignore_ascii_case(&column.name))
@@ -477,7 +481,7 @@ mod tests {
             (|t| t.sequence_type = Some("int".into()), "function_column.sequence_type is int"),
             (|t| (t.sequence_type, t.sequence_col) = (None, Some("at".into())), "the sequence column is `at`"),
             (|t| t.merge_on_write = false, "enable_unique_key_merge_on_write is not true"),
-            (|t| t.keys.reverse(), "the key is (region, id), but must be (id, region)"),
+            (|t| t.keys.reverse(), "the key is (region, id) in Doris, but the source table needs (id, region)"),
             (|t| drop(t.columns.remove(2)), "column `note` VARCHAR(40) is missing"),
             (
                 |t| t.columns[2].type_text = "varchar(39)".into(),

@@ -14,7 +14,7 @@ pub(super) fn reason(plan: &ValuePlan, value: ColumnValue<'_>) -> Option<&'stati
     }
     Some(match plan.pieces(value, &mut |_| Ok(())).err()? {
         Fault::TooLong { .. } => "too_long",
-        Fault::InvalidDate => "invalid_date",
+        Fault::InvalidDate | Fault::InvalidRequiredDate => "invalid_date",
         Fault::BadText | Fault::NotUtf8 => "invalid_text",
         Fault::OutOfRange { .. } => "out_of_range",
         Fault::NotANumber => "not_a_number",

@@ -29,6 +29,8 @@ pub(crate) enum Fault {
     TooLong { len: usize, limit: u32 },
     /// A date that Doris does not support.
     InvalidDate,
+    /// The same in a column that cannot be NULL.
+    InvalidRequiredDate,
     /// An ENUM index or SET bit that has no label.
     UnknownLabel(u64),
     /// Not a number (NaN or infinity).
@@ -68,20 +70,24 @@ impl fmt::Display for Fault {
             Self::VariantNumber => f.write_str(
                 "the document has a number that VARIANT would change, because it fits neither BIGINT nor DOUBLE; store \
                  the number as a string, or remove json from \"types\"",
-),
+            ),
 Self::VariantPath => f.write_str(
                 "the document has two values with the same path, as in {\"a.b\": 1, \"a\": {\"b\": 2}}, which VARIANT \
                  rejects; rename one of them, or set json = \"json\" in \"types\"",
-),
-Self::UnknownCharset => f.write_str("the column's character set is not supported"),
+            ),
+            Self::UnknownCharset => f.write_str("the column's character set is not supported"),
             Self::TooLong { len, limit } => write!(
                 f,
                 "the value is {len} bytes long, but the limit is {limit}; for a STRING column, increase both \
                  string_type_length_soft_limit_bytes on the BEs and sink.string_limit"
             ),
             Self::InvalidDate => f.write_str(
-                "the date is zero or invalid, and Doris cannot store it; set sink.on_invalid_date to \"null\" (not \
-                 for key or partition columns) or \"epoch\", or correct the row",
+                "the date is zero or invalid, and Doris cannot store it; set sink.on_invalid_date to \"null\" or \
+                 \"epoch\", or correct the row",
+            ),
+            Self::InvalidRequiredDate => f.write_str(
+                "the date is zero or invalid, and Doris cannot store it. This is a key or partition column, which cannot \
+                 be NULL; set sink.on_invalid_date to \"epoch\", or correct the row",
             ),
             Self::UnknownLabel(n) => write!(f, "the ENUM or SET value {n} is not in the column's definition"),
             Self::NotANumber => f.write_str("the value is not a finite number"),
@@ -146,7 +152,7 @@ impl EncodeError {
     /// Whether a zero or impossible date is the cause (`on_invalid_date`).
     #[must_use]
     pub fn is_invalid_date(&self) -> bool {
-        self.0.fault == Fault::InvalidDate
+        matches!(self.0.fault, Fault::InvalidDate | Fault::InvalidRequiredDate)
     }
 
     /// Whether the value is longer than the target column.

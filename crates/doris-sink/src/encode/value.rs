@@ -537,7 +537,7 @@ impl ValuePlan {
         match self.invalid_date {
             InvalidDate::Fail => Err(Fault::InvalidDate),
             InvalidDate::Null if self.nullable => self.write_null::<CSV>(out),
-            InvalidDate::Null => Err(Fault::InvalidDate),
+            InvalidDate::Null => Err(Fault::InvalidRequiredDate),
             InvalidDate::Epoch => {
                 quote::<CSV>(out);
                 out.extend_from_slice(if matches!(self.kind, Kind::Date) {

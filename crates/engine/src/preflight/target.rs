@@ -152,8 +152,14 @@ async fn warn_of_definition(
     let is_configured = layout.partition.is_some()
         || layout.buckets.is_some()
         || !(layout.distribute.is_empty() && layout.indexes.is_empty() && layout.properties.is_empty());
-    let differences =
-        if is_configured && found.is_check { client.layout_differences(target, layout).await? } else { Vec::new() };
+    // Until a renamed column has its new name in Doris, the layout only seems to differ.
+    let mut columns = layout.partition.iter().map(|(column, _)| column).chain(&layout.distribute);
+    let has_columns = columns.all(|name| there.table.columns.iter().any(|it| it.name.eq_ignore_ascii_case(name)));
+    let differences = if is_configured && has_columns && found.is_check {
+        client.layout_differences(target, layout).await?
+    } else {
+        Vec::new()
+    };
     if !differences.is_empty() {
         found.warnings.push(format!(
             "{database}.{table} exists and differs from these settings: {}. To apply them, start or restart \

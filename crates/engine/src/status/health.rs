@@ -244,7 +244,10 @@ fn refusal(table: &Table) -> Option<Finding> {
         reason if reason.contains(name) => format!("not replicated: {reason}"),
         reason => format!("{name} is not replicated: {reason}"),
     };
-    let fix = format!("Fix the cause and run `millstream resync -c FILE {}`, or exclude the table.", argument(name));
+    let fix = format!(
+        "Fix the cause and run `millstream resync -c FILE {}`, or exclude the table. After a GRANT, it is added automatically.",
+        argument(name)
+    );
     Some(finding(Kind::REFUSED, text, &fix))
 }
 

@@ -131,7 +131,10 @@ impl Background {
 
     fn deny(&mut self, table: &QualifiedName) {
         let now = Instant::now();
-        let (since, due) = self.denied.entry(table.clone()).or_insert((now, None));
+        let (since, due) = self.denied.entry(table.clone()).or_insert_with(|| {
+            tracing::info!(%table, "a server denies or hides this table; it is tried again automatically");
+            (now, None)
+        });
         *due = now.checked_add(now.saturating_duration_since(*since).clamp(DENIED_PAUSES.0, DENIED_PAUSES.1));
     }
 

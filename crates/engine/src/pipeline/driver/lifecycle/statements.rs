@@ -215,6 +215,7 @@ impl Lifecycle<'_> {
             notes.keep_rows(marker.sequence);
         }
         let mut table = TableSpec::new(config, case, before.evolved(evolution), &notes).map_err(|e| e.to_string())?;
+        let aliases = notes.aliases.len();
         for shard in self
             .dispatcher
             .of_table(index)
@@ -248,7 +249,14 @@ impl Lifecycle<'_> {
         let targets = self.dispatcher.of_table(index).into_iter().filter_map(|index| self.dispatcher.target(index));
         let plans = targets
             .map(|target| {
-                (target.no, plan_target((self.dispatcher, self.preparer), &change, target, &table, &mut notes))
+                let mut plan = plan_target(self.dispatcher, self.preparer, &change, target, &table, &mut notes);
+                if let Ok(Plan { done, read: Read::No, .. }) = &mut plan
+                    && target.shard().is_some()
+                    && notes.aliases.len() > aliases
+                {
+                    *done = "gets the column's new name once all of its shards have renamed it";
+                }
+                (target.no, plan)
             })
             .collect();
         Ok(Evolved { table, version, notes, plans })
@@ -331,7 +339,8 @@ fn policy(preparer: &TablePreparer, name: &QualifiedName) -> SchemaPolicy {
 }
 
 fn plan_target(
-    (dispatcher, preparer): (&Dispatcher, &TablePreparer),
+    dispatcher: &Dispatcher,
+    preparer: &TablePreparer,
     change: &Change<'_>,
     target: &OpenLoad,
     table: &TableSpec,
