@@ -63,7 +63,7 @@ impl Driver<'_> {
             self.lifecycle().apply(TableEvent::Stuck(tables))?;
         }
         let wants_barrier = self.lifecycle().wants_barrier() && are_late_tables_stuck(&self.dispatcher);
-        self.pausing = !self.ending
+        self.pausing = !self.shutdown.has_begun()
             && (self.dispatcher.is_held() || wants_barrier || self.dispatcher.topology().is_altering_atomic());
         Ok(())
     }
@@ -138,14 +138,14 @@ impl Driver<'_> {
             self.chunks.altered.values_mut().for_each(|(since, ..)| *since = now);
         }
         let seconds = unix_seconds();
-        while let Some(no) = self.dispatcher.topology().due_retry(seconds).filter(|_| !self.ending) {
+        while let Some(no) = self.dispatcher.topology().due_retry(seconds).filter(|_| !self.shutdown.has_begun()) {
             self.lifecycle().apply(TableEvent::Retry(no))?;
         }
         self.background.is_due = true;
         let settled = self.settled();
         self.lifecycle().finish_rebuilds(settled)?;
         self.advance_tasks(now)?;
-        self.pausing |= !self.ending && self.dispatcher.topology().is_altering_atomic();
+        self.pausing |= !self.shutdown.has_begun() && self.dispatcher.topology().is_altering_atomic();
         Ok(())
     }
 

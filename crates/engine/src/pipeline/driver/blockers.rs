@@ -60,7 +60,8 @@ impl Blocking {
         &mut self,
         run: &mut Lifecycle<'_>,
         catch_up: &mut CatchUp,
-        (max_bytes, ending): (usize, bool),
+        max_bytes: usize,
+        ending: bool,
         now: Instant,
     ) -> Result<(), RunError> {
         #[cfg(feature = "mutants")]

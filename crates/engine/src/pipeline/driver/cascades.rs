@@ -123,7 +123,7 @@ impl Driver<'_> {
     pub(super) fn warn_of_pending_cascades(&self) {
         let tables: Vec<String> =
             self.dispatcher.cascades().suspect_tables().into_iter().take(20).map(ToString::to_string).collect();
-        if self.stop_seen.is_some() && !tables.is_empty() {
+        if self.shutdown.is_requested() && !tables.is_empty() {
             tracing::warn!(
                 tables = tables.join(", "),
                 "stopped before all foreign key cascades were applied; the next start applies them"

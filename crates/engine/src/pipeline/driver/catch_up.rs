@@ -209,7 +209,7 @@ impl Driver<'_> {
             self.dispatcher.undo_displacement(table);
         }
         if self.catch_up.is_running() {
-            if !self.dispatcher.catch_up_state().0 && !self.dispatcher.is_inside() && !self.ending {
+            if !self.dispatcher.catch_up_state().0 && !self.dispatcher.is_inside() && !self.shutdown.has_begun() {
                 self.lifecycle().settle_output()?;
                 self.dispatcher.switch();
                 let applied = self.apply_past_statement().await;
@@ -219,8 +219,9 @@ impl Driver<'_> {
             }
             self.catch_up.advance_pass(
                 &mut lifecycle_of!(self),
-                (&self.plan, self.limits.packets),
-                self.ending,
+                &self.plan,
+                self.limits.packets,
+                self.shutdown.has_begun(),
                 now,
             )?;
         }
@@ -230,7 +231,11 @@ impl Driver<'_> {
             .pass
             .as_ref()
             .is_none_or(|pass| now.duration_since(pass.began) > turn && self.dispatcher.may_end_catch_up());
-        if !is_free || self.ending || self.reporter.paused().stream || !core::mem::take(&mut self.catch_up.is_due) {
+        if !is_free
+            || self.shutdown.has_begun()
+            || self.reporter.paused().stream
+            || !core::mem::take(&mut self.catch_up.is_due)
+        {
             return Ok(());
         }
         let ready = self.catch_up.ready_tables(&lifecycle_of!(self), now);
@@ -283,7 +288,7 @@ impl Driver<'_> {
             let text = format!("it cannot catch up: {}", error.problem());
             return fail_targets(&mut lifecycle_of!(self), targets, &Failure { why, text, cause: Cause::Decision });
         }
-        (self.stopped, self.ending) = (Some((error, Instant::now())), true);
+        self.shutdown.fail(error);
         Ok(())
     }
 }

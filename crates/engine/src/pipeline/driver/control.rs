@@ -42,7 +42,11 @@ impl Driver<'_> {
                 }
                 reply.send(answer).ok();
                 self.catch_up.retry(retry.max_delay);
-                self.resumer.read_resume_request(&mut lifecycle_of!(self), &mut self.catch_up, self.ending)?;
+                self.resumer.read_resume_request(
+                    &mut lifecycle_of!(self),
+                    &mut self.catch_up,
+                    self.shutdown.has_begun(),
+                )?;
                 return Ok(());
             }
             Asked::Wait(wait, reply) => {
@@ -100,7 +104,7 @@ impl Driver<'_> {
 
     /// Stores a resync request. It is carried out once the stream has been paused and all loads are committed.
     fn request_resync(&mut self, resync: &Resync, kind: Kind) -> Result<Result<String, String>, RunError> {
-        if self.ending && self.switching.is_none() {
+        if self.shutdown.has_begun() && self.shutdown.switching_since().is_none() {
             return Ok(Err("millstream is stopping; try again after it has stopped".to_owned()));
         }
         let asked = Asking { resync, kind, running: true };

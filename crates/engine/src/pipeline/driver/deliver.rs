@@ -283,7 +283,7 @@ impl Driver<'_> {
             delivery.may_close() && (bulk.wants_checkpoint(delivery.filling()) || delivery.wants_record());
         let close = match self.commits.schedule.due(clock) {
             _ if !self.dispatcher.delivery().may_close() => return Ok(()),
-            _ if self.ending || self.pausing => Close::Flush,
+            _ if self.shutdown.has_begun() || self.pausing => Close::Flush,
             _ if self.dispatcher.outputs().wants_close() => Close::Regular,
             Some(close) => close,
             None if has_waiting_loads || is_hurried || self.hurry_for_verifier(clock) => Close::Overflow,
@@ -318,7 +318,7 @@ impl Driver<'_> {
         let is_reduced = self.sink.doris().is_some_and(|doris| doris.flights.concurrency().is_reduced());
         let reduced = is_reduced.then_some("sending fewer loads at a time because Doris was overloaded");
         let strain = self.commits.schedule.strain().or(reduced);
-        if core::mem::replace(&mut self.commits.strain, strain) != strain && !self.ending {
+        if core::mem::replace(&mut self.commits.strain, strain) != strain && !self.shutdown.has_begun() {
             tracing::info!("{}", strain.unwrap_or("loading at the configured interval again"));
             self.session.board.enter(Phase::Running, strain.map(str::to_owned));
         }
@@ -469,22 +469,22 @@ impl Driver<'_> {
     }
 
     pub(crate) async fn is_finished(&mut self) -> Result<bool, RunError> {
-        let idle = self.ending
+        let idle = self.shutdown.has_begun()
             && !self.dispatcher.is_inside()
             && self.dispatcher.delivery().is_at_rest()
             && self.dispatcher.is_clean(false)
             && !self.dispatcher.has_events()
-            && (self.stop_seen.is_some() || !self.dispatcher.topology().is_altering())
+            && (self.shutdown.is_requested() || !self.dispatcher.topology().is_altering())
             && !self.sink.is_aborting()
             && self.commits.uploading_bytes == 0;
         let patience = LATE_LOAD_TIMEOUT.min(self.preparer.config.operation().shutdown_timeout.div_f32(4.0));
-        if idle && self.stop_seen.is_none() && self.switching.is_none() {
+        if idle && self.shutdown.is_patient() {
             self.sink.wait_visible().await?;
         } else if idle {
             // A timeout is harmless: committed loads become visible without further action.
             tokio::time::timeout(patience, self.sink.wait_visible()).await.unwrap_or(Ok(()))?;
         }
-        let stopped = self.stop_seen.is_some_and(|seen| seen.elapsed() > patience);
+        let stopped = self.shutdown.requested_at.is_some_and(|seen| seen.elapsed() > patience);
         if !idle && stopped && is_only_late(&self.dispatcher) {
             tracing::warn!("stopped before Doris accepted all rows; the next start sends the rest");
             return Ok(true);

@@ -15,13 +15,13 @@ const CURRENT: f64 = 10.0;
 
 impl Driver<'_> {
     pub(super) fn consider_gtids(&mut self, now: Instant) -> Result<(), RunError> {
-        if let Some(since) = self.switching {
+        if let Some(since) = self.shutdown.switching_since() {
             let is_overdue = now.duration_since(since) > FLUSH_TIME && !self.dispatcher.is_inside();
             return if is_overdue && !self.postpone_switch() { self.restart_for_gtids() } else { Ok(()) };
         }
         if self.session.gtid_switch.is_offered
             && self.dispatcher.merge().judged().place().is_some()
-            && !self.ending
+            && !self.shutdown.has_begun()
             // A restart would discard the rows of full table scans.
             && self.chunks.in_one_piece.count() == 0
             && self.read_as_of().is_some_and(|as_of| Time::now().since(as_of) < CURRENT)
@@ -30,27 +30,23 @@ impl Driver<'_> {
             && self.dispatcher.topology().all_resumable().next().is_none()
             && self.session.gtid_switch.attempt()
         {
-            (self.ending, self.switching) = (true, Some(now));
+            self.shutdown.begin_switch(now);
         }
         Ok(())
     }
 
-    fn is_switching(&self) -> bool {
-        self.switching.is_some() && !*self.stop.borrow() && self.stopped.is_none()
-    }
-
     /// Cancels the restart if a load has meanwhile failed to become visible, because a start may wait for it.
     pub(super) fn postpone_switch(&mut self) -> bool {
-        let postpones = self.is_switching() && !self.sink.unpublished().is_empty();
+        let postpones = self.shutdown.is_switching() && !self.sink.unpublished().is_empty();
         if postpones {
-            (self.ending, self.switching) = (false, None);
+            self.shutdown.cancel_switch();
         }
         postpones
     }
 
     /// If the loop is ending for the switch, returns the error that triggers the restart.
     pub(super) fn restart_for_gtids(&mut self) -> Result<(), RunError> {
-        self.session.is_switching_to_gtids = self.is_switching();
-        if self.is_switching() { Err(RunError::away("the pipeline is switching to GTIDs")) } else { Ok(()) }
+        self.session.is_switching_to_gtids = self.shutdown.is_switching();
+        if self.shutdown.is_switching() { Err(RunError::away("the pipeline is switching to GTIDs")) } else { Ok(()) }
     }
 }

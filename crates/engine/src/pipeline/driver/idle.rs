@@ -102,7 +102,7 @@ impl Driver<'_> {
             || self.verifier.is_busy()
             || self.session.snapshot_read.is_some()
             || self.tasks.blocks_goal();
-        read && delivered && !changing && dispatcher.is_live() && !self.ending && self.may_read()
+        read && delivered && !changing && dispatcher.is_live() && !self.shutdown.has_begun() && self.may_read()
     }
 }
 

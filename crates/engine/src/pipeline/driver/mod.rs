@@ -48,6 +48,7 @@ mod read_failures;
 mod report;
 mod resume;
 mod schema_check;
+mod shutdown;
 mod slow;
 mod source;
 mod stop;
@@ -94,6 +95,7 @@ use lifecycle::Background;
 pub(crate) use lifecycle::Inherited;
 use questions::Questions;
 use report::Reporter;
+use shutdown::Shutdown;
 use source::StreamState;
 
 use crate::checkpoint::DynStore;
@@ -226,7 +228,7 @@ pub(crate) struct Driver<'r> {
     monitor: Monitor,
     limits: Limits,
     goal: StopCondition,
-    stop: watch::Receiver<bool>,
+    shutdown: Shutdown,
     reporter: Reporter,
     verifier: Verifier,
     throttle: ReadThrottle,
@@ -246,16 +248,8 @@ pub(crate) struct Driver<'r> {
     blocking: blockers::Blocking,
     catch_up: catch_up::CatchUp,
     resumer: resume::Resumer,
-    /// When the loop began to end, so that a restart switches to GTIDs.
-    switching: Option<Instant>,
     watermarks: WatermarkTracker,
     cascades: cascades::CascadeState,
-    /// Whether the run is ending. If so, nothing new is read, and the current epoch is closed.
-    ending: bool,
-    stop_seen: Option<Instant>,
-    /// The error from an event that cannot be applied, and when it occurred. The run ends with this error once all
-    /// earlier events are delivered.
-    stopped: Option<(RunError, Instant)>,
     /// Whether the stream is paused until all loads are committed, so that a table can be changed. During the pause, no
     /// event is processed, and no chunk is started or emitted.
     pausing: bool,
@@ -304,7 +298,7 @@ impl<'r> Driver<'r> {
             xa_poller,
             limits,
             goal,
-            stop,
+            shutdown: Shutdown::new(stop),
             hooks,
             session,
             preparer: parts.preparer,
@@ -323,10 +317,6 @@ impl<'r> Driver<'r> {
             blocking: blockers::Blocking::new(now),
             catch_up: catch_up::CatchUp::default(),
             resumer: resume::Resumer::default(),
-            switching: None,
-            ending: false,
-            stop_seen: None,
-            stopped: None,
             pausing: false,
         }
     }
@@ -405,7 +395,8 @@ impl Driver<'_> {
             self.blocking.park_blockers(
                 &mut lifecycle_of!(self),
                 &mut self.catch_up,
-                (self.limits.output, self.ending),
+                self.limits.output,
+                self.shutdown.has_begun(),
                 now,
             )?;
             if !self.dispatcher.is_inside() {
@@ -422,22 +413,22 @@ impl Driver<'_> {
             self.dispatcher.update_bulk(|no| self.commits.stuck.contains_key(&no), drains);
             self.reporter.report_commits(&self.dispatcher);
             self.make_changes().await?;
-            self.resumer.resume_examined(&mut lifecycle_of!(self), self.ending)?;
+            self.resumer.resume_examined(&mut lifecycle_of!(self), self.shutdown.has_begun())?;
             if self.dispatcher.has_parked() || self.catch_up.is_running() {
                 Box::pin(self.advance_parked(now)).await?;
             }
             if self.is_finished().await? && !self.postpone_switch() {
                 self.check_before_stop().await;
                 self.report_snapshots(now, true)?;
-                self.announce_live(self.stop_seen.is_none() && self.switching.is_none());
+                self.announce_live(self.shutdown.is_patient());
                 self.restart_for_gtids()?;
-                if self.stop_seen.is_none() {
+                if !self.shutdown.is_requested() {
                     Box::pin(Tracking::of(self).publish_last_watermarks()).await;
                 }
                 self.watermarks.versions.store(&mut lifecycle_of!(self))?;
                 Box::pin(Tracking::of(self).read_last_versions()).await;
                 self.watermarks.versions.store(&mut lifecycle_of!(self))?;
-                return self.stopped.take().map_or(Ok(()), |(error, _)| Err(error));
+                return self.shutdown.finish();
             }
             self.cascades.reader.ask(&self.preparer, self.dispatcher.cascades());
             self.pace_reader();
@@ -481,7 +472,7 @@ impl Driver<'_> {
             () = self.verifier.next(), if self.verifier.is_busy() => {}
             examined = self.resumer.tasks.next() => self.resumer.examined.push(examined),
             () = self.tasks.task_ended(), if wait == TickWait::Rest => {}
-            () = ticks.next(wait, &mut self.stop) => {
+            () = ticks.next(wait, &mut self.shutdown.request) => {
                 ticked = true;
                 self.on_tick()?;
             }
@@ -509,7 +500,7 @@ impl Driver<'_> {
 
     /// Whether no further transaction may begin for now.
     fn is_closing(&self) -> bool {
-        self.ending
+        self.shutdown.has_begun()
             || self.reporter.paused().stream
             || self.pausing
             || self.dispatcher.outputs().wants_close()
@@ -534,7 +525,7 @@ impl Driver<'_> {
     fn events(&mut self) -> Result<(), RunError> {
         let judged = self.process_events();
         self.catch_up.has_turn = true;
-        if judged.is_err() || self.stopped.is_some() {
+        if judged.is_err() || self.shutdown.failed_at().is_some() {
             // Report an encoding error of an earlier row before the error of this event.
             self.dispatcher.drain_encoders()?;
         } else {
@@ -565,8 +556,7 @@ impl Driver<'_> {
                 Ok(flow) => flow,
                 Err(e) if e.kind() == RunErrorKind::Stopped && self.dispatcher.discard_open_txn() => {
                     // Deliver everything before the failed event first.
-                    self.stopped = Some((e, Instant::now()));
-                    self.ending = true;
+                    self.shutdown.fail(e);
                     self.stream.backlog = Events::default();
                     break;
                 }
@@ -606,7 +596,7 @@ impl Driver<'_> {
                     || !self.chunks.outcomes.is_empty()
                     || self.dispatcher.merge().entry_due().is_some()
                     || self.dispatcher.outputs().wants_close()
-                    || self.ending
+                    || self.shutdown.has_begun()
                     || self.dispatcher.is_held()
                     || self.dispatcher.topology().watches_boundaries())
             {
@@ -621,7 +611,9 @@ impl Driver<'_> {
 
     fn on_tick(&mut self) -> Result<(), RunError> {
         let now = Instant::now();
-        if self.stream.reconnect_at.is_some_and(|at| now >= at) && (!self.ending || self.dispatcher.is_inside()) {
+        if self.stream.reconnect_at.is_some_and(|at| now >= at)
+            && (!self.shutdown.has_begun() || self.dispatcher.is_inside())
+        {
             self.stream.reconnect_at = None;
             let judged =
                 (self.dispatcher.xa_tracker().read_from(self.dispatcher.merge().judged()), self.dispatcher.history());
@@ -644,15 +636,15 @@ impl Driver<'_> {
         self.check_monitor()?;
         self.handle_stop(now)?;
         self.handle_stuck_loads(now)?;
-        if !self.ending {
+        if !self.shutdown.has_begun() {
             slow::postpone_slow_loads(&mut self.lifecycle());
         }
         deliver::follow_capacity(&mut self.dispatcher, &mut self.sink);
         self.advance_changes(now)?;
-        self.resumer.examine_quarantined(&mut lifecycle_of!(self), self.ending, now)?;
+        self.resumer.examine_quarantined(&mut lifecycle_of!(self), self.shutdown.has_begun(), now)?;
         self.consider_gtids(now)?;
         self.catch_up.is_due = true;
-        let is_ending = self.ending;
+        let is_ending = self.shutdown.has_begun();
         for (no, damage) in Tracking::of(self).tick(now, is_ending) {
             if self.dispatcher.numbered(no).is_some() {
                 self.fail(no, StopReason::TargetChanged, damage)?;
@@ -708,17 +700,17 @@ impl Driver<'_> {
             self.at(Point::AfterEntry).await?;
         }
         self.lifecycle().apply_found()?;
-        if !self.ending {
+        if !self.shutdown.has_begun() {
             if self.goal_reached(now)?
                 && self.cascades.are_cascades_followed(&self.dispatcher)
                 && self.is_last_sweep_over()
             {
-                self.ending = true;
+                self.shutdown.goal_reached();
             } else if self.goal.is_passed(&self.dispatcher)
                 && !self.resumer.is_pending()
                 && let Some(error) = incomplete::give_up(self, now)
             {
-                (self.stopped, self.ending) = (Some((error, now)), true);
+                self.shutdown.fail(error);
             } else if !pausing && !self.reporter.paused().is_any() {
                 self.ask_for_xa(now);
                 if self.dispatcher.is_live() || self.throttle.allows_read() {
@@ -727,7 +719,7 @@ impl Driver<'_> {
                 }
             }
         }
-        if self.ending {
+        if self.shutdown.has_begun() {
             // The next start empties the targets of unfinished full table scans.
             self.chunks.in_one_piece.give_up();
         }

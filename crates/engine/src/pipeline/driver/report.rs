@@ -357,7 +357,9 @@ impl Driver<'_> {
                 if live { proofs.reads.ended(&table, now) } else { proofs.reads.read(table, rows, now) }
             }
         });
-        if !reporter.begun.is_empty() && (now.saturating_duration_since(reporter.kept) >= KEEP || self.ending) {
+        if !reporter.begun.is_empty()
+            && (now.saturating_duration_since(reporter.kept) >= KEEP || self.shutdown.has_begun())
+        {
             reporter.kept = now;
             store.set_metadata(MetadataKey::SnapshotRows, &reporter.begun.values().collect::<Vec<_>>())?;
         }

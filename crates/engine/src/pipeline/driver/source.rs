@@ -89,7 +89,7 @@ impl Driver<'_> {
     /// Whether something waits for the stream to reach a position: the end of the run, a snapshot, a schema change or `verify`.
     pub(super) fn is_stream_awaited(&self) -> bool {
         !matches!(self.goal, StopCondition::None)
-            || self.ending
+            || self.shutdown.has_begun()
             || !self.dispatcher.is_live()
             || self.dispatcher.topology().is_busy()
             || self.verifier.is_busy()
@@ -137,7 +137,7 @@ impl Driver<'_> {
             }
         };
         // A run that is ending needs no other host.
-        if self.ending { Ok(()) } else { result }
+        if self.shutdown.has_begun() { Ok(()) } else { result }
     }
 
     /// Warns if `gtid_purged` contains transactions that the connected stream never received. They would make the next
@@ -158,7 +158,7 @@ impl Driver<'_> {
     /// Checks for transactions that are missing from the binlog when the user stops the run. A short timeout keeps the
     /// shutdown fast.
     pub(super) async fn check_before_stop(&mut self) {
-        if self.stop_seen.is_some() && self.dispatcher.merge().judged().gtids().is_some() {
+        if self.shutdown.is_requested() && self.dispatcher.merge().judged().gtids().is_some() {
             match within(Duration::from_millis(500), poll(&self.monitor.connection)).await {
                 Ok((probe, _)) => self.warn_of_unlogged(probe.purged),
                 Err(reason) => tracing::info!(%reason, "cannot look for unlogged transactions; the next start does"),

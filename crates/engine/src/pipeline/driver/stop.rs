@@ -17,12 +17,11 @@ impl Driver<'_> {
     /// Starts a requested shutdown, logs what it is waiting for, and gives up when waiting cannot help.
     pub(super) fn handle_stop(&mut self, now: Instant) -> Result<(), RunError> {
         let timeout = self.preparer.config.operation().shutdown_timeout;
-        if *self.stop.borrow() && self.stop_seen.is_none() {
+        if *self.shutdown.request.borrow() && !self.shutdown.is_requested() {
             tracing::info!(within = %humantime::format_duration(timeout), "stopping: committing the last epoch");
-            self.stop_seen = Some(now);
-            self.ending = true;
+            self.shutdown.requested_at = Some(now);
         }
-        if self.stop_seen.is_none() && self.stopped.is_none() {
+        if !self.shutdown.is_requested() && self.shutdown.failed_at().is_none() {
             return Ok(());
         }
         let awaited = match self.sink.outage(true, now) {
@@ -39,11 +38,13 @@ impl Driver<'_> {
         self.session.board.enter(Phase::Stopping, Some(format!("waiting for {awaited}")));
         // After the timeout, return the error without waiting for the rows that precede the failed event. The next
         // start reads the uncommitted rows again.
-        if let Some((error, _)) = self.stopped.take_if(|(_, since)| now.duration_since(*since) > timeout) {
+        if self.shutdown.failed_at().is_some_and(|since| now.duration_since(since) > timeout) {
             tracing::warn!("stopping after an error; no longer waiting for {awaited}");
-            return Err(error);
+            return self.shutdown.finish();
         }
-        if self.sink.is_refused() && self.stop_seen.is_some_and(|seen| now.duration_since(seen) > REJECTED_TIMEOUT) {
+        if self.sink.is_refused()
+            && self.shutdown.requested_at.is_some_and(|seen| now.duration_since(seen) > REJECTED_TIMEOUT)
+        {
             return Err(StopReason::StoppedInside
                 .stopped(format!("stopped while waiting for {awaited}; the next start resends all uncommitted rows")));
         }
@@ -64,7 +65,7 @@ impl Driver<'_> {
             Wait::Short("Doris to commit the loads of an epoch")
         } else if dispatcher.is_waiting() || dispatcher.cascades().is_waiting() {
             Wait::Long("the source to answer a catalog query")
-        } else if self.ending {
+        } else if self.shutdown.has_begun() {
             Wait::Short("the last epoch of the run")
         } else if !paused.stream && dispatcher.has_parked() {
             Wait::Long("a parked table to catch up")
@@ -83,6 +84,6 @@ impl Driver<'_> {
         } else {
             Wait::Long(self.tasks.oldest(&[Scope::Run]).filter(|_| self.goal.is_passed(dispatcher))?.what)
         };
-        Some(if self.ending { Wait::Short(wait.what()) } else { wait })
+        Some(if self.shutdown.has_begun() { Wait::Short(wait.what()) } else { wait })
     }
 }

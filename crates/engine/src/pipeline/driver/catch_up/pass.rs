@@ -209,7 +209,8 @@ impl CatchUp {
     pub(super) fn advance_pass(
         &mut self,
         run: &mut Lifecycle<'_>,
-        (plan, packets): (&StreamPlan, usize),
+        plan: &StreamPlan,
+        packets: usize,
         ending: bool,
         now: Instant,
     ) -> Result<(), RunError> {
