@@ -9,6 +9,7 @@ use super::cursor::{Cursor, Inactive, Trail};
 use super::rollback::Rollbacks;
 use super::{Dispatcher, Role};
 use crate::delivery::{SourceOffset, TargetOffset};
+use crate::dispatch::cursor::CursorId;
 use crate::key::weight_cache::Weights;
 use crate::merge::{Stream, XaCheckpoint};
 
@@ -30,7 +31,7 @@ impl Dispatcher {
         cursor.statements.migrations.rewind(&start);
         self.other =
             Some(Box::new(Inactive { cursor, history: self.history.fork(&start), stream: Stream::new(start) }));
-        self.on_cursor(false, |this| {
+        self.on_cursor(CursorId::CatchUp, |this| {
             for table in tables {
                 this.parked.entry(*table).and_modify(|parked| parked.role = Role::CatchingUp);
                 this.groups_of(*table).into_iter().for_each(|group| this.merge.join_stream(group));
@@ -57,17 +58,19 @@ impl Dispatcher {
 
     /// Whether the cursor is still before its tables, to find their prepared XA transactions.
     pub(crate) fn is_rereading(&self) -> bool {
-        self.cursor_of(false).0.trail.as_ref().is_some_and(|trail| trail.reread.is_some())
+        self.cursor_of(CursorId::CatchUp).0.trail.as_ref().is_some_and(|trail| trail.reread.is_some())
     }
 
     /// Whether both cursors are between transactions, apart from a statement for which this one waits for the catalog.
     pub(crate) fn may_end_catch_up(&self) -> bool {
-        !self.is_inside() && (!self.cursor_of(false).0.is_inside() || !self.questioned_tables(false).is_empty())
+        !self.is_inside()
+            && (!self.cursor_of(CursorId::CatchUp).0.is_inside()
+                || !self.questioned_tables(CursorId::CatchUp).is_empty())
     }
 
     /// Whether the cursor can process events, and whether it has a pending one.
     pub(crate) fn catch_up_state(&self) -> (bool, bool) {
-        let cursor = self.cursor_of(false).0;
+        let cursor = self.cursor_of(CursorId::CatchUp).0;
         (!cursor.is_waiting() && cursor.statements.held.is_none(), cursor.is_paused())
     }
 
@@ -99,7 +102,7 @@ impl Dispatcher {
         let Some(here) = self.other.as_ref().map(|other| TargetOffset::boundary(other.stream.judged.clone())) else {
             return;
         };
-        self.on_cursor(false, |this| this.history.note(&here));
+        self.on_cursor(CursorId::CatchUp, |this| this.history.note(&here));
         for table in
             Vec::from_iter(self.catching_up().filter(|table| !self.closed_offset(*table).is_superset(&here.passed)))
         {
@@ -109,7 +112,7 @@ impl Dispatcher {
 
     /// Lets a restart continue from the cursor's position, once that is committed.
     pub(crate) fn set_milestones(&mut self) {
-        self.on_cursor(false, |this| {
+        self.on_cursor(CursorId::CatchUp, |this| {
             this.history.note(&TargetOffset::boundary(this.merge.judged().clone()));
             let milestone = this.milestone();
             for table in Vec::from_iter(this.catching_up().filter(|table| this.has_reached(*table))) {
@@ -134,7 +137,7 @@ impl Dispatcher {
             |table: &usize| self.qualified(*table).is_ok_and(|name| self.cursor.xa.covers(&other.cursor.xa, &name));
         for table in Vec::from_iter(self.catching_up().filter(is_covered)) {
             let groups = self.groups_of(table);
-            self.on_cursor(false, |this| {
+            self.on_cursor(CursorId::CatchUp, |this| {
                 groups.iter().for_each(|group| this.merge.hand_over(*group));
                 this.cursor.maps.clear();
             });

@@ -1,7 +1,7 @@
 //! The state that belongs to one binlog connection.
 //!
 //! There is a main cursor, and a catch-up cursor while parked tables catch up. The main cursor is the active one,
-//! except between two calls of [`Dispatcher::switch`].
+//! except inside [`Dispatcher::on_cursor`] and its counterpart in the main loop.
 
 use millstream_binlog::{EventDecoder, Position, PositionTracker};
 use rustc_hash::FxHashMap;
@@ -13,6 +13,12 @@ use super::{Dispatcher, HistoryTracker, Mapped, PendingEvent, Transaction, Xa};
 use crate::delivery::{SourceOffset, TxnId};
 use crate::key::weight_cache::Weights;
 use crate::merge::Stream;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum CursorId {
+    Main,
+    CatchUp,
+}
 
 pub(super) struct Cursor {
     pub(super) decoder: EventDecoder,
@@ -69,6 +75,10 @@ impl Cursor {
         }
     }
 
+    pub(super) const fn id(&self) -> CursorId {
+        if self.is_main() { CursorId::Main } else { CursorId::CatchUp }
+    }
+
     pub(super) const fn is_main(&self) -> bool {
         self.trail.is_none()
     }
@@ -107,32 +117,34 @@ impl Cursor {
 }
 
 impl Dispatcher {
-    /// Exchanges the active cursor with the other one, if there is one.
-    pub(crate) fn switch(&mut self) {
-        let Some(other) = &mut self.other else { return };
+    /// Makes a cursor the active one, if it exists. Returns the one that was active, which the caller must restore.
+    pub(crate) fn activate(&mut self, cursor: CursorId) -> CursorId {
+        let before = self.cursor.id();
+        let Some(other) = self.other.as_mut().filter(|_| cursor != before) else { return before };
         core::mem::swap(&mut self.cursor, &mut other.cursor);
         self.cursor.activity.take_counts(&mut other.cursor.activity);
         self.merge.switch(&mut other.stream);
         self.history.switch(&mut other.history);
+        before
+    }
+
+    /// The cursor that delivers a table's changes.
+    pub(super) fn cursor_for(&self, table: usize) -> CursorId {
+        if self.follows_main(table) { CursorId::Main } else { CursorId::CatchUp }
     }
 
     /// Runs `act` with the main or the catch-up cursor active.
-    pub(super) fn on_cursor<T>(&mut self, main: bool, act: impl FnOnce(&mut Self) -> T) -> T {
-        let switches = main != self.cursor.is_main();
-        if switches {
-            self.switch();
-        }
+    pub(super) fn on_cursor<T>(&mut self, cursor: CursorId, act: impl FnOnce(&mut Self) -> T) -> T {
+        let before = self.activate(cursor);
         let result = act(self);
-        if switches {
-            self.switch();
-        }
+        self.activate(before);
         result
     }
 
     /// The main or the catch-up cursor, and the transactions that it has processed.
-    pub(super) fn cursor_of(&self, main: bool) -> (&Cursor, &SourceOffset) {
+    pub(super) fn cursor_of(&self, cursor: CursorId) -> (&Cursor, &SourceOffset) {
         match &self.other {
-            Some(other) if main != self.cursor.is_main() => (&other.cursor, &other.stream.judged),
+            Some(other) if cursor != self.cursor.id() => (&other.cursor, &other.stream.judged),
             _ => (&self.cursor, self.merge.judged()),
         }
     }

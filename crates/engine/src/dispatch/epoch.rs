@@ -110,7 +110,7 @@ impl Dispatcher {
         if let Some(parked) = self.parked.get(&source).filter(|parked| parked.role == Role::Waiting) {
             return TargetOffset::boundary(parked.at.clone());
         }
-        let (cursor, judged) = self.cursor_of(self.follows_main(source));
+        let (cursor, judged) = self.cursor_of(self.cursor_for(source));
         let open = cursor.transaction.as_ref().filter(|t| !t.known).map(|t| &t.origin.txn);
         let inside = open.or_else(|| cursor.again.as_ref().map(|(txn, _)| txn));
         let partial = inside.map(|txn| PartialTxn { txn: txn.clone(), rows: cursor.processed(source) });
@@ -142,7 +142,7 @@ impl Dispatcher {
         let (group, source) = (t.group, t.source);
         let here = self.here(source);
         if self.role(source) != Some(Role::Waiting) {
-            self.on_cursor(self.follows_main(source), |this| this.history.note(&here));
+            self.on_cursor(self.cursor_for(source), |this| this.history.note(&here));
         }
         let at = self.merge.place(group, here);
         self.outputs.seal_load(target, &mut self.delivery, at, self.merge.durable_ranges(group))

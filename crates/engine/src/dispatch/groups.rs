@@ -7,6 +7,7 @@ use smallvec::SmallVec;
 
 use crate::delivery::TableMode;
 use crate::delivery::{TargetNo, TargetOffset, TargetState};
+use crate::dispatch::cursor::CursorId;
 use crate::dispatch::{Captured, Dispatcher, Group, Role, TableVersion};
 use crate::merge::GroupId;
 use crate::schema::ident::QualifiedName;
@@ -85,19 +86,22 @@ impl Dispatcher {
     ) {
         let (id, is_main) = (self.next_group, self.follows_main(table));
         self.next_group = GroupId(id.0.wrapping_add(1));
-        let is_passed = |at: &TargetOffset| at.partial.is_none() && self.cursor_of(true).1.is_superset(&at.passed);
+        let is_passed =
+            |at: &TargetOffset| at.partial.is_none() && self.cursor_of(CursorId::Main).1.is_superset(&at.passed);
         let is_outdated = !is_main || ahead.as_ref().is_some_and(is_passed);
         if is_main {
-            self.on_cursor(true, |this| this.merge.add_table(id, &done, may_hold_more, ahead.filter(|_| !is_outdated)));
+            self.on_cursor(CursorId::Main, |this| {
+                this.merge.add_table(id, &done, may_hold_more, ahead.filter(|_| !is_outdated))
+            });
         } else {
             self.merge.add_table(id, &done, may_hold_more, Some(ahead.unwrap_or_else(|| self.closed_at.clone())));
             self.merge.leave_stream(id, &self.here(table).passed);
             if self.role(table) == Some(Role::CatchingUp) {
-                self.on_cursor(false, |this| this.merge.join_stream(id));
+                self.on_cursor(CursorId::CatchUp, |this| this.merge.join_stream(id));
             }
         }
         if let Some(name) = self.tables.get(table).filter(|_| done.is_empty()).map(|t| QualifiedName::of(&t.schema)) {
-            self.on_cursor(true, |this| this.cursor.xa.fence(id, &name));
+            self.on_cursor(CursorId::Main, |this| this.cursor.xa.fence(id, &name));
         }
         let Some(captured) = self.tables.get_mut(table) else { return };
         if captured.access.is_whole() && !self.merge.is_live(id) {
@@ -118,8 +122,8 @@ impl Dispatcher {
         let groups = &mut self.tables.get_mut(source)?.groups;
         groups.iter_mut().for_each(|group| group.targets.retain(|other| *other != target));
         groups.remove(groups.iter().position(|group| group.targets.is_empty())?);
-        self.on_cursor(self.follows_main(source), |this| this.merge.drop_table(id));
-        self.on_cursor(true, |this| this.cursor.xa.book.forget(id));
+        self.on_cursor(self.cursor_for(source), |this| this.merge.drop_table(id));
+        self.on_cursor(CursorId::Main, |this| this.cursor.xa.book.forget(id));
         self.table_of.remove(&id);
         self.full_scans.remove(&id);
         self.progressed.insert(source);
@@ -145,7 +149,7 @@ impl Dispatcher {
             self.names.tables.remove(&QualifiedName::of(&version.schema));
             self.cursor.activity.forget(target.source);
             self.statements.past.forget(target.source);
-            self.on_cursor(self.follows_main(target.source), |this| this.cursor.release(target.source, "quarantined"));
+            self.on_cursor(self.cursor_for(target.source), |this| this.cursor.release(target.source, "quarantined"));
             self.parked.remove(&target.source);
         }
         Some(Detached { open: self.delivery.drop_target(no).0, target, group, table })

@@ -38,6 +38,7 @@ use rustc_hash::FxHashMap;
 use smallvec::SmallVec;
 
 pub(crate) use accessors::{Carried, ReadChunk};
+pub(crate) use cursor::CursorId;
 
 use cursor::Cursor;
 pub(crate) use groups::{Detached, LOGGED_TABLES};

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use super::Dispatcher;
 use crate::checkpoint::parking::Floor;
 use crate::delivery::{EpochRecord, SourceOffset, TargetNo, TargetOffset};
+use crate::dispatch::cursor::CursorId;
 use crate::merge::{GroupId, XaCheckpoint};
 use crate::schema::ident::QualifiedName;
 use crate::sink::batch::open_load::OpenLoad;
@@ -95,7 +96,7 @@ impl Dispatcher {
     /// The XA state from which a table can be read again, wherever a crash leaves it.
     pub(crate) fn restart_point(&self, table: usize) -> XaCheckpoint {
         let stored = self.table(table).and_then(|t| self.topology.parking(&QualifiedName::of(&t.schema)));
-        let (xa, closed) = (&self.cursor_of(true).0.xa, self.closed_offset(table));
+        let (xa, closed) = (&self.cursor_of(CursorId::Main).0.xa, self.closed_offset(table));
         let own = |offset| xa.without_others(&self.qualified(table).ok()?, offset);
         match stored {
             Some(parking) => parking.xa.clone(),
@@ -144,7 +145,7 @@ impl Dispatcher {
         if self.role(table) == Some(Role::Waiting) {
             return;
         }
-        self.on_cursor(self.follows_main(table), |this| {
+        self.on_cursor(self.cursor_for(table), |this| {
             let (here, groups) = (this.merge.judged().clone(), this.groups_of(table));
             this.history.note(&TargetOffset::boundary(here.clone()));
 
@@ -275,23 +276,24 @@ impl Dispatcher {
                     || parked.spent_epoch == Some(self.delivery.filling())
                     || !self.is_committed(table)
             }
-            Role::CatchingUp => self.statement_tables(false).any(|held| held == table),
+            Role::CatchingUp => self.statement_tables(CursorId::CatchUp).any(|held| held == table),
             Role::Rejoined => true,
         })
     }
 
     /// The tables of the main or the catch-up cursor's pending statement.
-    pub(crate) fn statement_tables(&self, main: bool) -> impl Iterator<Item = usize> {
-        let held = self.cursor_of(main).0.statements.held.iter().filter(move |_| main || self.other.is_some());
+    pub(crate) fn statement_tables(&self, id: CursorId) -> impl Iterator<Item = usize> {
+        let held =
+            self.cursor_of(id).0.statements.held.iter().filter(move |_| id == CursorId::Main || self.other.is_some());
         held.flat_map(|held| &held.tables).filter_map(|changed| self.served(&changed.name))
     }
 
     /// The tables about which the main or the catch-up cursor waits for the catalog. Once they are parked, the main
     /// cursor examines its statement again without them.
-    pub(crate) fn questioned_tables(&self, main: bool) -> BTreeSet<usize> {
+    pub(crate) fn questioned_tables(&self, id: CursorId) -> BTreeSet<usize> {
         let is_parkable =
             |table: &usize| self.table(*table).is_some() && self.may_park(*table) && !self.is_partly_changed(*table);
-        let cursor = Some(self.cursor_of(main).0).filter(|cursor| cursor.is_main() == main);
+        let cursor = Some(self.cursor_of(id).0).filter(|cursor| cursor.id() == id);
         cursor.iter().flat_map(|cursor| &cursor.statements.questioned).copied().filter(is_parkable).collect()
     }
 

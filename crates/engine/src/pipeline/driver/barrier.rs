@@ -11,7 +11,7 @@ use super::deliver::CommitState;
 use super::slow;
 use crate::checkpoint::MetadataKey;
 use crate::delivery::TargetNo;
-use crate::dispatch::Dispatcher;
+use crate::dispatch::{CursorId, Dispatcher};
 use crate::error::RunError;
 use crate::failpoint::Point;
 use crate::pipeline::clock::unix_seconds;
@@ -100,7 +100,7 @@ impl Driver<'_> {
         });
         if let Some(proof) = proof.filter(|_| may_change) {
             if self.dispatcher.is_held() {
-                self.apply_held(proof).await?;
+                self.apply_held(CursorId::Main, proof).await?;
             } else {
                 self.lifecycle().barrier(proof)?;
             }
@@ -120,15 +120,15 @@ impl Driver<'_> {
         Ok(())
     }
 
-    /// Applies the active cursor's pending statement, and moves past it. Its transaction may contain further events.
-    pub(super) async fn apply_held(&mut self, proof: AllCommitted) -> Result<(), RunError> {
-        let Some(held) = self.dispatcher.take_held() else { return Ok(()) };
+    /// Applies a cursor's pending statement, and moves past it. Its transaction may contain further events.
+    pub(super) async fn apply_held(&mut self, cursor: CursorId, proof: AllCommitted) -> Result<(), RunError> {
+        let Some(held) = self.lifecycle().on_cursor(cursor, |run| run.dispatcher.take_held()) else { return Ok(()) };
         if !held.tables.is_empty() {
             self.at(Point::BeforeSchemaChange).await?;
-            self.lifecycle().apply_statement(&held, proof)?;
+            self.lifecycle().on_cursor(cursor, |run| run.apply_statement(&held, proof))?;
             self.at(Point::AfterSchemaChange).await?;
         }
-        self.dispatcher.pass(held)
+        self.lifecycle().on_cursor(cursor, |run| run.dispatcher.pass(held))
     }
 
     /// Advances pending table changes. Runs at every tick.

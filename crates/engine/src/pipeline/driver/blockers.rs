@@ -11,6 +11,7 @@ use tokio::time::Instant;
 use super::catch_up::CatchUp;
 use super::lifecycle::Lifecycle;
 use super::questions::UNANSWERED;
+use crate::dispatch::CursorId;
 use crate::pipeline::clock::unix_seconds;
 
 use super::budget::Budget;
@@ -81,9 +82,9 @@ impl Blocking {
         }
 
         let hoarder = largest(|rows| rows.memory).filter(|_| all.memory > max_bytes / 2).map(|(_, table)| table);
-        let [held, past] = [true, false].map(|main| statement_blockers(run, ending, main));
+        let [held, past] = [CursorId::Main, CursorId::CatchUp].map(|cursor| statement_blockers(run, ending, cursor));
         let (main, cause) = if held.is_empty() && !ending {
-            (run.dispatcher.questioned_tables(true), UNANSWERED)
+            (run.dispatcher.questioned_tables(CursorId::Main), UNANSWERED)
         } else {
             (held, UNCOMMITTED)
         };
@@ -140,7 +141,7 @@ impl Blocking {
         let busy = Vec::from_iter(
             dispatcher.outputs().active().filter(|(_, t)| t.loads > 0 || !t.account.balances(0)).map(|(_, t)| t.source),
         );
-        let candidates = match Vec::from_iter(dispatcher.statement_tables(true)) {
+        let candidates = match Vec::from_iter(dispatcher.statement_tables(CursorId::Main)) {
             _ if ending || random.u8(..4) > 0 => return Ok(()),
             held if !held.is_empty() => held,
             _ if now < *due => return Ok(()),
@@ -202,13 +203,16 @@ fn waiting_rows(run: &Lifecycle<'_>) -> BTreeMap<usize, Waiting> {
 }
 
 /// The tables for which a cursor's pending statement waits. They are parked together, to apply it together.
-fn statement_blockers(run: &Lifecycle<'_>, ending: bool, main: bool) -> BTreeSet<usize> {
-    let mut tables = BTreeSet::from_iter(run.dispatcher.statement_tables(main));
+fn statement_blockers(run: &Lifecycle<'_>, ending: bool, cursor: CursorId) -> BTreeSet<usize> {
+    let mut tables = BTreeSet::from_iter(run.dispatcher.statement_tables(cursor));
     let dispatcher = &*run.dispatcher;
     let is_ready = |table: &usize| {
         dispatcher.is_committed(*table) && dispatcher.qualified(*table).is_ok_and(|name| dispatcher.is_ready(&name))
     };
-    if tables.is_empty() || ending || tables.iter().all(is_ready) && (!main || dispatcher.holds_only_committed()) {
+    if tables.is_empty()
+        || ending
+        || tables.iter().all(is_ready) && (cursor == CursorId::CatchUp || dispatcher.holds_only_committed())
+    {
         return BTreeSet::new();
     }
     tables.retain(|table| dispatcher.may_park(*table));

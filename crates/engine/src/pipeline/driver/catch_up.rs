@@ -17,7 +17,7 @@ use super::Driver;
 use super::lifecycle::Lifecycle;
 use crate::checkpoint::MetadataKey;
 use crate::delivery::TargetNo;
-use crate::dispatch::{Dispatcher, Role};
+use crate::dispatch::{CursorId, Dispatcher, Role};
 use crate::error::RunError;
 use crate::pipeline::add_table::TablePreparer;
 use crate::pipeline::clock::unix_seconds;
@@ -211,10 +211,9 @@ impl Driver<'_> {
         if self.catch_up.is_running() {
             if !self.dispatcher.catch_up_state().0 && !self.dispatcher.is_inside() && !self.shutdown.has_begun() {
                 self.lifecycle().settle_output()?;
-                self.dispatcher.switch();
-                let applied = self.apply_past_statement().await;
-                self.dispatcher.switch();
-                applied?;
+                if let Some(proof) = self.lifecycle().on_cursor(CursorId::CatchUp, pass::admit_statement) {
+                    self.apply_held(CursorId::CatchUp, proof).await?;
+                }
                 self.pausing |= self.dispatcher.topology().is_altering_atomic();
             }
             self.catch_up.advance_pass(

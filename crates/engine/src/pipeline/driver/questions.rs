@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::lifecycle::Lifecycle;
-use crate::dispatch::Dispatcher;
+use crate::dispatch::{CursorId, Dispatcher};
 use crate::error::RunError;
 use crate::key::Collations;
 use crate::pipeline::add_table::{PrepareError, TablePreparer};
@@ -53,7 +53,7 @@ pub(super) const UNANSWERED: &str = "a statement had to wait for the source's ca
 
 /// Like [`answered`], for the main cursor. A query that the source rejects delays only the tables that it is about.
 pub(super) fn answered_or_parked(run: &mut Lifecycle<'_>, answer: Answer) -> Result<(), RunError> {
-    let tables = run.dispatcher.questioned_tables(true);
+    let tables = run.dispatcher.questioned_tables(CursorId::Main);
     match answer {
         Err(PrepareError::Denied(_)) if !tables.is_empty() => run.park(&tables, Some(UNANSWERED)),
         answer => answered(run, answer),

@@ -5,6 +5,7 @@ use millstream_binlog::event::Checksum;
 use super::source::Dump;
 use super::world::{Checked, Flaw, World, decoder};
 use crate::dispatch::Role;
+use crate::dispatch::cursor::CursorId;
 use crate::key::weight_cache::Weights;
 use crate::topology::TableEvent;
 
@@ -41,9 +42,9 @@ impl World {
     }
 
     fn on_catch_up_cursor<T>(&mut self, act: impl FnOnce(&mut Self) -> T) -> T {
-        self.dispatcher.switch();
+        self.dispatcher.activate(CursorId::CatchUp);
         let result = act(self);
-        self.dispatcher.switch();
+        self.dispatcher.activate(CursorId::Main);
         result
     }
 
@@ -82,7 +83,7 @@ impl World {
         }));
         if self.pass.is_none() && !ready.is_empty() {
             let from = dispatcher.begin_catch_up(&ready, decoder(), Weights::new(1 << 20));
-            dispatcher.on_cursor(false, |this| this.checksums(Checksum::None));
+            dispatcher.on_cursor(CursorId::CatchUp, |this| this.checksums(Checksum::None));
             self.note("pass", format!("reading from {from}"));
             ready.into_iter().for_each(|table| self.note_table("catching up", table));
             self.pass = Some(Dump::new(from));
@@ -128,7 +129,7 @@ impl World {
 
     fn apply_past_statement(&mut self) -> Checked {
         let dispatcher = &self.dispatcher;
-        let is_committed = dispatcher.statement_tables(false).all(|table| dispatcher.is_committed(table))
+        let is_committed = dispatcher.statement_tables(CursorId::CatchUp).all(|table| dispatcher.is_committed(table))
             || self.has(Flaw::PastStatementDoesNotWait);
         let is_passed =
             dispatcher.is_held_before(&self.settled) || dispatcher.is_held() && dispatcher.held_tables().is_empty();

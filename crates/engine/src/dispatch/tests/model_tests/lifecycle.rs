@@ -8,6 +8,7 @@ use super::world::{Checked, Flaw, World, schema};
 use crate::checkpoint::parking::Parking;
 use crate::checkpoint::{Marker, Step};
 use crate::delivery::{TableMode, TargetNo, TargetState, TxnFact};
+use crate::dispatch::cursor::CursorId;
 use crate::dispatch::tests::target;
 use crate::dispatch::{Role, TableVersion};
 use crate::key::{Collations, KeyCodec};
@@ -97,7 +98,7 @@ impl World {
     pub(super) fn park_any(&mut self) -> Checked {
         let dispatcher = &self.dispatcher;
         let all = Vec::from_iter(dispatcher.tables().map(|(table, _)| table));
-        let held = dispatcher.statement_tables(true).chain(dispatcher.statement_tables(false));
+        let held = dispatcher.statement_tables(CursorId::Main).chain(dispatcher.statement_tables(CursorId::CatchUp));
         let busy = Vec::from_iter(held.chain(all.iter().copied().filter(|table| dispatcher.is_partly_changed(*table))));
         let candidates = if busy.is_empty() || self.random.u8(..4) == 0 { all } else { busy };
         let table = self.random.choice(candidates).unwrap();

@@ -10,7 +10,7 @@ use tokio::time::Instant;
 
 use super::{CatchUp, later};
 use crate::delivery::SourceOffset;
-use crate::dispatch::Flow;
+use crate::dispatch::{CursorId, Flow};
 use crate::error::{RunError, chain};
 use crate::key::weight_cache::Weights;
 use crate::pipeline::driver::questions::{Answer, Questions, answered};
@@ -118,23 +118,10 @@ impl Driver<'_> {
         (is_free && !has_backlog, is_free && has_backlog && may_read)
     }
 
-    /// Applies the catch-up cursor's pending statement, if its tables are committed. It needs no epoch, provided that a
-    /// restart does not take the main cursor back before it.
-    pub(super) async fn apply_past_statement(&mut self) -> Result<(), RunError> {
-        let dispatcher = &self.dispatcher;
-        let is_committed = dispatcher.is_ready_for_held()
-            && dispatcher.statement_tables(false).all(|table| dispatcher.is_committed(table));
-        let is_passed = dispatcher.is_held_before(self.reporter.freshness.settled())
-            || dispatcher.is_held() && dispatcher.held_tables().is_empty();
-        let Some(proof) = AllCommitted::when(is_committed && is_passed) else { return Ok(()) };
-        self.verifier.note_late_statement(dispatcher);
-        self.apply_held(proof).await
-    }
-
     /// Processes buffered events until other work is due.
     pub(crate) fn catch_up_events(&mut self) -> Result<(), RunError> {
         let (yields, Some(mut pass)) = (self.dispatcher.is_inside(), self.catch_up.pass.take()) else { return Ok(()) };
-        let processed = on_catch_up_cursor(&mut self.lifecycle(), |run| {
+        let processed = self.lifecycle().on_cursor(CursorId::CatchUp, |run| {
             process_past_events(run, &mut pass, yields)?;
             run.dispatcher.collect_encoded()
         });
@@ -144,15 +131,19 @@ impl Driver<'_> {
         pass.active = Instant::now();
         (self.catch_up.pass, self.catch_up.has_turn) = (Some(pass), false);
         processed.or_else(|error| self.pass_failed(error))?;
-        on_catch_up_cursor(&mut self.lifecycle(), Lifecycle::apply_found)
+        self.lifecycle().on_cursor(CursorId::CatchUp, Lifecycle::apply_found)
     }
 }
 
-fn on_catch_up_cursor<'d, T>(run: &mut Lifecycle<'d>, act: impl FnOnce(&mut Lifecycle<'d>) -> T) -> T {
-    run.dispatcher.switch();
-    let result = act(run);
-    run.dispatcher.switch();
-    result
+/// Lets the catch-up cursor's pending statement be applied, if its tables are committed. It needs no epoch, provided
+/// that a restart does not take the main cursor back before it.
+pub(super) fn admit_statement(run: &mut Lifecycle<'_>) -> Option<AllCommitted> {
+    let dispatcher = &*run.dispatcher;
+    let is_committed = dispatcher.is_ready_for_held()
+        && dispatcher.statement_tables(CursorId::CatchUp).all(|table| dispatcher.is_committed(table));
+    let is_passed = dispatcher.is_held_before(run.reporter.freshness.settled())
+        || dispatcher.is_held() && dispatcher.held_tables().is_empty();
+    AllCommitted::when(is_committed && is_passed).inspect(|_| run.verifier.note_late_statement(dispatcher))
 }
 
 impl CatchUp {
@@ -160,7 +151,11 @@ impl CatchUp {
     pub(super) fn end_pass(&mut self, run: &mut Lifecycle<'_>) -> Result<(), RunError> {
         let partly = BTreeSet::from_iter(run.dispatcher.partly_caught_up());
         // These tables pause, so that the next pass gets further without them.
-        self.discarded(run.dispatcher, &(&partly | &run.dispatcher.questioned_tables(false)), Instant::now());
+        self.discarded(
+            run.dispatcher,
+            &(&partly | &run.dispatcher.questioned_tables(CursorId::CatchUp)),
+            Instant::now(),
+        );
         run.rewind(partly, None)?;
         let rest = run.dispatcher.catching_up().collect();
         run.park(&rest, None)?;
@@ -197,10 +192,10 @@ impl CatchUp {
             }),
             PassInput::Answer(answer) => {
                 answer.iter().for_each(|(_, collations)| pass.weights.learn(collations.clone()));
-                on_catch_up_cursor(run, |run| answered(run, answer)).map_err(|e| e.to_string())
+                run.on_cursor(CursorId::CatchUp, |run| answered(run, answer)).map_err(|e| e.to_string())
             }
             PassInput::Weights(answers) => {
-                on_catch_up_cursor(run, |run| on_weights(run.dispatcher, answers)).map_err(|e| e.to_string())
+                run.on_cursor(CursorId::CatchUp, |run| on_weights(run.dispatcher, answers)).map_err(|e| e.to_string())
             }
         };
         result.or_else(|why| self.connection_failed(run, &why))
@@ -220,7 +215,7 @@ impl CatchUp {
             return self.end_pass(run);
         }
         let limit = self.max_delay.unwrap_or_else(|| run.preparer.config.recovery().retry_max_delay);
-        let mut questioned = run.dispatcher.questioned_tables(false);
+        let mut questioned = run.dispatcher.questioned_tables(CursorId::CatchUp);
         if run.dispatcher.catching_up().all(|table| questioned.contains(&table)) {
             questioned.clear();
         }

@@ -26,7 +26,7 @@ use super::report::Reporter;
 use crate::checkpoint::{DynStore, MetadataKey, TableNotes, TableWrite};
 use crate::config::SnapshotMode;
 use crate::delivery::{TableMode, TargetNo, TargetState};
-use crate::dispatch::{Detached, Dispatcher, Role};
+use crate::dispatch::{CursorId, Detached, Dispatcher, Role};
 use crate::error::RunError;
 use crate::failpoint::Hooks;
 use crate::key::Collations;
@@ -97,6 +97,14 @@ impl Lifecycle<'_> {
             self.apply_one(event).map_err(|e| e.in_transaction(txn))?;
         }
         Ok(())
+    }
+
+    /// Runs `act` with this cursor active.
+    pub(super) fn on_cursor<T>(&mut self, cursor: CursorId, act: impl FnOnce(&mut Self) -> T) -> T {
+        let before = self.dispatcher.activate(cursor);
+        let result = act(self);
+        self.dispatcher.activate(before);
+        result
     }
 
     fn apply_one(&mut self, event: TableEvent) -> Result<(), RunError> {

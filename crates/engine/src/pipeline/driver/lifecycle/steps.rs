@@ -6,7 +6,7 @@ use super::Lifecycle;
 use super::background::Finished;
 use crate::checkpoint::{MetadataKey, Step};
 use crate::delivery::{TableMode, TargetNo};
-use crate::dispatch::Dispatcher;
+use crate::dispatch::{CursorId, Dispatcher};
 use crate::error::RunError;
 use crate::merge::KeyRange;
 use crate::planner::name;
@@ -230,7 +230,7 @@ impl Lifecycle<'_> {
             Work {
                 is_overdue: self.background.steps.last_failure(no).is_some()
                     && (notes.parked.is_some()
-                        || self.dispatcher.statement_tables(true).any(|table| table == target.source)),
+                        || self.dispatcher.statement_tables(CursorId::Main).any(|table| table == target.source)),
                 is_superseded: topology.request(topology.source_of(no)?).rebuild
                     && topology.is_mirror(no)
                     && destination.shard.is_none(),
