@@ -69,8 +69,12 @@ impl Config {
 
     /// Fails if a `password_command` does not give a password.
     pub(crate) async fn fetch_passwords(&self) -> std::io::Result<()> {
-        self.source.password.source().password().await?;
+        self.fetch_source_password().await?;
         self.fetch_doris_password().await
+    }
+
+    pub(crate) async fn fetch_source_password(&self) -> std::io::Result<()> {
+        self.source.password.source().password().await.map(drop)
     }
 
     pub(crate) async fn fetch_doris_password(&self) -> std::io::Result<()> {

@@ -31,8 +31,8 @@ pub(super) async fn wait(
         super::ending::remember_start(store).ok();
     }
     loop {
-        let passwords = match config.source.password.source().password().await {
-            Ok(_) => config.fetch_doris_password().await.map_err(|e| (Side::Doris, e.to_string())),
+        let passwords = match config.fetch_source_password().await {
+            Ok(()) => config.fetch_doris_password().await.map_err(|e| (Side::Doris, e.to_string())),
             Err(e) => Err((Side::Source, e.to_string())),
         };
         let lacks_password = passwords.is_err();
