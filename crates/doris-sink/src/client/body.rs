@@ -4,6 +4,7 @@ use core::fmt;
 use core::pin::Pin;
 use core::task::{Context, Poll};
 use std::io;
+use std::os::fd::BorrowedFd;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -26,6 +27,26 @@ pub trait Stored: fmt::Debug + Send + Sync {
     /// # Errors
     /// Fails if the read fails, or if the data ends before `part` is full.
     fn read_at(&self, at: u64, part: &mut [u8]) -> io::Result<()>;
+
+    /// Returns `Some` if the kernel can send the bytes faster than they can be read and written.
+    #[doc(hidden)]
+    fn zero_copy(&self) -> Option<&dyn ZeroCopy> {
+        None
+    }
+}
+
+/// [`Stored`] bytes that the kernel can send from its page cache.
+#[doc(hidden)]
+pub trait ZeroCopy {
+    /// Sends at most `most` bytes from offset `at`, and returns their number.
+    ///
+    /// # Errors
+    /// Fails like `sendfile` on a non-blocking socket.
+    fn send(&self, socket: BorrowedFd<'_>, at: u64, most: usize) -> io::Result<usize>;
+
+    /// Called if the server may not have received everything. Even a closed socket can still send from the files' pages,
+    /// so the files may be deleted, but never overwritten.
+    fn forbid_overwriting(&self);
 }
 
 /// The body of a load. Clones share the same bytes.
@@ -144,6 +165,19 @@ pub struct Parts {
     left: u64,
     /// The index of the next chunk of an in-memory body.
     next: usize,
+}
+
+impl Parts {
+    /// Skips the chunks of `size` bytes that [`ZeroCopy`] can send, and returns their number with the body. At least `kept`
+    /// bytes remain. Call it before the first read.
+    pub(super) fn skip_zero_copy(&mut self, size: usize, kept: usize) -> Option<(u64, Arc<dyn Stored>)> {
+        let (LoadBody::Stored(stored), size) = (&self.body, u64::try_from(size).ok()?) else { return None };
+        stored.zero_copy()?;
+        let chunks =
+            self.left.checked_sub(u64::try_from(kept).ok()?)?.checked_div(size).filter(|chunks| *chunks > 0)?;
+        self.left = self.left.saturating_sub(chunks.saturating_mul(size));
+        Some((chunks, Arc::clone(stored)))
+    }
 }
 
 impl Iterator for Parts {

@@ -15,7 +15,8 @@ use hyper::body::{Body, Frame, SizeHint};
 use lz4_flex::frame::{BlockSize, FrameEncoder, FrameInfo};
 
 use super::body::{LoadBody, Parts};
-use super::pacing::{HeldEnd, Wait};
+use super::pacing::{HELD_BYTES, HeldEnd, Wait};
+use super::zero_copy;
 use crate::cluster::Cluster;
 use crate::encode::Format;
 
@@ -82,6 +83,8 @@ impl Encoder {
 
 /// The body of one request, as it is sent.
 pub(crate) struct RequestBody {
+    /// The number of chunks before `parts` that the socket takes from the files.
+    fillers: u64,
     parts: Parts,
     /// What is left of the current part.
     rest: Bytes,
@@ -104,7 +107,7 @@ impl RequestBody {
                 Some(Encoder::Gzip(Box::new(GzEncoder::new(Vec::new(), flate2::Compression::new(GZIP_LEVEL)))))
             }
         };
-        Self { parts: body.parts(), rest: Bytes::new(), encoder, release: None, end: None }
+        Self { fillers: 0, parts: body.parts(), rest: Bytes::new(), encoder, release: None, end: None }
     }
 
     /// Holds back the end of the body until `release` completes.
@@ -112,11 +115,25 @@ impl RequestBody {
         Self { release, ..self }
     }
 
+    /// Leaves all but the end of an uncompressed body to the socket, if it can send it without a copy.
+    pub(super) fn delegate_to(&mut self, socket: &zero_copy::Handle) {
+        if self.encoder.is_none()
+            && let Some((chunks, body)) = self.parts.skip_zero_copy(zero_copy::CHUNK, HELD_BYTES)
+        {
+            self.fillers = chunks;
+            socket.begin(body);
+        }
+    }
+
     pub(crate) fn empty() -> Self {
         Self::new(&Bytes::new().into(), Compression::None)
     }
 
     fn next_chunk(&mut self) -> io::Result<Option<Bytes>> {
+        if let Some(left) = self.fillers.checked_sub(1) {
+            self.fillers = left;
+            return Ok(Some(zero_copy::filler()));
+        }
         // Take the encoder out, so that an error drops it. A partly read body then never ends as a valid compressed
         // stream.
         let Some(mut encoder) = self.encoder.take() else { return self.parts.next().transpose() };
@@ -158,7 +175,9 @@ impl Body for RequestBody {
     }
 
     fn size_hint(&self) -> SizeHint {
-        if self.encoder.is_some() { SizeHint::default() } else { Body::size_hint(&self.parts) }
+        let delegated = self.fillers.saturating_mul(zero_copy::CHUNK as u64);
+        let size = delegated.saturating_add(Body::size_hint(&self.parts).lower());
+        if self.encoder.is_some() { SizeHint::default() } else { SizeHint::with_exact(size) }
     }
 }
 

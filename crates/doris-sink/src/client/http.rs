@@ -12,7 +12,7 @@ use http::{HeaderMap, Method, Request, StatusCode};
 use http_body_util::{BodyExt as _, Limited};
 use hyper::body::Body as _;
 use millstream_wire::PasswordSource;
-use millstream_wire::{ByteStream, ClientCertificate, Dialer};
+use millstream_wire::{ClientCertificate, Dialer};
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, ServerName};
 
@@ -183,16 +183,21 @@ impl Transport {
             SendError { reached: false, what: format!("connecting to {endpoint}{hint}"), source }
         };
         let connecting = async {
+            if !endpoint.tls
+                && let Some(socket) = self.dialer.dial_socket(&endpoint.host, endpoint.port).await?
+            {
+                return Ok::<Link, Source>(Link::over_socket(socket).await?);
+            }
             let plain = self.dialer.dial(&endpoint.host, endpoint.port).await?;
             if !endpoint.tls {
-                return Ok::<Box<dyn ByteStream>, Source>(plain);
+                return Ok(Link::over(plain).await?);
             }
             let name = ServerName::try_from(endpoint.host.clone())?;
             let tls = tokio_rustls::TlsConnector::from(Arc::clone(&self.tls)).connect(name, plain).await?;
-            Ok(Box::new(tls))
+            Ok(Link::over(Box::new(tls)).await?)
         };
         match tokio::time::timeout(self.connect_timeout, connecting).await {
-            Ok(Ok(stream)) => Ok(connected(Link::over(stream).await.map_err(|e| failed(e.into()))?, false)),
+            Ok(Ok(link)) => Ok(connected(link, false)),
             Ok(Err(source)) => Err(failed(source)),
             Err(_) => Err(failed(format!("no response within {:?}", self.connect_timeout).into())),
         }
@@ -275,7 +280,7 @@ impl Connected {
 
 /// Returns the reply, and the connection if it is still open.
 async fn round_trip(mut link: Link, request: Request<RequestBody>) -> Result<(Reply, Option<Link>), Source> {
-    let sent = link.sender.send_request(request);
+    let sent = link.send(request);
     let exchange = async move {
         let (head, body) = sent.await?.into_parts();
         let body = Limited::new(body, REPLY_LIMIT).collect().await?.to_bytes();

@@ -40,6 +40,7 @@ mod stored_names;
 mod sweep;
 mod transaction;
 mod write;
+mod zero_copy;
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -49,6 +50,8 @@ pub use crate::cluster::Cluster;
 pub use crate::definition::Carried;
 pub use crate::schema_step::SchemaStep;
 pub use alter::{Altered, ColumnChange};
+#[doc(hidden)]
+pub use body::ZeroCopy;
 pub use body::{LoadBody, Parts, Stored};
 pub use claims::{CLAIMS, Claim, ClaimState, ClaimTable};
 pub use compression::Compression;

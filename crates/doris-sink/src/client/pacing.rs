@@ -13,7 +13,7 @@ use tokio::time::{Interval, MissedTickBehavior, interval};
 /// One of the held bytes is sent at this interval, because BEs and proxies close a connection that is idle.
 const KEEPALIVE: Duration = Duration::from_secs(2);
 /// Enough for the keepalives of the longest load timeout.
-const HELD_BYTES: usize = 1024;
+pub(super) const HELD_BYTES: usize = 1024;
 
 /// A wait of [`Pacing`].
 #[doc(hidden)]

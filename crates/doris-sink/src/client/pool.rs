@@ -5,13 +5,17 @@ use core::task::{Context, Waker};
 use core::time::Duration;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use http::{Request, Response};
+use hyper::body::Incoming;
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
 use millstream_wire::ByteStream;
+use tokio::net::TcpStream;
 use tokio::time::Instant;
 
 use super::compression::RequestBody;
 use super::endpoint::Endpoint;
+use super::zero_copy;
 
 /// The maximum number of idle connections, across all servers.
 const KEPT: usize = 64;
@@ -23,14 +27,32 @@ type Io = TokioIo<Box<dyn ByteStream>>;
 
 /// A connection, which makes progress only while it is polled.
 pub(super) struct Link {
-    pub(super) sender: http1::SendRequest<RequestBody>,
+    sender: http1::SendRequest<RequestBody>,
     pub(super) connection: Pin<Box<http1::Connection<Io, RequestBody>>>,
+    zero_copy: Option<zero_copy::Handle>,
 }
 
 impl Link {
     pub(super) async fn over(stream: Box<dyn ByteStream>) -> hyper::Result<Self> {
         let (sender, connection) = http1::Builder::new().handshake(TokioIo::new(stream)).await?;
-        Ok(Self { sender, connection: Box::pin(connection) })
+        Ok(Self { sender, connection: Box::pin(connection), zero_copy: None })
+    }
+
+    /// Like [`over`](Self::over), but sends stored bodies [without copying them](zero_copy).
+    pub(super) async fn over_socket(stream: TcpStream) -> hyper::Result<Self> {
+        let handle = zero_copy::Handle::default();
+        let link = Self::over(Box::new(zero_copy::Socket { stream, handle: handle.clone() })).await?;
+        Ok(Self { zero_copy: Some(handle), ..link })
+    }
+
+    pub(super) fn send(
+        &mut self,
+        mut request: Request<RequestBody>,
+    ) -> impl Future<Output = hyper::Result<Response<Incoming>>> + use<> {
+        if let Some(socket) = &self.zero_copy {
+            request.body_mut().delegate_to(socket);
+        }
+        self.sender.send_request(request)
     }
 
     /// Whether the last exchange is over, and the server has not closed it since.
@@ -61,7 +83,9 @@ impl Pool {
         }
     }
 
+    /// Keeps a connection whose server has read the whole request.
     pub(super) fn keep(&self, endpoint: Endpoint, mut link: Link) {
+        link.zero_copy.iter().for_each(zero_copy::Handle::finish);
         let mut idle = self.idle();
         if idle.len() < KEPT && link.is_ready() {
             idle.push((endpoint, Instant::now(), link));

@@ -47,6 +47,15 @@ impl Dialer {
         }
     }
 
+    /// Like [`dial`](Self::dial), for a caller that needs the socket itself. Returns `None` with a custom [`Dial`].
+    ///
+    /// # Errors
+    /// Fails if the address is unreachable.
+    #[doc(hidden)]
+    pub async fn dial_socket(&self, host: &str, port: u16) -> io::Result<Option<TcpStream>> {
+        if self.is_custom() { Ok(None) } else { connect_tcp(host, port).await.map(Some) }
+    }
+
     pub(super) const fn is_custom(&self) -> bool {
         self.0.is_some()
     }
