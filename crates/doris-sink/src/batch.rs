@@ -121,7 +121,7 @@ pub struct Batch {
     /// The lowest and highest sequence number of all lines, including replaced ones.
     seqs: (i64, i64),
     /// In upsert mode, an index from each key to its newest row, which is the one to send.
-    /// It stays empty while the keys ascend, as they do in a snapshot, because such keys are distinct.
+    /// It stays empty while the keys ascend, as they do with AUTO_INCREMENT, because such keys are distinct.
     by_key: HashTable<Slot>,
     /// The number of rows from [`append_snapshot`](Self::append_snapshot). Alone, they need no index either.
     snapshot_rows: usize,
@@ -166,6 +166,12 @@ fn hash(key: &[u8]) -> u32 {
     let mut hasher = FxBuildHasher.build_hasher();
     hasher.write(key);
     number(usize::try_from(hasher.finish() >> 32).unwrap_or(0))
+}
+
+/// Comparing lengths first sorts unsigned numbers by their value.
+#[inline]
+fn ascends(key: &[u8], next: &[u8]) -> bool {
+    (key.len(), key) < (next.len(), next)
 }
 
 /// Prepares complete lines for sending, and converts them to JSON if needed.
@@ -341,11 +347,15 @@ impl Batch {
         }
     }
 
+    /// Whether the keys so far have ascended, and that of `line` is greater than all of them.
+    fn continues_ascending(&self, line: &Line) -> bool {
+        self.by_key.is_empty()
+            && self.snapshot_rows == 0
+            && self.lines.last().is_none_or(|last| ascends(self.key(last), self.key(line)))
+    }
+
     fn add(&mut self, line: Line) {
-        // Comparing lengths first sorts unsigned numbers by their value.
-        let order = |line| (self.key(line).len(), self.key(line));
-        let is_distinct = self.mode != Mode::Upsert
-            || self.by_key.is_empty() && self.snapshot_rows == 0 && self.lines.last().map(order) < Some(order(&line));
+        let is_distinct = self.mode != Mode::Upsert || self.continues_ascending(&line);
         if !is_distinct {
             self.index_keys();
         }
@@ -409,7 +419,7 @@ impl Batch {
             ([line.start, line.end, line.key_start, line.key_end], line.page) = (places, page);
             self.seqs = widened(self.seqs, line.seq);
         }
-        if is_distinct {
+        if is_distinct || !rows.is_unordered && lines.first().is_some_and(|first| self.continues_ascending(first)) {
             self.lines.extend(lines);
             return;
         }
@@ -592,14 +602,24 @@ impl Batch {
     /// The lines of [`live`](Self::live), with adjacent ones joined into one slice.
     #[doc(hidden)]
     pub fn live_text(&self) -> impl Iterator<Item = &[u8]> {
-        let mut live = self.lines.iter().filter(|line| line.live).peekable();
+        let (mut pages, mut live) = (self.pages.iter(), self.lines.iter().filter(|line| line.live).peekable());
         core::iter::from_fn(move || {
+            if self.dead == 0 {
+                return pages.find(|page| !page.is_empty()).map(Vec::as_slice);
+            }
             let mut joined = *live.next()?;
             while let Some(next) = live.next_if(|next| (next.page, next.start) == (joined.page, joined.end)) {
                 joined.end = next.end;
             }
             Some(self.text(&joined))
         })
+    }
+
+    /// Discards the rows, and returns their buffers for [`Lines::reuse`].
+    #[doc(hidden)]
+    #[must_use]
+    pub fn into_buffers(self) -> Vec<Vec<u8>> {
+        self.pages
     }
 
     /// Consumes the batch, drops the replaced rows and returns the load bodies. The body with the full rows comes

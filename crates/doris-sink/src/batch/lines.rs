@@ -2,7 +2,7 @@
 
 use millstream_binlog::ColumnValue;
 
-use super::{Line, hash};
+use super::{Line, ascends, hash};
 use crate::encode::{EncodeError, Encoded, ImageEncoder, KeySpan, Op, RowEncoder, RowMeta};
 
 /// Full rows of one target, encoded outside its batch, for example on another thread. Add them with [`Batch::append`].
@@ -13,6 +13,8 @@ pub struct Lines {
     pub(super) encoded: Encoded,
     pub(super) lines: Vec<Line>,
     pub(super) creates: bool,
+    /// Whether the keys are not known to ascend. They are compared while they are still in the CPU cache.
+    pub(super) is_unordered: bool,
 }
 
 impl Lines {
@@ -25,6 +27,16 @@ impl Lines {
     pub fn reserve(&mut self, rows: usize, bytes: usize) {
         self.encoded.text.reserve(bytes);
         self.lines.reserve(rows);
+    }
+
+    /// Encodes into the memory of a buffer from [`Batch::into_buffers`](super::Batch::into_buffers), unless there are rows
+    /// already.
+    #[doc(hidden)]
+    pub fn reuse(&mut self, mut buffer: Vec<u8>) {
+        if self.lines.is_empty() {
+            buffer.clear();
+            self.encoded.text = buffer;
+        }
     }
 
     /// The total size of the lines in bytes.
@@ -47,6 +59,7 @@ impl Lines {
         let key = encoder
             .buffered(&mut self.encoded.to_json, |encoder| encoder.encode(values, meta, &mut self.encoded.text))?;
         self.creates |= matches!(meta.op, Op::Create | Op::Read);
+        self.is_unordered = true;
         self.lines.push(line(&self.encoded.text, meta, start, key));
         Ok(())
     }
@@ -64,6 +77,7 @@ impl Lines {
     ) -> Result<(), EncodeError> {
         encoder.encode(images.into_iter(), *first, &mut self.encoded, |buf, meta, start, key| {
             self.creates |= matches!(meta.op, Op::Create | Op::Read);
+            self.is_unordered = self.is_unordered || !follows(&self.lines, buf, key);
             self.lines.push(line(buf, meta, start, key));
         })
     }
@@ -83,9 +97,17 @@ impl Lines {
         let start = self.encoded.text.len();
         let key = encoder.encode_computed(image, computed, meta, &mut self.encoded)?;
         self.creates |= matches!(meta.op, Op::Create | Op::Read);
+        self.is_unordered = self.is_unordered || !follows(&self.lines, &self.encoded.text, key);
         self.lines.push(line(&self.encoded.text, meta, start, key));
         Ok(())
     }
+}
+
+/// Whether `key` is greater than that of the last line.
+#[inline]
+fn follows(lines: &[Line], buf: &[u8], key: KeySpan) -> bool {
+    let text = |range| buf.get(range).unwrap_or_default();
+    lines.last().is_none_or(|last| ascends(text(last.key_start..last.key_end), text(key.range())))
 }
 
 /// Builds the index entry for the last line of `buf`.

@@ -5,10 +5,10 @@ use millstream_binlog::{Charset, Column, ColumnType, TableSchema};
 use proptest::prelude::*;
 use std::collections::BTreeMap;
 
-fn encoder(mode: Mode) -> RowEncoder {
+fn schema() -> TableSchema {
     let column =
         |name: &str, ty| Column { name: name.into(), ty, nullable: false, charset: Charset::Utf8mb4, collation: 0 };
-    let schema = TableSchema {
+    TableSchema {
         database: "d".into(),
         table: "t".into(),
         columns: vec![
@@ -16,7 +16,11 @@ fn encoder(mode: Mode) -> RowEncoder {
             column("v", ColumnType::Int { unsigned: false }),
         ],
         key: vec![0],
-    };
+    }
+}
+
+fn encoder(mode: Mode) -> RowEncoder {
+    let schema = schema();
     RowEncoder::new(&schema, &TargetTable::plan(&schema, "d", "t", mode).unwrap(), &EncodeOptions::default())
 }
 
@@ -44,6 +48,26 @@ fn ascending_keys_need_no_index_until_one_repeats() {
         let sent = rows(&batch.seal().unwrap());
         assert_eq!(sent.len(), 301);
         assert!(sent.iter().all(|row| (row["v"] == 1) == (row["k"] == repeated || row["k"] == "300")));
+    }
+}
+
+#[test]
+fn appended_images_need_an_index_only_if_their_keys_do_not_ascend() {
+    let mut encoder = crate::ImageEncoder::new(&encoder(Mode::Upsert), &schema().into(), None);
+    for jobs in ["abc de f", "abb cd", "ab bc", "ac bc", "ba b", "ab cdc", "ab a cd d"] {
+        let mut batch = Batch::new(Mode::Upsert);
+        for (seq, job) in (0..).step_by(10).zip(jobs.split(' ')) {
+            let images = Vec::from_iter(job.bytes().map(|key| [0, 1, 0, key, 0, 0, 0, 0]));
+            let meta = RowMeta { seq, op: Op::Create, gtid: None, file: "b.1", pos: 4, row: 0, ts_micros: None };
+            let mut lines = Lines::default();
+            lines.reuse(b"an earlier row".to_vec());
+            lines.push_images(&mut encoder, images.iter().map(|image| (Op::Create, &image[..])), &meta).unwrap();
+            batch.append(lines);
+        }
+        assert_eq!(batch.by_key.is_empty(), jobs == "abc de f");
+        let (text, body) = (Vec::from_iter(batch.live_text()).concat(), batch.seal().unwrap());
+        let keys = std::collections::BTreeSet::from_iter(jobs.matches(char::is_alphabetic));
+        assert_eq!((rows(&body).len(), text), (keys.len(), body.parts.concat()), "{jobs}");
     }
 }
 
