@@ -143,6 +143,7 @@ pub(crate) struct Counts {
 impl Batcher {
     /// `flush_bytes`: a batch of this size becomes a load. `spill_dir`: the directory for spill files.
     pub(crate) fn new(pipeline: u64, era: u32, flush_bytes: usize, spill_dir: PathBuf) -> Self {
+        let spill_file = SpillFile::new(spill_dir);
         Self {
             pipeline,
             era,
@@ -158,9 +159,9 @@ impl Batcher {
             turn: 0,
             appended: BTreeSet::new(),
             batches: 0,
-            encoding: Encoding::new(),
+            encoding: Encoding::reusing(spill_file.spare.clone()),
             snapshot_jobs: JobQueue::new(),
-            spill_file: SpillFile::new(spill_dir),
+            spill_file,
             room: usize::MAX,
             loads: 0,
             uploads: Vec::new(),

@@ -16,6 +16,7 @@ use millstream_doris_sink::{EncodeError, ImageEncoder, Lines, Op, RowMeta};
 pub(crate) use self::shaped::{ShapePlan, Shaping};
 use crate::delivery::TxnId;
 use crate::schema::versioned;
+use crate::sink::batch::spare_buffers::SpareBuffers;
 use crate::sink::mapping::shaper::Shaper;
 
 /// Bytes that an event of a [`BinlogStream`](millstream_wire::BinlogStream) keeps alive.
@@ -84,13 +85,17 @@ impl Written {
     }
 
     /// Reserves the output buffer. If it is too small, the lines are copied twice: to grow it and to shrink it.
-    fn make_room(&mut self) {
+    fn make_room(&mut self, spare: &SpareBuffers) {
         match self.expected {
             Some(growth) => {
                 // Reserve about 3 % extra, or 12 % if there are few rows. Cap the ratio in case these rows differ
                 // greatly from the previous job's.
                 let divisor = if self.rows < 32 { 57 } else { 62 };
-                self.lines.reserve(self.rows, self.bytes.saturating_mul(growth.min(16 * 64)).div_euclid(divisor));
+                spare.reserve(
+                    &mut self.lines,
+                    self.rows,
+                    self.bytes.saturating_mul(growth.min(16 * 64)).div_euclid(divisor),
+                );
             }
             None => self.lines.make_room(self.encoder.rows(), self.rows, self.bytes),
         }
@@ -351,11 +356,11 @@ impl Job {
     /// Allocates the output buffers. Call it on the dispatching thread: the buffers become part of loads, and the
     /// allocator reuses freed memory only for the thread that allocated it. If helpers allocated them, each helper
     /// would keep as much memory as its loads ever took.
-    pub(super) fn allocate(&mut self) {
+    pub(super) fn allocate(&mut self, spare: &SpareBuffers) {
         if self.has_many_targets() {
             self.sort_targets();
         }
-        self.written.iter_mut().for_each(Written::make_room);
+        self.written.iter_mut().for_each(|to| to.make_room(spare));
     }
 
     /// Puts the targets in the order in which their state lies in memory, which saves cache misses in every later step.

@@ -12,6 +12,7 @@ use millstream_doris_sink::{ImageEncoder, RowEncoder};
 
 use crate::sink::batch::encoder_job::{Change, FEW_TARGETS, Job, ShapePlan, Shaping, Written};
 use crate::sink::batch::job_queue::{JobQueue, Work};
+use crate::sink::batch::spare_buffers::SpareBuffers;
 use crate::sink::mapping::RowMapping;
 
 /// The size of row images at which a job is handed to another thread.
@@ -92,6 +93,7 @@ pub(crate) struct Encoding {
     queue: JobQueue<Job>,
     filling: Job,
     spare: Vec<Job>,
+    buffers: SpareBuffers,
     /// Empty buffers for [`Job::copies`].
     copies: Vec<Vec<u8>>,
     /// An empty list, kept for its allocation.
@@ -118,6 +120,7 @@ impl Encoding {
             queue: JobQueue::new(),
             filling: Job::default(),
             spare: Vec::new(),
+            buffers: SpareBuffers::default(),
             copies: Vec::new(),
             list: Vec::new(),
             layouts: Vec::new(),
@@ -128,6 +131,11 @@ impl Encoding {
             pending: 0,
             beside: 0,
         }
+    }
+
+    /// Like [`new`](Self::new), but encodes into these buffers where they fit.
+    pub(super) fn reusing(buffers: SpareBuffers) -> Self {
+        Self { buffers, ..Self::new() }
     }
 
     /// See [`JobQueue::use_threads`].
@@ -214,7 +222,7 @@ impl Encoding {
     fn submit(&mut self) {
         let next = self.spare.pop().unwrap_or_default();
         let mut job = core::mem::replace(&mut self.filling, next);
-        job.allocate();
+        job.allocate(&self.buffers);
         self.pending = self.pending.saturating_add(job.bytes);
         self.queue.submit(job);
     }
@@ -271,7 +279,7 @@ impl Encoding {
     pub(crate) fn finish(&mut self) -> Option<Vec<Written>> {
         let next = self.spare.pop().unwrap_or_default();
         let mut last = core::mem::replace(&mut self.filling, next);
-        last.allocate();
+        last.allocate(&self.buffers);
         last.run();
         let mut all = core::mem::take(&mut self.list);
         while let Some(job) = self.queue.take() {

@@ -12,6 +12,7 @@ pub(crate) mod pending;
 pub(crate) mod schedule;
 pub(crate) mod sequence;
 pub(crate) mod shared_load;
+mod spare_buffers;
 pub(crate) mod spill;
 mod targets;
 pub(crate) mod throttle;

@@ -3,6 +3,8 @@
 //! is not an option.
 
 mod background;
+#[cfg(target_os = "linux")]
+mod zero_copy;
 
 use std::collections::hash_map::{Entry, RandomState};
 use std::fs::{File, OpenOptions};
@@ -11,6 +13,7 @@ use std::io::{self, BufWriter, Write};
 use std::os::unix::fs::FileExt as _;
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -24,6 +27,7 @@ use crate::error::RunError;
 use crate::reason::StopReason;
 use crate::sink::batch::account::count;
 use crate::sink::batch::job_queue::JobQueue;
+use crate::sink::batch::spare_buffers::SpareBuffers;
 
 /// The error for a failed spill file operation.
 pub(crate) fn lost(e: io::Error) -> RunError {
@@ -54,27 +58,58 @@ const BUFFER: usize = 64 << 10;
 pub(crate) struct SpillFile {
     dir: PathBuf,
     /// The current file, while any of its content is still referenced.
-    file: Weak<File>,
+    file: Weak<SharedFile>,
     end: u64,
     file_bytes: usize,
     /// The time that the main loop has waited for writes.
     pub(crate) waited: Duration,
     /// The full files that may be [reused](Self::reuse_files), with their sizes.
-    files: Vec<(Arc<File>, u64)>,
+    files: Vec<(Arc<SharedFile>, u64)>,
     reuses: bool,
     /// All files that are open.
-    open: Vec<Weak<File>>,
+    open: Vec<Weak<SharedFile>>,
     /// Two randomly seeded hashers. Together they give 128 bits, so key collisions are negligible.
     hashers: [RandomState; 2],
     writes: JobQueue<background::Job>,
     /// The memory of the batches in `writes`.
     unwritten: usize,
+    /// The buffers of the batches that were written.
+    pub(super) spare: SpareBuffers,
+}
+
+#[derive(Debug)]
+struct SharedFile {
+    file: File,
+    /// Whether a socket may still refer to its pages, so that it must not be reused.
+    is_pinned: AtomicBool,
+}
+
+impl SharedFile {
+    fn new(file: File) -> Arc<Self> {
+        Arc::new(Self { file, is_pinned: AtomicBool::new(false) })
+    }
+
+    /// Whether neither rows nor a socket need its content.
+    fn is_spare(self: &Arc<Self>) -> bool {
+        let is_unused = Arc::strong_count(self) == 1;
+        // A file is pinned before its last rows are dropped.
+        std::sync::atomic::fence(Ordering::Acquire);
+        is_unused && !self.is_pinned.load(Ordering::Relaxed)
+    }
+}
+
+impl core::ops::Deref for SharedFile {
+    type Target = File;
+
+    fn deref(&self) -> &File {
+        &self.file
+    }
 }
 
 /// A byte range in a file.
 #[derive(Clone, Debug)]
 pub(crate) struct Piece {
-    file: Arc<File>,
+    file: Arc<SharedFile>,
     at: u64,
     length: u64,
 }
@@ -119,7 +154,7 @@ impl Pieces {
     /// The content of an immutable file from offset `at`.
     pub(crate) fn behind(file: File, at: u64) -> io::Result<Self> {
         let length = file.metadata()?.len().saturating_sub(at);
-        Ok(Self::of([Piece { file: Arc::new(file), at, length }]))
+        Ok(Self::of([Piece { file: SharedFile::new(file), at, length }]))
     }
 }
 
@@ -142,6 +177,12 @@ impl Stored for Pieces {
             }
         }
         Err(io::ErrorKind::UnexpectedEof.into())
+    }
+
+    #[cfg(target_os = "linux")]
+    fn zero_copy(&self) -> Option<&dyn millstream_doris_sink::client::ZeroCopy> {
+        // Each piece needs a system call and a packet.
+        (self.len() / BUFFER >= self.pieces.len()).then_some(self)
     }
 }
 
@@ -303,6 +344,7 @@ impl SpillFile {
             hashers: [RandomState::new(), RandomState::new()],
             writes: JobQueue::blocking(),
             unwritten: 0,
+            spare: SpareBuffers::default(),
         }
     }
 
@@ -327,11 +369,12 @@ impl SpillFile {
         let mut left = count(spare_bytes.min(SPARE_BYTES));
         self.reuses = left > 0;
         self.files.retain(|(file, bytes)| {
-            Arc::strong_count(file) > 1 && self.reuses || left.checked_sub(*bytes).map(|rest| left = rest).is_some()
+            Arc::strong_count(file) > 1 && self.reuses
+                || file.is_spare() && left.checked_sub(*bytes).map(|rest| left = rest).is_some()
         });
     }
 
-    fn file(&mut self) -> io::Result<Arc<File>> {
+    fn file(&mut self) -> io::Result<Arc<SharedFile>> {
         if let Some(file) = self.file.upgrade() {
             // The rows of a waiting table can keep many files open.
             if self.end < count(if self.open.len() < SMALL_FILES { self.file_bytes } else { FILE_BYTES.1 }) {
@@ -343,19 +386,19 @@ impl SpillFile {
             }
         }
         self.open.retain(|file| file.strong_count() > 0);
-        let spare = self.files.iter().rposition(|(file, _)| Arc::strong_count(file) == 1);
+        let spare = self.files.iter().rposition(|(file, _)| file.is_spare());
         let spare = spare.map(|index| self.files.remove(index).0);
         let file = spare.map_or_else(|| self.create(), Ok)?;
         (self.file, self.end) = (Arc::downgrade(&file), 0);
         Ok(file)
     }
 
-    fn create(&mut self) -> io::Result<Arc<File>> {
+    fn create(&mut self) -> io::Result<Arc<SharedFile>> {
         std::fs::create_dir_all(&self.dir)?;
         let path = self.dir.join(NAME);
         let file = OpenOptions::new().create(true).truncate(true).read(true).write(true).mode(0o600).open(&path)?;
         std::fs::remove_file(&path)?;
-        let file = Arc::new(file);
+        let file = SharedFile::new(file);
         self.open.push(Arc::downgrade(&file));
         Ok(file)
     }
@@ -429,7 +472,7 @@ impl SpillFile {
 
     /// Append: the checksums of the spilled rows, or `None` if all must be computed from the load.
     pub(crate) fn sums(&mut self, away: &Spilled) -> io::Result<Option<Sums>> {
-        self.limit_unwritten(0)?;
+        self.wait_for_writes(0)?;
         let Some(known) =
             away.parts.iter().filter_map(|part| part.sums).reduce(LoadSums::plus).filter(|sums| sums.rows > 0)
         else {
@@ -442,7 +485,7 @@ impl SpillFile {
 
     /// Combines the spilled rows into one load, with the last row of each key; `None` without rows.
     pub(crate) fn load(&mut self, mut away: Spilled, mode: Mode) -> io::Result<Option<Waiting>> {
-        self.limit_unwritten(0)?;
+        self.wait_for_writes(0)?;
         let to_json = away.to_json.take();
         let Some(load) = self.collapsed(away, mode)? else { return Ok(None) };
         Ok(Some(Waiting { body: self.as_sent(load.body, to_json.as_ref())?, ..load }))

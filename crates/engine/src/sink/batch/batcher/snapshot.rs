@@ -144,7 +144,7 @@ impl Batcher {
             };
             // Allocate here, for the reason given at `encoder_job::Job::allocate`.
             let expected = bytes.saturating_mul(sample.lines.bytes()).checked_div(*sampled).unwrap_or(0);
-            job.lines.reserve(job.rows.len(), expected.saturating_add(expected / 8));
+            self.spill_file.spare.reserve(&mut job.lines, job.rows.len(), expected.saturating_add(expected / 8));
             self.snapshot_jobs.submit(job);
         }
         while let Some(job) = first.take().map(|(job, _)| job).or_else(|| self.snapshot_jobs.take()) {

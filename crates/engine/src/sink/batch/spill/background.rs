@@ -1,12 +1,15 @@
 //! Writes batches to the spill file on another thread. Their place in the file is reserved first, so only a reader must wait.
 
-use std::io::{self, BufWriter, Write as _};
+use std::io::{self, IoSlice};
 
 use millstream_doris_sink::{Batch, Mode};
 
-use super::{BUFFER, End, Piece, SpillFile, Spilled};
+use super::{BUFFER, Piece, SpillFile, Spilled};
 use crate::sink::batch::account::count;
 use crate::sink::batch::job_queue::Work;
+
+/// The most slices that a system call accepts (`IOV_MAX`).
+const MAX_SLICES: usize = 1024;
 
 #[derive(Debug)]
 pub(super) struct Job {
@@ -18,9 +21,20 @@ pub(super) struct Job {
 
 impl Job {
     fn write(&self) -> io::Result<()> {
-        let mut out = BufWriter::with_capacity(BUFFER, End { file: &self.place.file, at: self.place.at });
-        self.batch.live_text().try_for_each(|text| out.write_all(text))?;
-        let end = out.into_inner().map_err(io::IntoInnerError::into_error)?.at;
+        let (mut texts, mut end) = (self.batch.live_text().map(IoSlice::new).peekable(), self.place.at);
+        while texts.peek().is_some() {
+            // After a large write, the kernel manages the file's cache in larger units.
+            let mut slices = Vec::from_iter(texts.by_ref().take(MAX_SLICES));
+            let mut rest = slices.as_mut_slice();
+            while !rest.is_empty() {
+                let written = rustix::io::retry_on_intr(|| rustix::io::pwritev(&self.place.file.file, rest, end))?;
+                if written == 0 {
+                    return Err(io::ErrorKind::WriteZero.into());
+                }
+                IoSlice::advance_slices(&mut rest, written);
+                end = end.saturating_add(count(written));
+            }
+        }
         if end.checked_sub(self.place.at) == Some(self.place.length) {
             Ok(())
         } else {
@@ -53,14 +67,24 @@ impl SpillFile {
         Ok(())
     }
 
-    /// Frees the batches that are written, and waits until the others use at most `memory` bytes.
+    /// Waits until the unwritten batches use at most `memory` bytes. During bulk loads, spare buffers may use the rest.
     pub(crate) fn limit_unwritten(&mut self, memory: usize) -> io::Result<()> {
+        let waited = self.wait_for_writes(memory);
+        self.spare.limit(if self.reuses { memory.saturating_sub(self.unwritten) } else { 0 });
+        waited
+    }
+
+    /// Collects the batches that are written, and waits until the others use at most `memory` bytes.
+    pub(super) fn wait_for_writes(&mut self, memory: usize) -> io::Result<()> {
         let began = (self.unwritten > memory).then(std::time::Instant::now);
         while self.unwritten > 0
             && let Some(job) = if self.unwritten > memory { self.writes.take() } else { self.writes.take_done() }
         {
             self.unwritten = self.unwritten.saturating_sub(job.batch.memory());
             job.result?;
+            if self.reuses {
+                self.spare.add(job.batch.into_buffers());
+            }
         }
         self.waited = self.waited.saturating_add(began.map(|at| at.elapsed()).unwrap_or_default());
         if self.unwritten > memory { Err(io::Error::other("the thread that writes them has exited")) } else { Ok(()) }
