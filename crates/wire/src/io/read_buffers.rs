@@ -8,7 +8,7 @@ pub(super) const READ_CAPACITY: usize = 256 * 1024;
 pub(super) const MAX_RESERVE: usize = 2 * 1024 * 1024;
 
 /// The most full buffers that a binlog stream keeps for reuse.
-const MAX_KEPT: usize = 8;
+const MAX_KEPT: usize = 16;
 
 #[derive(Default)]
 pub(super) struct ReadBuffers {
