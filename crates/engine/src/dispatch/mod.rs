@@ -74,14 +74,17 @@ pub(crate) enum BufferedRow {
     /// From a chunk's SELECT.
     Select(millstream_wire::Row),
     /// A full row image, copied from the stream.
-    Stream(SharedRow),
+    Stream(Box<SharedRow>),
     /// An insert image that omits columns with default values.
-    Inserted(SharedRow),
+    Inserted(Box<SharedRow>),
     /// An update with partial images. A column missing from one image is in the other, or is unchanged.
-    Updated { before: SharedRow, after: SharedRow },
+    Updated { before: Box<SharedRow>, after: Box<SharedRow> },
     /// A row (`base`) with a partial update (`by`) applied on top.
     Patched { base: Box<Self>, by: Box<Self> },
 }
+
+// A chunk's list of selected rows is then converted in place, and keeps the size for which it was accounted.
+const _: () = assert!(size_of::<BufferedRow>() == size_of::<millstream_wire::Row>());
 
 /// Targets of one table that have the same position.
 pub(crate) struct Group {

@@ -108,7 +108,7 @@ impl Dispatcher {
                         self.fail_table(table, StopReason::PartialRows, &lacking(schema, &what));
                         continue;
                     }
-                    let held = || BufferedRow::Inserted(row.share(&Bytes::new(), schema));
+                    let held = || BufferedRow::Inserted(row.share(&Bytes::new(), schema).into());
                     let image = Image::new(&values, row.as_bytes().len(), &held);
                     self.change(table, schema, Op::Create, None, Some(image))?;
                 }
@@ -135,7 +135,7 @@ impl Dispatcher {
         if !self.has_key(table, schema, &values) {
             return Ok(());
         }
-        let held = || BufferedRow::Stream(row.share(&Bytes::new(), schema));
+        let held = || BufferedRow::Stream(row.share(&Bytes::new(), schema).into());
         let image = Image::new(&values, row.as_bytes().len(), &held);
         self.dispatch_change(table, schema, (Op::Delete, moved), Some(image), None)
     }
@@ -172,8 +172,8 @@ impl Dispatcher {
         let moved = schema.key.is_empty()
             || schema.key.iter().any(|i| after.value(*i).is_some_and(|now| before.value(*i) != Some(now)));
         let held = || BufferedRow::Updated {
-            before: before.share(&Bytes::new(), schema),
-            after: after.share(&Bytes::new(), schema),
+            before: before.share(&Bytes::new(), schema).into(),
+            after: after.share(&Bytes::new(), schema).into(),
         };
         let is_there = |ordinal: usize| {
             values.binary_search_by_key(&ordinal, |(i, _)| *i).is_ok()
@@ -186,7 +186,7 @@ impl Dispatcher {
             self.delete(table, schema, before, true)?;
             self.change(table, schema, Op::Create, None, Some(image))
         } else {
-            let held = || BufferedRow::Stream(before.share(&Bytes::new(), schema));
+            let held = || BufferedRow::Stream(before.share(&Bytes::new(), schema).into());
             let before = Image::new(&was, before.as_bytes().len(), &held);
             self.change(table, schema, Op::Update, Some(before), Some(image))
         }

@@ -534,7 +534,7 @@ impl RowImage for Row<'_, '_> {
     }
 
     fn held(&self, schema: &Arc<TableSchema>) -> BufferedRow {
-        BufferedRow::Stream(self.share(&Bytes::new(), schema))
+        BufferedRow::Stream(self.share(&Bytes::new(), schema).into())
     }
 }
 

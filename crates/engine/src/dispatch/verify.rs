@@ -65,7 +65,7 @@ impl<'t> TappedRow<'t> {
     pub(crate) fn buffered(self) -> BufferedRow {
         match self {
             Self::Logged(image, schema) => {
-                BufferedRow::Stream(Row::of_image(image, schema).share(&Bytes::new(), schema))
+                BufferedRow::Stream(Row::of_image(image, schema).share(&Bytes::new(), schema).into())
             }
             Self::Held(row, _) => row.clone(),
         }

@@ -27,7 +27,8 @@ fn output(dispatcher: &mut Dispatcher) -> Vec<u8> {
 fn chunk(dispatcher: &mut Dispatcher) {
     let image = [&[0, 1, 0, 0, 0, 30, 0, 0, 0][..], &[b'x'; 30]].concat();
     let schema = Arc::clone(&dispatcher.table(0).unwrap().schema);
-    let row = BufferedRow::Stream(millstream_binlog::Row::of_image(&image, &schema).share(&Bytes::new(), &schema));
+    let row =
+        BufferedRow::Stream(millstream_binlog::Row::of_image(&image, &schema).share(&Bytes::new(), &schema).into());
     dispatcher
         .emit_chunk(
             Entry {
