@@ -111,6 +111,14 @@ impl ResultReader {
         self.state == State::Finished
     }
 
+    /// Whether the next packet is a row. Rows do not change the state, so they need not be [handled](Self::handle).
+    #[cfg(feature = "client")]
+    #[inline]
+    pub(crate) fn is_row(&self, packet: &[u8]) -> bool {
+        let phase = if self.format == RowFormat::Text { Phase::TextRow } else { Phase::BinaryRow };
+        self.state == State::Rows && matches!(classify(packet, self.capabilities, phase), Ok(Reply::Data))
+    }
+
     /// Processes the next packet.
     ///
     /// # Errors

@@ -10,30 +10,65 @@ use core::ops::Deref;
 /// bound also stores the text of the parts that are ordered by collation weights, because SQL statements need that text
 /// and weights cannot be converted back. Comparisons ignore the text, so keys that the server considers equal are equal
 /// here too.
-#[derive(Clone, Default)]
-pub struct Key {
-    /// The sort key, followed by the original text.
-    bytes: Box<[u8]>,
-    order: usize,
+#[derive(Clone)]
+pub struct Key(Repr);
+
+/// The longest key that needs no allocation. A snapshot makes a key for every row.
+const INLINE: usize = 22;
+
+#[derive(Clone)]
+enum Repr {
+    /// A short sort key without text.
+    Inline { bytes: [u8; INLINE], len: u8 },
+    /// The sort key, followed by `text` bytes of original text.
+    Heap { bytes: Box<[u8]>, text: u32 },
+}
+
+impl Default for Key {
+    fn default() -> Self {
+        Self(Repr::Inline { bytes: [0; INLINE], len: 0 })
+    }
 }
 
 impl Key {
     /// Creates a range bound from its sort key and the original text of the columns that sort by collation weights.
     #[must_use]
     pub fn with_text(order: &[u8], text: &[u8]) -> Self {
-        Self { bytes: [order, text].concat().into_boxed_slice(), order: order.len() }
+        // A key has at most a few KiB.
+        Self(Repr::Heap { bytes: [order, text].concat().into(), text: u32::try_from(text.len()).unwrap_or(u32::MAX) })
+    }
+
+    /// Becomes a sort key without text. That is faster than moving a new key, whose bytes the CPU is still writing.
+    #[inline]
+    pub(crate) fn assign(&mut self, order: &[u8]) {
+        if let Repr::Inline { bytes, len } = &mut self.0
+            && let (Some(start), Ok(short)) = (bytes.get_mut(..order.len()), u8::try_from(order.len()))
+        {
+            start.copy_from_slice(order);
+            *len = short;
+        } else {
+            *self = order.to_vec().into();
+        }
     }
 
     /// The bytes that are compared.
+    #[inline]
     #[must_use]
     pub fn order(&self) -> &[u8] {
-        self.bytes.get(..self.order).unwrap_or(&self.bytes)
+        match &self.0 {
+            Repr::Inline { bytes, len } => bytes.get(..usize::from(*len)),
+            Repr::Heap { bytes, text } => bytes.get(..bytes.len().saturating_sub(usize::try_from(*text).unwrap_or(0))),
+        }
+        .unwrap_or_default()
     }
 
     /// The original text of the columns that sort by collation weights, as encoded by the codec.
     #[must_use]
     pub fn text(&self) -> &[u8] {
-        self.bytes.get(self.order..).unwrap_or_default()
+        match &self.0 {
+            Repr::Inline { .. } => &[],
+            Repr::Heap { bytes, .. } => bytes.get(self.order().len()..).unwrap_or_default(),
+        }
     }
 }
 
@@ -86,19 +121,22 @@ impl fmt::Debug for Key {
 
 impl From<Vec<u8>> for Key {
     fn from(order: Vec<u8>) -> Self {
-        Self { order: order.len(), bytes: order.into_boxed_slice() }
+        Self(Repr::Heap { bytes: order.into(), text: 0 })
     }
 }
 
 impl From<&[u8]> for Key {
+    #[inline]
     fn from(order: &[u8]) -> Self {
-        Self { order: order.len(), bytes: order.into() }
+        let mut key = Self::default();
+        key.assign(order);
+        key
     }
 }
 
 impl<const N: usize> From<[u8; N]> for Key {
     fn from(order: [u8; N]) -> Self {
-        Self { order: N, bytes: order.into() }
+        order.as_slice().into()
     }
 }
 

@@ -396,3 +396,12 @@ proptest! {
         prop_assert_eq!(key(KeyCodec::of_rows(&schema, &collations()).unwrap()), by_values);
     }
 }
+
+#[test]
+fn keys_of_any_length_keep_their_bytes() {
+    for order in (0..40).map(|length| Vec::from_iter(1..=length)) {
+        let keys = [Key::from(&*order), Key::from(order.clone()), Key::with_text(&order, b"text")];
+        assert_eq!(keys.each_ref().map(Key::order), [&*order; 3]);
+        assert_eq!(keys.each_ref().map(Key::text), [&b""[..], b"", b"text"]);
+    }
+}

@@ -1,5 +1,7 @@
 //! Reads the rows and the boundaries of chunks over a connection.
 
+use core::ops::ControlFlow;
+
 use millstream_binlog::{ColumnValue, TableSchema};
 use millstream_wire::{Connection, Request, Row, Statement, Value};
 
@@ -251,17 +253,26 @@ pub(crate) async fn fetch(
     let fetch = async {
         let mut result = connection.execute_statement(&statement, &[]).await.map_err(wire)?;
         let mut key = Vec::new();
-        while let Some(row) = result.next().await.map_err(wire)? {
+        // Breaks at an error, or at the byte limit.
+        let mut add = |row: Row| {
             key.clear();
-            encode_key(table.schema, table.codec, &row, &mut key)?;
+            if let Err(e) = encode_key(table.schema, table.codec, &row, &mut key) {
+                return ControlFlow::Break(Err(e));
+            }
             bytes = bytes.saturating_add(row.packet().len()).saturating_add(key.len()).saturating_add(ROW_OVERHEAD);
-            rows.push((key.as_slice().into(), row));
-            if bytes >= limit_bytes {
-                return Ok(true);
+            rows.push((Key::default(), row));
+            if let Some((last, _)) = rows.last_mut() {
+                last.assign(&key);
             }
             if rows.len() == FEW_ROWS {
                 let fitting = limit_bytes.checked_div(bytes / FEW_ROWS).unwrap_or(0).min(1 << 16);
                 rows.reserve_exact(fitting.min(usize::try_from(limit_rows).unwrap_or(0)).saturating_sub(FEW_ROWS));
+            }
+            if bytes >= limit_bytes { ControlFlow::Break(Ok(true)) } else { ControlFlow::Continue(()) }
+        };
+        while let Some(first) = result.next().await.map_err(wire)? {
+            if let Some(end) = add(first).break_value().or_else(|| result.take_buffered(&mut add).break_value()) {
+                return end;
             }
         }
         Ok::<_, ReadError>(false)
@@ -310,6 +321,9 @@ fn is_in_order(sql: &TableSql, rows: &[(Key, Row)], (low, high): Bounds<'_>) -> 
         low.zip(keys().next()).is_none_or(|(low, first)| order.sort_key(low) < order.sort_key(first))
             && high.zip(keys().next_back()).is_none_or(|(high, last)| order.sort_key(last) <= order.sort_key(high))
     };
+    if order.is_key_order() {
+        return is_within && rows.is_sorted_by(|(a, _), (b, _)| a < b);
+    }
     is_within && keys().map(|key| order.sort_key(key)).is_sorted_by(|a, b| a < b)
 }
 
@@ -433,20 +447,34 @@ impl<'r> KeyParts<'r> {
     /// Checks all values of a row and keeps those of the key. It works in place, because `Self` is large.
     #[inline]
     fn read(&mut self) -> Result<(), Mismatch> {
-        for (ordinal, value) in select_values(self.schema, self.row).enumerate() {
-            let value = value?;
-            for (slot, part) in self.values.iter_mut().zip(&self.schema.key) {
-                if *part == ordinal {
-                    *slot = Some(value);
+        let mut values = select_values(self.schema, self.row);
+        for ordinal in 0..self.schema.columns.len() {
+            let part = self.schema.key.iter().position(|part| *part == ordinal);
+            // With a call of its own, the second branch only checks the value, and does not build it.
+            if let Some(slot) = part.and_then(|part| self.values.get_mut(part)) {
+                match values.next() {
+                    Some(Ok(value)) => *slot = Some(value),
+                    Some(Err(mismatch)) => return Err(mismatch),
+                    None => {}
                 }
+            } else if let Some(Err(mismatch)) = values.next() {
+                return Err(mismatch);
             }
         }
         Ok(())
     }
 
+    #[inline(always)]
     fn get(&self, ordinal: usize) -> Option<ColumnValue<'r>> {
-        let kept = self.values.iter().zip(&self.schema.key).find(|(_, k)| **k == ordinal).and_then(|(v, _)| *v);
-        kept.or_else(|| select_values(self.schema, self.row).nth(ordinal)?.ok())
+        match self.schema.key.iter().position(|part| *part == ordinal).and_then(|part| self.values.get(part)) {
+            Some(kept @ Some(_)) => *kept,
+            _ => self.decode(ordinal),
+        }
+    }
+
+    #[cold]
+    fn decode(&self, ordinal: usize) -> Option<ColumnValue<'r>> {
+        select_values(self.schema, self.row).nth(ordinal)?.ok()
     }
 }
 

@@ -1,7 +1,11 @@
+use core::ops::ControlFlow;
 use std::sync::Arc;
 
-use super::connection::Connection;
+use bytes::Bytes;
+
+use super::connection::{Answer, Connection};
 use crate::error::Error;
+use crate::packet::HEADER_LEN;
 use crate::query::QueryEvent;
 use crate::response::{ColumnDefinition, OkPacket, Row, RowFormat};
 
@@ -59,15 +63,35 @@ impl<'c> Rows<'c> {
         while self.end.is_none() && self.connection.answer.is_some() {
             let (event, packet) = self.connection.step_with_packet().await?;
             match event {
-                QueryEvent::Row => {
-                    let row = Row::new(packet, Arc::clone(&self.columns), self.format);
-                    return Ok(Some(if self.connection.allow_extra_values { row.without_extra_values() } else { row }));
-                }
+                QueryEvent::Row => return Ok(Some(self.row(packet))),
                 QueryEvent::Done { ok, .. } => self.end = Some(ok),
                 _ => {}
             }
         }
         Ok(None)
+    }
+
+    /// Passes the rows that have already arrived to `each`, which costs much less than calls of [`next`](Self::next). If it
+    /// breaks, the rest of these rows are discarded. Errors and the end of the result are left to `next`.
+    #[doc(hidden)]
+    pub fn take_buffered<B>(&mut self, mut each: impl FnMut(Row) -> ControlFlow<B>) -> ControlFlow<B> {
+        let packets = match &self.connection.answer {
+            Some(Answer::Results(reader)) => self.connection.channel.buffered_many(|_, packet| reader.is_row(packet)),
+            _ => Bytes::new(),
+        };
+        let mut end = 0;
+        while let Some(&[a, b, c, ..]) = packets.get(end..) {
+            let start = end.wrapping_add(HEADER_LEN);
+            end = start.wrapping_add(usize::from(a) | usize::from(b) << 8 | usize::from(c) << 16);
+            each(self.row(packets.slice(start..end)))?;
+        }
+        ControlFlow::Continue(())
+    }
+
+    #[inline(always)]
+    fn row(&self, packet: Bytes) -> Row {
+        let row = Row::new(packet, Arc::clone(&self.columns), self.format);
+        if self.connection.allow_extra_values { row.without_extra_values() } else { row }
     }
 
     /// Advances to the next result, skipping unread rows of the current one. Returns false after the last result. The

@@ -29,6 +29,7 @@ pub(super) fn next_value<'a>(r: &mut Reader<'a>, column: &ColumnDefinition) -> R
 }
 
 /// Length 0 is the zero value, not NULL. A DATE may come with a time of day that is then zero.
+#[inline(always)]
 fn date<'a>(r: &mut Reader<'_>) -> Result<Value<'a>, ParseError> {
     match date_time(r)? {
         Value::DateTime { year, month, day, .. } => Ok(Value::Date { year, month, day }),
@@ -36,6 +37,7 @@ fn date<'a>(r: &mut Reader<'_>) -> Result<Value<'a>, ParseError> {
     }
 }
 
+#[inline(always)]
 fn date_time<'a>(r: &mut Reader<'_>) -> Result<Value<'a>, ParseError> {
     let left = r.left();
     let len = r.u8("DATETIME length")?;
@@ -48,6 +50,7 @@ fn date_time<'a>(r: &mut Reader<'_>) -> Result<Value<'a>, ParseError> {
     Ok(Value::DateTime { year: u16::from_le_bytes([y0, y1]), month, day, hour, minute, second, micros })
 }
 
+#[inline(always)]
 fn time<'a>(r: &mut Reader<'_>) -> Result<Value<'a>, ParseError> {
     let left = r.left();
     let len = r.u8("TIME length")?;

@@ -57,6 +57,7 @@ pub enum Reply {
 ///
 /// # Errors
 /// Fails if the packet is empty or its first byte is not valid in this phase.
+#[inline]
 pub fn classify(payload: &[u8], capabilities: CapabilityFlags, phase: Phase) -> Result<Reply, ParseError> {
     let Some(first) = payload.first().copied() else {
         return Err(ParseError::new("first byte", ParseErrorKind::Short { need: 1 }, 0));
