@@ -6,13 +6,16 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use humantime::format_rfc3339_seconds as utc;
 use millstream_binlog::event::EventBody;
-use millstream_wire::DumpStart;
+use millstream_binlog::{EventDecoder, EventHeader, EventType};
+use millstream_wire::{Connection, DumpStart};
+use tokio::task::JoinSet;
 
-use crate::config::{Config, NameCase};
+use crate::config::{Config, NameCase, Source};
 use crate::offset::SourceOffset;
 use crate::schema::catalog;
 use crate::schema::ddl::{self, Classified, Statement};
 use crate::schema::ident::QualifiedName;
+use crate::source::dump::Dump;
 use crate::source::scan::{ScanError, SourceServer, dump_from};
 
 /// Reads the binlog from `start` to its end. Returns why the pipeline cannot start there, or `None` if it can.
@@ -27,11 +30,42 @@ pub(super) async fn obstacle(
             DumpStart::Position { file: at.position.file.to_string(), position: at.position.offset }
         }
     };
-    let mut control = source.connect().await?;
-    let (mut stream, mut decoder) = dump_from(source, start).await?;
+    let control = source.connect().await?;
+    let dump = dump_from(source, start).await?;
+    // Outside of a task, each read would wake two threads. The set cancels the task if this future is dropped.
+    let mut task = JoinSet::new();
+    task.spawn(scan(config.source.clone(), case, control, dump));
+    task.join_all().await.into_iter().find_map(Result::transpose).transpose()
+}
+
+/// Whether an event has only rows. The scan skips these, and leaves their checksums to the stream.
+fn is_rows(event: &[u8]) -> bool {
+    EventHeader::of(event).is_some_and(|header| {
+        matches!(
+            header.event_type,
+            EventType::WRITE_ROWS
+                | EventType::UPDATE_ROWS
+                | EventType::DELETE_ROWS
+                | EventType::WRITE_ROWS_V1
+                | EventType::UPDATE_ROWS_V1
+                | EventType::DELETE_ROWS_V1
+        )
+    })
+}
+
+async fn scan(
+    source: Source,
+    case: NameCase,
+    mut control: Connection,
+    (mut stream, mut decoder): (Dump, EventDecoder),
+) -> Result<Option<String>, ScanError> {
     let (mut written, mut has_compressed_rows, mut prepared) =
         (BTreeSet::<QualifiedName>::new(), false, BTreeSet::new());
     while let Some(raw) = stream.next().await? {
+        stream.stream.try_many(|_, event| is_rows(event));
+        if is_rows(&raw) {
+            continue;
+        }
         let event = decoder.decode(&raw)?;
         has_compressed_rows |= matches!(event.body, EventBody::TransactionPayload(_));
         if let EventBody::TableMap(map) = &event.body {
@@ -72,7 +106,7 @@ pub(super) async fn obstacle(
             _ => continue,
         };
         for QualifiedName { database, table } in changed {
-            if config.source.tables.captures(&database, &table, case)
+            if source.tables.captures(&database, &table, case)
                 && catalog::is_table(&mut control, &database, &table, case).await?.is_some()
             {
                 return Ok(Some(format!(
