@@ -323,7 +323,7 @@ impl Reader {
                         Err(e) if e.is_locked() && tries > 1 => tries = tries.saturating_sub(1),
                         Err(e) if e.is_locked() => {
                             self.fence.leave(&mut connection).await.map_err(Failure::Read)?;
-                            self.sessions.put(connection);
+                            self.sessions.put(connection).await;
                             return Err(Failure::Locked(e));
                         }
                         Err(e) => return Err(Failure::Read(e)),
@@ -334,7 +334,7 @@ impl Reader {
                 if self.backfill == Backfill::Skip {
                     if !read.abandon_connection {
                         self.fence.leave(&mut connection).await.map_err(Failure::Read)?;
-                        self.sessions.put(connection);
+                        self.sessions.put(connection).await;
                     }
                     return Ok(Outcome::Chunk { chunk, lw, range, read, hw: None, unlogged: BTreeSet::new() });
                 }
@@ -355,14 +355,14 @@ impl Reader {
                     None => self.fence.high(&mut connection, &lw).await.map_err(Failure::Read)?,
                 };
                 hooks.at(Point::AfterHighWatermark, here).await?;
-                self.sessions.put(connection);
+                self.sessions.put(connection).await;
                 Ok(Outcome::Chunk { chunk, lw, range, read, hw: Some(hw), unlogged })
             }
             Job::Cut { id, access, range, pieces, rows } => {
                 learn_order(&mut connection, &access.schema, &access.sql).await.map_err(Failure::Read)?;
                 let table = access.table(self.fence.dialect);
                 let keys = split_keys(&mut connection, table, range, (pieces, rows)).await.map_err(Failure::Read)?;
-                self.sessions.put(connection);
+                self.sessions.put(connection).await;
                 Ok(Outcome::Cut { id, keys })
             }
         }

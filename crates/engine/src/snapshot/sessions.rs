@@ -129,7 +129,11 @@ impl Sessions {
     }
 
     /// Returns a connection that has no open transaction, no unread result and its original settings.
-    pub(crate) fn put(&self, connection: Connection) {
+    pub(crate) async fn put(&self, mut connection: Connection) {
+        // This deallocates its dropped statements, which count against the server's `max_prepared_stmt_count`.
+        if connection.pipeline(&[]).await.is_err() {
+            return;
+        }
         let mut state = self.pool.state();
         state.idle.push((Instant::now(), connection));
         if !core::mem::replace(&mut state.is_watched, true) {
@@ -143,7 +147,7 @@ impl Sessions {
         if session_setup_before(&mut connection, self.pool.dialect, &[LOCK_WAIT]).await.is_ok()
             && connection.execute(LOCK_WAIT).await.is_ok()
         {
-            self.put(connection);
+            self.put(connection).await;
         }
     }
 }

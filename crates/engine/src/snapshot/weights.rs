@@ -134,7 +134,7 @@ impl Asker {
         self.hooks.at(Point::BeforeWeights, Subject::Weights { texts: questions.len() }).await?;
         let mut connection = self.sessions.take().await?;
         let weights = fetch_weights(&mut connection, &self.collations, questions).await?;
-        self.sessions.put(connection);
+        self.sessions.put(connection).await;
         Ok(weights)
     }
 }

@@ -99,7 +99,7 @@ async fn ask(sessions: &Sessions) -> Result<(BTreeSet<Xid>, Position), Failure> 
     // List again: a transaction that was still being prepared may have logged its commit before `end` without being
     // visible yet.
     xids.append(&mut prepared_xa(open).await.map_err(Failure::Read)?);
-    sessions.put(connection);
+    sessions.put(connection).await;
     Ok((xids, end))
 }
 

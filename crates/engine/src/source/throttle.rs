@@ -144,7 +144,7 @@ async fn poll_shared(sessions: &Sessions, limits: &ReadLimits) -> Answer {
     let mut connection = sessions.take().await.map_err(|e| format!("{UNREACHABLE}: {e}"))?;
     let reason = busy_reason(&mut connection, limits).await;
     if limits.query.is_none() && reason.is_ok() {
-        sessions.put(connection);
+        sessions.put(connection).await;
     } else {
         sessions.reset_and_put(connection).await;
     }

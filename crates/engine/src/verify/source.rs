@@ -50,7 +50,7 @@ impl Source {
     pub(crate) async fn learn_order(&self, table: &TableReader) -> Result<(), Halt> {
         let mut connection = self.connection().await?;
         learn_order(&mut connection, &table.schema, &table.sql).await?;
-        self.setup.sessions.put(connection);
+        self.setup.sessions.put(connection).await;
         Ok(())
     }
 
@@ -81,7 +81,7 @@ impl Source {
         self.setup.fence.leave(&mut connection).await?;
         let unlogged = self.setup.fence.unlogged(&mut connection).await?;
         let position = reader::high_watermark(&mut connection).await?;
-        self.setup.sessions.put(connection);
+        self.setup.sessions.put(connection).await;
         Ok(HighWatermark { position, unlogged })
     }
 
@@ -122,7 +122,7 @@ impl Source {
                 return Err(e.into());
             }
             // Ignore other server errors. If the table was dropped, the next catalog query reports that.
-            _ => self.setup.sessions.put(connection),
+            _ => self.setup.sessions.put(connection).await,
         }
         Ok(())
     }
@@ -170,7 +170,7 @@ impl Source {
         connection.pipeline(&[&[Request::Execute(&statement, &[])], &*leave].concat()).await.map_err(wire)?;
         let row = fetch(&mut connection, table, statement, (1, usize::MAX)).await?.rows.pop();
         self.setup.fence.leave(&mut connection).await?;
-        self.setup.sessions.put(connection);
+        self.setup.sessions.put(connection).await;
         Ok(row)
     }
 
