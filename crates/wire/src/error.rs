@@ -308,6 +308,11 @@ impl fmt::Display for Error {
             Kind::Server { during, error } if self.is_duplicate_replica() => {
                 write!(f, "{during}: {error}; give each replica a unique server id and UUID")
             }
+            Kind::Server { during, error } if error.code == 1461 => write!(
+                f,
+                "{during}: {error}; raise max_prepared_stmt_count on the server, or find the client that does not close \
+                 its statements"
+            ),
             Kind::Server { during, error } => write!(f, "{during}: {error}"),
             Kind::Malformed { during, source } => write!(f, "{during}: the server sent a malformed packet: {source}"),
             Kind::Unexpected { during, what } => write!(f, "{during}: the server sent {what}"),

@@ -36,6 +36,22 @@ fn the_throttle_query_pauses_a_rebuild_but_not_the_binlog() {
     engine.wait_until("no throttling in the status", || !rig.status_text().contains("throttled"));
 }
 
+#[test]
+fn a_snapshot_explains_the_limit_on_prepared_statements_and_keeps_none() {
+    let Some(rig) = big_table(50) else { return };
+    rig.source_sql("SET GLOBAL max_prepared_stmt_count = 0");
+    let mut engine = rig.spawn();
+    rig.wait_for_status(&mut engine, "limited by the source: table reads fail");
+    assert_contains(&rig.status_text(), "raise max_prepared_stmt_count");
+    let count = |name: &str| {
+        rig.source_sql(&format!("SHOW GLOBAL STATUS LIKE 'Com_stmt_{name}'"))[0][1].parse::<u64>().unwrap()
+    };
+    let (executed, closed) = (count("execute"), count("close"));
+    rig.source_sql("SET GLOBAL max_prepared_stmt_count = DEFAULT");
+    rig.wait_until_equal(&mut engine, "big");
+    engine.wait_until("a close for each statement", || count("close") - closed >= count("execute") - executed);
+}
+
 /// A paused scan would keep its metadata lock. An ALTER would wait for it, and all other queries for the ALTER.
 #[test]
 fn a_full_scan_waits_for_the_throttle_only_before_it_starts() {

@@ -56,8 +56,11 @@ pub(super) fn find(driver: &Driver<'_>) -> Option<Bottleneck> {
     let advice = match resource {
         Resource::Source if dispatcher.is_live() => "on a slow network, set source.compression",
         Resource::Source if driver.throttle.reason().is_some() => "table reads are throttled",
-        Resource::Source if driver.session.rate.rows_per_second() > 0 => "raise snapshot.rows_per_second",
-        Resource::Source => "raise snapshot.workers if the source has spare capacity",
+        Resource::Source => match driver.read_hindrance(Instant::now()) {
+            Some(hindrance) => hindrance,
+            None if driver.session.rate.rows_per_second() > 0 => "raise snapshot.rows_per_second",
+            None => "raise snapshot.workers if the source has spare capacity",
+        },
         Resource::Cpu => "raise threads if cores are idle, or divide the tables among pipelines",
         Resource::Disk if bulk.lacks_space() || driver.blocking.lacks_disk => "give state.dir more free disk space",
         Resource::Disk => "move state.dir to a faster disk",

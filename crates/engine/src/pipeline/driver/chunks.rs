@@ -332,6 +332,12 @@ impl Driver<'_> {
         self.workers.resize(self.session.workers);
     }
 
+    /// Why more readers would not speed up the snapshot now.
+    pub(super) fn read_hindrance(&self, now: Instant) -> Option<&str> {
+        let is_reduced = self.chunks.fewer.as_ref().is_some_and(|fewer| self.workers.count() < fewer.wanted);
+        self.chunks.failures.recent(now).or_else(|| is_reduced.then_some("it allows no more connections"))
+    }
+
     /// Schedules another attempt. No failed read ends the run.
     pub(crate) fn chunk_failed(&mut self, group: Option<GroupId>, error: &Failure, now: Instant) {
         if self.fewer_readers(error, now) {
@@ -344,6 +350,7 @@ impl Driver<'_> {
             "cannot read a snapshot chunk; retrying"
         );
         read_failed(&self.dispatcher, &self.session.board, group, &reason);
+        self.chunks.failures.note(&reason, now);
         let is_of_connection = matches!(error, Failure::Wire(_) | Failure::Busy | Failure::OtherServer(_));
         if is_of_connection {
             self.chunks.pause_until = now.checked_add(self.chunks.backoff.next(&mut fastrand::Rng::new()));

@@ -26,23 +26,36 @@ pub(super) struct Failing {
 }
 
 #[derive(Default)]
-pub(super) struct ReadFailures(BTreeMap<GroupId, Failing>);
+pub(super) struct ReadFailures {
+    groups: BTreeMap<GroupId, Failing>,
+    latest: Option<(Instant, String)>,
+}
 
 impl ReadFailures {
     pub(super) fn add(&mut self, group: GroupId, (code, reason): (Option<StopReason>, String), now: Instant) {
-        let earlier = self.0.remove(&group);
+        let earlier = self.groups.remove(&group);
         let retrying = Retrying::after(earlier.as_ref().map(|it| &it.retrying), reason, now);
         let mut backoff = earlier.map_or_else(|| Backoff::new(PAUSES.0, PAUSES.1), |it| it.backoff);
         let until = now.checked_add(backoff.next(&mut fastrand::Rng::new())).unwrap_or(now);
-        self.0.insert(group, Failing { retrying, code, until, backoff });
+        self.groups.insert(group, Failing { retrying, code, until, backoff });
+    }
+
+    pub(super) fn note(&mut self, reason: &str, now: Instant) {
+        self.latest = Some((now, format!("table reads fail: {reason}")));
+    }
+
+    /// Describes the latest failure of any read, until a lasting cause would have led to another.
+    pub(super) fn recent(&self, now: Instant) -> Option<&str> {
+        let (at, text) = self.latest.as_ref()?;
+        (now.saturating_duration_since(*at) < PAUSES.1.saturating_mul(2)).then_some(text)
     }
 
     pub(super) fn clear(&mut self, group: GroupId) {
-        self.0.remove(&group);
+        self.groups.remove(&group);
     }
 
     pub(super) fn of(&self, group: GroupId) -> Option<&Failing> {
-        self.0.get(&group)
+        self.groups.get(&group)
     }
 
     /// Whether a group gets no reader now. A failing one gets one at a time, because each may wait for a lock.
