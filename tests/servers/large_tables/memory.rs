@@ -129,7 +129,7 @@ fn assert_sums_equal(rig: &Rig, table: &str) {
 #[test]
 fn huge_multi_table_transaction_arrives_exactly_once_after_a_kill() {
     const TABLES: u64 = 24;
-    let Some((rig, budget)) = limited("big_txn", 0) else { return };
+    let Some((mut rig, budget)) = limited("big_txn", 0) else { return };
     let (server, total) = (&rig.server, share(2048 * MIB));
     let tables: Vec<String> = (0..TABLES).map(|n| format!("t{n}")).collect();
     for table in tables.iter().map(String::as_str).chain(["one"]) {
@@ -155,7 +155,10 @@ fn huge_multi_table_transaction_arrives_exactly_once_after_a_kill() {
     session.sql(last).unwrap();
 
     let began = Instant::now();
+    // On a busy machine, the transaction is old enough to count as a backlog, and bulk loads would never number 40.
+    let flush = core::mem::replace(&mut rig.flush, r#"{ interval = "500ms", bulk_bytes = "0B" }"#.to_owned());
     let mut engine = rig.spawn();
+    rig.flush = flush;
     let sim = rig.sim();
     let uploaded = || sim.transactions("up_big_txn").iter().filter(|t| t.state == TxnState::PreCommitted).count();
     engine.wait_for_log("loads inside the transaction", patience(), |_| uploaded() >= 40);
