@@ -138,10 +138,10 @@ impl Jobs {
             let data = buffer.get(place.clone()).unwrap_or_default();
             let mut rows = rows.with_data(data);
             rows.kind = self.kind;
-            let count = self.encoding.read(&rows, 0, schema, None)?;
+            let count = self.encoding.read(&rows, 0.into(), schema, None)?;
             if encodes {
                 let change = Change { data, buffer, schema, origin, at, seq: self.seq, row };
-                self.encoding.push(&change, [(0, &self.encoder, &self.mapping)].into_iter());
+                self.encoding.push(&change, [(0.into(), &self.encoder, &self.mapping)].into_iter());
             }
             (row, self.seq) = (row.saturating_add(count), self.seq.saturating_add(count.into()));
         }

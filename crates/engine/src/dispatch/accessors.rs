@@ -23,6 +23,7 @@ use crate::offset::AwaitedXa;
 use crate::offset::history::History;
 use crate::sink::batch::batcher::Batcher;
 use crate::sink::batch::open_load::OpenLoad;
+use crate::sink::index::{TableIndex, TargetIndex};
 
 /// The settings and carried-over state that the dispatcher gets before its first event.
 pub(crate) struct Carried {
@@ -64,11 +65,11 @@ impl Dispatcher {
     }
 
     /// The tables that are being replicated, with their indexes.
-    pub(crate) fn tables(&self) -> impl Iterator<Item = (usize, &Captured)> {
+    pub(crate) fn tables(&self) -> impl Iterator<Item = (TableIndex, &Captured)> {
         self.tables.iter()
     }
 
-    pub(crate) fn table(&self, index: usize) -> Option<&Captured> {
+    pub(crate) fn table(&self, index: TableIndex) -> Option<&Captured> {
         self.tables.get(index)
     }
 
@@ -77,16 +78,16 @@ impl Dispatcher {
         self.outputs.targets()
     }
 
-    pub(crate) fn target(&self, index: usize) -> Option<&OpenLoad> {
+    pub(crate) fn target(&self, index: TargetIndex) -> Option<&OpenLoad> {
         self.outputs.target(index)
     }
 
-    pub(crate) fn target_mut(&mut self, index: usize) -> Option<&mut OpenLoad> {
+    pub(crate) fn target_mut(&mut self, index: TargetIndex) -> Option<&mut OpenLoad> {
         self.outputs.target_mut(index)
     }
 
     /// The index of a target, or `None` if it is not attached.
-    pub(crate) fn find_target(&self, no: TargetNo) -> Option<usize> {
+    pub(crate) fn find_target(&self, no: TargetNo) -> Option<TargetIndex> {
         self.outputs.index_of(no)
     }
 

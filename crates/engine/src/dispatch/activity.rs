@@ -1,5 +1,7 @@
 //! Counts each table's changes and records their commit times, for status reports.
 
+use crate::sink::index::TableIndex;
+
 /// Row changes of one table.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct TableActivity {
@@ -13,7 +15,7 @@ pub(crate) struct TableActivity {
 pub(crate) struct Activity {
     tables: Vec<TableActivity>,
     /// The tables that the open transaction has changed.
-    touched: Vec<usize>,
+    touched: Vec<TableIndex>,
     /// When the first and the latest transaction were committed.
     times: Option<(u64, u64)>,
     /// Whether the source has reported the end of its binlog, and no transaction has arrived since.
@@ -30,7 +32,7 @@ impl Activity {
     /// Starts a transaction, and resets `ordinals`, the per-table change counts.
     pub(super) fn begin(&mut self, ordinals: &mut [u32], time: Option<u64>) {
         for table in self.touched.drain(..) {
-            if let Some(ordinal) = ordinals.get_mut(table) {
+            if let Some(ordinal) = ordinals.get_mut(table.slot()) {
                 *ordinal = 0;
             }
         }
@@ -41,8 +43,8 @@ impl Activity {
     }
 
     /// Call this before counting a table's rows in `ordinals`.
-    pub(super) fn touch(&mut self, table: usize, ordinals: &[u32]) {
-        if ordinals.get(table) == Some(&0) && self.touched.last() != Some(&table) {
+    pub(super) fn touch(&mut self, table: TableIndex, ordinals: &[u32]) {
+        if ordinals.get(table.slot()) == Some(&0) && self.touched.last() != Some(&table) {
             self.touched.push(table);
         }
     }
@@ -53,15 +55,15 @@ impl Activity {
         }
         for table in &self.touched {
             self.writer.1 = Some(self.writer.0);
-            if let (Some(of), Some(changes)) = (self.tables.get_mut(*table), ordinals.get(*table)) {
+            if let (Some(of), Some(changes)) = (self.tables.get_mut(table.slot()), ordinals.get(table.slot())) {
                 *of = TableActivity { changes: of.changes.saturating_add(u64::from(*changes)), last: time };
             }
         }
     }
 
     /// Clears a table's state so that its index can be reused.
-    pub(super) fn forget(&mut self, table: usize) {
-        if let Some(of) = self.tables.get_mut(table) {
+    pub(super) fn forget(&mut self, table: TableIndex) {
+        if let Some(of) = self.tables.get_mut(table.slot()) {
             *of = TableActivity::default();
         }
     }
@@ -72,7 +74,7 @@ impl Activity {
     }
 
     /// The tables that the last transaction has changed.
-    pub(super) fn touched(&self) -> &[usize] {
+    pub(super) fn touched(&self) -> &[TableIndex] {
         &self.touched
     }
 
@@ -112,7 +114,7 @@ impl Activity {
         self.times
     }
 
-    pub(crate) fn of(&self, table: usize) -> TableActivity {
-        self.tables.get(table).copied().unwrap_or_default()
+    pub(crate) fn of(&self, table: TableIndex) -> TableActivity {
+        self.tables.get(table.slot()).copied().unwrap_or_default()
     }
 }

@@ -9,6 +9,7 @@ use crate::merge::GroupId;
 use crate::sink::batch::open_load::OpenLoad;
 use crate::sink::batch::pending::Stage;
 use crate::sink::batch::throttle::Close;
+use crate::sink::index::TargetIndex;
 
 impl Dispatcher {
     fn targets_in(&self, group: GroupId) -> impl Iterator<Item = &OpenLoad> {
@@ -39,7 +40,7 @@ impl Dispatcher {
         for lane in self.outputs.bulk.take_full(&collected) {
             self.drain_encoders()?;
             let shards = self.outputs.active().filter(|(_, t)| t.lane() == lane && !t.gate.holds_loads());
-            let has_rows = |index: &usize| self.outputs.is_bulk(*index) && self.outputs.batch_bytes(*index) > 0;
+            let has_rows = |index: &TargetIndex| self.outputs.is_bulk(*index) && self.outputs.batch_bytes(*index) > 0;
             let targets = Vec::from_iter(shards.map(|(index, _)| index).filter(has_rows));
             for target in &targets {
                 self.seal_load(*target)?;
@@ -51,7 +52,7 @@ impl Dispatcher {
 
     /// Remembers the state that an epoch would store for a target now. The rows that follow can then wait for the next
     /// full load, instead of becoming a small one when the epoch closes.
-    fn note_sealed_state(&mut self, target: usize) {
+    fn note_sealed_state(&mut self, target: TargetIndex) {
         let is_plain = |t: &&OpenLoad| self.role(t.source).is_none() && !self.merge.reads_whole(t.group);
         let state = self.target(target).filter(is_plain).map(|t| {
             let ahead = Some(self.merge.place(t.group, self.here(t.source)));

@@ -9,6 +9,7 @@ use crate::dispatch::{Dispatcher, Mapped};
 use crate::error::RunError;
 use crate::reason::StopReason;
 use crate::schema::ident::QualifiedName;
+use crate::sink::index::TableIndex;
 use crate::source::unwanted;
 use crate::topology::TableEvent;
 
@@ -22,7 +23,7 @@ impl Dispatcher {
     }
 
     /// Looks up the index of a replicated table by the name that [`Cascades`] uses.
-    pub(crate) fn find_table(&self, database: &str, table: &str) -> Option<usize> {
+    pub(crate) fn find_table(&self, database: &str, table: &str) -> Option<TableIndex> {
         self.names.find(database, table)
     }
 

@@ -12,10 +12,16 @@ use crate::delivery::{SourceOffset, TargetOffset};
 use crate::dispatch::cursor::CursorId;
 use crate::key::weight_cache::Weights;
 use crate::merge::{Stream, XaCheckpoint};
+use crate::sink::index::TableIndex;
 
 impl Dispatcher {
     /// Creates the cursor for these waiting tables. Returns the position from which it needs events.
-    pub(crate) fn begin_catch_up(&mut self, tables: &[usize], decoder: EventDecoder, weights: Weights) -> SourceOffset {
+    pub(crate) fn begin_catch_up(
+        &mut self,
+        tables: &[TableIndex],
+        decoder: EventDecoder,
+        weights: Weights,
+    ) -> SourceOffset {
         let (mut start, mut xa) = (self.merge.judged().clone(), XaCheckpoint::default());
         for table in tables {
             start.intersect(&self.here(*table).passed);
@@ -45,12 +51,12 @@ impl Dispatcher {
         self.other = None;
     }
 
-    pub(crate) fn catching_up(&self) -> impl Iterator<Item = usize> {
+    pub(crate) fn catching_up(&self) -> impl Iterator<Item = TableIndex> {
         self.parked().filter(|(_, role)| *role == Role::CatchingUp).map(|(table, _)| table)
     }
 
     /// The tables that have received part of the cursor's open transaction.
-    pub(crate) fn partly_caught_up(&self) -> impl Iterator<Item = usize> {
+    pub(crate) fn partly_caught_up(&self) -> impl Iterator<Item = TableIndex> {
         let open = self.other.as_ref().filter(|other| !other.cursor.is_main() && other.cursor.is_inside());
         let touched = open.map_or(&[][..], |other| other.cursor.activity.touched());
         touched.iter().copied().filter(|table| self.role(*table) == Some(Role::CatchingUp))
@@ -133,8 +139,9 @@ impl Dispatcher {
         if !is_level || !is_between(&self.cursor) || !is_between(&other.cursor) || self.is_rereading() {
             return false;
         }
-        let is_covered =
-            |table: &usize| self.qualified(*table).is_ok_and(|name| self.cursor.xa.covers(&other.cursor.xa, &name));
+        let is_covered = |table: &TableIndex| {
+            self.qualified(*table).is_ok_and(|name| self.cursor.xa.covers(&other.cursor.xa, &name))
+        };
         for table in Vec::from_iter(self.catching_up().filter(is_covered)) {
             let groups = self.groups_of(table);
             self.on_cursor(CursorId::CatchUp, |this| {

@@ -9,6 +9,7 @@ use crate::dispatch::Dispatcher;
 use crate::dispatch::epoch::selected;
 use crate::merge::{GroupId, Key};
 use crate::sink::batch::open_load::Writer;
+use crate::sink::index::TargetIndex;
 use crate::sink::mapping::RowMapping;
 use crate::sink::mapping::shaper::{Shaper, SourceChange};
 
@@ -77,7 +78,7 @@ impl Dispatcher {
         // The numbers are not known yet, so assume long ones.
         let meta =
             RowMeta { seq: i64::MAX, op: Op::Read, gtid: None, file, pos: 1 << 32, row: 999_999, ts_micros: None };
-        let fitting = |target: &usize| {
+        let fitting = |target: &TargetIndex| {
             let (limit, target) = self.outputs.chunk_limit(*target).zip(self.outputs.target(*target))?;
             let Writer::Doris { encoder, .. } = &target.writer else { return None };
             let is_trusted = limit >= TRUSTED_FROM;

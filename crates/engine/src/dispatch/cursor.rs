@@ -13,6 +13,7 @@ use super::{Dispatcher, HistoryTracker, Mapped, PendingEvent, Transaction, Xa};
 use crate::delivery::{SourceOffset, TxnId};
 use crate::key::weight_cache::Weights;
 use crate::merge::Stream;
+use crate::sink::index::TableIndex;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum CursorId {
@@ -101,13 +102,13 @@ impl Cursor {
     }
 
     /// How many of the open transaction's changes to a table were processed.
-    pub(super) fn processed(&self, table: usize) -> u32 {
-        let before = self.again.as_ref().and_then(|(_, judged)| judged.get(table));
-        self.ordinals.get(table).filter(|_| self.is_inside()).max(before).copied().unwrap_or(0)
+    pub(super) fn processed(&self, table: TableIndex) -> u32 {
+        let before = self.again.as_ref().and_then(|(_, judged)| judged.get(table.slot()));
+        self.ordinals.get(table.slot()).filter(|_| self.is_inside()).max(before).copied().unwrap_or(0)
     }
 
     /// Skips the rest of a table's rows in the open transaction.
-    pub(super) fn release(&mut self, table: usize, rule: &'static str) {
+    pub(super) fn release(&mut self, table: TableIndex, rule: &'static str) {
         for mapped in self.maps.values_mut() {
             if matches!(mapped, Mapped::Captured { table: mapped, .. } if *mapped == table) {
                 *mapped = Mapped::Deferred(rule);
@@ -129,7 +130,7 @@ impl Dispatcher {
     }
 
     /// The cursor that delivers a table's changes.
-    pub(super) fn cursor_for(&self, table: usize) -> CursorId {
+    pub(super) fn cursor_for(&self, table: TableIndex) -> CursorId {
         if self.follows_main(table) { CursorId::Main } else { CursorId::CatchUp }
     }
 

@@ -13,6 +13,7 @@ use crate::merge::{Entry, GroupId};
 use crate::schema::default::ColumnDefault;
 use crate::sink::batch::batcher::SnapshotRows;
 use crate::sink::batch::open_load::OpenLoad;
+use crate::sink::index::{TableIndex, TargetIndex};
 use crate::snapshot::values::select_values;
 
 /// A chunk with its held changes applied.
@@ -75,7 +76,7 @@ impl Dispatcher {
         Ok(entered)
     }
 
-    pub(crate) fn emit_chunk(&mut self, entry: Entry<BufferedRow>, targets: &[usize]) -> Result<(), RunError> {
+    pub(crate) fn emit_chunk(&mut self, entry: Entry<BufferedRow>, targets: &[TargetIndex]) -> Result<(), RunError> {
         self.note_progress(entry.table);
         let of_table = self.table_of.get(&entry.table).and_then(|index| self.tables.get_mut(*index));
         let Some(captured) = of_table else { return Ok(()) };
@@ -101,12 +102,12 @@ impl Dispatcher {
         Ok(())
     }
 
-    pub(crate) fn targets_of(&self, table: GroupId) -> Vec<usize> {
+    pub(crate) fn targets_of(&self, table: GroupId) -> Vec<TargetIndex> {
         self.group(table).map_or_else(Vec::new, |(_, _, g)| g.targets.to_vec())
     }
 
     /// The position of the table `source`. Inside a transaction, it includes how many of its changes were processed.
-    pub(crate) fn here(&self, source: usize) -> TargetOffset {
+    pub(crate) fn here(&self, source: TableIndex) -> TargetOffset {
         if let Some(parked) = self.parked.get(&source).filter(|parked| parked.role == Role::Waiting) {
             return TargetOffset::boundary(parked.at.clone());
         }
@@ -127,14 +128,14 @@ impl Dispatcher {
     }
 
     /// Seals a target's batch into a load. For a shard, the load also takes the rows of the other shards.
-    pub(crate) fn seal_load(&mut self, target: usize) -> Result<(), RunError> {
+    pub(crate) fn seal_load(&mut self, target: TargetIndex) -> Result<(), RunError> {
         if self.outputs.batch_bytes(target) == 0 {
             return Ok(());
         }
         self.outputs.companions(target).into_iter().chain([target]).try_for_each(|target| self.seal_alone(target))
     }
 
-    fn seal_alone(&mut self, target: usize) -> Result<(), RunError> {
+    fn seal_alone(&mut self, target: TargetIndex) -> Result<(), RunError> {
         let Some(t) = self.outputs.target(target) else { return Ok(()) };
         if self.outputs.batch_bytes(target) == 0 {
             return Ok(());
@@ -183,7 +184,7 @@ impl Dispatcher {
             self.outputs.epoch_closed();
             return self.outputs.check_accounts().map(|()| false);
         }
-        let active: Vec<usize> = self.outputs.active().map(|(index, _)| index).collect();
+        let active: Vec<TargetIndex> = self.outputs.active().map(|(index, _)| index).collect();
         for &target in &active {
             if self.outputs.target(target).is_some_and(|t| !t.held) {
                 self.seal_alone(target)?;

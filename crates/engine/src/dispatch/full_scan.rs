@@ -10,6 +10,7 @@ use crate::dispatch::Dispatcher;
 use crate::dispatch::epoch::selected;
 use crate::error::RunError;
 use crate::merge::GroupId;
+use crate::sink::index::TargetIndex;
 
 impl Dispatcher {
     /// Emits rows of the scan taken at `hw`, between transactions. A scan may span any number of epochs.
@@ -91,7 +92,7 @@ impl Dispatcher {
     }
 
     fn next_finished(&self) -> Option<GroupId> {
-        let may_follow = |target: &usize| self.outputs.may_follow(*target, &self.delivery);
+        let may_follow = |target: &TargetIndex| self.outputs.may_follow(*target, &self.delivery);
         // Wait for the XA commits that the scan has seen. Once the table is live, they would be applied twice.
         let is_logged = |id: &GroupId| self.prepared_for(*id, self.merge.seen_whole(*id)).is_none();
         let is_whole = |id: &GroupId| self.group(*id).is_some_and(|(_, _, group)| self.may_fill(group));

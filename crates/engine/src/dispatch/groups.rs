@@ -12,6 +12,7 @@ use crate::dispatch::{Captured, Dispatcher, Group, Role, TableVersion};
 use crate::merge::GroupId;
 use crate::schema::ident::QualifiedName;
 use crate::sink::batch::open_load::OpenLoad;
+use crate::sink::index::{TableIndex, TargetIndex};
 
 /// With more tables than this, the log has summaries at INFO level instead of a line for each table.
 pub(crate) const LOGGED_TABLES: usize = 20;
@@ -24,17 +25,17 @@ pub(crate) struct Detached {
     /// The target's group, if it was removed because this was its last target. `table` is set if the source table was
     /// removed for the same reason.
     pub(crate) group: Option<GroupId>,
-    pub(crate) table: Option<usize>,
+    pub(crate) table: Option<TableIndex>,
 }
 
 impl Dispatcher {
     /// The index of a table, if at least one of its targets is attached.
-    pub(crate) fn served(&self, name: &QualifiedName) -> Option<usize> {
+    pub(crate) fn served(&self, name: &QualifiedName) -> Option<TableIndex> {
         self.names.tables.get(name).copied()
     }
 
     /// Adds a table without targets, between transactions.
-    pub(crate) fn add_table(&mut self, version: TableVersion) -> usize {
+    pub(crate) fn add_table(&mut self, version: TableVersion) -> TableIndex {
         let name = QualifiedName::of(&version.schema);
         self.cascades.table_added(&version.schema);
         let index = self.tables.insert(Captured { version, groups: SmallVec::new(), snapshot_rows: 0 });
@@ -47,9 +48,9 @@ impl Dispatcher {
 
     /// Adds targets of a table between transactions. Each starts from the position and snapshot progress in its `last`
     /// field, which must be durable.
-    pub(crate) fn attach(&mut self, table: usize, targets: Vec<OpenLoad>) {
+    pub(crate) fn attach(&mut self, table: TableIndex, targets: Vec<OpenLoad>) {
         let targets = targets.into_iter().map(|target| self.outputs.add_target(OpenLoad { source: table, ..target }));
-        let targets: Vec<usize> = targets.collect();
+        let targets: Vec<TargetIndex> = targets.collect();
         for target in targets.iter().filter_map(|index| self.outputs.target(*index)) {
             target.shared_lane.into_iter().for_each(|lane| self.delivery.join_lane(target.no, lane));
         }
@@ -58,7 +59,7 @@ impl Dispatcher {
 
     /// Resets these targets of a table to the position and snapshot progress in their `last` fields. Returns the groups
     /// that no longer exist.
-    pub(crate) fn regroup(&mut self, table: usize, targets: &[usize]) -> Vec<GroupId> {
+    pub(crate) fn regroup(&mut self, table: TableIndex, targets: &[TargetIndex]) -> Vec<GroupId> {
         let gone = targets.iter().filter_map(|target| self.leave_group(*target)).collect();
         self.form_groups(table, targets);
         gone
@@ -66,8 +67,8 @@ impl Dispatcher {
 
     /// Groups targets by position. Targets in a group share snapshot chunks, and the decision to emit, hold or drop
     /// each change.
-    fn form_groups(&mut self, table: usize, targets: &[usize]) {
-        let mut groups: Vec<(TargetState, Vec<usize>)> = Vec::new();
+    fn form_groups(&mut self, table: TableIndex, targets: &[TargetIndex]) {
+        let mut groups: Vec<(TargetState, Vec<TargetIndex>)> = Vec::new();
         for (index, state) in targets.iter().filter_map(|index| Some((*index, &self.outputs.target(*index)?.last))) {
             match groups.iter_mut().find(|(other, _)| other == state) {
                 Some((_, members)) => members.push(index),
@@ -80,9 +81,9 @@ impl Dispatcher {
 
     fn add_group(
         &mut self,
-        table: usize,
+        table: TableIndex,
         TargetState { ahead, done, may_hold_more }: TargetState,
-        members: Vec<usize>,
+        members: Vec<TargetIndex>,
     ) {
         let (id, is_main) = (self.next_group, self.follows_main(table));
         self.next_group = GroupId(id.0.wrapping_add(1));
@@ -117,7 +118,7 @@ impl Dispatcher {
     }
 
     /// Removes a target from its group. If the group becomes empty, removes it too and returns its ID.
-    fn leave_group(&mut self, target: usize) -> Option<GroupId> {
+    fn leave_group(&mut self, target: TargetIndex) -> Option<GroupId> {
         let OpenLoad { source, group: id, .. } = *self.outputs.target(target)?;
         let groups = &mut self.tables.get_mut(source)?.groups;
         groups.iter_mut().for_each(|group| group.targets.retain(|other| *other != target));
@@ -156,7 +157,7 @@ impl Dispatcher {
     }
 
     /// Switches a table to a new schema, between transactions or while no cursor reads it.
-    pub(crate) fn evolve(&mut self, table: usize, version: TableVersion) {
+    pub(crate) fn evolve(&mut self, table: TableIndex, version: TableVersion) {
         if let Some(captured) = self.tables.get_mut(table) {
             captured.version = version;
             for Group { id, .. } in &captured.groups {
@@ -175,25 +176,25 @@ impl Dispatcher {
 
     /// Discards the key ranges into which an unfinished snapshot was split, after the table's key order has changed.
     /// Returns the target groups that no longer exist.
-    pub(crate) fn forget_splits(&mut self, table: usize) -> Vec<GroupId> {
-        let is_unread = |index: &usize| self.target(*index).is_some_and(|t| !self.merge.is_live(t.group));
-        let unread: Vec<usize> = self.of_table(table).into_iter().filter(is_unread).collect();
+    pub(crate) fn forget_splits(&mut self, table: TableIndex) -> Vec<GroupId> {
+        let is_unread = |index: &TargetIndex| self.target(*index).is_some_and(|t| !self.merge.is_live(t.group));
+        let unread: Vec<TargetIndex> = self.of_table(table).into_iter().filter(is_unread).collect();
         self.regroup(table, &unread)
     }
 
     /// The indexes of a table's targets.
-    pub(crate) fn of_table(&self, table: usize) -> Vec<usize> {
+    pub(crate) fn of_table(&self, table: TableIndex) -> Vec<TargetIndex> {
         self.tables.get(table).into_iter().flat_map(|t| &t.groups).flat_map(|group| &group.targets).copied().collect()
     }
 
     /// The numbers of a table's targets.
-    pub(crate) fn numbers_of(&self, table: usize) -> Vec<TargetNo> {
+    pub(crate) fn numbers_of(&self, table: TableIndex) -> Vec<TargetNo> {
         self.of_table(table).into_iter().filter_map(|index| Some(self.target(index)?.no)).collect()
     }
 
     /// Whether any target of a table already contains changes that the stream has not reached, as can happen after a
     /// restart.
-    pub(crate) fn is_ahead(&self, table: usize) -> bool {
+    pub(crate) fn is_ahead(&self, table: TableIndex) -> bool {
         self.tables.get(table).is_some_and(|t| t.groups.iter().any(|group| self.merge.ahead(group.id).is_some()))
     }
 
@@ -202,12 +203,12 @@ impl Dispatcher {
     }
 
     /// The tables whose snapshot progress may have changed since the last call.
-    pub(crate) fn take_progressed(&mut self) -> BTreeSet<usize> {
+    pub(crate) fn take_progressed(&mut self) -> BTreeSet<TableIndex> {
         core::mem::take(&mut self.progressed)
     }
 
     /// Looks up a group, with its table and the table's index.
-    pub(crate) fn group(&self, id: GroupId) -> Option<(usize, &Captured, &Group)> {
+    pub(crate) fn group(&self, id: GroupId) -> Option<(TableIndex, &Captured, &Group)> {
         let index = *self.table_of.get(&id)?;
         let table = self.tables.get(index)?;
         Some((index, table, table.groups.iter().find(|group| group.id == id)?))
@@ -259,7 +260,7 @@ impl Dispatcher {
         self.table_of.get(&group).map_or_else(String::new, |table| self.table_name(*table))
     }
 
-    pub(crate) fn table_name(&self, table: usize) -> String {
+    pub(crate) fn table_name(&self, table: TableIndex) -> String {
         self.tables.get(table).map_or_else(String::new, |t| QualifiedName::of(&t.schema).to_string())
     }
 }

@@ -61,6 +61,7 @@ use crate::schema::hidden::Unseen;
 use crate::sink::batch::batcher::Batcher;
 use crate::sink::batch::encoder_job::Origin;
 use crate::sink::batch::open_load::OpenLoad;
+use crate::sink::index::{Slab, TableIndex, TargetIndex};
 use crate::snapshot::pool::TableReader;
 use crate::source::events::EventRef;
 use crate::source::unwanted;
@@ -90,7 +91,7 @@ const _: () = assert!(size_of::<BufferedRow>() == size_of::<millstream_wire::Row
 /// Targets of one table that have the same position.
 pub(crate) struct Group {
     pub(crate) id: GroupId,
-    pub(crate) targets: SmallVec<[usize; 2]>,
+    pub(crate) targets: SmallVec<[TargetIndex; 2]>,
     /// Whether all changes in the current event can be emitted without looking up their keys in the snapshot's key
     /// ranges.
     plain: bool,
@@ -131,7 +132,7 @@ impl core::ops::Deref for Captured {
 /// The table that a table ID from a TABLE_MAP event refers to.
 enum Mapped {
     Captured {
-        table: usize,
+        table: TableIndex,
         schema: Arc<TableSchema>,
         /// The raw table map. An identical map need not be checked again.
         definition: Box<[u8]>,
@@ -202,22 +203,22 @@ pub(crate) struct Dispatcher {
     cursor: Cursor,
     other: Option<Box<cursor::Inactive>>,
     /// The tables that are stored as parked.
-    parked: BTreeMap<usize, parking::Parked>,
+    parked: BTreeMap<TableIndex, parking::Parked>,
     /// Decompresses MariaDB's compressed events. It is taken out while an event borrows from it.
     inflater: Option<Inflater>,
     topology: Topology,
     /// Table events that the driver has not applied yet. The stream waits for them.
     events: VecDeque<TableEvent>,
-    tables: slab::Slab<Captured>,
+    tables: Slab<TableIndex, Captured>,
     names: Names,
     /// The table of each group.
-    table_of: FxHashMap<GroupId, usize>,
+    table_of: FxHashMap<GroupId, TableIndex>,
     /// The next group ID. IDs are never reused, because a snapshot reader may still return rows for a removed group.
     next_group: GroupId,
     /// Groups that are not live and use a full table scan.
     full_scans: BTreeSet<GroupId>,
     /// Tables whose snapshot has started, emitted rows or finished since the last call of `take_progressed`.
-    progressed: BTreeSet<usize>,
+    progressed: BTreeSet<TableIndex>,
     /// Whether the targets whose position is ahead of the stream are already marked for inclusion in this epoch's
     /// checkpoint.
     ahead_are_dirty: bool,
@@ -275,7 +276,7 @@ impl Dispatcher {
             inflater: None,
             topology,
             events: VecDeque::new(),
-            tables: slab::Slab::default(),
+            tables: Slab::default(),
             names: Names { tables: HashMap::new(), case },
             next_group: GroupId(0),
             table_of: FxHashMap::default(),

@@ -6,6 +6,7 @@ use super::Dispatcher;
 use crate::delivery::TargetNo;
 use crate::sink::batch::schedule::Schedule;
 use crate::sink::batch::throttle::Close;
+use crate::sink::index::TargetIndex;
 
 /// The combined state of a merged table's shards, which decides whether the closing epoch loads that table.
 #[derive(Default)]
@@ -18,7 +19,7 @@ struct Lane {
     /// Whether at least one shard must be flushed without waiting for the table's flush interval.
     is_hurried: bool,
     /// The shards that are not held by a schema change.
-    shards: Vec<usize>,
+    shards: Vec<TargetIndex>,
 }
 
 impl Dispatcher {
@@ -118,7 +119,7 @@ impl Dispatcher {
 
     /// Postpones the loads of a target, and of the other shards of its table, so that the closed epoch can commit
     /// without them. Returns the target's index, or `None` if it does not block the epoch.
-    pub(crate) fn put_off(&mut self, target: TargetNo) -> Option<usize> {
+    pub(crate) fn put_off(&mut self, target: TargetNo) -> Option<TargetIndex> {
         let index = self.outputs.index_of(target)?;
         let all = self.delivery.put_off_lane(target);
         let is_any = !all.is_empty();

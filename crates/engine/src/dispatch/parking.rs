@@ -9,6 +9,7 @@ use crate::dispatch::cursor::CursorId;
 use crate::merge::{GroupId, XaCheckpoint};
 use crate::schema::ident::QualifiedName;
 use crate::sink::batch::open_load::OpenLoad;
+use crate::sink::index::{TableIndex, TargetIndex};
 
 /// Which cursor reads a parked table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,11 +47,11 @@ pub(super) fn earliest<'o>(mut offsets: impl Iterator<Item = &'o SourceOffset>) 
 }
 
 impl Dispatcher {
-    pub(crate) fn role(&self, table: usize) -> Option<Role> {
+    pub(crate) fn role(&self, table: TableIndex) -> Option<Role> {
         Some(self.parked.get(&table)?.role)
     }
 
-    pub(crate) fn parked(&self) -> impl Iterator<Item = (usize, Role)> {
+    pub(crate) fn parked(&self) -> impl Iterator<Item = (TableIndex, Role)> {
         self.parked.iter().map(|(table, parked)| (*table, parked.role))
     }
 
@@ -58,43 +59,43 @@ impl Dispatcher {
         !self.parked.is_empty()
     }
 
-    pub(crate) fn follows_main(&self, table: usize) -> bool {
+    pub(crate) fn follows_main(&self, table: TableIndex) -> bool {
         self.role(table).is_none_or(|role| role == Role::Rejoined)
     }
 
     /// Whether the active cursor reads a table.
-    pub(super) fn reads(&self, table: usize) -> bool {
+    pub(super) fn reads(&self, table: TableIndex) -> bool {
         if self.cursor.is_main() { self.follows_main(table) } else { self.role(table) == Some(Role::CatchingUp) }
     }
 
-    pub(crate) fn targets_of_table(&self, table: usize) -> impl Iterator<Item = &OpenLoad> {
+    pub(crate) fn targets_of_table(&self, table: TableIndex) -> impl Iterator<Item = &OpenLoad> {
         self.of_table(table).into_iter().filter_map(|index| self.target(index))
     }
 
-    pub(crate) fn groups_of(&self, table: usize) -> Vec<GroupId> {
+    pub(crate) fn groups_of(&self, table: TableIndex) -> Vec<GroupId> {
         self.table(table).map_or_else(Vec::new, |t| t.groups.iter().map(|group| group.id).collect())
     }
 
     /// JSON Lines and an atomic database need their tables at one position.
-    pub(crate) fn may_park(&self, table: usize) -> bool {
+    pub(crate) fn may_park(&self, table: TableIndex) -> bool {
         !self.statements.writes_lines
             && (self.role(table) == Some(Role::CatchingUp)
                 || self.targets_of_table(table).all(|target| target.staging.is_none()))
     }
 
     /// Whether a table has received part of a transaction. It can then be parked only by discarding its rows.
-    pub(crate) fn is_partly_changed(&self, table: usize) -> bool {
+    pub(crate) fn is_partly_changed(&self, table: TableIndex) -> bool {
         self.here(table).partial.is_some_and(|partial| partial.rows > 0)
     }
 
     /// The position of a table's earliest target at the end of the last closed epoch.
-    pub(crate) fn closed_offset(&self, table: usize) -> SourceOffset {
+    pub(crate) fn closed_offset(&self, table: TableIndex) -> SourceOffset {
         let offsets = self.targets_of_table(table).map(|t| &t.last.ahead.as_ref().unwrap_or(&self.closed_at).passed);
         earliest(offsets).unwrap_or_else(|| self.closed_at.passed.clone())
     }
 
     /// The XA state from which a table can be read again, wherever a crash leaves it.
-    pub(crate) fn restart_point(&self, table: usize) -> XaCheckpoint {
+    pub(crate) fn restart_point(&self, table: TableIndex) -> XaCheckpoint {
         let stored = self.table(table).and_then(|t| self.topology.parking(&QualifiedName::of(&t.schema)));
         let (xa, closed) = (&self.cursor_of(CursorId::Main).0.xa, self.closed_offset(table));
         let own = |offset| xa.without_others(&self.qualified(table).ok()?, offset);
@@ -108,11 +109,11 @@ impl Dispatcher {
     }
 
     /// Whether a restart would find a table at its [`Self::closed_offset`].
-    fn is_durable(&self, table: usize) -> bool {
+    fn is_durable(&self, table: TableIndex) -> bool {
         self.delivery.is_idle() && self.targets_of_table(table).all(|t| !self.delivery.is_unsettled(t.no))
     }
 
-    pub(super) fn mark_dirty(&mut self, table: usize) {
+    pub(super) fn mark_dirty(&mut self, table: TableIndex) {
         for index in self.of_table(table) {
             self.target_mut(index).into_iter().for_each(|target| target.dirty = true);
         }
@@ -120,7 +121,7 @@ impl Dispatcher {
 
     /// Has the closing epoch store the parked targets that the stream leaves behind with it, and returns them. After
     /// a discard they have a position in memory, while the state may still say that they follow the stream.
-    pub(super) fn mark_unplaced(&mut self) -> BTreeSet<usize> {
+    pub(super) fn mark_unplaced(&mut self) -> BTreeSet<TargetIndex> {
         let is_left = |t: &OpenLoad| {
             t.last.ahead.as_ref() == Some(&self.closed_at)
                 && *self.merge.judged() != self.closed_at.passed
@@ -135,13 +136,13 @@ impl Dispatcher {
     }
 
     /// Whether a table's cursor has reached the position of its earliest target.
-    pub(super) fn has_reached(&self, table: usize) -> bool {
+    pub(super) fn has_reached(&self, table: TableIndex) -> bool {
         self.groups_of(table).into_iter().any(|group| self.merge.ahead(group).is_none())
     }
 
     /// Stops reading a table before its cursor's open transaction or pending statement. The rows that it has received
     /// still commit. It must already be stored as parked.
-    pub(crate) fn park(&mut self, table: usize) {
+    pub(crate) fn park(&mut self, table: TableIndex) {
         if self.role(table) == Some(Role::Waiting) {
             return;
         }
@@ -171,7 +172,7 @@ impl Dispatcher {
     }
 
     /// Parks a table for targets that are about to be attached or reset at `offset`. It must be on no cursor.
-    pub(crate) fn park_at(&mut self, table: usize, mut offset: SourceOffset) {
+    pub(crate) fn park_at(&mut self, table: TableIndex, mut offset: SourceOffset) {
         self.parked.get(&table).into_iter().for_each(|parked| offset.intersect(&parked.at));
         // The table may have been quarantined while the catch-up cursor waited at its statement.
         if let Some(held) = self.other.as_mut().and_then(|other| other.cursor.statements.held.as_mut()) {
@@ -183,7 +184,7 @@ impl Dispatcher {
     }
 
     /// Remembers a waiting table's position before a target resumes from an earlier one.
-    pub(crate) fn note_displaced(&mut self, table: usize) {
+    pub(crate) fn note_displaced(&mut self, table: TableIndex) {
         let closed = Milestone { offset: self.closed_offset(table), xa: self.restart_point(table), time: None };
         if let Some(parked) = self.parked.get_mut(&table) {
             parked.displaced.get_or_insert_with(|| parked.next.clone().unwrap_or(closed));
@@ -191,7 +192,7 @@ impl Dispatcher {
     }
 
     /// The tables that no longer need the binlog before that position, usually because the target has failed again.
-    pub(crate) fn needlessly_displaced(&self) -> BTreeSet<usize> {
+    pub(crate) fn needlessly_displaced(&self) -> BTreeSet<TableIndex> {
         let is_past = |table, to: &Milestone| {
             let is_ahead = |group| self.merge.ahead(group).is_some_and(|at| at.passed.is_superset(&to.offset));
             !self.follows_main(table)
@@ -206,7 +207,7 @@ impl Dispatcher {
 
     /// The targets of a table that cannot catch up after a purge. Those that a resumed target has displaced are spared
     /// if the source has the binlogs from their own position.
-    pub(crate) fn behind_purge(&self, table: usize, is_purged: impl Fn(&SourceOffset) -> bool) -> Vec<TargetNo> {
+    pub(crate) fn behind_purge(&self, table: TableIndex, is_purged: impl Fn(&SourceOffset) -> bool) -> Vec<TargetNo> {
         let displaced = self.parked.get(&table).and_then(|parked| parked.displaced.as_ref());
         let safe = displaced.filter(|own| own.xa.read_from.as_ref().is_some_and(|from| !is_purged(from)));
         let is_safe = |target: &&OpenLoad| {
@@ -216,7 +217,7 @@ impl Dispatcher {
     }
 
     /// Returns such a table to that position. It must be waiting.
-    pub(crate) fn undo_displacement(&mut self, table: usize) {
+    pub(crate) fn undo_displacement(&mut self, table: TableIndex) {
         if let Some(parked) = self.parked.get_mut(&table)
             && let Some(former) = parked.displaced.take()
         {
@@ -226,7 +227,7 @@ impl Dispatcher {
     }
 
     /// Adds the tables that share a load of the open epoch with these. Their rows can be discarded only together.
-    pub(crate) fn with_shared_loads(&self, mut tables: BTreeSet<usize>) -> BTreeSet<usize> {
+    pub(crate) fn with_shared_loads(&self, mut tables: BTreeSet<TableIndex>) -> BTreeSet<TableIndex> {
         let loaded = || self.outputs.active().map(|(_, t)| t).filter(|t| t.loads > 0);
         loop {
             let lanes = BTreeSet::from_iter(loaded().filter(|t| tables.contains(&t.source)).map(OpenLoad::lane));
@@ -249,8 +250,8 @@ impl Dispatcher {
     }
 
     /// Takes the milestones that are committed. `None` stands for a table that is no longer parked.
-    pub(crate) fn take_reached(&mut self) -> Vec<(usize, Option<Milestone>)> {
-        let is_reached = |(table, parked): (&usize, &Parked)| {
+    pub(crate) fn take_reached(&mut self) -> Vec<(TableIndex, Option<Milestone>)> {
+        let is_reached = |(table, parked): (&TableIndex, &Parked)| {
             let goal = if parked.role == Role::Rejoined { &parked.at } else { &parked.next.as_ref()?.offset };
             let is_reached = self.is_durable(*table) && self.closed_offset(*table).is_superset(goal);
             is_reached.then(|| (*table, parked.next.clone().filter(|_| parked.role != Role::Rejoined)))
@@ -269,7 +270,7 @@ impl Dispatcher {
     }
 
     /// Whether a parked table can go on only after another checkpoint.
-    pub(crate) fn awaits_checkpoint(&self, table: usize) -> bool {
+    pub(crate) fn awaits_checkpoint(&self, table: TableIndex) -> bool {
         self.parked.get(&table).is_some_and(|parked| match parked.role {
             Role::Waiting => {
                 parked.next.is_some()
@@ -282,7 +283,7 @@ impl Dispatcher {
     }
 
     /// The tables of the main or the catch-up cursor's pending statement.
-    pub(crate) fn statement_tables(&self, id: CursorId) -> impl Iterator<Item = usize> {
+    pub(crate) fn statement_tables(&self, id: CursorId) -> impl Iterator<Item = TableIndex> {
         let held =
             self.cursor_of(id).0.statements.held.iter().filter(move |_| id == CursorId::Main || self.other.is_some());
         held.flat_map(|held| &held.tables).filter_map(|changed| self.served(&changed.name))
@@ -290,9 +291,10 @@ impl Dispatcher {
 
     /// The tables about which the main or the catch-up cursor waits for the catalog. Once they are parked, the main
     /// cursor examines its statement again without them.
-    pub(crate) fn questioned_tables(&self, id: CursorId) -> BTreeSet<usize> {
-        let is_parkable =
-            |table: &usize| self.table(*table).is_some() && self.may_park(*table) && !self.is_partly_changed(*table);
+    pub(crate) fn questioned_tables(&self, id: CursorId) -> BTreeSet<TableIndex> {
+        let is_parkable = |table: &TableIndex| {
+            self.table(*table).is_some() && self.may_park(*table) && !self.is_partly_changed(*table)
+        };
         let cursor = Some(self.cursor_of(id).0).filter(|cursor| cursor.id() == id);
         cursor.iter().flat_map(|cursor| &cursor.statements.questioned).copied().filter(is_parkable).collect()
     }
@@ -305,7 +307,7 @@ impl Dispatcher {
     }
 
     /// Where the stream can restart from `record` without the `waiting` tables.
-    pub(crate) fn floor(&self, record: &EpochRecord, waiting: &BTreeSet<usize>, as_of: u64) -> Floor {
+    pub(crate) fn floor(&self, record: &EpochRecord, waiting: &BTreeSet<TableIndex>, as_of: u64) -> Floor {
         let counts = |t: &OpenLoad| !waiting.contains(&t.source) && self.role(t.source).is_none();
         let changed = record.targets.iter().filter(|change| self.numbered(change.target).is_some_and(counts));
         let others = self.outputs.active().filter(|(_, t)| counts(t));

@@ -16,6 +16,7 @@ use crate::error::RunError;
 use crate::reason::StopReason;
 use crate::schema::default::ColumnDefault;
 use crate::schema::versioned;
+use crate::sink::index::TableIndex;
 use crate::text::advice::argument;
 
 /// Pairs of column ordinal and value, sorted by ordinal.
@@ -90,7 +91,7 @@ impl Dispatcher {
     /// Processes an event with partial row images.
     pub(crate) fn image_rows(
         &mut self,
-        table: usize,
+        table: TableIndex,
         schema: &Arc<TableSchema>,
         rows: &RowsEvent<'_>,
     ) -> Result<(), RunError> {
@@ -126,7 +127,7 @@ impl Dispatcher {
 
     fn delete(
         &mut self,
-        table: usize,
+        table: TableIndex,
         schema: &Arc<TableSchema>,
         row: &Row<'_, '_>,
         moved: bool,
@@ -142,7 +143,7 @@ impl Dispatcher {
 
     fn update(
         &mut self,
-        table: usize,
+        table: TableIndex,
         schema: &Arc<TableSchema>,
         of: &[ColumnDefault],
         before: &Row<'_, '_>,
@@ -193,7 +194,7 @@ impl Dispatcher {
     }
 
     /// Whether `values` contains all key columns. If not, fails the table's targets.
-    fn has_key(&mut self, table: usize, schema: &TableSchema, values: &Values<'_>) -> bool {
+    fn has_key(&mut self, table: TableIndex, schema: &TableSchema, values: &Values<'_>) -> bool {
         let Some(column) = missing(schema, schema.key.iter().copied(), values) else { return true };
         let what = format!("a before image lacks the key column {column}");
         self.fail_table(table, StopReason::PartialRows, &lacking(schema, &what));

@@ -23,6 +23,7 @@ use crate::sink::batch::batcher::{Batcher, Handling};
 use crate::sink::batch::encoder_job::{Change, same_key};
 use crate::sink::batch::encoder_pool::LARGE_EVENT;
 use crate::sink::batch::open_load::OpenLoad;
+use crate::sink::index::TableIndex;
 use crate::source::events::EventRef;
 use crate::text::advice::argument;
 use crate::topology::{Cause, Failure};
@@ -220,7 +221,7 @@ impl Dispatcher {
     }
 
     /// Whether the rows can go to the encoder pool: their table is live, and no load will be sealed between them.
-    fn may_use_encoder_pool(&self, table: usize, rows: &RowsEvent<'_>) -> bool {
+    fn may_use_encoder_pool(&self, table: TableIndex, rows: &RowsEvent<'_>) -> bool {
         let small = rows.data().len() <= LARGE_EVENT && rows.is_full_image() && !rows.is_partial();
         let takes = |group: &Group| group.plain && group.targets.iter().all(|t| self.outputs.takes_lines(*t));
         small && self.cursor.again.is_none() && self.tables.get(table).is_some_and(|t| t.groups.iter().all(takes))
@@ -234,7 +235,7 @@ impl Dispatcher {
         let row_end = self.tables.get(table).and_then(|t| t.row_end);
         let count = self.outputs.read_rows(rows, table, schema, row_end).map_err(|e| self.broken(e))?;
         let (Some(captured), Some(ordinal), Some(open)) =
-            (self.tables.get(table), self.cursor.ordinals.get_mut(table), &self.cursor.transaction)
+            (self.tables.get(table), self.cursor.ordinals.get_mut(table.slot()), &self.cursor.transaction)
         else {
             return Ok(());
         };
@@ -285,7 +286,7 @@ impl Dispatcher {
     /// Completes the after image by applying its JSON diffs to the before image. If that is impossible, the table fails.
     pub(crate) fn apply_json_diffs<'a, 't>(
         &mut self,
-        (table, schema): (usize, &TableSchema),
+        (table, schema): (TableIndex, &TableSchema),
         before: &Row<'_, '_>,
         after: Row<'a, 't>,
         completed: &'a mut Vec<u8>,
@@ -304,14 +305,19 @@ impl Dispatcher {
     }
 
     /// Whether collation weights are needed to find the snapshot key range that each change of this table falls into.
-    fn needs_weights(&self, table: usize) -> bool {
+    fn needs_weights(&self, table: TableIndex) -> bool {
         self.tables.get(table).is_some_and(|captured| {
             captured.groups.iter().any(|g| !g.plain && self.merge.needs_key(g.id))
                 && captured.access.codec.weighed().next().is_some()
         })
     }
 
-    fn prefetch_weights(&mut self, table: usize, schema: &TableSchema, rows: &RowsEvent<'_>) -> Result<(), RunError> {
+    fn prefetch_weights(
+        &mut self,
+        table: TableIndex,
+        schema: &TableSchema,
+        rows: &RowsEvent<'_>,
+    ) -> Result<(), RunError> {
         let Some(captured) = self.tables.get(table) else { return Ok(()) };
         let access = Arc::clone(&captured.access);
         for change in rows.rows(schema) {
@@ -350,7 +356,7 @@ impl Dispatcher {
     #[inline]
     pub(crate) fn change<I: RowImage>(
         &mut self,
-        table: usize,
+        table: TableIndex,
         schema: &Arc<TableSchema>,
         op: Op,
         before: Option<I>,
@@ -362,7 +368,7 @@ impl Dispatcher {
     /// Emits, holds or drops one change. `moved` marks the delete half of an update that changes the key.
     pub(crate) fn dispatch_change<I: RowImage>(
         &mut self,
-        table: usize,
+        table: TableIndex,
         schema: &Arc<TableSchema>,
         (op, moved): (Op, bool),
         before: Option<I>,
@@ -372,13 +378,13 @@ impl Dispatcher {
         let Cursor { ordinals, again, transaction, at, weights, .. } = &mut self.cursor;
         let at = at.position();
         let (Some(captured), Some(ordinal), Some(open)) =
-            (tables.get(table), ordinals.get_mut(table), transaction.as_ref())
+            (tables.get(table), ordinals.get_mut(table.slot()), transaction.as_ref())
         else {
             return Ok(());
         };
         let number = *ordinal;
         *ordinal = number.saturating_add(1);
-        if again.as_ref().and_then(|(_, judged)| judged.get(table)).is_some_and(|judged| number < *judged) {
+        if again.as_ref().and_then(|(_, judged)| judged.get(table.slot())).is_some_and(|judged| number < *judged) {
             return Ok(());
         }
         report.changes_in = report.changes_in.saturating_add(1);

@@ -30,6 +30,7 @@ use crate::schema::ddl::{
 };
 use crate::schema::ident::QualifiedName;
 use crate::schema::migration::Migrations;
+use crate::sink::index::TableIndex;
 use crate::snapshot::sql::quoted;
 use crate::topology::{Cause, Failure, TableEvent};
 use past::Past;
@@ -46,7 +47,7 @@ pub(crate) struct Statements {
     /// The catalog query that the pending statement needs.
     asked: Option<Question>,
     /// The cursor's tables that the query is about, until it is answered.
-    pub(super) questioned: Vec<usize>,
+    pub(super) questioned: Vec<TableIndex>,
     waits: bool,
     /// Set if the pending statement may need no change to any target.
     proposal: Option<Proposal>,
@@ -157,7 +158,7 @@ struct ByName<'a> {
 }
 
 impl ByName<'_> {
-    fn known(&self, index: usize) -> Option<Known<'_>> {
+    fn known(&self, index: TableIndex) -> Option<Known<'_>> {
         let captured = self.dispatcher.tables.get(index).filter(|_| self.dispatcher.reads(index))?;
         Some(Known { schema: &captured.schema, index: captured.index.as_deref(), defaults: &captured.defaults })
     }
@@ -413,7 +414,7 @@ impl Dispatcher {
             });
         }
         let lost = tables.iter().filter(|t| t.follow == Follow::LeaveOut).filter_map(|t| self.served(&t.name));
-        let lost: Vec<usize> = lost.collect();
+        let lost: Vec<TableIndex> = lost.collect();
         if !self.may_continue_without(&lost) {
             let what = listed(tables.into_iter().map(|table| table.what));
             return Err(self
@@ -470,17 +471,17 @@ impl Dispatcher {
         self.statement_done()
     }
 
-    fn follows_changes(&self, table: usize) -> bool {
+    fn follows_changes(&self, table: TableIndex) -> bool {
         self.tables.get(table).is_some_and(|t| {
             self.rules.schema(&t.schema.database, &t.schema.table, self.names.case).changes == Changes::Follow
         })
     }
 
-    pub(crate) fn qualified(&self, table: usize) -> Result<QualifiedName, RunError> {
+    pub(crate) fn qualified(&self, table: TableIndex) -> Result<QualifiedName, RunError> {
         let found = self
             .tables
             .get(table)
-            .ok_or_else(|| crate::topology::impossible(format_args!("there is no table {table}")))?;
+            .ok_or_else(|| crate::topology::impossible(format_args!("there is no table {table:?}")))?;
         Ok(QualifiedName::of(&found.schema))
     }
 
@@ -492,13 +493,13 @@ impl Dispatcher {
     }
 
     /// Whether the run can continue without these tables.
-    fn may_continue_without(&self, tables: &[usize]) -> bool {
+    fn may_continue_without(&self, tables: &[TableIndex]) -> bool {
         let targets: Vec<_> = tables.iter().flat_map(|table| self.numbers_of(*table)).collect();
         targets.is_empty() || self.topology.may_quarantine(&targets, Cause::Source)
     }
 
     /// Handles a table whose rows can no longer be decoded: reloads its schema, quarantines it, or stops the run.
-    pub(crate) fn handle_schema_mismatch(&mut self, table: usize, what: &str) -> Result<(), RunError> {
+    pub(crate) fn handle_schema_mismatch(&mut self, table: TableIndex, what: &str) -> Result<(), RunError> {
         let indexes = self.of_table(table);
         let targets = || indexes.iter().filter_map(|index| self.target(*index));
         let can_rebuild = targets().all(|t| t.staging.is_none()) && targets().any(|t| t.mode == TableMode::Upsert);
@@ -513,7 +514,7 @@ impl Dispatcher {
     }
 
     /// Fails all targets of a table.
-    pub(crate) fn fail_table(&mut self, table: usize, why: StopReason, text: &str) {
+    pub(crate) fn fail_table(&mut self, table: TableIndex, why: StopReason, text: &str) {
         for target in self.of_table(table) {
             self.outputs.fail(target, Failure { why, text: text.to_owned(), cause: Cause::Source }, None);
         }

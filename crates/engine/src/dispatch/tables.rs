@@ -9,6 +9,7 @@ use crate::error::RunError;
 use crate::schema::ddl::{Statement, TableName};
 use crate::schema::ident::QualifiedName;
 use crate::schema::migration::belongs_to;
+use crate::sink::index::TableIndex;
 use crate::topology::{Context, TableAction, TableEvent, Topology};
 
 impl Dispatcher {
@@ -167,7 +168,7 @@ impl Dispatcher {
 
     /// Whether all targets of a table already contain the open transaction, which is being read again after a restart.
     /// Also true if the active cursor does not read the table.
-    pub(crate) fn has_passed(&self, table: usize) -> bool {
+    pub(crate) fn has_passed(&self, table: TableIndex) -> bool {
         let Some(open) = &self.cursor.transaction else { return false };
         let passed = |group: &Group| self.merge.ahead(group.id).is_some_and(|at| at.passed.contains(&open.origin.txn));
         open.known

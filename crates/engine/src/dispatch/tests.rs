@@ -274,7 +274,7 @@ fn target(no: u32, schema: &TableSchema, mode: TableMode) -> OpenLoad {
         visible: schema.table.clone(),
         columns,
         staging: None,
-        source: 0,
+        source: 0.into(),
         group: GroupId(no),
         writer: Writer::Doris { encoder, batch: Batch::new(sink_mode(mode)), plan: Arc::new(planned) },
         mapping: RowMapping::new(schema, &[]),
@@ -306,8 +306,8 @@ fn transaction(dispatcher: &mut Dispatcher, number: u32, targets: core::ops::Ran
         let seq = dispatcher.outputs.next_seq().unwrap();
         let meta = RowMeta { seq, op: Op::Create, gtid: None, file: "b", pos: 4, row: 0, ts_micros: None };
         let row = [(0, ColumnValue::Int(i64::from(number)))].into_iter();
-        dispatcher.outputs.accept(target, 1);
-        dispatcher.outputs.emit_sized(target, &meta, 0, || None, || Some(row.clone())).unwrap();
+        dispatcher.outputs.accept(target.into(), 1);
+        dispatcher.outputs.emit_sized(target.into(), &meta, 0, || None, || Some(row.clone())).unwrap();
     }
     dispatcher.event(&event(16, 0, 400, &[0; 8])).unwrap();
 }
@@ -337,7 +337,7 @@ fn record(dispatcher: &mut Dispatcher) -> EpochRecord {
 fn a_held_target_keeps_its_position_until_it_is_loaded() {
     let mut dispatcher = dispatcher();
     add_target(&mut dispatcher, 1);
-    dispatcher.outputs.target_mut(0).unwrap().throttle.loaded(1, 0, &mut fastrand::Rng::with_seed(1));
+    dispatcher.outputs.target_mut(0.into()).unwrap().throttle.loaded(1, 0, &mut fastrand::Rng::with_seed(1));
     dispatcher.event(&rotate("binlog.000001")).unwrap();
     let begin = dispatcher.closed_at.clone();
 

@@ -10,6 +10,7 @@ use crate::delivery::TxnId;
 use crate::dispatch::{Dispatcher, TABLE_MAPS, Transaction};
 use crate::error::RunError;
 use crate::schema::ident::QualifiedName;
+use crate::sink::index::TableIndex;
 
 use crate::merge::Xid;
 use crate::schema::ddl::{self, Classified, Statement};
@@ -17,13 +18,13 @@ use crate::sink::batch::encoder_job::Origin;
 
 /// The captured tables by name.
 pub(crate) struct Names {
-    pub(crate) tables: HashMap<QualifiedName, usize>,
+    pub(crate) tables: HashMap<QualifiedName, TableIndex>,
     pub(crate) case: NameCase,
 }
 
 impl Names {
     /// The index of a captured table.
-    pub(crate) fn find(&self, database: &str, table: &str) -> Option<usize> {
+    pub(crate) fn find(&self, database: &str, table: &str) -> Option<TableIndex> {
         if let Some(index) = self.tables.get(&QualifiedName::new(database, table)) {
             return Some(*index);
         }
@@ -118,11 +119,9 @@ impl Dispatcher {
             return Ok(());
         }
         if let Some((_, judged)) = self.cursor.again.take()
-            && judged
-                .iter()
-                .zip(&self.cursor.ordinals)
-                .enumerate()
-                .any(|(table, (before, now))| before > now && self.tables.contains(table) && self.reads(table))
+            && judged.iter().zip(&self.cursor.ordinals).enumerate().any(|(table, (before, now))| {
+                before > now && self.tables.contains(table.into()) && self.reads(table.into())
+            })
         {
             return Err(RunError::away("the source resent a transaction with fewer rows than before"));
         }

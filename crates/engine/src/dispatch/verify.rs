@@ -14,6 +14,7 @@ use crate::schema::default::ColumnDefault;
 use crate::schema::versioned;
 use crate::sink::batch::batcher::Batcher;
 use crate::sink::batch::open_load::{OpenLoad, Writer};
+use crate::sink::index::{TableIndex, TargetIndex};
 use crate::sink::verify::LoadCounter;
 use crate::snapshot::pool::TableReader;
 
@@ -117,8 +118,8 @@ pub(crate) enum TapBroken {
 }
 
 pub(crate) struct Tap {
-    target: usize,
-    table: usize,
+    target: TargetIndex,
+    table: TableIndex,
     access: Arc<TableReader>,
     /// The tap is removed when its owner is dropped.
     owner: Weak<()>,
@@ -166,7 +167,7 @@ type Loads = [Option<u64>; LANES];
 
 impl Taps {
     /// For each tap, the load that will carry the table's next change. `None` if no tap copies that change.
-    pub(super) fn load_of(&mut self, table: usize, outputs: &Batcher) -> Option<Loads> {
+    pub(super) fn load_of(&mut self, table: TableIndex, outputs: &Batcher) -> Option<Loads> {
         let mut counters = outputs.counters.iter();
         let loads = self.0.each_mut().map(|tap| {
             let counter = counters.next()?.as_ref();
@@ -201,7 +202,7 @@ impl Taps {
 
 impl Tap {
     /// The load that will carry the next change of a table, if that is to be copied.
-    fn load_of(&mut self, table: usize, counter: &LoadCounter) -> Option<u64> {
+    fn load_of(&mut self, table: TableIndex, counter: &LoadCounter) -> Option<u64> {
         let room = self.room.filter(|_| self.table == table && self.broken.is_none())?;
         if self.tapped.bytes > room {
             (self.tapped, self.broken) = (Tapped::default(), Some(TapBroken::Overflow));
@@ -243,7 +244,7 @@ impl Dispatcher {
     /// Call this between transactions.
     pub(crate) fn open_tap(
         &mut self,
-        (lane, target): (Lane, usize),
+        (lane, target): (Lane, TargetIndex),
         access: Arc<TableReader>,
         owner: Weak<()>,
         room: Option<usize>,
@@ -262,7 +263,7 @@ impl Dispatcher {
     }
 
     /// Notifies the tap of `verify` that a repair of foreign key cascades has started on `table`.
-    pub(crate) fn overtake_tap(&mut self, table: usize) {
+    pub(crate) fn overtake_tap(&mut self, table: TableIndex) {
         self.tap(Lane::Verify).into_iter().for_each(|tap| tap.was_overtaken |= tap.table == table);
     }
 
@@ -289,7 +290,7 @@ impl Dispatcher {
     /// quarantines its target. If the target has a shape, `row` must already be shaped.
     pub(crate) fn emit_repair(
         &mut self,
-        target: usize,
+        target: TargetIndex,
         op: Op,
         row: &[(usize, ColumnValue<'_>)],
     ) -> Result<(), RunError> {
@@ -310,7 +311,7 @@ impl Dispatcher {
     /// Emits a repair for a row of about `bytes` that a cascade has changed. It is treated like a change in the binlog.
     pub(crate) fn emit_cascaded(
         &mut self,
-        target: usize,
+        target: TargetIndex,
         op: Op,
         row: &[(usize, ColumnValue<'_>)],
         bytes: usize,

@@ -19,6 +19,7 @@ use crate::merge::{Decision, RecentXaDecisions, XaCheckpoint, XaCommit, XaPlaces
 use crate::reason::StopReason;
 use crate::schema::account::Object;
 use crate::schema::ident::QualifiedName;
+use crate::sink::index::TableIndex;
 use crate::source::events::EventRef;
 
 /// The size of an event's trailing checksum.
@@ -53,7 +54,7 @@ struct Kept {
     /// Hashes of the changed rows, collected only if the server may log XA COMMIT late. `overtaken` lists the tables in
     /// which a later change to such a row was logged first.
     changed: HashSet<u64>,
-    overtaken: BTreeSet<usize>,
+    overtaken: BTreeSet<TableIndex>,
 }
 
 /// The tables that a transaction has changed, by name, since table indexes are reused.
@@ -64,7 +65,7 @@ struct Named {
 }
 
 /// Hashes a row's identity: its key, or all of its values if it has none.
-fn row_identity(table: usize, schema: &TableSchema, row: &Row<'_, '_>) -> u64 {
+fn row_identity(table: TableIndex, schema: &TableSchema, row: &Row<'_, '_>) -> u64 {
     let mut hasher = DefaultHasher::new();
     table.hash(&mut hasher);
     if schema.key.is_empty() {
@@ -78,7 +79,7 @@ fn row_identity(table: usize, schema: &TableSchema, row: &Row<'_, '_>) -> u64 {
 
 /// Hashes the identity of every before and after image in an event.
 fn row_identities(
-    table: usize,
+    table: TableIndex,
     schema: &TableSchema,
     rows: &RowsEvent<'_>,
 ) -> Result<Vec<u64>, millstream_binlog::Error> {
@@ -328,7 +329,7 @@ impl Dispatcher {
     /// server logs its XA COMMIT late.
     pub(crate) fn overtake(
         &mut self,
-        table: usize,
+        table: TableIndex,
         schema: &TableSchema,
         rows: &RowsEvent<'_>,
     ) -> Result<(), RunError> {

@@ -24,6 +24,7 @@ use crate::sink::batch::spill::{Pieces, Spilled};
 use crate::sink::batch::throttle::Throttle;
 use crate::sink::doris::atomic::Staging;
 use crate::sink::doris::error_log::ErrorLog;
+use crate::sink::index::TableIndex;
 use crate::topology::Topology;
 
 impl TableSpec {
@@ -131,7 +132,7 @@ pub(crate) fn output(
         visible,
         columns,
         staging,
-        source: 0,
+        source: TableIndex::default(),
         group: GroupId(0),
         writer,
         mapping,

@@ -4,6 +4,7 @@ pub(crate) mod batch;
 pub(crate) mod doris;
 pub(crate) mod event;
 pub(crate) mod evolve;
+pub(crate) mod index;
 mod jsonl;
 pub(crate) mod mapping;
 pub(crate) mod removal;

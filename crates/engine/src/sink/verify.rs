@@ -2,10 +2,12 @@
 
 use std::collections::VecDeque;
 
+use crate::sink::index::TargetIndex;
+
 /// Counts a target's sealed and committed loads. Load number 1 stands for all loads before the counting began.
 #[derive(Debug)]
 pub(crate) struct LoadCounter {
-    pub(crate) target: usize,
+    pub(crate) target: TargetIndex,
     pub(crate) cut: u64,
     committed: u64,
     /// The epoch of each load that is not known to be committed.
@@ -13,7 +15,7 @@ pub(crate) struct LoadCounter {
 }
 
 impl LoadCounter {
-    pub(crate) fn new(target: usize, filling: u64) -> Self {
+    pub(crate) fn new(target: TargetIndex, filling: u64) -> Self {
         Self { target, cut: 1, committed: 0, open: [filling].into() }
     }
 

@@ -17,6 +17,7 @@ use crate::error::RunError;
 use crate::key::Collations;
 use crate::sink::Sink;
 use crate::sink::doris::claims::Ledger;
+use crate::sink::index::TargetIndex;
 use crate::snapshot::ReadError;
 use crate::snapshot::pool::Failure;
 use crate::snapshot::sessions::Sessions;
@@ -62,7 +63,7 @@ pub(crate) struct Loads {
     pub(crate) committed: VecDeque<(TargetNo, Label)>,
     /// For `verify` and for each concurrent repair of foreign key cascades, the index of the target whose next load it
     /// is waiting for.
-    pub(crate) awaited: [Option<usize>; LANES],
+    pub(crate) awaited: [Option<TargetIndex>; LANES],
     /// Whether `verify` is waiting for foreign key cascades to be repaired. If so, the repairs run without pauses.
     pub(crate) awaits_rounds: bool,
     /// The number of rows that repairs of foreign key cascades have written or deleted since the main loop last

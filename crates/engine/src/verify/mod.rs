@@ -41,6 +41,7 @@ use crate::dispatch::verify::Lane;
 use crate::error::RunError;
 use crate::schema::ident::QualifiedName;
 use crate::sink::batch::open_load::{OpenLoad, Upload, rows_name};
+use crate::sink::index::TargetIndex;
 use append::JournalWriter;
 use link::{Call, Link, Loads, Setup, Stream};
 use report::Summary;
@@ -199,7 +200,7 @@ impl Verifier {
     }
 
     /// The indexes of the targets whose next load `verify` or a cascade repair task is waiting for.
-    pub(crate) const fn awaited(&self) -> [Option<usize>; LANES] {
+    pub(crate) const fn awaited(&self) -> [Option<TargetIndex>; LANES] {
         self.loads.awaited
     }
 

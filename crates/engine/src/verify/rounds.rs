@@ -20,6 +20,7 @@ use crate::error::RunError;
 use crate::reason::StopReason;
 use crate::schema::ident::QualifiedName;
 use crate::sink::batch::open_load::OpenLoad;
+use crate::sink::index::TargetIndex;
 use crate::tasks::Retrying;
 use crate::topology::{Cause, Failure};
 use crate::verify::context::Context;
@@ -199,7 +200,7 @@ impl Rounds {
 }
 
 /// The upsert targets of a table that receive rows, with their indexes.
-fn upsert_targets<'d>(dispatcher: &'d Dispatcher, table: &QualifiedName) -> Vec<(usize, &'d OpenLoad)> {
+fn upsert_targets<'d>(dispatcher: &'d Dispatcher, table: &QualifiedName) -> Vec<(TargetIndex, &'d OpenLoad)> {
     let all = dispatcher
         .find_table(&table.database, &table.table)
         .map(|table| dispatcher.of_table(table))
@@ -220,7 +221,7 @@ fn is_ready(dispatcher: &Dispatcher, target: &OpenLoad) -> bool {
 /// Whether an upsert target contains, or is about to receive, every row that the source table had at the stream's
 /// position.
 fn is_traceable(dispatcher: &Dispatcher, setup: &Setup, table: &QualifiedName) -> bool {
-    let is_complete = |(_, target): &(usize, &OpenLoad)| {
+    let is_complete = |(_, target): &(TargetIndex, &OpenLoad)| {
         // `keep_deleted` flags a row as deleted outside of any checkpoint, so a crash could lose track of the cascades
         // from that row.
         target.mapping.shape().is_none_or(|shape| shape.filter.is_none() && shape.keep_deleted.is_none())
@@ -346,7 +347,7 @@ impl Verifier {
         if targets.is_empty() || !targets.iter().all(|(_, target)| is_ready(dispatcher, target)) {
             return;
         }
-        let report = |(_, target): &(usize, &OpenLoad)| TargetReport {
+        let report = |(_, target): &(TargetIndex, &OpenLoad)| TargetReport {
             table: dispatcher.table_name(source),
             target: target.name(),
             mode: TableMode::Upsert,

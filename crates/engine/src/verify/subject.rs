@@ -15,6 +15,7 @@ use crate::key::Collations;
 use crate::merge::GroupId;
 use crate::schema::ident::QualifiedName;
 use crate::sink::batch::open_load::{OpenLoad, Writer};
+use crate::sink::index::TargetIndex;
 use crate::sink::mapping::RowMapping;
 use crate::sink::mapping::periods::retention_count;
 use crate::topology::CaptureState;
@@ -93,7 +94,7 @@ pub(crate) fn list<'n>(
 pub(crate) struct Subject {
     pub(crate) encoder: RowEncoder,
     pub(crate) name: String,
-    pub(crate) index: usize,
+    pub(crate) index: TargetIndex,
     pub(crate) no: TargetNo,
     /// Identifies the Doris table and the shard; see [`OpenLoad::lane`] and [`OpenLoad::rows_name`].
     pub(crate) lane: TargetNo,

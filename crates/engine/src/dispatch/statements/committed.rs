@@ -4,6 +4,7 @@ use crate::delivery::{SourceOffset, TargetNo};
 use crate::dispatch::Dispatcher;
 use crate::schema::ddl::Follow;
 use crate::schema::ident::QualifiedName;
+use crate::sink::index::TableIndex;
 
 impl Dispatcher {
     /// Whether Doris has finished a table's earlier schema changes, and has no postponed load for it.
@@ -25,7 +26,7 @@ impl Dispatcher {
     }
 
     /// Whether every row that a table has received is committed, and no recovery can move it back.
-    pub(crate) fn is_committed(&self, table: usize) -> bool {
+    pub(crate) fn is_committed(&self, table: TableIndex) -> bool {
         self.of_table(table).into_iter().all(|index| {
             self.outputs.batch_bytes(index) == 0
                 && self.target(index).is_some_and(|t| t.loads == 0 && !self.delivery.is_unsettled(t.no))

@@ -11,23 +11,24 @@ use crate::dispatch::Dispatcher;
 use crate::schema::ddl::Statement;
 use crate::schema::ident::QualifiedName;
 use crate::schema::migration::{Migrations, Role, belongs_to};
+use crate::sink::index::TableIndex;
 
 #[derive(Default)]
 pub(crate) struct Past {
     /// Tables whose schema is valid only after this position, which is later than the stream's start.
-    since: BTreeMap<usize, SourceOffset>,
+    since: BTreeMap<TableIndex, SourceOffset>,
     /// Tables whose schema was read from the catalog at this position. `None`: the position is in another server's binlog.
-    from_catalog: BTreeMap<usize, Option<Position>>,
+    from_catalog: BTreeMap<TableIndex, Option<Position>>,
 }
 
 impl Past {
-    pub(crate) fn forget(&mut self, table: usize) {
+    pub(crate) fn forget(&mut self, table: TableIndex) {
         self.since.remove(&table);
         self.from_catalog.remove(&table);
     }
 
     /// Whether a table's schema may already include the statement that ends at `here`.
-    pub(super) fn is_ahead(&self, table: usize, here: &Position) -> bool {
+    pub(super) fn is_ahead(&self, table: TableIndex, here: &Position) -> bool {
         self.from_catalog.get(&table).is_some_and(|end| end.as_ref().is_none_or(|end| here <= end))
     }
 }
@@ -47,7 +48,7 @@ impl Dispatcher {
     }
 
     /// Records the position from which a table's schema is valid, if the stream has not reached it yet.
-    pub(crate) fn note_since(&mut self, table: usize, notes: &TableNotes) {
+    pub(crate) fn note_since(&mut self, table: TableIndex, notes: &TableNotes) {
         let since =
             notes.since.as_ref().filter(|since| notes.parked.is_some() || !self.merge.judged().is_superset(since));
         self.statements.past.since.remove(&table);
@@ -56,7 +57,7 @@ impl Dispatcher {
 
     /// Records the binlog position at which a table's schema was read from the catalog, if it was. `server` is the
     /// current source server.
-    pub(crate) fn note_origin(&mut self, table: usize, notes: &TableNotes, server: &str) {
+    pub(crate) fn note_origin(&mut self, table: TableIndex, notes: &TableNotes, server: &str) {
         let all = &mut self.statements.past.from_catalog;
         match &notes.from_catalog {
             Some(at) => all.insert(table, (at.server == server).then(|| Position::new(at.file.as_str(), at.offset))),
@@ -66,7 +67,7 @@ impl Dispatcher {
 
     /// Whether the open transaction precedes a statement that was already applied to the table, or is that statement. Its rows are in the
     /// targets, and would be decoded by the wrong schema.
-    pub(crate) fn is_before_schema(&self, table: usize) -> bool {
+    pub(crate) fn is_before_schema(&self, table: TableIndex) -> bool {
         let since = self.statements.past.since.get(&table);
         since.zip(self.cursor.transaction.as_ref()).is_some_and(|(since, open)| since.contains(&open.origin.txn))
     }

@@ -82,9 +82,9 @@ fn a_row_that_is_lost_on_any_path_prevents_the_checkpoint() {
             Kind::Live,
             |dispatcher| {
                 write(dispatcher, INSERT, &[1, 2, 1], 3);
-                dispatcher.outputs.force_spill(0);
+                dispatcher.outputs.force_spill(0.into());
                 dispatcher
-                    .emit_repair(0, Op::Update, &[(0, ColumnValue::Int(2)), (1, ColumnValue::Bytes(b"y"))])
+                    .emit_repair(0.into(), Op::Update, &[(0, ColumnValue::Int(2)), (1, ColumnValue::Bytes(b"y"))])
                     .unwrap();
             },
             Leak::SpillFile,
@@ -96,7 +96,7 @@ fn a_row_that_is_lost_on_any_path_prevents_the_checkpoint() {
             Kind::Live,
             |dispatcher| {
                 dispatcher
-                    .emit_repair(0, Op::Update, &[(0, ColumnValue::Int(1)), (1, ColumnValue::Bytes(b"y"))])
+                    .emit_repair(0.into(), Op::Update, &[(0, ColumnValue::Int(1)), (1, ColumnValue::Bytes(b"y"))])
                     .unwrap()
             },
             Leak::Batch,
@@ -111,7 +111,7 @@ fn a_row_that_is_lost_on_any_path_prevents_the_checkpoint() {
 
         let mut dispatcher = capturing(kind, dir.path());
         rows(&mut dispatcher);
-        dispatcher.outputs.leak(0, leak);
+        dispatcher.outputs.leak(0.into(), leak);
         let error = close(&mut dispatcher).unwrap_err();
         assert_eq!(error.reason(), Some(StopReason::Fault), "{name}");
         assert!(error.to_string().contains("No checkpoint was written"), "{name}: {error}");
@@ -128,7 +128,7 @@ fn a_target_that_failed_and_is_not_quarantined_prevents_the_checkpoint() {
         let mut dispatcher = capturing(Kind::Live, dir.path());
         write(&mut dispatcher, INSERT, &[1, 2], 3);
         dispatcher.drain_encoders().unwrap();
-        dispatcher.fail_table(0, StopReason::ValueRefused, "no");
+        dispatcher.fail_table(0.into(), StopReason::ValueRefused, "no");
         assert!(!close(&mut dispatcher).unwrap(), "the failure is still to be applied");
         dispatcher.outputs.next_failed().unwrap();
         if recorded {

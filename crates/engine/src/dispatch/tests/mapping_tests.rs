@@ -10,8 +10,8 @@ use crate::sink::doris::atomic::Staging;
 
 /// All bytes that leave for the sink.
 fn output(dispatcher: &mut Dispatcher) -> Vec<u8> {
-    while dispatcher.outputs.flush_deferred(0).unwrap() {
-        dispatcher.seal_load(0).unwrap();
+    while dispatcher.outputs.flush_deferred(0.into()).unwrap() {
+        dispatcher.seal_load(0.into()).unwrap();
     }
     dispatcher.drain_encoders().unwrap();
     let mut bytes = dispatcher.outputs.lines_mut().clone();
@@ -26,7 +26,7 @@ fn output(dispatcher: &mut Dispatcher) -> Vec<u8> {
 
 fn chunk(dispatcher: &mut Dispatcher) {
     let image = [&[0, 1, 0, 0, 0, 30, 0, 0, 0][..], &[b'x'; 30]].concat();
-    let schema = Arc::clone(&dispatcher.table(0).unwrap().schema);
+    let schema = Arc::clone(&dispatcher.table(0.into()).unwrap().schema);
     let row =
         BufferedRow::Stream(millstream_binlog::Row::of_image(&image, &schema).share(&Bytes::new(), &schema).into());
     dispatcher
@@ -37,7 +37,7 @@ fn chunk(dispatcher: &mut Dispatcher) {
                 range: KeyRange::default(),
                 rows: vec![(vec![1].into(), row)],
             },
-            &[0],
+            &[0.into()],
         )
         .unwrap();
 }
@@ -45,11 +45,11 @@ fn chunk(dispatcher: &mut Dispatcher) {
 /// Inserts a row that is deferred until a full table scan ends. This requires a target in an atomic database: other
 /// upsert targets defer only deletes, which carry no value to mask.
 fn deferred_insert(dispatcher: &mut Dispatcher, bytes: usize) {
-    let target = dispatcher.target_mut(0).unwrap();
+    let target = dispatcher.target_mut(0.into()).unwrap();
     let Writer::Doris { plan, .. } = &target.writer else { unreachable!() };
     target.staging = Some(Arc::new(Staging::for_test(plan)));
     write(dispatcher, INSERT, &[1], bytes);
-    assert_eq!(dispatcher.outputs.target(0).unwrap().deferred.count(), 1, "the row was not deferred");
+    assert_eq!(dispatcher.outputs.target(0.into()).unwrap().deferred.count(), 1, "the row was not deferred");
 }
 
 #[test]
@@ -70,7 +70,7 @@ fn a_replaced_column_is_in_no_load() {
             let dir = tempfile::tempdir().unwrap();
             let mut dispatcher = capturing(kind, dir.path());
             if replaced {
-                let target = dispatcher.target_mut(0).unwrap();
+                let target = dispatcher.target_mut(0.into()).unwrap();
                 target.mapping =
                     RowMapping::shaped(shape_of(target.mapping.schema(), "columns.v = \"if(v IS NULL, v, 'y')\""));
             }

@@ -13,6 +13,7 @@ use super::lifecycle::Lifecycle;
 use super::questions::UNANSWERED;
 use crate::dispatch::CursorId;
 use crate::pipeline::clock::unix_seconds;
+use crate::sink::index::{TableIndex, TargetIndex};
 
 use super::budget::Budget;
 use crate::checkpoint::parking::Floor;
@@ -121,7 +122,7 @@ impl Blocking {
         }
         let (dispatcher, clock) = (&*run.dispatcher, run.commits.clock(now));
         let tables = dispatcher.parked().map(|(table, _)| table).filter(|table| dispatcher.awaits_checkpoint(*table));
-        let may_commit = |index: &usize| {
+        let may_commit = |index: &TargetIndex| {
             dispatcher.target(*index).is_some_and(|t| !t.gate.holds_loads() && !dispatcher.delivery().is_late(t.no))
         };
         let all = tables.map(|table| dispatcher.of_table(table)).filter(|targets| targets.iter().all(may_commit));
@@ -174,7 +175,7 @@ impl Waiting {
 }
 
 /// The active targets that make no progress: their table in Doris is being changed, or takes no loads.
-fn blocked_targets<'r>(run: &'r Lifecycle<'_>) -> impl Iterator<Item = (usize, &'r OpenLoad)> {
+fn blocked_targets<'r>(run: &'r Lifecycle<'_>) -> impl Iterator<Item = (TargetIndex, &'r OpenLoad)> {
     let stuck = BTreeSet::from_iter(run.commits.stuck.keys().map(|no| run.dispatcher.delivery().lane(*no)));
     let is_any = !stuck.is_empty() || run.dispatcher.topology().is_altering();
     let active = run.dispatcher.outputs().active().take_while(move |_| is_any);
@@ -182,7 +183,7 @@ fn blocked_targets<'r>(run: &'r Lifecycle<'_>) -> impl Iterator<Item = (usize, &
         .filter(move |(_, t)| (t.gate.holds_loads() || stuck.contains(&t.lane())) && run.dispatcher.may_park(t.source))
 }
 
-fn waiting_rows(run: &Lifecycle<'_>) -> BTreeMap<usize, Waiting> {
+fn waiting_rows(run: &Lifecycle<'_>) -> BTreeMap<TableIndex, Waiting> {
     let (outputs, mut tables, mut lanes) = (run.dispatcher.outputs(), BTreeMap::<_, Waiting>::new(), BTreeMap::new());
     for (index, target) in blocked_targets(run) {
         tables.entry(target.source).or_default().add(outputs.memory_of(index), outputs.batch_bytes(index));
@@ -203,10 +204,10 @@ fn waiting_rows(run: &Lifecycle<'_>) -> BTreeMap<usize, Waiting> {
 }
 
 /// The tables for which a cursor's pending statement waits. They are parked together, to apply it together.
-fn statement_blockers(run: &Lifecycle<'_>, ending: bool, cursor: CursorId) -> BTreeSet<usize> {
+fn statement_blockers(run: &Lifecycle<'_>, ending: bool, cursor: CursorId) -> BTreeSet<TableIndex> {
     let mut tables = BTreeSet::from_iter(run.dispatcher.statement_tables(cursor));
     let dispatcher = &*run.dispatcher;
-    let is_ready = |table: &usize| {
+    let is_ready = |table: &TableIndex| {
         dispatcher.is_committed(*table) && dispatcher.qualified(*table).is_ok_and(|name| dispatcher.is_ready(&name))
     };
     if tables.is_empty()
@@ -223,14 +224,14 @@ fn statement_blockers(run: &Lifecycle<'_>, ending: bool, cursor: CursorId) -> BT
 fn discard(
     run: &mut Lifecycle<'_>,
     catch_up: &mut CatchUp,
-    table: usize,
+    table: TableIndex,
     cause: &str,
     now: Instant,
 ) -> Result<bool, RunError> {
     run.settle_output()?;
     let (dispatcher, tables) = (&*run.dispatcher, run.dispatcher.with_shared_loads([table].into()));
     let Some(binlogs) = catch_up.binlogs(run.preparer, dispatcher, now) else { return Ok(false) };
-    let is_logged = |table: &usize| {
+    let is_logged = |table: &TableIndex| {
         dispatcher.may_park(*table)
             && !dispatcher.restart_point(*table).read_from.is_some_and(|from| binlogs.has_purged(&from))
     };

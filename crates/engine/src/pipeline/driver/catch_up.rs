@@ -23,6 +23,7 @@ use crate::pipeline::add_table::TablePreparer;
 use crate::pipeline::clock::unix_seconds;
 use crate::reason::StopReason;
 use crate::schema::ident::QualifiedName;
+use crate::sink::index::TableIndex;
 use crate::source::identity::SourceFacts;
 use crate::status::Board;
 use crate::tasks::{Retrying, Spec, Tasks};
@@ -125,7 +126,7 @@ impl CatchUp {
         (self.failure, self.binlogs) = (Some((retrying, later(now, pause))), None);
     }
 
-    pub(super) fn discarded(&mut self, dispatcher: &Dispatcher, tables: &BTreeSet<usize>, now: Instant) {
+    pub(super) fn discarded(&mut self, dispatcher: &Dispatcher, tables: &BTreeSet<TableIndex>, now: Instant) {
         self.discards.retain(|name, _| dispatcher.topology().parking(name).is_some());
         for name in tables.iter().filter_map(|table| dispatcher.qualified(*table).ok()) {
             let (count, due) = self.discards.entry(name).or_insert((0, now));
@@ -179,7 +180,7 @@ impl CatchUp {
     }
 
     /// The waiting tables whose steps have ended, and whose loads are settled.
-    fn ready_tables(&self, run: &Lifecycle<'_>, now: Instant) -> Vec<usize> {
+    fn ready_tables(&self, run: &Lifecycle<'_>, now: Instant) -> Vec<TableIndex> {
         let dispatcher = &*run.dispatcher;
         let waiting = dispatcher.parked().filter(|(_, role)| *role == Role::Waiting).map(|(table, _)| table);
         waiting
@@ -255,7 +256,7 @@ impl Driver<'_> {
             self.catch_up.failed(&format!("the source has transactions that are not in its binlog ({unlogged})"), now);
             return Ok(());
         }
-        let (purged, mut ready): (Vec<usize>, Vec<usize>) =
+        let (purged, mut ready): (Vec<TableIndex>, Vec<TableIndex>) =
             ready.into_iter().partition(|table| purges::is_purged(dispatcher, binlogs, *table));
         let behind = Vec::from_iter(
             purged.into_iter().flat_map(|table| dispatcher.behind_purge(table, |from| binlogs.has_purged(from))),

@@ -7,6 +7,7 @@ use crate::error::RunError;
 use crate::pipeline::add_table::TablePreparer;
 use crate::reason::StopReason;
 use crate::schema::ident::QualifiedName;
+use crate::sink::index::TableIndex;
 use crate::tasks::{Retrying, Scope};
 
 /// Returns the run's error if each unfinished table has failed for `connect_timeout`, or was rejected by the source.
@@ -22,7 +23,7 @@ pub(super) fn give_up(driver: &Driver<'_>, now: Instant) -> Option<RunError> {
         })
     };
     // Everything else of a table waits for its failing step or binlog connection.
-    let blocked = |table: usize| {
+    let blocked = |table: TableIndex| {
         let task = tasks.failing(&Vec::from_iter(dispatcher.numbers_of(table).into_iter().map(Scope::Target)));
         let connection = dispatcher.role(table).and_then(|_| catch_up.last_failure());
         overdue(&dispatcher.table_name(table), task.as_ref().or(connection)?)

@@ -16,6 +16,7 @@ use crate::pipeline::driver::Driver;
 use crate::schema::ident::QualifiedName;
 use crate::sink::Sink;
 use crate::sink::doris::error_log::ErrorLog;
+use crate::sink::index::TableIndex;
 use crate::status::TargetOwners;
 use crate::status::bottleneck::Waits;
 use crate::status::gaps::Gap;
@@ -51,11 +52,11 @@ pub(super) struct Reporter {
     busy: Instant,
     /// Tables with a running snapshot. Each has its name, its row counter when the snapshot began, and the number of
     /// rows that earlier runs read.
-    reading: BTreeMap<usize, (QualifiedName, u64, u64)>,
+    reading: BTreeMap<TableIndex, (QualifiedName, u64, u64)>,
     /// The tables in `reading` that have produced rows, with their row counts.
-    begun: BTreeMap<usize, (QualifiedName, u64)>,
+    begun: BTreeMap<TableIndex, (QualifiedName, u64)>,
     /// Each table's snapshot row counter at the time when it last became live.
-    read_before: BTreeMap<usize, u64>,
+    read_before: BTreeMap<TableIndex, u64>,
     counted: Option<Instant>,
     kept: Instant,
     /// Whether the report's list of quarantined targets may be out of date.
@@ -101,7 +102,7 @@ impl Reporter {
     }
 
     /// What this process has read from the captured table `index`.
-    pub(super) fn counts(&self, dispatcher: &Dispatcher, index: usize, totals: &TableTotals) -> TableCounts {
+    pub(super) fn counts(&self, dispatcher: &Dispatcher, index: TableIndex, totals: &TableTotals) -> TableCounts {
         let activity = dispatcher.activity().of(index);
         let recent = TableCounts {
             snapshot_rows: dispatcher.table(index).map_or(0, |table| table.snapshot_rows),
@@ -138,7 +139,7 @@ impl Reporter {
     }
 
     /// Clears a table's state so that its index can be reused.
-    pub(super) fn forget_table(&mut self, index: usize, board: &Board) {
+    pub(super) fn forget_table(&mut self, index: TableIndex, board: &Board) {
         self.read_before.remove(&index);
         let rows = self.begun.remove(&index).map_or(0, |(_, rows)| rows);
         if let Some((name, ..)) = self.reading.remove(&index) {

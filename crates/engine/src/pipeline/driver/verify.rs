@@ -8,6 +8,7 @@ use crate::error::RunError;
 use crate::pipeline::add_table::TablePreparer;
 use crate::pipeline::driver::Driver;
 use crate::pipeline::targets::encode_options;
+use crate::sink::index::TargetIndex;
 use crate::snapshot::pool::Workers;
 use crate::source::throttle::ReadThrottle;
 use crate::verify::Verifier;
@@ -77,7 +78,7 @@ impl Driver<'_> {
 }
 
 impl CommitState {
-    pub(super) fn hurry(&self, dispatcher: &mut Dispatcher, index: usize, clock: u64) -> bool {
+    pub(super) fn hurry(&self, dispatcher: &mut Dispatcher, index: TargetIndex, clock: u64) -> bool {
         let has_rows = dispatcher.outputs().batch_bytes(index) > 0;
         let target = dispatcher.target_mut(index).filter(|t| (has_rows || t.loads > 0) && !t.gate.holds_loads());
         target.is_some_and(|t| t.throttle.hurry(clock, self.schedule.strain_gap(&t.database, t.lane()).max(EARLY)))

@@ -34,6 +34,7 @@ use crate::sink::batch::sequence::Sequence;
 use crate::sink::batch::spill::SpillFile;
 use crate::sink::batch::targets::Targets;
 use crate::sink::batch::throttle::Throttle;
+use crate::sink::index::{TableIndex, TargetIndex};
 use crate::sink::mapping::periods::WideLoads;
 use crate::sink::mapping::shaper::Shaper;
 use crate::sink::verify::LoadCounter;
@@ -83,7 +84,7 @@ pub(crate) struct Batcher {
     /// Whether a table, by database and name, accepts flexible updates.
     pub(crate) accepts_flexible: Box<TablePredicate>,
     /// A cache for `largest`: the targets that had the largest batches when it last sorted them, in ascending order.
-    fullest: Vec<usize>,
+    fullest: Vec<TargetIndex>,
     sequence: Sequence,
     /// A batch of this size becomes a load.
     flush_bytes: usize,
@@ -93,14 +94,14 @@ pub(crate) struct Batcher {
     /// failing row, unless that is the current transaction.
     failed: VecDeque<(TargetNo, Failure, Option<TxnId>)>,
     /// The index of the target that the next epoch loads first. Targets take turns if an epoch cannot load them all.
-    turn: usize,
+    turn: TargetIndex,
     /// The memory used by all batches, in bytes.
     batches: usize,
     /// The rows in the encoder pool.
     encoding: Encoding,
     snapshot_jobs: JobQueue<snapshot::Job>,
     /// Targets that received rows from the encoder pool since it was last drained.
-    appended: BTreeSet<usize>,
+    appended: BTreeSet<TargetIndex>,
     /// Holds the rows that do not fit in memory.
     spill_file: SpillFile,
     /// The memory limit, in bytes, for sealed loads that wait to be uploaded.
@@ -156,7 +157,7 @@ impl Batcher {
             flush_bytes,
             log_values: false,
             failed: VecDeque::new(),
-            turn: 0,
+            turn: TargetIndex::default(),
             appended: BTreeSet::new(),
             batches: 0,
             encoding: Encoding::reusing(spill_file.spare.clone()),
@@ -206,7 +207,7 @@ impl Batcher {
 
     /// Returns the active targets with their indexes: those that may have pending rows or loads, or a binlog position
     /// that differs from the stream's.
-    pub(crate) fn active(&self) -> impl Iterator<Item = (usize, &OpenLoad)> {
+    pub(crate) fn active(&self) -> impl Iterator<Item = (TargetIndex, &OpenLoad)> {
         self.targets.active()
     }
 
@@ -216,26 +217,26 @@ impl Batcher {
         self.fullest.clear();
     }
 
-    pub(crate) fn index_of(&self, no: TargetNo) -> Option<usize> {
+    pub(crate) fn index_of(&self, no: TargetNo) -> Option<TargetIndex> {
         self.targets.index_of(no)
     }
 
-    pub(crate) fn target(&self, index: usize) -> Option<&OpenLoad> {
+    pub(crate) fn target(&self, index: TargetIndex) -> Option<&OpenLoad> {
         self.targets.get(index)
     }
 
-    pub(crate) fn target_mut(&mut self, index: usize) -> Option<&mut OpenLoad> {
+    pub(crate) fn target_mut(&mut self, index: TargetIndex) -> Option<&mut OpenLoad> {
         self.targets.get_mut(index)
     }
 
-    pub(crate) fn add_target(&mut self, target: OpenLoad) -> usize {
+    pub(crate) fn add_target(&mut self, target: OpenLoad) -> TargetIndex {
         let shared_lane = self.lanes.join(&target);
         self.targets.insert(OpenLoad { shared_lane, ..target })
     }
 
     /// Removes a target, its pending rows, and its loads that wait to be uploaded. The stored state must already list
     /// the target as quarantined or no longer replicated.
-    pub(crate) fn remove_target(&mut self, index: usize) -> Option<OpenLoad> {
+    pub(crate) fn remove_target(&mut self, index: TargetIndex) -> Option<OpenLoad> {
         self.leave(index);
         for upload in self.uploads.extract_if(.., |upload| upload.target == index) {
             self.uploads_memory = self.uploads_memory.saturating_sub(upload.body.memory());
@@ -245,7 +246,7 @@ impl Batcher {
 
     /// Updates whether a target accepts rows and loads (`gate`), and which Doris `table` receives its loads. Does
     /// nothing for a target that has failed.
-    pub(crate) fn set_gate(&mut self, index: usize, gate: Gate, table: &str) {
+    pub(crate) fn set_gate(&mut self, index: TargetIndex, gate: Gate, table: &str) {
         let has_rows = self.batch_bytes(index) > 0;
         let Some(t) = self.targets.get_mut(index).filter(|t| t.gate.takes_rows()) else { return };
         t.gathered |= t.partial_updates && has_rows && t.gate.holds_loads();
@@ -312,22 +313,22 @@ impl Batcher {
     }
 
     /// The active targets, in the order in which the next epoch considers them for loading.
-    pub(crate) fn turns(&self) -> impl Iterator<Item = usize> + use<> {
-        let (last, first): (Vec<usize>, Vec<usize>) =
+    pub(crate) fn turns(&self) -> impl Iterator<Item = TargetIndex> + use<> {
+        let (last, first): (Vec<TargetIndex>, Vec<TargetIndex>) =
             self.active().map(|(index, _)| index).partition(|index| *index < self.turn);
         first.into_iter().chain(last)
     }
 
     /// Makes the next epoch start with the first target that this epoch had no capacity to load.
-    pub(crate) fn next_turn(&mut self, first_refused: Option<usize>) {
-        self.turn = first_refused.unwrap_or(0);
+    pub(crate) fn next_turn(&mut self, first_refused: Option<TargetIndex>) {
+        self.turn = first_refused.unwrap_or_default();
     }
 
     /// Parses the rows of a binlog event for the next call to [`encode`](Self::encode).
     pub(crate) fn read_rows(
         &mut self,
         rows: &RowsEvent<'_>,
-        table: usize,
+        table: TableIndex,
         schema: &Arc<TableSchema>,
         row_end: Option<usize>,
     ) -> Result<u32, millstream_binlog::Error> {
@@ -406,14 +407,14 @@ impl Batcher {
     }
 
     /// Borrows a target together with the spill file.
-    pub(crate) fn spilling(&mut self, index: usize) -> Option<(&OpenLoad, &mut SpillFile)> {
+    pub(crate) fn spilling(&mut self, index: TargetIndex) -> Option<(&OpenLoad, &mut SpillFile)> {
         Some((self.targets.get(index)?, &mut self.spill_file))
     }
 
     /// Writes one change to one target, after its shape was applied. Only the images that the target needs are decoded.
     fn emit<'a, R>(
         &mut self,
-        target: usize,
+        target: TargetIndex,
         meta: &RowMeta<'_>,
         before: impl FnOnce() -> Option<R>,
         after: impl FnOnce() -> Option<R>,
@@ -447,7 +448,7 @@ impl Batcher {
     /// Handles the result of adding a row to a target's batch.
     fn pushed(
         &mut self,
-        target: usize,
+        target: TargetIndex,
         meta: &RowMeta<'_>,
         pushed: Result<Pushed, EncodeError>,
     ) -> Result<(), RunError> {
@@ -490,14 +491,14 @@ impl Batcher {
     }
 
     /// Fails a target because a row cannot be represented in Doris.
-    fn refused_row(&mut self, target: usize, e: &EncodeError, place: &str, txn: Option<TxnId>) {
+    fn refused_row(&mut self, target: TargetIndex, e: &EncodeError, place: &str, txn: Option<TxnId>) {
         let why = if e.is_partial_image() { StopReason::PartialRows } else { StopReason::ValueRefused };
         self.fail(target, Failure { why, text: self.refusal(e, place), cause: Cause::Source }, txn);
     }
 
     /// Whether full rows of a target may be encoded in the encoder pool ([`encode`](Self::encode)). A load can then
     /// exceed its size limit by the rows that were still in the pool.
-    pub(crate) fn takes_lines(&self, target: usize) -> bool {
+    pub(crate) fn takes_lines(&self, target: TargetIndex) -> bool {
         let takes = |t: &OpenLoad| {
             matches!(t.writer, Writer::Doris { .. })
                 && !t.partial_updates
@@ -511,7 +512,7 @@ impl Batcher {
     ///
     /// The targets must be [able to use the encoder pool](Self::takes_lines). Any other use of a batch first waits for
     /// these rows.
-    pub(crate) fn encode<'g>(&mut self, change: &Change<'_>, targets: impl Iterator<Item = &'g usize>) {
+    pub(crate) fn encode<'g>(&mut self, change: &Change<'_>, targets: impl Iterator<Item = &'g TargetIndex>) {
         self.emitted = true;
         let writers = targets.filter_map(|index| match self.targets.get(*index).filter(|t| t.gate.takes_rows()) {
             Some(OpenLoad { writer: Writer::Doris { encoder, .. }, mapping, .. }) => Some((*index, encoder, mapping)),
@@ -522,7 +523,7 @@ impl Batcher {
 
     /// Prefetches the data that [`encode`](Self::encode) needs for this table and target into the CPU cache.
     #[inline]
-    pub(crate) fn prefetch(&self, table: usize, target: usize) {
+    pub(crate) fn prefetch(&self, table: TableIndex, target: TargetIndex) {
         if let Some(t @ OpenLoad { writer: Writer::Doris { encoder, .. }, .. }) = self.targets.get(target) {
             let encoding = self.encoding.probe(table, target, encoder);
             core::hint::black_box((self.takes_lines(target), t.gate.takes_rows(), t.account.balances(0), encoding));
@@ -536,7 +537,7 @@ impl Batcher {
     }
 
     /// Waits for all encoder jobs and adds them to the batches. Returns the targets that received rows since the last call.
-    pub(crate) fn drain_encoders(&mut self) -> Result<BTreeSet<usize>, RunError> {
+    pub(crate) fn drain_encoders(&mut self) -> Result<BTreeSet<TargetIndex>, RunError> {
         self.join_encoders()?;
         Ok(core::mem::take(&mut self.appended))
     }
@@ -584,13 +585,13 @@ impl Batcher {
     }
 
     /// Whether a target's batch is to become a load.
-    pub(crate) fn is_full(&self, target: usize) -> bool {
+    pub(crate) fn is_full(&self, target: TargetIndex) -> bool {
         self.batch_bytes(target) >= self.load_limit(target)
     }
 
     /// Marks a target as failed. No further epoch closes until the target is quarantined or the error has ended the
     /// run.
-    pub(crate) fn fail(&mut self, target: usize, failure: Failure, txn: Option<TxnId>) {
+    pub(crate) fn fail(&mut self, target: TargetIndex, failure: Failure, txn: Option<TxnId>) {
         if let Some(t) = self.targets.get(target).filter(|t| t.gate.takes_rows()) {
             self.failed.push_back((t.no, failure, txn));
             self.leave(target);
@@ -598,7 +599,7 @@ impl Batcher {
     }
 
     /// Stops writing to a target.
-    fn leave(&mut self, target: usize) {
+    fn leave(&mut self, target: TargetIndex) {
         self.forget_late(target);
         if let Some(t) = self.targets.get_mut(target) {
             let memory = t.leave();
@@ -607,7 +608,7 @@ impl Batcher {
     }
 
     /// Switches a target to the row format of `fresh`. The target must have no pending rows.
-    pub(crate) fn set_form(&mut self, target: usize, fresh: OpenLoad) {
+    pub(crate) fn set_form(&mut self, target: TargetIndex, fresh: OpenLoad) {
         if let Some(t) = self.targets.get_mut(target) {
             let (gate, waiting) = (t.gate, t.leave());
             self.batches = self.batches.saturating_sub(waiting);
@@ -625,7 +626,7 @@ impl Batcher {
     }
 
     /// Switches a target to the encoder of `fresh`. Its pending rows must have the same columns.
-    pub(crate) fn set_encoder(&mut self, target: usize, fresh: OpenLoad) {
+    pub(crate) fn set_encoder(&mut self, target: TargetIndex, fresh: OpenLoad) {
         let Some(t) = self.targets.get_mut(target) else { return };
         match (&mut t.writer, fresh.writer) {
             (Writer::Doris { encoder, plan, batch }, Writer::Doris { encoder: now, plan: planned, .. }) => {
@@ -639,7 +640,7 @@ impl Batcher {
     }
 
     /// The size at which a target's batch becomes a load.
-    pub(crate) fn load_limit(&self, target: usize) -> usize {
+    pub(crate) fn load_limit(&self, target: TargetIndex) -> usize {
         let Some(t) = self.targets.get(target) else { return self.flush_bytes };
         if t.gate.holds_loads() || t.gathered {
             return usize::MAX;
@@ -657,7 +658,7 @@ impl Batcher {
     }
 
     /// Whether a target's batch must be sealed before a snapshot chunk, which can be half as large as a load.
-    pub(crate) fn lacks_room_for_chunk(&self, target: usize) -> bool {
+    pub(crate) fn lacks_room_for_chunk(&self, target: TargetIndex) -> bool {
         let limit = match self.target(target).filter(|t| self.is_bulk(target) && !t.gate.holds_loads()) {
             Some(t) => t.throttle.limit(usize::MAX),
             None => self.load_limit(target),
@@ -666,18 +667,18 @@ impl Batcher {
     }
 
     /// Whether a target's loads are about to grow beyond their configured size, because the epoch has so many.
-    pub(crate) fn would_grow(&self, target: usize) -> bool {
+    pub(crate) fn would_grow(&self, target: TargetIndex) -> bool {
         self.loads >= SMALL_LOADS - SMALL_LOADS / 10 && self.target(target).is_some_and(|t| t.loads > 0)
     }
 
     /// Bytes that wait for a target's next load.
-    pub(crate) fn batch_bytes(&self, target: usize) -> usize {
+    pub(crate) fn batch_bytes(&self, target: TargetIndex) -> usize {
         let spilled = self.targets.get(target).map_or(0, |t| t.spilled.bytes().saturating_add(t.long.len()));
         self.bytes_in_memory(target).saturating_add(spilled)
     }
 
     /// The bytes of a target's next load that are in memory.
-    fn bytes_in_memory(&self, target: usize) -> usize {
+    fn bytes_in_memory(&self, target: TargetIndex) -> usize {
         match self.targets.get(target).map(|t| &t.writer) {
             Some(Writer::Doris { batch, .. }) => batch.bytes(),
             _ => 0,
@@ -686,13 +687,13 @@ impl Batcher {
 
     /// The greatest encoded size of a snapshot chunk: half the configured or learned limit of the target's regular loads,
     /// because its batch can be half full. `None` if it has no loads.
-    pub(crate) fn chunk_limit(&self, target: usize) -> Option<usize> {
+    pub(crate) fn chunk_limit(&self, target: TargetIndex) -> Option<usize> {
         let t = self.targets.get(target).filter(|t| matches!(t.writer, Writer::Doris { .. }))?;
         Some(t.throttle.limit(self.flush_bytes) / 2)
     }
 
     /// The memory that a target's batch occupies.
-    pub(crate) fn memory_of(&self, target: usize) -> usize {
+    pub(crate) fn memory_of(&self, target: TargetIndex) -> usize {
         match self.targets.get(target).map(|t| &t.writer) {
             Some(Writer::Doris { batch, .. }) => batch.memory(),
             _ => 0,
@@ -700,12 +701,12 @@ impl Batcher {
     }
 
     /// Whether a target's batch holds full scan rows, whose sequence numbers are below those of changes.
-    pub(crate) fn has_scan_rows(&self, target: usize) -> bool {
+    pub(crate) fn has_scan_rows(&self, target: TargetIndex) -> bool {
         self.targets.get(target).is_some_and(|t| t.has_scan_rows)
     }
 
     /// Records that a target's batch holds full scan rows.
-    pub(crate) fn mark_snapshot_rows(&mut self, target: usize) {
+    pub(crate) fn mark_snapshot_rows(&mut self, target: TargetIndex) {
         // The batch may be empty, if the target's filter has rejected every row so far.
         let has_rows = self.batch_bytes(target) > 0;
         if let Some(t) = self.targets.get_mut(target) {

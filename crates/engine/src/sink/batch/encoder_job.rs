@@ -17,6 +17,7 @@ pub(crate) use self::shaped::{ShapePlan, Shaping};
 use crate::delivery::TxnId;
 use crate::schema::versioned;
 use crate::sink::batch::spare_buffers::SpareBuffers;
+use crate::sink::index::TargetIndex;
 use crate::sink::mapping::shaper::Shaper;
 
 /// Bytes that an event of a [`BinlogStream`](millstream_wire::BinlogStream) keeps alive.
@@ -56,7 +57,7 @@ pub(crate) struct Change<'c> {
 /// The rows of one target in a job.
 #[derive(Debug)]
 pub(crate) struct Written {
-    pub(crate) target: usize,
+    pub(crate) target: TargetIndex,
     encoder: ImageEncoder,
     /// The number of changes for this target, and the size of their images.
     rows: usize,
@@ -71,7 +72,7 @@ pub(crate) struct Written {
 
 impl Written {
     pub(super) fn new(
-        target: usize,
+        target: TargetIndex,
         encoder: ImageEncoder,
         expected: Option<usize>,
         shaping: Option<Box<Shaping>>,
@@ -365,7 +366,7 @@ impl Job {
 
     /// Puts the targets in the order in which their state lies in memory, which saves cache misses in every later step.
     fn sort_targets(&mut self) {
-        let mut order: Vec<(usize, usize)> = self.written.iter().map(|to| to.target).zip(0..).collect();
+        let mut order: Vec<(TargetIndex, usize)> = self.written.iter().map(|to| to.target).zip(0..).collect();
         order.sort_unstable();
         let mut places = vec![0; order.len()];
         for (place, (_, before)) in order.into_iter().enumerate() {

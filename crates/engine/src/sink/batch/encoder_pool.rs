@@ -13,6 +13,7 @@ use millstream_doris_sink::{ImageEncoder, RowEncoder};
 use crate::sink::batch::encoder_job::{Change, FEW_TARGETS, Job, ShapePlan, Shaping, Written};
 use crate::sink::batch::job_queue::{JobQueue, Work};
 use crate::sink::batch::spare_buffers::SpareBuffers;
+use crate::sink::index::{TableIndex, TargetIndex};
 use crate::sink::mapping::RowMapping;
 
 /// The size of row images at which a job is handed to another thread.
@@ -163,12 +164,12 @@ impl Encoding {
     pub(crate) fn read(
         &mut self,
         rows: &RowsEvent<'_>,
-        table: usize,
+        table: TableIndex,
         schema: &Arc<TableSchema>,
         row_end: Option<usize>,
     ) -> Result<u32, millstream_binlog::Error> {
         let make = || TableLayout::new(schema, &mut self.recent);
-        let of = cached(&mut self.layouts, table, |of| Arc::ptr_eq(&of.schema, schema), make);
+        let of = cached(&mut self.layouts, table.slot(), |of| Arc::ptr_eq(&of.schema, schema), make);
         self.filling.read(rows, schema, of.layout.as_deref().filter(|_| rows.columns == of.columns), row_end)
     }
 
@@ -176,7 +177,7 @@ impl Encoding {
     pub(crate) fn push<'t>(
         &mut self,
         change: &Change<'_>,
-        targets: impl Iterator<Item = (usize, &'t RowEncoder, &'t RowMapping)>,
+        targets: impl Iterator<Item = (TargetIndex, &'t RowEncoder, &'t RowMapping)>,
     ) {
         let task = self.filling.keep(change);
         targets.for_each(|(target, rows, mapping)| {
@@ -187,7 +188,7 @@ impl Encoding {
                 growth: None,
             };
             let LastJob { encoder, shape, place, growth } =
-                cached(&mut self.targets, target, |last| last.encoder.is_of(rows, change.schema), make);
+                cached(&mut self.targets, target.slot(), |last| last.encoder.is_of(rows, change.schema), make);
             let written = &mut self.filling.written;
             if written.get(*place).is_none_or(|to| to.target != target) {
                 *place = written.len();
@@ -213,8 +214,8 @@ impl Encoding {
     /// Prefetches the memory that [`read`](Self::read) and [`push`](Self::push) use. The result only keeps the compiler
     /// from removing the reads.
     #[inline]
-    pub(crate) fn probe(&self, table: usize, target: usize, rows: &RowEncoder) -> Option<(bool, usize)> {
-        let (of, last) = (self.layouts.get(table)?.as_ref()?, self.targets.get(target)?.as_ref()?);
+    pub(crate) fn probe(&self, table: TableIndex, target: TargetIndex, rows: &RowEncoder) -> Option<(bool, usize)> {
+        let (of, last) = (self.layouts.get(table.slot())?.as_ref()?, self.targets.get(target.slot())?.as_ref()?);
         Some((last.encoder.is_of(rows, &of.schema), self.filling.written.get(last.place).map_or(0, |to| to.target)))
     }
 
@@ -262,7 +263,7 @@ impl Encoding {
         self.pending = self.pending.saturating_sub(job.bytes);
 
         for written in &job.written {
-            if let Some(Some(last)) = self.targets.get_mut(written.target) {
+            if let Some(Some(last)) = self.targets.get_mut(written.target.slot()) {
                 last.growth = written.growth();
             }
         }
@@ -344,13 +345,13 @@ mod tests {
         let options = DecoderOptions { stream_checksum: Some(Checksum::None), ..DecoderOptions::default() };
         let EventBody::Rows(rows) = EventDecoder::new(options).decode(raw).unwrap().body else { panic!("{raw:?}") };
         // A read without a push must have no effect.
-        encoding.read(&rows, 0, schema, None).unwrap();
-        let count = encoding.read(&rows, 0, schema, None).unwrap();
+        encoding.read(&rows, 0.into(), schema, None).unwrap();
+        let count = encoding.read(&rows, 0.into(), schema, None).unwrap();
         let origin = Origin { txn: TxnId::At(Position::new("b", 70)), gtid: None, ts_micros: None };
         let change =
             Change { data: rows.data(), buffer, schema, origin: &origin, at: &Position::new("b", 4), seq, row: 0 };
         let mapping = RowMapping::new(schema, &[]);
-        encoding.push(&change, encoders.iter().enumerate().map(|(at, encoder)| (at, encoder, &mapping)));
+        encoding.push(&change, encoders.iter().enumerate().map(|(at, encoder)| (at.into(), encoder, &mapping)));
         count.try_into().unwrap()
     }
 
@@ -393,7 +394,7 @@ mod tests {
         let mut take = |all: Vec<Written>| {
             for written in all {
                 assert!(written.failed.is_none());
-                batches[written.target].append(written.lines);
+                batches[written.target.slot()].append(written.lines);
             }
         };
         let mut seq = 1;
@@ -426,7 +427,7 @@ mod tests {
                 seq += i64::try_from(push(&mut encoding, (raw, &Bytes::new()), &schema, seq, &encoders)).unwrap();
             }
             let (jobs, mut batch) = (encoding.queue.pending(), Batch::new(Mode::Append));
-            encoding.finish().unwrap().into_iter().filter(|w| w.target == 0).for_each(|w| batch.append(w.lines));
+            encoding.finish().unwrap().into_iter().filter(|w| w.target == 0.into()).for_each(|w| batch.append(w.lines));
             (jobs, batch.seal().unwrap().parts.concat())
         };
         let ((small, one), (large, many)) = (run(1), run(64));
@@ -449,15 +450,15 @@ mod tests {
                 (rng.usize(..TABLES), if number < 100 { in_first() } else { Bytes::copy_from_slice(own) });
             let options = DecoderOptions { stream_checksum: Some(Checksum::None), ..DecoderOptions::default() };
             let EventBody::Rows(rows) = EventDecoder::new(options).decode(&raw).unwrap().body else { panic!() };
-            encoding.read(&rows, table, &schema, None).unwrap();
+            encoding.read(&rows, table.into(), &schema, None).unwrap();
             let (data, schema, origin) = (rows.data(), &schema, &origin);
             let change = Change { data, buffer: &raw, schema, origin, at: &at, seq, row: 0 };
-            encoding.push(&change, [(table, &encoder, &mapping)].into_iter());
+            encoding.push(&change, [(table.into(), &encoder, &mapping)].into_iter());
             expected[table] += &format!("0\x01{seq}\x01-{seq}\x01{seq}\x02");
             assert!(number < 100 || raw.is_unique());
         }
         let mut batches: Vec<_> = (0..TABLES).map(|_| Batch::new(Mode::Upsert)).collect();
-        encoding.finish().unwrap().into_iter().for_each(|written| batches[written.target].append(written.lines));
+        encoding.finish().unwrap().into_iter().for_each(|written| batches[written.target.slot()].append(written.lines));
         let text = |batch: Batch| String::from_utf8(batch.seal().unwrap().parts.concat()).unwrap();
         assert_eq!(batches.into_iter().map(text).collect::<Vec<_>>(), expected);
     }
@@ -548,7 +549,7 @@ mod tests {
         push(&mut encoding, (&raw, &raw), &schema, 1, &[encoder]);
         let written = encoding.finish().unwrap();
         let failed = written[0].failed.as_ref().unwrap();
-        assert_eq!((written.len(), written[0].target, &failed.0), (1, 0, &txn));
+        assert_eq!((written.len(), written[0].target, &failed.0), (1, 0.into(), &txn));
         assert!(failed.1.to_string().contains("k=1"), "{}", failed.1);
     }
 }

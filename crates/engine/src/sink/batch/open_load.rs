@@ -16,6 +16,7 @@ use crate::sink::batch::deferred::Deferred;
 use crate::sink::batch::spill::{Pieces, Spilled, Sums, lost};
 use crate::sink::batch::throttle::Throttle;
 use crate::sink::doris::atomic::Staging;
+use crate::sink::index::{TableIndex, TargetIndex};
 use crate::sink::mapping::RowMapping;
 use crate::topology::Gate;
 
@@ -24,7 +25,7 @@ use crate::topology::Gate;
 pub(crate) struct Upload {
     pub(crate) id: LoadId,
     /// Index of the target.
-    pub(crate) target: usize,
+    pub(crate) target: TargetIndex,
     /// Identifies the Doris table that receives the load; see [`OpenLoad::lane`].
     pub(crate) lane: TargetNo,
     /// Whether this load was sealed from the same batch as the previous load.
@@ -117,7 +118,7 @@ pub(crate) struct OpenLoad {
     /// The staging table that receives the target's loads, if its database is atomic.
     pub(crate) staging: Option<Arc<Staging>>,
     /// Index of the source table.
-    pub(crate) source: usize,
+    pub(crate) source: TableIndex,
     /// The ID under which `Merge` tracks this target's snapshot progress and binlog position.
     pub(crate) group: GroupId,
     pub(crate) writer: Writer,

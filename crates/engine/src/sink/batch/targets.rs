@@ -6,20 +6,21 @@ use rustc_hash::FxHashMap;
 
 use crate::delivery::TargetNo;
 use crate::sink::batch::open_load::OpenLoad;
+use crate::sink::index::{Slab, TargetIndex};
 
 /// All targets of a run. A target becomes active when it is borrowed mutably, and stays so until it is found
 /// [idle](OpenLoad::is_at_rest).
 #[derive(Default)]
 pub(crate) struct Targets {
-    all: slab::Slab<OpenLoad>,
-    by_no: FxHashMap<TargetNo, usize>,
-    active: BTreeSet<usize>,
+    all: Slab<TargetIndex, OpenLoad>,
+    by_no: FxHashMap<TargetNo, TargetIndex>,
+    active: BTreeSet<TargetIndex>,
     /// `active` as one flag per target, for a fast check on every row.
     is_active: Vec<bool>,
 }
 
 impl Targets {
-    pub(crate) fn insert(&mut self, target: OpenLoad) -> usize {
+    pub(crate) fn insert(&mut self, target: OpenLoad) -> TargetIndex {
         let no = target.no;
         let index = self.all.insert(target);
         self.by_no.insert(no, index);
@@ -28,23 +29,23 @@ impl Targets {
         index
     }
 
-    pub(crate) fn remove(&mut self, index: usize) -> Option<OpenLoad> {
+    pub(crate) fn remove(&mut self, index: TargetIndex) -> Option<OpenLoad> {
         let target = self.all.try_remove(index)?;
         self.by_no.remove(&target.no);
         self.active.remove(&index);
-        *self.is_active.get_mut(index)? = false;
+        *self.is_active.get_mut(index.slot())? = false;
         Some(target)
     }
 
     #[inline]
-    pub(crate) fn get(&self, index: usize) -> Option<&OpenLoad> {
+    pub(crate) fn get(&self, index: TargetIndex) -> Option<&OpenLoad> {
         self.all.get(index)
     }
 
     #[inline]
-    pub(crate) fn get_mut(&mut self, index: usize) -> Option<&mut OpenLoad> {
+    pub(crate) fn get_mut(&mut self, index: TargetIndex) -> Option<&mut OpenLoad> {
         let target = self.all.get_mut(index)?;
-        if !core::mem::replace(self.is_active.get_mut(index)?, true) {
+        if !core::mem::replace(self.is_active.get_mut(index.slot())?, true) {
             self.active.insert(index);
         }
         Some(target)
@@ -54,12 +55,12 @@ impl Targets {
         self.all.iter().map(|(_, target)| target)
     }
 
-    pub(crate) fn index_of(&self, no: TargetNo) -> Option<usize> {
+    pub(crate) fn index_of(&self, no: TargetNo) -> Option<TargetIndex> {
         self.by_no.get(&no).copied()
     }
 
     /// Returns the active targets with their indexes, in index order.
-    pub(crate) fn active(&self) -> impl Iterator<Item = (usize, &OpenLoad)> {
+    pub(crate) fn active(&self) -> impl Iterator<Item = (TargetIndex, &OpenLoad)> {
         self.active.iter().filter_map(|index| Some((*index, self.all.get(*index)?)))
     }
 
@@ -70,7 +71,7 @@ impl Targets {
     /// Removes idle targets from the active set.
     pub(crate) fn retire(&mut self) {
         for index in self.active.extract_if(.., |index| self.all.get(*index).is_none_or(OpenLoad::is_at_rest)) {
-            if let Some(is_active) = self.is_active.get_mut(index) {
+            if let Some(is_active) = self.is_active.get_mut(index.slot()) {
                 *is_active = false;
             }
         }

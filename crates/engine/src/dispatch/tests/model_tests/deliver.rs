@@ -12,6 +12,7 @@ use crate::sink::batch::open_load::{OpenLoad, Upload};
 use crate::sink::batch::schedule::Schedule;
 use crate::sink::batch::shared_load::Sharing;
 use crate::sink::batch::throttle::Close;
+use crate::sink::index::TableIndex;
 
 fn rows_of(upload: &Upload) -> Checked<Vec<(TargetNo, Change)>> {
     #[derive(serde::Deserialize)]
@@ -112,7 +113,7 @@ impl World {
         let floor =
             (!waiting.is_empty() || self.dispatcher.has_parked()).then(|| self.dispatcher.floor(record, &waiting, 0));
         self.note("checkpoint", floor.as_ref().map(|floor| format!("floor {}", floor.offset)).unwrap_or_default());
-        let is_left = |table: &usize| {
+        let is_left = |table: &TableIndex| {
             let at = self.dispatcher.closed_offset(*table);
             self.dispatcher.role(*table).is_none() && floor.as_ref().is_some_and(|floor| !at.is_superset(&floor.offset))
         };

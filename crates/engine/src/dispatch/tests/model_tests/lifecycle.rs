@@ -16,6 +16,7 @@ use crate::reason::StopReason;
 use crate::schema::hidden::Unseen;
 use crate::schema::ident::QualifiedName;
 use crate::sink::batch::open_load::OpenLoad;
+use crate::sink::index::TableIndex;
 use crate::snapshot::pool::TableReader;
 use crate::snapshot::sql::TableSql;
 use crate::topology::{AllCommitted, Cause, Failure, Outcome, TableAction, TableEvent, TargetPlan};
@@ -106,7 +107,7 @@ impl World {
         if self.random.bool() || must_discard { self.rewind([table].into()) } else { self.park(&[table].into()) }
     }
 
-    pub(super) fn park(&mut self, tables: &BTreeSet<usize>) -> Checked {
+    pub(super) fn park(&mut self, tables: &BTreeSet<TableIndex>) -> Checked {
         self.settle_output()?;
         let mut records = Vec::new();
         for &table in tables {
@@ -125,7 +126,7 @@ impl World {
         Ok(())
     }
 
-    pub(super) fn rewind(&mut self, mut tables: BTreeSet<usize>) -> Checked {
+    pub(super) fn rewind(&mut self, mut tables: BTreeSet<TableIndex>) -> Checked {
         self.settle_output()?;
         if !self.has(Flaw::DiscardsOneShardOfALoad) {
             tables = self.dispatcher.with_shared_loads(tables);
@@ -135,7 +136,7 @@ impl World {
         Ok(())
     }
 
-    fn discard(&mut self, table: usize) {
+    fn discard(&mut self, table: TableIndex) {
         self.dispatcher.park_at(table, self.dispatcher.closed_offset(table));
         if self.has(Flaw::CatchesUpInTheEpochOfADiscard) {
             self.dispatcher.parked.get_mut(&table).unwrap().spent_epoch = None;

@@ -12,6 +12,7 @@ use crate::delivery::{CommitPermit, SourceOffset, TableMode, TargetNo, TargetOff
 use crate::dispatch::Dispatcher;
 use crate::dispatch::tests::dispatcher;
 use crate::merge::KeyRange;
+use crate::sink::index::TableIndex;
 
 pub(super) type Checked<T = ()> = Result<T, Box<dyn core::error::Error>>;
 
@@ -133,7 +134,7 @@ impl World {
     }
 
     /// Notes an event with the table's position.
-    pub(super) fn note_table(&mut self, what: &'static str, table: usize) {
+    pub(super) fn note_table(&mut self, what: &'static str, table: TableIndex) {
         self.note(what, format!("{} at {}", self.dispatcher.table_name(table), self.dispatcher.here(table).passed));
     }
 

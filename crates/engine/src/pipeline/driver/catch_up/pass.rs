@@ -2,6 +2,7 @@
 
 use crate::offset::history::History;
 use crate::pipeline::driver::lifecycle::Lifecycle;
+use crate::sink::index::TableIndex;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -82,7 +83,7 @@ impl Pass {
 }
 
 impl Driver<'_> {
-    pub(super) fn begin_pass(&mut self, tables: &[usize], now: Instant) {
+    pub(super) fn begin_pass(&mut self, tables: &[TableIndex], now: Instant) {
         let from = self.dispatcher.begin_catch_up(tables, stream_decoder(), Weights::new(self.limits.weights));
         tracing::info!(tables = tables.len(), %from, "parked tables are catching up");
         self.catch_up.pass = Some(Box::new(Pass {

@@ -7,13 +7,14 @@ use tokio::time::Instant;
 
 use crate::dispatch::{Dispatcher, Role};
 use crate::pipeline::add_table::TablePreparer;
+use crate::sink::index::TableIndex;
 use crate::source::identity::SourceFacts;
 use crate::tasks::{Spec, Tasks};
 
 const INTERVAL: Duration = Duration::from_secs(10);
 
 /// Whether the source lacks binlogs that a table needs in order to catch up.
-pub(super) fn is_purged(dispatcher: &Dispatcher, binlogs: &SourceFacts, table: usize) -> bool {
+pub(super) fn is_purged(dispatcher: &Dispatcher, binlogs: &SourceFacts, table: TableIndex) -> bool {
     dispatcher.restart_point(table).read_from.is_some_and(|from| binlogs.has_purged(&from))
 }
 
@@ -37,7 +38,7 @@ impl PurgeWatch {
         }
     }
 
-    pub(super) fn has_hit(&self, dispatcher: &Dispatcher, table: usize) -> bool {
+    pub(super) fn has_hit(&self, dispatcher: &Dispatcher, table: TableIndex) -> bool {
         // A list that is older than the table's position lacks its file too.
         let is_known = |binlogs: &&SourceFacts| binlogs.now().is_superset(&dispatcher.closed_offset(table));
         dispatcher.role(table) == Some(Role::Waiting)

@@ -43,6 +43,7 @@ use crate::sink::Sink;
 use crate::sink::batch::open_load::OpenLoad;
 use crate::sink::batch::throttle::Throttles;
 use crate::sink::doris::last_loads::LastLoads;
+use crate::sink::index::TargetIndex;
 use crate::snapshot::weights::WeightFetcher;
 use crate::status::Board;
 use crate::status::table_totals::TableTotals;
@@ -225,7 +226,7 @@ impl Lifecycle<'_> {
         Ok(target)
     }
 
-    fn index_of(&self, no: TargetNo) -> Result<usize, RunError> {
+    fn index_of(&self, no: TargetNo) -> Result<TargetIndex, RunError> {
         self.dispatcher.find_target(no).ok_or_else(|| impossible(format_args!("target {} is not attached", no.0)))
     }
 

@@ -11,13 +11,14 @@ use crate::error::RunError;
 use crate::pipeline::clock::unix_seconds;
 use crate::pipeline::driver::report::Reporter;
 use crate::sink::Sink;
+use crate::sink::index::TableIndex;
 use crate::status::Reached;
 use crate::status::Time;
 use crate::topology::{TableEvent, impossible};
 
 impl Lifecycle<'_> {
     /// Parks tables that have received no part of the open transaction.
-    pub(crate) fn park(&mut self, tables: &BTreeSet<usize>, cause: Option<&str>) -> Result<(), RunError> {
+    pub(crate) fn park(&mut self, tables: &BTreeSet<TableIndex>, cause: Option<&str>) -> Result<(), RunError> {
         self.settle_output()?;
         let tables = Vec::from_iter(tables.iter().copied().filter(|table| self.dispatcher.table(*table).is_some()));
         let (mut records, mut departures) = (Vec::new(), Vec::new());
@@ -66,7 +67,7 @@ impl Lifecycle<'_> {
     }
 
     /// Parks tables at the end of their last closed epoch, and discards their later rows.
-    pub(crate) fn rewind(&mut self, tables: BTreeSet<usize>, cause: Option<&str>) -> Result<(), RunError> {
+    pub(crate) fn rewind(&mut self, tables: BTreeSet<TableIndex>, cause: Option<&str>) -> Result<(), RunError> {
         self.settle_output()?;
         let mut tables = self.dispatcher.with_shared_loads(tables);
         tables.retain(|table| self.dispatcher.table(*table).is_some());
@@ -74,7 +75,7 @@ impl Lifecycle<'_> {
         tables.into_iter().try_for_each(|table| self.discard(table))
     }
 
-    fn discard(&mut self, table: usize) -> Result<(), RunError> {
+    fn discard(&mut self, table: TableIndex) -> Result<(), RunError> {
         let (name, offset) = (self.dispatcher.qualified(table)?, self.dispatcher.closed_offset(table));
         let is_scanned = self.dispatcher.table(table).is_some_and(|table| table.access.is_whole());
         let mut states = Vec::new();
@@ -163,7 +164,7 @@ impl Lifecycle<'_> {
 
 impl Reporter {
     /// Lets the lag show a parked table's stored progress.
-    pub(super) fn report_parked(&mut self, dispatcher: &Dispatcher, table: usize) {
+    pub(super) fn report_parked(&mut self, dispatcher: &Dispatcher, table: TableIndex) {
         let name = dispatcher.qualified(table).ok();
         let Some(Parking { xa, as_of, .. }) = name.and_then(|name| dispatcher.topology().parking(&name)) else {
             return;

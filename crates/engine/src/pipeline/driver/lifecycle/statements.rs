@@ -31,6 +31,7 @@ use crate::schema::ident::QualifiedName;
 use crate::sink::batch::open_load::{OpenLoad, Writer};
 use crate::sink::evolve::columns::Shape;
 use crate::sink::evolve::plan::{Change, Plan, Read, Standing};
+use crate::sink::index::TableIndex;
 use crate::topology::{AllCommitted, TableEvent, TargetPlan};
 
 /// A table's definition after a DDL statement.
@@ -85,7 +86,7 @@ impl Lifecycle<'_> {
     /// Applies `evolution` to a table. The new schema is valid from the position `behind`.
     fn evolve(
         &mut self,
-        index: usize,
+        index: TableIndex,
         changed: &ChangedTable,
         evolution: &Evolution,
         behind: &TargetOffset,
@@ -172,7 +173,7 @@ impl Lifecycle<'_> {
 
     /// Sends the batched rows that were encoded with the old column order or names. Returns `false` if they must wait
     /// for the end of the epoch.
-    fn seal_old_rows(&mut self, table: usize) -> Result<bool, RunError> {
+    fn seal_old_rows(&mut self, table: TableIndex) -> Result<bool, RunError> {
         for index in self.dispatcher.of_table(table) {
             let waits =
                 self.dispatcher.target(index).is_some_and(|target| target.partial_updates || target.gate.holds_loads());
@@ -190,7 +191,7 @@ impl Lifecycle<'_> {
     /// Computes a table's schema after a statement and the plan for each target, or why the table can no longer be captured.
     fn plan(
         &self,
-        index: usize,
+        index: TableIndex,
         marker: Marker,
         evolution: &Evolution,
         before: &StoredTable,
@@ -328,7 +329,7 @@ fn summary(dispatcher: &Dispatcher, plans: &[(TargetNo, Result<Plan, String>)], 
 }
 
 impl ChunkScheduler {
-    pub(super) fn full_scans_of(&self, dispatcher: &Dispatcher, table: usize) -> Vec<GroupId> {
+    pub(super) fn full_scans_of(&self, dispatcher: &Dispatcher, table: TableIndex) -> Vec<GroupId> {
         let is_read = |id: &GroupId| dispatcher.merge().reads_whole(*id) || self.in_one_piece.is_reading(*id);
         dispatcher.groups_of(table).into_iter().filter(is_read).collect()
     }

@@ -3,6 +3,7 @@
 use super::Batcher;
 use crate::error::RunError;
 use crate::reason::StopReason;
+use crate::sink::index::TargetIndex;
 
 fn unaccounted(what: &str) -> RunError {
     StopReason::Fault.stopped(format!(
@@ -13,21 +14,21 @@ fn unaccounted(what: &str) -> RunError {
 impl Batcher {
     /// Counts rows that are about to be handed to a target.
     #[inline]
-    pub(crate) fn accept(&mut self, target: usize, rows: u64) {
+    pub(crate) fn accept(&mut self, target: TargetIndex, rows: u64) {
         if let Some(t) = self.targets.get_mut(target) {
             t.account.accept(rows);
         }
     }
 
     /// Counts a target's unsealed rows as discarded. The stored state must already require a new snapshot of it.
-    pub(crate) fn write_off(&mut self, target: usize) {
+    pub(crate) fn write_off(&mut self, target: TargetIndex) {
         if let Some(t) = self.targets.get_mut(target) {
             t.account.write_off();
         }
     }
 
     /// jsonl: counts lines of a target that are now in the output.
-    pub(super) fn queued(&mut self, target: usize, lines: u64) {
+    pub(super) fn queued(&mut self, target: TargetIndex, lines: u64) {
         self.lines_queued = self.lines_queued.saturating_add(lines);
         if let Some(t) = self.targets.get_mut(target) {
             t.account.seal(lines, 0);
@@ -64,7 +65,7 @@ pub(crate) enum Leak {
 #[cfg(test)]
 impl Batcher {
     /// Discards a target's rows at one stage of the pipeline, to simulate a bug.
-    pub(crate) fn leak(&mut self, target: usize, at: Leak) {
+    pub(crate) fn leak(&mut self, target: TargetIndex, at: Leak) {
         let t = self.targets.get_mut(target).unwrap();
         match (at, &mut t.writer) {
             (Leak::EncoderPool, _) => assert!(!self.encoding.finish().unwrap().is_empty()),
@@ -81,7 +82,7 @@ impl Batcher {
     }
 
     /// Moves a target's batch to the spill file.
-    pub(crate) fn force_spill(&mut self, target: usize) {
+    pub(crate) fn force_spill(&mut self, target: TargetIndex) {
         self.join_encoders().unwrap();
         assert!(self.spill_batch(target).unwrap());
     }

@@ -7,6 +7,7 @@ use crate::delivery::TargetNo;
 use crate::error::RunError;
 use crate::sink::batch::bulk::Collected;
 use crate::sink::batch::open_load::OpenLoad;
+use crate::sink::index::TargetIndex;
 
 /// The disk space that loads leave for the state, in addition to the size of the batches in memory.
 const RESERVED_BYTES: usize = 16 << 20;
@@ -24,13 +25,13 @@ impl OpenLoad {
 
 impl Batcher {
     #[inline]
-    pub(crate) fn is_bulk(&self, target: usize) -> bool {
+    pub(crate) fn is_bulk(&self, target: TargetIndex) -> bool {
         self.target(target).is_some_and(|t| self.bulk.has(t.lane()) && t.allows_bulk())
     }
 
     /// Counts a batch that is about to become an ordinary load. Once a table has loaded enough bytes this way, it
     /// switches to bulk loads.
-    pub(super) fn count_for_bulk(&mut self, target: usize, is_in_snapshot: bool) {
+    pub(super) fn count_for_bulk(&mut self, target: TargetIndex, is_in_snapshot: bool) {
         let bytes = self.batch_bytes(target);
         let Some(t) = self.targets.get(target) else { return };
         if !t.allows_bulk() {
@@ -45,14 +46,14 @@ impl Batcher {
     }
 
     /// Switches a table to bulk loads if it has its share of a large backlog.
-    pub(super) fn join_shared_backlog(&mut self, target: usize) {
+    pub(super) fn join_shared_backlog(&mut self, target: TargetIndex) {
         let (bytes, others) = (self.batch_bytes(target), self.batches.saturating_sub(self.memory_of(target)));
         if self.target(target).is_some_and(|t| t.allows_bulk() && self.bulk.is_one_of_many(t.lane(), bytes, others)) {
             self.start_bulk(target, true);
         }
     }
 
-    fn start_bulk(&mut self, target: usize, is_one_of_many: bool) {
+    fn start_bulk(&mut self, target: TargetIndex, is_one_of_many: bool) {
         self.measure_disk();
         let Some(t) = self.targets.get(target) else { return };
         let (has_space, is_in_memory) = (self.bulk.has_space(), self.spill_file.is_in_memory());

@@ -11,12 +11,13 @@ use crate::reason::StopReason;
 use crate::sink::batch::deferred::MEMORY_LIMIT;
 use crate::sink::batch::open_load::Writer;
 use crate::sink::batch::spill::lost;
+use crate::sink::index::TargetIndex;
 use crate::topology::{Cause, Failure};
 
 impl Batcher {
     /// Whether the rows of a full table scan are held back too. JSON Lines output cannot be undone, so it gets all of
     /// them or none.
-    pub(crate) fn keeps_rows(&self, target: usize) -> bool {
+    pub(crate) fn keeps_rows(&self, target: TargetIndex) -> bool {
         self.targets.get(target).is_some_and(|t| matches!(t.writer, Writer::Jsonl { .. }))
     }
 
@@ -24,7 +25,7 @@ impl Batcher {
     /// shape was already applied.
     pub(super) fn hold_back<'a, R>(
         &mut self,
-        target: usize,
+        target: TargetIndex,
         meta: &RowMeta<'_>,
         bytes: usize,
         before: impl Fn() -> Option<R>,
@@ -87,7 +88,7 @@ impl Batcher {
     /// The scanned rows must be committed first, for two reasons. With `delivery = "at-least-once"`, the loads of one
     /// epoch become visible in any order. In an atomic database, an epoch's rows leave the staging table as one range
     /// of sequence numbers, so no epoch may contain both scanned rows and changes.
-    pub(crate) fn may_follow(&self, target: usize, delivery: &Delivery) -> bool {
+    pub(crate) fn may_follow(&self, target: TargetIndex, delivery: &Delivery) -> bool {
         self.targets.get(target).is_none_or(|t| {
             let at_once = t.deferred.is_empty() && t.staging.is_none();
             at_once || !t.has_scan_rows && t.deferred.rows_in.is_none_or(|epoch| delivery.is_over_for(t.no, epoch))
@@ -95,7 +96,7 @@ impl Batcher {
     }
 
     /// Moves one load of deferred changes into the target's batch, which must be empty. Returns `false` if none is left.
-    pub(crate) fn flush_deferred(&mut self, target: usize) -> Result<bool, RunError> {
+    pub(crate) fn flush_deferred(&mut self, target: TargetIndex) -> Result<bool, RunError> {
         let load = self.load_limit(target);
         let Some(t) = self.targets.get_mut(target) else { return Ok(false) };
         if !t.deferred.loads.is_empty() {
@@ -118,7 +119,7 @@ impl Batcher {
     }
 
     /// Discards a target's deferred rows, because its full table scan restarts or the target is closed.
-    pub(crate) fn forget_late(&mut self, target: usize) {
+    pub(crate) fn forget_late(&mut self, target: TargetIndex) {
         let Some(t) = self.targets.get_mut(target) else { return };
         let late = core::mem::take(&mut t.deferred);
         t.account.give_up(late.count());

@@ -7,6 +7,7 @@ use crate::delivery::TargetNo;
 use crate::sink::batch::open_load::OpenLoad;
 use crate::sink::batch::spill::SpillFile;
 use crate::sink::batch::throttle::Throttle;
+use crate::sink::index::TargetIndex;
 
 #[derive(Default)]
 pub(super) struct Lanes {
@@ -35,7 +36,7 @@ impl Batcher {
     }
 
     /// The other shards whose rows join the load when `target`'s batch is sealed before the end of an epoch.
-    pub(crate) fn companions(&mut self, target: usize) -> Vec<usize> {
+    pub(crate) fn companions(&mut self, target: TargetIndex) -> Vec<TargetIndex> {
         let Some(lane) = self.target(target).and_then(|t| t.shared_lane) else { return Vec::new() };
         self.loads = self.loads.saturating_add(1);
         let may_be_cut = |t: &OpenLoad| !(t.gate.holds_loads() || t.gathered || t.partial_updates);

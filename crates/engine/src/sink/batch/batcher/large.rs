@@ -10,6 +10,7 @@ use crate::error::RunError;
 use crate::reason::StopReason;
 use crate::sink::batch::open_load::{OpenLoad, Writer};
 use crate::sink::batch::spill::lost;
+use crate::sink::index::TargetIndex;
 
 /// For rows of at least this size, the batch reserves capacity in advance.
 pub(super) const LARGE_ROW: usize = 256 << 10;
@@ -39,7 +40,7 @@ impl Batcher {
     #[inline]
     pub(super) fn emit_any_size<'a, R>(
         &mut self,
-        target: usize,
+        target: TargetIndex,
         meta: &RowMeta<'_>,
         bytes: usize,
         before: impl Fn() -> Option<R>,
@@ -60,7 +61,7 @@ impl Batcher {
         self.emit(target, meta, before, after)
     }
 
-    fn make_room(&mut self, target: usize, bytes: usize) {
+    fn make_room(&mut self, target: TargetIndex, bytes: usize) {
         if let Some(OpenLoad { writer: Writer::Doris { encoder, batch, .. }, .. }) =
             self.targets.get_mut(target).filter(|t| t.gate.takes_rows())
         {
@@ -74,7 +75,7 @@ impl Batcher {
     #[cold]
     fn emit_huge(
         &mut self,
-        target: usize,
+        target: TargetIndex,
         meta: &RowMeta<'_>,
         images: [Option<&Values<'_>>; 2],
     ) -> Result<bool, RunError> {
@@ -101,7 +102,7 @@ impl Batcher {
     #[cold]
     pub(super) fn defer_huge(
         &mut self,
-        target: usize,
+        target: TargetIndex,
         meta: &RowMeta<'_>,
         images: [Option<&Values<'_>>; 2],
     ) -> Result<bool, RunError> {
@@ -129,7 +130,7 @@ impl Batcher {
     /// Writes a change event's JSON line to the spill file. Returns `None` for a Doris target.
     fn event_in_pieces(
         &mut self,
-        target: usize,
+        target: TargetIndex,
         meta: &RowMeta<'_>,
         images: [Option<&Values<'_>>; 2],
     ) -> Result<Option<LoadBody>, RunError> {
@@ -144,7 +145,7 @@ impl Batcher {
     }
 
     /// Spills a full row after the target's pending rows.
-    fn spill_full_row(&mut self, target: usize, meta: &RowMeta<'_>, row: &Values<'_>) -> Result<(), RunError> {
+    fn spill_full_row(&mut self, target: TargetIndex, meta: &RowMeta<'_>, row: &Values<'_>) -> Result<(), RunError> {
         self.spill_batch(target)?;
         let Some(OpenLoad { writer: Writer::Doris { encoder, .. }, spilled, created, .. }) =
             self.targets.get_mut(target)
@@ -162,7 +163,12 @@ impl Batcher {
     }
 
     /// Spills only a row's long values. The batch stays in memory, because partial updates are merged into its rows.
-    fn put_with_references(&mut self, target: usize, meta: &RowMeta<'_>, row: &Values<'_>) -> Result<(), RunError> {
+    fn put_with_references(
+        &mut self,
+        target: TargetIndex,
+        meta: &RowMeta<'_>,
+        row: &Values<'_>,
+    ) -> Result<(), RunError> {
         let Some(OpenLoad { writer: Writer::Doris { encoder, batch, .. }, long, .. }) = self.targets.get_mut(target)
         else {
             return Ok(());

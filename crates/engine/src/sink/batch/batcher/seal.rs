@@ -12,6 +12,7 @@ use crate::reason::StopReason;
 use crate::sink::batch::open_load::{OpenLoad, Upload, Writer};
 use crate::sink::batch::pending::Load;
 use crate::sink::batch::spill::{MOST_ROWS, Sums, grows_when_sealed, lost, replaced_in};
+use crate::sink::index::TargetIndex;
 
 /// A load sealed from a batch.
 struct Cut {
@@ -37,16 +38,17 @@ fn repeats_keys(batch: &Batch) -> Option<bool> {
 
 impl Batcher {
     /// The target with the largest batch in memory. With thousands of targets, the result is approximate.
-    pub(crate) fn largest(&mut self) -> Option<usize> {
+    pub(crate) fn largest(&mut self) -> Option<TargetIndex> {
         // Loads are paused while the Doris table is altered, so rows that cannot be spilled must stay in memory.
         let stays = |t: &OpenLoad| t.gate.holds_loads() && (t.partial_updates || t.has_scan_rows);
-        let movable = |this: &Self, i: usize| this.target(i).is_some_and(|t| !stays(t)) && this.bytes_in_memory(i) > 0;
+        let movable =
+            |this: &Self, i: TargetIndex| this.target(i).is_some_and(|t| !stays(t)) && this.bytes_in_memory(i) > 0;
         while let Some(next) = self.fullest.pop() {
             if movable(self, next) {
                 return Some(next);
             }
         }
-        let mut all: Vec<usize> = self.active().map(|(i, _)| i).filter(|i| movable(self, *i)).collect();
+        let mut all: Vec<TargetIndex> = self.active().map(|(i, _)| i).filter(|i| movable(self, *i)).collect();
         all.sort_unstable_by_key(|i| self.bytes_in_memory(*i));
         self.fullest = all.split_off(all.len().saturating_sub(all.len().div_ceil(64)));
         self.fullest.pop()
@@ -54,7 +56,7 @@ impl Batcher {
 
     /// Spills a target's batch if it would be a small load in an epoch that has many. Returns `false` if the batch should be sealed
     /// instead.
-    pub(crate) fn spill(&mut self, target: usize) -> Result<bool, RunError> {
+    pub(crate) fn spill(&mut self, target: TargetIndex) -> Result<bool, RunError> {
         self.join_encoders()?;
         self.join_shared_backlog(target);
         if self.is_bulk(target) {
@@ -82,7 +84,7 @@ impl Batcher {
     }
 
     /// Moves a target's batch to the spill file. Returns `false` if there is nothing to move.
-    pub(super) fn spill_batch(&mut self, target: usize) -> Result<bool, RunError> {
+    pub(super) fn spill_batch(&mut self, target: TargetIndex) -> Result<bool, RunError> {
         let is_bulk = self.is_bulk(target);
         let Some(t) = self.targets.get_mut(target) else { return Ok(false) };
         t.spilled.keeps_duplicates |= is_bulk || t.spilled.rows() >= MOST_ROWS;
@@ -102,7 +104,7 @@ impl Batcher {
     /// ranges after everything emitted so far.
     pub(crate) fn seal_load(
         &mut self,
-        target: usize,
+        target: TargetIndex,
         delivery: &mut Delivery,
         coordinate: TargetOffset,
         done: Vec<KeyRange>,

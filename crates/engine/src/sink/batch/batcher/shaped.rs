@@ -12,6 +12,7 @@ use crate::expr::Fault;
 use crate::reason::StopReason;
 use crate::sink::batch::encoder_job::Shaping;
 use crate::sink::batch::open_load::Writer;
+use crate::sink::index::TargetIndex;
 use crate::sink::mapping::shaper::{ShapeError, ShapedRow, SourceChange};
 use crate::topology::{Cause, Failure};
 
@@ -29,7 +30,7 @@ pub(crate) struct Handling<'h> {
 impl Batcher {
     /// Whether a target's shape can filter or transform the source's changes.
     #[inline]
-    pub(crate) fn is_shaped(&self, target: usize) -> bool {
+    pub(crate) fn is_shaped(&self, target: TargetIndex) -> bool {
         self.targets.get(target).is_some_and(|t| t.mapping.for_shaper().is_some())
     }
 
@@ -37,7 +38,7 @@ impl Batcher {
     #[inline]
     pub(crate) fn emit_sized<'a, R>(
         &mut self,
-        target: usize,
+        target: TargetIndex,
         meta: &RowMeta<'_>,
         bytes: usize,
         before: impl Fn() -> Option<R>,
@@ -56,7 +57,7 @@ impl Batcher {
     /// As [`emit_sized`](Self::emit_sized), but the change waits for the end of a full table scan.
     pub(crate) fn defer<'a, R>(
         &mut self,
-        target: usize,
+        target: TargetIndex,
         meta: &RowMeta<'_>,
         bytes: usize,
         before: impl Fn() -> Option<R>,
@@ -76,7 +77,7 @@ impl Batcher {
     #[inline(never)]
     pub(crate) fn emit_shaped<'a>(
         &mut self,
-        target: usize,
+        target: TargetIndex,
         meta: &RowMeta<'_>,
         Handling { bytes, moved, waits }: Handling<'_>,
         images: [Option<impl Iterator<Item = (usize, ColumnValue<'a>)>>; 2],
@@ -106,7 +107,7 @@ impl Batcher {
     /// Writes one result of shaping a source change. An update can produce two: a delete and an insert.
     fn write_shaped(
         &mut self,
-        target: usize,
+        target: TargetIndex,
         (mut meta, number): (RowMeta<'_>, u8),
         (bytes, waits): (usize, bool),
         [before, after]: [Option<&ShapedRow<'_>>; 2],
@@ -128,7 +129,7 @@ impl Batcher {
     /// Writes a repair: a row that is already shaped, or a source row if the target has no shape.
     pub(crate) fn emit_as_it_is(
         &mut self,
-        target: usize,
+        target: TargetIndex,
         meta: &RowMeta<'_>,
         bytes: usize,
         row: &ShapedRow<'_>,
@@ -137,7 +138,7 @@ impl Batcher {
     }
 
     /// Records the row counts and any error from shaping rows in an encoder job.
-    pub(super) fn shaped_in_job(&mut self, target: usize, Shaping { filtered, added, failed, .. }: Shaping) {
+    pub(super) fn shaped_in_job(&mut self, target: TargetIndex, Shaping { filtered, added, failed, .. }: Shaping) {
         self.accept(target, added);
         self.count_filtered(target, filtered);
         if let Some((txn, e)) = failed {
@@ -145,14 +146,14 @@ impl Batcher {
         }
     }
 
-    pub(super) fn count_filtered(&mut self, target: usize, rows: u64) {
+    pub(super) fn count_filtered(&mut self, target: TargetIndex, rows: u64) {
         self.rows_filtered = self.rows_filtered.saturating_add(rows);
         if let Some(t) = self.targets.get_mut(target) {
             t.account.filter(rows);
         }
     }
 
-    pub(super) fn unshaped(&mut self, target: usize, e: &ShapeError, place: &str, txn: Option<TxnId>) {
+    pub(super) fn unshaped(&mut self, target: TargetIndex, e: &ShapeError, place: &str, txn: Option<TxnId>) {
         let failure = Failure { why: reason(e), text: e.describe(self.log_values, place), cause: Cause::Source };
         self.fail(target, failure, txn);
     }

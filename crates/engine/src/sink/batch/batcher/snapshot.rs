@@ -14,6 +14,7 @@ use crate::error::RunError;
 use crate::sink::batch::account::count;
 use crate::sink::batch::job_queue::Work;
 use crate::sink::batch::open_load::{OpenLoad, Writer};
+use crate::sink::index::TargetIndex;
 use crate::sink::mapping::RowMapping;
 use crate::sink::mapping::shaper::{ShapeError, Shaper, SourceChange};
 
@@ -115,7 +116,7 @@ impl Batcher {
     /// Writes a chunk to one target.
     pub(crate) fn emit_chunk(
         &mut self,
-        target: usize,
+        target: TargetIndex,
         rows: Arc<dyn SnapshotRows>,
         at: &Position,
         first_seq: i64,
@@ -157,7 +158,7 @@ impl Batcher {
         if self.snapshot_jobs.pending() == 0 { Ok(()) } else { Err(encoder_exited()) }
     }
 
-    fn append_snapshot_rows(&mut self, target: usize, lines: Lines, filtered: u64) {
+    fn append_snapshot_rows(&mut self, target: TargetIndex, lines: Lines, filtered: u64) {
         self.count_filtered(target, filtered);
         let Some(OpenLoad { writer: Writer::Doris { batch, .. }, .. }) =
             self.targets.get_mut(target).filter(|t| t.gate.takes_rows())
