@@ -5,7 +5,6 @@
 
 use core::fmt;
 
-use crate::privileges::DENIED;
 use crate::request::TwoPhase;
 use crate::response::{Existing, LoadReply, LoadStatus, Message, NoReply, TxnReply, related_txn};
 use crate::words::OwnWords;
@@ -369,6 +368,18 @@ const LOAD_TEXTS: &[(&str, Verdict)] = &[
 const KEYWORDS: &str = "success fail failed error publish label exists running finished prepare precommitted aborted abort \
                         commit successfully transaction txn_id convert operation should selected dropped tableid schema \
                         compatibility relate encountered true false tstatus doris root admin";
+
+/// Doris' phrases for a missing privilege or a failed login. Other services also say "access denied" or "unauthorized".
+pub(crate) const DENIED: &[&str] = &[
+    "access denied for",
+    "access denied … you need",
+    "command denied to user",
+    "usage denied to user",
+    "permission denied: user … does not have privilege",
+    "not_authorized",
+    "need auth information",
+    "no valid basic authorization",
+];
 
 /// Whether `word` is used to classify Doris' replies, or is common in them.
 pub(crate) fn is_keyword(word: &str) -> bool {

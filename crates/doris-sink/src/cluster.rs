@@ -60,7 +60,7 @@ impl Cluster {
         Self { release, ..stated }
     }
 
-    /// Whether the cluster is known to run in compute-storage decoupled mode. Doris 3.0 may not report its mode.
+    /// Whether the cluster is known to run in compute-storage decoupled mode.
     #[must_use]
     pub const fn is_cloud(self) -> bool {
         self.cloud

@@ -3,7 +3,7 @@
 //! Doris up to 3.0 uses MySQL's error codes (1044, 1142, 1227), but 4.0 and later use 1105 for everything. The message
 //! text is therefore matched instead of the code.
 
-use crate::classify::FatalCause;
+use crate::classify::{DENIED, FatalCause};
 use crate::error::{Kind, SinkError};
 use crate::table::quote_name;
 use crate::words::OwnWords;
@@ -25,18 +25,6 @@ const PRIVILEGES: [(&str, &str); 6] = [
     ("alter", "ALTER_PRIV"),
     ("drop", "DROP_PRIV"),
     ("admin", "ADMIN_PRIV"),
-];
-
-/// Doris' phrases for a missing privilege or a failed login. Other services also say "access denied" or "unauthorized".
-pub(crate) const DENIED: &[&str] = &[
-    "access denied for",
-    "access denied … you need",
-    "command denied to user",
-    "usage denied to user",
-    "permission denied: user … does not have privilege",
-    "not_authorized",
-    "need auth information",
-    "no valid basic authorization",
 ];
 
 /// Whether a message reports a missing privilege or a failed login.

@@ -118,7 +118,6 @@ async fn a_load_is_two_requests_and_the_fe_never_sees_a_body() {
         assert_eq!(leg.header("authorization"), "Basic cm9vdDpwQHNzOiUvw6kgaHVudGVyMg==");
         for (name, value) in [
             ("label", label().to_string().as_str()),
-            ("format", "json"),
             ("read_json_by_line", "true"),
             ("strip_outer_array", "false"),
             ("strict_mode", "true"),
@@ -130,6 +129,7 @@ async fn a_load_is_two_requests_and_the_fe_never_sees_a_body() {
             assert_eq!(leg.header(name), value, "{name}");
         }
     }
+    assert_eq!([front.header("format"), back.header("format")], ["ms_probe", "json"]);
     assert_eq!([front.header("columns"), back.header("columns")], ["", "`id`"]);
     assert_eq!(back.header("host"), be.address.to_string());
 }

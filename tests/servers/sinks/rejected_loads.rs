@@ -264,8 +264,8 @@ fn delivery_by_label_is_exact_where_two_phases_are_refused() {
     rig.sim().set(Knob::always(Fault::Cloud));
     rig.sink = "delivery = \"exactly-once\"".to_owned();
     let output = rig.run();
-    // Since 4.0, the preflight check detects this from the version. On older versions, the first load fails.
-    let code = if Profile::from_env().release() < Release::V4_0 { 3 } else { 2 };
+    // Since 3.0, the preflight check detects this from the version. On older versions, the first load fails.
+    let code = if Profile::from_env().release() < Release::V3_0 { 3 } else { 2 };
     assert_eq!(output.exit.code, code, "{}", output.stderr);
     assert!(output.stderr.contains("delivery = \"label\""), "{}", output.stderr);
     rig.sink = "delivery = \"label\"".to_owned();

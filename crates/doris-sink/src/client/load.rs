@@ -13,7 +13,7 @@ use super::compression::{Compression, RequestBody};
 use super::endpoint::{Endpoint, follow};
 use super::http::{Connected, Reply, SendError};
 use super::pacing::{Callbacks, Pacing};
-use super::path::{PASS_HEADERS, disarmed, unreachable_redirect};
+use super::path::{MAX_HOPS, PASS_HEADERS, disarmed, unreachable_redirect};
 use super::{DorisClient, pick};
 use crate::classify::{
     AbortOutcome, CommitOutcome, FatalCause, LoadOutcome, classify_abort, classify_commit, classify_load,
@@ -32,8 +32,6 @@ use crate::response::{Existing, Message, excerpt, parse_load, parse_txn};
 use crate::retry::Backoff;
 use crate::txn::{Failure, Limits, LoadMachine, Step, TxnFact, TxnStatus};
 
-/// The maximum number of consecutive redirects.
-pub(super) const MAX_HOPS: usize = 5;
 /// How often a label is aborted in one call if Doris reports success, but leaves its transaction open.
 const ABORT_TRIES: usize = 3;
 

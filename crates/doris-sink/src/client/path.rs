@@ -8,7 +8,6 @@ use http::{HeaderMap, HeaderValue, Method};
 
 use super::endpoint::Endpoint;
 use super::http::{Reply, SendError};
-use super::load::MAX_HOPS;
 use super::{DorisClient, diagnose};
 use crate::classify::{AbortOutcome, FatalCause, LoadOutcome, classify_abort, classify_no_redirect};
 use crate::error::{Kind, PathFault, SinkError};
@@ -16,6 +15,9 @@ use crate::privileges;
 use crate::request::{load_path, txn_path};
 use crate::response::{LoadReply, NoReply, parse_load, parse_txn};
 use crate::words::OwnWords;
+
+/// The maximum number of consecutive redirects.
+pub(super) const MAX_HOPS: usize = 5;
 
 /// The table, the format and the label prefix of a probe.
 pub(super) const PROBE: &str = "ms_probe";

@@ -13,7 +13,7 @@ use std::sync::atomic::Ordering;
 use http::Method;
 use tokio::time::{Instant, sleep};
 
-use super::load::MAX_HOPS;
+use super::path::MAX_HOPS;
 use super::sql::{literal, txn_rows};
 use super::{DorisClient, Endpoint};
 use crate::classify::FatalCause;

@@ -140,7 +140,7 @@ fn value(shared: &Shared, values: &HashMap<String, String>, v: &Setting) -> Stri
 fn version_comment(shared: &Shared) -> String {
     let release = shared.release();
     let doris = if release < Release::V4_0 { "Doris" } else { "doris" };
-    let cloud = if shared.is_cloud("") && release >= Release::V4_0 { " (Cloud Mode)" } else { "" };
+    let cloud = if shared.is_cloud("") && release >= Release::V3_0 { " (Cloud Mode)" } else { "" };
     format!("{doris} version {}-Unknown{cloud}", shared.opts.version)
 }
 

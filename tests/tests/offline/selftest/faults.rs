@@ -94,9 +94,11 @@ fn faults() -> Vec<(&'static str, Fault, &'static str)> {
 async fn each_check_fails_on_its_fault() {
     let mut missed = Vec::new();
     for (name, fault, text) in faults() {
-        let cluster = Cluster::new(Profile::V4_0);
+        let mut cluster = Cluster::new(Profile::V4_0);
+        cluster.rest += "delivery = 'exactly-once'\n";
         cluster.allow_drop();
-        cluster.sim.set(Knob::always(fault.clone()));
+        // A counted fault spares the probe, which would report it before any check runs.
+        cluster.sim.set(Knob::always(fault.clone()).times(u32::MAX));
         let report = cluster.run(&[if name == "cleanup" { "upsert.delete" } else { name }]).await;
         let outcome = report.checks.iter().find(|check| check.name == name).unwrap();
         let line = outcome.to_string();

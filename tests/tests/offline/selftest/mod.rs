@@ -117,8 +117,9 @@ async fn every_version_passes_with_the_documented_privileges() {
 #[tokio::main(flavor = "current_thread", start_paused = true)]
 async fn a_missing_feature_fails_only_if_the_configuration_needs_it() {
     for (rest, failed) in [
-        ("", &["delivery.upsert"][..]),
-        ("mode = 'append'\n", &[]),
+        ("", &[][..]),
+        ("delivery = 'exactly-once'\n", &["delivery.upsert"]),
+        ("delivery = 'exactly-once'\nmode = 'append'\n", &[]),
         ("[[database]]\nname = 'ods'\natomic = true\n", &["delivery.upsert", "atomic.transaction"]),
     ] {
         let mut cluster = Cluster::new(Profile::Cloud);
@@ -181,7 +182,7 @@ async fn the_database_comes_from_the_routes_and_the_privileges() {
 async fn the_report_hides_a_password_that_doris_quotes() {
     let cluster = Cluster::new(Profile::V4_0);
     let text = format!("I/O error on \"http://millstream:se%3Acr%40t%2F%C3%A9%20pass@fe/api\"\nfor {PASSWORD}");
-    cluster.sim.set(Knob::always(Fault::FrontendRefuses { text }));
+    cluster.sim.set(Knob::always(Fault::FrontendRefuses { text }).table("ms_selftest"));
     let report = cluster.run(&["upsert.delete"]).await;
     let line = report.checks[0].to_string();
     assert!(line.starts_with("FAILED") && line.contains("I/O error") && !line.contains('\n'), "{line}");
