@@ -21,8 +21,8 @@ use crate::merge::{ChunkId, Covered, GroupId, KeyRange, Merge, Opening, XaTracke
 use crate::metrics::Report;
 use crate::offset::AwaitedXa;
 use crate::offset::history::History;
+use crate::sink::batch::attached_target::AttachedTarget;
 use crate::sink::batch::batcher::Batcher;
-use crate::sink::batch::open_load::OpenLoad;
 use crate::sink::index::{TableIndex, TargetIndex};
 
 /// The settings and carried-over state that the dispatcher gets before its first event.
@@ -74,15 +74,15 @@ impl Dispatcher {
     }
 
     /// The attached targets, which excludes quarantined ones.
-    pub(crate) fn targets(&self) -> impl Iterator<Item = &OpenLoad> {
+    pub(crate) fn targets(&self) -> impl Iterator<Item = &AttachedTarget> {
         self.outputs.targets()
     }
 
-    pub(crate) fn target(&self, index: TargetIndex) -> Option<&OpenLoad> {
+    pub(crate) fn target(&self, index: TargetIndex) -> Option<&AttachedTarget> {
         self.outputs.target(index)
     }
 
-    pub(crate) fn target_mut(&mut self, index: TargetIndex) -> Option<&mut OpenLoad> {
+    pub(crate) fn target_mut(&mut self, index: TargetIndex) -> Option<&mut AttachedTarget> {
         self.outputs.target_mut(index)
     }
 
@@ -91,12 +91,12 @@ impl Dispatcher {
         self.outputs.index_of(no)
     }
 
-    pub(crate) fn numbered(&self, no: TargetNo) -> Option<&OpenLoad> {
+    pub(crate) fn numbered(&self, no: TargetNo) -> Option<&AttachedTarget> {
         self.target(self.outputs.index_of(no)?)
     }
 
     /// A target that has rows in `load`. If several shards share the load, returns any one of them.
-    pub(crate) fn target_of(&self, load: LoadId) -> Option<&OpenLoad> {
+    pub(crate) fn target_of(&self, load: LoadId) -> Option<&AttachedTarget> {
         self.delivery.parts(load).find_map(|part| self.numbered(part.target))
     }
 

@@ -6,13 +6,13 @@ use super::Dispatcher;
 use crate::delivery::{LoadId, TargetNo, TargetState};
 use crate::error::RunError;
 use crate::merge::GroupId;
-use crate::sink::batch::open_load::OpenLoad;
+use crate::sink::batch::attached_target::AttachedTarget;
 use crate::sink::batch::pending::Stage;
 use crate::sink::batch::throttle::Close;
 use crate::sink::index::TargetIndex;
 
 impl Dispatcher {
-    fn targets_in(&self, group: GroupId) -> impl Iterator<Item = &OpenLoad> {
+    fn targets_in(&self, group: GroupId) -> impl Iterator<Item = &AttachedTarget> {
         self.group(group)
             .into_iter()
             .flat_map(|(_, _, group)| &group.targets)
@@ -53,7 +53,7 @@ impl Dispatcher {
     /// Remembers the state that an epoch would store for a target now. The rows that follow can then wait for the next
     /// full load, instead of becoming a small one when the epoch closes.
     fn note_sealed_state(&mut self, target: TargetIndex) {
-        let is_plain = |t: &&OpenLoad| self.role(t.source).is_none() && !self.merge.reads_whole(t.group);
+        let is_plain = |t: &&AttachedTarget| self.role(t.source).is_none() && !self.merge.reads_whole(t.group);
         let state = self.target(target).filter(is_plain).map(|t| {
             let ahead = Some(self.merge.place(t.group, self.here(t.source)));
             Box::new(TargetState { ahead, ..self.state_of(t) })
@@ -76,8 +76,9 @@ impl Dispatcher {
             return BTreeMap::new();
         }
         let collected = self.outputs.collected();
-        let reading =
-            BTreeSet::from_iter(self.merge.not_live().flat_map(|group| self.targets_in(group)).map(OpenLoad::lane));
+        let reading = BTreeSet::from_iter(
+            self.merge.not_live().flat_map(|group| self.targets_in(group)).map(AttachedTarget::lane),
+        );
         let decisions = collected.into_iter().filter_map(|(lane, mut table)| {
             (table.is_in_snapshot, table.is_late) = (reading.contains(&lane), late.contains(&lane));
             table.is_urgent |= close == Close::Flush;

@@ -8,7 +8,7 @@ use millstream_wire::Row;
 use crate::dispatch::Dispatcher;
 use crate::dispatch::epoch::selected;
 use crate::merge::{GroupId, Key};
-use crate::sink::batch::open_load::Writer;
+use crate::sink::batch::attached_target::Writer;
 use crate::sink::index::TargetIndex;
 use crate::sink::mapping::RowMapping;
 use crate::sink::mapping::shaper::{Shaper, SourceChange};

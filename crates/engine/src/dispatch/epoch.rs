@@ -11,8 +11,8 @@ use crate::error::RunError;
 use crate::key::Key;
 use crate::merge::{Entry, GroupId};
 use crate::schema::default::ColumnDefault;
+use crate::sink::batch::attached_target::AttachedTarget;
 use crate::sink::batch::batcher::SnapshotRows;
-use crate::sink::batch::open_load::OpenLoad;
 use crate::sink::index::{TableIndex, TargetIndex};
 use crate::snapshot::values::select_values;
 
@@ -119,7 +119,7 @@ impl Dispatcher {
     }
 
     /// A target's state for a checkpoint at this transaction boundary.
-    pub(crate) fn state_of(&self, target: &OpenLoad) -> TargetState {
+    pub(crate) fn state_of(&self, target: &AttachedTarget) -> TargetState {
         let mut state = self.merge.checkpoint(target.group);
         if !self.follows_main(target.source) {
             state.ahead = Some(self.merge.place(target.group, self.here(target.source)));

@@ -11,7 +11,7 @@ use crate::dispatch::cursor::CursorId;
 use crate::dispatch::{Captured, Dispatcher, Group, Role, TableVersion};
 use crate::merge::GroupId;
 use crate::schema::ident::QualifiedName;
-use crate::sink::batch::open_load::OpenLoad;
+use crate::sink::batch::attached_target::AttachedTarget;
 use crate::sink::index::{TableIndex, TargetIndex};
 
 /// With more tables than this, the log has summaries at INFO level instead of a line for each table.
@@ -19,7 +19,7 @@ pub(crate) const LOGGED_TABLES: usize = 20;
 
 /// The result of detaching a target.
 pub(crate) struct Detached {
-    pub(crate) target: OpenLoad,
+    pub(crate) target: AttachedTarget,
     /// The IDs of the target's transactions that are still open in Doris.
     pub(crate) open: Vec<u64>,
     /// The target's group, if it was removed because this was its last target. `table` is set if the source table was
@@ -48,8 +48,9 @@ impl Dispatcher {
 
     /// Adds targets of a table between transactions. Each starts from the position and snapshot progress in its `last`
     /// field, which must be durable.
-    pub(crate) fn attach(&mut self, table: TableIndex, targets: Vec<OpenLoad>) {
-        let targets = targets.into_iter().map(|target| self.outputs.add_target(OpenLoad { source: table, ..target }));
+    pub(crate) fn attach(&mut self, table: TableIndex, targets: Vec<AttachedTarget>) {
+        let targets =
+            targets.into_iter().map(|target| self.outputs.add_target(AttachedTarget { source: table, ..target }));
         let targets: Vec<TargetIndex> = targets.collect();
         for target in targets.iter().filter_map(|index| self.outputs.target(*index)) {
             target.shared_lane.into_iter().for_each(|lane| self.delivery.join_lane(target.no, lane));
@@ -119,7 +120,7 @@ impl Dispatcher {
 
     /// Removes a target from its group. If the group becomes empty, removes it too and returns its ID.
     fn leave_group(&mut self, target: TargetIndex) -> Option<GroupId> {
-        let OpenLoad { source, group: id, .. } = *self.outputs.target(target)?;
+        let AttachedTarget { source, group: id, .. } = *self.outputs.target(target)?;
         let groups = &mut self.tables.get_mut(source)?.groups;
         groups.iter_mut().for_each(|group| group.targets.retain(|other| *other != target));
         groups.remove(groups.iter().position(|group| group.targets.is_empty())?);
@@ -217,7 +218,7 @@ impl Dispatcher {
     /// Whether the Doris tables of all targets in a group are ready for snapshot rows.
     pub(super) fn may_fill(&self, group: &Group) -> bool {
         // While a chunk is open, a history that gets the changes of unread keys would get delivered ones again.
-        let repeats = |t: &OpenLoad| {
+        let repeats = |t: &AttachedTarget| {
             t.mode == TableMode::Append && self.merge.keeps_emitting(group.id) && self.merge.ahead(group.id).is_some()
         };
         group.targets.iter().all(|index| {

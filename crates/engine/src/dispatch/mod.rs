@@ -58,9 +58,9 @@ use crate::metrics::Report;
 use crate::reason::StopReason;
 use crate::schema::default::ColumnDefault;
 use crate::schema::hidden::Unseen;
+use crate::sink::batch::attached_target::AttachedTarget;
 use crate::sink::batch::batcher::Batcher;
 use crate::sink::batch::encoder_job::Origin;
-use crate::sink::batch::open_load::OpenLoad;
 use crate::sink::index::{Slab, TableIndex, TargetIndex};
 use crate::snapshot::pool::TableReader;
 use crate::source::events::EventRef;
@@ -322,7 +322,7 @@ impl Dispatcher {
         self.is_clean_but(|target| but_altering && target.gate.holds_loads())
     }
 
-    fn is_clean_but(&self, may_have_rows: impl Fn(&OpenLoad) -> bool) -> bool {
+    fn is_clean_but(&self, may_have_rows: impl Fn(&AttachedTarget) -> bool) -> bool {
         self.outputs.active().all(|(_, t)| !t.dirty || may_have_rows(t))
             && !self.outputs.has_emitted()
             && !self.delivery.has_loads()

@@ -8,7 +8,7 @@ use crate::delivery::{EpochRecord, SourceOffset, TargetNo, TargetOffset};
 use crate::dispatch::cursor::CursorId;
 use crate::merge::{GroupId, XaCheckpoint};
 use crate::schema::ident::QualifiedName;
-use crate::sink::batch::open_load::OpenLoad;
+use crate::sink::batch::attached_target::AttachedTarget;
 use crate::sink::index::{TableIndex, TargetIndex};
 
 /// Which cursor reads a parked table.
@@ -68,7 +68,7 @@ impl Dispatcher {
         if self.cursor.is_main() { self.follows_main(table) } else { self.role(table) == Some(Role::CatchingUp) }
     }
 
-    pub(crate) fn targets_of_table(&self, table: TableIndex) -> impl Iterator<Item = &OpenLoad> {
+    pub(crate) fn targets_of_table(&self, table: TableIndex) -> impl Iterator<Item = &AttachedTarget> {
         self.of_table(table).into_iter().filter_map(|index| self.target(index))
     }
 
@@ -122,7 +122,7 @@ impl Dispatcher {
     /// Has the closing epoch store the parked targets that the stream leaves behind with it, and returns them. After
     /// a discard they have a position in memory, while the state may still say that they follow the stream.
     pub(super) fn mark_unplaced(&mut self) -> BTreeSet<TargetIndex> {
-        let is_left = |t: &OpenLoad| {
+        let is_left = |t: &AttachedTarget| {
             t.last.ahead.as_ref() == Some(&self.closed_at)
                 && *self.merge.judged() != self.closed_at.passed
                 && !self.delivery.is_late(t.no)
@@ -210,7 +210,7 @@ impl Dispatcher {
     pub(crate) fn behind_purge(&self, table: TableIndex, is_purged: impl Fn(&SourceOffset) -> bool) -> Vec<TargetNo> {
         let displaced = self.parked.get(&table).and_then(|parked| parked.displaced.as_ref());
         let safe = displaced.filter(|own| own.xa.read_from.as_ref().is_some_and(|from| !is_purged(from)));
-        let is_safe = |target: &&OpenLoad| {
+        let is_safe = |target: &&AttachedTarget| {
             safe.zip(self.merge.ahead(target.group)).is_some_and(|(safe, at)| at.passed.is_superset(&safe.offset))
         };
         self.targets_of_table(table).filter(|target| !is_safe(target)).map(|target| target.no).collect()
@@ -230,7 +230,7 @@ impl Dispatcher {
     pub(crate) fn with_shared_loads(&self, mut tables: BTreeSet<TableIndex>) -> BTreeSet<TableIndex> {
         let loaded = || self.outputs.active().map(|(_, t)| t).filter(|t| t.loads > 0);
         loop {
-            let lanes = BTreeSet::from_iter(loaded().filter(|t| tables.contains(&t.source)).map(OpenLoad::lane));
+            let lanes = BTreeSet::from_iter(loaded().filter(|t| tables.contains(&t.source)).map(AttachedTarget::lane));
             let before = tables.len();
             tables.extend(loaded().filter(|t| lanes.contains(&t.lane())).map(|t| t.source));
             if tables.len() == before {
@@ -308,7 +308,7 @@ impl Dispatcher {
 
     /// Where the stream can restart from `record` without the `waiting` tables.
     pub(crate) fn floor(&self, record: &EpochRecord, waiting: &BTreeSet<TableIndex>, as_of: u64) -> Floor {
-        let counts = |t: &OpenLoad| !waiting.contains(&t.source) && self.role(t.source).is_none();
+        let counts = |t: &AttachedTarget| !waiting.contains(&t.source) && self.role(t.source).is_none();
         let changed = record.targets.iter().filter(|change| self.numbered(change.target).is_some_and(counts));
         let others = self.outputs.active().filter(|(_, t)| counts(t));
         let others = others.flat_map(|(_, t)| [t.last.ahead.as_ref(), self.delivery.late_place(t.no)]);

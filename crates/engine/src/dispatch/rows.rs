@@ -19,10 +19,10 @@ use crate::reason::StopReason;
 use crate::schema::hidden::with_row_id;
 use crate::schema::ident::QualifiedName;
 use crate::schema::versioned;
+use crate::sink::batch::attached_target::AttachedTarget;
 use crate::sink::batch::batcher::{Batcher, Handling};
 use crate::sink::batch::encoder_job::{Change, same_key};
 use crate::sink::batch::encoder_pool::LARGE_EVENT;
-use crate::sink::batch::open_load::OpenLoad;
 use crate::sink::index::TableIndex;
 use crate::source::events::EventRef;
 use crate::text::advice::argument;
@@ -449,7 +449,7 @@ impl Dispatcher {
                         let size = image.size().max(also);
                         let is_shaped = outputs.is_shaped(*target);
                         if whole.is_some() {
-                            let waits = outputs.target(*target).map_or(DeferPolicy::Nothing, OpenLoad::waits);
+                            let waits = outputs.target(*target).map_or(DeferPolicy::Nothing, AttachedTarget::waits);
                             if !is_shaped && merge.is_behind_rows(waits, op == Op::Delete) {
                                 outputs.defer(*target, &meta, size, was, now)?;
                                 continue;
@@ -466,7 +466,7 @@ impl Dispatcher {
                         if is_shaped {
                             // The shape may change the operation, which decides whether the change is deferred until
                             // the full table scan ends.
-                            let policy = whole.and_then(|_| outputs.target(*target)).map(OpenLoad::waits);
+                            let policy = whole.and_then(|_| outputs.target(*target)).map(AttachedTarget::waits);
                             let waits =
                                 |op| policy.is_some_and(|policy| merge.is_behind_rows(policy, op == Op::Delete));
                             outputs.emit_shaped(

@@ -17,7 +17,7 @@ use crate::dispatch::xa_buffer::XaBuffer;
 use crate::dispatch::*;
 use crate::merge::{KeyRange, RecentXaDecisions, Rules, XaCheckpoint, XaTracker};
 use crate::sink::batch::account::RowAccount;
-use crate::sink::batch::open_load::{OpenLoad, Writer};
+use crate::sink::batch::attached_target::{AttachedTarget, Writer};
 use crate::sink::batch::schedule::Schedule;
 use crate::sink::batch::spill::{Pieces, Spilled};
 use crate::sink::batch::throttle::Close;
@@ -259,13 +259,13 @@ fn add_target(dispatcher: &mut Dispatcher, no: u32) {
 }
 
 /// A live target in Doris.
-fn target(no: u32, schema: &TableSchema, mode: TableMode) -> OpenLoad {
+fn target(no: u32, schema: &TableSchema, mode: TableMode) -> AttachedTarget {
     let planned = TargetTable::plan(schema, "d", &schema.table, sink_mode(mode)).unwrap();
     let options = EncodeOptions { string_limit: 16 << 20, ..EncodeOptions::default() };
     let encoder = RowEncoder::new(schema, &planned, &options);
     let live = TargetState { done: vec![KeyRange::default()], ..TargetState::default() };
     let columns = planned.columns_header();
-    OpenLoad {
+    AttachedTarget {
         shared_lane: None,
         no: TargetNo(no),
         mode,

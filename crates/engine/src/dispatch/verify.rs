@@ -12,8 +12,8 @@ use crate::dispatch::{BufferedRow, Dispatcher};
 use crate::error::RunError;
 use crate::schema::default::ColumnDefault;
 use crate::schema::versioned;
+use crate::sink::batch::attached_target::{AttachedTarget, Writer};
 use crate::sink::batch::batcher::Batcher;
-use crate::sink::batch::open_load::{OpenLoad, Writer};
 use crate::sink::index::{TableIndex, TargetIndex};
 use crate::sink::verify::LoadCounter;
 use crate::snapshot::pool::TableReader;
@@ -236,7 +236,7 @@ impl Tap {
 
 impl Dispatcher {
     /// Whether a target's snapshot is complete and none of its changes is buffered or skipped.
-    pub(crate) fn is_steady(&self, target: &OpenLoad) -> bool {
+    pub(crate) fn is_steady(&self, target: &AttachedTarget) -> bool {
         self.topology.may_read(target.no) && self.reads(target.source) && self.merge.is_plain(target.group)
     }
 
@@ -296,7 +296,8 @@ impl Dispatcher {
     ) -> Result<(), RunError> {
         let (seq, at) = (self.outputs.next_seq()?, self.cursor.at.position());
         let meta = RowMeta { seq, op, gtid: None, file: &at.file, pos: at.offset, row: 0, ts_micros: None };
-        let Some(OpenLoad { writer: Writer::Doris { encoder, .. }, mapping, .. }) = self.outputs.target(target) else {
+        let Some(AttachedTarget { writer: Writer::Doris { encoder, .. }, mapping, .. }) = self.outputs.target(target)
+        else {
             return Ok(());
         };
         // Test the encoding with a batch, because only a batch falls back to JSON for a row that CSV cannot represent.

@@ -17,7 +17,7 @@ use crate::planner::merged::MergedTable;
 use crate::planner::{Rows, TableSpec, shard_rows};
 use crate::reason::StopReason;
 use crate::schema::ident::QualifiedName;
-use crate::sink::batch::open_load::rows_name;
+use crate::sink::batch::attached_target::rows_name;
 use crate::sink::doris::empty::sweep;
 use crate::sink::doris::patience::Patience;
 use crate::sink::removal::{Archive, Permit, Reason, grant};

@@ -17,8 +17,8 @@ use crate::merge::GroupId;
 use crate::planner::{TableSpec, name};
 use crate::reason::StopReason;
 use crate::sink::batch::account::RowAccount;
+use crate::sink::batch::attached_target::{AttachedTarget, Writer};
 use crate::sink::batch::deferred::Deferred;
-use crate::sink::batch::open_load::{OpenLoad, Writer};
 use crate::sink::batch::schedule::millis;
 use crate::sink::batch::spill::{Pieces, Spilled};
 use crate::sink::batch::throttle::Throttle;
@@ -84,7 +84,7 @@ pub(crate) fn output(
     (no, topology): (TargetNo, &Topology),
     at: TargetState,
     errors: Option<&ErrorLog>,
-) -> Result<OpenLoad, RunError> {
+) -> Result<AttachedTarget, RunError> {
     let destination = topology.destination(no)?;
     let (mode, (database, visible)) = (destination.mode, destination.name.pair());
     let mut mapping = table.mapping((&database, &visible))?;
@@ -122,7 +122,7 @@ pub(crate) fn output(
             (Writer::Doris { encoder, batch: Batch::new(sink_mode(mode)), plan: Arc::new(plan) }, columns)
         }
     };
-    Ok(OpenLoad {
+    Ok(AttachedTarget {
         no,
         shared_lane: None,
         mode,

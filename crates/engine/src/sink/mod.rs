@@ -28,7 +28,7 @@ pub(crate) use jsonl::JsonlSink;
 use crate::delivery::{CommitPermit, LoadId, TargetNo};
 use crate::error::RunError;
 use crate::status::Time;
-use batch::open_load::{OpenLoad, Upload};
+use batch::attached_target::{AttachedTarget, Upload};
 use doris::atomic::Group;
 
 /// Where rows go.
@@ -45,7 +45,7 @@ impl Sink {
     }
 
     /// Whether all loads of a target that were committed before `time` are visible.
-    pub(crate) fn shows_commits(&self, target: &OpenLoad, time: Instant) -> bool {
+    pub(crate) fn shows_commits(&self, target: &AttachedTarget, time: Instant) -> bool {
         !matches!(self, Self::Doris(doris) if [target.no, target.lane()].iter().any(|no| doris.publishing().has_unseen_before(*no, time)))
     }
 
@@ -67,7 +67,7 @@ impl Sink {
     }
 
     /// Records the last load of a target, which the end of the run waits for.
-    pub(crate) fn remember(&mut self, target: &OpenLoad, id: LoadId) {
+    pub(crate) fn remember(&mut self, target: &AttachedTarget, id: LoadId) {
         if let Self::Doris(doris) = self {
             doris.remember(target, id);
         }
@@ -91,7 +91,7 @@ impl Sink {
         }
     }
 
-    pub(crate) fn upload(&mut self, target: &OpenLoad, upload: Upload) {
+    pub(crate) fn upload(&mut self, target: &AttachedTarget, upload: Upload) {
         if let Self::Doris(doris) = self {
             doris.upload(target, upload);
         }
@@ -122,7 +122,7 @@ impl Sink {
     }
 
     /// Whether the last rows of a target's snapshot are committed and visible.
-    pub(crate) fn shows_snapshot(&self, target: &OpenLoad, delivery: &crate::delivery::Delivery) -> bool {
+    pub(crate) fn shows_snapshot(&self, target: &AttachedTarget, delivery: &crate::delivery::Delivery) -> bool {
         !target.filled
             && delivery.is_committed_through(target.no, target.filled_in)
             && !matches!(self, Self::Doris(doris) if !doris.publishing().is_visible(target.lane(), target.filled_in))
@@ -136,7 +136,7 @@ impl Sink {
     /// See [`DorisSink::spill_late_loads`].
     pub(crate) fn spill_late_loads(
         &mut self,
-        target: &OpenLoad,
+        target: &AttachedTarget,
         spill: impl FnMut(LoadBody) -> Result<LoadBody, RunError>,
     ) -> Result<usize, RunError> {
         if let Self::Doris(doris) = self { doris.spill_late_loads(target, spill) } else { Ok(0) }
@@ -146,7 +146,7 @@ impl Sink {
     pub(crate) fn commit(
         &mut self,
         delivery: &crate::delivery::Delivery,
-        target: &OpenLoad,
+        target: &AttachedTarget,
         id: LoadId,
         txn: u64,
     ) -> bool {
@@ -212,14 +212,14 @@ impl Sink {
     }
 
     /// See [`DorisSink::detach`].
-    pub(crate) fn detach(&mut self, target: &OpenLoad, open: Vec<u64>, is_wanted: impl Fn(LoadId) -> bool) {
+    pub(crate) fn detach(&mut self, target: &AttachedTarget, open: Vec<u64>, is_wanted: impl Fn(LoadId) -> bool) {
         if let Self::Doris(doris) = self {
             doris.detach(target, open, is_wanted);
         }
     }
 
     /// See [`DorisSink::is_sending`].
-    pub(crate) fn is_sending(&self, target: &OpenLoad) -> bool {
+    pub(crate) fn is_sending(&self, target: &AttachedTarget) -> bool {
         matches!(self, Self::Doris(doris) if doris.is_sending(target))
     }
 

@@ -40,7 +40,7 @@ use crate::dispatch::verify::LANES;
 use crate::dispatch::verify::Lane;
 use crate::error::RunError;
 use crate::schema::ident::QualifiedName;
-use crate::sink::batch::open_load::{OpenLoad, Upload, rows_name};
+use crate::sink::batch::attached_target::{AttachedTarget, Upload, rows_name};
 use crate::sink::index::TargetIndex;
 use append::JournalWriter;
 use link::{Call, Link, Loads, Setup, Stream};
@@ -181,7 +181,7 @@ impl Verifier {
     }
 
     /// Discards a target's results when a new snapshot of it begins.
-    pub(crate) fn read_again(&self, table: &str, target: &OpenLoad) {
+    pub(crate) fn read_again(&self, table: &str, target: &AttachedTarget) {
         let is_changed = self.shared.lock().read_again(table, &target.name());
         if is_changed && self.setup.is_some() {
             self.shared.save();
@@ -210,7 +210,7 @@ impl Verifier {
     }
 
     /// Called before a load is uploaded.
-    pub(crate) fn sealed(&mut self, target: &OpenLoad, upload: &Upload) {
+    pub(crate) fn sealed(&mut self, target: &AttachedTarget, upload: &Upload) {
         if let Some(journal) = &mut self.journal {
             journal.sealed(target, upload);
         }

@@ -19,7 +19,7 @@ use crate::dispatch::verify::Lane;
 use crate::error::RunError;
 use crate::reason::StopReason;
 use crate::schema::ident::QualifiedName;
-use crate::sink::batch::open_load::OpenLoad;
+use crate::sink::batch::attached_target::AttachedTarget;
 use crate::sink::index::TargetIndex;
 use crate::tasks::Retrying;
 use crate::topology::{Cause, Failure};
@@ -200,7 +200,7 @@ impl Rounds {
 }
 
 /// The upsert targets of a table that receive rows, with their indexes.
-fn upsert_targets<'d>(dispatcher: &'d Dispatcher, table: &QualifiedName) -> Vec<(TargetIndex, &'d OpenLoad)> {
+fn upsert_targets<'d>(dispatcher: &'d Dispatcher, table: &QualifiedName) -> Vec<(TargetIndex, &'d AttachedTarget)> {
     let all = dispatcher
         .find_table(&table.database, &table.table)
         .map(|table| dispatcher.of_table(table))
@@ -209,11 +209,11 @@ fn upsert_targets<'d>(dispatcher: &'d Dispatcher, table: &QualifiedName) -> Vec<
     all.filter(|(_, target)| target.mode == TableMode::Upsert).collect()
 }
 
-fn is_in_snapshot(dispatcher: &Dispatcher, target: &OpenLoad) -> bool {
+fn is_in_snapshot(dispatcher: &Dispatcher, target: &AttachedTarget) -> bool {
     !dispatcher.merge().is_live(target.group)
 }
 
-fn is_ready(dispatcher: &Dispatcher, target: &OpenLoad) -> bool {
+fn is_ready(dispatcher: &Dispatcher, target: &AttachedTarget) -> bool {
     (dispatcher.topology().is_feed(target.no) || !subject::is_being_read(dispatcher, target))
         && dispatcher.is_steady(target)
 }
@@ -221,7 +221,7 @@ fn is_ready(dispatcher: &Dispatcher, target: &OpenLoad) -> bool {
 /// Whether an upsert target contains, or is about to receive, every row that the source table had at the stream's
 /// position.
 fn is_traceable(dispatcher: &Dispatcher, setup: &Setup, table: &QualifiedName) -> bool {
-    let is_complete = |(_, target): &(TargetIndex, &OpenLoad)| {
+    let is_complete = |(_, target): &(TargetIndex, &AttachedTarget)| {
         // `keep_deleted` flags a row as deleted outside of any checkpoint, so a crash could lose track of the cascades
         // from that row.
         target.mapping.shape().is_none_or(|shape| shape.filter.is_none() && shape.keep_deleted.is_none())
@@ -347,7 +347,7 @@ impl Verifier {
         if targets.is_empty() || !targets.iter().all(|(_, target)| is_ready(dispatcher, target)) {
             return;
         }
-        let report = |(_, target): &(TargetIndex, &OpenLoad)| TargetReport {
+        let report = |(_, target): &(TargetIndex, &AttachedTarget)| TargetReport {
             table: dispatcher.table_name(source),
             target: target.name(),
             mode: TableMode::Upsert,

@@ -14,7 +14,7 @@ use crate::dispatch::{Dispatcher, TableVersion};
 use crate::key::Collations;
 use crate::merge::GroupId;
 use crate::schema::ident::QualifiedName;
-use crate::sink::batch::open_load::{OpenLoad, Writer};
+use crate::sink::batch::attached_target::{AttachedTarget, Writer};
 use crate::sink::index::TargetIndex;
 use crate::sink::mapping::RowMapping;
 use crate::sink::mapping::periods::retention_count;
@@ -27,19 +27,19 @@ const BEING_READ: &str = "its snapshot is not complete; verify it when `millstre
 const NOT_FOLLOWED: &str = "it is not replicated; run `millstream status` for the reason";
 const QUARANTINED: &str = "it is quarantined; run `millstream status` for the reason and the fix";
 
-pub(super) fn is_being_read(dispatcher: &Dispatcher, target: &OpenLoad) -> bool {
+pub(super) fn is_being_read(dispatcher: &Dispatcher, target: &AttachedTarget) -> bool {
     !dispatcher.merge().is_live(target.group)
         || dispatcher.topology().is_feed(target.no)
         || dispatcher.topology().destination(target.no).is_ok_and(Destination::has_last_step)
 }
 
-fn drops_partitions(setup: &Setup, target: &OpenLoad) -> bool {
+fn drops_partitions(setup: &Setup, target: &AttachedTarget) -> bool {
     let source = (&*target.mapping.schema().database, &*target.mapping.schema().table);
     retention_count(&setup.config.layout(source, (&target.database, &target.visible), setup.case)).is_some()
 }
 
 /// Why a target cannot be verified now.
-pub(super) fn refusal(dispatcher: &Dispatcher, setup: &Setup, target: &OpenLoad) -> Option<&'static str> {
+pub(super) fn refusal(dispatcher: &Dispatcher, setup: &Setup, target: &AttachedTarget) -> Option<&'static str> {
     match &setup.config.sink {
         Sink::Doris(doris) if doris.delivery == Delivery::AtLeastOnce && target.mode == TableMode::Append => Some(
             "with delivery = \"at-least-once\", an append target can contain duplicates; verify only the upsert \
@@ -96,7 +96,7 @@ pub(crate) struct Subject {
     pub(crate) name: String,
     pub(crate) index: TargetIndex,
     pub(crate) no: TargetNo,
-    /// Identifies the Doris table and the shard; see [`OpenLoad::lane`] and [`OpenLoad::rows_name`].
+    /// Identifies the Doris table and the shard; see [`AttachedTarget::lane`] and [`AttachedTarget::rows_name`].
     pub(crate) lane: TargetNo,
     pub(crate) rows_name: String,
     pub(crate) group: GroupId,
@@ -117,7 +117,7 @@ impl Subject {
         lane: Lane,
     ) -> Result<Self, Halt> {
         let dispatcher = &*stream.dispatcher;
-        let is_of_source = |t: &OpenLoad| {
+        let is_of_source = |t: &AttachedTarget| {
             let schema = dispatcher.table(t.source).map(|table| &table.schema);
             t.shard().is_none()
                 || schema.is_some_and(|s| source.ends_with(&s.table) && dispatcher.table_name(t.source) == source)

@@ -11,7 +11,7 @@ use crate::error::RunError;
 use crate::pipeline::driver::Driver;
 use crate::pipeline::driver::deliver::CommitState;
 use crate::reason::StopReason;
-use crate::sink::batch::open_load::OpenLoad;
+use crate::sink::batch::attached_target::AttachedTarget;
 use crate::sink::batch::shared_load;
 use crate::sink::batch::spill::lost;
 use crate::sink::{Failed, Sink, Stuck};
@@ -27,7 +27,7 @@ const SILENT: &str = "no response";
 
 impl CommitState {
     /// Clears the retry state of every target with rows in a load that Doris has now committed.
-    pub(super) fn accepted(&mut self, target: &OpenLoad, parts: impl Iterator<Item = LoadId>) {
+    pub(super) fn accepted(&mut self, target: &AttachedTarget, parts: impl Iterator<Item = LoadId>) {
         if !self.refused.is_empty()
             && parts.filter_map(|part| self.refused.remove(&part.target)).count() > 0
             && self.refused.len() < NAMED
@@ -37,7 +37,7 @@ impl CommitState {
     }
 
     /// The status message for a target whose loads Doris does not accept. `None` for other targets.
-    pub(super) fn why_stuck(&self, target: &OpenLoad) -> Option<String> {
+    pub(super) fn why_stuck(&self, target: &AttachedTarget) -> Option<String> {
         let reason = self.stuck.get(&target.no)?.as_deref().unwrap_or(SILENT);
         Some(format!("Doris does not take loads of {}: {reason}", target.name()))
     }
@@ -49,7 +49,7 @@ impl CommitState {
         let is_new = |stuck: &Stuck| target(stuck).is_some_and(|t| !self.refused.contains_key(&t.no));
         for stuck in stuck.iter().take(NAMED).filter(|s| s.told.is_some() || is_new(s)) {
             tracing::warn!(
-                table = target(stuck).map(OpenLoad::name),
+                table = target(stuck).map(AttachedTarget::name),
                 seconds = stuck.told,
                 reason = stuck.reason.as_deref().unwrap_or(SILENT),
                 "Doris does not take loads of this table; retrying"

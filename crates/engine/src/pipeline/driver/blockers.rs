@@ -19,7 +19,7 @@ use super::budget::Budget;
 use crate::checkpoint::parking::Floor;
 use crate::delivery::EpochRecord;
 use crate::error::RunError;
-use crate::sink::batch::open_load::OpenLoad;
+use crate::sink::batch::attached_target::AttachedTarget;
 use crate::status::Time;
 
 /// The waiting rows of a table can become one load, and Doris 2.1 accepts at most 10 GiB by default.
@@ -175,7 +175,7 @@ impl Waiting {
 }
 
 /// The active targets that make no progress: their table in Doris is being changed, or takes no loads.
-fn blocked_targets<'r>(run: &'r Lifecycle<'_>) -> impl Iterator<Item = (TargetIndex, &'r OpenLoad)> {
+fn blocked_targets<'r>(run: &'r Lifecycle<'_>) -> impl Iterator<Item = (TargetIndex, &'r AttachedTarget)> {
     let stuck = BTreeSet::from_iter(run.commits.stuck.keys().map(|no| run.dispatcher.delivery().lane(*no)));
     let is_any = !stuck.is_empty() || run.dispatcher.topology().is_altering();
     let active = run.dispatcher.outputs().active().take_while(move |_| is_any);
@@ -249,7 +249,7 @@ fn discard(
 impl Lifecycle<'_> {
     /// What a restart from `record` needs in order to park the tables that have waited long.
     pub(super) fn floor(&self, record: &EpochRecord) -> Option<Floor> {
-        let is_old = |t: &&OpenLoad| {
+        let is_old = |t: &&AttachedTarget| {
             self.reporter.freshness.behind_since(t.no).is_some_and(|since| Time::now().since(since) > LONG_WAIT)
         };
         let waiting = Vec::from_iter(blocked_targets(self).map(|(_, t)| t).filter(is_old));

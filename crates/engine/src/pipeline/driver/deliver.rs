@@ -15,7 +15,7 @@ use crate::dispatch::Dispatcher;
 use crate::error::RunError;
 use crate::failpoint::{Point, Subject};
 use crate::pipeline::driver::Driver;
-use crate::sink::batch::open_load::Upload;
+use crate::sink::batch::attached_target::Upload;
 use crate::sink::batch::schedule::{Schedule, millis};
 use crate::sink::batch::shared_load::Sharing;
 use crate::sink::batch::spill::lost;

@@ -10,7 +10,7 @@ use crate::dispatch::Dispatcher;
 use crate::error::RunError;
 use crate::pipeline::driver::Driver;
 use crate::reason::StopReason;
-use crate::sink::batch::open_load::{OpenLoad, Writer};
+use crate::sink::batch::attached_target::{AttachedTarget, Writer};
 use crate::sink::{Changed, Checked, Sink, TableRole, Watched};
 use crate::topology::Cause;
 use std::collections::BTreeSet;
@@ -49,10 +49,10 @@ impl Driver<'_> {
         let TableRole::Target(lane) = changed.matter else { return self.sink.is_owned(changed) };
         let own = self.dispatcher.numbered(lane).filter(|t| t.shared_lane.is_none());
         // Skip a shard whose loads are held back, because its new columns may not have been added yet.
-        let is_loaded = |t: &&OpenLoad| {
+        let is_loaded = |t: &&AttachedTarget| {
             t.shared_lane == Some(lane) && (!t.gate.holds_loads() || self.dispatcher.delivery().has_uncommitted(t.no))
         };
-        let targets: Vec<&OpenLoad> =
+        let targets: Vec<&AttachedTarget> =
             own.map_or_else(|| self.dispatcher.targets().filter(is_loaded).collect(), |t| vec![t]);
         if let (Some(client), Some(now), Some(target)) = (&self.preparer.client, &changed.now, targets.first())
             && client.has_misspelled(&target.database, &target.table, now)
@@ -64,7 +64,7 @@ impl Driver<'_> {
             let targets = Vec::from_iter(targets.iter().map(|t| t.no));
             return targets.into_iter().try_for_each(|no| self.fail(no, StopReason::LoadRefused, text.clone()));
         }
-        let failed = |t: &&OpenLoad| {
+        let failed = |t: &&AttachedTarget| {
             Some((t.no, wrong(t, changed.now.as_ref(), !self.sink.uses_two_phase_commit() || t.shared_lane.is_some())?))
         };
         let failed: Vec<_> = targets.iter().filter_map(failed).collect();
@@ -90,7 +90,7 @@ fn note_held(
 }
 
 /// A target's Doris table with its expected columns. `None` for JSON Lines.
-pub(super) fn watched(sink: &Sink, target: &OpenLoad) -> Option<Watched> {
+pub(super) fn watched(sink: &Sink, target: &AttachedTarget) -> Option<Watched> {
     let Writer::Doris { plan, .. } = &target.writer else { return None };
     let matter = TableRole::Target(target.lane());
     // A shard does not know all columns of its merged table. An empty list makes the first check read them from Doris.
@@ -100,7 +100,7 @@ pub(super) fn watched(sink: &Sink, target: &OpenLoad) -> Option<Watched> {
 }
 
 /// Returns an error message if the target's Doris table, as described by `now`, is missing or lacks a column.
-pub(super) fn damage(target: &OpenLoad, now: Option<&ExistingTable>) -> Option<String> {
+pub(super) fn damage(target: &AttachedTarget, now: Option<&ExistingTable>) -> Option<String> {
     let name = format!("{}.{}", target.database, target.table);
     let Some(now) = now else { return Some(format!("{name} no longer exists in Doris")) };
     let Writer::Doris { plan, .. } = &target.writer else { return None };
@@ -112,7 +112,7 @@ pub(super) fn damage(target: &OpenLoad, now: Option<&ExistingTable>) -> Option<S
 }
 
 /// Like [`damage`], after an epoch's loads. `late` says whether rows can become visible without a check that follows their load.
-fn wrong(target: &OpenLoad, now: Option<&ExistingTable>, late: bool) -> Option<String> {
+fn wrong(target: &AttachedTarget, now: Option<&ExistingTable>, late: bool) -> Option<String> {
     let rows = match now {
         None => "",
         Some(_) if late => "; the latest rows may have been loaded without these values",

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::lifecycle::Lifecycle;
 use crate::delivery::TargetNo;
-use crate::sink::batch::open_load::OpenLoad;
+use crate::sink::batch::attached_target::AttachedTarget;
 
 /// The slow Doris tables that the next barrier does not change, so that it need not wait for them.
 pub(super) fn unaffected_by_barrier(run: &Lifecycle<'_>) -> BTreeSet<TargetNo> {
@@ -22,7 +22,7 @@ pub(super) fn postpone_slow_loads(run: &mut Lifecycle<'_>) {
         return;
     }
     let (slow, uncommitted) = (doris.flights.slow_lanes(), delivery.first_uncommitted());
-    let is_delayed = |t: &OpenLoad| {
+    let is_delayed = |t: &AttachedTarget| {
         let has_rows = !t.account.balances(0) || uncommitted.contains_key(&t.no);
         has_rows && !slow.contains(&t.lane()) && !t.gate.holds_loads() && !run.commits.stuck.contains_key(&t.no)
     };
@@ -31,7 +31,7 @@ pub(super) fn postpone_slow_loads(run: &mut Lifecycle<'_>) {
         return;
     }
     // A rebuild ends when one epoch flushes its new and its old table.
-    let ends_rebuild = |t: &OpenLoad| {
+    let ends_rebuild = |t: &AttachedTarget| {
         t.filled_in.saturating_add(1) == delivery.filling()
             && (topology.is_feed(t.no) || topology.destination(t.no).is_ok_and(|it| it.feed().is_some()))
     };

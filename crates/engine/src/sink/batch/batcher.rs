@@ -25,11 +25,11 @@ use millstream_doris_sink::{EncodeError, Op, Pushed, RowMeta};
 use crate::delivery::{TargetNo, TxnId};
 use crate::error::RunError;
 use crate::reason::StopReason;
+use crate::sink::batch::attached_target::{AttachedTarget, Upload, Writer};
 use crate::sink::batch::bulk::Bulk;
 use crate::sink::batch::encoder_job::{Change, Written};
 use crate::sink::batch::encoder_pool::Encoding;
 use crate::sink::batch::job_queue::JobQueue;
-use crate::sink::batch::open_load::{OpenLoad, Upload, Writer};
 use crate::sink::batch::sequence::Sequence;
 use crate::sink::batch::spill::SpillFile;
 use crate::sink::batch::targets::Targets;
@@ -201,13 +201,13 @@ impl Batcher {
         self.pipeline
     }
 
-    pub(crate) fn targets(&self) -> impl Iterator<Item = &OpenLoad> {
+    pub(crate) fn targets(&self) -> impl Iterator<Item = &AttachedTarget> {
         self.targets.values()
     }
 
     /// Returns the active targets with their indexes: those that may have pending rows or loads, or a binlog position
     /// that differs from the stream's.
-    pub(crate) fn active(&self) -> impl Iterator<Item = (TargetIndex, &OpenLoad)> {
+    pub(crate) fn active(&self) -> impl Iterator<Item = (TargetIndex, &AttachedTarget)> {
         self.targets.active()
     }
 
@@ -221,22 +221,22 @@ impl Batcher {
         self.targets.index_of(no)
     }
 
-    pub(crate) fn target(&self, index: TargetIndex) -> Option<&OpenLoad> {
+    pub(crate) fn target(&self, index: TargetIndex) -> Option<&AttachedTarget> {
         self.targets.get(index)
     }
 
-    pub(crate) fn target_mut(&mut self, index: TargetIndex) -> Option<&mut OpenLoad> {
+    pub(crate) fn target_mut(&mut self, index: TargetIndex) -> Option<&mut AttachedTarget> {
         self.targets.get_mut(index)
     }
 
-    pub(crate) fn add_target(&mut self, target: OpenLoad) -> TargetIndex {
+    pub(crate) fn add_target(&mut self, target: AttachedTarget) -> TargetIndex {
         let shared_lane = self.lanes.join(&target);
-        self.targets.insert(OpenLoad { shared_lane, ..target })
+        self.targets.insert(AttachedTarget { shared_lane, ..target })
     }
 
     /// Removes a target, its pending rows, and its loads that wait to be uploaded. The stored state must already list
     /// the target as quarantined or no longer replicated.
-    pub(crate) fn remove_target(&mut self, index: TargetIndex) -> Option<OpenLoad> {
+    pub(crate) fn remove_target(&mut self, index: TargetIndex) -> Option<AttachedTarget> {
         self.leave(index);
         for upload in self.uploads.extract_if(.., |upload| upload.target == index) {
             self.uploads_memory = self.uploads_memory.saturating_sub(upload.body.memory());
@@ -407,7 +407,7 @@ impl Batcher {
     }
 
     /// Borrows a target together with the spill file.
-    pub(crate) fn spilling(&mut self, index: TargetIndex) -> Option<(&OpenLoad, &mut SpillFile)> {
+    pub(crate) fn spilling(&mut self, index: TargetIndex) -> Option<(&AttachedTarget, &mut SpillFile)> {
         Some((self.targets.get(index)?, &mut self.spill_file))
     }
 
@@ -499,7 +499,7 @@ impl Batcher {
     /// Whether full rows of a target may be encoded in the encoder pool ([`encode`](Self::encode)). A load can then
     /// exceed its size limit by the rows that were still in the pool.
     pub(crate) fn takes_lines(&self, target: TargetIndex) -> bool {
-        let takes = |t: &OpenLoad| {
+        let takes = |t: &AttachedTarget| {
             matches!(t.writer, Writer::Doris { .. })
                 && !t.partial_updates
                 && !t.has_scan_rows
@@ -515,7 +515,9 @@ impl Batcher {
     pub(crate) fn encode<'g>(&mut self, change: &Change<'_>, targets: impl Iterator<Item = &'g TargetIndex>) {
         self.emitted = true;
         let writers = targets.filter_map(|index| match self.targets.get(*index).filter(|t| t.gate.takes_rows()) {
-            Some(OpenLoad { writer: Writer::Doris { encoder, .. }, mapping, .. }) => Some((*index, encoder, mapping)),
+            Some(AttachedTarget { writer: Writer::Doris { encoder, .. }, mapping, .. }) => {
+                Some((*index, encoder, mapping))
+            }
             _ => None,
         });
         self.encoding.push(change, writers);
@@ -524,7 +526,7 @@ impl Batcher {
     /// Prefetches the data that [`encode`](Self::encode) needs for this table and target into the CPU cache.
     #[inline]
     pub(crate) fn prefetch(&self, table: TableIndex, target: TargetIndex) {
-        if let Some(t @ OpenLoad { writer: Writer::Doris { encoder, .. }, .. }) = self.targets.get(target) {
+        if let Some(t @ AttachedTarget { writer: Writer::Doris { encoder, .. }, .. }) = self.targets.get(target) {
             let encoding = self.encoding.probe(table, target, encoder);
             core::hint::black_box((self.takes_lines(target), t.gate.takes_rows(), t.account.balances(0), encoding));
         }
@@ -608,12 +610,12 @@ impl Batcher {
     }
 
     /// Switches a target to the row format of `fresh`. The target must have no pending rows.
-    pub(crate) fn set_form(&mut self, target: TargetIndex, fresh: OpenLoad) {
+    pub(crate) fn set_form(&mut self, target: TargetIndex, fresh: AttachedTarget) {
         if let Some(t) = self.targets.get_mut(target) {
             let (gate, waiting) = (t.gate, t.leave());
             self.batches = self.batches.saturating_sub(waiting);
             let (throttle, partial_updates) = (core::mem::take(&mut t.throttle), t.partial_updates);
-            *t = OpenLoad {
+            *t = AttachedTarget {
                 gate,
                 throttle,
                 partial_updates,
@@ -626,7 +628,7 @@ impl Batcher {
     }
 
     /// Switches a target to the encoder of `fresh`. Its pending rows must have the same columns.
-    pub(crate) fn set_encoder(&mut self, target: TargetIndex, fresh: OpenLoad) {
+    pub(crate) fn set_encoder(&mut self, target: TargetIndex, fresh: AttachedTarget) {
         let Some(t) = self.targets.get_mut(target) else { return };
         match (&mut t.writer, fresh.writer) {
             (Writer::Doris { encoder, plan, batch }, Writer::Doris { encoder: now, plan: planned, .. }) => {

@@ -9,7 +9,7 @@ use millstream_doris_sink::Format;
 use millstream_doris_sink::client::{LoadBody, Stored};
 use rustc_hash::FxHashSet;
 
-use super::open_load::{Part, Shared, Upload};
+use super::attached_target::{Part, Shared, Upload};
 use super::spill::{SpillFile, lost};
 use crate::delivery::{LoadId, TargetNo};
 use crate::error::RunError;

@@ -5,14 +5,14 @@ use std::collections::BTreeSet;
 use rustc_hash::FxHashMap;
 
 use crate::delivery::TargetNo;
-use crate::sink::batch::open_load::OpenLoad;
+use crate::sink::batch::attached_target::AttachedTarget;
 use crate::sink::index::{Slab, TargetIndex};
 
 /// All targets of a run. A target becomes active when it is borrowed mutably, and stays so until it is found
-/// [idle](OpenLoad::is_at_rest).
+/// [idle](AttachedTarget::is_at_rest).
 #[derive(Default)]
 pub(crate) struct Targets {
-    all: Slab<TargetIndex, OpenLoad>,
+    all: Slab<TargetIndex, AttachedTarget>,
     by_no: FxHashMap<TargetNo, TargetIndex>,
     active: BTreeSet<TargetIndex>,
     /// `active` as one flag per target, for a fast check on every row.
@@ -20,7 +20,7 @@ pub(crate) struct Targets {
 }
 
 impl Targets {
-    pub(crate) fn insert(&mut self, target: OpenLoad) -> TargetIndex {
+    pub(crate) fn insert(&mut self, target: AttachedTarget) -> TargetIndex {
         let no = target.no;
         let index = self.all.insert(target);
         self.by_no.insert(no, index);
@@ -29,7 +29,7 @@ impl Targets {
         index
     }
 
-    pub(crate) fn remove(&mut self, index: TargetIndex) -> Option<OpenLoad> {
+    pub(crate) fn remove(&mut self, index: TargetIndex) -> Option<AttachedTarget> {
         let target = self.all.try_remove(index)?;
         self.by_no.remove(&target.no);
         self.active.remove(&index);
@@ -38,12 +38,12 @@ impl Targets {
     }
 
     #[inline]
-    pub(crate) fn get(&self, index: TargetIndex) -> Option<&OpenLoad> {
+    pub(crate) fn get(&self, index: TargetIndex) -> Option<&AttachedTarget> {
         self.all.get(index)
     }
 
     #[inline]
-    pub(crate) fn get_mut(&mut self, index: TargetIndex) -> Option<&mut OpenLoad> {
+    pub(crate) fn get_mut(&mut self, index: TargetIndex) -> Option<&mut AttachedTarget> {
         let target = self.all.get_mut(index)?;
         if !core::mem::replace(self.is_active.get_mut(index.slot())?, true) {
             self.active.insert(index);
@@ -51,7 +51,7 @@ impl Targets {
         Some(target)
     }
 
-    pub(crate) fn values(&self) -> impl Iterator<Item = &OpenLoad> {
+    pub(crate) fn values(&self) -> impl Iterator<Item = &AttachedTarget> {
         self.all.iter().map(|(_, target)| target)
     }
 
@@ -60,7 +60,7 @@ impl Targets {
     }
 
     /// Returns the active targets with their indexes, in index order.
-    pub(crate) fn active(&self) -> impl Iterator<Item = (TargetIndex, &OpenLoad)> {
+    pub(crate) fn active(&self) -> impl Iterator<Item = (TargetIndex, &AttachedTarget)> {
         self.active.iter().filter_map(|index| Some((*index, self.all.get(*index)?)))
     }
 
@@ -70,7 +70,7 @@ impl Targets {
 
     /// Removes idle targets from the active set.
     pub(crate) fn retire(&mut self) {
-        for index in self.active.extract_if(.., |index| self.all.get(*index).is_none_or(OpenLoad::is_at_rest)) {
+        for index in self.active.extract_if(.., |index| self.all.get(*index).is_none_or(AttachedTarget::is_at_rest)) {
             if let Some(is_active) = self.is_active.get_mut(index.slot()) {
                 *is_active = false;
             }

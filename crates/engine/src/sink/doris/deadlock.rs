@@ -13,7 +13,7 @@ use tokio::time::Instant;
 
 use super::{CommitStrategy, DorisSink};
 use crate::delivery::LoadId;
-use crate::sink::batch::open_load::OpenLoad;
+use crate::sink::batch::attached_target::AttachedTarget;
 use crate::sink::event::{Deadlock, SinkEvent};
 
 const INTERVAL: Duration = Duration::from_secs(2);
@@ -21,7 +21,7 @@ const INTERVAL: Duration = Duration::from_secs(2);
 impl DorisSink {
     /// Starts to search for a job that waits for one of these transactions, unless that was done recently. Each comes
     /// with the rejected load that it waits for.
-    pub(crate) fn find_deadlock<'t>(&mut self, waiting: impl Iterator<Item = (&'t OpenLoad, LoadId, u64)>) {
+    pub(crate) fn find_deadlock<'t>(&mut self, waiting: impl Iterator<Item = (&'t AttachedTarget, LoadId, u64)>) {
         let is_recent = |(began, task): &(Instant, AbortHandle)| began.elapsed() < INTERVAL || !task.is_finished();
         if !matches!(self.strategy, CommitStrategy::TwoPhases) || self.job_search.as_ref().is_some_and(is_recent) {
             return;

@@ -2,14 +2,14 @@
 //! reloaded.
 
 use crate::delivery::{Delivery, LoadId, TargetNo};
-use crate::sink::batch::open_load::{OpenLoad, Upload};
+use crate::sink::batch::attached_target::{AttachedTarget, Upload};
 use crate::sink::doris::{CommitStrategy, DorisSink, TableRole};
 use crate::sink::event::SinkEvent;
 
 impl DorisSink {
     /// Aborts a target's `open` transactions, and those of its uploads when they return. A shared load continues while it
     /// `is_wanted` by another shard.
-    pub(crate) fn detach(&mut self, target: &OpenLoad, open: Vec<u64>, is_wanted: impl Fn(LoadId) -> bool) {
+    pub(crate) fn detach(&mut self, target: &AttachedTarget, open: Vec<u64>, is_wanted: impl Fn(LoadId) -> bool) {
         self.staged.remove(&target.no);
         self.names.remove(&TableRole::Target(target.no));
         self.tablets.forget(target.no);
@@ -20,7 +20,7 @@ impl DorisSink {
     }
 
     /// Like [`Self::detach`], for a target that stays.
-    pub(crate) fn abort_loads(&mut self, target: &OpenLoad, open: Vec<u64>, is_wanted: impl Fn(LoadId) -> bool) {
+    pub(crate) fn abort_loads(&mut self, target: &AttachedTarget, open: Vec<u64>, is_wanted: impl Fn(LoadId) -> bool) {
         self.cancel_early(target.lane());
         self.saved.retain(|id, _| is_wanted(*id));
         // Rows in a staging table stay invisible until they are moved to the target.
@@ -32,7 +32,7 @@ impl DorisSink {
     }
 
     /// Whether a load or a commit of a target is in flight. For a shard, any abandoned load of its table counts.
-    pub(crate) fn is_sending(&self, target: &OpenLoad) -> bool {
+    pub(crate) fn is_sending(&self, target: &AttachedTarget) -> bool {
         let is_of_lane = |id| self.uploads.get(id).is_some_and(|(_, upload)| upload.lane == target.lane());
         self.uploads.keys().chain(self.commits.keys()).any(|id| id.target == target.no)
             || self.orphans.keys().any(is_of_lane)

@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep};
 use super::DorisSink;
 use super::schema_check::{Changed, TableRole, unreadable, within};
 use crate::delivery::LoadId;
-use crate::sink::batch::open_load::OpenLoad;
+use crate::sink::batch::attached_target::AttachedTarget;
 use crate::sink::event::{Failed, SinkEvent};
 
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(60);
@@ -24,7 +24,7 @@ impl DorisSink {
     }
 
     /// Starts to check the table of a load instead of committing it, if its commits are held. Returns whether they are.
-    pub(super) fn check_before_commit(&mut self, target: &OpenLoad, id: LoadId) -> bool {
+    pub(super) fn check_before_commit(&mut self, target: &AttachedTarget, id: LoadId) -> bool {
         let matter = TableRole::Target(target.lane());
         let Some((reason, check)) = self.unchecked.get_mut(&matter) else { return false };
         *check = Some(id);

@@ -15,7 +15,7 @@ use crate::delivery::{LoadId, LoadRecord};
 use crate::error::RunError;
 use crate::failpoint::{Point, Subject};
 use crate::reason::StopReason;
-use crate::sink::batch::open_load::{OpenLoad, Upload};
+use crate::sink::batch::attached_target::{AttachedTarget, Upload};
 use crate::sink::doris::atomic::Staging;
 use crate::sink::doris::load_log::{Head, LoadLog};
 use crate::sink::doris::txn::visible;
@@ -59,7 +59,7 @@ impl DorisSink {
         });
     }
 
-    pub(crate) fn upload(&mut self, target: &OpenLoad, mut upload: Upload) {
+    pub(crate) fn upload(&mut self, target: &AttachedTarget, mut upload: Upload) {
         let own = upload.header.get_or_insert_with(|| target.columns.clone()).clone();
         let (id, same) = (upload.id, upload.clone());
         let (client, saving) = (Arc::clone(&self.client), Arc::clone(&self.saving));
@@ -159,7 +159,7 @@ impl DorisSink {
     /// Returns the memory freed.
     pub(crate) fn spill_late_loads(
         &mut self,
-        target: &OpenLoad,
+        target: &AttachedTarget,
         mut spill: impl FnMut(LoadBody) -> Result<LoadBody, RunError>,
     ) -> Result<usize, RunError> {
         let ours = self.uploads.iter().filter(|(id, (task, upload))| {
@@ -183,7 +183,7 @@ impl DorisSink {
     }
 
     /// Loads rows into a staging table, where the transaction that moves them will find them.
-    fn stage(&mut self, staging: Arc<Staging>, target: &OpenLoad, upload: Upload, columns: String) {
+    fn stage(&mut self, staging: Arc<Staging>, target: &AttachedTarget, upload: Upload, columns: String) {
         let (client, hooks) = (Arc::clone(&self.client), self.hooks.clone());
         let (database, table) = (target.database.clone(), target.table.clone());
         let format = upload.format();

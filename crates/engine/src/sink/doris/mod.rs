@@ -45,7 +45,7 @@ use crate::config::{self, Config};
 use crate::delivery::{CommitPermit, LoadId, TargetNo};
 use crate::error::RunError;
 use crate::failpoint::{Hooks, Point, Subject};
-use crate::sink::batch::open_load::{OpenLoad, Upload};
+use crate::sink::batch::attached_target::{AttachedTarget, Upload};
 use crate::sink::batch::sequence::staged_range;
 use crate::sink::event::{Failed, SinkEvent};
 use atomic::Group;
@@ -192,7 +192,7 @@ impl DorisSink {
     }
 
     /// Commits one load. The permit proves that its epoch's checkpoint is durable.
-    pub(crate) fn commit(&mut self, permit: &CommitPermit, target: &OpenLoad, id: LoadId, txn: u64, label: &str) {
+    pub(crate) fn commit(&mut self, permit: &CommitPermit, target: &AttachedTarget, id: LoadId, txn: u64, label: &str) {
         // A postponed load is committed with the permit of a later epoch, so only an earlier permit is invalid.
         if permit.epoch() < id.epoch || self.check_before_commit(target, id) {
             return;
@@ -309,7 +309,7 @@ impl DorisSink {
     }
 
     /// Records the last load of a target, which the end of the run waits for.
-    pub(crate) fn remember(&mut self, target: &OpenLoad, id: LoadId) {
+    pub(crate) fn remember(&mut self, target: &AttachedTarget, id: LoadId) {
         self.tablets.loaded(&self.client, target);
         if let Some(label) = self.labels.label(id) {
             self.publishing.committed(target.lane(), &target.database, label);
@@ -322,7 +322,7 @@ impl DorisSink {
     }
 
     /// Records the last load of an earlier run into a target's table, unless this run has sent a later one.
-    pub(crate) fn inherit(&mut self, target: &OpenLoad, label: Label, era: u32) {
+    pub(crate) fn inherit(&mut self, target: &AttachedTarget, label: Label, era: u32) {
         if self.last_label(target.lane()).is_none_or(|last| last != label && last.era() < era) {
             self.publishing.committed(target.lane(), &target.database, label);
             self.last.insert(target.lane(), (target.database.clone(), label));

@@ -20,7 +20,7 @@ use super::{CommitStrategy, DorisSink, TableRole};
 use crate::delivery::{Delivery, LoadId, TargetNo};
 use crate::failpoint::{Point, Subject};
 use crate::reason::StopReason;
-use crate::sink::batch::open_load::OpenLoad;
+use crate::sink::batch::attached_target::AttachedTarget;
 use crate::sink::event::{Failed, SinkEvent};
 
 /// A load that uploads before its turn to commit.
@@ -72,7 +72,7 @@ impl Pacing for InTurn {
 
 impl DorisSink {
     /// Lets a saved load commit, and sends it unless it is already uploading.
-    pub(super) fn commit_saved(&mut self, target: &OpenLoad, id: LoadId, label: &str) {
+    pub(super) fn commit_saved(&mut self, target: &AttachedTarget, id: LoadId, label: &str) {
         let task = match self.early.remove(&id) {
             Some(Early { task, turn, .. }) => {
                 turn.give();
@@ -84,7 +84,7 @@ impl DorisSink {
     }
 
     /// Starts to upload the saved loads that will be committed after `first`.
-    pub(crate) fn upload_after(&mut self, target: &OpenLoad, first: LoadId, delivery: &Delivery) {
+    pub(crate) fn upload_after(&mut self, target: &AttachedTarget, first: LoadId, delivery: &Delivery) {
         // A partial update reads the table while it uploads.
         let is_whole = |id: &LoadId| self.saved.get(id).is_some_and(|saved| !saved.is_partial);
         if !is_whole(&first) || self.unchecked.contains_key(&TableRole::Target(target.lane())) {
@@ -104,7 +104,13 @@ impl DorisSink {
     }
 
     /// Sends a saved load. With a `turn`, it commits only after that is given.
-    fn spawn_saved(&mut self, target: &OpenLoad, id: LoadId, label: &str, turn: Option<Turn>) -> Option<AbortHandle> {
+    fn spawn_saved(
+        &mut self,
+        target: &AttachedTarget,
+        id: LoadId,
+        label: &str,
+        turn: Option<Turn>,
+    ) -> Option<AbortHandle> {
         let CommitStrategy::Ahead(load_log) = self.strategy.clone() else { return None };
         let (kind, bytes) = self.saved.get(&id).map_or((Kind::Load, 0), |saved| (saved.kind, saved.bytes));
         let (client, hooks) = (Arc::clone(&self.client), self.hooks.clone());

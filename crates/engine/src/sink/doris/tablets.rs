@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 use crate::delivery::TargetNo;
 use crate::schema::ident::QualifiedName;
-use crate::sink::batch::open_load::OpenLoad;
+use crate::sink::batch::attached_target::AttachedTarget;
 use crate::text::advice::argument;
 
 /// Doris' default of `max_auto_partition_num`.
@@ -86,7 +86,7 @@ impl TabletMonitor {
         }
     }
 
-    pub(crate) fn loaded(&mut self, client: &Arc<DorisClient>, target: &OpenLoad) {
+    pub(crate) fn loaded(&mut self, client: &Arc<DorisClient>, target: &AttachedTarget) {
         let lane = target.lane();
         if target.table != target.visible || self.checked.get(&lane).is_some_and(|(at, _)| at.elapsed() < INTERVAL) {
             return;

@@ -14,7 +14,7 @@ use tokio::task::JoinHandle;
 
 use crate::delivery::{EpochRecord, LoadId, TableMode, TargetNo};
 use crate::dispatch::Dispatcher;
-use crate::sink::batch::open_load::{OpenLoad, Upload, Writer};
+use crate::sink::batch::attached_target::{AttachedTarget, Upload, Writer};
 use crate::sink::batch::spill::Sums;
 use crate::verify::append::journal::{JournalReader, Line, Shape};
 use crate::verify::append::sum;
@@ -80,7 +80,7 @@ impl JournalWriter {
 
     /// Registers a sealed load. Unless its rows were hashed during encoding, it is checksummed concurrently with its
     /// upload.
-    pub(crate) fn sealed(&mut self, target: &OpenLoad, upload: &Upload) {
+    pub(crate) fn sealed(&mut self, target: &AttachedTarget, upload: &Upload) {
         let (TableMode::Append, Writer::Doris { plan, encoder, .. }) = (target.mode, &target.writer) else { return };
         let columns = columns(plan, encoder);
         let id = files::fingerprint(&(target.rows_name(), &columns));
@@ -111,7 +111,7 @@ impl JournalWriter {
         is_large_file || body.size() > SMALL_BODY && self.summing.values().filter(is_running).count() < THREADS
     }
 
-    fn begin_fill(&mut self, target: &OpenLoad) {
+    fn begin_fill(&mut self, target: &AttachedTarget) {
         if target.mode == TableMode::Append && self.filling.insert(target.no) {
             self.push(&Line::Fill(target.rows_name()));
         }
@@ -122,7 +122,8 @@ impl JournalWriter {
     pub(crate) fn track_snapshots(&mut self, dispatcher: &Dispatcher) -> io::Result<()> {
         // A full scan has loads but no completed range, so checkpoints do not show that it was interrupted and its
         // target truncated.
-        let continues = |t: &OpenLoad| dispatcher.merge().reads_whole(t.group) || dispatcher.merge().is_live(t.group);
+        let continues =
+            |t: &AttachedTarget| dispatcher.merge().reads_whole(t.group) || dispatcher.merge().is_live(t.group);
         self.filling.retain(|no| dispatcher.numbered(*no).is_some_and(continues));
         // The snapshot of an empty table produces no load, so `verify` would not wait for its checkpoint. Journal the
         // start of that snapshot now.
@@ -186,7 +187,7 @@ impl JournalWriter {
 
     /// Journals that a pending DDL statement may rename or drop columns of `target`. All its earlier loads are flagged
     /// as altered, and so are new loads until [`statement_passed`](Self::statement_passed) is called.
-    pub(crate) fn altered(&mut self, target: &OpenLoad) -> io::Result<()> {
+    pub(crate) fn altered(&mut self, target: &AttachedTarget) -> io::Result<()> {
         self.altering.insert(target.rows_name());
         self.push(&Line::Altered(target.rows_name()));
         self.write(true)

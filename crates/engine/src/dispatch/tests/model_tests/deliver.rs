@@ -7,8 +7,8 @@ use futures_util::FutureExt as _;
 use super::source::Change;
 use super::world::{Checked, World};
 use crate::delivery::{EpochRecord, Step, TargetNo, TxnFact};
+use crate::sink::batch::attached_target::{AttachedTarget, Upload};
 use crate::sink::batch::bulk::Bulk;
-use crate::sink::batch::open_load::{OpenLoad, Upload};
 use crate::sink::batch::schedule::Schedule;
 use crate::sink::batch::shared_load::Sharing;
 use crate::sink::batch::throttle::Close;
@@ -85,7 +85,7 @@ impl World {
             return Ok(());
         }
         for (table, _) in Vec::from_iter(dispatcher.parked()) {
-            let may_commit = |t: &OpenLoad| !t.gate.holds_loads() && !dispatcher.delivery.is_late(t.no);
+            let may_commit = |t: &AttachedTarget| !t.gate.holds_loads() && !dispatcher.delivery.is_late(t.no);
             if dispatcher.awaits_checkpoint(table) && dispatcher.targets_of_table(table).all(may_commit) {
                 dispatcher.mark_dirty(table);
             }

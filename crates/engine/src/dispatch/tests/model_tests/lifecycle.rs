@@ -15,7 +15,7 @@ use crate::key::{Collations, KeyCodec};
 use crate::reason::StopReason;
 use crate::schema::hidden::Unseen;
 use crate::schema::ident::QualifiedName;
-use crate::sink::batch::open_load::OpenLoad;
+use crate::sink::batch::attached_target::AttachedTarget;
 use crate::sink::index::TableIndex;
 use crate::snapshot::pool::TableReader;
 use crate::snapshot::sql::TableSql;
@@ -36,8 +36,8 @@ fn version(table: usize) -> TableVersion {
     }
 }
 
-fn output(no: TargetNo, last: TargetState) -> OpenLoad {
-    OpenLoad { last, ..target(no.0, &schema(table_of(no)), TableMode::Append) }
+fn output(no: TargetNo, last: TargetState) -> AttachedTarget {
+    AttachedTarget { last, ..target(no.0, &schema(table_of(no)), TableMode::Append) }
 }
 
 impl World {
@@ -85,8 +85,8 @@ impl World {
 
     fn reconfigure(&mut self, no: TargetNo, state: TargetState) {
         let index = self.dispatcher.find_target(no).unwrap();
-        let OpenLoad { source, group, .. } = *self.dispatcher.target(index).unwrap();
-        self.dispatcher.outputs.set_form(index, OpenLoad { source, group, ..output(no, state) });
+        let AttachedTarget { source, group, .. } = *self.dispatcher.target(index).unwrap();
+        self.dispatcher.outputs.set_form(index, AttachedTarget { source, group, ..output(no, state) });
     }
 
     /// Aborts these pre-committed transactions, and the uploads that are no longer wanted.
@@ -179,7 +179,7 @@ impl World {
         let steps = vec![Step::Mark(Marker { sequence: self.dispatcher.outputs.next_seq()?, time: 0 })];
         for name in held.tables.iter().map(|changed| &changed.name) {
             let (Some(index), merge) = (self.dispatcher.served(name), &self.dispatcher.merge) else { continue };
-            let plan = |t: &OpenLoad| {
+            let plan = |t: &AttachedTarget| {
                 let state =
                     TargetState { ahead: Some(merge.place(t.group, behind.clone())), ..merge.checkpoint(t.group) };
                 (t.no, Ok(TargetPlan { steps: steps.clone(), state, ..TargetPlan::default() }))

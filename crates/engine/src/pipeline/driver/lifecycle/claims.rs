@@ -18,7 +18,7 @@ use crate::pipeline::masks::MaskCopier;
 use crate::pipeline::prune::Pruner;
 use crate::schema::ident::QualifiedName;
 use crate::sink::Sink;
-use crate::sink::batch::open_load::OpenLoad;
+use crate::sink::batch::attached_target::AttachedTarget;
 use crate::sink::batch::schedule::{Turns, millis};
 use crate::sink::doris::claims::{History, Ledger, TableOwners, Wanted, obstacles};
 use crate::sink::evolve::run::Work;
@@ -197,7 +197,8 @@ impl Lifecycle<'_> {
                 tables.remove(&sink);
             }
         }
-        let of_target = |t: &OpenLoad| Some((t.lane(), *tables.get(&QualifiedName::new(&t.database, &t.visible))?));
+        let of_target =
+            |t: &AttachedTarget| Some((t.lane(), *tables.get(&QualifiedName::new(&t.database, &t.visible))?));
         self.commits.schedule.share(ledger.pipelines(), self.dispatcher.targets().filter_map(of_target));
     }
 

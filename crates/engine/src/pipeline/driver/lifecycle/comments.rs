@@ -18,7 +18,7 @@ use crate::delivery::TargetNo;
 use crate::error::{RunError, chain};
 use crate::pipeline::add_table::{PrepareError, TablePreparer};
 use crate::schema::ident::QualifiedName;
-use crate::sink::batch::open_load::Writer;
+use crate::sink::batch::attached_target::Writer;
 use crate::sink::mapping::layout::ColumnNames;
 use crate::tasks::{Spec, Tasks};
 

@@ -8,7 +8,7 @@ use crate::error::RunError;
 use crate::pipeline::add_table::TablePreparer;
 use crate::pipeline::gone::{Departure, Fate};
 use crate::schema::ident::QualifiedName;
-use crate::sink::batch::open_load::OpenLoad;
+use crate::sink::batch::attached_target::AttachedTarget;
 use crate::topology::{AllCommitted, SourceTable, TableEvent};
 
 impl Lifecycle<'_> {
@@ -43,7 +43,7 @@ impl Lifecycle<'_> {
         let (fate, statement) =
             (if is_dropped { Fate::Dropped } else { Fate::Renamed(renamed) }, seen.statement.clone());
         let mut departure = Departure::plan((config, *case), dispatcher.topology(), (name, fate), |no, table| {
-            let lane = dispatcher.numbered(no).map_or_else(|| dispatcher.delivery().lane(no), OpenLoad::lane);
+            let lane = dispatcher.numbered(no).map_or_else(|| dispatcher.delivery().lane(no), AttachedTarget::lane);
             self.sink.last_label(lane).or_else(|| self.inherited.last_loads.of(table))
         });
         let mut heir = departure.inheritance((config, *case), self.store, &statement)?;

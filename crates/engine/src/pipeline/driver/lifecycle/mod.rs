@@ -40,7 +40,7 @@ use crate::planner::TableSpec;
 use crate::reason::StopReason;
 use crate::schema::ident::QualifiedName;
 use crate::sink::Sink;
-use crate::sink::batch::open_load::OpenLoad;
+use crate::sink::batch::attached_target::AttachedTarget;
 use crate::sink::batch::throttle::Throttles;
 use crate::sink::doris::last_loads::LastLoads;
 use crate::sink::index::TargetIndex;
@@ -177,7 +177,7 @@ impl Lifecycle<'_> {
 
     /// Adds and resyncs all tables that are ready for it.
     pub(super) fn barrier(&mut self, proof: AllCommitted) -> Result<(), RunError> {
-        let places_rows = |target: &&OpenLoad| {
+        let places_rows = |target: &&AttachedTarget| {
             target.mapping.shape().is_some_and(|shape| shape.filter.is_some() || !shape.extra_key.is_empty())
         };
         let always_swept = Arc::new(self.dispatcher.targets().filter(places_rows).map(|target| target.no).collect());
@@ -209,7 +209,7 @@ impl Lifecycle<'_> {
     }
 
     /// Builds a target's encoder and batch for the rows of `table`.
-    fn output(&self, no: TargetNo, table: &TableSpec, state: TargetState) -> Result<OpenLoad, RunError> {
+    fn output(&self, no: TargetNo, table: &TableSpec, state: TargetState) -> Result<AttachedTarget, RunError> {
         let target = output(
             &self.preparer.config,
             self.dispatcher.outputs().pipeline(),
@@ -230,7 +230,7 @@ impl Lifecycle<'_> {
         self.dispatcher.find_target(no).ok_or_else(|| impossible(format_args!("target {} is not attached", no.0)))
     }
 
-    fn target(&self, no: TargetNo) -> Result<&OpenLoad, RunError> {
+    fn target(&self, no: TargetNo) -> Result<&AttachedTarget, RunError> {
         self.dispatcher.numbered(no).ok_or_else(|| impossible(format_args!("target {} is not attached", no.0)))
     }
 
@@ -315,7 +315,7 @@ impl Lifecycle<'_> {
         self.dispatcher.drain_encoders()?;
         for (no, state) in targets {
             let (index, group) = (self.index_of(no)?, self.target(no)?.group);
-            let fresh = OpenLoad { source, group, ..self.output(no, &table, state)? };
+            let fresh = AttachedTarget { source, group, ..self.output(no, &table, state)? };
             if reread {
                 self.verifier.read_again(&self.dispatcher.table_name(source), &fresh);
             }

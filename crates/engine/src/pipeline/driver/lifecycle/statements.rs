@@ -28,7 +28,7 @@ use crate::planner::protection;
 use crate::reason::StopReason;
 use crate::schema::ddl::{Evolution, Follow, Rows};
 use crate::schema::ident::QualifiedName;
-use crate::sink::batch::open_load::{OpenLoad, Writer};
+use crate::sink::batch::attached_target::{AttachedTarget, Writer};
 use crate::sink::evolve::columns::Shape;
 use crate::sink::evolve::plan::{Change, Plan, Read, Standing};
 use crate::sink::index::TableIndex;
@@ -343,7 +343,7 @@ fn plan_target(
     dispatcher: &Dispatcher,
     preparer: &TablePreparer,
     change: &Change<'_>,
-    target: &OpenLoad,
+    target: &AttachedTarget,
     table: &TableSpec,
     notes: &mut TableNotes,
 ) -> Result<Plan, String> {

@@ -13,7 +13,7 @@ use crate::planner::name;
 use crate::schema::ident::QualifiedName;
 use crate::schema::shape::deletion_mark;
 use crate::sink::Sink;
-use crate::sink::batch::open_load::Writer;
+use crate::sink::batch::attached_target::Writer;
 use crate::sink::doris::versions::Question;
 use crate::sink::evolve::run::{StepEnd, StepResult, Work};
 use crate::sink::mapping::layout::ColumnNames;

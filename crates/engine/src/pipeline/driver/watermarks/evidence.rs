@@ -8,7 +8,7 @@ use tokio::time::Instant;
 use super::progress::{PARKED, Progress};
 use super::{INTERVAL, NOT_CHECKED, NOT_READ, NOT_VISIBLE, Tracking, is_due};
 use crate::delivery::{TableMode, TargetNo};
-use crate::sink::batch::open_load::OpenLoad;
+use crate::sink::batch::attached_target::AttachedTarget;
 use crate::status::Time;
 use crate::status::verdict::{Activity, Evidence, ReadsWait, TargetName};
 use crate::tasks::{Registry, Retrying, Scope};
@@ -67,7 +67,7 @@ impl Tracking<'_> {
         });
     }
 
-    fn planned_interval(&self, target: &OpenLoad) -> Duration {
+    fn planned_interval(&self, target: &AttachedTarget) -> Duration {
         let paced = self.commits.schedule.planned_gap(&target.database, target.lane());
         let collected = self.dispatcher.outputs().bulk.planned_wait(target.lane());
         Duration::from_millis(target.throttle.planned_interval().max(paced).max(collected))

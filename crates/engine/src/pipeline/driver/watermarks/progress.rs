@@ -10,7 +10,7 @@ use crate::dispatch::Dispatcher;
 use crate::reason::StopReason;
 use crate::schema::ident::QualifiedName;
 use crate::sink::Sink;
-use crate::sink::batch::open_load::OpenLoad;
+use crate::sink::batch::attached_target::AttachedTarget;
 use crate::sink::doris::freshness::Completeness;
 use crate::status::verdict::Activity;
 use crate::status::watermark::{Watermark, Watermarks};
@@ -41,7 +41,7 @@ pub(super) struct Stages {
 }
 
 impl Stages {
-    fn advance(&mut self, sink: &Sink, target: &OpenLoad, newest: Option<&Arc<Watermark>>, now: Instant) {
+    fn advance(&mut self, sink: &Sink, target: &AttachedTarget, newest: Option<&Arc<Watermark>>, now: Instant) {
         for (time, mark) in self.committed.take().into_iter().chain(newest.map(|mark| (now, Arc::clone(mark)))) {
             if !sink.shows_commits(target, time) {
                 self.committed = Some((time, mark));
@@ -140,7 +140,7 @@ impl View<'_> {
 
 impl Progress {
     /// The target that loads the visible table, if that receives changes.
-    pub(super) fn fed<'d>(&self, dispatcher: &'d Dispatcher) -> Option<&'d OpenLoad> {
+    pub(super) fn fed<'d>(&self, dispatcher: &'d Dispatcher) -> Option<&'d AttachedTarget> {
         dispatcher.numbered(self.feed.or(self.no)?).filter(|_| self.hold.is_none_or(|hold| !hold.is_frozen))
     }
 

@@ -9,7 +9,7 @@ use crate::checkpoint::versions::Versions;
 use crate::delivery::TargetNo;
 use crate::error::RunError;
 use crate::pipeline::driver::lifecycle::Lifecycle;
-use crate::sink::batch::open_load::OpenLoad;
+use crate::sink::batch::attached_target::AttachedTarget;
 use crate::sink::doris::schema_check::{Checked, TableRole, unreadable};
 use crate::sink::doris::versions::{self, Answer, BRIEFLY, Question, Verdict};
 use crate::topology::TableEvent;
@@ -63,7 +63,7 @@ impl Tracking<'_> {
         held.chain(self.reporter.altered.iter().copied()).collect()
     }
 
-    fn last_change(&self, target: &OpenLoad) -> Option<i64> {
+    fn last_change(&self, target: &AttachedTarget) -> Option<i64> {
         let is_settled = target.loads == 0 && !self.dispatcher.delivery().has_uncommitted(target.no);
         self.dispatcher
             .topology()
@@ -71,13 +71,13 @@ impl Tracking<'_> {
     }
 
     /// `None` if the state is unreadable, which the next checkpoint reports.
-    fn question(&self, target: &OpenLoad) -> Option<(TargetNo, Question)> {
+    fn question(&self, target: &AttachedTarget) -> Option<(TargetNo, Question)> {
         let mut question = Question::of(target.no, self.dispatcher.topology(), self.store).ok()?;
         question.last = self.last_change(target);
         Some((target.lane(), question))
     }
 
-    fn steady_lanes(&self) -> BTreeMap<TargetNo, &OpenLoad> {
+    fn steady_lanes(&self) -> BTreeMap<TargetNo, &AttachedTarget> {
         let altered = self.altered_lanes();
         let all =
             self.dispatcher.targets().filter(|it| self.preparer.client.is_some() && !altered.contains(&it.lane()));

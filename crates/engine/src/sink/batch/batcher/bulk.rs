@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use super::Batcher;
 use crate::delivery::TargetNo;
 use crate::error::RunError;
+use crate::sink::batch::attached_target::AttachedTarget;
 use crate::sink::batch::bulk::Collected;
-use crate::sink::batch::open_load::OpenLoad;
 use crate::sink::index::TargetIndex;
 
 /// The disk space that loads leave for the state, in addition to the size of the batches in memory.
@@ -15,7 +15,7 @@ const RESERVED_BYTES: usize = 16 << 20;
 /// returns it to the kernel.
 const CACHED_BYTES: usize = 1 << 20;
 
-impl OpenLoad {
+impl AttachedTarget {
     /// Whether the target can use bulk loads. Partial rows cannot be spilled, and full table scans and atomic databases
     /// depend on the order of their epochs.
     const fn allows_bulk(&self) -> bool {

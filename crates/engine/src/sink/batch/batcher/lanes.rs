@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::Batcher;
 use crate::delivery::TargetNo;
-use crate::sink::batch::open_load::OpenLoad;
+use crate::sink::batch::attached_target::AttachedTarget;
 use crate::sink::batch::spill::SpillFile;
 use crate::sink::batch::throttle::Throttle;
 use crate::sink::index::TargetIndex;
@@ -20,7 +20,7 @@ pub(super) struct Lanes {
 impl Lanes {
     /// Registers a shard and returns the number that identifies its merged table. Returns `None` for a target that is
     /// not a shard, or that loads into its own staging table.
-    pub(super) fn join(&mut self, target: &OpenLoad) -> Option<TargetNo> {
+    pub(super) fn join(&mut self, target: &AttachedTarget) -> Option<TargetNo> {
         target.shard().filter(|_| target.staging.is_none())?;
         let lane = *self.numbers.entry(target.name()).or_insert(target.no);
         self.throttles.entry(lane).or_insert_with(|| target.throttle.clone());
@@ -39,7 +39,7 @@ impl Batcher {
     pub(crate) fn companions(&mut self, target: TargetIndex) -> Vec<TargetIndex> {
         let Some(lane) = self.target(target).and_then(|t| t.shared_lane) else { return Vec::new() };
         self.loads = self.loads.saturating_add(1);
-        let may_be_cut = |t: &OpenLoad| !(t.gate.holds_loads() || t.gathered || t.partial_updates);
+        let may_be_cut = |t: &AttachedTarget| !(t.gate.holds_loads() || t.gathered || t.partial_updates);
         let others =
             self.active().filter(|(index, t)| *index != target && t.shared_lane == Some(lane) && may_be_cut(t));
         others.map(|(index, _)| index).collect()

@@ -8,7 +8,7 @@ use millstream_doris_sink::{Op, RowMeta};
 use super::{Batcher, place};
 use crate::error::RunError;
 use crate::reason::StopReason;
-use crate::sink::batch::open_load::{OpenLoad, Writer};
+use crate::sink::batch::attached_target::{AttachedTarget, Writer};
 use crate::sink::batch::spill::lost;
 use crate::sink::index::TargetIndex;
 
@@ -20,13 +20,13 @@ pub(super) const HUGE_ROW: usize = 4 << 20;
 
 type Values<'a> = [(usize, ColumnValue<'a>)];
 
-fn shown_of<'a>(target: &OpenLoad, image: &Values<'a>) -> Vec<(usize, ColumnValue<'a>)> {
+fn shown_of<'a>(target: &AttachedTarget, image: &Values<'a>) -> Vec<(usize, ColumnValue<'a>)> {
     target.mapping.apply(image.iter().copied()).collect()
 }
 
 /// The row to load for a change, and whether it has every column.
 fn row_of<'a>(
-    target: &OpenLoad,
+    target: &AttachedTarget,
     meta: &RowMeta<'_>,
     [before, after]: [Option<&Values<'a>>; 2],
 ) -> Option<(Vec<(usize, ColumnValue<'a>)>, bool)> {
@@ -62,7 +62,7 @@ impl Batcher {
     }
 
     fn make_room(&mut self, target: TargetIndex, bytes: usize) {
-        if let Some(OpenLoad { writer: Writer::Doris { encoder, batch, .. }, .. }) =
+        if let Some(AttachedTarget { writer: Writer::Doris { encoder, batch, .. }, .. }) =
             self.targets.get_mut(target).filter(|t| t.gate.takes_rows())
         {
             let held = batch.memory();
@@ -134,7 +134,7 @@ impl Batcher {
         meta: &RowMeta<'_>,
         images: [Option<&Values<'_>>; 2],
     ) -> Result<Option<LoadBody>, RunError> {
-        let Some(t @ OpenLoad { writer: Writer::Jsonl { encoder }, .. }) = self.targets.get(target) else {
+        let Some(t @ AttachedTarget { writer: Writer::Jsonl { encoder }, .. }) = self.targets.get(target) else {
             return Ok(None);
         };
         let [before, after] = images.map(|image| Some(shown_of(t, image?).into_iter()));
@@ -147,7 +147,7 @@ impl Batcher {
     /// Spills a full row after the target's pending rows.
     fn spill_full_row(&mut self, target: TargetIndex, meta: &RowMeta<'_>, row: &Values<'_>) -> Result<(), RunError> {
         self.spill_batch(target)?;
-        let Some(OpenLoad { writer: Writer::Doris { encoder, .. }, spilled, created, .. }) =
+        let Some(AttachedTarget { writer: Writer::Doris { encoder, .. }, spilled, created, .. }) =
             self.targets.get_mut(target)
         else {
             return Ok(());
@@ -169,7 +169,8 @@ impl Batcher {
         meta: &RowMeta<'_>,
         row: &Values<'_>,
     ) -> Result<(), RunError> {
-        let Some(OpenLoad { writer: Writer::Doris { encoder, batch, .. }, long, .. }) = self.targets.get_mut(target)
+        let Some(AttachedTarget { writer: Writer::Doris { encoder, batch, .. }, long, .. }) =
+            self.targets.get_mut(target)
         else {
             return Ok(());
         };

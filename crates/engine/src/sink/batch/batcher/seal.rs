@@ -9,7 +9,7 @@ use crate::delivery::{Delivery, LoadEnd, Sealed, TargetOffset, sink_mode};
 use crate::error::RunError;
 use crate::key::KeyRange;
 use crate::reason::StopReason;
-use crate::sink::batch::open_load::{OpenLoad, Upload, Writer};
+use crate::sink::batch::attached_target::{AttachedTarget, Upload, Writer};
 use crate::sink::batch::pending::Load;
 use crate::sink::batch::spill::{MOST_ROWS, Sums, grows_when_sealed, lost, replaced_in};
 use crate::sink::index::TargetIndex;
@@ -40,7 +40,7 @@ impl Batcher {
     /// The target with the largest batch in memory. With thousands of targets, the result is approximate.
     pub(crate) fn largest(&mut self) -> Option<TargetIndex> {
         // Loads are paused while the Doris table is altered, so rows that cannot be spilled must stay in memory.
-        let stays = |t: &OpenLoad| t.gate.holds_loads() && (t.partial_updates || t.has_scan_rows);
+        let stays = |t: &AttachedTarget| t.gate.holds_loads() && (t.partial_updates || t.has_scan_rows);
         let movable =
             |this: &Self, i: TargetIndex| this.target(i).is_some_and(|t| !stays(t)) && this.bytes_in_memory(i) > 0;
         while let Some(next) = self.fullest.pop() {
@@ -68,7 +68,7 @@ impl Batcher {
         let small = self.batch_bytes(target) < limit;
         // Also spill if the target's loads are delayed or paused, since Doris would not accept a new load soon.
         let behind = self.targets.get(target).is_some_and(|t| t.throttle.is_behind() || t.gate.holds_loads());
-        let may = |t: &&OpenLoad| {
+        let may = |t: &&AttachedTarget| {
             (small || behind)
                 && !t.partial_updates
                 && !t.has_scan_rows

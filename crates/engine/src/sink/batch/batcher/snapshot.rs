@@ -12,8 +12,8 @@ use super::large::LARGE_ROW;
 use super::{Batcher, encoder_exited, place};
 use crate::error::RunError;
 use crate::sink::batch::account::count;
+use crate::sink::batch::attached_target::{AttachedTarget, Writer};
 use crate::sink::batch::job_queue::Work;
-use crate::sink::batch::open_load::{OpenLoad, Writer};
 use crate::sink::index::TargetIndex;
 use crate::sink::mapping::RowMapping;
 use crate::sink::mapping::shaper::{ShapeError, Shaper, SourceChange};
@@ -124,7 +124,7 @@ impl Batcher {
         self.join_encoders()?;
         self.accept(target, count(rows.sizes().len()));
         let is_ordinary = self.takes_lines(target) && rows.sizes().iter().max().is_some_and(|size| *size < LARGE_ROW);
-        let Some(OpenLoad { writer: Writer::Doris { encoder, .. }, mapping, .. }) =
+        let Some(AttachedTarget { writer: Writer::Doris { encoder, .. }, mapping, .. }) =
             self.targets.get(target).filter(|t| is_ordinary && t.gate.takes_rows())
         else {
             let mut values = Vec::new();
@@ -160,7 +160,7 @@ impl Batcher {
 
     fn append_snapshot_rows(&mut self, target: TargetIndex, lines: Lines, filtered: u64) {
         self.count_filtered(target, filtered);
-        let Some(OpenLoad { writer: Writer::Doris { batch, .. }, .. }) =
+        let Some(AttachedTarget { writer: Writer::Doris { batch, .. }, .. }) =
             self.targets.get_mut(target).filter(|t| t.gate.takes_rows())
         else {
             return;

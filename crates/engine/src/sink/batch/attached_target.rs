@@ -26,7 +26,7 @@ pub(crate) struct Upload {
     pub(crate) id: LoadId,
     /// Index of the target.
     pub(crate) target: TargetIndex,
-    /// Identifies the Doris table that receives the load; see [`OpenLoad::lane`].
+    /// Identifies the Doris table that receives the load; see [`AttachedTarget::lane`].
     pub(crate) lane: TargetNo,
     /// Whether this load was sealed from the same batch as the previous load.
     pub(crate) follows: bool,
@@ -79,7 +79,7 @@ pub(crate) struct Part {
     pub(in crate::sink) rows: u64,
 }
 
-/// See [`OpenLoad::rows_name`].
+/// See [`AttachedTarget::rows_name`].
 pub(crate) fn rows_name((database, table): (&str, &str), shard: Option<&str>) -> String {
     shard.map_or_else(|| format!("{database}.{table}"), |shard| format!("{database}.{table} {shard}"))
 }
@@ -104,7 +104,7 @@ impl Writer {
 }
 
 /// One target table.
-pub(crate) struct OpenLoad {
+pub(crate) struct AttachedTarget {
     pub(crate) no: TargetNo,
     /// If the target shares loads with other shards: the number that identifies their merged table.
     pub(crate) shared_lane: Option<TargetNo>,
@@ -166,7 +166,7 @@ pub(crate) struct OpenLoad {
     pub(crate) account: RowAccount,
 }
 
-impl OpenLoad {
+impl AttachedTarget {
     /// `database.table`, as readers know it.
     pub(crate) fn name(&self) -> String {
         format!("{}.{}", self.database, self.visible)
@@ -234,7 +234,7 @@ impl OpenLoad {
     }
 }
 
-impl OpenLoad {
+impl AttachedTarget {
     /// Whether the target is idle: it has no pending rows and is at the stream's position.
     pub(crate) fn is_at_rest(&self) -> bool {
         let has_rows =
