@@ -209,7 +209,7 @@ impl Hooks {
         self.hook.as_ref().is_none_or(|hook| hook.may_open(database, table, range))
     }
 
-    pub(crate) fn may_judge(&self) -> bool {
+    pub(crate) fn may_process_events(&self) -> bool {
         self.hook.as_ref().is_none_or(|hook| hook.may_judge())
     }
 

@@ -102,7 +102,7 @@ fn failover_resumes_from_a_promoted_replica_and_rejects_one_that_lost_transactio
     rig.assert_exact(&first.endpoint(), "fo", &Workload::TABLES);
 
     // Fail back to the second server, which has all transactions but has purged their binlogs.
-    let judged = executed(&first);
+    let processed = executed(&first);
     second.start_again().unwrap();
     follow(&second, &first);
     one_more(&first, 2_000_000);
@@ -111,7 +111,7 @@ fn failover_resumes_from_a_promoted_replica_and_rejects_one_that_lost_transactio
     promote(&second);
     second.sql("FLUSH BINARY LOGS");
     second.sql(&format!("PURGE BINARY LOGS TO '{}'", second.position().0));
-    let missing = second.value(&format!("SELECT GTID_SUBTRACT(@@GLOBAL.gtid_purged, '{judged}')")).replace('\n', "");
+    let missing = second.value(&format!("SELECT GTID_SUBTRACT(@@GLOBAL.gtid_purged, '{processed}')")).replace('\n', "");
     assert!(missing.contains(&lost) && missing.len() > lost.len(), "{missing}");
     let known = rows(&rig);
     let output = rig.run();

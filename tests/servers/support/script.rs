@@ -174,7 +174,7 @@ impl Script {
 
     /// Waits until the stream has been processed up to this position.
     #[track_caller]
-    pub(crate) fn judged(&self, (file, offset): (String, u64)) {
+    pub(crate) fn processed(&self, (file, offset): (String, u64)) {
         let end = Position::new(file.as_str(), offset);
         self.wait("the end of the log", |state| state.position.as_ref().filter(|at| **at >= end).map(|_| ()));
     }

@@ -245,7 +245,7 @@ impl Dispatcher {
             Some((xids, end)) => self.cursor.xa.book.listed(xids, end),
             None => self.cursor.xa.book.not_listed(),
         }
-        self.cursor.xa.book.update_awaited(self.merge.judged())
+        self.cursor.xa.book.update_awaited(self.merge.processed())
     }
 
     pub(crate) fn recent_xa_decisions(&self) -> Arc<BTreeSet<Xid>> {

@@ -22,7 +22,7 @@ impl Dispatcher {
         decoder: EventDecoder,
         weights: Weights,
     ) -> SourceOffset {
-        let (mut start, mut xa) = (self.merge.judged().clone(), XaCheckpoint::default());
+        let (mut start, mut xa) = (self.merge.processed().clone(), XaCheckpoint::default());
         for table in tables {
             start.intersect(&self.here(*table).passed);
             xa.join(&self.restart_point(*table));
@@ -83,7 +83,7 @@ impl Dispatcher {
     /// Lets the cursor continue if the main one has advanced. Returns whether it was waiting for that.
     pub(crate) fn follow_main(&mut self) -> bool {
         let Some(trail) = self.other.as_mut().and_then(|other| other.cursor.trail.as_mut()) else { return false };
-        trail.awaited.take_if(|txn| self.merge.judged().contains(txn)).is_some() || trail.awaited.is_some()
+        trail.awaited.take_if(|txn| self.merge.processed().contains(txn)).is_some() || trail.awaited.is_some()
     }
 
     /// Prepares the cursor for a new connection, after it has read to the end of the binlog. Returns where that
@@ -99,13 +99,13 @@ impl Dispatcher {
         (cursor.decoder, cursor.trail.as_mut()?.reread) = (decoder, None);
         // The server would search a whole file for a GTID set. A request by position has only 32 bits.
         let is_usable = |at: &Position| cursor.activity.times().is_some() && u32::try_from(at.offset).is_ok();
-        let position = stream.position.clone().filter(|at| stream.judged.gtids().is_some() && is_usable(at));
-        Some(position.map_or_else(|| stream.judged.clone(), SourceOffset::from))
+        let position = stream.position.clone().filter(|at| stream.processed.gtids().is_some() && is_usable(at));
+        Some(position.map_or_else(|| stream.processed.clone(), SourceOffset::from))
     }
 
     /// Lets the closing epoch store how far the cursor's tables have advanced.
     pub(super) fn note_caught_up(&mut self) {
-        let Some(here) = self.other.as_ref().map(|other| TargetOffset::boundary(other.stream.judged.clone())) else {
+        let Some(here) = self.other.as_ref().map(|other| TargetOffset::boundary(other.stream.processed.clone())) else {
             return;
         };
         self.on_cursor(CursorId::CatchUp, |this| this.history.note(&here));
@@ -119,7 +119,7 @@ impl Dispatcher {
     /// Lets a restart continue from the cursor's position, once that is committed.
     pub(crate) fn set_milestones(&mut self) {
         self.on_cursor(CursorId::CatchUp, |this| {
-            this.history.note(&TargetOffset::boundary(this.merge.judged().clone()));
+            this.history.note(&TargetOffset::boundary(this.merge.processed().clone()));
             let milestone = this.milestone();
             for table in Vec::from_iter(this.catching_up().filter(|table| this.has_reached(*table))) {
                 this.parked
@@ -133,8 +133,8 @@ impl Dispatcher {
     pub(crate) fn rejoin(&mut self) -> bool {
         let Some(other) = &self.other else { return false };
         let is_between = |cursor: &Cursor| !cursor.is_inside() && cursor.statements.held.is_none();
-        let main = self.merge.judged().clone();
-        let is_level = other.stream.judged.is_superset(&main)
+        let main = self.merge.processed().clone();
+        let is_level = other.stream.processed.is_superset(&main)
             || main.place().zip(other.stream.position.as_ref()).is_some_and(|(main, own)| *own >= main.position);
         if !is_level || !is_between(&self.cursor) || !is_between(&other.cursor) || self.is_rereading() {
             return false;

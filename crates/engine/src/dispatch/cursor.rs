@@ -103,7 +103,7 @@ impl Cursor {
 
     /// How many of the open transaction's changes to a table were processed.
     pub(super) fn processed(&self, table: TableIndex) -> u32 {
-        let before = self.again.as_ref().and_then(|(_, judged)| judged.get(table.slot()));
+        let before = self.again.as_ref().and_then(|(_, processed)| processed.get(table.slot()));
         self.ordinals.get(table.slot()).filter(|_| self.is_inside()).max(before).copied().unwrap_or(0)
     }
 
@@ -145,8 +145,8 @@ impl Dispatcher {
     /// The main or the catch-up cursor, and the transactions that it has processed.
     pub(super) fn cursor_of(&self, cursor: CursorId) -> (&Cursor, &SourceOffset) {
         match &self.other {
-            Some(other) if cursor != self.cursor.id() => (&other.cursor, &other.stream.judged),
-            _ => (&self.cursor, self.merge.judged()),
+            Some(other) if cursor != self.cursor.id() => (&other.cursor, &other.stream.processed),
+            _ => (&self.cursor, self.merge.processed()),
         }
     }
 }

@@ -111,11 +111,14 @@ impl Dispatcher {
         if let Some(parked) = self.parked.get(&source).filter(|parked| parked.role == Role::Waiting) {
             return TargetOffset::boundary(parked.at.clone());
         }
-        let (cursor, judged) = self.cursor_of(self.cursor_for(source));
+        let (cursor, processed) = self.cursor_of(self.cursor_for(source));
         let open = cursor.transaction.as_ref().filter(|t| !t.known).map(|t| &t.origin.txn);
         let inside = open.or_else(|| cursor.again.as_ref().map(|(txn, _)| txn));
         let partial = inside.map(|txn| PartialTxn { txn: txn.clone(), rows: cursor.processed(source) });
-        TargetOffset { passed: judged.clone(), partial: partial.filter(|partial| partial.rows > 0 || cursor.is_main()) }
+        TargetOffset {
+            passed: processed.clone(),
+            partial: partial.filter(|partial| partial.rows > 0 || cursor.is_main()),
+        }
     }
 
     /// A target's state for a checkpoint at this transaction boundary.
@@ -177,7 +180,7 @@ impl Dispatcher {
         self.note_caught_up();
         let unplaced = self.mark_unplaced();
         self.outputs.retire();
-        let next = TargetOffset::boundary(self.merge.judged().clone());
+        let next = TargetOffset::boundary(self.merge.processed().clone());
         let dirty = self.outputs.active().any(|(_, t)| t.dirty && !t.held);
         let has_news = dirty || self.outputs.has_emitted() || self.delivery.has_loads() || self.delivery.wants_record();
         if !has_news && next == self.closed_at {

@@ -326,7 +326,7 @@ impl Dispatcher {
         self.outputs.active().all(|(_, t)| !t.dirty || may_have_rows(t))
             && !self.outputs.has_emitted()
             && !self.delivery.has_loads()
-            && self.closed_at.passed == *self.merge.judged()
+            && self.closed_at.passed == *self.merge.processed()
     }
 
     /// Whether every table is live.
@@ -360,16 +360,16 @@ impl Dispatcher {
             self.cursor.transaction = None;
         }
         if let Some(t) = self.cursor.transaction.take() {
-            let mut judged = core::mem::take(&mut self.cursor.ordinals);
+            let mut processed = core::mem::take(&mut self.cursor.ordinals);
             if let Some((lost, before)) = &self.cursor.again
                 && *lost == t.origin.txn
             {
                 // The connection was lost again before the previous position was reached.
-                for (now, before) in judged.iter_mut().zip(before) {
+                for (now, before) in processed.iter_mut().zip(before) {
                     *now = (*now).max(*before);
                 }
             }
-            self.cursor.again = Some((t.origin.txn, judged));
+            self.cursor.again = Some((t.origin.txn, processed));
             self.cursor.ordinals = vec![0; self.tables.capacity()];
         }
     }
@@ -554,7 +554,7 @@ impl Dispatcher {
             EventBody::Gtid(ref gtid) => {
                 let commit = gtid.immediate_commit_micros;
                 let ts_micros = if commit > 0 { Some(commit) } else { written_at(event) };
-                let id = match (self.merge.judged().kind(), gtid.gtid) {
+                let id = match (self.merge.processed().kind(), gtid.gtid) {
                     (SourceKind::Position, _) => TxnId::At(self.begins(event)),
                     (SourceKind::Gtid, Some(gtid)) => gtid.into(),
                     (SourceKind::Gtid, None) => {
@@ -574,15 +574,15 @@ impl Dispatcher {
                 let text = gtid.gtid.map(|gtid| self.gtid_text.of(gtid));
                 self.begin(id, text, ts_micros)
             }
-            EventBody::MariaGtid(ref gtid) if self.merge.judged().kind() == SourceKind::Position => {
+            EventBody::MariaGtid(ref gtid) if self.merge.processed().kind() == SourceKind::Position => {
                 let begins = self.begins(event);
                 self.history.begin(history::Id::MariaDb(gtid.gtid), 0, begins.offset);
                 // If this XA transaction is still prepared at a restart, the binlog is read again from here, so record
                 // the GTID state.
                 if gtid.flags & MariaGtidEvent::PREPARED_XA != 0
-                    && !self.merge.judged().contains(&TxnId::At(begins.clone()))
+                    && !self.merge.processed().contains(&TxnId::At(begins.clone()))
                 {
-                    self.history.note(&TargetOffset::boundary(self.merge.judged().clone()));
+                    self.history.note(&TargetOffset::boundary(self.merge.processed().clone()));
                     self.history.note(&TargetOffset::boundary(begins.clone()));
                 }
                 self.begin(TxnId::At(begins), Some(gtid.gtid.to_string().into()), written_at(event))?;
@@ -600,7 +600,7 @@ impl Dispatcher {
             EventBody::Query(ref query) | EventBody::ExecuteLoadQuery(ref query) => {
                 // If the server logs no GTID events, not even anonymous ones, the first statement begins the
                 // transaction.
-                if self.cursor.transaction.is_none() && self.merge.judged().kind() == SourceKind::Position {
+                if self.cursor.transaction.is_none() && self.merge.processed().kind() == SourceKind::Position {
                     self.begin(TxnId::At(self.begins(event)), None, written_at(event))?;
                     if self.cursor.awaits_main() {
                         return Ok(());
@@ -635,7 +635,7 @@ impl Dispatcher {
             }
             EventBody::PreviousGtids(_) => Ok(()),
             EventBody::GtidList(list) => {
-                if self.merge.judged().place().is_some_and(|passed| passed.position <= *self.cursor.at.position()) {
+                if self.merge.processed().place().is_some_and(|passed| passed.position <= *self.cursor.at.position()) {
                     self.history.state_is(list.state());
                 }
                 Ok(())

@@ -124,7 +124,7 @@ impl Dispatcher {
     pub(super) fn mark_unplaced(&mut self) -> BTreeSet<TargetIndex> {
         let is_left = |t: &AttachedTarget| {
             t.last.ahead.as_ref() == Some(&self.closed_at)
-                && *self.merge.judged() != self.closed_at.passed
+                && *self.merge.processed() != self.closed_at.passed
                 && !self.delivery.is_late(t.no)
         };
         let all = self.parked.keys().flat_map(|table| self.of_table(*table));
@@ -147,7 +147,7 @@ impl Dispatcher {
             return;
         }
         self.on_cursor(self.cursor_for(table), |this| {
-            let (here, groups) = (this.merge.judged().clone(), this.groups_of(table));
+            let (here, groups) = (this.merge.processed().clone(), this.groups_of(table));
             this.history.note(&TargetOffset::boundary(here.clone()));
 
             let is_unaffected =
@@ -241,7 +241,7 @@ impl Dispatcher {
 
     /// The active cursor's position. `None` while it does not know its prepared XA transactions.
     pub(super) fn milestone(&self) -> Option<Milestone> {
-        let offset = self.merge.judged();
+        let offset = self.merge.processed();
         self.cursor.trail.as_ref().is_none_or(|trail| trail.reread.is_none()).then(|| Milestone {
             offset: offset.clone(),
             xa: self.cursor.xa.book.place(offset).anchored(offset),

@@ -384,7 +384,11 @@ impl Dispatcher {
         };
         let number = *ordinal;
         *ordinal = number.saturating_add(1);
-        if again.as_ref().and_then(|(_, judged)| judged.get(table.slot())).is_some_and(|judged| number < *judged) {
+        if again
+            .as_ref()
+            .and_then(|(_, processed)| processed.get(table.slot()))
+            .is_some_and(|processed| number < *processed)
+        {
             return Ok(());
         }
         report.changes_in = report.changes_in.saturating_add(1);
@@ -458,7 +462,7 @@ impl Dispatcher {
                         if whole.is_some() && outputs.has_scan_rows(*target) {
                             // The load's end position is irrelevant: no key range counts as copied until the full table
                             // scan is complete.
-                            let at = TargetOffset::boundary(merge.judged().clone());
+                            let at = TargetOffset::boundary(merge.processed().clone());
                             history.note(&at);
                             let at = merge.place(group.id, at);
                             outputs.seal_load(*target, delivery, at, merge.durable_ranges(group.id))?;
@@ -480,7 +484,7 @@ impl Dispatcher {
                         }
                         if outputs.batch_bytes(*target) >= outputs.load_limit(*target) {
                             let partial = PartialTxn { txn: open.origin.txn.clone(), rows: number.saturating_add(1) };
-                            let at = TargetOffset { passed: merge.judged().clone(), partial: Some(partial) };
+                            let at = TargetOffset { passed: merge.processed().clone(), partial: Some(partial) };
                             history.note(&at);
                             let at = merge.place(group.id, at);
                             outputs.seal_load(*target, delivery, at, merge.durable_ranges(group.id))?;

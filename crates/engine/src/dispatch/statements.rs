@@ -445,7 +445,7 @@ impl Dispatcher {
 
     /// Holds the statement until everything before it is committed. If `tables` is empty, continues at once.
     fn hold_for(&mut self, tables: Vec<ChangedTable>, events: events::Events) -> Result<(), RunError> {
-        let before_loss = self.cursor.again.iter().flat_map(|(_, judged)| judged);
+        let before_loss = self.cursor.again.iter().flat_map(|(_, processed)| processed);
         let untouched = self.cursor.ordinals.iter().chain(before_loss).all(|n| *n == 0) && !self.cursor.xa.is_open();
         if !tables.is_empty()
             && untouched
@@ -487,7 +487,7 @@ impl Dispatcher {
 
     /// A table's position after it has applied the statement.
     pub(crate) fn behind(&self, held: &Held) -> TargetOffset {
-        let mut passed = self.merge.judged().clone();
+        let mut passed = self.merge.processed().clone();
         passed.pass(&held.transaction.origin.txn, &self.position());
         TargetOffset::boundary(passed)
     }

@@ -213,21 +213,21 @@ fn transactions_without_gtids_are_identified_by_start_position() {
         let begin = 1000 - first.len() as u64;
         assert_eq!(dispatcher.event(&first).unwrap(), Flow::Inside);
         assert_eq!(dispatcher.open_transaction(), Some(TxnId::At(place(begin))));
-        assert_eq!(dispatcher.merge.judged(), &place(500).into(), "it is not over");
+        assert_eq!(dispatcher.merge.processed(), &place(500).into(), "it is not over");
         for raw in &rest {
             dispatcher.event(raw).unwrap();
         }
         assert!(!dispatcher.is_inside());
-        assert_eq!(dispatcher.merge.judged(), &place(1200).into());
+        assert_eq!(dispatcher.merge.processed(), &place(1200).into());
     }
     // A standalone statement from a server that logs no GTID events.
     let mut dispatcher = core_at(place(4).into());
     dispatcher.event(&rotate("binlog.000001")).unwrap();
     assert_eq!(dispatcher.event(&query("CREATE DATABASE x", 1200)).unwrap(), Flow::Boundary);
-    assert_eq!(dispatcher.merge.judged(), &place(1200).into());
+    assert_eq!(dispatcher.merge.processed(), &place(1200).into());
     // After a rotation, the position moves to the new file, so the old file is no longer needed.
     dispatcher.event(&rotate("binlog.000002")).unwrap();
-    assert_eq!(dispatcher.merge.judged(), &Position::new("binlog.000002", 4).into());
+    assert_eq!(dispatcher.merge.processed(), &Position::new("binlog.000002", 4).into());
 }
 
 #[test]

@@ -69,9 +69,9 @@ impl Dispatcher {
                 self.stop(format_args!("transaction {id} begins before transaction {} has ended", open.origin.txn))
             );
         }
-        let known = self.merge.judged().contains(&id);
+        let known = self.merge.processed().contains(&id);
         if let (Some(trail), Some(main)) = (&mut self.cursor.trail, &self.other)
-            && !main.stream.judged.contains(&id)
+            && !main.stream.processed.contains(&id)
         {
             trail.awaited = Some(id);
             return Ok(());
@@ -118,8 +118,8 @@ impl Dispatcher {
             self.advance();
             return Ok(());
         }
-        if let Some((_, judged)) = self.cursor.again.take()
-            && judged.iter().zip(&self.cursor.ordinals).enumerate().any(|(table, (before, now))| {
+        if let Some((_, processed)) = self.cursor.again.take()
+            && processed.iter().zip(&self.cursor.ordinals).enumerate().any(|(table, (before, now))| {
                 before > now && self.tables.contains(table.into()) && self.reads(table.into())
             })
         {

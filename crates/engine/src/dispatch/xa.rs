@@ -418,7 +418,13 @@ impl Dispatcher {
         let Open { mut rows, named, changed, .. } = self.cursor.xa.open.take().unwrap_or_default();
         rows.finish().map_err(|e| self.not_kept(e))?;
         if let Some(t) = &self.cursor.transaction {
-            self.cursor.xa.book.prepared(xid.clone(), t.origin.txn.clone(), self.merge.judged(), rows.count() > 0, at);
+            self.cursor.xa.book.prepared(
+                xid.clone(),
+                t.origin.txn.clone(),
+                self.merge.processed(),
+                rows.count() > 0,
+                at,
+            );
         }
         self.cursor.xa.decided.prepared(&xid);
         self.merge.prepared(&xid, self.cursor.at.position());

@@ -80,8 +80,8 @@ fn keys_and_verdicts_take_no_allocation() {
     let bound = |n: usize| keys.get(n.wrapping_mul(100).wrapping_sub(1)).cloned();
     let range = |n: usize| KeyRange { lo: bound(n), hi: bound(n + 1) };
     let done: Vec<KeyRange> = (0..100).step_by(3).map(range).collect();
-    let judged = SourceOffset::Gtids(format!("{UUID}:1").parse().unwrap());
-    let mut merge: Merge<()> = Merge::new(judged, None, Rules::default());
+    let processed = SourceOffset::Gtids(format!("{UUID}:1").parse().unwrap());
+    let mut merge: Merge<()> = Merge::new(processed, None, Rules::default());
     merge.add_table(table, &done, false, None);
     merge.advance(at(4));
     for n in (2..100).step_by(3) {

@@ -168,7 +168,7 @@ pub struct Merge<R> {
     chunks: BTreeMap<ChunkId, Chunk<R>>,
     next_chunk: u64,
     /// All transactions before the start of the stream, and all that were processed since.
-    judged: SourceOffset,
+    processed: SourceOffset,
     current: Option<TxnId>,
     /// Whether the current transaction is an XA COMMIT or XA ROLLBACK.
     decides_xa: bool,
@@ -192,7 +192,7 @@ impl<R> Merge<R> {
             index: index::Index::new(),
             chunks: BTreeMap::new(),
             next_chunk: 1,
-            judged: start,
+            processed: start,
             current: None,
             decides_xa: false,
             decides: None,
@@ -256,8 +256,15 @@ impl<R> Merge<R> {
 
     /// Returns the transactions processed so far, including all before the start of the stream.
     #[must_use]
+    pub const fn processed(&self) -> &SourceOffset {
+        &self.processed
+    }
+
+    /// The former name of [`Self::processed`].
+    #[deprecated(note = "renamed to processed")]
+    #[must_use]
     pub const fn judged(&self) -> &SourceOffset {
-        &self.judged
+        self.processed()
     }
 
     /// Returns the stream's position.
@@ -347,13 +354,13 @@ impl<R> Merge<R> {
     #[must_use]
     pub fn may_cut(&self, table: GroupId) -> bool {
         let inside = self.ahead(table).and_then(|a| a.partial.as_ref());
-        self.current.as_ref().is_none_or(|txn| inside.is_none_or(|p| p.txn == *txn || self.judged.contains(&p.txn)))
+        self.current.as_ref().is_none_or(|txn| inside.is_none_or(|p| p.txn == *txn || self.processed.contains(&p.txn)))
     }
 
     /// A table's state for a checkpoint at this transaction boundary.
     #[must_use]
     pub fn checkpoint(&self, table: GroupId) -> TargetState {
-        let ahead = self.ahead(table).map(|_| self.place(table, TargetOffset::boundary(self.judged.clone())));
+        let ahead = self.ahead(table).map(|_| self.place(table, TargetOffset::boundary(self.processed.clone())));
         TargetState { ahead, done: self.durable_ranges(table), may_hold_more: self.keeps_emitting(table) }
     }
 
@@ -409,7 +416,7 @@ impl<R> Merge<R> {
         let chunk = ChunkId(self.next_chunk);
         self.next_chunk = self.next_chunk.saturating_add(1);
         self.tables.get_mut(table)?.ranges.assign(&range, RangeState::Reading(chunk));
-        let covers = self.judged.clone();
+        let covers = self.processed.clone();
         self.chunks.insert(chunk, Chunk::new(table, range, covers.clone()));
         Some(Opening { chunk, covers })
     }
@@ -593,7 +600,7 @@ impl<R> Merge<R> {
             }
             RangeState::Unread => drop_or_emit(DropRule::Unread),
             RangeState::Reading(chunk) => {
-                let verdict = |judged| match judged {
+                let verdict = |processed| match processed {
                     Judged::InLowWatermark => drop_or_emit(DropRule::InLowWatermark),
                     Judged::Held | Judged::Unknown => drop_or_emit(DropRule::Held),
                 };
@@ -658,15 +665,15 @@ impl<R> Merge<R> {
 
     pub(crate) fn commit_at(&mut self, position: &Position) {
         if let Some(txn) = self.current.take() {
-            self.judged.pass(&txn, position);
+            self.processed.pass(&txn, position);
         }
         self.advance_to(position);
         if self.index.ahead.is_empty() {
             return;
         }
-        let judged = &self.judged;
+        let processed = &self.processed;
         for table in
-            self.index.ahead.extract_if(.., |(place, _)| place.is_reached_by(judged)).flat_map(|(_, tables)| tables)
+            self.index.ahead.extract_if(.., |(place, _)| place.is_reached_by(processed)).flat_map(|(_, tables)| tables)
         {
             if let Some(t) = self.tables.get_mut(table) {
                 t.ahead = None;
@@ -683,10 +690,10 @@ impl<R> Merge<R> {
     /// Removes the watermarks that the stream has passed, so that Done ranges can be joined. Call this periodically
     /// between transactions. Returns whether any were removed.
     pub fn settle(&mut self) -> bool {
-        let Self { tables, index, judged, position, .. } = self;
+        let Self { tables, index, processed, position, .. } = self;
         let passed = |hw: &Watermark| match hw {
             Watermark::Position(hw) => position.as_ref().is_some_and(|at| at >= hw),
-            Watermark::Set(set) => judged.is_superset(set),
+            Watermark::Set(set) => processed.is_superset(set),
         };
         let mut any = false;
         index.marked.retain(|table| {
@@ -700,7 +707,7 @@ impl<R> Merge<R> {
     /// Reports, between transactions, that the stream continues in the file of `position`. A pipeline without GTIDs can
     /// then restart there even if the previous file was purged.
     pub fn rotated(&mut self, position: Position) {
-        self.judged.reach(&position);
+        self.processed.reach(&position);
         self.advance(position);
     }
 
@@ -709,7 +716,7 @@ impl<R> Merge<R> {
     /// # Errors
     /// Returns the earlier timestamp if a file with that name had a different one.
     pub fn file_created(&mut self, file: &str, created: u32) -> Result<(), u32> {
-        self.judged.file_created(file, created)
+        self.processed.file_created(file, created)
     }
 
     /// Advances the stream to `position` without a transaction, as after a rotate event, a heartbeat or skipped events.

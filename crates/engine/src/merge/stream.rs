@@ -10,7 +10,7 @@ use crate::offset::{SourceOffset, TargetOffset, TxnId};
 /// The inactive stream's values of the [`Merge`] fields with these names.
 #[derive(Default)]
 pub(crate) struct Stream {
-    pub(crate) judged: SourceOffset,
+    pub(crate) processed: SourceOffset,
     pub(crate) position: Option<Position>,
     current: Option<TxnId>,
     decides_xa: bool,
@@ -20,14 +20,14 @@ pub(crate) struct Stream {
 
 impl Stream {
     pub(crate) fn new(start: SourceOffset) -> Self {
-        Self { judged: start, ..Self::default() }
+        Self { processed: start, ..Self::default() }
     }
 }
 
 impl<R> Merge<R> {
     /// Exchanges the active stream with `other`.
     pub(crate) const fn switch(&mut self, other: &mut Stream) {
-        core::mem::swap(&mut self.judged, &mut other.judged);
+        core::mem::swap(&mut self.processed, &mut other.processed);
         core::mem::swap(&mut self.position, &mut other.position);
         core::mem::swap(&mut self.current, &mut other.current);
         core::mem::swap(&mut self.decides_xa, &mut other.decides_xa);
@@ -47,7 +47,7 @@ impl<R> Merge<R> {
     /// Adds a table to the active stream, which must not have passed any change that the table lacks.
     pub(crate) fn join_stream(&mut self, table: GroupId) {
         if let Some(t) = self.tables.get_mut(table) {
-            t.ahead.take_if(|place| place.is_reached_by(&self.judged));
+            t.ahead.take_if(|place| place.is_reached_by(&self.processed));
             self.index.set_ahead(table, t.ahead.as_ref());
         }
     }

@@ -258,7 +258,7 @@ fn without_gtids_verdicts_use_transaction_start_positions() {
     assert_eq!(m.entry().unwrap().rows, [(key(1), 2), (key(2), 3)]);
     // A rotation advances the restart position without a transaction.
     m.rotated(Position::new("b.000002", 4));
-    assert_eq!(*m.judged(), Position::new("b.000002", 4).into());
+    assert_eq!(*m.processed(), Position::new("b.000002", 4).into());
     assert_eq!(m.file_created("b.000002", 7), Ok(()));
     assert_eq!(m.file_created("b.000002", 8), Err(7));
     assert_eq!(m.file_created("b.000001", 8), Ok(()), "not where the stream stands");
@@ -282,7 +282,7 @@ fn resync_keeps_emitting_changes_and_resets_all_ranges() {
         let unread = if keep_emitting { Verdict::Emit } else { Verdict::Drop(DropRule::Unread) };
         assert_eq!(transaction(&mut m, 3, &[(1, None), (2, Some(2))]), [unread, unread]);
         let again = open_all(&mut m);
-        assert_eq!(again.covers, set([1, 2, 3]), "D is everything judged by now");
+        assert_eq!(again.covers, set([1, 2, 3]), "D is everything processed by now");
         let held = if keep_emitting { Verdict::Emit } else { Verdict::Drop(DropRule::Held) };
         assert_eq!(transaction(&mut m, 4, &[(2, Some(4))]), [held]);
         assert!(m.fence(again.chunk, set([1, 2, 3])));

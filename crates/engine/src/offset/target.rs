@@ -53,10 +53,10 @@ impl TargetOffset {
         Some(Self { passed, partial })
     }
 
-    /// Whether a stream that has processed `judged` is at or after this position.
+    /// Whether a stream that has processed `processed` is at or after this position.
     #[must_use]
-    pub fn is_reached_by(&self, judged: &SourceOffset) -> bool {
-        judged.is_superset(&self.passed) && self.partial.as_ref().is_none_or(|p| judged.contains(&p.txn))
+    pub fn is_reached_by(&self, processed: &SourceOffset) -> bool {
+        processed.is_superset(&self.passed) && self.partial.as_ref().is_none_or(|p| processed.contains(&p.txn))
     }
 }
 

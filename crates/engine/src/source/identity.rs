@@ -139,15 +139,15 @@ pub(crate) async fn source_facts(
 }
 
 /// Describes the unprocessed transactions that the source has purged; `None` if the source cannot be queried.
-pub(crate) async fn missing_set(plan: &StreamPlan, judged: &SourceOffset) -> Option<String> {
-    let judged = match judged {
+pub(crate) async fn missing_set(plan: &StreamPlan, processed: &SourceOffset) -> Option<String> {
+    let processed = match processed {
         SourceOffset::Gtids(set) => set,
         SourceOffset::Position(place) => return Some(format!("events after {}", place.position)),
     };
     let mut connection = SourceServer::new(&plan.connect, &plan.server_uuid).connect().await.ok()?;
     let answer = connection.query_all("SELECT @@GLOBAL.gtid_purged").await.ok()?;
     let mut purged: GtidSet = answer.scalar()?.parse().ok()?;
-    purged.subtract(judged);
+    purged.subtract(processed);
     Some(format!("transactions: {purged}"))
 }
 
@@ -290,18 +290,18 @@ fn places(at: &Relocation) -> impl Iterator<Item = &TargetOffset> {
 
 /// The transactions that the stream or any target has processed.
 pub(crate) fn replicated(at: &Relocation) -> GtidSet {
-    let mut judged = GtidSet::new();
+    let mut processed = GtidSet::new();
     for place in places(at) {
-        judged.union(place.passed.gtids().unwrap_or(&GtidSet::new()));
+        processed.union(place.passed.gtids().unwrap_or(&GtidSet::new()));
     }
-    judged
+    processed
 }
 
 /// The processed transactions that are not in the source's `gtid_executed`.
 fn lacking(at: &Relocation, facts: &SourceFacts) -> GtidSet {
-    let mut judged = replicated(at);
-    judged.subtract(&facts.executed);
-    judged
+    let mut processed = replicated(at);
+    processed.subtract(&facts.executed);
+    processed
 }
 
 /// Why the pipeline cannot resume from a server.

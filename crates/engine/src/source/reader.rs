@@ -105,11 +105,11 @@ impl Drop for SourceReader {
 }
 
 impl SourceReader {
-    /// Connects and requests all transactions that are not covered by `judged`. `memory` is the budget in bytes for
+    /// Connects and requests all transactions that are not covered by `processed`. `memory` is the budget in bytes for
     /// events that were read and not yet dropped. A single event may exceed it.
     #[must_use]
-    pub fn open(plan: StreamPlan, judged: SourceOffset, memory: usize) -> Self {
-        Self::open_without(plan, (judged, History::default()), memory, None, None)
+    pub fn open(plan: StreamPlan, processed: SourceOffset, memory: usize) -> Self {
+        Self::open_without(plan, (processed, History::default()), memory, None, None)
     }
 
     /// Like [`open`](Self::open), but first checks that the server's binlog still matches the fingerprints in
@@ -119,7 +119,7 @@ impl SourceReader {
     /// `pipeline` is running.
     pub(crate) fn open_without(
         plan: StreamPlan,
-        (judged, history): (SourceOffset, History),
+        (processed, history): (SourceOffset, History),
         memory: usize,
         unwanted: Option<Unwanted>,
         pipeline: Option<u64>,
@@ -135,7 +135,7 @@ impl SourceReader {
         let task = tokio::spawn(async move {
             let feed =
                 BatchSender { sender, budget: Arc::new(Semaphore::new(units)), units, has_spare_cores: workers > 2 };
-            if let Err(end) = feed.read((&plan, pipeline), (judged, &history), unwanted, delay).await {
+            if let Err(end) = feed.read((&plan, pipeline), (processed, &history), unwanted, delay).await {
                 // The receiver may have been dropped.
                 drop(feed.sender.send(Ahead::End(end)).await);
             }
@@ -175,8 +175,8 @@ impl SourceReader {
     }
 }
 
-fn dump_start(judged: &SourceOffset) -> DumpStart {
-    match judged {
+fn dump_start(processed: &SourceOffset) -> DumpStart {
+    match processed {
         SourceOffset::Gtids(set) => DumpStart::Gtid(set.encode()),
         SourceOffset::Position(place) => {
             DumpStart::Position { file: place.position.file.to_string(), position: place.position.offset }
@@ -200,7 +200,7 @@ impl BatchSender {
     async fn read(
         &self,
         (plan, pipeline): (&StreamPlan, Option<u64>),
-        (judged, history): (SourceOffset, &History),
+        (processed, history): (SourceOffset, &History),
         mut unwanted: Option<Unwanted>,
         mut max_delay: watch::Receiver<Duration>,
     ) -> Result<(), StreamEnd> {
@@ -222,7 +222,7 @@ impl BatchSender {
         if let Some(pipeline) = pipeline {
             crate::source::liveness::announce(&mut connection, pipeline).await.map_err(StreamEnd::Wire)?;
         }
-        let mut dump = BinlogDump::new(dump_start(&judged), plan.server_id, plan.replica_uuid.as_str());
+        let mut dump = BinlogDump::new(dump_start(&processed), plan.server_id, plan.replica_uuid.as_str());
         // Positions that MariaDB omits are computed from event lengths, so every event must be sent.
         dump.annotate_rows = true;
         if plan.server_id == 0 {
@@ -230,7 +230,7 @@ impl BatchSender {
         }
         let Some(Dump { first, mut stream }) = Box::pin(Dump::open(connection, dump)).await.map_err(StreamEnd::Wire)?
         else {
-            return Err(StreamEnd::BinlogChanged(format!("no event of the source's binlog ends at {judged}")));
+            return Err(StreamEnd::BinlogChanged(format!("no event of the source's binlog ends at {processed}")));
         };
         let _streaming = (plan.server_id != 0).then(|| plan.connect.mark_stream());
         let mut decompressor = PayloadDecompressor::new();

@@ -20,7 +20,7 @@ use crate::snapshot::spool::Spool;
 use crate::snapshot::{ReadError, table_lock};
 use crate::verify::link::{Halt, Setup};
 use crate::verify::report::count;
-use crate::verify::watch::{HighWatermark, Judged};
+use crate::verify::watch::{HighWatermark, Processed};
 
 /// For how long, and at which interval, a lookup of locked rows is repeated.
 const LOCKED_RETRY: (Duration, Duration) = (Duration::from_secs(5), Duration::from_millis(50));
@@ -61,11 +61,11 @@ impl Source {
     }
 
     /// Prepares a SELECT and takes the low watermark, so that it will see everything that the stream has processed.
-    async fn prepare(&self, connection: &mut Connection, text: &str, judged: &Judged) -> Result<Statement, Halt> {
-        let low = self.setup.fence.low_requests(connection.version(), &judged.decided);
+    async fn prepare(&self, connection: &mut Connection, text: &str, processed: &Processed) -> Result<Statement, Halt> {
+        let low = self.setup.fence.low_requests(connection.version(), &processed.decided);
         connection.pipeline(&[&[Request::Prepare(text)], &*low].concat()).await.map_err(wire)?;
         let statement = connection.prepare(text).await.map_err(wire)?;
-        self.setup.fence.low(connection, &judged.offset, &judged.decided).await?;
+        self.setup.fence.low(connection, &processed.offset, &processed.decided).await?;
         Ok(statement)
     }
 
@@ -137,15 +137,15 @@ impl Source {
         TableReader { schema, codec, sql }: &TableReader,
         KeyRange { lo, hi }: &KeyRange,
         (rows, looks_ahead): (u64, bool),
-        judged: &Judged,
+        processed: &Processed,
     ) -> Result<(ChunkRows, Option<(Key, Row)>, HighWatermark), Halt> {
         let mut connection = self.reader().await?;
         let table = ChunkTable { schema, codec, sql, dialect: self.setup.fence.dialect };
         let limit = rows.saturating_add(looks_ahead.into());
         let (fence, version) = (self.setup.fence, connection.version());
-        let low = fence.low_requests(version, &judged.decided);
+        let low = fence.low_requests(version, &processed.decided);
         let prepared = PreparedChunk::new(&mut connection, table, (lo.as_ref(), hi.as_ref()), limit, &low).await?;
-        fence.low(&mut connection, &judged.offset, &judged.decided).await?;
+        fence.low(&mut connection, &processed.offset, &processed.decided).await?;
         let mut read = prepared.read(&mut connection, self.chunk_bytes(), &fence.binlog_end_requests(version)).await?;
         let next = if count(read.rows.len()) > rows { read.pop(table) } else { None };
         if read.abandon_connection {
@@ -160,12 +160,12 @@ impl Source {
         &self,
         TableReader { schema, codec, sql }: &TableReader,
         KeyRange { lo, hi }: &KeyRange,
-        judged: &Judged,
+        processed: &Processed,
     ) -> Result<Option<(Key, Row)>, Halt> {
         let mut connection = self.reader().await?;
         let table = ChunkTable { schema, codec, sql, dialect: self.setup.fence.dialect };
         let text = sql.last_row((lo.as_ref(), hi.as_ref())).map_err(|e| table.bad_key(e))?;
-        let statement = self.prepare(&mut connection, &text, judged).await?;
+        let statement = self.prepare(&mut connection, &text, processed).await?;
         let leave = self.setup.fence.leave_requests();
         connection.pipeline(&[&[Request::Execute(&statement, &[])], &*leave].concat()).await.map_err(wire)?;
         let row = fetch(&mut connection, table, statement, (1, usize::MAX)).await?.rows.pop();
@@ -179,10 +179,10 @@ impl Source {
         &self,
         table: &TableReader,
         condition: &str,
-        judged: &Judged,
+        processed: &Processed,
     ) -> Result<(Vec<Row>, HighWatermark), Halt> {
         let mut all = Vec::new();
-        let hw = self.select_each(table, condition, judged, |rows| all.extend(rows)).await?;
+        let hw = self.select_each(table, condition, processed, |rows| all.extend(rows)).await?;
         Ok((all, hw))
     }
 
@@ -191,13 +191,13 @@ impl Source {
         &self,
         table: &TableReader,
         condition: &str,
-        judged: &Judged,
+        processed: &Processed,
         mut take: impl FnMut(Vec<Row>),
     ) -> Result<HighWatermark, Halt> {
         let mut connection = self.reader().await?;
         let lock = self.setup.fence.dialect.suffix_without_waiting(connection.version());
         let text = format!("{} WHERE {condition}{lock}", table.sql.whole());
-        let statement = self.prepare(&mut connection, &text, judged).await?;
+        let statement = self.prepare(&mut connection, &text, processed).await?;
         let (began, mut has_rows) = (Instant::now(), false);
         let read = loop {
             let read = async {
@@ -224,12 +224,12 @@ impl Source {
     }
 
     /// Scans a table without a usable key in one non-locking SELECT. Stops when the receiver is dropped.
-    pub(crate) fn full_scan(&self, table: Arc<TableReader>, rows: u64, judged: Judged) -> mpsc::Receiver<Piece> {
+    pub(crate) fn full_scan(&self, table: Arc<TableReader>, rows: u64, processed: Processed) -> mpsc::Receiver<Piece> {
         let (pieces, receiver) = mpsc::channel(1);
         let source = Self::new(Arc::clone(&self.setup));
         tokio::spawn(async move {
             tokio::select! {
-                last = Box::pin(source.send_pieces(&table, rows, &judged, &pieces)) => drop(pieces.send(last).await),
+                last = Box::pin(source.send_pieces(&table, rows, &processed, &pieces)) => drop(pieces.send(last).await),
                 () = pieces.closed() => {}
             }
         });
@@ -237,10 +237,16 @@ impl Source {
     }
 
     /// Sends all batches except the last, which it returns.
-    async fn send_pieces(&self, table: &TableReader, most: u64, judged: &Judged, to: &mpsc::Sender<Piece>) -> Piece {
+    async fn send_pieces(
+        &self,
+        table: &TableReader,
+        most: u64,
+        processed: &Processed,
+        to: &mpsc::Sender<Piece>,
+    ) -> Piece {
         let mut connection = self.reader().await?;
         table_lock::limit_waits(&mut connection).await?;
-        let statement = self.prepare(&mut connection, &table.sql.whole(), judged).await?;
+        let statement = self.prepare(&mut connection, &table.sql.whole(), processed).await?;
         let mut result = connection.execute_statement(&statement, &[]).await.map_err(wire)?;
         let (config, schema) = (&self.setup.config, &table.schema);
         let (mut spool, bytes) = (Spool::new(&result, schema, &config.state_dir), self.chunk_bytes() / 2);

@@ -22,7 +22,7 @@ impl Verifier {
     /// Updates the load journal when a DDL statement becomes pending, and again after it is applied. Called in every
     /// iteration of the main loop.
     pub(super) fn note_statement(&mut self, dispatcher: &Dispatcher) {
-        let pending = dispatcher.is_held().then(|| dispatcher.merge().judged());
+        let pending = dispatcher.is_held().then(|| dispatcher.merge().processed());
         if self.noted.as_ref() == pending {
             return;
         }

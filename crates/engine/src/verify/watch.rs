@@ -45,7 +45,7 @@ impl HighWatermark {
 
 /// The position up to which the stream is processed. The next source read must see everything up to it.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Judged {
+pub(crate) struct Processed {
     pub(crate) offset: SourceOffset,
     pub(crate) decided: Arc<BTreeSet<Xid>>,
 }
@@ -53,7 +53,7 @@ pub(crate) struct Judged {
 /// The main loop's state at a transaction boundary.
 struct Boundary {
     mark: Mark,
-    judged: Judged,
+    processed: Processed,
     committed: LoadNo,
     /// The labels of the most recently committed loads.
     labels: Vec<Label>,
@@ -63,14 +63,15 @@ impl Boundary {
     fn of(stream: &mut Stream<'_>, loads: &Loads, subject: &Subject, lane: Lane) -> Result<Option<Self>, RunError> {
         let dispatcher = &mut *stream.dispatcher;
         dispatcher.drain_encoders()?;
-        let judged = Judged { offset: dispatcher.merge().judged().clone(), decided: dispatcher.recent_xa_decisions() };
+        let processed =
+            Processed { offset: dispatcher.merge().processed().clone(), decided: dispatcher.recent_xa_decisions() };
         let waiting = u64::from(dispatcher.outputs().batch_bytes(subject.index) > 0);
         let first_uncommitted = dispatcher.delivery().first_uncommitted().remove(&subject.no);
         let Some(counter) = lane.of(&mut dispatcher.outputs_mut().counters) else { return Ok(None) };
         let own = loads.committed.iter().filter(|(no, _)| *no == subject.lane).map(|(_, label)| *label);
         let labels = own.chain(stream.sink.last_label(subject.lane)).collect();
         let mark = Mark { cut: counter.cut, complete: counter.cut.saturating_add(waiting) };
-        Ok(Some(Self { mark, judged, committed: counter.committed(first_uncommitted), labels }))
+        Ok(Some(Self { mark, processed, committed: counter.committed(first_uncommitted), labels }))
     }
 }
 
@@ -83,7 +84,7 @@ pub(crate) struct Watch {
     /// The highest sequence number of the rows that a setting keeps in Doris although the source lacks them.
     pub(crate) kept_up_to: Option<i64>,
     /// The processed position at the last transaction boundary that `next` returned.
-    pub(crate) judged: Judged,
+    pub(crate) processed: Processed,
     /// Whether the binlog connection was lost since this flag was last cleared.
     pub(crate) was_lost: bool,
     /// Committed loads that are not known to be visible yet, each with the labels whose status must still be checked.
@@ -114,13 +115,13 @@ impl Watch {
                 return Ok(None);
             }
             stream.dispatcher.open_tap((lane, of.index), Arc::clone(&of.table.access), weak.clone(), room);
-            let judged = Judged {
-                offset: stream.dispatcher.merge().judged().clone(),
+            let processed = Processed {
+                offset: stream.dispatcher.merge().processed().clone(),
                 decided: stream.dispatcher.recent_xa_decisions(),
             };
-            Ok(Some((judged, of.kept_up_to(stream))))
+            Ok(Some((processed, of.kept_up_to(stream))))
         });
-        let (judged, kept_up_to) = opened.await;
+        let (processed, kept_up_to) = opened.await;
         progress.waits(None);
         Self {
             link: link.clone(),
@@ -128,7 +129,7 @@ impl Watch {
             progress: progress.clone(),
             _owner: owner,
             kept_up_to,
-            judged,
+            processed,
             was_lost: false,
             publishing: VecDeque::new(),
             unpublished: None,
@@ -139,7 +140,7 @@ impl Watch {
     }
 
     pub(crate) fn point(&self) -> Point {
-        Point { position: self.judged.offset.to_string(), time: now() }
+        Point { position: self.processed.offset.to_string(), time: now() }
     }
 
     /// Returns the next changes, with a `Mark` if they reach a transaction boundary at or after `hw`. Without a `Mark`,
@@ -169,7 +170,7 @@ impl Watch {
         Ok((tapped, boundary.map(|boundary| self.reached(boundary))))
     }
 
-    fn reached(&mut self, Boundary { mark, judged, committed, mut labels }: Boundary) -> Mark {
+    fn reached(&mut self, Boundary { mark, processed, committed, mut labels }: Boundary) -> Mark {
         labels.dedup();
         let known = match self.last_label {
             Some(last) => labels.iter().rposition(|label| *label == last).map_or(0, |at| at.saturating_add(1)),
@@ -181,7 +182,7 @@ impl Watch {
         if !labels.is_empty() || committed > self.publishing.back().map_or(self.visible, |(load, _)| *load) {
             self.publishing.push_back((committed, labels));
         }
-        self.judged = judged;
+        self.processed = processed;
         mark
     }
 

@@ -108,7 +108,7 @@ pub(crate) fn race(run: &Run, server: &Server, table: &str, (point, stream): (Po
     }
     disturb(&mut session, table, number(chunk.range.lo.as_ref().unwrap()), CHUNK, MIDDLE, round);
     if stream == Stream::Runs {
-        script.judged(server.position());
+        script.processed(server.position());
     }
     if stream == Stream::Held && is_chunk(point) {
         let read = gate(script, Point::Read);

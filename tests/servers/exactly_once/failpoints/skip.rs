@@ -38,7 +38,7 @@ fn keys_converge_when_changes_are_emitted_before_their_chunk() {
     let selects = run.script.gate(|seen| seen.point == Point::BeforeSelect);
     run.script.read_at_most(1);
     let chunk = run.script.reached(selects);
-    run.script.judged(server.position());
+    run.script.processed(server.position());
     run.script.hold_stream();
     let lo = crate::exactly_once::failpoints::disturb::number(chunk.range.lo.as_ref().unwrap());
     server.sql(&format!("UPDATE skip_all.t SET v = v + 1 WHERE id > {lo}"));

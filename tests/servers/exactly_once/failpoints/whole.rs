@@ -47,7 +47,7 @@ fn writers_block_while_a_scan_starts_and_their_changes_follow_its_rows() {
     run.script.reached(before);
     server.sql("INSERT INTO whole1.t VALUES (100, 1)");
     // A change processed before the lock is dropped, because the snapshot sees it.
-    run.script.judged(server.position());
+    run.script.processed(server.position());
     run.script.open(before, Action::GoOn);
     run.script.reached(locked);
     let refused = server.try_sql("SET lock_wait_timeout = 1; INSERT INTO whole1.t VALUES (101, 1)").unwrap_err();
@@ -61,7 +61,7 @@ fn writers_block_while_a_scan_starts_and_their_changes_follow_its_rows() {
     // These changes are processed before any snapshot row arrives.
     run.script.reached(read);
     server.sql("UPDATE whole1.t SET b = 2 WHERE a = 3; DELETE FROM whole1.t WHERE a = 4 LIMIT 5");
-    run.script.judged(server.position());
+    run.script.processed(server.position());
     run.script.open(read, Action::GoOn);
     let report = run.finish().unwrap();
     assert!(report.balances() && report.restarts == 0, "{report:?}");
@@ -124,7 +124,7 @@ fn deleted_meanwhile(server: &Server, database: &str, rules: Rules) -> Vec<Strin
     server.sql(&format!(
         "USE {database}; DELETE FROM t; INSERT INTO t VALUES ('b', 2), ('d', 2); DELETE FROM t WHERE k = 'd'"
     ));
-    run.script.judged(server.position());
+    run.script.processed(server.position());
     // The epoch that contains the delete is committed by the second iteration at the latest.
     for _ in 0..2 {
         let mark = run.script.gate(|seen| seen.point == Point::AfterMark);

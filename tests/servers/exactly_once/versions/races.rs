@@ -144,7 +144,7 @@ fn decided_before_a_restart(server: &Server, database: &str) {
         ))
         .unwrap();
     let held = Held::commit(server, session, "XA COMMIT 'late'".to_owned());
-    run.script.judged(server.position());
+    run.script.processed(server.position());
     let marked = run.script.gate(|seen| seen.point == Point::AfterMark);
     run.script.open(second, Action::GoOn);
     run.script.reached(marked);
@@ -193,7 +193,7 @@ fn listed_before_it_is_visible(server: &Server, database: &str, dialect: Option<
         assert!(Instant::now() < deadline, "the commit is not listed");
     }
     assert_eq!(server.value(&format!("SELECT v FROM `{database}`.t WHERE id = 199")), "row");
-    run.script.judged(server.position());
+    run.script.processed(server.position());
     run.script.open(second, Action::GoOn);
     match dialect {
         None => lists_xa(server),

@@ -52,14 +52,14 @@ impl World {
 
     /// Checks that the output so far matches the source in every Done range.
     pub(crate) fn check_boundary(&self, run: &Run) -> Result<(), String> {
-        let truth = self.server.state_of(run.merge.judged());
+        let truth = self.server.state_of(run.merge.processed());
         for group in &run.groups {
             if run.merge.ahead(group.table).is_some() {
                 continue;
             }
             for target in &group.targets {
                 let mode = self.target(*target).mode;
-                let replayed = self.beyond.get(target).is_none_or(|b| run.merge.judged().is_superset(b));
+                let replayed = self.beyond.get(target).is_none_or(|b| run.merge.processed().is_superset(b));
                 if (mode == TableMode::Upsert || self.cfg.at_once) && !replayed {
                     continue;
                 }

@@ -263,9 +263,9 @@ impl Worker {
         }
         let range = unread[world.rng.below(unread.len())].clone();
         if world.cfg.flaw == Flaw::MarkAfterLw {
-            let judged = run.merge.judged();
-            let (lw, _) = low_watermark(world, judged);
-            let covers = lw.is_superset(judged) && run.merge.may_open(table);
+            let processed = run.merge.processed();
+            let (lw, _) = low_watermark(world, processed);
+            let covers = lw.is_superset(processed) && run.merge.may_open(table);
             say!(world, "engine: reads LW={lw} before its mark");
             return if covers { Stage::LwBeforeMark { table, source, range, lw } } else { Stage::Idle };
         }

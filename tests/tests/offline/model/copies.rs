@@ -196,7 +196,7 @@ impl World {
         self.copies_left -= 1;
         // Any change that was processed with either copy of the state may be delivered again.
         let places = [self.backend(), shelved.clone()].map(|backend| Store::new(backend).read().unwrap().unwrap());
-        let running = if let Engine::Run(run) = &self.engine { Some(run.merge.judged().clone()) } else { None };
+        let running = if let Engine::Run(run) = &self.engine { Some(run.merge.processed().clone()) } else { None };
         let records = places.iter().flat_map(|state| &state.record).map(|record| record.next.passed.clone());
         let all = places.iter().map(|state| state.stream.passed.clone()).chain(records).chain(running);
         for place in all.collect::<Vec<_>>() {

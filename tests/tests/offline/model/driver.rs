@@ -181,7 +181,7 @@ impl Run {
 
     /// The stream's position at the last transaction boundary.
     pub(crate) fn here(&self) -> TargetOffset {
-        TargetOffset::boundary(self.merge.judged().clone())
+        TargetOffset::boundary(self.merge.processed().clone())
     }
 
     /// The next sequence numbers for a full scan row and for a change. The former is below all changes of this era, and
@@ -256,7 +256,7 @@ impl Run {
         }
         let is_between = inside.is_none() && self.reading.is_none();
         let partial = inside.filter(|p| p.rows > 0);
-        let mut place = self.merge.place(table, TargetOffset { passed: self.merge.judged().clone(), partial });
+        let mut place = self.merge.place(table, TargetOffset { passed: self.merge.processed().clone(), partial });
         if world.cfg.flaw == Flaw::PartialIsForgotten {
             place.partial = None;
         }

@@ -26,7 +26,7 @@ pub(crate) struct Unit {
 #[derive(Clone, Debug)]
 pub(crate) struct Half {
     txn: TxnId,
-    judged: [u32; TABLES],
+    processed: [u32; TABLES],
 }
 
 /// The position of the binlog dump.
@@ -97,7 +97,7 @@ impl Run {
     /// Reconnects after the last processed transaction, or earlier to reread prepared XA transactions.
     pub(crate) fn connection_lost(&mut self, world: &mut World) {
         self.xa.connection_lost();
-        self.dump = Dump::new(self.xa.book.read_from(self.merge.judged()), self.dump.below.clone());
+        self.dump = Dump::new(self.xa.book.read_from(self.merge.processed()), self.dump.below.clone());
         if world.rng.percent(50) {
             self.merge.abandon_all();
         }
@@ -138,7 +138,7 @@ impl Run {
             self.pulled(event.end);
         };
         // An already processed transaction is reread only to rebuild the XA state.
-        let known = self.merge.judged().contains(&id);
+        let known = self.merge.processed().contains(&id);
         if !known {
             if let Some(half) = self.half.as_ref().filter(|half| half.txn != id) {
                 return Err(format!("T{t} comes where {} was to come again", half.txn));
@@ -162,9 +162,9 @@ impl Run {
                 if world.cfg.flaw == Flaw::RowsAtPrepare && !known && !self.judge_all(world, (t, &end), &id, &units) {
                     return Ok(());
                 }
-                let judged = self.merge.judged();
+                let processed = self.merge.processed();
                 say!(world, "engine: keeps {} changes of {xid}{}", units.len(), if known { " again" } else { "" });
-                self.xa.prepared(xid.clone(), id, judged, units);
+                self.xa.prepared(xid.clone(), id, processed, units);
                 self.merge.prepared(&xid, &end);
             }
             Kind::Commit(_) => match self.xa.book.commit(&xid, &end, known, self.merge.started()) {
@@ -216,7 +216,7 @@ impl Run {
 
     /// Processes the changes of a transaction; `false` if the connection is lost before its end.
     fn judge_all(&mut self, world: &mut World, (t, end): (usize, &Position), id: &TxnId, units: &[Unit]) -> bool {
-        let before = self.half.as_ref().map_or([0; TABLES], |half| half.judged);
+        let before = self.half.as_ref().map_or([0; TABLES], |half| half.processed);
         let mut ordinals = [0u32; TABLES];
         for (i, unit) in units.iter().enumerate() {
             let ordinal = ordinals[unit.table];
@@ -233,8 +233,8 @@ impl Run {
             }
             if !world.draining && world.rng.percent(world.cfg.cut_connection) {
                 say!(world, "engine: the connection is lost inside T{t}");
-                let judged = std::array::from_fn(|table| ordinals[table].max(before[table]));
-                self.half = Some(Half { txn: id.clone(), judged });
+                let processed = std::array::from_fn(|table| ordinals[table].max(before[table]));
+                self.half = Some(Half { txn: id.clone(), processed });
                 self.connection_lost(world);
                 return false;
             }

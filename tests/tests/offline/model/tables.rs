@@ -125,7 +125,7 @@ impl Run {
             }
             let table = GroupId(self.next_group);
             self.next_group += 1;
-            let is_passed = |at: &TargetOffset| at.partial.is_none() && self.merge.judged().is_superset(&at.passed);
+            let is_passed = |at: &TargetOffset| at.partial.is_none() && self.merge.processed().is_superset(&at.passed);
             let ahead = state.ahead.filter(|at| !is_passed(at) && flaw != Flaw::AheadIsForgotten);
             self.merge.add_table(table, &state.done, state.may_hold_more, ahead);
             if state.done.is_empty() && !(is_added && flaw == Flaw::UndecidedAtAdding) {

@@ -45,8 +45,8 @@ impl Xa {
         }
     }
 
-    pub(crate) fn prepared(&mut self, xid: Xid, txn: TxnId, judged: &SourceOffset, units: Vec<Unit>) {
-        self.book.prepared(xid.clone(), txn, judged, !units.is_empty(), 0);
+    pub(crate) fn prepared(&mut self, xid: Xid, txn: TxnId, processed: &SourceOffset, units: Vec<Unit>) {
+        self.book.prepared(xid.clone(), txn, processed, !units.is_empty(), 0);
         self.recent.prepared(&xid);
         self.kept.insert(xid, units);
     }
@@ -96,7 +96,7 @@ impl Run {
         } else {
             return Ok(());
         }
-        let awaited = self.xa.book.update_awaited(self.merge.judged());
+        let awaited = self.xa.book.update_awaited(self.merge.processed());
         awaited.map_or(Ok(()), |awaited| world.store.set_awaited_xa(self.era, &awaited))
     }
 }

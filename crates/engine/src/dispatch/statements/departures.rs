@@ -18,7 +18,7 @@ impl Dispatcher {
         let is_new = self.cursor.is_main() && self.cursor.transaction.as_ref().is_some_and(|open| !open.known);
         self.topology
             .departures()
-            .filter(move |(_, it)| is_new && it.txn.as_ref().is_none_or(|txn| self.merge.judged().contains(txn)))
+            .filter(move |(_, it)| is_new && it.txn.as_ref().is_none_or(|txn| self.merge.processed().contains(txn)))
     }
 
     pub(super) fn notice_departures(&mut self, statement: &Statement, database: &str, text: &str) {

@@ -38,7 +38,7 @@ impl Dispatcher {
     pub(crate) fn remember(&mut self, stored: &Migrations) {
         let past = &mut self.cursor.statements;
         past.migrations = stored.clone();
-        past.migrations.rewind(self.merge.judged());
+        past.migrations.rewind(self.merge.processed());
         if self.topology.parked().next().is_none() {
             past.migrations.forget_ended();
         }
@@ -50,7 +50,7 @@ impl Dispatcher {
     /// Records the position from which a table's schema is valid, if the stream has not reached it yet.
     pub(crate) fn note_since(&mut self, table: TableIndex, notes: &TableNotes) {
         let since =
-            notes.since.as_ref().filter(|since| notes.parked.is_some() || !self.merge.judged().is_superset(since));
+            notes.since.as_ref().filter(|since| notes.parked.is_some() || !self.merge.processed().is_superset(since));
         self.statements.past.since.remove(&table);
         self.statements.past.since.extend(since.map(|since| (table, since.clone())));
     }

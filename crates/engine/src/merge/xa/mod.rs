@@ -7,7 +7,7 @@
 //! - **Start**: call [`XaTracker::new`] with the durable [`XaCheckpoint`] and the current end of the binlog. Call
 //!   [`XaTracker::fence`] for every table without Done ranges. Open the stream at [`XaTracker::read_from`], not at the
 //!   last processed position, so that the rows of undecided transactions are read again.
-//! - A transaction that is already in [`Merge::judged`](crate::merge::Merge::judged) is **known**. Its changes are not
+//! - A transaction that is already in [`Merge::processed`](crate::merge::Merge::processed) is **known**. Its changes are not
 //!   processed, but its XA PREPARE and XA decisions are reported here as usual.
 //! - **XA PREPARE**: keep its rows without processing them. Call [`XaTracker::prepared`] after the transaction ends. A
 //!   one-phase commit is an ordinary transaction.
@@ -132,8 +132,8 @@ impl XaTracker {
 
     /// Accounts for the last answer to XA RECOVER. Returns the value to store, if it has changed.
     #[doc(hidden)]
-    pub fn update_awaited(&mut self, judged: &SourceOffset) -> Option<AwaitedXa> {
-        let awaited = match (&self.list, &self.awaited, judged) {
+    pub fn update_awaited(&mut self, processed: &SourceOffset) -> Option<AwaitedXa> {
+        let awaited = match (&self.list, &self.awaited, processed) {
             (List::None, ..) => AwaitedXa::default(),
             // A PREPARE is listed before it is in `gtid_executed`, but only after it is in the binlog.
             (List::Read { listed, end, .. }, None, SourceOffset::Position(_)) => {
@@ -152,9 +152,9 @@ impl XaTracker {
 
     /// Returns the position at which to open the stream.
     #[must_use]
-    pub fn read_from(&self, judged: &SourceOffset) -> SourceOffset {
+    pub fn read_from(&self, processed: &SourceOffset) -> SourceOffset {
         let again = self.rereads.as_ref().and_then(|(place, _)| place.read_from.as_ref());
-        again.unwrap_or(judged).clone()
+        again.unwrap_or(processed).clone()
     }
 
     /// Reports a lost connection. If it returns `true`, the stream restarts at the checkpoint's `read_from` position,
@@ -176,16 +176,16 @@ impl XaTracker {
         }
     }
 
-    /// Reports that transaction `txn` prepared `xid`. `judged` is what the stream had processed before it, and `rows`
+    /// Reports that transaction `txn` prepared `xid`. `processed` is what the stream had processed before it, and `rows`
     /// says whether any of its rows are kept. `at` is the time on the source's clock, in Unix seconds.
-    pub fn prepared(&mut self, xid: Xid, txn: TxnId, judged: &SourceOffset, rows: bool, at: u64) {
+    pub fn prepared(&mut self, xid: Xid, txn: TxnId, processed: &SourceOffset, rows: bool, at: u64) {
         if let List::Read { waits, .. } = &mut self.list {
             waits.remove(&xid);
         }
-        let before = matches!(judged, SourceOffset::Position(_)).then(|| match &txn {
-            // When a transaction is read again, `judged` is already past it, so use the transaction's own start.
-            TxnId::At(begin) if judged.contains(&txn) => begin.clone().into(),
-            _ => judged.clone(),
+        let before = matches!(processed, SourceOffset::Position(_)).then(|| match &txn {
+            // When a transaction is read again, `processed` is already past it, so use the transaction's own start.
+            TxnId::At(begin) if processed.contains(&txn) => begin.clone().into(),
+            _ => processed.clone(),
         });
         self.undecided.insert(xid, Prepared { txn: Some(txn), before, rows, since: Some(at), reported: None });
     }
@@ -330,15 +330,15 @@ impl XaTracker {
         self.undecided.keys()
     }
 
-    /// Returns the XA state for a checkpoint at `judged`.
+    /// Returns the XA state for a checkpoint at `processed`.
     #[must_use]
-    pub fn place(&self, judged: &SourceOffset) -> XaCheckpoint {
+    pub fn place(&self, processed: &SourceOffset) -> XaCheckpoint {
         if let Some((place, _)) = &self.rereads {
             // Rereading is not finished, so keep the previous state.
             return place.clone();
         }
         let kept = || self.undecided.values().filter(|p| p.rows);
-        let read_from = match judged {
+        let read_from = match processed {
             SourceOffset::Gtids(set) => {
                 let mut prepares = GtidSet::new();
                 for prepared in kept() {
@@ -363,9 +363,9 @@ impl XaTracker {
 
     /// Like [`place`](Self::place), for a table that no prepared transaction has changed. `None` if that makes no
     /// difference, or if they are not all known yet.
-    pub(crate) fn place_without_rows(&self, judged: &SourceOffset) -> Option<XaCheckpoint> {
+    pub(crate) fn place_without_rows(&self, processed: &SourceOffset) -> Option<XaCheckpoint> {
         (self.rereads.is_none() && self.undecided.values().any(|prepared| prepared.rows)).then(|| XaCheckpoint {
-            read_from: Some(judged.clone()),
+            read_from: Some(processed.clone()),
             without_rows: self.undecided.keys().cloned().collect(),
         })
     }
@@ -506,7 +506,7 @@ mod tests {
         assert_eq!(place, XaCheckpoint { read_from: Some(from.into()), without_rows: list(&["n"]) });
         let text = serde_json::to_string(&place).unwrap();
         assert_eq!(serde_json::from_str::<XaCheckpoint>(&text).unwrap(), place, "{text}");
-        assert_eq!(book.read_from(&set(9)), set(9), "what was judged stays judged");
+        assert_eq!(book.read_from(&set(9)), set(9), "what was processed stays processed");
         book.decided(&xid("a"));
         book.decided(&xid("b"));
         assert_eq!(book.place(&set(9)).read_from, None);

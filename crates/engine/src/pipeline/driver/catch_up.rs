@@ -107,7 +107,7 @@ impl CatchUp {
         self.binlogs.take_if(|(time, _)| now.saturating_duration_since(*time) > FRESH);
         if self.binlogs.is_none() && self.listing.is_empty() && self.failure.as_ref().is_none_or(|(_, due)| now >= *due)
         {
-            let (preparer, kind) = (Arc::clone(preparer), dispatcher.merge().judged().kind());
+            let (preparer, kind) = (Arc::clone(preparer), dispatcher.merge().processed().kind());
             let spec = Spec::optional("the source to list its binlogs")
                 .for_tables(dispatcher.topology().parked().map(|(name, _)| name));
             self.listing.spawn(spec, async move { preparer.binlogs(kind).await });
@@ -246,7 +246,7 @@ impl Driver<'_> {
         let Some(binlogs) = self.catch_up.binlogs(&self.preparer, dispatcher, now) else { return Ok(()) };
         // GTIDs that the main cursor lacks too were added to `gtid_purged`, and never were in the binlog.
         let mut unlogged = binlogs.purged.clone();
-        dispatcher.merge().judged().gtids().into_iter().for_each(|read| unlogged.subtract(read));
+        dispatcher.merge().processed().gtids().into_iter().for_each(|read| unlogged.subtract(read));
         if !unlogged.is_empty() {
             let accepted: Vec<String> = self.store.metadata(MetadataKey::Accepted)?.unwrap_or_default();
             accepted.iter().filter_map(|text| text.parse().ok()).for_each(|set| unlogged.subtract(&set));

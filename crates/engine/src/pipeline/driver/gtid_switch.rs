@@ -20,7 +20,7 @@ impl Driver<'_> {
             return if is_overdue && !self.postpone_switch() { self.restart_for_gtids() } else { Ok(()) };
         }
         if self.session.gtid_switch.is_offered
-            && self.dispatcher.merge().judged().place().is_some()
+            && self.dispatcher.merge().processed().place().is_some()
             && !self.shutdown.has_begun()
             // A restart would discard the rows of full table scans.
             && self.chunks.in_one_piece.count() == 0

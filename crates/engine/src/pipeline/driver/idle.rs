@@ -108,7 +108,7 @@ impl Driver<'_> {
 
 /// Whether every change received from the source belongs to an epoch that is already closed.
 fn is_all_closed(dispatcher: &Dispatcher) -> bool {
-    dispatcher.closed_at().passed == *dispatcher.merge().judged()
+    dispatcher.closed_at().passed == *dispatcher.merge().processed()
         && !dispatcher.outputs().has_emitted()
         && dispatcher.outputs().active().all(|(_, target)| target.is_at_rest())
 }

@@ -132,7 +132,7 @@ impl StopCondition {
         match self {
             Self::None => false,
             Self::Live => true,
-            Self::Reached(wanted) => dispatcher.merge().judged().is_superset(wanted),
+            Self::Reached(wanted) => dispatcher.merge().processed().is_superset(wanted),
             Self::Position(at) => dispatcher.merge().position().is_some_and(|here| here >= at),
         }
     }
@@ -327,7 +327,7 @@ impl<'r> Driver<'r> {
         tracing::info!(
             tables = self.dispatcher.tables().count(),
             live = self.dispatcher.live_tables(),
-            begins_at = %self.dispatcher.merge().judged(),
+            begins_at = %self.dispatcher.merge().processed(),
             chunks = self.preparer.dialect.describe(),
             "{}",
             if self.session.board.is_retrying_doris() { "trying Doris again" } else { "running" }
@@ -512,7 +512,7 @@ impl Driver<'_> {
         self.output_bytes() < self.limits.output
             && !self.dispatcher.outputs().bulk.pressure.pauses_transaction
             && !self.blocking.lacks_disk
-            && self.hooks.may_judge()
+            && self.hooks.may_process_events()
             && !self.sink.errors().is_some_and(ErrorLog::is_full)
             && !self.dispatcher.cascades().is_waiting()
     }
@@ -523,9 +523,9 @@ impl Driver<'_> {
 
     /// Processes buffered events until other work is due.
     fn events(&mut self) -> Result<(), RunError> {
-        let judged = self.process_events();
+        let processed = self.process_events();
         self.catch_up.has_turn = true;
-        if judged.is_err() || self.shutdown.failed_at().is_some() {
+        if processed.is_err() || self.shutdown.failed_at().is_some() {
             // Report an encoding error of an earlier row before the error of this event.
             self.dispatcher.drain_encoders()?;
         } else {
@@ -535,7 +535,7 @@ impl Driver<'_> {
         if self.stream.backlog.is_empty() && !self.dispatcher.is_paused() {
             (self.stream.backlog, self.stream.memory) = Default::default();
         }
-        judged
+        processed
     }
 
     fn process_events(&mut self) -> Result<(), RunError> {
@@ -615,14 +615,16 @@ impl Driver<'_> {
             && (!self.shutdown.has_begun() || self.dispatcher.is_inside())
         {
             self.stream.reconnect_at = None;
-            let judged =
-                (self.dispatcher.xa_tracker().read_from(self.dispatcher.merge().judged()), self.dispatcher.history());
+            let processed = (
+                self.dispatcher.xa_tracker().read_from(self.dispatcher.merge().processed()),
+                self.dispatcher.history(),
+            );
 
             let unwanted = Unwanted::but(self.preparer.config.source.tables.clone(), self.preparer.case)
                 .with_parents(self.dispatcher.cascades().other_parents());
             self.stream.source = Some(SourceReader::open_without(
                 self.plan.clone(),
-                judged,
+                processed,
                 self.limits.packets,
                 Some(unwanted),
                 Some(self.dispatcher.outputs().pipeline()),

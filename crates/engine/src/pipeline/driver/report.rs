@@ -116,7 +116,7 @@ impl Reporter {
     pub(super) fn carry_counts(&self, dispatcher: &Dispatcher, totals: &mut TableTotals) {
         let of_table = |(index, _)| (dispatcher.table_name(index), self.counts(dispatcher, index, totals));
         totals.at_restart = dispatcher.tables().map(of_table).collect();
-        totals.counted.get_or_insert_with(|| dispatcher.merge().judged().clone());
+        totals.counted.get_or_insert_with(|| dispatcher.merge().processed().clone());
     }
 
     /// Drops the state of a detached target.
@@ -257,7 +257,8 @@ impl Driver<'_> {
 
     /// Lets the counters continue once the stream has passed what was read before the last restart.
     pub(super) fn resume_counting(&mut self) {
-        let (dispatcher, totals, read) = (&self.dispatcher, &mut self.session.totals, self.dispatcher.merge().judged());
+        let (dispatcher, totals, read) =
+            (&self.dispatcher, &mut self.session.totals, self.dispatcher.merge().processed());
         // After a failover, the two may not be comparable.
         let is_passed = |counted: &mut SourceOffset| {
             read.is_superset(counted) || !counted.is_superset(read) || self.reporter.idle_at.is_some()

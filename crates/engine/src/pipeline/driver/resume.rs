@@ -140,7 +140,7 @@ impl Resumer {
                 });
             }
             let spec = Spec::optional("Doris to show which of its loads have arrived").for_tables([table]);
-            tasks.spawn(spec, examine(Arc::clone(run.preparer), run.dispatcher.merge().judged().kind(), candidates));
+            tasks.spawn(spec, examine(Arc::clone(run.preparer), run.dispatcher.merge().processed().kind(), candidates));
         }
         Ok(())
     }

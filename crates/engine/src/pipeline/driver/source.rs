@@ -143,7 +143,7 @@ impl Driver<'_> {
     /// Warns if `gtid_purged` contains transactions that the connected stream never received. They would make the next
     /// start fail.
     fn warn_of_unlogged(&mut self, mut purged: GtidSet) {
-        let Some(passed) = self.dispatcher.merge().judged().gtids() else { return };
+        let Some(passed) = self.dispatcher.merge().processed().gtids() else { return };
         purged.subtract(passed);
         if !purged.is_empty() && self.stream.lost_at.is_none() && self.stream.unlogged != purged {
             tracing::warn!(
@@ -158,7 +158,7 @@ impl Driver<'_> {
     /// Checks for transactions that are missing from the binlog when the user stops the run. A short timeout keeps the
     /// shutdown fast.
     pub(super) async fn check_before_stop(&mut self) {
-        if self.shutdown.is_requested() && self.dispatcher.merge().judged().gtids().is_some() {
+        if self.shutdown.is_requested() && self.dispatcher.merge().processed().gtids().is_some() {
             match within(Duration::from_millis(500), poll(&self.monitor.connection)).await {
                 Ok((probe, _)) => self.warn_of_unlogged(probe.purged),
                 Err(reason) => tracing::info!(%reason, "cannot look for unlogged transactions; the next start does"),
@@ -185,7 +185,7 @@ impl Driver<'_> {
                 ))
                 .source_lost());
             }
-            let from = self.dispatcher.xa_tracker().read_from(self.dispatcher.merge().judged());
+            let from = self.dispatcher.xa_tracker().read_from(self.dispatcher.merge().processed());
             let missing = crate::source::identity::missing_set(&self.plan, &from).await;
             return Err(StopReason::LogPurged
                 .stopped(format!(

@@ -162,7 +162,7 @@ impl<'c> Live<'c> {
     async fn select(&mut self, keys: &[SinkKey]) -> Result<(Vec<Row>, HighWatermark), Halt> {
         let epoch = self.context.link.setup.encoding.invalid_date == InvalidDate::Epoch;
         let condition = keys::condition(&self.rows.table, &mut self.rows.layout, keys, epoch);
-        self.context.source.select(&self.rows.table, &condition, &self.watch.judged).await
+        self.context.source.select(&self.rows.table, &condition, &self.watch.processed).await
     }
 }
 
@@ -218,7 +218,7 @@ impl Sides for Live<'_> {
         // Poll visibility so that load labels do not accumulate during a long scan. An error is ignored here, since it
         // recurs where the result is needed.
         self.watch.visible().await.ok();
-        let (chunk, hw) = Box::pin(self.scan.next(self.context, &mut self.rows, &self.watch.judged)).await?;
+        let (chunk, hw) = Box::pin(self.scan.next(self.context, &mut self.rows, &self.watch.processed)).await?;
         self.hw = hw;
         Ok(chunk)
     }

@@ -17,7 +17,7 @@ use crate::verify::source::Piece;
 use crate::verify::upsert::expected::ExpectedRows;
 use crate::verify::upsert::keys;
 use crate::verify::upsert::rows::Rows;
-use crate::verify::watch::{HighWatermark, Judged};
+use crate::verify::watch::{HighWatermark, Processed};
 
 /// The number of attempts to read a chunk, each with fewer rows, before the current cells are abandoned.
 const TRIES: u32 = 5;
@@ -70,24 +70,24 @@ impl Scan {
         &mut self,
         context: &mut Context,
         rows: &mut Rows,
-        judged: &Judged,
+        processed: &Processed,
     ) -> Result<(Chunk, Option<HighWatermark>), Halt> {
         let setup = &context.link.setup;
         let fitting = (context.link.room() / 5).checked_div(self.row_bytes).map_or(u64::MAX, count);
         let most = context.at_once(setup.config.snapshot.chunk_rows.min(fitting));
         let (read, reach, hw) = if rows.table.is_whole() {
-            let begin = || context.source.full_scan(Arc::clone(&rows.table), most, judged.clone());
+            let begin = || context.source.full_scan(Arc::clone(&rows.table), most, processed.clone());
             let piece = self.pieces.get_or_insert_with(begin).recv().await;
             let (read, hw) = piece.ok_or_else(|| Halt::Away("the full table scan ended unexpectedly".to_owned()))??;
             (read, hw.is_none().then_some(Reach::Start), hw)
         } else {
             if self.stage == Stage::New
                 && !self.again
-                && let Some((key, row)) = context.source.last_row(&rows.table, &self.range, judged).await?
+                && let Some((key, row)) = context.source.last_row(&rows.table, &self.range, processed).await?
             {
                 self.expected.add(key, rows.key(&row));
             }
-            self.chunk(context, rows, (most, !self.again && fitting >= LOOK_AHEAD_FROM), judged).await?
+            self.chunk(context, rows, (most, !self.again && fitting >= LOOK_AHEAD_FROM), processed).await?
         };
         let (number, widest) = (count(read.len()), read.iter().map(|row| row.packet().len()).max());
         rows.layout.take_bad_values();
@@ -110,11 +110,12 @@ impl Scan {
         context: &Context,
         rows: &mut Rows,
         (most, looks_ahead): (u64, bool),
-        judged: &Judged,
+        processed: &Processed,
     ) -> Result<Read, Halt> {
         let mut tries = 0;
         let (read, next, hw) = loop {
-            match context.source.chunk(&rows.table, &self.range, ((most >> tries).max(1), looks_ahead), judged).await {
+            match context.source.chunk(&rows.table, &self.range, ((most >> tries).max(1), looks_ahead), processed).await
+            {
                 Err(Halt::Away(_)) if tries < TRIES => tokio::time::sleep(Duration::from_millis(50 << tries)).await,
                 read => break read?,
             }

@@ -126,7 +126,7 @@ impl Model {
     pub(crate) fn attach(&mut self) {
         self.world.until(|world| world.has_passed(0));
         self.world.tap.clear();
-        (self.mark, self.hw) = (self.world.judged, None);
+        (self.mark, self.hw) = (self.world.processed, None);
     }
 
     /// Reads LW, runs the SELECT and reads HW. Returns the number of changes that the SELECT saw.
@@ -193,7 +193,7 @@ impl Sides for Model {
                 ledger.apply(Change { load: load as u64, key: &sink_key(key), order, before, after });
             }
         }
-        self.mark = self.world.judged;
+        self.mark = self.world.processed;
         let cut = self.world.loads.len() as u64 - 1;
         Ok(Mark { cut, complete: cut + u64::from(!self.world.batch.is_empty()) })
     }
@@ -251,7 +251,7 @@ impl Sides for Model {
         }
         for (key, row) in repair.into_rows() {
             let key = key.0[0];
-            self.check(row.as_ref() == self.world.states[self.world.judged].get(&key), "overwritten", key);
+            self.check(row.as_ref() == self.world.states[self.world.processed].get(&key), "overwritten", key);
             if row.is_some() || self.flaw != Flaw::RepairDoesNotDelete {
                 self.world.batch.insert(key, row);
             }

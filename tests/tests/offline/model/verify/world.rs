@@ -38,7 +38,7 @@ pub(crate) struct World {
     ends: Vec<usize>,
     /// The number of changes that a SELECT sees, and the number that the stream has processed.
     pub(crate) readable: usize,
-    pub(crate) judged: usize,
+    pub(crate) processed: usize,
     /// Changes that the verifier has not consumed, each with its load.
     pub(crate) tap: Vec<(usize, Logged)>,
     pub(crate) batch: BTreeMap<u8, Option<Row>>,
@@ -71,7 +71,7 @@ impl World {
             states: vec![first],
             ends: vec![0],
             readable: 0,
-            judged: 0,
+            processed: 0,
             tap: Vec::new(),
             batch: BTreeMap::new(),
             loads: vec![(0, BTreeMap::new())],
@@ -95,7 +95,7 @@ impl World {
     }
 
     pub(crate) fn has_passed(&self, place: usize) -> bool {
-        self.judged >= place && self.ends.binary_search(&self.judged).is_ok()
+        self.processed >= place && self.ends.binary_search(&self.processed).is_ok()
     }
 
     /// The rows that Doris must return for `key` while `load` is the last visible load.
@@ -120,21 +120,24 @@ impl World {
     pub(crate) fn drain(&mut self) {
         (self.writing, self.loses, self.faults) = (false, false, 0);
         self.until(|w| {
-            w.judged == w.log.len() && w.readable == w.judged && w.batch.is_empty() && w.known + 1 == w.loads.len()
+            w.processed == w.log.len()
+                && w.readable == w.processed
+                && w.batch.is_empty()
+                && w.known + 1 == w.loads.len()
         });
-        self.loads[self.known].0 = self.judged;
+        self.loads[self.known].0 = self.processed;
     }
 
     pub(crate) fn step(&mut self) {
         let mut lot = self.rng.u32(..self.weights.iter().sum::<u32>());
         match self.weights.iter().position(|weight| lot.checked_sub(*weight).map(|rest| lot = rest).is_none()) {
-            Some(0) if self.writing && self.log.len() < self.judged + 12 => self.write(),
+            Some(0) if self.writing && self.log.len() < self.processed + 12 => self.write(),
             Some(1) => {
                 self.readable = self.ends.iter().copied().find(|end| *end > self.readable).unwrap_or(self.readable)
             }
             Some(2) => self.judge(),
             Some(3) if !self.batch.is_empty() && self.loads.len() < self.shown + 5 => {
-                self.loads.push((self.judged, std::mem::take(&mut self.batch)));
+                self.loads.push((self.processed, std::mem::take(&mut self.batch)));
             }
             Some(4) => self.publish(),
             Some(5) => self.known = self.shown,
@@ -174,8 +177,8 @@ impl World {
     }
 
     fn judge(&mut self) {
-        let Some(&change) = self.log.get(self.judged) else { return };
-        self.judged += 1;
+        let Some(&change) = self.log.get(self.processed) else { return };
+        self.processed += 1;
         if !self.loses || self.rng.u8(..7) > 0 {
             self.batch.insert(change.key, change.after);
             self.tap.push((self.loads.len(), change));

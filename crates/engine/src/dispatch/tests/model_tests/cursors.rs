@@ -59,8 +59,8 @@ impl World {
         let dispatcher = &mut self.dispatcher;
         if !dispatcher.is_held() && !dispatcher.is_paused() {
             dispatcher.connection_lost(decoder());
-            self.main = Dump::new(dispatcher.xa_tracker().read_from(dispatcher.merge.judged()));
-            self.note("reconnected", self.dispatcher.merge.judged().to_string());
+            self.main = Dump::new(dispatcher.xa_tracker().read_from(dispatcher.merge.processed()));
+            self.note("reconnected", self.dispatcher.merge.processed().to_string());
         }
     }
 

@@ -180,7 +180,7 @@ impl Tracking<'_> {
     /// the source table was dropped too.
     pub(super) fn take_damaged(&mut self, is_ending: bool) -> Vec<(TargetNo, String)> {
         let (damaged, marks) = (&mut self.watermarks.checks.damaged, &self.watermarks.marks);
-        let read = || marks.newest(self.dispatcher.merge().judged(), None).map(|mark| mark.probe.began);
+        let read = || marks.newest(self.dispatcher.merge().processed(), None).map(|mark| mark.probe.began);
         damaged.retain(|no, _| !self.reporter.detached.contains(no));
         let due = damaged.extract_if(.., |_, (found, _)| is_ending || read() > Some(*found));
         due.map(|(no, (_, text))| (no, text)).collect()

@@ -84,7 +84,7 @@ impl Tracking<'_> {
 
     /// The time of the newest watermark that the stream has passed, before the cascade if there is one.
     fn read_until(&self, oldest_cascade: Option<u64>) -> Option<Instant> {
-        self.watermarks.marks.newest(self.dispatcher.merge().judged(), oldest_cascade).map(|mark| mark.probe.began)
+        self.watermarks.marks.newest(self.dispatcher.merge().processed(), oldest_cascade).map(|mark| mark.probe.began)
     }
 
     fn known_cause(

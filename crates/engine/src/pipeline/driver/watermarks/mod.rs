@@ -68,7 +68,7 @@ impl WatermarkTracker {
     pub(super) fn pass(&mut self, dispatcher: &Dispatcher) {
         let (merge, cascades) = (dispatcher.merge(), dispatcher.cascades());
         if let Some(position) = merge.position().filter(|_| !dispatcher.is_held() && !cascades.is_waiting()) {
-            self.marks.pass(position, merge.judged(), dispatcher.activity().origin_time, cascades.now());
+            self.marks.pass(position, merge.processed(), dispatcher.activity().origin_time, cascades.now());
         }
     }
 

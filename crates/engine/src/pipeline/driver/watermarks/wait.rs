@@ -52,7 +52,7 @@ impl Tracking<'_> {
         let goal = Goal::parse(&wait.until).map_err(invalid)?;
         let Some(probe) = self.watermarks.marks.last() else { return Ok(goal) };
         let was_primary = !is_due(self.session.primary_seen, SWITCHOVER, Instant::now());
-        if let Some(why) = goal.problem(probe, self.dispatcher.merge().judged().gtids().is_some(), was_primary) {
+        if let Some(why) = goal.problem(probe, self.dispatcher.merge().processed().gtids().is_some(), was_primary) {
             return Err(invalid(why.to_owned()));
         }
         let Goal::Binlog(Until::Position(position)) = &goal else { return Ok(goal) };
@@ -106,7 +106,7 @@ impl Tracking<'_> {
     fn compare_with(&mut self, goal: &Goal, wait: &Wait) -> Result<WaitReply, WaitReply> {
         let (marks, began) = (&self.watermarks.marks, Time(wait.began));
         let is_reached = |mark: Option<&Arc<Watermark>>| mark.is_some_and(|mark| goal.is_reached(mark, began));
-        let is_read = is_reached(marks.newest(self.dispatcher.merge().judged(), None));
+        let is_read = is_reached(marks.newest(self.dispatcher.merge().processed(), None));
         let chosen = self.awaited_tables(wait, is_read)?;
         let mut blockers = Vec::new();
         if !is_read {

@@ -130,7 +130,7 @@ impl Live<'_> {
         let (limit, table) = (self.terms().most_hashes, Arc::clone(&self.rows.table));
         let (mut keys, mut count, rows) = (BTreeSet::new(), 0_usize, &mut self.rows);
         let condition = format!("{condition} LIMIT {limit}");
-        let read = self.context.source.select_each(&table, &condition, &self.watch.judged, |read| {
+        let read = self.context.source.select_each(&table, &condition, &self.watch.processed, |read| {
             count = count.saturating_add(read.len());
             keys.extend(read.iter().map(|row| rows.key(row)));
         });
