@@ -128,8 +128,14 @@ impl RunError {
     }
 
     /// Creates a temporary error, after which the run retries from the last checkpoint.
-    pub fn away(text: impl Into<String>) -> Self {
+    pub fn retryable(text: impl Into<String>) -> Self {
         Self::of(RunErrorKind::Away, text)
+    }
+
+    /// The former name of [`Self::retryable`].
+    #[deprecated(note = "renamed to retryable")]
+    pub fn report_outage(text: impl Into<String>) -> Self {
+        Self::retryable(text)
     }
 
     fn of(kind: RunErrorKind, text: impl Into<String>) -> Self {
@@ -319,7 +325,7 @@ impl From<crate::checkpoint::StoreError> for RunError {
         let reason = match e {
             Io { .. } | Locked { .. } => StopReason::StateDirectory,
             Superseded { .. } | TakenBy { .. } => StopReason::TakenOver,
-            Unreachable { .. } => return Self::away(e.to_string()),
+            Unreachable { .. } => return Self::retryable(e.to_string()),
             Unusable { .. } | Moved { .. } => return StopReason::StateStore.refused(e.to_string()),
             _ => StopReason::StateDamaged,
         };

@@ -241,7 +241,7 @@ impl From<Broken> for RunError {
             Point::BeforeRecord | Point::AfterRecord | Point::BeforeMark | Point::AfterMark => {
                 Self::stopped(broken.to_string())
             }
-            _ => Self::away(broken.to_string()),
+            _ => Self::retryable(broken.to_string()),
         }
     }
 }

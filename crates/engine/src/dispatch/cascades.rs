@@ -96,7 +96,7 @@ impl Dispatcher {
         if self.cascades.is_parent(table_id) {
             // The table has become a foreign key parent, so its rows are needed. After a restart, the reader knows that
             // from the beginning and does not skip them.
-            return Err(RunError::away(
+            return Err(RunError::retryable(
                 "a new foreign key needs rows that the binlog reader has skipped; reading them again",
             ));
         }

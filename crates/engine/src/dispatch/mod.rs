@@ -498,7 +498,7 @@ impl Dispatcher {
     fn broken(&self, e: millstream_binlog::Error) -> RunError {
         let text = format!("cannot read the binlog after {}: {e}", self.cursor.at.position());
         let is_retried = e.is_checksum() && self.damage.as_ref() != Some(&text);
-        if is_retried { RunError::away(text) } else { StopReason::UnreadableLog.stopped(text) }.with_source(e)
+        if is_retried { RunError::retryable(text) } else { StopReason::UnreadableLog.stopped(text) }.with_source(e)
     }
 
     fn stop(&self, what: impl core::fmt::Display) -> RunError {

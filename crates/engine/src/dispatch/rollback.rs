@@ -65,7 +65,7 @@ impl Dispatcher {
         if self.cursor.xa.undo(progress) {
             return Ok(());
         }
-        Err(RunError::away(
+        Err(RunError::retryable(
             "the binlog contains rows that were rolled back; reading it again, and buffering each transaction until its end",
         ))
     }

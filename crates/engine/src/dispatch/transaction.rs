@@ -80,7 +80,7 @@ impl Dispatcher {
             && *lost != id
             && !known
         {
-            return Err(RunError::away(format!(
+            return Err(RunError::retryable(format!(
                 "the connection was lost during transaction {lost}, and the source did not resend it"
             )));
         }
@@ -123,7 +123,7 @@ impl Dispatcher {
                 before > now && self.tables.contains(table.into()) && self.reads(table.into())
             })
         {
-            return Err(RunError::away("the source resent a transaction with fewer rows than before"));
+            return Err(RunError::retryable("the source resent a transaction with fewer rows than before"));
         }
         self.report.transactions = self.report.transactions.saturating_add(self.cursor.is_main().into());
         self.cursor.activity.commit(&self.cursor.ordinals, transaction.origin.ts_micros);

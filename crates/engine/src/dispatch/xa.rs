@@ -491,7 +491,7 @@ impl Dispatcher {
         for _ in 0..INNER_EVENTS_PER_TURN {
             let Some(raw) = self.cursor.xa.next_event().map_err(|e| {
                 let text = "cannot read the buffered rows of a prepared XA transaction";
-                RunError::away(format!("{text} ({e}); they will be read from the source again")).with_source(e)
+                RunError::retryable(format!("{text} ({e}); they will be read from the source again")).with_source(e)
             })?
             else {
                 return self.replayed();

@@ -149,8 +149,8 @@ fn delivery(of: &Overview, out: &mut Writer<'_>) -> fmt::Result {
     let links = || ["source", "doris", "store"].into_iter().zip(of.links().map(|(_, link)| link));
     let connected = links().map(|(side, link)| (side, (link.state == LinkState::Connected).into()));
     out.family(Gauge, "connected", "1 if the server is reachable and accepts requests.", "side", connected)?;
-    let away = links().map(|(side, link)| (side, link.outage(Time::now()).unwrap_or(0.0)));
-    out.family(Gauge, "away_seconds", "How long the server has been unavailable; otherwise 0.", "side", away)?;
+    let outages = links().map(|(side, link)| (side, link.outage(Time::now()).unwrap_or(0.0)));
+    out.family(Gauge, "away_seconds", "How long the server has been unavailable; otherwise 0.", "side", outages)?;
     out.gauge("replication_lag_seconds", "Age of the data visible in Doris; 0 when caught up.", of.lag_seconds)?;
     out.gauge("source_delay_seconds", "How far the source is behind its own primary.", Some(of.source_delay_seconds))?;
     out.gauge(

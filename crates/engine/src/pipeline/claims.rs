@@ -174,7 +174,7 @@ impl StartClaims {
         if self.acquire().await?.is_empty() {
             return Ok(());
         }
-        Err(RunError::away("another new pipeline with the same name has claimed the targets"))
+        Err(RunError::retryable("another new pipeline with the same name has claimed the targets"))
     }
 
     /// Claims the new targets, then calls `prepare` to create, check or empty them. The minimum era that `prepare`

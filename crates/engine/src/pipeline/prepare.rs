@@ -178,7 +178,7 @@ pub(super) async fn reset_freshness(config: &Config, table: &str) -> Result<(), 
     let Some(client) = config.doris_client().map_err(|e| StopReason::Preflight.refused(e.to_string()))? else {
         return Ok(());
     };
-    FreshnessTable::new(Arc::new(client), database, config.name.clone()).reset(table).await.map_err(RunError::away)
+    FreshnessTable::new(Arc::new(client), database, config.name.clone()).reset(table).await.map_err(RunError::retryable)
 }
 
 /// Why a stored target cannot continue to load into `table`, if so.

@@ -49,7 +49,8 @@ pub(super) async fn wait(
             }
             Err(refused) => refused,
         };
-        let Some(away) = refused.away().or_else(|| refused.of_servers().filter(|_| has_run && limit.is_none())) else {
+        let Some(outages) = refused.outages().or_else(|| refused.of_servers().filter(|_| has_run && limit.is_none()))
+        else {
             return Err(StopReason::Preflight.refused(refused.problems().join("; ")).with_source(refused));
         };
         let why = refused.problems().join("; ");
@@ -58,11 +59,11 @@ pub(super) async fn wait(
             return Err(StopReason::Unreachable.stopped(format!("{why}; gave up after connect_timeout = \"{limit}\"")));
         }
         for side in [Side::Source, Side::Doris] {
-            match away.iter().find(|(of, _)| *of == side) {
+            match outages.iter().find(|(of, _)| *of == side) {
                 Some((_, reason)) => {
                     let fix = match Fix::of_reply(reason) {
                         _ if lacks_password => Fix::PasswordSource,
-                        Fix::Server if refused.away().is_none() => Fix::Setting,
+                        Fix::Server if refused.outages().is_none() => Fix::Setting,
                         fix => fix,
                     };
                     board.outage(side, Duration::ZERO, reason, fix);
@@ -72,7 +73,7 @@ pub(super) async fn wait(
         }
         let left = limit.map_or(Duration::MAX, |limit| limit.saturating_sub(began.elapsed()));
         // A server that answers gets fewer logins.
-        let backoff = if refused.away().is_some() { &mut backoff } else { &mut pauses };
+        let backoff = if refused.outages().is_some() { &mut backoff } else { &mut pauses };
         tokio::select! {
             () = sleep(backoff.next(&mut fastrand::Rng::new()).min(left)) => {}
             _ = stop.changed() => return Err(StopReason::StoppedInside.stopped(format!("stopped while waiting: {why}"))),

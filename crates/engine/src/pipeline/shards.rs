@@ -39,7 +39,7 @@ pub(super) struct PlannedShard<'t> {
 }
 
 pub(super) fn failed(e: SinkError) -> RunError {
-    if e.is_retryable() { RunError::away(e.to_string()) } else { StopReason::DorisRefuses.refused(e.to_string()) }
+    if e.is_retryable() { RunError::retryable(e.to_string()) } else { StopReason::DorisRefuses.refused(e.to_string()) }
         .with_source(e)
 }
 
@@ -111,7 +111,7 @@ async fn create(client: &DorisClient, table: MergedTable<'_>, shards: usize) -> 
 
 async fn describe(client: &DorisClient, plan: &TargetTable) -> Result<FoundTable, RunError> {
     let found = client.find_table(&plan.database, &plan.table).await.map_err(failed)?;
-    found.ok_or_else(|| RunError::away(format!("{}.{} is not visible in Doris", plan.database, plan.table)))
+    found.ok_or_else(|| RunError::retryable(format!("{}.{} is not visible in Doris", plan.database, plan.table)))
 }
 
 /// Adds or widens the columns that a new shard needs. Returns the reason if that is not possible.

@@ -75,7 +75,7 @@ impl Run<'_> {
                 (_, Err(e)) if *self.stop.borrow() => {
                     return Err(StopReason::StoppedInside.stopped(format!("stopped after a state store error: {e}")));
                 }
-                (_, Err(e)) => self.session.board.away(Side::Store, Duration::ZERO, &e.to_string()),
+                (_, Err(e)) => self.session.board.report_outage(Side::Store, Duration::ZERO, &e.to_string()),
                 (None, Ok(())) => {}
             }
             self.session.board.stand_by();

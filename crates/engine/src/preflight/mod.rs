@@ -113,7 +113,7 @@ impl fmt::Display for Checked {
 #[derive(Debug)]
 pub struct Refused {
     problems: Vec<String>,
-    away: Vec<(Side, String)>,
+    outages: Vec<(Side, String)>,
     of_servers: Vec<(Side, String)>,
     /// The statements that create the targets, if the check got that far.
     pub(crate) ddl: Vec<String>,
@@ -121,22 +121,25 @@ pub struct Refused {
 
 impl Refused {
     pub(crate) fn by(problem: String) -> Self {
-        Self { problems: vec![problem], away: Vec::new(), of_servers: Vec::new(), ddl: Vec::new() }
+        Self { problems: vec![problem], outages: Vec::new(), of_servers: Vec::new(), ddl: Vec::new() }
     }
 
     pub(crate) fn by_outage(side: Side, problem: String) -> Self {
-        Self { away: vec![(side, problem.clone())], ..Self::by(problem) }
+        Self { outages: vec![(side, problem.clone())], ..Self::by(problem) }
     }
 
-    /// Like [`Self::away`], but includes the problems that are fixed on a server rather than in the configuration.
+    /// Like [`Self::outages`], but includes the problems that are fixed on a server rather than in the configuration.
     pub(crate) fn of_servers(&self) -> Option<&[(Side, String)]> {
         let is_of_server = |problem: &String| self.of_servers.iter().any(|(_, known)| problem == known);
         self.problems.iter().all(is_of_server).then_some(&self.of_servers)
     }
 
     /// The unreachable servers with their errors, if there are no other problems. A retry may then succeed.
-    pub(crate) fn away(&self) -> Option<&[(Side, String)]> {
-        self.problems.iter().all(|problem| self.away.iter().any(|(_, away)| away == problem)).then_some(&self.away)
+    pub(crate) fn outages(&self) -> Option<&[(Side, String)]> {
+        self.problems
+            .iter()
+            .all(|problem| self.outages.iter().any(|(_, outage)| outage == problem))
+            .then_some(&self.outages)
     }
 
     /// The problems, one message each.
@@ -170,7 +173,7 @@ struct Findings {
     warnings: Vec<String>,
     problems: Vec<String>,
     /// The problems that are caused by a temporary server outage.
-    away: Vec<(Side, String)>,
+    outages: Vec<(Side, String)>,
     /// The problems that are fixed on a server: outages, settings and privileges.
     of_servers: Vec<(Side, String)>,
     /// Whether the state is new, so that this is the pipeline's first start.
@@ -317,7 +320,7 @@ impl Findings {
 
     /// Records a server error. `passes` means that it may be temporary.
     fn failed(&mut self, side: Side, passes: bool, problem: String) {
-        self.away.extend(passes.then(|| (side, problem.clone())));
+        self.outages.extend(passes.then(|| (side, problem.clone())));
         self.of_servers.push((side, problem.clone()));
         self.problems.push(problem);
     }
@@ -448,11 +451,11 @@ async fn look(config: &Config, mut found: Findings) -> Result<Checked, Refused> 
         values::check(config, catalog, &mut found);
         predict::new_targets(config, catalog, &plans, &mut found);
     }
-    let Findings { lines, warnings, problems, away, of_servers, ddl, running, predictions, .. } = found;
+    let Findings { lines, warnings, problems, outages, of_servers, ddl, running, predictions, .. } = found;
     if problems.is_empty() {
         Ok(Checked { lines, warnings, ddl, is_running: running, predictions })
     } else {
-        Err(Refused { problems, away, of_servers, ddl })
+        Err(Refused { problems, outages, of_servers, ddl })
     }
 }
 
@@ -474,8 +477,8 @@ pub(crate) async fn another_server(
 ) -> Result<Result<(), Refused>, Error> {
     let mut found = Findings { has_run: true, ..Findings::default() };
     let _: Option<Catalog> = examine(config, address, connection, &mut found).await?;
-    let Findings { problems, away, of_servers, ddl, .. } = found;
-    Ok(if problems.is_empty() { Ok(()) } else { Err(Refused { problems, away, of_servers, ddl }) })
+    let Findings { problems, outages, of_servers, ddl, .. } = found;
+    Ok(if problems.is_empty() { Ok(()) } else { Err(Refused { problems, outages, of_servers, ddl }) })
 }
 
 /// Checks the first reachable host. A pipeline that has run before also skips unusable hosts.
@@ -502,7 +505,7 @@ async fn source(config: &Config, found: &mut Findings) -> Option<Catalog> {
                 continue;
             }
         };
-        let before = (found.lines.len(), found.warnings.len(), found.problems.len(), found.away.len());
+        let before = (found.lines.len(), found.warnings.len(), found.problems.len(), found.outages.len());
         let of_servers = found.of_servers.len();
         let catalog = match examine(config, &address, &mut connection, found).await {
             Ok(catalog) => {
@@ -521,7 +524,7 @@ async fn source(config: &Config, found: &mut Findings) -> Option<Catalog> {
         }
         found.lines.truncate(before.0);
         found.warnings.truncate(before.1);
-        outages.extend(found.away.drain(before.3..).map(|(_, problem)| problem));
+        outages.extend(found.outages.drain(before.3..).map(|(_, problem)| problem));
         let of_host = |problem: &str| format!("{address}: {problem}");
         found.of_servers.iter_mut().skip(of_servers).for_each(|(_, problem)| *problem = of_host(problem));
         passed_over.extend(found.problems.drain(before.2..).map(|problem| of_host(&problem)));

@@ -83,7 +83,7 @@ impl Failed {
             Self::OfTable(format!("{table}: {e}"))
         } else if e.fatal_cause() == Some(FatalCause::WrongState) {
             // Recovery aborts the transaction, and its rows are sent again.
-            Self::Run(RunError::away(format!("{table}: {e}")))
+            Self::Run(RunError::retryable(format!("{table}: {e}")))
         } else if e.is_retryable() {
             Self::GaveUp(format!("{table}: {e}"), failed(table, e))
         } else {

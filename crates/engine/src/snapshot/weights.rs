@@ -105,17 +105,17 @@ impl Asker {
     async fn answers(&self, questions: Vec<Question>) -> Answers {
         let mut answers: Vec<Box<[u8]>> = Vec::with_capacity(questions.len());
         let mut backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(10));
-        let mut away_since = None;
+        let mut failing_since = None;
         while let Some(rest) = questions.get(answers.len()..).filter(|rest| !rest.is_empty()) {
             match self.some(batch(rest)).await {
                 Ok(mut some) => {
                     backoff.reset();
-                    away_since = None;
+                    failing_since = None;
                     answers.append(&mut some);
                 }
                 Err(failure) => {
-                    let away = away_since.get_or_insert_with(Instant::now).elapsed();
-                    if !failure.is_transient() || self.patience.is_some_and(|patience| away > patience) {
+                    let lasted = failing_since.get_or_insert_with(Instant::now).elapsed();
+                    if !failure.is_transient() || self.patience.is_some_and(|patience| lasted > patience) {
                         return Err(failure);
                     }
                     tracing::warn!(

@@ -94,7 +94,7 @@ impl Hosts {
         let is_final = |e: &RunError| matches!(e.reason(), Some(StopReason::OtherSource | StopReason::LogPurged));
         Err(match (refusals.into_iter().rev().max_by_key(is_final), last) {
             (Some(refusal), Some(outage)) if !is_final(&refusal) => {
-                RunError::away(format!("{outage}; {refusal}")).source_lost()
+                RunError::retryable(format!("{outage}; {refusal}")).source_lost()
             }
             (Some(e), _) | (None, Some(e)) => e,
             (None, None) => StopReason::OtherSource.stopped("none of the source hosts can be used"),
@@ -145,7 +145,7 @@ impl Hosts {
                 }
                 host.refused = Some(why.reason().unwrap_or(StopReason::OtherSource).stopped(text.clone()));
                 self.next();
-                RunError::away(text)
+                RunError::retryable(text)
             }
             _ => why,
         }
@@ -156,10 +156,10 @@ impl Hosts {
     pub(crate) fn wait_for(&mut self, why: RunError, is_replica: bool) -> RunError {
         if !self.are_several() {
             let text = format!("waiting for a replica that is behind. If it cannot catch up: {why}");
-            return if is_replica && self.is_patient { RunError::away(text).source_lost() } else { why };
+            return if is_replica && self.is_patient { RunError::retryable(text).source_lost() } else { why };
         }
         self.next();
-        RunError::away(why.to_string())
+        RunError::retryable(why.to_string())
     }
 
     /// Whether `server_uuid` is the first server that this run used. Binlog positions that the user supplied are valid

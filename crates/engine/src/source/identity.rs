@@ -75,14 +75,14 @@ impl SourceFacts {
 
 pub(crate) fn unread(e: ReadError) -> RunError {
     if !e.connection().is_some_and(is_permanent) {
-        return RunError::away(format!("the source is unavailable: {}", chain(&e))).with_source(e).source_lost();
+        return RunError::retryable(format!("the source is unavailable: {}", chain(&e))).with_source(e).source_lost();
     }
     StopReason::SourceRefuses.stopped(format!("a request to the source failed: {e}")).with_source(e)
 }
 
 pub(crate) fn unavailable(e: millstream_wire::Error) -> RunError {
     if !is_permanent(&e) {
-        return RunError::away(format!("the source is unavailable: {}", chain(&e))).with_source(e).source_lost();
+        return RunError::retryable(format!("the source is unavailable: {}", chain(&e))).with_source(e).source_lost();
     }
     StopReason::SourceRefuses.stopped(format!("a request to the source failed: {e}")).with_source(e)
 }
@@ -173,8 +173,8 @@ pub(crate) async fn check_xa(control: &mut Connection) -> Result<(), RunError> {
 fn unreadable(at: &dyn core::fmt::Display, e: ScanError) -> RunError {
     let text = format!("source.start: {at} cannot be read: {e}");
     match e {
-        ScanError::OtherServer(_) => RunError::away(text),
-        ScanError::Wire(e) if e.is_retryable() || e.is_transport() => RunError::away(text).with_source(e),
+        ScanError::OtherServer(_) => RunError::retryable(text),
+        ScanError::Wire(e) if e.is_retryable() || e.is_transport() => RunError::retryable(text).with_source(e),
         _ => StopReason::StartPosition.refused(text),
     }
 }

@@ -44,7 +44,7 @@ async fn reader_of(source: &ConnectOptions, pipeline: u64) -> Result<Option<Stri
 /// Fails if `pipeline` is still running, so that a new pipeline does not take over its targets.
 pub(crate) async fn require_ended(source: &ConnectOptions, pipeline: u64) -> Result<(), RunError> {
     let reader = reader_of(source, pipeline).await.map_err(|e| {
-        RunError::away(format!("cannot ask the source whether an earlier pipeline is running: {e}")).source_lost()
+        RunError::retryable(format!("cannot ask the source whether an earlier pipeline is running: {e}")).source_lost()
     })?;
     let Some(connection) = reader else { return Ok(()) };
     Err(StopReason::Claimed.refused(format!(

@@ -144,7 +144,7 @@ impl Poller {
         // While the stream is read, it shows better whether the source is available.
         if self.board.is_stream_blocked() {
             match &result {
-                Err(Failure::Unreachable(why)) => self.board.away(Side::Source, Duration::ZERO, why),
+                Err(Failure::Unreachable(why)) => self.board.report_outage(Side::Source, Duration::ZERO, why),
                 _ => self.board.connected(Side::Source),
             }
         }

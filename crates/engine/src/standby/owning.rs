@@ -50,14 +50,14 @@ impl Member {
         // Ignore a source whose own replication has stalled, because a handover would not help.
         let mut links = summary.links().skip(self.board.is_source_stalled().into());
         let reported = links.find(|(_, link)| link.outage(Time::now()) >= Some(patience.as_secs_f64()));
-        let tried = reach.away.first().filter(|_| reach.lasted() >= patience);
+        let tried = reach.outages.first().filter(|_| reach.lasted() >= patience);
         reported.map(|(name, _)| name).or_else(|| tried.map(|(side, _)| side.name()))
     }
 
     fn show_owner(&self, lease: &Lease, before: &Overview) {
         let ((silent, took), standbys) = (lease.last_write(), self.standby_names());
         if silent > self.head.heartbeat().saturating_add(Duration::from_secs(4)) {
-            self.board.away(Side::Store, silent, "the state cannot be written");
+            self.board.report_outage(Side::Store, silent, "the state cannot be written");
         } else {
             self.board.connected(Side::Store);
         }

@@ -23,12 +23,12 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(25);
 pub(super) struct Reach {
     /// When the overall reachability last changed; `None` if there was no recent probe.
     pub(super) since: Option<Instant>,
-    pub(super) away: Vec<(Side, String)>,
+    pub(super) outages: Vec<(Side, String)>,
 }
 
 impl Reach {
     pub(super) fn is_fit(&self) -> bool {
-        self.since.is_some() && self.away.is_empty()
+        self.since.is_some() && self.outages.is_empty()
     }
 
     pub(super) fn lasted(&self) -> Duration {
@@ -48,11 +48,11 @@ pub(super) async fn serve(config: Config, pause: Duration, wanted: Arc<AtomicBoo
             let trouble = |(side, answer): (Side, Result<_, _>)| {
                 Some((side, answer.map_or_else(|_| Some("connection timed out".to_owned()), Result::err)?))
             };
-            let away: Vec<_> =
+            let outages: Vec<_> =
                 [(Side::Source, answers.0), (Side::Doris, answers.1)].into_iter().filter_map(trouble).collect();
             reach.send_modify(|reach| {
-                let since = reach.since.filter(|_| reach.away.is_empty() == away.is_empty()).or(Some(began));
-                *reach = Reach { since, away };
+                let since = reach.since.filter(|_| reach.outages.is_empty() == outages.is_empty()).or(Some(began));
+                *reach = Reach { since, outages };
             });
         } else {
             reach.send_replace(Reach::default());

@@ -51,7 +51,7 @@ impl Member {
                 // Errors such as expired credentials can be fixed without restarting this process.
                 Err(e @ (StoreError::Unreachable { .. } | StoreError::Unusable { .. })) => {
                     watch.answers = false;
-                    self.board.away(Side::Store, Duration::ZERO, &e.to_string());
+                    self.board.report_outage(Side::Store, Duration::ZERO, &e.to_string());
                 }
                 Err(e) => return Err(RunError::from(e).before_any_change()),
             }
@@ -151,8 +151,8 @@ impl Member {
     fn show(&self, watch: &mut Watch) {
         let reach = self.reach.borrow().clone();
         for side in [Side::Source, Side::Doris].into_iter().filter(|_| reach.since.is_some()) {
-            match reach.away.iter().find(|(of, _)| *of == side) {
-                Some((_, why)) => self.board.away(side, reach.lasted(), why),
+            match reach.outages.iter().find(|(of, _)| *of == side) {
+                Some((_, why)) => self.board.report_outage(side, reach.lasted(), why),
                 None => self.board.connected(side),
             }
         }

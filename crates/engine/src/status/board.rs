@@ -140,7 +140,7 @@ impl Notes {
     /// What the main loop is waiting for. `None` during an outage, which must not count as a stall.
     fn wait(&self) -> Option<Wait> {
         let is_working =
-            matches!(self.overview.state, Phase::Running | Phase::Stopping) && self.overview.away().is_empty();
+            matches!(self.overview.state, Phase::Running | Phase::Stopping) && self.overview.outages().is_empty();
         let request = Wait::Short("a request to the source or to Doris");
         let blocked = (self.pulsed.elapsed() >= BLOCKED).then_some(request);
         blocked.or(self.pulse.wait).filter(|_| is_working)
@@ -172,7 +172,7 @@ impl Notes {
             detail.find(&name).into_iter().for_each(|table| table.age_seconds = None);
         }
         // An outage makes every task fail, and is reported itself.
-        detail.warnings.extend(self.proofs.failures.warnings().filter(|_| self.overview.away().is_empty()));
+        detail.warnings.extend(self.proofs.failures.warnings().filter(|_| self.overview.outages().is_empty()));
         (detail, is_unproven)
     }
 
@@ -280,7 +280,7 @@ impl Board {
     }
 
     /// Records that a server has been unavailable for `lasted`.
-    pub(crate) fn away(&self, side: Side, lasted: Duration, reason: &str) {
+    pub(crate) fn report_outage(&self, side: Side, lasted: Duration, reason: &str) {
         self.outage(side, lasted, reason, Fix::of_reply(reason));
     }
 
@@ -288,7 +288,7 @@ impl Board {
     pub(crate) fn outage(&self, side: Side, lasted: Duration, reason: &str, fix: Fix) {
         let now = Time::now();
         if let Some(link) = self.notes().link(side) {
-            link.away(Time(now.0 - lasted.as_secs_f64()), reason, fix);
+            link.report_outage(Time(now.0 - lasted.as_secs_f64()), reason, fix);
         }
         self.notes().doubted = Some(Instant::now());
         self.report(side, now);
@@ -299,7 +299,7 @@ impl Board {
     pub(crate) fn set_upstream(&self, delay: f64, stall: Option<&str>) {
         self.notes().upstream = (delay, stall.is_some());
         if let Some(stall) = stall {
-            self.away(Side::Source, Duration::ZERO, stall);
+            self.report_outage(Side::Source, Duration::ZERO, stall);
         }
     }
 
@@ -510,7 +510,7 @@ impl Board {
         let lag_seconds = notes.lag(Time::now());
         let behind = || notes.log.bytes_behind(notes.pulse.committed.as_ref()?.position.as_ref()?);
         let state = match notes.overview.state {
-            Phase::Starting | Phase::Running | Phase::Standby if !notes.overview.away().is_empty() => Phase::Waiting,
+            Phase::Starting | Phase::Running | Phase::Standby if !notes.overview.outages().is_empty() => Phase::Waiting,
             Phase::Running if notes.overview.paused.stream => Phase::Paused,
             state => state,
         };
@@ -541,7 +541,7 @@ impl Board {
         }
         let disk = Disk::of(&dir);
         // During an outage, no setting helps.
-        detail.bottleneck.take_if(|_| summary.state != Phase::Running || !summary.away().is_empty());
+        detail.bottleneck.take_if(|_| summary.state != Phase::Running || !summary.outages().is_empty());
         Overview { detail, disk, unproven, ..summary }
     }
 }
@@ -568,7 +568,7 @@ mod tests {
             let (board, earlier) = (Board::named("p", true, PathBuf::new()), Instant::now());
             tokio::time::sleep(Duration::from_secs(1)).await;
             board.restarted_by_doris();
-            board.away(Side::Doris, Duration::ZERO, "denied");
+            board.report_outage(Side::Doris, Duration::ZERO, "denied");
             board.enter(Phase::Running, None);
             board.watermark_proven(earlier);
             board.connected(Side::Doris);
@@ -591,7 +591,7 @@ mod tests {
             let board = Board::named("p", true, PathBuf::new());
             board.enter(Phase::Running, None);
             if unreachable {
-                board.away(Side::Doris, Duration::ZERO, "refused");
+                board.report_outage(Side::Doris, Duration::ZERO, "refused");
             }
             pass(&board, 120, wait).await;
             assert_eq!((board.is_alive(), board.summary().doing.is_some()), (true, dead.is_some()));

@@ -37,7 +37,7 @@ pub(crate) struct Link {
 
 impl Link {
     /// Starts an outage, or updates the reason of the current one.
-    pub(super) fn away(&mut self, since: Time, reason: &str, fix: Fix) {
+    pub(super) fn report_outage(&mut self, since: Time, reason: &str, fix: Fix) {
         if self.state != LinkState::Away {
             *self = Self { state: LinkState::Away, since: Some(since), ..Self::default() };
         }
@@ -80,7 +80,7 @@ mod tests {
         let mut link = Link::default();
         assert_eq!(link.connected(Time(0.0)), None);
         let reports = (0..3000).filter_map(|second| {
-            link.away(Time(second.into()), "refused", Fix::Server);
+            link.report_outage(Time(second.into()), "refused", Fix::Server);
             link.report(Time(second.into()))
         });
         assert_eq!(reports.collect::<Vec<_>>(), [0.0, 15.0, 45.0, 105.0, 225.0, 465.0, 945.0, 1845.0, 2745.0]);

@@ -446,7 +446,7 @@ impl Overview {
     }
 
     /// The names of the unavailable servers.
-    pub(crate) fn away(&self) -> Vec<&'static str> {
+    pub(crate) fn outages(&self) -> Vec<&'static str> {
         self.links().filter(|(_, link)| link.state == LinkState::Away).map(|(name, _)| name).collect()
     }
 }

@@ -41,13 +41,13 @@ pub(crate) struct View<'v> {
 impl Overview {
     /// A short description of what the process is doing.
     pub(crate) fn headline(&self) -> String {
-        let away = self.away();
+        let outages = self.outages();
         match (self.state, &self.doing) {
             (Phase::Stopped, _) if self.ownership.owner.is_some() => {
                 "not running on this host; showing the stored state".to_owned()
             }
             (Phase::Stopped, _) => "not running; showing the stored state".to_owned(),
-            (Phase::Waiting, _) if !away.is_empty() => format!("waiting for {}", away.join(" and ")),
+            (Phase::Waiting, _) if !outages.is_empty() => format!("waiting for {}", outages.join(" and ")),
             (Phase::Paused, _) => "paused; run `millstream resume` to continue".to_owned(),
             (Phase::Running, _) if self.paused.snapshots => {
                 "running; snapshots are paused until `millstream resume`".to_owned()

@@ -131,7 +131,7 @@ impl Driver<'_> {
             Failed::TooLarge(text) => match self.dispatcher.target_mut(index).and_then(|t| t.throttle.too_large(bytes))
             {
                 Some(bytes) => {
-                    return Err(RunError::away(format!("{text}; retrying with loads of at most {bytes} bytes")));
+                    return Err(RunError::retryable(format!("{text}; retrying with loads of at most {bytes} bytes")));
                 }
                 None => {
                     if let Some(lane) = self.dispatcher.target(index).map(|target| target.lane()) {

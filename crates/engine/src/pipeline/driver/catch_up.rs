@@ -251,7 +251,7 @@ impl Driver<'_> {
             let accepted: Vec<String> = self.store.metadata(MetadataKey::Accepted)?.unwrap_or_default();
             accepted.iter().filter_map(|text| text.parse().ok()).for_each(|set| unlogged.subtract(&set));
             if unlogged.is_empty() {
-                return Err(RunError::away("parked tables need the accepted transactions in their positions"));
+                return Err(RunError::retryable("parked tables need the accepted transactions in their positions"));
             }
             self.catch_up.failed(&format!("the source has transactions that are not in its binlog ({unlogged})"), now);
             return Ok(());

@@ -204,7 +204,7 @@ impl CommitState {
             PrecommitAge::Old { .. } => {}
             PrecommitAge::TooOld => {
                 let text = "an epoch stayed pre-committed for too long, so its loads will be sent again";
-                return Err(RunError::away(if dispatcher.is_inside() {
+                return Err(RunError::retryable(if dispatcher.is_inside() {
                     format!(
                         "{text}. One source transaction takes more than 30 minutes to load. If this repeats, set \
                          sink.delivery = \"label\", which has no such limit"
@@ -235,7 +235,7 @@ fn break_deadlock(dispatcher: &Dispatcher, Deadlock { table, job, txn, load }: D
     if dispatcher.delivery().oldest_waiting_for(load).is_none() {
         return Ok(());
     }
-    Err(RunError::away(format!(
+    Err(RunError::retryable(format!(
         "{table}: ALTER job {job} waits for transaction {txn}, which cannot be committed while Doris rejects \
          another load of the table. The transaction is aborted, and its rows are sent again"
     )))
@@ -373,7 +373,7 @@ impl Driver<'_> {
                     });
                 }
                 Moved::Lost => {
-                    return Err(RunError::away(format!(
+                    return Err(RunError::retryable(format!(
                         "{}: the staging tables do not contain the expected rows",
                         group.database
                     )));

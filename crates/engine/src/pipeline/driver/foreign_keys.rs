@@ -50,7 +50,7 @@ pub(super) struct ForeignKeyReader {
 }
 
 pub(super) fn unread(reason: &str) -> RunError {
-    RunError::away(format!("cannot read the foreign keys from the source: {reason}")).source_lost()
+    RunError::retryable(format!("cannot read the foreign keys from the source: {reason}")).source_lost()
 }
 
 fn outage(e: impl core::error::Error) -> Failure {

@@ -47,6 +47,10 @@ impl Driver<'_> {
     /// If the loop is ending for the switch, returns the error that triggers the restart.
     pub(super) fn restart_for_gtids(&mut self) -> Result<(), RunError> {
         self.session.is_switching_to_gtids = self.shutdown.is_switching();
-        if self.shutdown.is_switching() { Err(RunError::away("the pipeline is switching to GTIDs")) } else { Ok(()) }
+        if self.shutdown.is_switching() {
+            Err(RunError::retryable("the pipeline is switching to GTIDs"))
+        } else {
+            Ok(())
+        }
     }
 }

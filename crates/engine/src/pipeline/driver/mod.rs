@@ -633,7 +633,7 @@ impl Driver<'_> {
         if let (Some(since), Some(limit)) = (self.stream.lost_at, self.limits.failover_after)
             && now.duration_since(since) > limit
         {
-            return Err(RunError::away("the source is unreachable; trying the next host").source_lost());
+            return Err(RunError::retryable("the source is unreachable; trying the next host").source_lost());
         }
         self.check_monitor()?;
         self.handle_stop(now)?;
@@ -744,9 +744,9 @@ impl Driver<'_> {
 fn on_weights(dispatcher: &mut Dispatcher, answers: Answers) -> Result<(), RunError> {
     match answers {
         Ok(answers) => dispatcher.weights_answered(answers),
-        Err(failure @ Failure::OtherServer(_)) => return Err(RunError::away(failure.to_string())),
+        Err(failure @ Failure::OtherServer(_)) => return Err(RunError::retryable(failure.to_string())),
         Err(failure) if failure.is_transient() => {
-            return Err(RunError::away(failure.to_string()).source_lost());
+            return Err(RunError::retryable(failure.to_string()).source_lost());
         }
         Err(failure) => {
             return Err(StopReason::KeyOrder

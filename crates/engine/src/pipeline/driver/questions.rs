@@ -67,8 +67,10 @@ pub(super) fn answered(run: &mut Lifecycle<'_>, answer: Answer) -> Result<(), Ru
             run.dispatcher.learn(facts);
         }
         Err(PrepareError::Later(reason) | PrepareError::Refused(reason) | PrepareError::Denied(reason)) => {
-            return Err(RunError::away(format!("cannot query the source for the effect of a statement: {reason}"))
-                .source_lost());
+            return Err(RunError::retryable(format!(
+                "cannot query the source for the effect of a statement: {reason}"
+            ))
+            .source_lost());
         }
         Err(PrepareError::Gone(_) | PrepareError::NoTable | PrepareError::Skipped) => {}
     }

@@ -225,7 +225,7 @@ impl Driver<'_> {
         let at_end = self.report_source(now);
         match self.sink.outage(self.dispatcher.targets().nth(1).is_none(), now) {
             Some((since, reason)) => {
-                self.session.board.away(Side::Doris, now.saturating_duration_since(since), &reason)
+                self.session.board.report_outage(Side::Doris, now.saturating_duration_since(since), &reason)
             }
             None => self.session.board.connected(Side::Doris),
         }
@@ -304,7 +304,7 @@ impl Driver<'_> {
         let reporter = &mut self.reporter;
         let silent = now.saturating_duration_since(reporter.heard.max(reporter.busy));
         if silent >= SILENCE && self.stream.lost_at.is_none() {
-            self.session.board.away(Side::Source, silent, "no binlog events or heartbeats received");
+            self.session.board.report_outage(Side::Source, silent, "no binlog events or heartbeats received");
         }
         let at_end =
             self.dispatcher.activity().is_at_end() && now.saturating_duration_since(reporter.heard) < HEARTBEAT;

@@ -59,7 +59,7 @@ impl Driver<'_> {
         {
             let text = format!("{}: a column name was changed in Doris", target.name());
             if !is_recorded {
-                return Err(RunError::away(text));
+                return Err(RunError::retryable(text));
             }
             let targets = Vec::from_iter(targets.iter().map(|t| t.no));
             return targets.into_iter().try_for_each(|no| self.fail(no, StopReason::LoadRefused, text.clone()));

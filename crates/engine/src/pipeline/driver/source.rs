@@ -74,12 +74,12 @@ impl Driver<'_> {
                 (self.stream.backlog, self.stream.memory) = (events, Some(memory));
                 Ok(())
             }
-            Some(Err(StreamEnd::OtherServer(uuid))) => Err(RunError::away(format!(
+            Some(Err(StreamEnd::OtherServer(uuid))) => Err(RunError::retryable(format!(
                 "the source is now a different server ({uuid} instead of {})",
                 self.plan.server_uuid
             ))),
             // Restart the pipeline. Startup then checks whether the changed binlog affects committed data.
-            Some(Err(StreamEnd::BinlogChanged(how))) => Err(RunError::away(how)),
+            Some(Err(StreamEnd::BinlogChanged(how))) => Err(RunError::retryable(how)),
             Some(Err(StreamEnd::Read(e))) => self.source_lost(&e.to_string(), Fix::of(&e)),
             Some(Err(StreamEnd::Wire(e))) => self.lost(e).await,
             None => self.source_lost("the source closed the binlog stream", Fix::Server),
@@ -108,12 +108,12 @@ impl Driver<'_> {
     pub(super) fn check_monitor(&mut self) -> Result<(), RunError> {
         let Some(finding) = self.monitor.take() else { return Ok(()) };
         let result = match finding {
-            Finding::Moved(server) => Err(RunError::away(format!(
+            Finding::Moved(server) => Err(RunError::retryable(format!(
                 "the source's address now leads to a different server ({server} instead of {})",
                 self.plan.server_uuid
             ))),
             Finding::BetterHost(index, why) => {
-                Err(RunError::away(format!("trying another source host, because this one is stale: {why}"))
+                Err(RunError::retryable(format!("trying another source host, because this one is stale: {why}"))
                     .with_better_host(index))
             }
             Finding::Polled(polled) => {
@@ -133,7 +133,7 @@ impl Driver<'_> {
                     "the source's replication settings have changed, so changes of the last seconds may be missing. \
                      Run `millstream verify -c FILE --repair` when replication has resumed"
                 );
-                Err(RunError::away(problem))
+                Err(RunError::retryable(problem))
             }
         };
         // A run that is ending needs no other host.
@@ -170,7 +170,7 @@ impl Driver<'_> {
         if e.server_error().is_some_and(|e| e.message.contains("more GTIDs than")) {
             // The source can send a transaction before adding it to `gtid_executed`. Restart the pipeline: startup
             // waits for the GTID to appear, and stops with a specific error if it never does.
-            return Err(RunError::away(format!(
+            return Err(RunError::retryable(format!(
                 "the source has not yet listed as executed all transactions that it sent: {e}"
             ))
             .with_source(e));
@@ -180,7 +180,7 @@ impl Driver<'_> {
                 || self.preparer.config.recovery().rebuilds_if_purged
                 || self.store.metadata::<Vec<String>>(MetadataKey::Accepted)?.is_some()
             {
-                return Err(RunError::away(format!(
+                return Err(RunError::retryable(format!(
                     "the source has purged binlogs that this pipeline still needs: {e}"
                 ))
                 .source_lost());

@@ -151,7 +151,7 @@ impl Driver<'_> {
                 tracing::debug!(reason = %e, "prepared XA transactions cannot be listed");
                 None
             }
-            Answer::Failed(failure @ Failure::OtherServer(_)) => return Err(RunError::away(failure.to_string())),
+            Answer::Failed(failure @ Failure::OtherServer(_)) => return Err(RunError::retryable(failure.to_string())),
             Answer::Failed(failure) if failure.is_transient() => {
                 tracing::warn!(reason = %failure, "cannot list prepared XA transactions; retrying");
                 return Ok(());

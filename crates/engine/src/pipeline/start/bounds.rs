@@ -60,7 +60,7 @@ pub(crate) async fn check_bounds(
         while let Some(rest) = texts.get(weights.len()..).filter(|rest| !rest.is_empty()) {
             let some = fetch_weights(control, collations, batch(rest)).await.map_err(|e| {
                 let text = format!("cannot read the collation weights of text keys from the source: {e}");
-                if e.is_transient() { RunError::away(text) } else { StopReason::KeyOrder.stopped(text) }
+                if e.is_transient() { RunError::retryable(text) } else { StopReason::KeyOrder.stopped(text) }
             })?;
             weights.extend(some);
         }

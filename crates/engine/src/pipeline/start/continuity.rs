@@ -110,7 +110,9 @@ pub(super) async fn check(
 fn unscanned(e: ScanError) -> RunError {
     match e {
         ScanError::Wire(e) if is_permanent(&e) => unavailable(e),
-        e => RunError::away(format!("cannot read the source's binlog: {}", chain(&e))).with_source(e).source_lost(),
+        e => {
+            RunError::retryable(format!("cannot read the source's binlog: {}", chain(&e))).with_source(e).source_lost()
+        }
     }
 }
 

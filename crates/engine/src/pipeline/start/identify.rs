@@ -81,8 +81,8 @@ pub(crate) async fn identify(config: &Config, store: &mut DynStore<'_>, hosts: &
         let address = hosts.address().unwrap_or(&config.source.address);
         match preflight::another_server(config, address, &mut control).await.map_err(unavailable)? {
             Ok(()) => {}
-            Err(problems) if problems.away().is_some() => {
-                return Err(RunError::away(problems.to_string()).source_lost());
+            Err(problems) if problems.outages().is_some() => {
+                return Err(RunError::retryable(problems.to_string()).source_lost());
             }
             Err(problems) => return Err(hosts.refuse(StopReason::Preflight.stopped(problems.to_string()))),
         }

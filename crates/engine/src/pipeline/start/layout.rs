@@ -263,7 +263,7 @@ impl Layout {
         let sources: Vec<(&str, &str)> = new.iter().map(|t| (&*t.source.0, &*t.source.1)).collect();
         let annotations = annotations::read(control, &sources, true)
             .await
-            .map_err(|e| RunError::away(format!("cannot read the comments of the source's tables: {e}")))?;
+            .map_err(|e| RunError::retryable(format!("cannot read the comments of the source's tables: {e}")))?;
         let Survey { plan, pending, former, .. } = survey;
         let routes = with_sources(&plan.tables, new.iter())?.into_iter();
         let routes = Vec::from_iter(routes.map(|(to, spec)| NewRoute { spec, sink: to.sink_name(), mode: to.mode }));

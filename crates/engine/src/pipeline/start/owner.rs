@@ -37,7 +37,7 @@ pub(crate) async fn own(
     {
         // A load may have committed without a checkpoint, so the next attempt searches the targets for unknown rows.
         *hold = Hold::Marked;
-        return Err(RunError::away(error.to_string()).with_source(error));
+        return Err(RunError::retryable(error.to_string()).with_source(error));
     }
     let mut marks = Marks::find(client, state.pipeline, &all).await?;
     if past == StartMode::Dropped && marks.is_worn_out(store)? {

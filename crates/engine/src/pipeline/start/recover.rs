@@ -100,7 +100,7 @@ pub(crate) async fn recover(
             return Ok(targets);
         }
     }
-    Err(RunError::away("the last epoch could not be finished"))
+    Err(RunError::retryable("the last epoch could not be finished"))
 }
 
 /// Restricts the checkpoint to targets that have loads in it and are not quarantined. The others use their stored positions, which a

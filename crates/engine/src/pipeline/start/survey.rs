@@ -54,7 +54,7 @@ async fn read_catalog(
     };
     let read = catalog::read_known(control, &config.source.tables, &config.table_rules, is_required);
     let mut catalog = read.await.map_err(|e| match e.connection() {
-        Some(_) => RunError::away(e.to_string()),
+        Some(_) => RunError::retryable(e.to_string()),
         None => StopReason::TableRefused.refused(e.to_string()),
     })?;
     catalog.configure(config, |database, table| past == StartMode::Kept && stored.contains(&(database, table)));
@@ -101,7 +101,7 @@ impl Survey {
         };
         let plan = StartPlan::new(start, &mut pending)?;
         for table in &plan.unproved {
-            let problem = trusted_key::problem(control, table).await.map_err(|e| RunError::away(e.to_string()))?;
+            let problem = trusted_key::problem(control, table).await.map_err(|e| RunError::retryable(e.to_string()))?;
             problem.map_or(Ok(()), |problem| Err(StopReason::TableRefused.refused(problem)))?;
         }
         let former = former.or_else(|| plan.changes_keys().then(|| config.clone()));

@@ -227,7 +227,7 @@ impl AttachedTarget {
             ));
         }
         // After the retry, epochs close early enough for partial updates to find their rows.
-        Err(RunError::away(format!(
+        Err(RunError::retryable(format!(
             "{name}: the binlog contains partial rows (binlog_row_image is not FULL); retrying with loads that are \
              split for partial updates"
         )))

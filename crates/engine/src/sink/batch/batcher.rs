@@ -69,7 +69,7 @@ fn place(meta: &RowMeta<'_>) -> String {
 }
 
 fn encoder_exited() -> RunError {
-    RunError::away("an encoder thread exited before it finished its rows")
+    RunError::retryable("an encoder thread exited before it finished its rows")
 }
 
 type TablePredicate = dyn Fn(&str, &str) -> bool + Send + Sync;

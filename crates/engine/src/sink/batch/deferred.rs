@@ -31,7 +31,7 @@ pub(crate) struct Deferred {
 /// Lines of JSON in order.
 #[derive(Debug, Default)]
 pub(crate) struct Lines {
-    away: Vec<LoadBody>,
+    spilled: Vec<LoadBody>,
     pub(crate) here: Vec<u8>,
     /// The number of lines, in memory and spilled.
     pub(crate) count: u64,
@@ -44,7 +44,7 @@ impl Lines {
 
     fn spill(&mut self, overflow: &mut SpillFile) -> std::io::Result<()> {
         let full = core::mem::take(&mut self.here);
-        self.away.push(overflow.spill(Bytes::from(full).into())?);
+        self.spilled.push(overflow.spill(Bytes::from(full).into())?);
         Ok(())
     }
 
@@ -53,7 +53,7 @@ impl Lines {
         if !self.here.is_empty() {
             self.spill(overflow)?;
         }
-        self.away.push(line);
+        self.spilled.push(line);
         self.count = self.count.saturating_add(1);
         Ok(())
     }
@@ -61,7 +61,9 @@ impl Lines {
     pub(crate) fn take(&mut self) -> impl Iterator<Item = LoadBody> {
         let here = core::mem::take(&mut self.here);
         self.count = 0;
-        core::mem::take(&mut self.away).into_iter().chain((!here.is_empty()).then(|| LoadBody::from(Bytes::from(here))))
+        core::mem::take(&mut self.spilled)
+            .into_iter()
+            .chain((!here.is_empty()).then(|| LoadBody::from(Bytes::from(here))))
     }
 }
 

@@ -62,7 +62,7 @@ impl Sequence {
 
     fn number(&self, n: i64) -> Result<i64, RunError> {
         if n >= HALF {
-            return Err(RunError::away(
+            return Err(RunError::retryable(
                 "the current range of sequence numbers is exhausted; continuing with a new range",
             ));
         }

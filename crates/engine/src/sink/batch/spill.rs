@@ -418,23 +418,23 @@ impl SpillFile {
         Ok(RowKey { hash: high << 64 | low, seq: row.seq, length })
     }
 
-    /// Spills the rows of `batch` and appends them to `away`.
-    pub(crate) fn put(&mut self, batch: &Batch, mode: Mode, away: &mut Spilled) -> io::Result<()> {
+    /// Spills the rows of `batch` and appends them to `spilled`.
+    pub(crate) fn put(&mut self, batch: &Batch, mode: Mode, spilled: &mut Spilled) -> io::Result<()> {
         let rows = || batch.live().ok_or_else(|| io::Error::other("a partial row cannot be spilled to disk"));
         // Long slices bypass the write buffer, and the kernel needs less time for few large writes.
         let lines = self.write(|out| batch.live_text().try_for_each(|text| out.write_all(text)))?;
         let hashers = self.hashers.clone();
         let keys = self.write(|out| match mode {
-            Mode::Upsert if !away.keeps_duplicates => {
+            Mode::Upsert if !spilled.keeps_duplicates => {
                 rows()?.try_for_each(|row| out.write_all(&Self::key_of(&hashers, &row)?.to_bytes()))
             }
             _ => Ok(()),
         })?;
         for row in rows()? {
-            away.rows = away.rows.saturating_add(1);
-            away.seq = Some(wider(away.seq, row.seq));
+            spilled.rows = spilled.rows.saturating_add(1);
+            spilled.seq = Some(wider(spilled.seq, row.seq));
         }
-        away.add(batch, lines, keys);
+        spilled.add(batch, lines, keys);
         Ok(())
     }
 
@@ -456,38 +456,44 @@ impl SpillFile {
         Ok(encoded.ok_or(io::ErrorKind::WriteZero)?.map(|told| (line, told)))
     }
 
-    /// Appends a full row that was [written in pieces](Self::write_pieces) to `away`.
-    pub(crate) fn put_pieces(&mut self, lines: Piece, row: PiecedRow, seq: i64, away: &mut Spilled) -> io::Result<()> {
+    /// Appends a full row that was [written in pieces](Self::write_pieces) to `spilled`.
+    pub(crate) fn put_pieces(
+        &mut self,
+        lines: Piece,
+        row: PiecedRow,
+        seq: i64,
+        spilled: &mut Spilled,
+    ) -> io::Result<()> {
         let length = u32::try_from(lines.length).map_err(io::Error::other)?;
         let key = RowKey { length, ..Self::key_of(&self.hashers, &BatchRow { line: &[], key: &row.key, seq })? };
         let keys = self.write(|out| out.write_all(&key.to_bytes()))?;
-        away.rows = away.rows.saturating_add(1);
-        away.seq = Some(wider(away.seq, seq));
+        spilled.rows = spilled.rows.saturating_add(1);
+        spilled.seq = Some(wider(spilled.seq, seq));
         let bytes = usize::try_from(length).unwrap_or(usize::MAX);
-        (away.bytes, away.huge) = (away.bytes.saturating_add(bytes), away.huge.saturating_add(bytes));
-        away.to_json = away.to_json.take().or(row.to_json);
-        away.parts.push(Part { lines, keys, sums: row.sums });
+        (spilled.bytes, spilled.huge) = (spilled.bytes.saturating_add(bytes), spilled.huge.saturating_add(bytes));
+        spilled.to_json = spilled.to_json.take().or(row.to_json);
+        spilled.parts.push(Part { lines, keys, sums: row.sums });
         Ok(())
     }
 
     /// Append: the checksums of the spilled rows, or `None` if all must be computed from the load.
-    pub(crate) fn sums(&mut self, away: &Spilled) -> io::Result<Option<Sums>> {
+    pub(crate) fn sums(&mut self, spilled: &Spilled) -> io::Result<Option<Sums>> {
         self.wait_for_writes(0)?;
         let Some(known) =
-            away.parts.iter().filter_map(|part| part.sums).reduce(LoadSums::plus).filter(|sums| sums.rows > 0)
+            spilled.parts.iter().filter_map(|part| part.sums).reduce(LoadSums::plus).filter(|sums| sums.rows > 0)
         else {
             return Ok(None);
         };
-        let rest = Pieces::of(away.parts.iter().filter(|part| part.sums.is_none()).map(|part| part.lines.clone()));
-        let rest = (rest.size > 0).then(|| self.as_sent(LoadBody::Stored(Arc::new(rest)), away.to_json.as_ref()));
+        let rest = Pieces::of(spilled.parts.iter().filter(|part| part.sums.is_none()).map(|part| part.lines.clone()));
+        let rest = (rest.size > 0).then(|| self.as_sent(LoadBody::Stored(Arc::new(rest)), spilled.to_json.as_ref()));
         Ok(Some(Sums { known, rest: rest.transpose()? }))
     }
 
     /// Combines the spilled rows into one load, with the last row of each key; `None` without rows.
-    pub(crate) fn load(&mut self, mut away: Spilled, mode: Mode) -> io::Result<Option<Waiting>> {
+    pub(crate) fn load(&mut self, mut spilled: Spilled, mode: Mode) -> io::Result<Option<Waiting>> {
         self.wait_for_writes(0)?;
-        let to_json = away.to_json.take();
-        let Some(load) = self.collapsed(away, mode)? else { return Ok(None) };
+        let to_json = spilled.to_json.take();
+        let Some(load) = self.collapsed(spilled, mode)? else { return Ok(None) };
         Ok(Some(Waiting { body: self.as_sent(load.body, to_json.as_ref())?, ..load }))
     }
 
@@ -511,22 +517,22 @@ impl SpillFile {
         self.write(|out| encoder.resolve(body, long, out))
     }
 
-    fn collapsed(&mut self, away: Spilled, mode: Mode) -> io::Result<Option<Waiting>> {
-        let Some(seq) = away.seq else { return Ok(None) };
+    fn collapsed(&mut self, spilled: Spilled, mode: Mode) -> io::Result<Option<Waiting>> {
+        let Some(seq) = spilled.seq else { return Ok(None) };
         // Keys are already unique within a part.
-        if mode == Mode::Append || away.parts.len() == 1 || away.keeps_duplicates {
-            let body = Pieces::of(away.parts.into_iter().map(|part| part.lines));
+        if mode == Mode::Append || spilled.parts.len() == 1 || spilled.keeps_duplicates {
+            let body = Pieces::of(spilled.parts.into_iter().map(|part| part.lines));
             return Ok(Some(Waiting {
                 body: LoadBody::Stored(Arc::new(body)),
-                rows: away.rows,
-                replaced: away.replaced,
+                rows: spilled.rows,
+                replaced: spilled.replaced,
                 seq,
             }));
         }
-        let replaced = replaced(&away, KEYS_AT_ONCE)?;
+        let replaced = replaced(&spilled, KEYS_AT_ONCE)?;
         let (mut copied, mut pieces): (Vec<Piece>, Vec<Piece>) = (Vec::new(), Vec::new());
         let (mut rows, mut seq, mut number) = (0u64, None, 0u64);
-        for part in &away.parts {
+        for part in &spilled.parts {
             let mut at = part.lines.at;
             each_key(part, |key| {
                 let length = u64::from(key.length);
@@ -554,7 +560,7 @@ impl SpillFile {
             })?;
         }
         let body = Pieces::of(copied.into_iter().chain(pieces));
-        let replaced = away.replaced.saturating_add(replaced.len());
+        let replaced = spilled.replaced.saturating_add(replaced.len());
         Ok(seq.map(|seq| Waiting { body: LoadBody::Stored(Arc::new(body)), rows, replaced, seq }))
     }
 
@@ -597,14 +603,14 @@ impl Numbers {
 }
 
 /// The indexes, across all parts, of the rows that a later row with the same key replaces.
-fn replaced(away: &Spilled, at_once: u64) -> io::Result<Numbers> {
-    let words = usize::try_from(away.rows.div_ceil(64)).map_err(io::Error::other)?;
+fn replaced(spilled: &Spilled, at_once: u64) -> io::Result<Numbers> {
+    let words = usize::try_from(spilled.rows.div_ceil(64)).map_err(io::Error::other)?;
     let mut replaced = Numbers(vec![0; words]);
-    let turns = u128::from(away.rows.div_ceil(at_once).max(1));
+    let turns = u128::from(spilled.rows.div_ceil(at_once).max(1));
     for turn in 0..turns {
         let mut last: FxHashMap<u128, (i64, u64)> = FxHashMap::default();
         let mut number = 0u64;
-        for part in &away.parts {
+        for part in &spilled.parts {
             each_key(part, |key| {
                 if key.hash.checked_rem(turns) == Some(turn) {
                     match last.entry(key.hash) {
@@ -692,17 +698,17 @@ mod tests {
             for _ in 0..50 {
                 let keys: Vec<i64> = (0..rng.i64(1..300)).map(|_| rng.i64(0..100)).collect();
                 let whole = rows.batch(0, keys.iter().copied()).seal().unwrap();
-                let (mut away, mut seq) = (Spilled::default(), 0);
+                let (mut spilled, mut seq) = (Spilled::default(), 0);
                 for part in keys.chunks(rng.usize(1..100)) {
-                    overflow.put(&rows.batch(seq, part.iter().copied()), mode, &mut away).unwrap();
+                    overflow.put(&rows.batch(seq, part.iter().copied()), mode, &mut spilled).unwrap();
                     seq += i64::try_from(part.len()).unwrap();
                 }
-                assert_eq!(away.pushed(), u64::try_from(keys.len()).unwrap());
+                assert_eq!(spilled.pushed(), u64::try_from(keys.len()).unwrap());
                 if mode == Mode::Upsert {
-                    let (one, many) = (replaced(&away, 1 << 20).unwrap(), replaced(&away, 9).unwrap());
+                    let (one, many) = (replaced(&spilled, 1 << 20).unwrap(), replaced(&spilled, 9).unwrap());
                     assert_eq!(one.0, many.0, "however many keys are compared at a time");
                 }
-                let load = overflow.load(away, mode).unwrap().unwrap();
+                let load = overflow.load(spilled, mode).unwrap().unwrap();
                 assert_eq!((load.rows, load.seq), (whole.rows, whole.seq_range));
                 assert_eq!(bytes(&load.body), whole.parts.concat());
                 assert_eq!((load.body.memory(), load.body.size()), (0, whole.parts.concat().len() as u64));
@@ -714,13 +720,14 @@ mod tests {
     #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
     async fn batches_that_another_thread_writes_keep_their_order() {
         let dir = tempfile::tempdir().unwrap();
-        let (mut file, mut rows, mut away) =
+        let (mut file, mut rows, mut spilled) =
             (SpillFile::new(dir.path().into()), Rows::new(Mode::Append), Spilled::default());
         for keys in [0..9000, 9000..9001, 9001..18_000] {
-            file.put_later(rows.batch(keys.start, keys), Mode::Append, &mut away).unwrap();
+            file.put_later(rows.batch(keys.start, keys), Mode::Append, &mut spilled).unwrap();
         }
         assert_eq!(file.writes.pending(), 2);
-        let (load, whole) = (file.load(away, Mode::Append).unwrap().unwrap(), rows.batch(0, 0..18_000).seal().unwrap());
+        let (load, whole) =
+            (file.load(spilled, Mode::Append).unwrap().unwrap(), rows.batch(0, 0..18_000).seal().unwrap());
         assert_eq!((load.rows, load.seq, file.unwritten), (whole.rows, whole.seq_range, 0));
         assert!(bytes(&load.body) == whole.parts.concat());
     }
@@ -728,13 +735,13 @@ mod tests {
     #[test]
     fn a_load_with_many_replaced_rows_is_compacted() {
         let dir = tempfile::tempdir().unwrap();
-        let (mut overflow, mut rows, mut away) =
+        let (mut overflow, mut rows, mut spilled) =
             (SpillFile::new(dir.path().into()), Rows::new(Mode::Upsert), Spilled::default());
         let count = i64::try_from(5 * MOST_PIECES).unwrap();
-        overflow.put(&rows.batch(0, 0..count), Mode::Upsert, &mut away).unwrap();
-        overflow.put(&rows.batch(count, (0..count).step_by(2)), Mode::Upsert, &mut away).unwrap();
+        overflow.put(&rows.batch(0, 0..count), Mode::Upsert, &mut spilled).unwrap();
+        overflow.put(&rows.batch(count, (0..count).step_by(2)), Mode::Upsert, &mut spilled).unwrap();
         let whole = rows.batch(0, (0..count).chain((0..count).step_by(2))).seal().unwrap();
-        let load = overflow.load(away, Mode::Upsert).unwrap().unwrap();
+        let load = overflow.load(spilled, Mode::Upsert).unwrap().unwrap();
         assert_eq!((load.rows, load.seq), (whole.rows, whole.seq_range));
         assert!(bytes(&load.body) == whole.parts.concat());
     }
@@ -742,7 +749,7 @@ mod tests {
     #[test]
     fn one_row_that_csv_cannot_carry_makes_the_whole_load_json() {
         let dir = tempfile::tempdir().unwrap();
-        let (mut overflow, mut away) = (SpillFile::new(dir.path().into()), Spilled::default());
+        let (mut overflow, mut spilled) = (SpillFile::new(dir.path().into()), Spilled::default());
         let column =
             |name: &str, ty| Column { name: name.into(), ty, nullable: false, charset: Charset::Utf8mb4, collation: 0 };
         let columns =
@@ -758,9 +765,9 @@ mod tests {
             let meta = RowMeta { seq, op: Op::Update, gtid: None, file: "b", pos: 4, row: 0, ts_micros: None };
             batch.push(&mut encoder, row.into_iter().enumerate(), &meta).unwrap();
             assert_eq!(grows_when_sealed(&batch), text == long);
-            overflow.put(&batch, Mode::Upsert, &mut away).unwrap();
+            overflow.put(&batch, Mode::Upsert, &mut spilled).unwrap();
         }
-        let text = String::from_utf8(bytes(&overflow.load(away, Mode::Upsert).unwrap().unwrap().body)).unwrap();
+        let text = String::from_utf8(bytes(&overflow.load(spilled, Mode::Upsert).unwrap().unwrap().body)).unwrap();
         assert!(
             text.lines()
                 .map(|line| serde_json::from_str::<serde_json::Value>(line).unwrap()["v"].take())

@@ -133,8 +133,8 @@ impl Group {
             if backoff.tries() >= TRIES {
                 let text = format!("{}: could not commit epoch {} in this atomic database", self.database, self.epoch);
                 return Err(match reason {
-                    Some(e) => RunError::away(format!("{text}: {e}")).with_source(e),
-                    None => RunError::away(text),
+                    Some(e) => RunError::retryable(format!("{text}: {e}")).with_source(e),
+                    None => RunError::retryable(text),
                 });
             }
             if let Some(reason) = reason {

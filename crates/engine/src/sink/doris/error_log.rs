@@ -244,7 +244,7 @@ impl Pending {
             match problem {
                 Some((why, false)) if failures >= ATTEMPTS => return Err(Failed::OfTable(why)),
                 Some((why, true)) if failures >= ATTEMPTS => {
-                    return Err(flight.attribute(Failed::GaveUp(why.clone(), RunError::away(why))));
+                    return Err(flight.attribute(Failed::GaveUp(why.clone(), RunError::retryable(why))));
                 }
                 Some((why, _)) => flight.refused(&why),
                 None => {}

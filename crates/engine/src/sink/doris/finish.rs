@@ -23,5 +23,5 @@ pub(crate) async fn finish(client: &DorisClient, database: &str, table: &str, tx
     }
     let name = format!("{database}.{table}");
     client.abort(database, txn).await.map_err(|e| failed(&name, e))?;
-    Err(RunError::away(format!("{name}: Doris did not commit transaction {txn}, so it was aborted")))
+    Err(RunError::retryable(format!("{name}: Doris did not commit transaction {txn}, so it was aborted")))
 }

@@ -426,7 +426,7 @@ mod tests {
                 }
                 advance(Duration::from_secs(1)).await;
             }
-            let failed = way.attribute(Failed::GaveUp(String::new(), crate::error::RunError::away("")));
+            let failed = way.attribute(Failed::GaveUp(String::new(), crate::error::RunError::retryable("")));
             assert_eq!(matches!(failed, Failed::OfTable(_)), is_of_table, "{commits:?}");
         }
     }

@@ -142,7 +142,7 @@ impl DorisSink {
                 way.succeeded();
                 hooks.at(Point::AfterLoad, here).await?;
                 let txn = loaded.txn_id.ok_or_else(|| {
-                    RunError::away(format!(
+                    RunError::retryable(format!(
                         "{database}.{table}: Doris returned no transaction ID for load {}",
                         upload.label
                     ))

@@ -114,7 +114,7 @@ pub(crate) async fn all_visible(
     let wait = wait_published(client, loads);
     match tokio::time::timeout(VISIBLE_TIMEOUT, wait).await {
         Ok(result) => result,
-        Err(_) => Err(RunError::away("the last transactions are committed but not visible yet")),
+        Err(_) => Err(RunError::retryable("the last transactions are committed but not visible yet")),
     }
 }
 
@@ -132,7 +132,7 @@ pub(crate) fn unanswered(e: SinkError) -> RunError {
     if e.is_auth() {
         StopReason::DorisRefuses.stopped(e.to_string())
     } else {
-        RunError::away(format!("Doris is unavailable: {e}"))
+        RunError::retryable(format!("Doris is unavailable: {e}"))
     }
     .with_source(e)
 }
@@ -141,7 +141,7 @@ pub(crate) fn unanswered(e: SinkError) -> RunError {
 pub(crate) fn failed(table: &str, e: SinkError) -> RunError {
     let text = format!("{table}: {e}");
     if e.is_retryable() {
-        RunError::away(text).with_source(e)
+        RunError::retryable(text).with_source(e)
     } else {
         StopReason::DorisRefuses.stopped(text).with_source(e)
     }
@@ -162,7 +162,7 @@ pub(crate) fn is_committed(table: &str, txn: u64, outcome: CommitOutcome) -> Res
         other => format!("{other:?}"),
     };
     // The checkpoint is durable, so recovery finds out what happened to the transaction.
-    Err(RunError::away(format!(
+    Err(RunError::retryable(format!(
         "{table}: could not commit transaction {txn} ({reason}); recovering from the last checkpoint"
     )))
 }

@@ -279,9 +279,9 @@ impl Lifecycle<'_> {
     pub(crate) fn finished(&mut self, finished: Finished) -> Result<(), RunError> {
         self.background.is_due = true;
         match finished {
-            Finished::SourceRestarted => {
-                Err(RunError::away("the source has restarted; its MEMORY tables will be compared with their targets"))
-            }
+            Finished::SourceRestarted => Err(RunError::retryable(
+                "the source has restarted; its MEMORY tables will be compared with their targets",
+            )),
             Finished::Described(answer) => self.described(*answer),
             Finished::Step(no, result) => self.step_ended(no, result),
             Finished::Creation(progress) => self.creation_advanced(*progress),

@@ -276,7 +276,7 @@ impl Lifecycle<'_> {
             Ok(Outcome::NeedsRefill) if is_in_epoch => Err("an epoch is being committed".to_owned().into()),
             Ok(Outcome::NeedsRestart) => {
                 let table = self.dispatcher.topology().source_of(no)?;
-                return Err(RunError::away(format!(
+                return Err(RunError::retryable(format!(
                     "the full table scan of {table} needs higher sequence numbers than its earlier rows in Doris have"
                 )));
             }

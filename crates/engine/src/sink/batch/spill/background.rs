@@ -51,17 +51,17 @@ impl Work for Job {
 
 impl SpillFile {
     /// Like [`put`](Self::put), but may return before the rows are written.
-    pub(crate) fn put_later(&mut self, batch: Batch, mode: Mode, away: &mut Spilled) -> io::Result<()> {
-        let needs_keys = mode == Mode::Upsert && !away.keeps_duplicates;
+    pub(crate) fn put_later(&mut self, batch: Batch, mode: Mode, spilled: &mut Spilled) -> io::Result<()> {
+        let needs_keys = mode == Mode::Upsert && !spilled.keeps_duplicates;
         let Some((rows, (least, greatest))) = batch.live_extent().filter(|_| !needs_keys && batch.bytes() >= BUFFER)
         else {
-            return self.put(&batch, mode, away);
+            return self.put(&batch, mode, spilled);
         };
         let place = Piece { file: self.file()?, at: self.end, length: count(batch.live_bytes()) };
         self.end = self.end.saturating_add(place.length);
-        away.rows = away.rows.saturating_add(rows);
-        away.seq = Some(super::wider(Some(super::wider(away.seq, least)), greatest));
-        away.add(&batch, place.clone(), Piece { length: 0, ..place.clone() });
+        spilled.rows = spilled.rows.saturating_add(rows);
+        spilled.seq = Some(super::wider(Some(super::wider(spilled.seq, least)), greatest));
+        spilled.add(&batch, place.clone(), Piece { length: 0, ..place.clone() });
         self.unwritten = self.unwritten.saturating_add(batch.memory());
         self.writes.submit(Job { batch, place, result: Ok(()) });
         Ok(())

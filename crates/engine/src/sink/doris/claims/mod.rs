@@ -231,7 +231,8 @@ impl Ledger {
                 sleep(backoff.next_exact()).await;
             }
         };
-        let late = || RunError::away(format!("Doris has not made the rows written to {database}.ms_claims visible"));
+        let late =
+            || RunError::retryable(format!("Doris has not made the rows written to {database}.ms_claims visible"));
         let claims = timeout(VISIBLE_WITHIN, visible).await.map_err(|_| late())??;
         let mut book = self.book();
         for released in written.iter().filter(|claim| !claim.state.is_live()) {
@@ -307,7 +308,7 @@ impl Ledger {
             }
             if loses_held {
                 let late =
-                    |_| RunError::away(format!("Doris has not yet published this pipeline's loads in {database}"));
+                    |_| RunError::retryable(format!("Doris has not yet published this pipeline's loads in {database}"));
                 timeout(VISIBLE_WITHIN, self.await_loads(database, &[])).await.map_err(late)??;
             }
             if !second.is_empty() {
@@ -457,7 +458,7 @@ impl Ledger {
         let summary = match timeout(PATIENCE, self.client.claims(database).summary(target)).await {
             Ok(Err(e)) if e.is_auth() && self.book().unclaimed.contains(database) => return Ok(()),
             Ok(summary) => summary.map_err(unanswered)?,
-            Err(_) => return Err(RunError::away(format!("reading {database}.ms_claims timed out"))),
+            Err(_) => return Err(RunError::retryable(format!("reading {database}.ms_claims timed out"))),
         };
         self.note_retirement(&summary)?;
         // Read the full claims, because the summary lacks the version needed to acknowledge a "table replaced" notice

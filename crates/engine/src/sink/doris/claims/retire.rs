@@ -117,7 +117,8 @@ pub(crate) async fn retire(client: &DorisClient, pipeline: u64) -> Result<Retire
         }
         Ok::<_, RunError>(())
     };
-    let late = |_| RunError::away("Doris has not yet published the last transactions of the pipeline that is retired");
+    let late =
+        |_| RunError::retryable("Doris has not yet published the last transactions of the pipeline that is retired");
     timeout(PATIENCE, release).await.map_err(late)??;
     Ok(done)
 }

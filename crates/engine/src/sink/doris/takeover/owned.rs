@@ -74,7 +74,10 @@ impl Owned {
         }
         let mark = found.and_then(|mark| mark.parse::<Mark>().ok());
         if found.is_none() || mark.is_some_and(|mark| self.databases.values().all(|own| mark.era < own.era)) {
-            return Err(RunError::away(format!("the marker table {} was dropped or restored in Doris", self.table)));
+            return Err(RunError::retryable(format!(
+                "the marker table {} was dropped or restored in Doris",
+                self.table
+            )));
         }
         Err(superseded(place, mark.as_ref()))
     }
