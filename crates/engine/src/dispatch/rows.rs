@@ -26,7 +26,7 @@ use crate::sink::batch::encoder_pool::LARGE_EVENT;
 use crate::sink::index::TableIndex;
 use crate::source::events::EventRef;
 use crate::text::advice::argument;
-use crate::topology::{Cause, Failure};
+use crate::topology::{FailureScope, TargetFailure};
 
 /// The error message for a partial row image that cannot be completed.
 pub(super) fn lacking(schema: &TableSchema, what: &str) -> String {
@@ -45,7 +45,8 @@ fn fail_partial(outputs: &mut Batcher, group: &Group, schema: &TableSchema, is_s
         "an UPDATE changed a row's key, and the binlog lacks the row's other columns"
     };
     for target in &group.targets {
-        let failure = Failure { why: StopReason::PartialRows, text: lacking(schema, what), cause: Cause::Source };
+        let failure =
+            TargetFailure { why: StopReason::PartialRows, text: lacking(schema, what), cause: FailureScope::Source };
         outputs.fail(*target, failure, None);
     }
 }

@@ -32,7 +32,7 @@ use crate::schema::ident::QualifiedName;
 use crate::schema::migration::Migrations;
 use crate::sink::index::TableIndex;
 use crate::snapshot::sql::quoted;
-use crate::topology::{Cause, Failure, TableEvent};
+use crate::topology::{FailureScope, TableEvent, TargetFailure};
 use past::Past;
 
 /// The most tables that one message lists.
@@ -495,7 +495,7 @@ impl Dispatcher {
     /// Whether the run can continue without these tables.
     fn may_continue_without(&self, tables: &[TableIndex]) -> bool {
         let targets: Vec<_> = tables.iter().flat_map(|table| self.numbers_of(*table)).collect();
-        targets.is_empty() || self.topology.may_quarantine(&targets, Cause::Source)
+        targets.is_empty() || self.topology.may_quarantine(&targets, FailureScope::Source)
     }
 
     /// Handles a table whose rows can no longer be decoded: reloads its schema, quarantines it, or stops the run.
@@ -516,7 +516,7 @@ impl Dispatcher {
     /// Fails all targets of a table.
     pub(crate) fn fail_table(&mut self, table: TableIndex, why: StopReason, text: &str) {
         for target in self.of_table(table) {
-            self.outputs.fail(target, Failure { why, text: text.to_owned(), cause: Cause::Source }, None);
+            self.outputs.fail(target, TargetFailure { why, text: text.to_owned(), cause: FailureScope::Source }, None);
         }
     }
 

@@ -12,7 +12,7 @@ use super::oldest_binlog::OldestBinlog;
 use crate::control::ProbeRequests;
 use crate::preflight::retention;
 use crate::source::SourceServer;
-use crate::source::status_connection::{Failure, StatusConnection, TIMEOUT, within};
+use crate::source::status_connection::{StatusConnection, StatusError, TIMEOUT, within};
 use crate::status::failures::Task;
 use crate::status::{Board, Time};
 
@@ -60,14 +60,14 @@ pub(crate) async fn serve(
     }
 }
 
-async fn probe(board: &Board, source: &StatusConnection, settings: bool) -> Result<(), Failure> {
+async fn probe(board: &Board, source: &StatusConnection, settings: bool) -> Result<(), StatusError> {
     let mut lease = source.lease().await?;
     within(QUERY_TIMEOUT, ask(board, &mut lease.connection, settings)).await?;
     lease.release().await;
     Ok(())
 }
 
-async fn ask(board: &Board, connection: &mut Connection, settings: bool) -> Result<(), Failure> {
+async fn ask(board: &Board, connection: &mut Connection, settings: bool) -> Result<(), StatusError> {
     let files = crate::source::files(connection).await?;
     board.source_log(|log| log.files = files);
     if settings {

@@ -7,7 +7,7 @@ use crate::snapshot::ReadError;
 
 /// Why a job failed.
 #[derive(Debug)]
-pub(crate) enum Failure {
+pub(crate) enum JobError {
     Wire(Error),
     Read(ReadError),
     /// Every attempt found rows of the chunk locked by other sessions.
@@ -24,13 +24,13 @@ pub(crate) enum Failure {
     Hook(Broken),
 }
 
-impl From<Broken> for Failure {
+impl From<Broken> for JobError {
     fn from(broken: Broken) -> Self {
         Self::Hook(broken)
     }
 }
 
-impl Failure {
+impl JobError {
     /// Whether the job's table was dropped or altered.
     pub(crate) fn is_altered(&self) -> bool {
         matches!(self, Self::Read(e) if e.is_altered())
@@ -52,7 +52,7 @@ impl Failure {
     }
 }
 
-impl core::fmt::Display for Failure {
+impl core::fmt::Display for JobError {
     fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
         match self {
             Self::Wire(e) => e.fmt(f),

@@ -15,7 +15,7 @@ use crate::failpoint::{Hooks, Point, Subject};
 use crate::merge::Xid;
 use crate::merge::{ChunkId, KeyRange};
 use crate::schema::storage::{self, Storage};
-use crate::snapshot::pool::{Failure, TableReader};
+use crate::snapshot::pool::{JobError, TableReader};
 use crate::snapshot::sessions::Sessions;
 use crate::snapshot::spool::Spool;
 use crate::snapshot::watermark;
@@ -41,7 +41,7 @@ pub(crate) enum FullScanEvent {
     /// The next batch of rows, up to the requested `Quota`.
     Rows(Piece),
     /// The scan has failed and ended.
-    Failed(Failure),
+    Failed(JobError),
 }
 
 /// A batch of scanned rows.
@@ -116,22 +116,22 @@ struct Reading {
     quotas: mpsc::Receiver<Quota>,
 }
 
-fn failed(e: millstream_wire::Error) -> Failure {
-    Failure::Read(ReadError::wire("reading a table", e))
+fn failed(e: millstream_wire::Error) -> JobError {
+    JobError::Read(ReadError::wire("reading a table", e))
 }
 
 impl Reading {
-    async fn at(&self, point: Point, rows: usize, bytes: usize) -> Result<(), Failure> {
+    async fn at(&self, point: Point, rows: usize, bytes: usize) -> Result<(), JobError> {
         let (database, table) = (&self.access.schema.database, &self.access.schema.table);
         let range = &KeyRange::default();
         Ok(self.hooks.at(point, Subject::Chunk { chunk: ChunkId(0), database, table, range, rows, bytes }).await?)
     }
 
-    async fn read(mut self) -> Result<(), Failure> {
+    async fn read(mut self) -> Result<(), JobError> {
         let (mut connection, mut locker) = (self.sessions.take().await?, self.sessions.take().await?);
-        table_lock::read_setup(&mut connection).await.map_err(Failure::Read)?;
+        table_lock::read_setup(&mut connection).await.map_err(JobError::Read)?;
         let stays_locked = match self.lock(&mut locker, &mut connection).await {
-            Err(Failure::Read(e)) if e.is_locked() => return Err(Failure::Locked(e)),
+            Err(JobError::Read(e)) if e.is_locked() => return Err(JobError::Locked(e)),
             locked => locked?,
         };
         let mut spool;
@@ -141,11 +141,11 @@ impl Reading {
             let mut rows = self.select(&mut locker).await?;
             spool = Spool::new(&rows, &self.access.schema, &self.spool_dir);
             spool.fill(&mut rows).await?;
-            table_lock::unlock(&mut locker).await.map_err(Failure::Read)?;
+            table_lock::unlock(&mut locker).await.map_err(JobError::Read)?;
             locker.close().await;
         } else {
             // A successful unlock also proves that the session, and so the table lock, lasted until now.
-            table_lock::unlock(&mut locker).await.map_err(Failure::Read)?;
+            table_lock::unlock(&mut locker).await.map_err(JobError::Read)?;
             locker.close().await;
             let mut rows = self.select(&mut connection).await?;
             spool = Spool::new(&rows, &self.access.schema, &self.spool_dir);
@@ -163,25 +163,25 @@ impl Reading {
         Ok(())
     }
 
-    async fn select<'c>(&self, connection: &'c mut Connection) -> Result<Rows<'c>, Failure> {
+    async fn select<'c>(&self, connection: &'c mut Connection) -> Result<Rows<'c>, JobError> {
         let statement = connection.prepare(&self.access.sql.whole()).await.map_err(failed)?;
         connection.execute_statement(&statement, &[]).await.map_err(failed)
     }
 
     /// Sends a batch to the main loop. Returns whether the scan should continue.
-    async fn send(&self, (rows, bytes, last): (Vec<Row>, usize, bool)) -> Result<bool, Failure> {
+    async fn send(&self, (rows, bytes, last): (Vec<Row>, usize, bool)) -> Result<bool, JobError> {
         self.at(Point::AfterSelect, rows.len(), bytes).await?;
         Ok(self.events.send(FullScanEvent::Rows(Piece { rows, last })).await.is_ok() && !last)
     }
 
     /// Locks the table, reads the snapshot's binlog position, and waits until the main loop has acknowledged it.
     /// Returns whether the table must stay locked; otherwise the snapshot is open on `reader`.
-    async fn lock(&self, locker: &mut Connection, reader: &mut Connection) -> Result<bool, Failure> {
+    async fn lock(&self, locker: &mut Connection, reader: &mut Connection) -> Result<bool, JobError> {
         let TableReader { schema, sql, .. } = &*self.access;
-        table_lock::read_setup(locker).await.map_err(Failure::Read)?;
-        table_lock::lock_setup(locker).await.map_err(Failure::Read)?;
+        table_lock::read_setup(locker).await.map_err(JobError::Read)?;
+        table_lock::lock_setup(locker).await.map_err(JobError::Read)?;
         self.at(Point::BeforeLowWatermark, 0, 0).await?;
-        table_lock::lock(locker, sql).await.map_err(Failure::Read)?;
+        table_lock::lock(locker, sql).await.map_err(JobError::Read)?;
         // The storage engine is not part of the stored schema, and cannot change under the lock.
         let engine = Storage::read(locker, &schema.database, &schema.table)
             .await
@@ -189,20 +189,20 @@ impl Reading {
             .map(|found| found.engine)
             .unwrap_or_default();
         if let Some(problem) = storage::problem(&engine, (&schema.database, &schema.table), self.may_lock) {
-            return Err(Failure::Data(problem));
+            return Err(JobError::Data(problem));
         }
         let stays_locked = self.may_lock && !storage::has_consistent_reads(&engine);
         // List the prepared XA transactions before reading HW, so that HW covers any XA COMMIT logged in between.
-        let seen = watermark::unlogged(locker).await.map_err(Failure::Read)?;
+        let seen = watermark::unlogged(locker).await.map_err(JobError::Read)?;
         let hw = if stays_locked {
             reader::high_watermark(locker).await
         } else {
             table_lock::begin(locker, reader, sql).await
         };
-        let hw = hw.map_err(Failure::Read)?;
+        let hw = hw.map_err(JobError::Read)?;
         self.at(Point::AfterLowWatermark, 0, 0).await?;
         let (noted, mut note) = oneshot::channel();
-        self.events.send(FullScanEvent::Locked { hw, seen, noted }).await.map_err(|_| Failure::Busy)?;
+        self.events.send(FullScanEvent::Locked { hw, seen, noted }).await.map_err(|_| JobError::Busy)?;
         // Time out, so that a busy main loop does not block the table's writers. No acknowledgement can arrive after
         // `close`.
         let mut is_noted = tokio::time::timeout(ACK_TIMEOUT, &mut note).await.is_ok_and(|note| note.is_ok());
@@ -210,6 +210,6 @@ impl Reading {
             note.close();
             is_noted = note.try_recv().is_ok();
         }
-        if is_noted { Ok(stays_locked) } else { Err(Failure::Busy) }
+        if is_noted { Ok(stays_locked) } else { Err(JobError::Busy) }
     }
 }

@@ -18,7 +18,7 @@ use crate::merge::{Broken as Rule, ChunkId, GroupId, Key, KeyRange, Rules, Xid};
 use crate::snapshot::ReadError;
 use crate::snapshot::chunk::{PreparedChunk, learn_order, read_tail};
 use crate::snapshot::dialect::ChunkReadMode;
-pub(crate) use crate::snapshot::failure::Failure;
+pub(crate) use crate::snapshot::failure::JobError;
 use crate::snapshot::reader::{self, ChunkRows, ChunkTable};
 use crate::snapshot::sessions::Sessions;
 use crate::snapshot::split_keys::split_keys;
@@ -90,7 +90,7 @@ pub(crate) enum Outcome {
     /// The split points of a range.
     Cut { id: GroupId, keys: Vec<Key> },
     /// The job failed. Its chunk, if any, must be abandoned.
-    Failed { chunk: Option<ChunkId>, id: Option<GroupId>, error: Failure },
+    Failed { chunk: Option<ChunkId>, id: Option<GroupId>, error: JobError },
 }
 
 /// The pool of reader tasks.
@@ -255,7 +255,7 @@ impl Reader {
         }
     }
 
-    async fn job(&self, job: Job) -> Result<Outcome, Failure> {
+    async fn job(&self, job: Job) -> Result<Outcome, JobError> {
         let mut connection = self.sessions.take().await?;
         match job {
             Job::Chunk { chunk, access, range, covers, decided, mut rows, bytes } => {
@@ -286,20 +286,21 @@ impl Reader {
                             PreparedChunk::new(&mut connection, table, (low, high), rows, &before).await.map(Some)
                         }
                         None => {
-                            learn_order(&mut connection, table.schema, table.sql).await.map_err(Failure::Read)?;
-                            connection.pipeline(&before).await.map_err(Failure::Wire)?;
+                            learn_order(&mut connection, table.schema, table.sql).await.map_err(JobError::Read)?;
+                            connection.pipeline(&before).await.map_err(JobError::Wire)?;
                             Ok(None)
                         }
                     };
                     let attempt = match prepared {
                         Err(e) => Err(e),
                         Ok(prepared) => {
-                            let lw = self.fence.low(&mut connection, &covers, &decided).await.map_err(Failure::Read)?;
+                            let lw =
+                                self.fence.low(&mut connection, &covers, &decided).await.map_err(JobError::Read)?;
                             hooks.at(Point::AfterLowWatermark, here(0, 0)).await?;
                             let early = if self.rules.hold(Rule::HwAfterSelect) {
                                 None
                             } else {
-                                Some(reader::high_watermark(&mut connection).await.map_err(Failure::Read)?)
+                                Some(reader::high_watermark(&mut connection).await.map_err(JobError::Read)?)
                             };
                             hooks.at(Point::BeforeSelect, here(0, 0)).await?;
                             let read = match prepared {
@@ -311,7 +312,7 @@ impl Reader {
                     };
                     if attempt.as_ref().is_err_and(ReadError::is_locked) {
                         // Discard the watermark that followed the failed statement.
-                        connection.pipeline(&[]).await.map_err(Failure::Wire)?;
+                        connection.pipeline(&[]).await.map_err(JobError::Wire)?;
                     }
                     match attempt {
                         // The byte limit left a descending index too few rows to cover a range.
@@ -322,18 +323,18 @@ impl Reader {
                         Ok(attempt) => break attempt,
                         Err(e) if e.is_locked() && tries > 1 => tries = tries.saturating_sub(1),
                         Err(e) if e.is_locked() => {
-                            self.fence.leave(&mut connection).await.map_err(Failure::Read)?;
+                            self.fence.leave(&mut connection).await.map_err(JobError::Read)?;
                             self.sessions.put(connection).await;
-                            return Err(Failure::Locked(e));
+                            return Err(JobError::Locked(e));
                         }
-                        Err(e) => return Err(Failure::Read(e)),
+                        Err(e) => return Err(JobError::Read(e)),
                     }
                 };
                 let here = here(read.rows.len(), read.bytes);
                 hooks.at(Point::AfterSelect, here).await?;
                 if self.backfill == Backfill::Skip {
                     if !read.abandon_connection {
-                        self.fence.leave(&mut connection).await.map_err(Failure::Read)?;
+                        self.fence.leave(&mut connection).await.map_err(JobError::Read)?;
                         self.sessions.put(connection).await;
                     }
                     return Ok(Outcome::Chunk { chunk, lw, range, read, hw: None, unlogged: BTreeSet::new() });
@@ -345,23 +346,23 @@ impl Reader {
                 }
                 hooks.at(Point::BeforeHighWatermark, here).await?;
                 if !self.rules.hold(Rule::LwBeforeSelect) {
-                    lw = SourceOffset::from(reader::low_watermark(&mut connection).await.map_err(Failure::Read)?);
+                    lw = SourceOffset::from(reader::low_watermark(&mut connection).await.map_err(JobError::Read)?);
                 }
                 // List the prepared XA transactions before reading HW, so that HW covers any XA COMMIT logged in
                 // between.
-                let unlogged = self.fence.unlogged(&mut connection).await.map_err(Failure::Read)?;
+                let unlogged = self.fence.unlogged(&mut connection).await.map_err(JobError::Read)?;
                 let hw = match early {
                     Some(hw) => hw,
-                    None => self.fence.high(&mut connection, &lw).await.map_err(Failure::Read)?,
+                    None => self.fence.high(&mut connection, &lw).await.map_err(JobError::Read)?,
                 };
                 hooks.at(Point::AfterHighWatermark, here).await?;
                 self.sessions.put(connection).await;
                 Ok(Outcome::Chunk { chunk, lw, range, read, hw: Some(hw), unlogged })
             }
             Job::Cut { id, access, range, pieces, rows } => {
-                learn_order(&mut connection, &access.schema, &access.sql).await.map_err(Failure::Read)?;
+                learn_order(&mut connection, &access.schema, &access.sql).await.map_err(JobError::Read)?;
                 let table = access.table(self.fence.dialect);
-                let keys = split_keys(&mut connection, table, range, (pieces, rows)).await.map_err(Failure::Read)?;
+                let keys = split_keys(&mut connection, table, range, (pieces, rows)).await.map_err(JobError::Read)?;
                 self.sessions.put(connection).await;
                 Ok(Outcome::Cut { id, keys })
             }

@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::connect::{connect, connect_pipelined};
 use crate::snapshot::dialect::ChunkReadMode;
-use crate::snapshot::failure::Failure;
+use crate::snapshot::failure::JobError;
 use crate::snapshot::reader::{identity_statement, server_identity, session_setup_before};
 
 /// How long an unused connection stays open, and how long the source's connection limit is remembered.
@@ -70,7 +70,7 @@ impl Pool {
         }
     }
 
-    async fn take(&self) -> Result<Connection, Failure> {
+    async fn take(&self) -> Result<Connection, JobError> {
         while let Ok(Some((used, mut connection))) = timeout(SCARCE, self.next_idle()).await {
             if used.elapsed() < STALE || connection.ping().await.is_ok() {
                 return Ok(connection);
@@ -78,8 +78,8 @@ impl Pool {
         }
         let is_serial = self.state().pipelining_failed.is_some_and(|at| at.elapsed() < IDLE);
         let connected = if is_serial { connect(&self.connect).await } else { connect_pipelined(&self.connect).await };
-        let connected = connected.map_err(Failure::Wire);
-        if connected.as_ref().is_err_and(Failure::is_connection_limit) {
+        let connected = connected.map_err(JobError::Wire);
+        if connected.as_ref().is_err_and(JobError::is_connection_limit) {
             self.state().limit_reached = Some(Instant::now());
         }
         let mut connection = connected?;
@@ -87,10 +87,10 @@ impl Pool {
             self.state().pipelining_failed = (!connection.is_pipelining()).then(Instant::now);
         }
         let next = [LOCK_WAIT, identity_statement(connection.version())];
-        session_setup_before(&mut connection, self.dialect, &next).await.map_err(Failure::Read)?;
-        connection.execute(LOCK_WAIT).await.map_err(Failure::Wire)?;
-        let uuid = server_identity(&mut connection).await.map_err(Failure::Read)?;
-        if uuid == self.server_uuid { Ok(connection) } else { Err(Failure::OtherServer(uuid)) }
+        session_setup_before(&mut connection, self.dialect, &next).await.map_err(JobError::Read)?;
+        connection.execute(LOCK_WAIT).await.map_err(JobError::Wire)?;
+        let uuid = server_identity(&mut connection).await.map_err(JobError::Read)?;
+        if uuid == self.server_uuid { Ok(connection) } else { Err(JobError::OtherServer(uuid)) }
     }
 
     /// Removes the connections that were unused for too long. `None` if there is no unused connection.
@@ -114,7 +114,7 @@ impl Sessions {
     }
 
     /// Takes an unused connection, or opens one.
-    pub(crate) async fn take(&self) -> Result<Connection, Failure> {
+    pub(crate) async fn take(&self) -> Result<Connection, JobError> {
         let mut connection = Box::pin(self.pool.take()).await?;
         connection.set_large_packets(self.large.clone());
         Ok(connection)

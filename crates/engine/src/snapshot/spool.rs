@@ -10,7 +10,7 @@ use millstream_wire::{ColumnDefinition, Row, RowFormat, Rows};
 use tokio::time::{Instant, sleep};
 
 use crate::snapshot::chunk::ROW_OVERHEAD;
-use crate::snapshot::failure::Failure;
+use crate::snapshot::failure::JobError;
 use crate::snapshot::row_file::{RowFile, RowReader};
 use crate::snapshot::table_lock;
 
@@ -66,11 +66,11 @@ fn step(waited: Duration, is_too_slow: bool, file_bytes: u64, free_bytes: u64) -
     }
 }
 
-fn failed(e: io::Error) -> Failure {
-    Failure::Data(format!("cannot buffer the table's rows in the state directory ({e}); free disk space there"))
+fn failed(e: io::Error) -> JobError {
+    JobError::Data(format!("cannot buffer the table's rows in the state directory ({e}); free disk space there"))
 }
 
-async fn blocking<T: Send + 'static>(work: impl FnOnce() -> io::Result<T> + Send + 'static) -> Result<T, Failure> {
+async fn blocking<T: Send + 'static>(work: impl FnOnce() -> io::Result<T> + Send + 'static) -> Result<T, JobError> {
     tokio::task::spawn_blocking(work).await.map_err(io::Error::other).flatten().map_err(failed)
 }
 
@@ -82,7 +82,7 @@ impl<'s> Spool<'s> {
     }
 
     /// Reads all rows as fast as the source sends them.
-    pub(crate) async fn fill(&mut self, rows: &mut Rows<'_>) -> Result<(), Failure> {
+    pub(crate) async fn fill(&mut self, rows: &mut Rows<'_>) -> Result<(), JobError> {
         while !self.is_read {
             self.read_ahead(rows).await?;
         }
@@ -95,16 +95,16 @@ impl<'s> Spool<'s> {
         &mut self,
         rows: &mut Rows<'_>,
         request: impl Future<Output = T>,
-    ) -> Result<Option<T>, Failure> {
+    ) -> Result<Option<T>, JobError> {
         let (since, mut request) = (Instant::now(), core::pin::pin!(request));
         while !self.is_read {
             let is_too_slow = self.period.0.elapsed() >= LEAST.1;
             let step = step(since.elapsed(), is_too_slow, self.file_bytes, self.free_bytes());
             match step {
                 Step::Wait => {}
-                Step::Cancel => return Err(Failure::Stalled),
+                Step::Cancel => return Err(JobError::Stalled),
                 Step::ReadAhead => match self.read_ahead(rows).await {
-                    Err(Failure::Data(_)) => return Err(Failure::Stalled),
+                    Err(JobError::Data(_)) => return Err(JobError::Stalled),
                     Ok(()) if is_too_slow => continue,
                     read => read?,
                 },
@@ -124,8 +124,8 @@ impl<'s> Spool<'s> {
         disk.map_or(u64::MAX, |disk| disk.f_bavail.saturating_mul(disk.f_frsize))
     }
 
-    async fn read(&mut self, rows: &mut Rows<'_>, limit_rows: u64, limit_bytes: usize) -> Result<Batch, Failure> {
-        let batch = table_lock::next_rows(rows, self.schema, limit_rows, limit_bytes).await.map_err(Failure::Read)?;
+    async fn read(&mut self, rows: &mut Rows<'_>, limit_rows: u64, limit_bytes: usize) -> Result<Batch, JobError> {
+        let batch = table_lock::next_rows(rows, self.schema, limit_rows, limit_bytes).await.map_err(JobError::Read)?;
         (self.period.1, self.is_read) = (self.period.1.saturating_add(batch.1), batch.2);
         if self.period.1 >= LEAST.0 {
             self.period = (Instant::now(), 0);
@@ -133,7 +133,7 @@ impl<'s> Spool<'s> {
         Ok(batch)
     }
 
-    async fn read_ahead(&mut self, rows: &mut Rows<'_>) -> Result<(), Failure> {
+    async fn read_ahead(&mut self, rows: &mut Rows<'_>) -> Result<(), JobError> {
         let (some, bytes, _) = self.read(rows, u64::MAX, BUFFER).await?;
         self.left = self.left.saturating_add(some.len() as u64);
         self.file_bytes = self.file_bytes.saturating_add(bytes as u64);
@@ -153,7 +153,7 @@ impl<'s> Spool<'s> {
         rows: &mut Rows<'_>,
         limit_rows: u64,
         limit_bytes: usize,
-    ) -> Result<Batch, Failure> {
+    ) -> Result<Batch, JobError> {
         if self.left == 0 {
             self.read(rows, limit_rows, limit_bytes).await
         } else {
@@ -162,7 +162,7 @@ impl<'s> Spool<'s> {
     }
 
     /// Like [`Self::next_rows`], but only from the file.
-    pub(crate) async fn buffered_rows(&mut self, limit_rows: u64, limit_bytes: usize) -> Result<Batch, Failure> {
+    pub(crate) async fn buffered_rows(&mut self, limit_rows: u64, limit_bytes: usize) -> Result<Batch, JobError> {
         let (mut file, columns, count) = (self.file.take(), Arc::clone(&self.columns), self.left.min(limit_rows));
         let read = move || {
             let (mut rows, mut bytes) = (Vec::new(), 0_usize);

@@ -12,7 +12,7 @@ use crate::failpoint::{Hooks, Point, Subject};
 use crate::key::Collations;
 use crate::key::weight_cache::Question;
 use crate::snapshot::ReadError;
-use crate::snapshot::pool::Failure;
+use crate::snapshot::pool::JobError;
 use crate::snapshot::sessions::Sessions;
 
 /// The maximum number of texts per statement. A select list has at most 4096 columns.
@@ -21,7 +21,7 @@ const STATEMENT_TEXTS: usize = 500;
 const STATEMENT_BYTES: usize = 256 * 1024;
 
 /// Each requested text with its weight.
-pub(crate) type Answers = Result<Vec<(Question, Box<[u8]>)>, Failure>;
+pub(crate) type Answers = Result<Vec<(Question, Box<[u8]>)>, JobError>;
 
 /// A handle to the task that fetches weights.
 pub(crate) struct WeightFetcher {
@@ -130,7 +130,7 @@ impl Asker {
     }
 
     /// Fetches as many weights as fit in one statement, in order.
-    async fn some(&self, questions: &[Question]) -> Result<Vec<Box<[u8]>>, Failure> {
+    async fn some(&self, questions: &[Question]) -> Result<Vec<Box<[u8]>>, JobError> {
         self.hooks.at(Point::BeforeWeights, Subject::Weights { texts: questions.len() }).await?;
         let mut connection = self.sessions.take().await?;
         let weights = fetch_weights(&mut connection, &self.collations, questions).await?;
@@ -144,9 +144,9 @@ pub(crate) async fn fetch_weights(
     connection: &mut Connection,
     collations: &Collations,
     questions: &[Question],
-) -> Result<Vec<Box<[u8]>>, Failure> {
+) -> Result<Vec<Box<[u8]>>, JobError> {
     const DURING: &str = "reading the collation weights of text keys";
-    let unclear = || Failure::Data("the server returned no collation weight for a text key".to_owned());
+    let unclear = || JobError::Data("the server returned no collation weight for a text key".to_owned());
     let mut sql = String::from("SELECT ");
     for (i, Question { part, text }) in questions.iter().enumerate() {
         if i > 0 {
@@ -154,9 +154,9 @@ pub(crate) async fn fetch_weights(
         }
         sql.push_str(&collations.weight_of(part.collation, part.charset, text).ok_or_else(unclear)?);
     }
-    let mut rows = connection.query(&sql).await.map_err(|e| Failure::Read(ReadError::wire(DURING, e)))?;
+    let mut rows = connection.query(&sql).await.map_err(|e| JobError::Read(ReadError::wire(DURING, e)))?;
     let mut weights = Vec::with_capacity(questions.len());
-    while let Some(row) = rows.next().await.map_err(|e| Failure::Read(ReadError::wire(DURING, e)))? {
+    while let Some(row) = rows.next().await.map_err(|e| JobError::Read(ReadError::wire(DURING, e)))? {
         for value in row.values() {
             let Ok(Value::Bytes(weight)) = value else { return Err(unclear()) };
             weights.push(weight.into());

@@ -9,7 +9,7 @@ use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
 use crate::merge::Xid;
-use crate::snapshot::pool::Failure;
+use crate::snapshot::pool::JobError;
 use crate::snapshot::sessions::Sessions;
 use crate::snapshot::watermark::{XA_RECOVER, prepared_xa};
 use crate::snapshot::{ReadError, reader};
@@ -25,7 +25,7 @@ pub(crate) enum Answer {
     Listed(BTreeSet<Xid>, Position),
     /// The user lacks the privilege.
     Refused(ReadError),
-    Failed(Failure),
+    Failed(JobError),
 }
 
 /// A handle to the task that runs XA RECOVER.
@@ -84,21 +84,21 @@ impl XaPoller {
 async fn answer(sessions: &Sessions) -> Answer {
     match ask(sessions).await {
         Ok((xids, end)) => Answer::Listed(xids, end),
-        Err(Failure::Read(e)) if e.connection().is_some_and(is_refused) => Answer::Refused(e),
+        Err(JobError::Read(e)) if e.connection().is_some_and(is_refused) => Answer::Refused(e),
         Err(failure) => Answer::Failed(failure),
     }
 }
 
-async fn ask(sessions: &Sessions) -> Result<(BTreeSet<Xid>, Position), Failure> {
+async fn ask(sessions: &Sessions) -> Result<(BTreeSet<Xid>, Position), JobError> {
     let mut connection = sessions.take().await?;
     let open = &mut connection;
     let requests = [XA_RECOVER, statement(Ask::BinlogStatus, open.version()), XA_RECOVER].map(Request::Query);
-    open.pipeline(&requests).await.map_err(Failure::Wire)?;
-    let mut xids = prepared_xa(open).await.map_err(Failure::Read)?;
-    let end = reader::high_watermark(open).await.map_err(Failure::Read)?;
+    open.pipeline(&requests).await.map_err(JobError::Wire)?;
+    let mut xids = prepared_xa(open).await.map_err(JobError::Read)?;
+    let end = reader::high_watermark(open).await.map_err(JobError::Read)?;
     // List again: a transaction that was still being prepared may have logged its commit before `end` without being
     // visible yet.
-    xids.append(&mut prepared_xa(open).await.map_err(Failure::Read)?);
+    xids.append(&mut prepared_xa(open).await.map_err(JobError::Read)?);
     sessions.put(connection).await;
     Ok((xids, end))
 }

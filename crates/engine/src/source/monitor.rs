@@ -11,7 +11,7 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::probe;
-use super::status_connection::{Failure, StatusConnection, TIMEOUT, within};
+use super::status_connection::{StatusConnection, StatusError, TIMEOUT, within};
 use super::upstream::{Queue, Upstream};
 use crate::connect::connect;
 use crate::snapshot::reader::server_identity;
@@ -89,7 +89,7 @@ impl Monitor {
     }
 }
 
-pub(crate) async fn poll(source: &StatusConnection) -> Result<(Probe, Upstream), Failure> {
+pub(crate) async fn poll(source: &StatusConnection) -> Result<(Probe, Upstream), StatusError> {
     let mut lease = source.lease().await?;
     let seen = within(TIMEOUT, Box::pin(probe::take(&mut lease.connection))).await?;
     lease.release().await;
@@ -97,7 +97,7 @@ pub(crate) async fn poll(source: &StatusConnection) -> Result<(Probe, Upstream),
 }
 
 /// Whether a host is another server than `current`, and receives changes.
-async fn is_better(host: &ConnectOptions, current: &str) -> Result<bool, Failure> {
+async fn is_better(host: &ConnectOptions, current: &str) -> Result<bool, StatusError> {
     let mut connection = connect(host).await?;
     let (identity, upstream) = (server_identity(&mut connection).await?, Upstream::read(&mut connection).await?);
     connection.close().await;
@@ -127,7 +127,7 @@ impl Poller {
                 self.logged_in = (Instant::now(), Time::now());
                 match self.connection.renew().await {
                     // The poll logs in again, and finds the same.
-                    Err(Failure::OtherServer(_)) => {}
+                    Err(StatusError::OtherServer(_)) => {}
                     result => self.board.note(Task::Login, result.map_err(|e| self.connection.advise(e))),
                 }
             }
@@ -139,12 +139,12 @@ impl Poller {
         }
     }
 
-    fn polled(&mut self, result: Result<(Probe, Upstream), Failure>) {
+    fn polled(&mut self, result: Result<(Probe, Upstream), StatusError>) {
         self.board.note(Task::Probe, result.as_ref().map(drop));
         // While the stream is read, it shows better whether the source is available.
         if self.board.is_stream_blocked() {
             match &result {
-                Err(Failure::Unreachable(why)) => self.board.report_outage(Side::Source, Duration::ZERO, why),
+                Err(StatusError::Unreachable(why)) => self.board.report_outage(Side::Source, Duration::ZERO, why),
                 _ => self.board.connected(Side::Source),
             }
         }
@@ -157,7 +157,9 @@ impl Poller {
                 self.findings.try_send(Finding::Polled(Box::new((probe, upstream)))).ok();
             }
             // A host name may alternate between servers during a DNS change.
-            Err(Failure::OtherServer(other)) if self.moved.get_or_insert_with(Instant::now).elapsed() >= INTERVAL => {
+            Err(StatusError::OtherServer(other))
+                if self.moved.get_or_insert_with(Instant::now).elapsed() >= INTERVAL =>
+            {
                 self.findings.try_send(Finding::Moved(other)).ok();
             }
             Err(_) => {}
@@ -167,7 +169,7 @@ impl Poller {
     async fn look_for_better_host(&mut self, interval: Duration) {
         let Watched { hosts, current, patience } = &self.watched;
         let Some(stall) = self.delay.stalled_for(*patience) else {
-            return self.board.note(Task::OtherHosts, Ok::<_, Failure>(()));
+            return self.board.note(Task::OtherHosts, Ok::<_, StatusError>(()));
         };
         if self.others_asked.is_some_and(|at| at.elapsed() < interval) {
             return;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use millstream_binlog::Position;
 use millstream_wire::Connection;
 
-use super::status_connection::{Failure, StatusConnection, TIMEOUT, within};
+use super::status_connection::{StatusConnection, StatusError, TIMEOUT, within};
 
 /// How a position relates to the source's binlog.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -35,7 +35,7 @@ fn by_files(position: &Position, files: &[Position]) -> Option<Membership> {
     })
 }
 
-async fn ask(connection: &mut Connection, position: &Position) -> Result<Membership, Failure> {
+async fn ask(connection: &mut Connection, position: &Position) -> Result<Membership, StatusError> {
     if let Some(known) = by_files(position, &super::files(connection).await?) {
         return Ok(known);
     }
@@ -48,7 +48,7 @@ async fn ask(connection: &mut Connection, position: &Position) -> Result<Members
     }
 }
 
-pub(crate) async fn check(source: Arc<StatusConnection>, position: &Position) -> Result<Membership, Failure> {
+pub(crate) async fn check(source: Arc<StatusConnection>, position: &Position) -> Result<Membership, StatusError> {
     let mut lease = source.lease().await.map_err(|e| source.advise(e))?;
     let membership = within(TIMEOUT, ask(&mut lease.connection, position)).await.map_err(|e| source.advise(e))?;
     lease.release().await;

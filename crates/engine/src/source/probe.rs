@@ -4,14 +4,14 @@
 use millstream_wire::{Connection, Flavor};
 use tokio::time::Instant;
 
-use super::status_connection::Failure;
+use super::status_connection::StatusError;
 use super::upstream::Upstream;
 use crate::snapshot::reader::high_watermark;
 use crate::status::Time;
 use crate::status::watermark::{Clock, Probe};
 
 /// Takes a probe, and reads the source's replication status with it.
-pub(super) async fn take(connection: &mut Connection) -> Result<(Probe, Upstream), Failure> {
+pub(super) async fn take(connection: &mut Connection) -> Result<(Probe, Upstream), StatusError> {
     let (asked, began) = (Time::now(), Instant::now());
     let now = connection.query_all("SELECT CAST(@@timestamp * 1000000 AS UNSIGNED)").await?;
     let upstream = Upstream::read(connection).await?;
@@ -27,7 +27,7 @@ pub(super) async fn take(connection: &mut Connection) -> Result<(Probe, Upstream
     if connection.version().is_mariadb() {
         let state = connection.query_all("SELECT @@GLOBAL.gtid_binlog_state").await?;
         let parsed = state.scalar().unwrap_or_default().parse();
-        maria_gtids = Some(parsed.map_err(|e| Failure::Rejected(format!("cannot read gtid_binlog_state: {e}")))?);
+        maria_gtids = Some(parsed.map_err(|e| StatusError::Rejected(format!("cannot read gtid_binlog_state: {e}")))?);
     }
     let end = high_watermark(connection).await?;
     let (purged, has_upstream) = (upstream.purged.clone(), upstream.standalone_channels() != Some(0));

@@ -24,7 +24,7 @@ const QUOTA_PERIOD: Duration = Duration::from_secs(4 * 3600);
 
 /// Why a status query has no answer.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum Failure {
+pub(crate) enum StatusError {
     #[error("{0}")]
     Unreachable(String),
     #[error("{0}")]
@@ -36,7 +36,7 @@ pub(crate) enum Failure {
     OtherServer(String),
 }
 
-impl From<millstream_wire::Error> for Failure {
+impl From<millstream_wire::Error> for StatusError {
     fn from(e: millstream_wire::Error) -> Self {
         if e.is_auth() || e.is_access_denied() {
             Self::Denied(ReadError::wire("reading the source's status", e))
@@ -48,7 +48,7 @@ impl From<millstream_wire::Error> for Failure {
     }
 }
 
-impl From<ReadError> for Failure {
+impl From<ReadError> for StatusError {
     fn from(e: ReadError) -> Self {
         match e.connection() {
             Some(cause) if cause.server_error().is_none() => Self::Unreachable(chain(&e)),
@@ -61,11 +61,11 @@ impl From<ReadError> for Failure {
 /// Runs `queries` with a time limit.
 pub(crate) async fn within<T>(
     limit: Duration,
-    queries: impl Future<Output = Result<T, Failure>>,
-) -> Result<T, Failure> {
+    queries: impl Future<Output = Result<T, StatusError>>,
+) -> Result<T, StatusError> {
     timeout(limit, queries)
         .await
-        .map_err(|_| Failure::Unreachable(format!("timed out after {} s", limit.as_secs_f32())))?
+        .map_err(|_| StatusError::Unreachable(format!("timed out after {} s", limit.as_secs_f32())))?
 }
 
 /// The resource limits of the source account; 0 means no limit.
@@ -78,7 +78,7 @@ struct Limits {
 }
 
 impl Limits {
-    async fn read(connection: &mut Connection) -> Result<Self, Failure> {
+    async fn read(connection: &mut Connection) -> Result<Self, StatusError> {
         let connections = connection.query_all("SELECT @@max_user_connections").await?;
         let connections = connections.scalar().and_then(|text| text.parse().ok()).unwrap_or(0);
         let account = match connection.query_all("SHOW CREATE USER CURRENT_USER()").await {
@@ -142,17 +142,17 @@ impl StatusConnection {
     }
 
     /// Adds the fix to a denial.
-    pub(crate) fn advise(&self, failure: Failure) -> Failure {
-        let Failure::Denied(e) = &failure else { return failure };
-        Failure::Rejected(chain(e) + &e.connection().map(|e| way_on(e, &self.account, None)).unwrap_or_default())
+    pub(crate) fn advise(&self, failure: StatusError) -> StatusError {
+        let StatusError::Denied(e) = &failure else { return failure };
+        StatusError::Rejected(chain(e) + &e.connection().map(|e| way_on(e, &self.account, None)).unwrap_or_default())
     }
 
-    async fn identify(&self, connection: &mut Connection) -> Result<(), Failure> {
+    async fn identify(&self, connection: &mut Connection) -> Result<(), StatusError> {
         let found = server_identity(connection).await?;
-        if found == self.server { Ok(()) } else { Err(Failure::OtherServer(found)) }
+        if found == self.server { Ok(()) } else { Err(StatusError::OtherServer(found)) }
     }
 
-    async fn log_in(&self, limits: &mut Limits) -> Result<Connection, Failure> {
+    async fn log_in(&self, limits: &mut Limits) -> Result<Connection, StatusError> {
         let mut connection = match Box::pin(connect(&self.options)).await {
             Err(e) if is_connection_limit(&e) => self.readers.take_open().await.ok_or(e)?,
             result => result?,
@@ -164,7 +164,7 @@ impl StatusConnection {
     }
 
     /// Waits for the connection, and logs in if it is closed or broken.
-    pub(crate) async fn lease(&self) -> Result<Lease<'_>, Failure> {
+    pub(crate) async fn lease(&self) -> Result<Lease<'_>, StatusError> {
         let mut slot = self.slot.lock().await;
         let open = async {
             // A proxy can route an open connection to another server. If the error persists, the login reports it.
@@ -179,14 +179,14 @@ impl StatusConnection {
     }
 
     /// Replaces an open connection, to see where the address leads now. If the login fails, the old one stays in use.
-    pub(crate) async fn renew(&self) -> Result<(), Failure> {
+    pub(crate) async fn renew(&self) -> Result<(), StatusError> {
         let mut slot = self.slot.lock().await;
         if slot.connection.is_none() {
             return Ok(());
         }
         let (new, result) = match within(TIMEOUT, Box::pin(self.log_in(&mut slot.limits))).await {
             Ok(new) => (Some(new), Ok(())),
-            Err(moved @ Failure::OtherServer(_)) => (None, Err(moved)),
+            Err(moved @ StatusError::OtherServer(_)) => (None, Err(moved)),
             Err(failure) => return Err(failure),
         };
         if let Some(old) = core::mem::replace(&mut slot.connection, new) {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use millstream_binlog::TableSchema;
 
-use super::event::{Cause, Context, Outcome, TableAction, TargetPlan};
+use super::event::{Context, FailureScope, Outcome, TableAction, TargetPlan};
 use super::failure::visible_up_to;
 use super::feed::Feeding;
 use super::names::{dated_name, rebuild_name};
@@ -317,7 +317,7 @@ impl Topology {
                 let text = format!("the rebuilt table of {table} was dropped in Doris");
                 return self.failed(
                     no,
-                    &super::Failure { why: StopReason::TargetChanged, text, cause: Cause::Rejection },
+                    &super::TargetFailure { why: StopReason::TargetChanged, text, cause: FailureScope::Rejection },
                     context,
                 );
             }
@@ -334,7 +334,7 @@ impl Topology {
             }
             Outcome::Shared(why) => {
                 // The other pipeline that shares a merged table may replace it with a copy that has the new types, after which a retry succeeds.
-                let cause = if destination.shard.is_some() { Cause::Rejection } else { Cause::Decision };
+                let cause = if destination.shard.is_some() { FailureScope::Rejection } else { FailureScope::Decision };
                 self.stop_at(no, (&change.statement, &why), cause, context)?;
                 return self.recover_if_unserved(&name, context);
             }
@@ -404,7 +404,7 @@ impl Topology {
             self.stop_at(
                 no,
                 (&change.statement, &format!("Doris rejected the change: {why}")),
-                if awaits_user { Cause::Decision } else { Cause::Rejection },
+                if awaits_user { FailureScope::Decision } else { FailureScope::Rejection },
                 context,
             )?;
             return self.recover_if_unserved(&name, context);

@@ -132,7 +132,7 @@ pub(crate) enum NotCreated {
 
 /// The scope of a failure. It decides whether the run may continue without the target.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Cause {
+pub(crate) enum FailureScope {
     /// The failure affects only the target's Doris table.
     Destination,
     /// The failure is in the source table's rows, so the table's other targets are about to fail too.
@@ -146,16 +146,17 @@ pub(crate) enum Cause {
 
 /// Why a target can no longer be replicated.
 #[derive(Clone, Debug)]
-pub(crate) struct Failure {
+pub(crate) struct TargetFailure {
     pub(crate) why: StopReason,
     pub(crate) text: String,
-    pub(crate) cause: Cause,
+    pub(crate) cause: FailureScope,
 }
 
-impl Failure {
+impl TargetFailure {
     /// The failure of a target that is behind the source's oldest binlog.
     pub(crate) fn purged(config: &crate::config::Config) -> Self {
-        let cause = if config.recovery().rebuilds_if_purged { Cause::Destination } else { Cause::Decision };
+        let cause =
+            if config.recovery().rebuilds_if_purged { FailureScope::Destination } else { FailureScope::Decision };
         Self {
             why: StopReason::LogPurged,
             text: "the source has purged binlogs while this target was behind the others".to_owned(),
@@ -353,7 +354,7 @@ pub(crate) enum TableEvent {
         id: u64,
         result: CheckResult,
     },
-    Failed(TargetNo, Failure),
+    Failed(TargetNo, TargetFailure),
     /// These shards of a merged table have lost rows or values in Doris. Each comes with the reason.
     Damaged(Vec<(TargetNo, String)>),
     ResyncRequested(Vec<(QualifiedName, Request)>),

@@ -1,7 +1,7 @@
 //! Transitions for targets that fail, and for tables that are detached from their targets until their schema is
 //! reloaded.
 
-use super::event::{Cause, Context, Failure, TableAction};
+use super::event::{Context, FailureScope, TableAction, TargetFailure};
 use super::state::{CaptureState, Destination, DestinationState, SourceTable};
 use super::{QuarantinedTarget, Topology, impossible};
 use crate::checkpoint::Request;
@@ -57,7 +57,7 @@ impl Topology {
     }
 
     /// Whether these targets may be quarantined. If not, their failure stops the run. This is decided nowhere else.
-    pub(crate) fn may_quarantine(&self, targets: &[TargetNo], cause: Cause) -> bool {
+    pub(crate) fn may_quarantine(&self, targets: &[TargetNo], cause: FailureScope) -> bool {
         let source = |no: &TargetNo| self.targets.get(no).map(|target| &target.source);
         if !self.started && targets.iter().all(|no| self.is_feed(*no)) {
             return true;
@@ -75,18 +75,23 @@ impl Topology {
             return false;
         }
         let is_spared = |no: &TargetNo| match cause {
-            Cause::Source => !targets.iter().any(|failed| source(failed) == source(no)),
+            FailureScope::Source => !targets.iter().any(|failed| source(failed) == source(no)),
             _ => !targets.contains(no),
         };
         // If nothing else is left to replicate, stop the run: the user can then fix the cause without a resync. If the
         // failure recurs during the next startup, the target is quarantined.
         !self.started
-            || matches!(cause, Cause::Decision | Cause::Rejection)
+            || matches!(cause, FailureScope::Decision | FailureScope::Rejection)
             || self.targets.keys().any(|no| is_spared(no) && !self.is_feed(*no) && self.gate(*no).takes_rows())
             || self.pending.iter().any(|name| self.sources.get(name).is_some_and(|source| source.renewal.is_some()))
     }
 
-    pub(super) fn failed(&mut self, no: TargetNo, failure: &Failure, context: &Context<'_>) -> Result<(), RunError> {
+    pub(super) fn failed(
+        &mut self,
+        no: TargetNo,
+        failure: &TargetFailure,
+        context: &Context<'_>,
+    ) -> Result<(), RunError> {
         if self.retired.contains(&no) {
             return Ok(());
         }
@@ -98,22 +103,22 @@ impl Topology {
     pub(super) fn quarantine(
         &mut self,
         no: TargetNo,
-        failure: &Failure,
+        failure: &TargetFailure,
         context: &Context<'_>,
     ) -> Result<(), RunError> {
         if self.is_feed(no) && !self.keep_failed_history(no, failure)? {
             return self.freeze(no, &failure.text, context);
         }
         let name = self.source_of(no)?.clone();
-        let is_of_new_table = matches!(failure.cause, Cause::Destination | Cause::Rejection);
+        let is_of_new_table = matches!(failure.cause, FailureScope::Destination | FailureScope::Rejection);
         if self.destination(no)?.is_quarantined() || is_of_new_table && self.keep_history(no, &failure.text)? {
             return Ok(());
         }
         // Even the last target need not stop the run if it resumes automatically. Nor may a damaged table stop it: only the
         // quarantine remembers the lost values once someone has added the column or the table again.
-        let is_damaged = failure.why == StopReason::TargetChanged && failure.cause == Cause::Destination;
+        let is_damaged = failure.why == StopReason::TargetChanged && failure.cause == FailureScope::Destination;
         let cause = if is_damaged || self.resumes_automatically(no, failure, context)? {
-            Cause::Rejection
+            FailureScope::Rejection
         } else {
             failure.cause
         };
@@ -142,7 +147,11 @@ impl Topology {
         if let CaptureState::Captured { schema, .. } = &source.state {
             source.notes.froze(schema.columns.iter().map(|column| column.name.clone()));
         }
-        self.schedule_retry(no, matches!(failure.cause, Cause::Destination | Cause::Rejection), context.now)?;
+        self.schedule_retry(
+            no,
+            matches!(failure.cause, FailureScope::Destination | FailureScope::Rejection),
+            context.now,
+        )?;
         if !self.is_served(self.source(&name)?) {
             self.abandon_parking(&name)?;
         }
@@ -170,18 +179,18 @@ impl Topology {
         statement_and_why: (&str, &str),
         context: &Context<'_>,
     ) -> Result<(), RunError> {
-        self.stop_at(no, statement_and_why, Cause::Decision, context)
+        self.stop_at(no, statement_and_why, FailureScope::Decision, context)
     }
 
     pub(super) fn stop_at(
         &mut self,
         no: TargetNo,
         (statement, why): (&str, &str),
-        cause: Cause,
+        cause: FailureScope,
         context: &Context<'_>,
     ) -> Result<(), RunError> {
         let text = format!("{} stopped at {statement:?}: {why}", self.destination(no)?.name);
-        self.quarantine(no, &Failure { why: StopReason::Statement, text, cause }, context)
+        self.quarantine(no, &TargetFailure { why: StopReason::Statement, text, cause }, context)
     }
 
     pub(super) fn replaced(
@@ -296,7 +305,7 @@ impl Topology {
         let has_history = !histories.is_empty();
         if is_automatic {
             let text = "the source has purged binlogs, so this history would have a gap".to_owned();
-            let failure = Failure { why: StopReason::LogPurged, text, cause: Cause::Decision };
+            let failure = TargetFailure { why: StopReason::LogPurged, text, cause: FailureScope::Decision };
             histories.into_iter().try_for_each(|no| self.quarantine(no, &failure, context))?;
         } else {
             self.persist(TableWrite::Requests(vec![(name.clone(), Request::REFILL)]));

@@ -13,7 +13,7 @@
 //! | After the swap, the dated table loses the changes that the new history has | a change is in both |
 
 use super::state::{DestinationId, Target};
-use super::{Context, Destination, DestinationState, Failure, SourceTable, TableAction, TargetPlan, Topology};
+use super::{Context, Destination, DestinationState, SourceTable, TableAction, TargetFailure, TargetPlan, Topology};
 use crate::checkpoint::{Feed, Leftover, Overlap, TableWrite};
 use crate::delivery::{TableMode, TargetNo, TargetState};
 use crate::error::RunError;
@@ -207,7 +207,7 @@ impl Topology {
 
     /// Gives up the rebuild of a history whose feed has failed, so that the feed can be quarantined and resume. A frozen
     /// table would miss the changes of rows that the snapshot has not read.
-    pub(super) fn keep_failed_history(&mut self, feed: TargetNo, failure: &Failure) -> Result<bool, RunError> {
+    pub(super) fn keep_failed_history(&mut self, feed: TargetNo, failure: &TargetFailure) -> Result<bool, RunError> {
         let can_resume = matches!(failure.why, StopReason::LoadRefused | StopReason::ValueRefused)
             && self.destination(feed)?.altering().is_none();
         match self.feeds.get(&feed).copied() {

@@ -1,7 +1,7 @@
 //! Tracks the targets that get new changes, but lack earlier ones. Only a requested resync reads them again.
 
 use super::Topology;
-use super::event::{Cause, Context, Failure};
+use super::event::{Context, FailureScope, TargetFailure};
 use crate::checkpoint::GapCause;
 use crate::delivery::TargetNo;
 use crate::error::RunError;
@@ -13,7 +13,11 @@ impl Topology {
         let (name, table) = (self.source_of(no)?.clone(), destination.name.clone());
         if destination.rebuild.is_some() {
             let text = format!("the new table of {table} was restored, replaced or truncated in Doris");
-            return self.failed(no, &Failure { why: StopReason::TargetChanged, text, cause: Cause::Decision }, context);
+            return self.failed(
+                no,
+                &TargetFailure { why: StopReason::TargetChanged, text, cause: FailureScope::Decision },
+                context,
+            );
         }
         tracing::error!(
             %table,

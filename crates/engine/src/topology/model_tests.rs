@@ -382,8 +382,8 @@ impl World {
         let target = self.rng.choice(self.run.attached.keys().copied());
         match (self.rng.u8(..40), target) {
             (0..4, _) if is_wild => self.write(),
-            (4, Some(no)) if is_wild && self.run.topology.may_quarantine(&[no], Cause::Destination) => {
-                self.apply(TableEvent::Failed(no, failure(Cause::Destination)))?;
+            (4, Some(no)) if is_wild && self.run.topology.may_quarantine(&[no], FailureScope::Destination) => {
+                self.apply(TableEvent::Failed(no, failure(FailureScope::Destination)))?;
             }
             (5, _) if is_wild => {
                 let requests = [

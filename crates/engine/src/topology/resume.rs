@@ -1,6 +1,6 @@
 //! Stores the positions from which quarantined targets can resume, and parks their tables there when they do.
 
-use super::{Context, DestinationState, Failure, Topology};
+use super::{Context, DestinationState, TargetFailure, Topology};
 use crate::checkpoint::RetryPhase;
 use crate::checkpoint::parking::Parking;
 use crate::checkpoint::resume::{ResumePoint, Stop};
@@ -58,7 +58,7 @@ impl Topology {
     fn obstacle(
         &self,
         no: TargetNo,
-        failure: &Failure,
+        failure: &TargetFailure,
         point: Option<&ResumePoint>,
     ) -> Result<Option<&'static str>, RunError> {
         let (destination, is_scanned) = (self.destination(no)?, self.source(self.source_of(no)?)?.is_scanned());
@@ -81,7 +81,7 @@ impl Topology {
     pub(super) fn resumes_automatically(
         &self,
         no: TargetNo,
-        failure: &Failure,
+        failure: &TargetFailure,
         context: &Context<'_>,
     ) -> Result<bool, RunError> {
         Ok(failure.why == StopReason::LoadRefused
@@ -90,7 +90,12 @@ impl Topology {
     }
 
     /// Records the resume point of a target that is about to be quarantined.
-    pub(super) fn note_stop(&mut self, no: TargetNo, failure: &Failure, context: &Context<'_>) -> Result<(), RunError> {
+    pub(super) fn note_stop(
+        &mut self,
+        no: TargetNo,
+        failure: &TargetFailure,
+        context: &Context<'_>,
+    ) -> Result<(), RunError> {
         let (name, point) = (self.source_of(no)?.clone(), (context.resume_point)(no));
         let source = self.source(&name)?;
         // A pending comparison with the source will skip this target, so request another one when it resumes.

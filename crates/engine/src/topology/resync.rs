@@ -16,7 +16,7 @@
 use millstream_binlog::Position;
 
 use super::Topology;
-use super::event::{Barrier, Cause, Context, Failure};
+use super::event::{Barrier, Context, FailureScope, TargetFailure};
 use super::feed::Feeding;
 use super::state::{CaptureState, Destination, DestinationState, Review, SourceTable};
 use crate::checkpoint::Altering;
@@ -115,7 +115,11 @@ impl Topology {
         if request.rebuild && !request.truncate && has_history {
             if destination.shard.is_none() {
                 let text = "Doris does not accept its loads, and a resync will replace its rows".to_owned();
-                self.failed(no, &Failure { why: StopReason::LoadRefused, text, cause: Cause::Decision }, context)?;
+                self.failed(
+                    no,
+                    &TargetFailure { why: StopReason::LoadRefused, text, cause: FailureScope::Decision },
+                    context,
+                )?;
             }
         } else if request.starts_over() {
             tracing::warn!(

@@ -5,7 +5,7 @@ use super::tests::{Bench, HISTORY, UPSERT, barrier, failure, restored, t};
 use super::*;
 
 impl Bench {
-    fn fail(&mut self, no: TargetNo, cause: Cause) {
+    fn fail(&mut self, no: TargetNo, cause: FailureScope) {
         self.apply(TableEvent::Failed(no, failure(cause)));
     }
 
@@ -49,7 +49,7 @@ fn the_interval_doubles_up_to_a_day_and_a_history_is_left_alone() {
             let history = bench.topology.destination(HISTORY).unwrap();
             assert!(history.is_quarantined() == history_is_out && !history.is_changing());
             if attempt % 2 == 0 {
-                bench.fail(UPSERT, Cause::Destination);
+                bench.fail(UPSERT, FailureScope::Destination);
             } else {
                 bench.apply(TableEvent::StepEnded(UPSERT, Outcome::Refused("no disk".into())));
             }
@@ -62,12 +62,12 @@ fn a_long_attempt_and_a_short_recovery_both_lengthen_the_wait() {
     let mut bench = Bench::in_state("quarantined");
     bench.retry();
     bench.now += 1000;
-    bench.fail(UPSERT, Cause::Destination);
+    bench.fail(UPSERT, FailureScope::Destination);
     assert_eq!(bench.retry(), 4000);
     for (healthy, wait) in [(3600, 240), (86_400, 60)] {
         bench.finish_rebuild();
         bench.now += healthy;
-        bench.fail(UPSERT, Cause::Destination);
+        bench.fail(UPSERT, FailureScope::Destination);
         assert_eq!(bench.retry(), wait);
     }
 }
@@ -79,10 +79,10 @@ fn failures_that_need_manual_action_are_not_retried() {
         is_announced || restored(&bench.store, 1).due_retry(u64::MAX).is_some()
     };
     for (no, cause, keeps_rows) in [
-        (UPSERT, Cause::Source, false),
-        (UPSERT, Cause::Decision, false),
-        (HISTORY, Cause::Destination, false),
-        (UPSERT, Cause::Destination, true),
+        (UPSERT, FailureScope::Source, false),
+        (UPSERT, FailureScope::Decision, false),
+        (HISTORY, FailureScope::Destination, false),
+        (UPSERT, FailureScope::Destination, true),
     ] {
         let mut bench = Bench::in_state("creating");
         bench.apply(TableEvent::Created { table: t(), result: Ok(keeps_rows) });

@@ -8,7 +8,7 @@
 
 use super::DestinationState;
 use super::state::Destination;
-use super::{Cause, Context, Failure, MUST_ASK, Topology};
+use super::{Context, FailureScope, MUST_ASK, TargetFailure, Topology};
 use crate::checkpoint::{Step, Sweep};
 use crate::config::Reread;
 use crate::delivery::TargetNo;
@@ -64,7 +64,11 @@ impl Topology {
             }
             // The shard may have been detached or resynced in the meantime.
             if self.destination(no).is_ok_and(|shard| !shard.awaits_refill()) {
-                self.failed(no, &Failure { why: StopReason::TargetChanged, text, cause: Cause::Rejection }, context)?;
+                self.failed(
+                    no,
+                    &TargetFailure { why: StopReason::TargetChanged, text, cause: FailureScope::Rejection },
+                    context,
+                )?;
             }
         }
         Ok(())

@@ -50,8 +50,8 @@ pub(super) fn barrier(at: usize) -> TableEvent {
     })
 }
 
-pub(super) fn failure(cause: Cause) -> Failure {
-    Failure { why: StopReason::LoadRefused, text: "no".into(), cause }
+pub(super) fn failure(cause: FailureScope) -> TargetFailure {
+    TargetFailure { why: StopReason::LoadRefused, text: "no".into(), cause }
 }
 
 pub(super) fn new_store() -> Store<MemoryBackend> {
@@ -186,8 +186,10 @@ impl Bench {
             "refilling" => from("adopting", &|_| TableEvent::StepEnded(UPSERT, Outcome::Done)),
             "refilled" => from("refilling", &|_| TableEvent::Filled(UPSERT)),
             "sweeping" => from("refilled", &|_| TableEvent::Drained(UPSERT)),
-            "quarantined" => from("open", &|_| TableEvent::Failed(UPSERT, failure(Cause::Destination))),
-            "all quarantined" => from("quarantined", &|_| TableEvent::Failed(HISTORY, failure(Cause::Destination))),
+            "quarantined" => from("open", &|_| TableEvent::Failed(UPSERT, failure(FailureScope::Destination))),
+            "all quarantined" => {
+                from("quarantined", &|_| TableEvent::Failed(HISTORY, failure(FailureScope::Destination)))
+            }
             "released" => from("rebuilding", &|_| Self::replaced(false)),
             "gone" => from("rebuilding", &|_| Self::replaced(true)),
             _ => panic!("there is no state {state}"),
@@ -249,7 +251,7 @@ fn every_event_in_every_state_keeps_the_invariants_or_is_an_internal_error() {
             (Bench::replaced(true), &all),
             (Bench::replaced(false), &all),
             (TableEvent::RowsDoNotFit { table: t(), what: "rows".into() }, &all),
-            (TableEvent::Failed(UPSERT, failure(Cause::Source)), &captured),
+            (TableEvent::Failed(UPSERT, failure(FailureScope::Source)), &captured),
             (requested(Request::REFILL), &known),
             (requested(Request::SWEEP), &known),
             (TableEvent::LogEnd { ticket: 1, end: position(9) }, &all),
@@ -310,7 +312,7 @@ fn a_table_that_is_swapped_a_thousand_times_leaves_nothing_behind() {
 fn a_quarantine_during_a_rebuild_reports_the_position_of_the_table_that_readers_see() {
     let mut bench = Bench::in_state("rebuilding");
     bench.at = 99;
-    let actions = bench.apply(TableEvent::Failed(UPSERT, failure(Cause::Destination)));
+    let actions = bench.apply(TableEvent::Failed(UPSERT, failure(FailureScope::Destination)));
     assert!(matches!(
         actions[..],
         [TableAction::Persist(_), TableAction::Detach(UPSERT), TableAction::DropLeftover(_)]
@@ -325,11 +327,12 @@ fn a_quarantine_during_a_rebuild_reports_the_position_of_the_table_that_readers_
 #[test]
 fn the_last_target_stops_the_run_unless_it_needs_a_decision() {
     let mut bench = Bench::new();
-    assert!(!bench.topology.may_quarantine(&[TargetNo(1)], Cause::Source));
-    bench.apply(TableEvent::Failed(TargetNo(1), failure(Cause::Destination)));
-    let stop = apply_at(&mut bench.topology.clone(), TableEvent::Failed(TargetNo(2), failure(Cause::Destination)), 10);
+    assert!(!bench.topology.may_quarantine(&[TargetNo(1)], FailureScope::Source));
+    bench.apply(TableEvent::Failed(TargetNo(1), failure(FailureScope::Destination)));
+    let stop =
+        apply_at(&mut bench.topology.clone(), TableEvent::Failed(TargetNo(2), failure(FailureScope::Destination)), 10);
     assert_eq!(stop.unwrap_err().reason(), Some(StopReason::LoadRefused));
-    bench.apply(TableEvent::Failed(TargetNo(2), failure(Cause::Decision)));
+    bench.apply(TableEvent::Failed(TargetNo(2), failure(FailureScope::Decision)));
     assert_eq!(bench.topology.quarantined().len(), 2);
 }
 
@@ -338,10 +341,10 @@ fn the_advice_rebuilds_a_target_with_kept_rows_and_spares_the_history() {
     let mut bench = Bench::in_state("creating");
     bench.apply(TableEvent::Created { table: t(), result: Ok(true) });
     bench.apply(barrier(10));
-    bench.apply(TableEvent::Failed(UPSERT, failure(Cause::Destination)));
+    bench.apply(TableEvent::Failed(UPSERT, failure(FailureScope::Destination)));
     assert!(bench.topology.quarantined()[0].way_out.contains("-c FILE d.t`"));
     for (discard, steps) in [(false, Some(vec![Step::Create])), (true, Some(vec![Step::Reset]))] {
-        bench.apply(TableEvent::Failed(UPSERT, failure(Cause::Destination)));
+        bench.apply(TableEvent::Failed(UPSERT, failure(FailureScope::Destination)));
         bench.apply(TableEvent::ResyncRequested(vec![(t(), Request::recover(discard))]));
         bench.apply(TableEvent::LogEnd { ticket: 1, end: position(10) });
         assert_eq!(bench.topology.wants_barrier(Some(&position(9)), true), discard);
@@ -368,7 +371,7 @@ fn discarding_kept_rows_rebuilds_a_quarantined_history_instead_of_emptying_it() 
     bench.apply(TableEvent::Created { table: t(), result: Ok(true) });
     bench.apply(barrier(10));
     for no in [UPSERT, HISTORY] {
-        bench.apply(TableEvent::Failed(no, failure(Cause::Destination)));
+        bench.apply(TableEvent::Failed(no, failure(FailureScope::Destination)));
     }
     bench.apply(TableEvent::ResyncRequested(vec![(t(), Request::recover(true))]));
     bench.capture("t");

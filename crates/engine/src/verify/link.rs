@@ -19,7 +19,7 @@ use crate::sink::Sink;
 use crate::sink::doris::claims::Ledger;
 use crate::sink::index::TargetIndex;
 use crate::snapshot::ReadError;
-use crate::snapshot::pool::Failure;
+use crate::snapshot::pool::JobError;
 use crate::snapshot::sessions::Sessions;
 use crate::snapshot::watermark::WatermarkReader;
 use crate::source::throttle::ReadThrottle;
@@ -139,9 +139,9 @@ impl From<SinkError> for Halt {
     }
 }
 
-impl From<Failure> for Halt {
-    fn from(e: Failure) -> Self {
-        if e.is_transient() || matches!(e, Failure::OtherServer(_)) {
+impl From<JobError> for Halt {
+    fn from(e: JobError) -> Self {
+        if e.is_transient() || matches!(e, JobError::OtherServer(_)) {
             Self::Away(format!("the source is temporarily unavailable: {e}"))
         } else {
             Self::Failed(format!("cannot read the source: {e}"))
@@ -151,7 +151,7 @@ impl From<Failure> for Halt {
 
 impl From<ReadError> for Halt {
     fn from(e: ReadError) -> Self {
-        if e.is_locked() { Failure::Locked(e) } else { Failure::Read(e) }.into()
+        if e.is_locked() { JobError::Locked(e) } else { JobError::Read(e) }.into()
     }
 }
 

@@ -22,7 +22,7 @@ use crate::schema::ident::QualifiedName;
 use crate::sink::batch::attached_target::AttachedTarget;
 use crate::sink::index::TargetIndex;
 use crate::tasks::Retrying;
-use crate::topology::{Cause, Failure};
+use crate::topology::{FailureScope, TargetFailure};
 use crate::verify::context::Context;
 use crate::verify::link::{Call, Halt, Link, Setup, Stream};
 use crate::verify::report::{Options, Outcome, TargetReport};
@@ -192,8 +192,9 @@ impl Rounds {
         );
         let repaired = upsert_targets(dispatcher, table).into_iter().filter(|(_, it)| !is_in_snapshot(dispatcher, it));
         for target in repaired.map(|(index, _)| index).collect::<Vec<_>>() {
-            // `Cause::Destination` triggers an automatic rebuild of the target, which also removes the stale rows.
-            let failure = Failure { why: StopReason::Statement, text: text.clone(), cause: Cause::Destination };
+            // `FailureScope::Destination` triggers an automatic rebuild of the target, which also removes the stale rows.
+            let failure =
+                TargetFailure { why: StopReason::Statement, text: text.clone(), cause: FailureScope::Destination };
             dispatcher.outputs_mut().fail(target, failure, None);
         }
     }

@@ -13,7 +13,7 @@ pub(crate) struct Version {
 
 /// Why a request failed or has an unknown outcome.
 #[derive(Clone, Debug, thiserror::Error)]
-pub(crate) enum Failure {
+pub(crate) enum BucketError {
     /// A precondition failed: a write's expected version is outdated, or a read found the object unmodified.
     #[error("a conditional request was rejected")]
     Condition,
@@ -31,13 +31,13 @@ pub(crate) enum Failure {
 /// The objects under one prefix.
 pub(crate) trait Bucket: Send + Sync {
     /// Reads an object, unless it still has the version `known`.
-    fn get(&self, name: &str, known: Option<&Version>) -> Result<Option<(Bytes, Version)>, Failure>;
+    fn get(&self, name: &str, known: Option<&Version>) -> Result<Option<(Bytes, Version)>, BucketError>;
 
     /// Overwrites the object only if it still has the version `seen`. If `seen` is `None`, creates the object.
-    fn put(&self, name: &str, seen: Option<&Version>, body: Bytes) -> Result<Version, Failure>;
+    fn put(&self, name: &str, seen: Option<&Version>, body: Bytes) -> Result<Version, BucketError>;
 
-    fn delete(&self, name: &str) -> Result<(), Failure>;
+    fn delete(&self, name: &str) -> Result<(), BucketError>;
 
     /// Lists the names of the objects in `folder`, relative to that folder.
-    fn list(&self, folder: &str) -> Result<Vec<String>, Failure>;
+    fn list(&self, folder: &str) -> Result<Vec<String>, BucketError>;
 }

@@ -14,7 +14,7 @@ use object_store::{
 };
 use tokio::runtime::{Builder, Runtime};
 
-use crate::checkpoint::remote::bucket::{Bucket, Failure, Version};
+use crate::checkpoint::remote::bucket::{Bucket, BucketError, Version};
 use crate::config::remote::{Provider, RemoteState};
 
 /// A dedicated runtime, because callers block and may be the only thread of their own runtime.
@@ -49,14 +49,14 @@ impl Cloud {
         &self,
         bytes: u64,
         request: impl Future<Output = Result<T, Error>> + Send + 'static,
-    ) -> Result<T, Failure> {
+    ) -> Result<T, BucketError> {
         let limit = self.patience.saturating_add(Duration::from_secs(bytes >> 20));
         let (answer, answered) = mpsc::channel();
-        let runtime = RUNTIME.as_ref().map_err(|e| Failure::Away(e.to_string()))?;
+        let runtime = RUNTIME.as_ref().map_err(|e| BucketError::Away(e.to_string()))?;
         runtime.spawn(async move { answer.send(tokio::time::timeout(limit, request).await).ok() });
         match answered.recv() {
             Ok(Ok(answer)) => answer.map_err(|e| failure(&e)),
-            _ => Err(Failure::Away(format!("no response within {} s", limit.as_secs()))),
+            _ => Err(BucketError::Away(format!("no response within {} s", limit.as_secs()))),
         }
     }
 
@@ -66,7 +66,7 @@ impl Cloud {
 }
 
 impl Bucket for Cloud {
-    fn get(&self, name: &str, known: Option<&Version>) -> Result<Option<(Bytes, Version)>, Failure> {
+    fn get(&self, name: &str, known: Option<&Version>) -> Result<Option<(Bytes, Version)>, BucketError> {
         let (store, path) = self.at(name);
         let options = GetOptions { if_none_match: known.and_then(|known| known.etag.clone()), ..GetOptions::default() };
         let found = self.run(0, async move {
@@ -84,7 +84,7 @@ impl Bucket for Cloud {
         Ok(Some((self.run(found.meta.size, found.bytes())?, version)))
     }
 
-    fn put(&self, name: &str, seen: Option<&Version>, body: Bytes) -> Result<Version, Failure> {
+    fn put(&self, name: &str, seen: Option<&Version>, body: Bytes) -> Result<Version, BucketError> {
         let (store, path) = self.at(name);
         let update = |seen: Version| PutMode::Update(UpdateVersion { e_tag: seen.etag, version: seen.generation });
         let mode = seen.cloned().map_or(PutMode::Create, update);
@@ -92,12 +92,12 @@ impl Bucket for Cloud {
         Ok(Version { etag: put.e_tag, generation: put.version })
     }
 
-    fn delete(&self, name: &str) -> Result<(), Failure> {
+    fn delete(&self, name: &str) -> Result<(), BucketError> {
         let (store, path) = self.at(name);
         self.run(0, async move { store.delete(&path).await })
     }
 
-    fn list(&self, folder: &str) -> Result<Vec<String>, Failure> {
+    fn list(&self, folder: &str) -> Result<Vec<String>, BucketError> {
         let (store, path) = self.at(folder);
         let listed = self.run(0, async move { store.list_with_delimiter(Some(&path)).await })?;
         Ok(listed.objects.iter().filter_map(|object| object.location.filename().map(str::to_owned)).collect())
@@ -185,28 +185,28 @@ fn code(text: &str) -> &str {
 
 /// Classifies an error. Only the status and code of a response are kept, because its body may echo tokens from the
 /// request.
-fn failure(error: &Error) -> Failure {
+fn failure(error: &Error) -> BucketError {
     if matches!(error, Error::Precondition { .. } | Error::AlreadyExists { .. } | Error::NotModified { .. }) {
-        return Failure::Condition;
+        return BucketError::Condition;
     }
     let text = root_cause(error);
     let Some(status) = text.split_once("status code: ").and_then(|(_, rest)| rest.get(..3)) else {
         return match text {
             _ if text.contains("certificate") => {
-                Failure::Denied(format!("{text}; set state.tls_ca to the CA certificate"))
+                BucketError::Denied(format!("{text}; set state.tls_ca to the CA certificate"))
             }
             _ if text.contains("redirect") => {
-                Failure::Denied("the bucket is in another region; set state.region".to_owned())
+                BucketError::Denied("the bucket is in another region; set state.region".to_owned())
             }
             _ if text.contains("corrupt message") => {
-                Failure::Denied("the endpoint does not support TLS; use http:// in state.endpoint".to_owned())
+                BucketError::Denied("the endpoint does not support TLS; use http:// in state.endpoint".to_owned())
             }
-            _ => Failure::Away(text),
+            _ => BucketError::Away(text),
         };
     };
     let answer = format!("it returned HTTP {status} {}", code(&text)).trim_end().to_owned();
     let way_out = match status {
-        "429" => return Failure::Throttled,
+        "429" => return BucketError::Throttled,
         // Retry these errors: temporary credentials are renewed automatically, and their issuer may be briefly
         // unavailable.
         _ if matches!(
@@ -214,7 +214,7 @@ fn failure(error: &Error) -> Failure {
             "ExpiredToken" | "ExpiredTokenException" | "TokenRefreshRequired" | "IDPCommunicationError"
         ) =>
         {
-            return Failure::Away(format!("{answer}; the temporary credentials have expired or cannot be renewed"));
+            return BucketError::Away(format!("{answer}; the temporary credentials have expired or cannot be renewed"));
         }
         _ if matches!(code(&text), "InvalidToken" | "InvalidIdentityToken" | "IDPRejectedClaim") => {
             "check the session token, or the role's trust policy and identity provider"
@@ -229,7 +229,7 @@ fn failure(error: &Error) -> Failure {
         }
         "404" => "create the bucket, or correct state.url",
         "501" => "it does not support conditional writes; use another object store",
-        _ => return Failure::Away(answer),
+        _ => return BucketError::Away(answer),
     };
-    Failure::Denied(format!("{answer}; {way_out}"))
+    BucketError::Denied(format!("{answer}; {way_out}"))
 }

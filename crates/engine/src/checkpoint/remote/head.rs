@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use millstream_doris_sink::retry::Backoff;
 
-use crate::checkpoint::remote::bucket::{Bucket, Failure, Version};
+use crate::checkpoint::remote::bucket::{Bucket, BucketError, Version};
 use crate::checkpoint::remote::object::{self, Header, Values};
 use crate::checkpoint::{Backend as _, MemoryBackend, Store, StoreError};
 use crate::config::remote::RemoteState;
@@ -41,7 +41,7 @@ pub fn settle(seen: Option<&str>, ours: &str, found: Option<&str>) -> Settled {
 /// Why the object was not read or written.
 #[derive(Clone, Debug)]
 pub(super) enum Miss {
-    Store(Failure),
+    Store(BucketError),
     TakenBy(String),
 }
 
@@ -106,20 +106,20 @@ impl Head {
         self.fetch(known).map_err(|failure| self.failed(failure))
     }
 
-    fn fetch(&self, known: Option<&Seen>) -> Result<Option<Seen>, Failure> {
+    fn fetch(&self, known: Option<&Seen>) -> Result<Option<Seen>, BucketError> {
         match self.bucket.get(STATE, known.map(|known| &known.version)) {
             Ok(Some((body, version))) => object::split(&body)
                 .map(|(header, frames)| Some(Seen { header, version, frames }))
-                .map_err(Failure::Denied),
+                .map_err(BucketError::Denied),
             Ok(None) => Ok(None),
-            Err(Failure::Condition) if known.is_some() => Ok(known.cloned()),
+            Err(BucketError::Condition) if known.is_some() => Ok(known.cloned()),
             Err(failure) => Err(failure),
         }
     }
 
     pub(super) fn values(&self, seen: Option<&Seen>) -> Result<Values, StoreError> {
         let values = seen.map(|seen| Values::decode(&seen.frames)).transpose();
-        values.map(Option::unwrap_or_default).map_err(|why| self.failed(Failure::Denied(why)))
+        values.map(Option::unwrap_or_default).map_err(|why| self.failed(BucketError::Denied(why)))
     }
 
     /// Returns an in-memory copy of the state.
@@ -141,21 +141,23 @@ impl Head {
             match (settle(write, ours, found.as_ref().map(|found| &*found.header.write)), found, failure) {
                 (Settled::Written, Some(found), _) => Ok(Ok(found.version)),
                 // S3 may reject both of two concurrent writes.
-                (Settled::Again, _, Failure::Condition) => Err(Failure::Away(Failure::Condition.to_string())),
+                (Settled::Again, _, BucketError::Condition) => {
+                    Err(BucketError::Away(BucketError::Condition.to_string()))
+                }
                 (Settled::Again, _, failure) => Err(failure),
                 (_, Some(found), _) => Ok(Err(Miss::TakenBy(found.header.writer.name))),
-                (_, None, _) => Err(Failure::Denied("the state object no longer exists".to_owned())),
+                (_, None, _) => Err(BucketError::Denied("the state object no longer exists".to_owned())),
             }
         };
         self.with_retries(once).map_err(Miss::Store)?
     }
 
     /// Retries a request after transient errors, for up to the lease duration minus one heartbeat.
-    pub(super) fn with_retries<T>(&self, request: impl Fn() -> Result<T, Failure>) -> Result<T, Failure> {
+    pub(super) fn with_retries<T>(&self, request: impl Fn() -> Result<T, BucketError>) -> Result<T, BucketError> {
         let (began, mut backoff) = (Instant::now(), Backoff::new(Duration::from_millis(20), Duration::from_secs(1)));
         loop {
             match request() {
-                Err(Failure::Throttled) if began.elapsed() < self.lease.saturating_sub(self.heartbeat()) => {
+                Err(BucketError::Throttled) if began.elapsed() < self.lease.saturating_sub(self.heartbeat()) => {
                     if !self.throttled.swap(true, Ordering::Relaxed) {
                         tracing::info!(
                             "the state store limits the rate of writes; writing the state at most once per second"
@@ -163,17 +165,17 @@ impl Head {
                     }
                     std::thread::sleep(self.spacing().div_f32(2.0));
                 }
-                Err(Failure::Away(_)) if began.elapsed() < self.lease.saturating_sub(self.heartbeat()) => {}
+                Err(BucketError::Away(_)) if began.elapsed() < self.lease.saturating_sub(self.heartbeat()) => {}
                 answer => return answer,
             }
             std::thread::sleep(backoff.next(&mut fastrand::Rng::new()));
         }
     }
 
-    pub(super) fn failed(&self, failure: Failure) -> StoreError {
+    pub(super) fn failed(&self, failure: BucketError) -> StoreError {
         let place = self.place.clone();
         match failure {
-            Failure::Denied(reason) => StoreError::Unusable { place, reason },
+            BucketError::Denied(reason) => StoreError::Unusable { place, reason },
             other => StoreError::Unreachable { place, reason: other.to_string() },
         }
     }

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant, UNIX_EPOCH};
 use millstream_doris_sink::client::{Admission, Fence, TableStatement};
 use tokio::sync::watch;
 
-use crate::checkpoint::remote::bucket::{Failure, Version};
+use crate::checkpoint::remote::bucket::{BucketError, Version};
 use crate::checkpoint::remote::head::{Head, Miss, Seen};
 use crate::checkpoint::remote::object::{Engine, Header, Releases, Values};
 use crate::checkpoint::remote::unanswered::Unanswered;
@@ -99,7 +99,7 @@ impl Lease {
             let end = keeper.keep(seen);
             keeper.change(|held| held.end = Some(end));
         });
-        thread.map_err(|e| lease.head().failed(Failure::Away(e.to_string())))?;
+        thread.map_err(|e| lease.head().failed(BucketError::Away(e.to_string())))?;
         lease.wait(1).map(|()| lease)
     }
 
@@ -114,7 +114,7 @@ impl Lease {
             held.unanswered
                 .expire(self.0.began.elapsed().saturating_sub(self.head().lease.saturating_mul(UNANSWERED_LEASES)));
             let (began, header, change) = (BootTime::now(), self.header(&held), held.changed);
-            let body = held.values.encode(&header).map_err(|e| Miss::Store(Failure::Away(e.to_string())))?;
+            let body = held.values.encode(&header).map_err(|e| Miss::Store(BucketError::Away(e.to_string())))?;
             let obsolete = core::mem::take(&mut held.obsolete);
             drop(held);
             let version = self.head().replace(seen.as_ref(), &header.write, &body)?;

@@ -4,7 +4,7 @@
 use bytes::Bytes;
 
 use crate::checkpoint::StoreError;
-use crate::checkpoint::remote::bucket::Failure;
+use crate::checkpoint::remote::bucket::BucketError;
 use crate::checkpoint::remote::lease::Lease;
 use crate::config::state_dir::LOADS;
 
@@ -14,9 +14,11 @@ impl Lease {
         let put = || match head.bucket.put(&name, None, body.clone()) {
             // An earlier try of this upload has either created the object or collided with this one. Succeed if the
             // object exists, and retry otherwise.
-            Err(Failure::Condition) => {
-                head.bucket.get(&name, None)?.map(drop).ok_or_else(|| Failure::Away(Failure::Condition.to_string()))
-            }
+            Err(BucketError::Condition) => head
+                .bucket
+                .get(&name, None)?
+                .map(drop)
+                .ok_or_else(|| BucketError::Away(BucketError::Condition.to_string())),
             put => put.map(drop),
         };
         head.with_retries(put).map_err(|failure| head.failed(failure))

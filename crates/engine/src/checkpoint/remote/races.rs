@@ -6,7 +6,7 @@ use std::sync::Barrier;
 use bytes::Bytes;
 
 use crate::checkpoint::StoreError;
-use crate::checkpoint::remote::bucket::{Failure, Version};
+use crate::checkpoint::remote::bucket::{BucketError, Version};
 use crate::checkpoint::remote::head::Head;
 
 /// The number of test objects. Each has one race to create it and one to replace it.
@@ -14,8 +14,8 @@ const OBJECTS: usize = 8;
 /// The number of write races in one test of the object store.
 pub(crate) const RACES: usize = 2 * OBJECTS;
 
-fn broken(how: &str) -> Failure {
-    Failure::Denied(format!(
+fn broken(how: &str) -> BucketError {
+    BucketError::Denied(format!(
         "it does not enforce conditional writes ({how}), so two processes could own the pipeline at the same time; \
          upgrade the object store, or use one listed in docs/operations.md"
     ))
@@ -50,7 +50,7 @@ impl Head {
             tried
         });
         let failures = tried.iter().filter_map(|tried| tried.clone().err());
-        if let Some(worst) = failures.max_by_key(|failure| matches!(failure, Failure::Denied(_))) {
+        if let Some(worst) = failures.max_by_key(|failure| matches!(failure, BucketError::Denied(_))) {
             return Err(self.failed(worst));
         }
         let (absent, version) = (format!("check-{id}"), tried.into_iter().flatten().next());
@@ -64,7 +64,7 @@ impl Head {
         }))
     }
 
-    fn test_object(&self, name: &str) -> Result<Version, Failure> {
+    fn test_object(&self, name: &str) -> Result<Version, BucketError> {
         let first = self.with_retries(|| self.race(name, None))?;
         let second = self.with_retries(|| self.race(name, Some(&first)))?;
         for (stale, how) in [
@@ -73,7 +73,7 @@ impl Head {
         ] {
             match self.with_retries(|| self.bucket.put(name, stale, unique())) {
                 Ok(_) => return Err(broken(how)),
-                Err(Failure::Condition) => {}
+                Err(BucketError::Condition) => {}
                 Err(failure) => return Err(failure),
             }
         }
@@ -81,14 +81,14 @@ impl Head {
     }
 
     /// Races two writes that expect the same version. Returns the resulting version.
-    fn race(&self, name: &str, seen: Option<&Version>) -> Result<Version, Failure> {
+    fn race(&self, name: &str, seen: Option<&Version>) -> Result<Version, BucketError> {
         let answers = together(2, |_| {
             let body = unique();
             self.bucket.put(name, seen, body.clone()).map(|_| body)
         });
         let winner = match answers.as_slice() {
             [Ok(_), Ok(_)] => return Err(broken("two conflicting writes both succeeded")),
-            [Err(denied @ Failure::Denied(_)), _] => return Err(denied.clone()),
+            [Err(denied @ BucketError::Denied(_)), _] => return Err(denied.clone()),
             _ => answers.iter().flatten().next(),
         };
         match (self.with_retries(|| self.bucket.get(name, None))?, winner) {
@@ -97,10 +97,12 @@ impl Head {
             }
             (_, Some(_)) => Err(broken("a read did not return the last successful write")),
             // S3 may reject both of two writes that collide, but not a single one.
-            (_, None) if seen.is_some() && answers.iter().all(|answer| matches!(answer, Err(Failure::Condition))) => {
+            (_, None)
+                if seen.is_some() && answers.iter().all(|answer| matches!(answer, Err(BucketError::Condition))) =>
+            {
                 self.bucket.put(name, seen, unique()).map_err(|failure| {
                     match failure {
-        Failure::Condition => Failure::Denied(
+        BucketError::Condition => BucketError::Denied(
             "it rejects a conditional write that names the current version. Some Ceph-based stores do not accept \
              a quoted ETag in If-Match; upgrade the object store, or use one listed in docs/operations.md".to_owned(),
         ),
@@ -110,7 +112,7 @@ impl Head {
             }
             (_, None) => {
                 let why = answers.iter().filter_map(|answer| answer.as_ref().err()).map(ToString::to_string);
-                Err(Failure::Away(format!(
+                Err(BucketError::Away(format!(
                     "two concurrent test writes both failed: {}",
                     why.collect::<Vec<_>>().join("; ")
                 )))

@@ -16,7 +16,7 @@ use crate::sink::batch::shared_load;
 use crate::sink::batch::spill::lost;
 use crate::sink::{Failed, Sink, Stuck};
 use crate::tasks::Retrying;
-use crate::topology::{Cause, Failure, TableEvent};
+use crate::topology::{FailureScope, TableEvent, TargetFailure};
 
 /// The maximum number of tables with stuck loads to log at a time. If more are stuck, the cause is not specific to
 /// those tables.
@@ -157,7 +157,7 @@ impl Driver<'_> {
 
     /// Quarantines a target whose Doris table rejects its rows, or stops the run.
     pub(crate) fn fail(&mut self, no: TargetNo, why: StopReason, text: String) -> Result<(), RunError> {
-        self.lifecycle().apply(TableEvent::Failed(no, Failure { why, text, cause: Cause::Destination }))
+        self.lifecycle().apply(TableEvent::Failed(no, TargetFailure { why, text, cause: FailureScope::Destination }))
     }
 
     /// Lets the epoch commit without a stuck target, and moves its loads to disk, also those of an open transaction.

@@ -28,7 +28,7 @@ use crate::source::identity::SourceFacts;
 use crate::status::Board;
 use crate::tasks::{Retrying, Spec, Tasks};
 use crate::text::span;
-use crate::topology::{Cause, Failure, TableEvent};
+use crate::topology::{FailureScope, TableEvent, TargetFailure};
 use pass::{Pass, PassInput};
 
 /// How long a list of the source's binlogs is trusted.
@@ -261,7 +261,7 @@ impl Driver<'_> {
         let behind = Vec::from_iter(
             purged.into_iter().flat_map(|table| dispatcher.behind_purge(table, |from| binlogs.has_purged(from))),
         );
-        fail_targets(&mut lifecycle_of!(self), behind, &Failure::purged(&self.preparer.config))?;
+        fail_targets(&mut lifecycle_of!(self), behind, &TargetFailure::purged(&self.preparer.config))?;
         self.catch_up.turns = if self.catch_up.is_running() { self.catch_up.turns.saturating_add(1) } else { 0 };
         self.catch_up.end_pass(&mut lifecycle_of!(self))?;
         ready.retain(|table| self.dispatcher.role(*table) == Some(Role::Waiting));
@@ -286,14 +286,18 @@ impl Driver<'_> {
             && self.session.barrier.is_none()
         {
             let text = format!("it cannot catch up: {}", error.problem());
-            return fail_targets(&mut lifecycle_of!(self), targets, &Failure { why, text, cause: Cause::Decision });
+            return fail_targets(
+                &mut lifecycle_of!(self),
+                targets,
+                &TargetFailure { why, text, cause: FailureScope::Decision },
+            );
         }
         self.shutdown.fail(error);
         Ok(())
     }
 }
 
-fn fail_targets(run: &mut Lifecycle<'_>, targets: Vec<TargetNo>, failure: &Failure) -> Result<(), RunError> {
+fn fail_targets(run: &mut Lifecycle<'_>, targets: Vec<TargetNo>, failure: &TargetFailure) -> Result<(), RunError> {
     for no in targets {
         if run.dispatcher.numbered(no).is_some() {
             run.apply(TableEvent::Failed(no, failure.clone()))?;

@@ -15,7 +15,7 @@ use crate::pipeline::driver::full_scan::FullScans;
 use crate::pipeline::driver::read_failures::{ReadFailures, explain};
 use crate::pipeline::driver::report::read_failed;
 use crate::snapshot::dialect::ChunkReadMode;
-use crate::snapshot::pool::{Failure, Job, Outcome, TableReader};
+use crate::snapshot::pool::{Job, JobError, Outcome, TableReader};
 use crate::snapshot::rate_limit::Reads;
 use crate::snapshot::reader::ChunkRows;
 
@@ -206,7 +206,7 @@ impl Driver<'_> {
             Outcome::Failed { chunk: Some(chunk), error, .. }
                 if !self.chunks.tables.contains_key(&chunk)
                     && !error.is_transient()
-                    && !matches!(error, Failure::OtherServer(_)) => {}
+                    && !matches!(error, JobError::OtherServer(_)) => {}
             Outcome::Chunk { chunk, lw, range, mut read, hw, unlogged } => {
                 if !self.dispatcher.merge().is_open(chunk) {
                     return Ok(());
@@ -273,7 +273,7 @@ impl Driver<'_> {
     }
 
     /// Postpones a table that was altered or dropped during its snapshot, until the stream reaches the statement.
-    pub(crate) fn table_altered(&mut self, id: GroupId, error: &Failure, now: Instant) -> Result<(), RunError> {
+    pub(crate) fn table_altered(&mut self, id: GroupId, error: &JobError, now: Instant) -> Result<(), RunError> {
         let Some((table, ..)) = self.dispatcher.group(id) else { return Ok(()) };
         let (since, until, why) = self.chunks.altered.entry(id).or_insert_with(|| (now, now, String::new()));
         *why = error.to_string();
@@ -294,7 +294,7 @@ impl Driver<'_> {
     }
 
     /// Shrinks the pool after the source has hit a connection limit. Returns whether any reader remains.
-    fn fewer_readers(&mut self, error: &Failure, now: Instant) -> bool {
+    fn fewer_readers(&mut self, error: &JobError, now: Instant) -> bool {
         if !error.is_connection_limit() {
             return false;
         }
@@ -339,7 +339,7 @@ impl Driver<'_> {
     }
 
     /// Schedules another attempt. No failed read ends the run.
-    pub(crate) fn chunk_failed(&mut self, group: Option<GroupId>, error: &Failure, now: Instant) {
+    pub(crate) fn chunk_failed(&mut self, group: Option<GroupId>, error: &JobError, now: Instant) {
         if self.fewer_readers(error, now) {
             return;
         }
@@ -351,7 +351,7 @@ impl Driver<'_> {
         );
         read_failed(&self.dispatcher, &self.session.board, group, &reason);
         self.chunks.failures.note(&reason, now);
-        let is_of_connection = matches!(error, Failure::Wire(_) | Failure::Busy | Failure::OtherServer(_));
+        let is_of_connection = matches!(error, JobError::Wire(_) | JobError::Busy | JobError::OtherServer(_));
         if is_of_connection {
             self.chunks.pause_until = now.checked_add(self.chunks.backoff.next(&mut fastrand::Rng::new()));
         }

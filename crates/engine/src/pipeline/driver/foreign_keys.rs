@@ -27,14 +27,14 @@ const LOOKUP: &str = "the source to list its foreign keys";
 /// The tables' definitions with the end of the binlog after they were read, and whether the server logs cascades.
 type Definitions = ((BTreeMap<QualifiedName, Definition>, Position), bool);
 
-pub(super) struct Failure {
+pub(super) struct LookupError {
     pub(super) reason: String,
     /// Whether the source as a whole is unavailable.
     pub(super) is_outage: bool,
 }
 
 pub(super) struct Answer {
-    result: Result<Definitions, Failure>,
+    result: Result<Definitions, LookupError>,
     /// For an overdue table: [`Cascades::changes`] when the lookup began.
     overdue_at: Option<u64>,
 }
@@ -53,8 +53,8 @@ pub(super) fn unread(reason: &str) -> RunError {
     RunError::retryable(format!("cannot read the foreign keys from the source: {reason}")).source_lost()
 }
 
-fn outage(e: impl core::error::Error) -> Failure {
-    Failure { reason: chain(&e), is_outage: true }
+fn outage(e: impl core::error::Error) -> LookupError {
+    LookupError { reason: chain(&e), is_outage: true }
 }
 
 pub(super) async fn read(
@@ -62,12 +62,12 @@ pub(super) async fn read(
     scope: &Scope,
     tables: BTreeSet<QualifiedName>,
     known: &BTreeSet<QualifiedName>,
-) -> Result<Definitions, Failure> {
+) -> Result<Definitions, LookupError> {
     let is_captured = |name: &QualifiedName| scope.captures(name);
     let tables = catalog::read(connection, (scope.case(), is_captured), tables, known).await.map_err(|e| {
         let is_outage =
             e.connection().is_some_and(|e| !is_locked(e) && (e.is_retryable() || e.server_error().is_none()));
-        Failure { reason: chain(&e), is_outage }
+        LookupError { reason: chain(&e), is_outage }
     })?;
     let end = reader::high_watermark(connection).await.map_err(outage)?;
     let native =
@@ -79,16 +79,16 @@ async fn look_up(
     preparer: Arc<TablePreparer>,
     scope: Scope,
     (tables, known): (BTreeSet<QualifiedName>, BTreeSet<QualifiedName>),
-) -> Result<Definitions, Failure> {
+) -> Result<Definitions, LookupError> {
     let mut connection = preparer.connection().await.map_err(|e| match e {
         PrepareError::Later(reason) | PrepareError::Refused(reason) | PrepareError::Denied(reason) => {
-            Failure { reason, is_outage: true }
+            LookupError { reason, is_outage: true }
         }
-        other => Failure { reason: format!("{other:?}"), is_outage: true },
+        other => LookupError { reason: format!("{other:?}"), is_outage: true },
     })?;
     let limit = PATIENCE.0.saturating_add(PATIENCE.1.saturating_mul(u32::try_from(tables.len()).unwrap_or(u32::MAX)));
     let Ok(result) = timeout(limit, read(&mut connection, &scope, tables, &known)).await else {
-        return Err(Failure { reason: format!("no answer within {} s", limit.as_secs()), is_outage: false });
+        return Err(LookupError { reason: format!("no answer within {} s", limit.as_secs()), is_outage: false });
     };
     connection.close().await;
     result
@@ -136,8 +136,8 @@ impl ForeignKeyReader {
         self.has_failed = result.is_err();
         let reason = match result {
             Ok(found) => return Ok(overdue_at.is_none_or(|changes| changes == cascades.changes()).then_some(found)),
-            Err(Failure { reason, is_outage: true }) if overdue_at.is_none() => return Err(unread(&reason)),
-            Err(Failure { reason, .. }) => reason,
+            Err(LookupError { reason, is_outage: true }) if overdue_at.is_none() => return Err(unread(&reason)),
+            Err(LookupError { reason, .. }) => reason,
         };
         if overdue_at.is_none() {
             let tables = Vec::from_iter(cascades.question().0.iter().take(20).map(ToString::to_string)).join(", ");

@@ -19,7 +19,7 @@ use crate::reason::StopReason;
 use crate::schema::ident::QualifiedName;
 use crate::sink::batch::spill::lost;
 use crate::snapshot::full_scan::{FullScanEvent, FullScanReader, Piece, Quota};
-use crate::snapshot::pool::Failure;
+use crate::snapshot::pool::JobError;
 use crate::snapshot::rate_limit::Reads;
 
 /// The most rows to request at a time. The byte limit may end a batch earlier.
@@ -175,11 +175,11 @@ impl Driver<'_> {
         &mut self,
         (id, name): (GroupId, &str),
         begun: bool,
-        failure: &Failure,
+        failure: &JobError,
         now: Instant,
     ) -> Result<(), RunError> {
         let denied = match failure {
-            Failure::Read(e) => e.connection().filter(|e| e.is_access_denied()),
+            JobError::Read(e) => e.connection().filter(|e| e.is_access_denied()),
             _ => None,
         };
         if let (Some(denied), Some((table, ..))) = (denied, self.dispatcher.group(id)) {
@@ -190,7 +190,7 @@ impl Driver<'_> {
             self.dispatcher.fail_table(table, StopReason::SourceRefuses, &text);
             return self.lifecycle().apply_found();
         }
-        if let (Failure::Data(problem), Some((table, ..))) = (failure, self.dispatcher.group(id)) {
+        if let (JobError::Data(problem), Some((table, ..))) = (failure, self.dispatcher.group(id)) {
             self.dispatcher.fail_table(
                 table,
                 StopReason::TableRefused,
@@ -206,7 +206,7 @@ impl Driver<'_> {
             self.chunks.in_one_piece.paused.insert(id, (until, Backoff::new(PAUSES.0, PAUSES.1)));
             return self.table_altered(id, failure, now);
         }
-        if !failure.is_transient() && !matches!(failure, Failure::OtherServer(_)) {
+        if !failure.is_transient() && !matches!(failure, JobError::OtherServer(_)) {
             // Each attempt after the scan has begun would lock the table and empty its targets again.
             if let ((Some(code), text), Some((table, ..)), true) =
                 (explain(failure, false, &self.dispatcher, Some(id)), self.dispatcher.group(id), begun)
@@ -224,7 +224,7 @@ impl Driver<'_> {
         let pause = backoff.next(&mut fastrand::Rng::new());
         *until = now.checked_add(pause).unwrap_or(now);
         let retry_in_ms = u64::try_from(pause.as_millis()).unwrap_or(u64::MAX);
-        if matches!(failure, Failure::Locked(_)) {
+        if matches!(failure, JobError::Locked(_)) {
             tracing::warn!(
                 table = name,
                 retry_in_ms,

@@ -81,7 +81,7 @@ use crate::sink::Sink;
 use crate::sink::batch::schedule::{Schedule, millis};
 use crate::sink::batch::throttle::Throttles;
 use crate::sink::doris::error_log::ErrorLog;
-use crate::snapshot::pool::{Failure, Workers};
+use crate::snapshot::pool::{JobError, Workers};
 use crate::snapshot::weights::{Answers, WeightFetcher};
 use crate::snapshot::xa_recover::XaPoller;
 use crate::source::throttle::ReadThrottle;
@@ -744,7 +744,7 @@ impl Driver<'_> {
 fn on_weights(dispatcher: &mut Dispatcher, answers: Answers) -> Result<(), RunError> {
     match answers {
         Ok(answers) => dispatcher.weights_answered(answers),
-        Err(failure @ Failure::OtherServer(_)) => return Err(RunError::retryable(failure.to_string())),
+        Err(failure @ JobError::OtherServer(_)) => return Err(RunError::retryable(failure.to_string())),
         Err(failure) if failure.is_transient() => {
             return Err(RunError::retryable(failure.to_string()).source_lost());
         }

@@ -12,7 +12,7 @@ use crate::error::chain;
 use crate::merge::GroupId;
 use crate::reason::StopReason;
 use crate::schema::account::Object;
-use crate::snapshot::pool::Failure;
+use crate::snapshot::pool::JobError;
 use crate::tasks::Retrying;
 
 const PAUSES: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(10));
@@ -72,7 +72,7 @@ pub(super) fn advice(e: &millstream_wire::Error, dispatcher: &Dispatcher, group:
 
 /// The [`Failing::code`] and the message for a failed read. `locks` says that the reads lock rows.
 pub(super) fn explain(
-    error: &Failure,
+    error: &JobError,
     locks: bool,
     dispatcher: &Dispatcher,
     group: Option<GroupId>,
@@ -82,15 +82,15 @@ pub(super) fn explain(
         |why: String| (Some(StopReason::SourceRefuses), format!("the source rejected a snapshot query{why}"));
     let grant = "; to read tables without locks, grant XA_RECOVER_ADMIN (and BACKUP_ADMIN if GTIDs are off)";
     match error {
-        Failure::Data(text) => unreadable(text.clone()),
-        Failure::Read(e) => match e.connection() {
+        JobError::Data(text) => unreadable(text.clone()),
+        JobError::Read(e) => match e.connection() {
             None => unreadable(chain(e)),
             Some(cause) if rejects_query(cause) => {
                 rejected(format!(" {e}: {cause}{}{}", advice(cause, dispatcher, group), if locks { grant } else { "" }))
             }
             Some(_) => (None, chain(e)),
         },
-        Failure::Wire(e) if rejects_query(e) => rejected(format!(": {e}{}", advice(e, dispatcher, group))),
+        JobError::Wire(e) if rejects_query(e) => rejected(format!(": {e}{}", advice(e, dispatcher, group))),
         other => (None, other.to_string()),
     }
 }

@@ -12,7 +12,7 @@ use crate::pipeline::driver::Driver;
 use crate::reason::StopReason;
 use crate::sink::batch::attached_target::{AttachedTarget, Writer};
 use crate::sink::{Changed, Checked, Sink, TableRole, Watched};
-use crate::topology::Cause;
+use crate::topology::FailureScope;
 use std::collections::BTreeSet;
 
 impl Driver<'_> {
@@ -24,7 +24,7 @@ impl Driver<'_> {
         let committing = BTreeSet::from_iter(parts.map(|part| part.target));
         let targets = || targets.iter().filter(|no| !committing.contains(no));
         // Once the checkpoint is written, only a quarantine keeps the next start from committing a load.
-        let required = targets().filter(|no| !topology.may_quarantine(&[**no], Cause::Rejection));
+        let required = targets().filter(|no| !topology.may_quarantine(&[**no], FailureScope::Rejection));
         let required = BTreeSet::from_iter(required.map(|no| delivery.lane(*no)));
         let mut lanes = BTreeSet::new();
         let tables = targets().filter_map(|no| self.dispatcher.numbered(*no)).filter(|t| lanes.insert(t.lane()));

@@ -13,7 +13,7 @@ use crate::error::RunError;
 use crate::merge::{ChunkId, GroupId, Xid};
 use crate::pipeline::driver::Driver;
 use crate::reason::StopReason;
-use crate::snapshot::pool::Failure;
+use crate::snapshot::pool::JobError;
 use crate::snapshot::xa_recover::Answer;
 
 /// The polling interval while listed XA transactions remain prepared.
@@ -151,7 +151,7 @@ impl Driver<'_> {
                 tracing::debug!(reason = %e, "prepared XA transactions cannot be listed");
                 None
             }
-            Answer::Failed(failure @ Failure::OtherServer(_)) => return Err(RunError::retryable(failure.to_string())),
+            Answer::Failed(failure @ JobError::OtherServer(_)) => return Err(RunError::retryable(failure.to_string())),
             Answer::Failed(failure) if failure.is_transient() => {
                 tracing::warn!(reason = %failure, "cannot list prepared XA transactions; retrying");
                 return Ok(());

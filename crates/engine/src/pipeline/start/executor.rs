@@ -13,7 +13,7 @@ use crate::mutants::Rules;
 use crate::pipeline::clock::unix_seconds;
 use crate::reason::StopReason;
 use crate::schema::ident::QualifiedName;
-use crate::topology::{Cause, Context, Failure, Policy, TableAction, TableEvent, Topology};
+use crate::topology::{Context, FailureScope, Policy, TableAction, TableEvent, TargetFailure, Topology};
 
 pub(crate) struct Executor {
     topology: Topology,
@@ -91,7 +91,10 @@ impl Executor {
 
     /// Quarantines a target because of a problem in Doris. Returns an error if the run must stop instead.
     pub(crate) fn fail(&mut self, target: TargetNo, why: StopReason, reason: &str) -> Result<(), RunError> {
-        self.apply(TableEvent::Failed(target, Failure { why, text: reason.to_owned(), cause: Cause::Destination }))
+        self.apply(TableEvent::Failed(
+            target,
+            TargetFailure { why, text: reason.to_owned(), cause: FailureScope::Destination },
+        ))
     }
 
     pub(crate) fn apply(&mut self, event: TableEvent) -> Result<(), RunError> {

@@ -11,7 +11,7 @@ use crate::error::RunError;
 use crate::reason::StopReason;
 use crate::source::files;
 use crate::source::identity::{SourceFacts, unavailable};
-use crate::topology::{Failure, TableEvent, Topology};
+use crate::topology::{TableEvent, TargetFailure, Topology};
 
 /// Carries out `resync --all --rebuild` for a stream that can continue. Returns whether that was requested.
 pub(super) fn request_each(topology: &Topology, era: u32, store: &mut DynStore<'_>) -> Result<bool, RunError> {
@@ -74,7 +74,7 @@ pub(super) fn stop_late_targets(
     for (no, state) in &mut to.targets {
         late.extend(facts.has_purged(&state.ahead.get_or_insert_with(|| at.stream.clone()).passed).then_some(*no));
     }
-    let failure = Failure::purged(config);
+    let failure = TargetFailure::purged(config);
     if facts.has_purged(&stream.passed)
         || late.is_empty()
         || late.len() == to.targets.len()

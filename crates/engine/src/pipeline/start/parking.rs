@@ -17,7 +17,7 @@ use crate::pipeline::clock::unix_seconds;
 use crate::schema::ident::QualifiedName;
 use crate::sink::doris::patience::PostponedChecks;
 use crate::source::identity::SourceFacts;
-use crate::topology::{Failure, TableEvent, Topology};
+use crate::topology::{TableEvent, TargetFailure, Topology};
 
 /// Parks the tables that have waited long, whose check is postponed, or that were being replayed in format 4. Returns
 /// where the stream restarts, and makes the positions of the other `targets` relative to that.
@@ -115,7 +115,7 @@ fn targets_of(topology: &Topology, tables: &[QualifiedName]) -> BTreeSet<TargetN
     sources.flat_map(|source| topology.writers_of(source)).map(|(no, _)| no).collect()
 }
 
-fn stop(tables: &[QualifiedName], failure: &Failure, executor: &mut Executor) -> Result<(), RunError> {
+fn stop(tables: &[QualifiedName], failure: &TargetFailure, executor: &mut Executor) -> Result<(), RunError> {
     targets_of(executor.topology(), tables)
         .into_iter()
         .try_for_each(|no| executor.apply(TableEvent::Failed(no, failure.clone())))
@@ -140,7 +140,7 @@ pub(super) fn stop_purged(
     for name in Vec::from_iter(purged.map(|(name, _)| name.clone())) {
         for no in targets_of(executor.topology(), core::slice::from_ref(&name)).into_iter().filter(|no| !is_current(no))
         {
-            executor.apply(TableEvent::Failed(no, Failure::purged(config)))?;
+            executor.apply(TableEvent::Failed(no, TargetFailure::purged(config)))?;
         }
         if let Some(parking) = executor.topology().parking(&name) {
             let parking = Parking { xa: xa.clone().anchored(&stream.passed), ..parking.clone() };
@@ -175,7 +175,7 @@ pub(super) async fn relocate(
             Err(_) => {
                 let text =
                     "this target was behind the others, and its position is not in the source's binlogs".to_owned();
-                stop(&tables, &Failure { text, ..Failure::purged(server.config) }, executor)?;
+                stop(&tables, &TargetFailure { text, ..TargetFailure::purged(server.config) }, executor)?;
                 continue;
             }
         };

@@ -21,7 +21,7 @@ use crate::schema::ident::QualifiedName;
 use crate::schema::{storage, trusted_key};
 use crate::sink::doris::patience::Patience;
 use crate::source::identity::SourceFacts;
-use crate::topology::{Cause, Destination, Failure, TableEvent, Topology, impossible};
+use crate::topology::{Destination, FailureScope, TableEvent, TargetFailure, Topology, impossible};
 
 /// The startup plan and the inputs from which it was made.
 pub(crate) struct Survey {
@@ -150,7 +150,8 @@ impl Survey {
     pub(super) fn stop_unfit(&self, executor: &mut Executor) -> Result<(), RunError> {
         for (source, reason) in &self.plan.unfit {
             for target in self.plan.routing.targets.iter().filter(|t| t.is_of(source)) {
-                let failure = Failure { why: StopReason::TargetChanged, text: reason.clone(), cause: Cause::Source };
+                let failure =
+                    TargetFailure { why: StopReason::TargetChanged, text: reason.clone(), cause: FailureScope::Source };
                 if !executor.is_out(target.target) {
                     executor.apply(TableEvent::Failed(target.target, failure))?;
                 }

@@ -38,7 +38,7 @@ use crate::sink::index::{TableIndex, TargetIndex};
 use crate::sink::mapping::periods::WideLoads;
 use crate::sink::mapping::shaper::Shaper;
 use crate::sink::verify::LoadCounter;
-use crate::topology::{Cause, Failure, Gate};
+use crate::topology::{FailureScope, Gate, TargetFailure};
 
 /// The number of targets whose loads can be counted at once: one for `verify`, and one for each concurrent repair of
 /// foreign key cascades.
@@ -92,7 +92,7 @@ pub(crate) struct Batcher {
     log_values: bool,
     /// Failed targets whose error the main loop has not handled yet. An entry includes the source transaction of the
     /// failing row, unless that is the current transaction.
-    failed: VecDeque<(TargetNo, Failure, Option<TxnId>)>,
+    failed: VecDeque<(TargetNo, TargetFailure, Option<TxnId>)>,
     /// The index of the target that the next epoch loads first. Targets take turns if an epoch cannot load them all.
     turn: TargetIndex,
     /// The memory used by all batches, in bytes.
@@ -362,7 +362,7 @@ impl Batcher {
     }
 
     /// Takes the oldest unhandled target failure from the queue.
-    pub(crate) fn next_failed(&mut self) -> Option<(TargetNo, Failure, Option<TxnId>)> {
+    pub(crate) fn next_failed(&mut self) -> Option<(TargetNo, TargetFailure, Option<TxnId>)> {
         self.failed.pop_front()
     }
 
@@ -464,7 +464,11 @@ impl Batcher {
             {
                 let why = t.unfindable();
                 t.partial_updates = true;
-                self.fail(target, Failure { why: StopReason::PartialRows, text: why?, cause: Cause::Source }, None);
+                self.fail(
+                    target,
+                    TargetFailure { why: StopReason::PartialRows, text: why?, cause: FailureScope::Source },
+                    None,
+                );
                 Ok(())
             }
             Ok(_) => {
@@ -493,7 +497,7 @@ impl Batcher {
     /// Fails a target because a row cannot be represented in Doris.
     fn refused_row(&mut self, target: TargetIndex, e: &EncodeError, place: &str, txn: Option<TxnId>) {
         let why = if e.is_partial_image() { StopReason::PartialRows } else { StopReason::ValueRefused };
-        self.fail(target, Failure { why, text: self.refusal(e, place), cause: Cause::Source }, txn);
+        self.fail(target, TargetFailure { why, text: self.refusal(e, place), cause: FailureScope::Source }, txn);
     }
 
     /// Whether full rows of a target may be encoded in the encoder pool ([`encode`](Self::encode)). A load can then
@@ -593,7 +597,7 @@ impl Batcher {
 
     /// Marks a target as failed. No further epoch closes until the target is quarantined or the error has ended the
     /// run.
-    pub(crate) fn fail(&mut self, target: TargetIndex, failure: Failure, txn: Option<TxnId>) {
+    pub(crate) fn fail(&mut self, target: TargetIndex, failure: TargetFailure, txn: Option<TxnId>) {
         if let Some(t) = self.targets.get(target).filter(|t| t.gate.takes_rows()) {
             self.failed.push_back((t.no, failure, txn));
             self.leave(target);

@@ -19,7 +19,7 @@ use crate::sink::batch::attached_target::AttachedTarget;
 use crate::sink::index::TableIndex;
 use crate::snapshot::pool::TableReader;
 use crate::snapshot::sql::TableSql;
-use crate::topology::{AllCommitted, Cause, Failure, Outcome, TableAction, TableEvent, TargetPlan};
+use crate::topology::{AllCommitted, FailureScope, Outcome, TableAction, TableEvent, TargetFailure, TargetPlan};
 
 fn version(table: usize) -> TableVersion {
     let schema = Arc::new(schema(table));
@@ -211,7 +211,8 @@ impl World {
         }
         self.settle_output()?;
         self.note("quarantined", format!("{no:?}"));
-        let failure = Failure { why: StopReason::LoadRefused, text: String::new(), cause: Cause::Destination };
+        let failure =
+            TargetFailure { why: StopReason::LoadRefused, text: String::new(), cause: FailureScope::Destination };
         self.apply(TableEvent::Failed(no, failure))
     }
 

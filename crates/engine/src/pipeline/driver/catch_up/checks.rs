@@ -16,7 +16,7 @@ use crate::planner::Target;
 use crate::reason::StopReason;
 use crate::sink::doris::patience::{PostponedCheck, PostponedChecks};
 use crate::tasks::{Spec, StepError, Steps};
-use crate::topology::{Cause, Destination, Failure, TableEvent};
+use crate::topology::{Destination, FailureScope, TableEvent, TargetFailure};
 
 struct Answer {
     table: Option<FoundTable>,
@@ -48,16 +48,16 @@ fn consequence(run: &Lifecycle<'_>, no: TargetNo, answer: &Answer) -> Result<Opt
     let (spec, notes) = &run.stored(source)?;
     let planned =
         Target { config: &run.preparer.config, spec, notes, sink: (&name.database, &name.table), mode: *mode };
-    let failed = |why, text, cause| Some(TableEvent::Failed(no, Failure { why, text, cause }));
+    let failed = |why, text, cause| Some(TableEvent::Failed(no, TargetFailure { why, text, cause }));
     Ok(match changed_in_doris(&planned, target.loads_into(), answer.table.as_ref())? {
-        Some(text) => failed(StopReason::TargetChanged, text, Cause::Rejection),
+        Some(text) => failed(StopReason::TargetChanged, text, FailureScope::Rejection),
         None if !answer.has_unknown_rows => None,
         None if *mode == TableMode::Append => {
             let text = format!(
                 "{name} contains changes that are newer than the checkpoint, and continuing would duplicate them. \
                  The state directory was an old copy"
             );
-            failed(StopReason::TargetChanged, text, Cause::Decision)
+            failed(StopReason::TargetChanged, text, FailureScope::Decision)
         }
         // Replayed partial updates may refer to rows that are deleted by now.
         None => (run.inherited.partial_row_images && !spec.is_whole())

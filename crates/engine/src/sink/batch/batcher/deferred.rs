@@ -12,7 +12,7 @@ use crate::sink::batch::attached_target::Writer;
 use crate::sink::batch::deferred::MEMORY_LIMIT;
 use crate::sink::batch::spill::lost;
 use crate::sink::index::TargetIndex;
-use crate::topology::{Cause, Failure};
+use crate::topology::{FailureScope, TargetFailure};
 
 impl Batcher {
     /// Whether the rows of a full table scan are held back too. JSON Lines output cannot be undone, so it gets all of
@@ -73,7 +73,11 @@ impl Batcher {
                      during a full table scan. Set binlog_row_image = FULL for every session",
                     t.database, t.table
                 );
-                self.fail(target, Failure { why: StopReason::PartialRows, text, cause: Cause::Source }, None);
+                self.fail(
+                    target,
+                    TargetFailure { why: StopReason::PartialRows, text, cause: FailureScope::Source },
+                    None,
+                );
                 Ok(())
             }
             Err(e) => {

@@ -14,7 +14,7 @@ use crate::sink::batch::attached_target::Writer;
 use crate::sink::batch::encoder_job::Shaping;
 use crate::sink::index::TargetIndex;
 use crate::sink::mapping::shaper::{ShapeError, ShapedRow, SourceChange};
-use crate::topology::{Cause, Failure};
+use crate::topology::{FailureScope, TargetFailure};
 
 /// Options for writing a change to a target that has a shape.
 #[derive(Clone, Copy)]
@@ -154,7 +154,8 @@ impl Batcher {
     }
 
     pub(super) fn unshaped(&mut self, target: TargetIndex, e: &ShapeError, place: &str, txn: Option<TxnId>) {
-        let failure = Failure { why: reason(e), text: e.describe(self.log_values, place), cause: Cause::Source };
+        let failure =
+            TargetFailure { why: reason(e), text: e.describe(self.log_values, place), cause: FailureScope::Source };
         self.fail(target, failure, txn);
     }
 }
