@@ -304,7 +304,7 @@ impl Batch {
     /// Reserves memory for one large row whose image has about `bytes` bytes. This avoids copying the buffer each time
     /// a value makes it grow.
     pub fn make_room(&mut self, encoder: &RowEncoder, bytes: usize) {
-        let page = self.open(encoder.room(1, bytes).saturating_add(ROOM));
+        let page = self.open(encoder.estimated_size(1, bytes).saturating_add(ROOM));
         self.close(page);
     }
 

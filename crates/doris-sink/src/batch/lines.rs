@@ -20,7 +20,7 @@ pub struct Lines {
 impl Lines {
     /// Reserves memory for `rows` more rows whose row images total about `bytes` bytes.
     pub fn make_room(&mut self, encoder: &RowEncoder, rows: usize, bytes: usize) {
-        self.reserve(rows, encoder.room(rows, bytes));
+        self.reserve(rows, encoder.estimated_size(rows, bytes));
     }
 
     /// Reserves memory for `rows` more rows whose encoded lines total `bytes` bytes.

@@ -225,7 +225,7 @@ impl RowEncoder {
     }
 
     /// A generous estimate of the encoded size of `rows` rows whose images total `bytes` bytes.
-    pub(crate) fn room(&self, rows: usize, bytes: usize) -> usize {
+    pub(crate) fn estimated_size(&self, rows: usize, bytes: usize) -> usize {
         rows.saturating_mul(self.plan.frame).saturating_add(bytes)
     }
 

@@ -174,25 +174,25 @@ impl Topology {
         )
     }
 
-    /// Describes the sweep, schema change or rebuild in progress on a table's targets. `hindrance` returns why a
+    /// Describes the sweep, schema change or rebuild in progress on a table's targets. `last_failure` returns why a
     /// target's last step failed.
     pub(crate) fn activity<'h>(
         &self,
         source: &SourceTable,
-        hindrance: impl Fn(TargetNo) -> Option<&'h str>,
+        last_failure: impl Fn(TargetNo) -> Option<&'h str>,
     ) -> Option<String> {
         self.targets_of(source).find_map(|(no, destination)| {
             let is_swept = |change: &Altering| change.steps == [Step::Sweep];
             if destination.sweep.is_some() && destination.altering().is_none_or(is_swept) {
-                let hindrance = hindrance(no).map_or_else(String::new, |why| format!(" ({why})"));
+                let last_failure = last_failure(no).map_or_else(String::new, |why| format!(" ({why})"));
                 return Some(format!(
-                    "stale rows are removed from {} when all rows have been written again{hindrance}",
+                    "stale rows are removed from {} when all rows have been written again{last_failure}",
                     destination.name
                 ));
             }
             if let Some(change) = destination.altering() {
-                let hindrance = hindrance(no).map_or_else(String::new, |why| format!(" ({why})"));
-                return Some(format!("its table in Doris is being changed for {:?}{hindrance}", change.statement));
+                let last_failure = last_failure(no).map_or_else(String::new, |why| format!(" ({why})"));
+                return Some(format!("its table in Doris is being changed for {:?}{last_failure}", change.statement));
             }
             let table = &destination.name.table;
             destination.rebuild.as_ref().map(|rebuild| {

@@ -335,13 +335,13 @@ impl Connection {
     /// # Errors
     /// Fails on a server error, a result over the limit, or a broken connection.
     pub async fn query_all(&mut self, sql: &str) -> Result<ResultSet, Error> {
-        let (mut result, mut has_warnings) = self.buffer(sql).await?;
+        let (mut result, mut has_warnings) = self.query_buffered(sql).await?;
         if has_warnings && !self.fatal_warnings.is_empty() && !self.sent.is_empty() {
             self.drain().await?;
-            (result, has_warnings) = self.buffer(sql).await?;
+            (result, has_warnings) = self.query_buffered(sql).await?;
         }
         if has_warnings && !self.fatal_warnings.is_empty() {
-            let (warnings, _) = self.buffer("SHOW WARNINGS").await?;
+            let (warnings, _) = self.query_buffered("SHOW WARNINGS").await?;
             for row in 0..warnings.len() {
                 let code = warnings.text(row, "Code").and_then(|code| code.parse().ok());
                 if let Some(code) = code.filter(|code| self.fatal_warnings.contains(code)) {
@@ -362,7 +362,7 @@ impl Connection {
     }
 
     /// Returns a query's first result, and whether it came with warnings.
-    async fn buffer(&mut self, sql: &str) -> Result<(ResultSet, bool), Error> {
+    async fn query_buffered(&mut self, sql: &str) -> Result<(ResultSet, bool), Error> {
         let mut rows = self.query(sql).await?;
         let mut result = ResultSet::new(rows.columns().iter().map(|c| c.name.clone()).collect());
         let mut size = 0usize;

@@ -27,10 +27,17 @@ pub enum Settled {
     Lost,
 }
 
+/// The former name of [`write_outcome`].
+#[deprecated(note = "renamed to write_outcome")]
+#[must_use]
+pub fn settle(seen: Option<&str>, ours: &str, found: Option<&str>) -> Settled {
+    write_outcome(seen, ours, found)
+}
+
 /// Determines the outcome of the write `ours`, which was meant to replace the write `seen`. `found` is the write that
 /// the object contains now.
 #[must_use]
-pub fn settle(seen: Option<&str>, ours: &str, found: Option<&str>) -> Settled {
+pub fn write_outcome(seen: Option<&str>, ours: &str, found: Option<&str>) -> Settled {
     match found {
         Some(found) if found == ours => Settled::Written,
         _ if found == seen => Settled::Again,
@@ -138,7 +145,7 @@ impl Head {
                 Err(failure) => failure,
             };
             let found = self.fetch(None)?;
-            match (settle(write, ours, found.as_ref().map(|found| &*found.header.write)), found, failure) {
+            match (write_outcome(write, ours, found.as_ref().map(|found| &*found.header.write)), found, failure) {
                 (Settled::Written, Some(found), _) => Ok(Ok(found.version)),
                 // S3 may reject both of two concurrent writes.
                 (Settled::Again, _, BucketError::Condition) => {

@@ -12,8 +12,10 @@ mod object;
 mod races;
 mod unanswered;
 
+#[allow(deprecated, reason = "a released name")]
+pub use head::settle;
 pub(crate) use head::{Head, Seen};
-pub use head::{Settled, settle};
+pub use head::{Settled, write_outcome};
 pub use lease::Lease;
 pub(crate) use object::Engine;
 pub(crate) use races::RACES;

@@ -56,8 +56,8 @@ pub(super) fn find(driver: &Driver<'_>) -> Option<Bottleneck> {
     let advice = match resource {
         Resource::Source if dispatcher.is_live() => "on a slow network, set source.compression",
         Resource::Source if driver.throttle.reason().is_some() => "table reads are throttled",
-        Resource::Source => match driver.read_hindrance(Instant::now()) {
-            Some(hindrance) => hindrance,
+        Resource::Source => match driver.read_obstacle(Instant::now()) {
+            Some(obstacle) => obstacle,
             None if driver.session.rate.rows_per_second() > 0 => "raise snapshot.rows_per_second",
             None => "raise snapshot.workers if the source has spare capacity",
         },

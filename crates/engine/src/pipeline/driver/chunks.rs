@@ -333,7 +333,7 @@ impl Driver<'_> {
     }
 
     /// Why more readers would not speed up the snapshot now.
-    pub(super) fn read_hindrance(&self, now: Instant) -> Option<&str> {
+    pub(super) fn read_obstacle(&self, now: Instant) -> Option<&str> {
         let is_reduced = self.chunks.fewer.as_ref().is_some_and(|fewer| self.workers.count() < fewer.wanted);
         self.chunks.failures.recent(now).or_else(|| is_reduced.then_some("it allows no more connections"))
     }

@@ -606,7 +606,7 @@ impl Batcher {
 
     /// Stops writing to a target.
     fn leave(&mut self, target: TargetIndex) {
-        self.forget_late(target);
+        self.discard_deferred(target);
         if let Some(t) = self.targets.get_mut(target) {
             let memory = t.leave();
             self.batches = self.batches.saturating_sub(memory);

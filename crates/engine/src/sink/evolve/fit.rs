@@ -117,7 +117,11 @@ fn common_type(a: DorisType, b: DorisType) -> Option<DorisType> {
 /// Returns the definition of a table with these `columns` after `change`, or `None` if it stays the same.
 ///
 /// Without a `change`, widens the columns to hold the values of `plan`. Columns of unknown types are omitted.
-pub(crate) fn rewritten(columns: &[ExistingColumn], plan: &TargetTable, change: Option<&Step>) -> Option<TargetTable> {
+pub(crate) fn definition_after(
+    columns: &[ExistingColumn],
+    plan: &TargetTable,
+    change: Option<&Step>,
+) -> Option<TargetTable> {
     let column = |old: &ExistingColumn| {
         let doris_type = Some(DorisType::Boolean)
             .filter(|ty| ty.matches_described(&old.type_text))

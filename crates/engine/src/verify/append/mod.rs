@@ -150,7 +150,7 @@ impl AppendSweep<'_> {
             return Ok(());
         }
         for load in cell.loads.iter().filter(|load| Some(load.seq.1) > settled) {
-            self.gap(next, load.seq.0.saturating_sub(1)).await?;
+            self.check_unjournaled(next, load.seq.0.saturating_sub(1)).await?;
             let found = self.ask(&columns, load.seq).await?;
             if !self.count(load, found, !columns.is_empty()) {
                 self.differs(load.seq, load.rows, found.sums.rows);
@@ -174,7 +174,7 @@ impl AppendSweep<'_> {
 
     /// Checks a range of sequence numbers that belongs to no journaled load. Rows in it are reported as extra, unless a
     /// setting keeps them in Doris or they were loaded without checksums.
-    async fn gap(&mut self, mut first: i64, last: i64) -> Result<(), Halt> {
+    async fn check_unjournaled(&mut self, mut first: i64, last: i64) -> Result<(), Halt> {
         while first <= last {
             let any = self.ask(&[], (first, last)).await?;
             if any.sums.rows == 0 {
@@ -200,13 +200,13 @@ impl AppendSweep<'_> {
 
     /// Checks for rows after the last load. Any load that became visible meanwhile was journaled first.
     async fn tail(&mut self, first: i64) -> Result<(), Halt> {
-        self.gap(first, i64::MAX).await?;
+        self.check_unjournaled(first, i64::MAX).await?;
         let History { loads, fill } = self.history()?;
         if loads.iter().any(|load| load.fill == fill && load.seq.1 >= first) {
             self.found = Outcome::default();
             let era = self.context.link.setup.era;
-            self.gap(first, first_number(era).saturating_sub(1)).await?;
-            self.gap(first_number(era.saturating_add(1)), i64::MAX).await?;
+            self.check_unjournaled(first, first_number(era).saturating_sub(1)).await?;
+            self.check_unjournaled(first_number(era.saturating_add(1)), i64::MAX).await?;
         }
         self.settle(first.saturating_sub(1), 0).await
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use millstream_binlog::GtidSet;
 use millstream_doris_sink::client::{Scope, TableStatement};
-use millstream_engine::checkpoint::remote::{Settled, settle};
+use millstream_engine::checkpoint::remote::{Settled, write_outcome};
 use millstream_engine::delivery::{
     EpochRecord, LoadAction, LoadEnd, LoadId, LoadRecord, TableMode, TargetChange, TargetNo, TargetOffset, TargetState,
     TxnFact, XaChange, fate, plan,
@@ -99,7 +99,7 @@ impl Engine {
                 Err(_) if self.breaks("lost_is_written") => return Ok(()),
                 _ => {}
             }
-            match settle(Some(&seen), &self.state.write, Some(&self.read().await.write)) {
+            match write_outcome(Some(&seen), &self.state.write, Some(&self.read().await.write)) {
                 Settled::Written => return Ok(()),
                 Settled::Again => {}
                 Settled::Lost => return Err(End::Superseded),

@@ -321,7 +321,7 @@ impl Lifecycle<'_> {
             }
             let is_rebuilt = reread && self.dispatcher.topology().destination(no)?.is_replaced();
             let outputs = self.dispatcher.outputs_mut();
-            outputs.forget_late(index);
+            outputs.discard_deferred(index);
             outputs.set_form(index, fresh);
             if is_rebuilt {
                 outputs.write_off(index);

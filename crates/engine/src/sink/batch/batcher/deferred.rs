@@ -123,7 +123,7 @@ impl Batcher {
     }
 
     /// Discards a target's deferred rows, because its full table scan restarts or the target is closed.
-    pub(crate) fn forget_late(&mut self, target: TargetIndex) {
+    pub(crate) fn discard_deferred(&mut self, target: TargetIndex) {
         let Some(t) = self.targets.get_mut(target) else { return };
         let late = core::mem::take(&mut t.deferred);
         t.account.give_up(late.count());

@@ -13,7 +13,7 @@ use crate::checkpoint::{Altering, Step};
 use crate::error::chain;
 use crate::sink::doris::empty::{OldTable, replace};
 use crate::sink::doris::versions::{self, Answer, Verdict};
-use crate::sink::evolve::fit::rewritten;
+use crate::sink::evolve::fit::definition_after;
 use crate::sink::removal::{Archive, Permit, Reason, grant};
 use crate::topology::Outcome;
 
@@ -129,7 +129,7 @@ impl Work {
     async fn lacks_change(&self, columns: &[ExistingColumn], change: Option<&Step>) -> Result<bool, SinkError> {
         Ok(match change {
             Some(Step::Layout) => matches!(self.compare_layout().await?, Outcome::NeedsRewrite),
-            _ => rewritten(columns, &self.plan, change).is_some(),
+            _ => definition_after(columns, &self.plan, change).is_some(),
         })
     }
 
@@ -139,7 +139,7 @@ impl Work {
         into: &str,
         change: Option<&Step>,
     ) -> Result<Outcome, SinkError> {
-        let Some(table) = rewritten(old, &self.plan, change) else { return Ok(Outcome::Done) };
+        let Some(table) = definition_after(old, &self.plan, change) else { return Ok(Outcome::Done) };
         let mut carried = Carried::default();
         carried.layout = (change == Some(&Step::Layout)).then(|| self.layout.clone());
         carried.own.extend(old.iter().filter(|c| DorisType::parse(&c.type_text).is_none()).map(|c| c.name.clone()));

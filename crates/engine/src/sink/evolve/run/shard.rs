@@ -7,7 +7,7 @@ use super::{JOB_WAIT, Work};
 use crate::checkpoint::Step;
 use crate::error::chain;
 
-use crate::sink::evolve::fit::rewritten;
+use crate::sink::evolve::fit::definition_after;
 use crate::sink::shards::does_not_fit;
 use crate::topology::Outcome;
 
@@ -52,7 +52,7 @@ impl Work {
             Err(e) if !e.is_retryable() && is_about_layout(&e) => vec![chain(&e)],
             other => other?,
         };
-        let widened = rewritten(&self.columns_of(&self.plan.table).await?, &self.plan, None);
+        let widened = definition_after(&self.columns_of(&self.plan.table).await?, &self.plan, None);
         let helps = widened.is_some_and(|table| self.plan.growth(&table.as_created()).is_ok());
         Ok(if helps { Outcome::NeedsRewrite } else { Outcome::Refused(does_not_fit(&self.plan, &differences)) })
     }
