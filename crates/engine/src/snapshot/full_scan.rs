@@ -20,6 +20,7 @@ use crate::snapshot::sessions::Sessions;
 use crate::snapshot::spool::Spool;
 use crate::snapshot::watermark;
 use crate::snapshot::{ReadError, reader, table_lock};
+use crate::tasks::supervised;
 use std::path::PathBuf;
 
 /// How long the table lock is held while waiting for the main loop to acknowledge `FullScanEvent::Locked`.
@@ -83,12 +84,12 @@ impl FullScanReader {
         let (sender, events) = mpsc::channel(1);
         let (quotas, asked) = mpsc::channel(1);
         let reading = Reading { sessions, access, spool_dir, may_lock, hooks, events: sender.clone(), quotas: asked };
-        let task = tokio::spawn(async move {
+        let task = tokio::spawn(supervised(async move {
             if let Err(failure) = Box::pin(reading.read()).await {
                 // The receiver may have been dropped.
                 drop(sender.send(FullScanEvent::Failed(failure)).await);
             }
-        });
+        }));
         Self { events, quotas, task }
     }
 

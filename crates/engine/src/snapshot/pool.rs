@@ -24,6 +24,7 @@ use crate::snapshot::sessions::Sessions;
 use crate::snapshot::split_keys::split_keys;
 use crate::snapshot::sql::TableSql;
 use crate::snapshot::watermark::WatermarkReader;
+use crate::tasks::supervised;
 
 /// The number of attempts to read a chunk whose rows are locked.
 const LOCKED_TRIES: u32 = 3;
@@ -165,7 +166,7 @@ impl Workers {
                     hooks: self.hooks.clone(),
                     rules: self.rules,
                 };
-                self.tasks.spawn(reader.work(worker, job_receiver, self.sender.clone()));
+                self.tasks.spawn(supervised(reader.work(worker, job_receiver, self.sender.clone())));
                 slot.jobs = Some(job_sender);
             }
         }

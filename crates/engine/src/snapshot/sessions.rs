@@ -13,6 +13,7 @@ use crate::connect::{connect, connect_pipelined};
 use crate::snapshot::dialect::ChunkReadMode;
 use crate::snapshot::failure::JobError;
 use crate::snapshot::reader::{identity_statement, server_identity, session_setup_before};
+use crate::tasks::supervised;
 
 /// How long an unused connection stays open, and how long the source's connection limit is remembered.
 const IDLE: Duration = Duration::from_secs(60);
@@ -137,7 +138,7 @@ impl Sessions {
         let mut state = self.pool.state();
         state.idle.push((Instant::now(), connection));
         if !core::mem::replace(&mut state.is_watched, true) {
-            tokio::spawn(close_unused(Arc::downgrade(&self.pool)));
+            tokio::spawn(supervised(close_unused(Arc::downgrade(&self.pool))));
         }
         self.pool.returned.notify_one();
     }

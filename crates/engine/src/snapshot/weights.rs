@@ -14,6 +14,7 @@ use crate::key::weight_cache::Question;
 use crate::snapshot::ReadError;
 use crate::snapshot::pool::JobError;
 use crate::snapshot::sessions::Sessions;
+use crate::tasks::supervised;
 
 /// The maximum number of texts per statement. A select list has at most 4096 columns.
 const STATEMENT_TEXTS: usize = 500;
@@ -50,7 +51,7 @@ impl WeightFetcher {
             answers,
             learned: Collations::default(),
             busy: false,
-            task: tokio::spawn(asker.work(asked, answered)),
+            task: tokio::spawn(supervised(asker.work(asked, answered))),
         }
     }
 

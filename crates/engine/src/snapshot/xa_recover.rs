@@ -13,6 +13,7 @@ use crate::snapshot::pool::JobError;
 use crate::snapshot::sessions::Sessions;
 use crate::snapshot::watermark::{XA_RECOVER, prepared_xa};
 use crate::snapshot::{ReadError, reader};
+use crate::tasks::supervised;
 
 /// The error code that XA RECOVER returns if the user lacks the privilege (`ER_XAER_RMERR`).
 const REFUSED: u16 = 1401;
@@ -47,13 +48,13 @@ impl XaPoller {
     pub(crate) fn start(sessions: Sessions) -> Self {
         let (asks, mut asked) = mpsc::channel(1);
         let (answered, answers) = mpsc::channel(1);
-        let task = tokio::spawn(async move {
+        let task = tokio::spawn(supervised(async move {
             while asked.recv().await.is_some() {
                 if answered.send(answer(&sessions).await).await.is_err() {
                     return;
                 }
             }
-        });
+        }));
         Self { asks, answers, busy: false, task }
     }
 

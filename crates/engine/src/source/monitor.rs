@@ -18,6 +18,7 @@ use crate::snapshot::reader::server_identity;
 use crate::status::failures::Task;
 use crate::status::watermark::Probe;
 use crate::status::{Board, Side, Time};
+use crate::tasks::supervised;
 
 /// The interval between polls, and the shortest one while `wait` requests them.
 const INTERVAL: Duration = Duration::from_secs(5);
@@ -76,7 +77,7 @@ impl Monitor {
             moved: None,
             others_asked: None,
         };
-        Self { connection, findings, requests, task: tokio::spawn(poller.run(requested)) }
+        Self { connection, findings, requests, task: tokio::spawn(supervised(poller.run(requested))) }
     }
 
     pub(crate) fn take(&mut self) -> Option<Finding> {

@@ -17,6 +17,7 @@ use crate::schema::ddl::{self, Classified, Statement};
 use crate::schema::ident::QualifiedName;
 use crate::source::dump::Dump;
 use crate::source::scan::{ScanError, SourceServer, dump_from};
+use crate::tasks::supervised;
 
 /// Reads the binlog from `start` to its end. Returns why the pipeline cannot start there, or `None` if it can.
 pub(super) async fn obstacle(
@@ -34,7 +35,7 @@ pub(super) async fn obstacle(
     let dump = dump_from(source, start).await?;
     // Outside of a task, each read would wake two threads. The set cancels the task if this future is dropped.
     let mut task = JoinSet::new();
-    task.spawn(scan(config.source.clone(), case, control, dump));
+    task.spawn(supervised(scan(config.source.clone(), case, control, dump)));
     task.join_all().await.into_iter().find_map(Result::transpose).transpose()
 }
 

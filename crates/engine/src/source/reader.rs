@@ -21,6 +21,7 @@ use crate::source::pacer::Pacer;
 use crate::source::payload::PayloadDecompressor;
 use crate::source::scan::{ScanError, SourceServer};
 use crate::source::unwanted::Unwanted;
+use crate::tasks::supervised;
 
 /// The number of bytes that one semaphore permit of the memory budget represents.
 const UNIT: usize = 1024;
@@ -132,14 +133,14 @@ impl SourceReader {
         // each after the previous one is processed; prepared XA transactions spill such rows to disk.
         plan.connect = plan.connect.large_packets(LargePackets::over(memory));
         let (max_delay, delay) = watch::channel(Duration::ZERO);
-        let task = tokio::spawn(async move {
+        let task = tokio::spawn(supervised(async move {
             let feed =
                 BatchSender { sender, budget: Arc::new(Semaphore::new(units)), units, has_spare_cores: workers > 2 };
             if let Err(end) = feed.read((&plan, pipeline), (processed, &history), unwanted, delay).await {
                 // The receiver may have been dropped.
                 drop(feed.sender.send(Ahead::End(end)).await);
             }
-        });
+        }));
         Self { batches, opening: None, max_delay, task }
     }
 
@@ -327,7 +328,7 @@ impl BatchSender {
         events: impl Future<Output = Events> + Send + 'static,
     ) -> Result<(), ReceiverDropped> {
         let memory = self.memory(bytes).await?;
-        self.send(Ahead::Opening(tokio::spawn(async move { (events.await, memory) }))).await
+        self.send(Ahead::Opening(tokio::spawn(supervised(async move { (events.await, memory) })))).await
     }
 
     async fn ready(&self, events: Events) -> Result<(), ReceiverDropped> {

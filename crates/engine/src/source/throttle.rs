@@ -16,6 +16,7 @@ use crate::error::chain;
 use crate::snapshot::sessions::Sessions;
 use crate::status::Board;
 use crate::status::verdict::ReadsWait;
+use crate::tasks::supervised;
 
 const INTERVAL: Duration = Duration::from_millis(250);
 /// The time limit of a poll, and the time without readers after which polling ends.
@@ -85,7 +86,7 @@ impl ReadThrottle {
     pub(crate) fn start(sessions: Sessions, limits: &ReadLimits, board: Board) -> Self {
         Self((*limits != ReadLimits::default()).then(|| {
             let (shared, mut task) = (Arc::default(), JoinSet::new());
-            task.spawn(poll(sessions, limits.clone(), board, Arc::clone(&shared)));
+            task.spawn(supervised(poll(sessions, limits.clone(), board, Arc::clone(&shared))));
             (shared, Arc::new(task))
         }))
     }

@@ -26,6 +26,7 @@ use crate::config::Config;
 use crate::error::RunError;
 use crate::reason::StopReason;
 use crate::status::Board;
+use crate::tasks::supervised;
 use reach::Reach;
 use roster::{Offer, Roster};
 
@@ -58,8 +59,8 @@ impl Member {
         let ((reached, reach), (offer, offered), (listed, standbys)) =
             (watch::channel(Reach::default()), watch::channel(None), watch::channel(Vec::new()));
         let (probes, mut services) = (Arc::new(AtomicBool::new(true)), JoinSet::new());
-        services.spawn(reach::serve(config.clone(), head.heartbeat(), Arc::clone(&probes), reached));
-        services.spawn(keep_roster(head.clone(), seat.engine.clone(), offered, listed));
+        services.spawn(supervised(reach::serve(config.clone(), head.heartbeat(), Arc::clone(&probes), reached)));
+        services.spawn(supervised(keep_roster(head.clone(), seat.engine.clone(), offered, listed)));
         Self {
             config: config.clone(),
             head,

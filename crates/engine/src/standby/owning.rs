@@ -10,6 +10,7 @@ use crate::checkpoint::remote::Lease;
 use crate::sink::batch::schedule::millis;
 use crate::standby::{Member, blocking};
 use crate::status::{Board, Overview, Ownership, Phase, Role, Side, Time};
+use crate::tasks::supervised;
 
 const TICK: Duration = Duration::from_millis(100);
 /// How long a server must be unreachable before a handover, in lease periods.
@@ -22,7 +23,7 @@ impl Member {
     /// Runs concurrently with the pipeline, until the lease is lost or should be released to a standby.
     pub(crate) async fn own(&mut self, lease: &Lease) {
         let mut watchdog = JoinSet::new();
-        watchdog.spawn(release_when_stuck(self.board.clone(), lease.clone()));
+        watchdog.spawn(supervised(release_when_stuck(self.board.clone(), lease.clone())));
         loop {
             let summary = self.board.summary();
             self.show_owner(lease, &summary);

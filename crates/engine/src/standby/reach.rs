@@ -14,6 +14,7 @@ use crate::connect::{connect, way_on};
 use crate::error::chain;
 use crate::schema::account::Account;
 use crate::status::Side;
+use crate::tasks::supervised;
 
 /// Long enough to time out on one FE and one BE and try the next.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(25);
@@ -66,10 +67,10 @@ async fn source(config: &Config) -> Result<(), String> {
     let hosts = config.source.addresses().map(|host| {
         let (options, account) = (config.source.connect_options_to(&host), Account::of(config));
         // A separate task ensures that the handshake completes. MySQL blocks hosts that abort too many.
-        let tried = tokio::spawn(async move {
+        let tried = tokio::spawn(supervised(async move {
             connect(&options).await.map_err(|e| format!("{}{}", chain(&e), way_on(&e, &account, None)))?.close().await;
             Ok(())
-        });
+        }));
         Box::pin(async { tried.await.map_err(|e| e.to_string())? })
     });
     select_ok(hosts).await.map(drop)

@@ -18,6 +18,7 @@ use crate::snapshot::pool::TableReader;
 use crate::snapshot::reader::{self, ChunkRows, ChunkTable};
 use crate::snapshot::spool::Spool;
 use crate::snapshot::{ReadError, table_lock};
+use crate::tasks::supervised;
 use crate::verify::link::{Halt, Setup};
 use crate::verify::report::count;
 use crate::verify::watch::{HighWatermark, Processed};
@@ -227,12 +228,12 @@ impl Source {
     pub(crate) fn full_scan(&self, table: Arc<TableReader>, rows: u64, processed: Processed) -> mpsc::Receiver<Piece> {
         let (pieces, receiver) = mpsc::channel(1);
         let source = Self::new(Arc::clone(&self.setup));
-        tokio::spawn(async move {
+        tokio::spawn(supervised(async move {
             tokio::select! {
                 last = Box::pin(source.send_pieces(&table, rows, &processed, &pieces)) => drop(pieces.send(last).await),
                 () = pieces.closed() => {}
             }
-        });
+        }));
         receiver
     }
 

@@ -15,6 +15,7 @@ use super::{CommitStrategy, DorisSink};
 use crate::delivery::LoadId;
 use crate::sink::batch::attached_target::AttachedTarget;
 use crate::sink::event::{Deadlock, SinkEvent};
+use crate::tasks::supervised;
 
 const INTERVAL: Duration = Duration::from_secs(2);
 
@@ -33,7 +34,7 @@ impl DorisSink {
         waiting.sort_unstable();
         waiting.dedup_by_key(|(txn, ..)| *txn);
         let client = Arc::clone(&self.client);
-        let task = self.tasks.spawn(async move {
+        let task = self.tasks.spawn(supervised(async move {
             for (txn, load, database, table) in waiting {
                 match client.job_waiting_for((&database, &table), txn).await {
                     Ok(Some(job)) => {
@@ -45,7 +46,7 @@ impl DorisSink {
                 }
             }
             SinkEvent::JobsChecked(None)
-        });
+        }));
         self.job_search = Some((Instant::now(), task));
     }
 }

@@ -5,6 +5,7 @@ use crate::delivery::{Delivery, LoadId, TargetNo};
 use crate::sink::batch::attached_target::{AttachedTarget, Upload};
 use crate::sink::doris::{CommitStrategy, DorisSink, TableRole};
 use crate::sink::event::SinkEvent;
+use crate::tasks::supervised;
 
 impl DorisSink {
     /// Aborts a target's `open` transactions, and those of its uploads when they return. A shared load continues while it
@@ -63,12 +64,12 @@ impl DorisSink {
         if let (Some((database, label)), CommitStrategy::TwoPhases) = (orphan, &self.strategy) {
             // Doris may have pre-committed the load without a reply. The table's next ALTER job would wait for it.
             let client = std::sync::Arc::clone(&self.client);
-            self.tasks.spawn(async move {
+            self.tasks.spawn(supervised(async move {
                 if let Err(e) = client.abort_label(&database, label).await {
                     tracing::warn!(database, %label, reason = %e, "could not abort a Doris transaction");
                 }
                 SinkEvent::Swept
-            });
+            }));
         }
         self.commits.remove(&id).inspect(tokio::task::AbortHandle::abort);
         // Skip an upload that has just finished: its memory is released when its result is handled.
@@ -86,11 +87,11 @@ impl DorisSink {
         }
         let client = std::sync::Arc::clone(&self.client);
         self.aborts = self.aborts.saturating_add(1);
-        self.tasks.spawn(async move {
+        self.tasks.spawn(supervised(async move {
             if let Err(e) = client.abort(&database, txn).await {
                 tracing::warn!(database, txn, reason = %e, "could not abort a Doris transaction");
             }
             SinkEvent::Aborted
-        });
+        }));
     }
 }

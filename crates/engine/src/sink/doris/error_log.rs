@@ -26,6 +26,7 @@ use crate::error::{RunError, chain};
 use crate::schema::ident::QualifiedName;
 use crate::sink::event::Failed;
 use crate::sink::mapping::shaper::now;
+use crate::tasks::supervised;
 
 const TABLE: SideTable<9> = SideTable {
     name: "ms_errors",
@@ -188,7 +189,7 @@ impl ErrorLog {
         let mut databases = lock(&self.databases);
         let database = databases.entry(target.database.to_string()).or_insert_with_key(|name| {
             let database = Arc::default();
-            lock(&self.writers).spawn(write(Arc::clone(&self.client), name.clone(), Arc::clone(&database)));
+            lock(&self.writers).spawn(supervised(write(Arc::clone(&self.client), name.clone(), Arc::clone(&database))));
             database
         });
         Arc::new(TargetRecorder {

@@ -12,6 +12,7 @@ use super::schema_check::{Changed, TableRole, unreadable, within};
 use crate::delivery::LoadId;
 use crate::sink::batch::attached_target::AttachedTarget;
 use crate::sink::event::{Failed, SinkEvent};
+use crate::tasks::supervised;
 
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(60);
 /// As long as a rejected commit is retried.
@@ -32,7 +33,7 @@ impl DorisSink {
         // These loads were planned with columns that may have changed.
         self.cancel_early(target.lane());
         let (database, table) = (target.database.clone(), target.table.clone());
-        let task = self.tasks.spawn(async move {
+        let task = self.tasks.spawn(supervised(async move {
             let (flight, began) = (flights.begin(id), Instant::now());
             let mut backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(5));
             while began.elapsed() < GIVE_UP {
@@ -49,7 +50,7 @@ impl DorisSink {
             }
             // A restart would commit the load without its check, so the target stops in any case.
             SinkEvent::Committed { id, result: Err(Failed::OfTable(format!("{database}.{table}: {reason}"))) }
-        });
+        }));
         self.commits.insert(id, task);
         true
     }

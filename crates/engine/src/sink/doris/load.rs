@@ -21,6 +21,7 @@ use crate::sink::doris::load_log::{Head, LoadLog};
 use crate::sink::doris::txn::visible;
 use crate::sink::doris::{CommitStrategy, DorisSink};
 use crate::sink::event::{Failed, SinkEvent, Uploaded};
+use crate::tasks::supervised;
 
 /// The maximum number of attempts for a load that Doris rejects with an error specific to its rows or table.
 const TABLE_TRIES: u32 = 3;
@@ -50,13 +51,13 @@ impl DorisSink {
         }
         self.backends_counted = Some(Instant::now());
         let (client, flights) = (Arc::clone(&self.client), self.flights.clone());
-        self.tasks.spawn(async move {
+        self.tasks.spawn(supervised(async move {
             match client.usable_backends().await {
                 Ok(backends) => flights.set_backends(backends),
                 Err(error) => tracing::debug!(%error, "could not count the BEs"),
             }
             SinkEvent::Swept
-        });
+        }));
     }
 
     pub(crate) fn upload(&mut self, target: &AttachedTarget, mut upload: Upload) {
@@ -84,7 +85,7 @@ impl DorisSink {
         let format = upload.format();
         let records = self.errors.as_ref().and_then(|errors| errors.pending(&target.database, &target.visible));
         let flights = self.flights.clone();
-        let task = self.tasks.spawn(async move {
+        let task = self.tasks.spawn(supervised(async move {
             let bytes = usize::try_from(upload.body.size()).unwrap_or(usize::MAX);
             let memory = upload.weight();
             if let Some(records) = records
@@ -151,7 +152,7 @@ impl DorisSink {
             };
             let result = result.await;
             SinkEvent::Uploaded { id: upload.id, bytes, memory, result }
-        });
+        }));
         self.uploads.insert(id, (task, same));
     }
 
@@ -189,7 +190,7 @@ impl DorisSink {
         let format = upload.format();
         let records = self.errors.as_ref().and_then(|errors| errors.pending(&target.database, &target.visible));
         let flights = self.flights.clone();
-        self.tasks.spawn(async move {
+        self.tasks.spawn(supervised(async move {
             let bytes = usize::try_from(upload.body.size()).unwrap_or(usize::MAX);
             let memory = upload.weight();
             if let Some(records) = records
@@ -222,7 +223,7 @@ impl DorisSink {
                 Ok(Uploaded { txn, too_many_versions: loaded.too_many_versions })
             };
             SinkEvent::Uploaded { id: upload.id, bytes, memory, result: result.await }
-        });
+        }));
     }
 }
 

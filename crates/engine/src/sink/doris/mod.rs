@@ -48,6 +48,7 @@ use crate::failpoint::{Hooks, Point, Subject};
 use crate::sink::batch::attached_target::{AttachedTarget, Upload};
 use crate::sink::batch::sequence::staged_range;
 use crate::sink::event::{Failed, SinkEvent};
+use crate::tasks::supervised;
 use atomic::Group;
 use flight::{Flights, Stuck};
 use load::Saved;
@@ -202,14 +203,14 @@ impl DorisSink {
             CommitStrategy::Ahead(_) => return self.commit_saved(target, id, label),
             // The load needs no separate commit.
             CommitStrategy::AtLeastOnce(_) => {
-                self.tasks.spawn(async move { SinkEvent::Committed { id, result: Ok(Some(txn)) } });
+                self.tasks.spawn(supervised(async move { SinkEvent::Committed { id, result: Ok(Some(txn)) } }));
                 return;
             }
         }
         let (client, hooks) = (Arc::clone(&self.client), self.hooks.clone());
         let (database, table) = (target.database.clone(), target.table.clone());
         let way = self.flights.enqueue(id, target.lane(), Kind::Commit, 0);
-        let task = self.tasks.spawn(async move {
+        let task = self.tasks.spawn(supervised(async move {
             way.slot().await;
             let here = Subject::Load { load: id, database: &database, table: &table };
             let result = async {
@@ -223,7 +224,7 @@ impl DorisSink {
                 Ok(Some(txn))
             };
             SinkEvent::Committed { id, result: result.await }
-        });
+        }));
         self.commits.insert(id, task);
     }
 
@@ -234,10 +235,10 @@ impl DorisSink {
         }
         self.statement = Some(Instant::now());
         let (client, hooks, owned) = (Arc::clone(&self.client), self.hooks.clone(), Arc::clone(&self.owned));
-        self.tasks.spawn(async move {
+        self.tasks.spawn(supervised(async move {
             let result = group.publish(&client, &hooks, &owned).await;
             SinkEvent::Moved { group: Box::new(group), result }
-        });
+        }));
     }
 
     /// Records the transaction that moved an epoch's staged rows, and periodically empties the staging tables.
@@ -257,7 +258,7 @@ impl DorisSink {
             return;
         }
         let (client, database) = (Arc::clone(&self.client), group.database.clone());
-        self.tasks.spawn(async move {
+        self.tasks.spawn(supervised(async move {
             #[allow(clippy::disallowed_methods, reason = "these rows have been moved to their target")]
             for (staging, seq) in full {
                 if let Err(e) = client.empty_staging(&database, &staging, seq).await {
@@ -269,7 +270,7 @@ impl DorisSink {
                 }
             }
             SinkEvent::Swept
-        });
+        }));
     }
 
     /// Starts to check whether the columns of these tables changed in Doris. Returns `false` if there is nothing to
@@ -281,8 +282,9 @@ impl DorisSink {
         self.statement = Some(Instant::now());
         watched.extend(self.owned.watched(&watched));
         let client = Arc::clone(&self.client);
-        self.tasks
-            .spawn(async move { SinkEvent::ColumnsChecked(schema_check::look(&client, &watched, &optional).await) });
+        self.tasks.spawn(supervised(async move {
+            SinkEvent::ColumnsChecked(schema_check::look(&client, &watched, &optional).await)
+        }));
         true
     }
 
@@ -290,7 +292,7 @@ impl DorisSink {
     pub(crate) fn abort_leftovers(&mut self) {
         let (client, labels) = (Arc::clone(&self.client), Arc::clone(&self.labels));
         let is_first = !core::mem::replace(&mut self.has_searched_all, true);
-        self.tasks.spawn(async move {
+        self.tasks.spawn(supervised(async move {
             let swept = if is_first {
                 sweep_exhaustively(&client, &labels).await
             } else {
@@ -300,7 +302,7 @@ impl DorisSink {
                 tracing::warn!(reason = %e, "could not check for transactions left by earlier runs; will retry later");
             }
             SinkEvent::Swept
-        });
+        }));
     }
 
     /// Waits until the last committed load of every target can be read.

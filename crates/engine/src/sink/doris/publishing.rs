@@ -19,6 +19,7 @@ use crate::error::chain;
 use crate::sink::batch::schedule::{SLOW_PUBLISH, millis};
 use crate::sink::doris::txn::AT_ONCE;
 use crate::status::Time;
+use crate::tasks::supervised;
 
 /// The polling interval for the status of loads (`ROUND`), and the longest time without any query to Doris (`IDLE`).
 const ROUND: Duration = Duration::from_millis(500);
@@ -74,7 +75,7 @@ impl Publishing {
     /// `ping`: the database and label to query as a health check when no load is pending.
     pub(super) fn start(client: Arc<DorisClient>, ping: Option<(String, Label)>) -> Self {
         let (known, wake, mut task) = (Arc::default(), Arc::default(), JoinSet::new());
-        task.spawn(watch(client, Arc::clone(&known), Arc::clone(&wake), ping));
+        task.spawn(supervised(watch(client, Arc::clone(&known), Arc::clone(&wake), ping)));
         Self { known, wake, _task: task }
     }
 

@@ -22,6 +22,7 @@ use crate::failpoint::{Point, Subject};
 use crate::reason::StopReason;
 use crate::sink::batch::attached_target::AttachedTarget;
 use crate::sink::event::{Failed, SinkEvent};
+use crate::tasks::supervised;
 
 /// A load that uploads before its turn to commit.
 pub(super) struct Early {
@@ -120,7 +121,7 @@ impl DorisSink {
         let pacing =
             InTurn { flight: self.flights.enqueue(id, target.lane(), kind, bytes), may_commit: Turn::default() };
         pacing.flight.set_held(turn.is_some());
-        Some(self.tasks.spawn(async move {
+        Some(self.tasks.spawn(supervised(async move {
             let InTurn { flight, may_commit } = &pacing;
             flight.slot().await;
             let here = Subject::Load { load: id, database: &ahead.database, table: &ahead.table };
@@ -148,7 +149,7 @@ impl DorisSink {
                 Ok(txn)
             };
             SinkEvent::Committed { id, result: result.await }
-        }))
+        })))
     }
 }
 

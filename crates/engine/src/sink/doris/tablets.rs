@@ -12,6 +12,7 @@ use tokio::time::Instant;
 use crate::delivery::TargetNo;
 use crate::schema::ident::QualifiedName;
 use crate::sink::batch::attached_target::AttachedTarget;
+use crate::tasks::supervised;
 use crate::text::advice::argument;
 
 /// Doris' default of `max_auto_partition_num`.
@@ -97,7 +98,7 @@ impl TabletMonitor {
             (Arc::clone(client), Arc::clone(&self.turn), target.database.clone(), target.table.clone());
         let (source, is_partitioned) =
             (QualifiedName::of(target.mapping.schema()).to_string(), target.mapping.partition_by().is_some());
-        self.tasks.spawn(async move {
+        self.tasks.spawn(supervised(async move {
             let _turn = turn.lock().await;
             (
                 lane,
@@ -105,7 +106,7 @@ impl TabletMonitor {
                     .await
                     .inspect(|text| tracing::warn!("{text}")),
             )
-        });
+        }));
     }
 
     /// Discards the result of a table's last check, because the table may have been replaced or dropped.
