@@ -19,7 +19,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use millstream_doris_sink::Cluster;
 
-use super::file::DEFAULT;
+use super::file::default_file;
 use super::{FAILED, Failure, ignore_closed, runtime};
 use crate::config::{Config, Sink};
 use crate::preflight::login;
@@ -58,7 +58,7 @@ pub(super) struct InitArgs {
     #[arg(long)]
     allow_public_key_retrieval: bool,
     /// The configuration file to write. It must not exist
-    #[arg(short, long, value_name = "FILE", default_value = DEFAULT)]
+    #[arg(short, long, value_name = "FILE", default_value_os_t = default_file())]
     config: PathBuf,
     // Unexpected arguments. If clap rejected them, its error would quote them, including any password.
     #[arg(hide = true)]
@@ -106,7 +106,7 @@ pub(super) fn init(args: &InitArgs) -> Result<(), Failure> {
 
     let mut lines = vec![format!("Wrote {} for {}.", path.display(), plural(draft.tables as u64, "table"))];
     lines.extend(draft.servers.notes.iter().chain(&draft.notes).map(|note| format!("note: {note}")));
-    let flag = if path == Path::new(DEFAULT) {
+    let flag = if path == default_file().as_path() {
         String::new()
     } else {
         format!(" -c {}", shell_word(path).unwrap_or_else(|| "FILE".to_owned()))
