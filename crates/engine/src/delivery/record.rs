@@ -186,32 +186,16 @@ mod range_text {
 
     use crate::merge::{Key, KeyRange};
 
-    fn hex(bytes: &[u8]) -> String {
-        const DIGITS: &[u8; 16] = b"0123456789abcdef";
-        let digit = |n: u8| DIGITS.get(usize::from(n)).map_or('0', |d| char::from(*d));
-        bytes.iter().flat_map(|b| [digit(b >> 4), digit(b & 15)]).collect()
-    }
-
     fn write(key: &Key) -> String {
-        let order = hex(key.order());
-        if key.text().is_empty() { order } else { format!("{order}:{}", hex(key.text())) }
+        let order = hex::encode(key.order());
+        if key.text().is_empty() { order } else { format!("{order}:{}", hex::encode(key.text())) }
     }
 
     fn read(text: &str) -> Option<Key> {
         match text.split_once(':') {
-            None => unhex(text).map(Key::from),
-            Some((order, text)) => Some(Key::with_text(&unhex(order)?, &unhex(text)?)),
+            None => hex::decode(text).ok().map(Key::from),
+            Some((order, text)) => Some(Key::with_text(&hex::decode(order).ok()?, &hex::decode(text).ok()?)),
         }
-    }
-
-    fn unhex(text: &str) -> Option<Vec<u8>> {
-        let digits: Option<Vec<u8>> = text.chars().map(|c| c.to_digit(16).and_then(|d| u8::try_from(d).ok())).collect();
-        let digits = digits?;
-        let pairs = digits.chunks_exact(2);
-        if !pairs.remainder().is_empty() {
-            return None;
-        }
-        Some(pairs.filter_map(|p| Some((p.first()? << 4) | p.last()?)).collect())
     }
 
     pub(crate) fn serialize<S: Serializer>(ranges: &[KeyRange], to: S) -> Result<S::Ok, S::Error> {

@@ -19,10 +19,10 @@ pub(crate) fn literal(value: &KeyValue) -> String {
         KeyValue::Uuid(v) => quoted(|out| write_uuid(*v, out)),
         KeyValue::Inet4(v) => quoted(|out| write_inet4(*v, out)),
         KeyValue::Inet6(v) => quoted(|out| write_inet6(*v, out)),
-        KeyValue::Bytes(bytes) => hex(String::new(), bytes),
+        KeyValue::Bytes(bytes) => format!("X'{}'", hex::encode(bytes)),
         // With a character set introducer such as `_utf8mb4`, the literal is compared in the column's collation instead
         // of the session's.
-        KeyValue::Text { bytes, charset } => hex(format!("_{charset} "), bytes),
+        KeyValue::Text { bytes, charset } => format!("_{charset} X'{}'", hex::encode(bytes)),
     }
 }
 
@@ -31,17 +31,6 @@ fn quoted(write: impl FnOnce(&mut Vec<u8>)) -> String {
     write(&mut text);
     text.push(b'\'');
     String::from_utf8(text).unwrap_or_default()
-}
-
-fn hex(mut text: String, bytes: &[u8]) -> String {
-    text.reserve(bytes.len().saturating_mul(2).saturating_add(3));
-    text.push_str("X'");
-    for b in bytes {
-        text.extend(char::from_digit(u32::from(b >> 4), 16));
-        text.extend(char::from_digit(u32::from(b & 15), 16));
-    }
-    text.push('\'');
-    text
 }
 
 #[cfg(test)]

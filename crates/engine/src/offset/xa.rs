@@ -16,13 +16,7 @@ impl Xid {
     /// Creates an ID from its parts.
     #[must_use]
     pub fn new(format_id: i64, gtrid: &[u8], bqual: &[u8]) -> Self {
-        struct Hex<'a>(&'a [u8]);
-        impl fmt::Display for Hex<'_> {
-            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                self.0.iter().try_for_each(|byte| write!(f, "{byte:02x}"))
-            }
-        }
-        Self(format!("X'{}',X'{}',{format_id}", Hex(gtrid), Hex(bqual)).into())
+        Self(format!("X'{}',X'{}',{format_id}", hex::encode(gtrid), hex::encode(bqual)).into())
     }
 }
 

@@ -15,7 +15,7 @@ use crate::source::scan::{ScanError, SourceServer, dump, files};
 /// The GTID state of a server's binlog at `position`. `None` if it is unavailable, or if the server's GTIDs are not
 /// valid on other servers.
 pub(crate) async fn state_at(connection: &mut Connection, position: &Position) -> Result<Option<MariaGtidList>, Error> {
-    let file: String = position.file.bytes().map(|byte| format!("{byte:02x}")).collect();
+    let file = hex::encode(position.file.as_bytes());
     let query = format!("SELECT BINLOG_GTID_POS(X'{file}', {}) AS last_gtids", position.offset);
     let last = match connection.query_all(&query).await {
         Ok(answer) => answer.scalar().and_then(|text| text.parse::<MariaGtidPos>().ok()),

@@ -182,7 +182,7 @@ impl<'a> Iterator for Tokens<'a> {
             }
             b'x' | b'X' if matches!(rest, [b'\'', ..]) => {
                 self.rest = rest.get(1..).unwrap_or_default();
-                match self.quoted(b'\'', false).and_then(|digits| unhex(&digits)) {
+                match self.quoted(b'\'', false).and_then(|digits| hex::decode(digits).ok()) {
                     Some(bytes) => Token::Text(Cow::Owned(bytes)),
                     None => self.bad(),
                 }
@@ -191,7 +191,7 @@ impl<'a> Iterator for Tokens<'a> {
                 let n = self.rest.iter().take_while(|b| is_word(**b)).count();
                 let (word, rest) = self.rest.split_at_checked(n).unwrap_or_default();
                 self.rest = rest;
-                match word.strip_prefix(b"0x").and_then(unhex) {
+                match word.strip_prefix(b"0x").and_then(|digits| hex::decode(digits).ok()) {
                     Some(bytes) => Token::Text(Cow::Owned(bytes)),
                     None => Token::Word(word),
                 }
@@ -211,15 +211,6 @@ fn is_word(b: u8) -> bool {
 fn after<'a>(bytes: &'a [u8], mark: &[u8]) -> Option<&'a [u8]> {
     let at = bytes.windows(mark.len()).position(|w| w == mark)?;
     bytes.get(at.checked_add(mark.len())?..)
-}
-
-fn unhex(digits: &[u8]) -> Option<Vec<u8>> {
-    let nibble = |b: &u8| char::from(*b).to_digit(16).and_then(|d| u8::try_from(d).ok());
-    let (pairs, odd) = digits.as_chunks::<2>();
-    if !odd.is_empty() {
-        return None;
-    }
-    pairs.iter().map(|[a, b]| Some((nibble(a)? << 4) | nibble(b)?)).collect()
 }
 
 #[cfg(test)]

@@ -85,8 +85,10 @@ pub(super) fn parse(column: &Column, text: &str) -> Option<KeyValue> {
         T::Char { .. } | T::VarChar { .. } | T::Text { .. } => {
             KeyValue::Text { bytes: text.into(), charset: Charset::Utf8mb4 }
         }
-        T::Binary { bytes } => KeyValue::Bytes(unhex(text).filter(|value| value.len().try_into() == Ok(*bytes))?),
-        T::VarBinary { .. } | T::Blob { .. } => KeyValue::Bytes(unhex(text)?),
+        T::Binary { bytes } => {
+            KeyValue::Bytes(hex::decode(text).ok().filter(|value| value.len().try_into() == Ok(*bytes))?)
+        }
+        T::VarBinary { .. } | T::Blob { .. } => KeyValue::Bytes(hex::decode(text).ok()?),
         T::Enum { labels, .. } => KeyValue::Enum(label(labels, text).map_or(0, |at| at.saturating_add(1))),
         T::Set { labels, .. } => {
             let bits = text.split(',').filter_map(|part| 1_u64.checked_shl(label(labels, part)?.into()));
@@ -109,10 +111,6 @@ fn converted(column: &Column, ty: ColumnType, value: Value<'_>) -> Option<KeyVal
         ColumnValue::Inet6(address) => KeyValue::Inet6(address),
         _ => return None,
     })
-}
-
-fn unhex(text: &str) -> Option<Vec<u8>> {
-    text.as_bytes().chunks(2).map(|pair| u8::from_str_radix(str::from_utf8(pair).ok()?, 16).ok()).collect()
 }
 
 fn date(text: &str) -> Option<Date> {
