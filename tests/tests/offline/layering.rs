@@ -27,6 +27,7 @@ const ENGINE_LAYERS: &[&str] = &[
     "control",
     "status",
     "topology",
+    "tasks",
     "failpoint",
     "metrics",
     "random",
