@@ -54,7 +54,9 @@ pub(super) struct Drive<'d> {
     sim: &'d DorisSim,
     endpoint: Endpoint,
     home: Home,
-    config: String,
+    /// The planned kills during the snapshot that have not happened yet.
+    snapshot_kills: usize,
+    source_port: u16,
     rng: Rng,
     began: Instant,
     running: Option<Run>,
@@ -90,7 +92,8 @@ impl<'d> Drive<'d> {
             sim,
             endpoint: server.endpoint(),
             home,
-            config: config(options, server.port(), sim),
+            snapshot_kills: 0,
+            source_port: server.port(),
             rng: Rng::with_seed(options.seed ^ 0x6b69_6c6c),
             began: Instant::now(),
             running: None,
@@ -116,6 +119,7 @@ impl<'d> Drive<'d> {
     pub(super) fn run(mut self, workload: Workload) -> Result<Driven, Stopped> {
         let plan = kills::plan(self.options.kills, &mut self.rng);
         let in_snapshot = plan.iter().filter(|moment| **moment == Moment::Snapshot).count();
+        self.snapshot_kills = in_snapshot;
         self.show.step("starting the writers and millstream");
         self.began = Instant::now();
         self.writers = Some(workload.start(&self.endpoint, Some(RATES[usize::from(is_small(self.options))])));
@@ -149,7 +153,8 @@ impl<'d> Drive<'d> {
     }
 
     fn start(&mut self, args: &[&str]) -> Result<(), Stopped> {
-        let engine = self.home.spawn(Some(&self.config), args)?;
+        let config = config(self.options, self.source_port, self.sim, self.snapshot_kills > 0);
+        let engine = self.home.spawn(Some(&config), args)?;
         let since = Instant::now();
         self.running = Some(Run { engine, since, rows: self.log_rows(), read: 0 });
         Ok(())
@@ -284,6 +289,7 @@ impl<'d> Drive<'d> {
         self.look_until(|drive| {
             (drive.part_visible() >= part && drive.log_rows() > rows) || drive.until_live.is_some()
         })?;
+        self.snapshot_kills -= 1;
         if self.until_live.is_some() {
             return Ok(false);
         }
@@ -489,7 +495,12 @@ fn is_small(options: &Options) -> bool {
 }
 
 /// The engine's configuration. Chunk size and flush interval scale with the demo, so a small one also has many chunks.
-fn config(options: &Options, port: u16, sim: &DorisSim) -> String {
+///
+/// A kill in the snapshot waits for visible rows, so it needs `small_loads`: with bulk loads, the whole snapshot can be
+/// read before the second load is visible.
+fn config(options: &Options, port: u16, sim: &DorisSim, small_loads: bool) -> String {
+    let kibibytes = (options.rows / 200).clamp(64, 16_384);
+    let bytes = if small_loads { format!(", bytes = \"{kibibytes}KiB\"") } else { String::new() };
     let (chunk_rows, interval) = ((options.rows / 100).clamp(10, 16_384), (options.rows / 1000).clamp(20, 1000));
     let workers = if is_small(options) { 1 } else { 4 };
     let (fe, sql, user) = (sim.fe_url(), sim.sql_addr(), sim.user());
@@ -507,7 +518,7 @@ fe = ["{fe}"]
 sql = "{sql}"
 user = "{user}"
 password = "${{DORIS_PASSWORD}}"
-flush = {{ interval = "{interval}ms" }}
+flush = {{ interval = "{interval}ms"{bytes} }}
 [[route]]
 match = "{DATABASE}.*"
 to = "{TARGET}.{{table}}"
@@ -533,7 +544,7 @@ mod tests {
             ("INFO x: running tables=3 live=3\n", &[], true),
             ("INFO x: \u{1b}[3mrunning\u{1b}[0m \u{1b}[3mtables\u{1b}[0m\u{1b}[2m=\u{1b}[0m3 live=3\n", &[], true),
             (
-                "INFO table is live table=\"shop.stock\"\nINFO table is live table=\"shop.orders\"\n",
+                "INFO table is read table=\"shop.stock\"\nINFO table is read table=\"shop.orders\"\n",
                 &["stock", "orders"],
                 false,
             ),
