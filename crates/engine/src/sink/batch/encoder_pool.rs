@@ -216,7 +216,10 @@ impl Encoding {
     #[inline]
     pub(crate) fn probe(&self, table: TableIndex, target: TargetIndex, rows: &RowEncoder) -> Option<(bool, usize)> {
         let (of, last) = (self.layouts.get(table.slot())?.as_ref()?, self.targets.get(target.slot())?.as_ref()?);
-        Some((last.encoder.is_of(rows, &of.schema), self.filling.written.get(last.place).map_or(0, |to| to.target)))
+        Some((
+            last.encoder.is_of(rows, &of.schema),
+            self.filling.written.get(last.place).map_or(0, |to| to.target.slot()),
+        ))
     }
 
     /// Queues the current job.
