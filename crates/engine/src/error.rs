@@ -134,7 +134,7 @@ impl RunError {
 
     /// The former name of [`Self::retryable`].
     #[deprecated(note = "renamed to retryable")]
-    pub fn report_outage(text: impl Into<String>) -> Self {
+    pub fn away(text: impl Into<String>) -> Self {
         Self::retryable(text)
     }
 
