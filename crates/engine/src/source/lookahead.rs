@@ -7,7 +7,7 @@ use millstream_binlog::event::EventBody;
 use millstream_binlog::{Position, PositionTracker};
 use millstream_wire::DumpStart;
 
-use super::scan::{ScanError, SourceServer, dump_from};
+use super::scan::{ScanError, SourceServer, Statements, dump_from};
 use crate::config::NameCase;
 use crate::schema::ddl::{self, Statement};
 use crate::schema::ident::QualifiedName;
@@ -24,11 +24,12 @@ pub(crate) async fn altered_after_rows<'t>(
     let (mut written, mut altered, mut at) = (BTreeSet::new(), BTreeSet::new(), PositionTracker::new(from.clone()));
     let start = DumpStart::Position { file: from.file.to_string(), position: from.offset };
     let (mut stream, mut decoder) = dump_from(source, start).await?;
+    let mut statements = Statements::default();
     while at.position() < to
         && altered.len() < tables.len()
         && let Some(raw) = stream.next().await?
     {
-        let event = decoder.decode(&raw)?;
+        let event = statements.inflate(decoder.decode(&raw)?)?;
         at.follow(&event);
         match event.body {
             EventBody::TransactionPayload(_) => written.extend(tables),

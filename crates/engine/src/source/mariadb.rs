@@ -10,7 +10,7 @@ use millstream_wire::{Connection, Error};
 use crate::delivery::BinlogOffset;
 use crate::offset::history::{Fingerprint, table_map_time};
 use crate::schema::ddl::{Captured, Verdict, classify_query, concerns};
-use crate::source::scan::{ScanError, SourceServer, dump, files};
+use crate::source::scan::{ScanError, SourceServer, Statements, dump, files};
 
 /// The GTID state of a server's binlog at `position`. `None` if it is unavailable, or if the server's GTIDs are not
 /// valid on other servers.
@@ -126,12 +126,13 @@ impl Search<'_> {
         let (mut at, mut created) = (PositionTracker::new(Position::new(file, 4)), None);
         let mut found: Vec<Option<BinlogOffset>> = vec![None; self.wanted.len()];
         let (mut state, mut open, mut is_timed) = (MariaGtidList::new(), None, false);
+        let mut statements = Statements::default();
         while found.contains(&None) {
             let Some(raw) = stream.next().await? else {
                 self.reach(&state, None, &BinlogOffset { position: at.position().clone(), created }, &mut found);
                 break;
             };
-            let event = decoder.decode(&raw)?;
+            let event = statements.inflate(decoder.decode(&raw)?)?;
             at.follow(&event);
             let is_captured = match event.body {
                 EventBody::FormatDescription(_) => {

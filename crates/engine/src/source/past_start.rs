@@ -16,7 +16,7 @@ use crate::schema::catalog;
 use crate::schema::ddl::{self, Classified, Statement};
 use crate::schema::ident::QualifiedName;
 use crate::source::dump::Dump;
-use crate::source::scan::{ScanError, SourceServer, dump_from};
+use crate::source::scan::{ScanError, SourceServer, Statements, dump_from};
 use crate::tasks::supervised;
 
 /// Reads the binlog from `start` to its end. Returns why the pipeline cannot start there, or `None` if it can.
@@ -62,12 +62,13 @@ async fn scan(
 ) -> Result<Option<String>, ScanError> {
     let (mut written, mut has_compressed_rows, mut prepared) =
         (BTreeSet::<QualifiedName>::new(), false, BTreeSet::new());
+    let mut statements = Statements::default();
     while let Some(raw) = stream.next().await? {
         stream.stream.try_many(|_, event| is_rows(event));
         if is_rows(&raw) {
             continue;
         }
-        let event = decoder.decode(&raw)?;
+        let event = statements.inflate(decoder.decode(&raw)?)?;
         has_compressed_rows |= matches!(event.body, EventBody::TransactionPayload(_));
         if let EventBody::TableMap(map) = &event.body {
             written.insert(QualifiedName::new(map.database, map.table));

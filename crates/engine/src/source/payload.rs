@@ -11,7 +11,7 @@ use millstream_wire::BinlogStream;
 use crate::source::events::Events;
 
 /// The server's maximum event size, in bytes.
-const MAX_EVENT: usize = 1 << 30;
+pub(super) const MAX_EVENT: usize = 1 << 30;
 /// The size limit for a decompressed transaction. There is none, because large ones are decompressed in parts.
 const MAX_PAYLOAD: u64 = u64::MAX;
 /// The offset of the type code in an event header.

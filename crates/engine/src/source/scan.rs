@@ -6,7 +6,7 @@ use crate::source::dump::Dump;
 
 use std::sync::Arc;
 
-use millstream_binlog::event::{Checksum, EventBody};
+use millstream_binlog::event::{Checksum, Event, EventBody, Inflater};
 use millstream_binlog::{DecoderOptions, EventDecoder, GtidSet, Position, PositionTracker};
 use millstream_wire::statements::{Ask, statement};
 use millstream_wire::{BinlogDump, ConnectOptions, Connection, DumpStart};
@@ -55,6 +55,21 @@ impl<'a> SourceServer<'a> {
         }
         connection.close().await;
         Err(ScanError::OtherServer(found.scalar().unwrap_or_default().to_owned()))
+    }
+}
+
+/// Decompresses the statements that MariaDB logs with `log_bin_compress`, for a scan that reads them.
+#[derive(Default)]
+pub(super) struct Statements(Option<Inflater>);
+
+impl Statements {
+    pub(super) fn inflate<'e>(&'e mut self, event: Event<'e>) -> Result<Event<'e>, millstream_binlog::Error> {
+        match event.body {
+            EventBody::CompressedQuery(_) => {
+                event.inflate(self.0.get_or_insert_with(|| Inflater::new(super::payload::MAX_EVENT)))
+            }
+            _ => Ok(event),
+        }
     }
 }
 

@@ -7,7 +7,7 @@ use millstream_binlog::event::EventBody;
 use millstream_binlog::{Position, PositionTracker};
 
 use crate::schema::ddl;
-use crate::source::scan::{ScanError, SourceServer, creation_time, dump, files};
+use crate::source::scan::{ScanError, SourceServer, Statements, creation_time, dump, files};
 
 /// The safety margin before `source.start`, for binlogs that record only when a statement began and not when it
 /// committed.
@@ -45,8 +45,9 @@ pub(super) async fn position(
     };
     let (mut stream, mut decoder) = dump(source, file).await?;
     let (mut at, mut found, mut has_gtids) = (PositionTracker::new(Position::new(&**file, 4)), None, false);
+    let mut statements = Statements::default();
     while let Some(raw) = stream.next().await? {
-        let event = decoder.decode(&raw)?;
+        let event = statements.inflate(decoder.decode(&raw)?)?;
         at.follow(&event);
         let began = Duration::from_secs(event.header.timestamp.into());
         has_gtids |= matches!(event.body, EventBody::Gtid(_) | EventBody::MariaGtid(_));

@@ -14,6 +14,9 @@ fn a_pipeline_starts_at_the_first_transaction_after_a_time() {
             wait::until("next second", || now() != before);
             now()
         };
+        if flavor.is_mariadb() {
+            server.sql("SET GLOBAL log_bin_compress = ON, GLOBAL log_bin_compress_min_len = 10");
+        }
         server.sql(TABLE);
         let before_alter = next_second();
         server.sql("ALTER TABLE d.t MODIFY v BIGINT; FLUSH LOGS; INSERT INTO d.t VALUES (2, 2)");
