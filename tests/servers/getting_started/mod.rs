@@ -7,4 +7,5 @@ mod commands;
 mod demo;
 mod first_hour;
 mod run_command;
+mod samples;
 mod selftest;
