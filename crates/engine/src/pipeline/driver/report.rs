@@ -280,14 +280,20 @@ impl Driver<'_> {
         let is_live = |_: &mut _| {
             dispatcher.is_live()
                 && !dispatcher.has_parked()
-                && topology.changing().all(|(_, destination)| destination.rebuild.is_none())
+                && topology
+                    .changing()
+                    .all(|(_, destination)| destination.rebuild.is_none() && destination.sweep.is_none())
                 && (is_all_visible
                     || dispatcher.targets().all(|target| self.sink.shows_snapshot(target, dispatcher.delivery())))
         };
         let Some((seconds, read_at)) = self.session.snapshot_read.take_if(is_live) else { return };
         let seconds = ((seconds + read_at.elapsed().as_secs_f64()) * 10.0).round() / 10.0;
         let rows = dispatcher.report().snapshot_rows;
+        let refused = topology.sources().filter(|(_, source)| source.is_refused()).count();
         match topology.quarantined().len() {
+            0 if refused > 0 => {
+                tracing::info!(rows, seconds, refused, "every table is live, except for refused tables")
+            }
             0 => tracing::info!(rows, seconds, "every table is live"),
             quarantined => {
                 tracing::info!(rows, seconds, quarantined, "every table is live, except for quarantined targets")
