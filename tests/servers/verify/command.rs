@@ -26,7 +26,7 @@ fn each_kind_of_damage_is_named_and_repaired() {
     server.sql("UPDATE kinds.t SET v = 'newer' WHERE id = 1500");
     assert_says(
         &rig.says("verify", 0),
-        &["up_kinds.t    equal: 3,000 rows, each verified at or after ", "equal: 3,001 rows"],
+        &["up_kinds.t    equal: 3,000 rows, each verified at or after ", "history intact: 3,001 changes"],
     );
     rig.damage("up_kinds.t", "id = 7", &Damage::Lose);
     rig.damage("up_kinds.t", "id = 800", &Damage::Double);

@@ -60,7 +60,7 @@ async fn sweep(link: &Link, progress: &Progress) {
         let mut stage = report.outcome.stage.clone();
         if stage == Stage::Open {
             stage = Box::pin(sweep_with_retries(&mut context, &mut journal, &report)).await;
-            log(progress, &report.target, &stage);
+            log(progress, &report, &stage);
         }
         count_other_rows(link, progress).await;
         let stopped = stopped_at_end(link, progress).await;
@@ -101,7 +101,10 @@ async fn stopped_at_end(link: &Link, progress: &Progress) -> Vec<TargetReport> {
     all.await.into_iter().filter(subject::is_stopped).collect()
 }
 
-fn log(progress: &Progress, table: &str, stage: &Stage) {
+fn log(progress: &Progress, report: &TargetReport, stage: &Stage) {
+    let table: &str = &report.target;
+    let result =
+        if report.mode == TableMode::Append { "history intact; not compared with the source" } else { "equal" };
     let (rows, differ) = progress.with(|outcome, _| (outcome.rows(), outcome.findings.len()));
     match stage {
         // The main loop logs the result of a background comparison when it handles that result.
@@ -115,8 +118,8 @@ fn log(progress: &Progress, table: &str, stage: &Stage) {
         _ if differ > 0 => {
             tracing::warn!(table, rows, differ, "verification found differences; run `millstream verify` to list them")
         }
-        Stage::Done if progress.slot == Slot::Once => tracing::info!(table, rows, "verified: equal"),
-        Stage::Done => tracing::debug!(table, rows, "verified: equal"),
+        Stage::Done if progress.slot == Slot::Once => tracing::info!(table, rows, "verified: {result}"),
+        Stage::Done => tracing::debug!(table, rows, "verified: {result}"),
         _ => tracing::warn!(table, rows, "verification did not finish; run `millstream verify` for the reason"),
     }
 }
