@@ -39,6 +39,8 @@ pub(crate) enum Fix {
     Password,
     /// The message has a GRANT.
     Statement,
+    /// The source denies a request.
+    Privilege,
     /// The server answers, and the message names a setting or a privilege.
     Setting,
     #[default]
@@ -54,11 +56,11 @@ impl Fix {
             (Some(e), _) if e.grant().is_some() => Self::Statement,
             (Some(e), _) if e.is_of_path() && !e.is_retryable() => Self::Setting,
             (Some(e), _) if e.is_auth() => Self::Password,
-            (Some(e), _) if error.source().is_none() => Self::of_reply(&e.to_string()),
             (_, Some(e)) if e.is_duplicate_replica() => Self::ServerId,
             (_, Some(e)) if e.is_auth() => Self::Password,
-            (_, Some(e)) if e.is_access_denied() => Self::Setting,
-            _ => error.source().map_or(Self::Server, Self::of),
+            (_, Some(e)) if e.is_access_denied() => Self::Privilege,
+            // A transparent wrapper hides the type of the last error.
+            _ => error.source().map_or_else(|| Self::of_reply(&error.to_string()), Self::of),
         }
     }
 
@@ -81,6 +83,9 @@ impl Fix {
                 "Update the password or unlock the account. A password in the configuration itself needs a restart."
             }
             Self::Statement => "Run that statement on the server. Replication then resumes automatically.",
+            Self::Privilege => {
+                "Run the GRANT that `millstream check -c FILE` prints. Replication then resumes automatically."
+            }
             Self::Setting => "Correct what the message names. Replication then resumes automatically.",
             Self::Server => {
                 "Restore the server, or correct what the message names. Replication then resumes automatically."

@@ -165,7 +165,12 @@ impl Trace {
         was_quarantined: bool,
     ) -> Fate {
         if plan.missing.contains(name) {
-            return fate(Action::Released, format!("gets no more rows from {name}, which the source no longer has"));
+            return fate(
+                Action::Released,
+                format!(
+                    "gets no more rows from {name}, which the source no longer has, unless only SELECT on it is missing"
+                ),
+            );
         }
         let source = topology.source(name).ok();
         if let Some(source) = source.filter(|source| !source.is_captured()) {

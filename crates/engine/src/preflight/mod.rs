@@ -728,8 +728,8 @@ async fn replication_grants(
         Err(e) => return Err(e),
     }
     let tried = if version.is_mariadb() {
-        // Listing replicas needs another privilege on this server, so test a dump. A running pipeline has one.
-        probe_dump(config, address, end.filter(|_| !found.running)).await
+        // Listing replicas needs another privilege on this server, so test a dump.
+        probe_dump(config, address, end).await
     } else {
         // Listing replicas requires the same privilege as a binlog dump.
         connection.execute(statement(Ask::Replicas, version)).await.map(drop)

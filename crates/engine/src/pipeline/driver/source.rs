@@ -80,7 +80,9 @@ impl Driver<'_> {
             ))),
             // Restart the pipeline. Startup then checks whether the changed binlog affects committed data.
             Some(Err(StreamEnd::BinlogChanged(how))) => Err(RunError::retryable(how)),
-            Some(Err(StreamEnd::Read(e))) => self.source_lost(&e.to_string(), Fix::of(&e)),
+            Some(Err(StreamEnd::Read(e))) => {
+                self.source_lost(&e.to_string(), e.connection().map_or(Fix::Server, |e| Fix::of(e)))
+            }
             Some(Err(StreamEnd::Wire(e))) => self.lost(e).await,
             None => self.source_lost("the source closed the binlog stream", Fix::Server),
         }
