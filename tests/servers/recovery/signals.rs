@@ -40,6 +40,28 @@ fn no_signal_improves_while_a_privilege_is_revoked() {
 }
 
 #[test]
+fn schema_change_waits_for_a_revoked_privilege() {
+    let Some(mut rig) = on_mariadb() else { return };
+    let admin = |rig: &millstream_tests::rig::Rig, sql: &str| {
+        ["up", "log"].map(|mode| rig.sim().sql(&rig.expand(&sql.replace("MODE", mode))).unwrap())
+    };
+    rig.sim().sql("CREATE USER 'cdc' IDENTIFIED BY 'word'").unwrap();
+    admin(&rig, "GRANT SELECT_PRIV, LOAD_PRIV, CREATE_PRIV, ALTER_PRIV ON internal.MODE_$db.* TO 'cdc'");
+    (rig.cluster.user, rig.cluster.password) = ("cdc".into(), "word".into());
+    rig.go_live();
+    admin(&rig, "REVOKE ALTER_PRIV ON internal.MODE_$db.* FROM 'cdc'");
+    rig.source_sql("ALTER TABLE a ADD w INT; UPDATE a SET w = 1");
+    rig.until("the advice", || rig.status_text().contains("GRANT ALTER_PRIV"));
+    rig.write(&["b"]);
+    rig.expect("wait $db.b", 0, "");
+    admin(&rig, "GRANT ALTER_PRIV ON internal.MODE_$db.* TO 'cdc'");
+    rig.expect("wait", 0, "");
+    rig.assert_tables_equal(&["a", "b"]);
+    let log = rig.engine_log();
+    assert!(!log.contains("quarantined:") && !log.contains("rebuilding"), "{log}");
+}
+
+#[test]
 fn first_snapshot_is_live_only_when_doris_has_its_rows() {
     let Some(mut rig) = on_mariadb() else { return };
     (rig.appends, rig.sink) = (false, "delivery = 'at-least-once'".to_owned());

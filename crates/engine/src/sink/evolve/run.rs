@@ -104,6 +104,8 @@ impl Work {
             Ok(None) => Err("the last rows are committed but not visible yet".to_owned().into()),
             Err(e) if e.is_job_running() => Err(StepError::StillRunning(chain(&e))),
             Err(e) if e.is_retryable() => Err(StepError::Failed(chain(&e))),
+            // A rebuild would need the same privileges. Only a new layout is not worth the wait.
+            Err(e) if e.is_auth() && self.change.statement != Altering::LAYOUT => Err(StepError::Failed(chain(&e))),
             Err(e) => Ok(Outcome::Refused(format!("{}{}", chain(&e), self.advice(&e))).into()),
         }
     }
