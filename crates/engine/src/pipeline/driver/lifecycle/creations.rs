@@ -13,10 +13,10 @@ use tokio::time::timeout;
 
 use super::Lifecycle;
 use super::claims::unclaimed;
-use super::steps::members;
 use crate::checkpoint::{Claims, DynStore, MetadataKey};
 use crate::config::Writers;
 use crate::delivery::{TableMode, TargetNo};
+use crate::dispatch::Dispatcher;
 use crate::error::RunError;
 use crate::pipeline::add_table::{PrepareError, TablePreparer};
 use crate::pipeline::claims::NewClaims;
@@ -24,6 +24,7 @@ use crate::pipeline::unused::UnusedTables;
 use crate::reason::StopReason;
 use crate::schema::annotations::Annotations;
 use crate::schema::ident::QualifiedName;
+use crate::sink::batch::attached_target::Writer;
 use crate::sink::doris::claims::{Acquired, Wanted};
 use crate::sink::doris::takeover::Marks;
 use crate::sink::shards::Members;
@@ -294,4 +295,11 @@ impl Lifecycle<'_> {
         };
         self.apply(TableEvent::Created { table, result })
     }
+}
+
+pub(super) fn members(dispatcher: &Dispatcher, table: &QualifiedName) -> Members {
+    Members::of(dispatcher.topology(), table, |no| match &dispatcher.numbered(no)?.writer {
+        Writer::Doris { plan, .. } => Some(Arc::clone(plan)),
+        Writer::Jsonl { .. } => None,
+    })
 }

@@ -4,20 +4,19 @@ use tokio::time::{Instant, timeout};
 
 use super::Lifecycle;
 use super::background::Finished;
+use super::creations::members;
 use crate::checkpoint::{MetadataKey, Step};
 use crate::delivery::{TableMode, TargetNo};
-use crate::dispatch::{CursorId, Dispatcher};
+use crate::dispatch::CursorId;
 use crate::error::RunError;
 use crate::merge::KeyRange;
 use crate::planner::name;
-use crate::schema::ident::QualifiedName;
 use crate::schema::shape::deletion_mark;
 use crate::sink::Sink;
 use crate::sink::batch::attached_target::Writer;
 use crate::sink::doris::versions::Question;
 use crate::sink::evolve::run::{StepEnd, StepResult, Work};
 use crate::sink::mapping::layout::ColumnNames;
-use crate::sink::shards::Members;
 use crate::tasks::{Spec, StepError};
 use crate::topology::{AllCommitted, Destination, DestinationState, Outcome, TableEvent};
 use std::sync::Arc;
@@ -307,11 +306,4 @@ impl Lifecycle<'_> {
         }
         Ok(())
     }
-}
-
-pub(super) fn members(dispatcher: &Dispatcher, table: &QualifiedName) -> Members {
-    Members::of(dispatcher.topology(), table, |no| match &dispatcher.numbered(no)?.writer {
-        Writer::Doris { plan, .. } => Some(Arc::clone(plan)),
-        Writer::Jsonl { .. } => None,
-    })
 }
