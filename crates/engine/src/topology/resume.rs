@@ -108,6 +108,12 @@ impl Topology {
         let last_sequence = point.progress.loads.iter().map(|load| load.seq.1).max().unwrap_or(0);
         point.progress.loads.truncate(if obstacle.is_some() { 0 } else { MAX_LOADS });
         let is_requested = self.request(&name).is_any();
+        // After a failed rebuild, users still query the rows of the earlier stop.
+        let is_stale = self.destination(no)?.rebuild.as_ref().is_some_and(|rebuild| {
+            self.is_rebuilding_after_quarantine(no)
+                || rebuild.since == self.stop_of(no).map(|stop| stop.point.progress.offset())
+        });
+        point.as_of = self.stop_of(no).filter(|_| is_stale).and_then(|stop| stop.point.as_of).or(point.as_of);
         let stops = &mut self.source_mut(&name)?.notes.stops;
         let earlier = stops.extract_if(.., |stop| stop.target == no).last();
         let repeated = earlier.filter(|stop| stop.point.progress.offset() == point.progress.offset());

@@ -65,6 +65,10 @@ impl Topology {
         self.source(self.source_of(no).ok()?).ok()?.notes.retries.iter().find(|retry| retry.target == no).copied()
     }
 
+    pub(super) fn is_rebuilding_after_quarantine(&self, no: TargetNo) -> bool {
+        self.retry_of(no).is_some_and(|retry| matches!(retry.phase, RetryPhase::Rebuilding { .. }))
+    }
+
     /// When a quarantined target is retried next, in Unix seconds, and how many attempts there have been.
     pub(super) fn next_retry(&self, no: TargetNo) -> Option<(u64, u32)> {
         let Retry { attempts, phase: RetryPhase::Waiting { since, spent }, .. } = self.retry_of(no)? else {
