@@ -220,9 +220,7 @@ impl Dispatcher {
             migrations: &self.cursor.statements.migrations,
         };
         let tables = ByName { dispatcher: self };
-        let effect = match ddl::judge(statement, &context, &tables)
-            .and_then(|effect| with_key_collations(effect, context.facts))
-        {
+        let effect = match with_key_collations(ddl::judge(statement, &context, &tables), context.facts) {
             Ok(effect) => effect,
             Err(question) => {
                 let question = Question { at: Some(self.cursor.at.position().clone()), ..question };
@@ -592,8 +590,9 @@ impl Dispatcher {
 }
 
 /// Asks for the collations of the keys that a statement may have changed, unless they were read.
-fn with_key_collations(effect: Effect, facts: &Facts) -> Result<Effect, Question> {
-    let mut question = Question::default();
+#[allow(clippy::result_large_err, reason = "a question is rare, and taken apart at once")]
+fn with_key_collations(effect: Result<Effect, Question>, facts: &Facts) -> Result<Effect, Question> {
+    let (effect, mut question) = (effect?, Question::default());
     for impact in &effect.impacts {
         if let Follow::Evolve(evolution) = &impact.follow
             && (evolution.reordered || evolution.catalog.is_some())
