@@ -1,7 +1,7 @@
 //! The automatic retries of quarantined targets.
 #![allow(clippy::arithmetic_side_effects, reason = "an overflow in a test is a failure")]
 
-use super::tests::{Bench, HISTORY, UPSERT, barrier, failure, restored, t};
+use super::tests::{Bench, HISTORY, UPSERT, barrier, failure, offset, restored, t};
 use super::*;
 
 impl Bench {
@@ -54,6 +54,21 @@ fn the_interval_doubles_up_to_a_day_and_a_history_is_left_alone() {
                 bench.apply(TableEvent::StepEnded(UPSERT, Outcome::Refused("no disk".into())));
             }
         }
+    }
+}
+
+#[test]
+fn only_a_finished_rebuild_changes_the_age_of_the_data() {
+    let mut bench = Bench::in_state("quarantined");
+    for (is_finished, as_of) in [(false, Some(7)), (true, None)] {
+        bench.retry();
+        let point = &mut bench.topology.source_mut(&t()).unwrap().notes.stops[0].point;
+        (point.as_of, point.progress.state.ahead) = (Some(7), Some(offset(3)));
+        if is_finished {
+            bench.finish_rebuild();
+        }
+        bench.fail(UPSERT, FailureScope::Destination);
+        assert_eq!(bench.topology.stop_of(UPSERT).unwrap().point.as_of, as_of);
     }
 }
 
