@@ -47,7 +47,7 @@ fn run_samples(pages: &[&str]) {
     let Some(mut rig) = Rig::simulated(server, &["shop.*"]) else { return };
     rig.home = rig.home.env("MYSQL_PASSWORD", "a password").env("DORIS_PASSWORD", "a password");
     let users = blocks(&["docs/getting-started.md"], "sql");
-    server.sql(&format!("{SHOP}; {}", users[0].trim().trim_end_matches(';')));
+    server.sql(&format!("SET GLOBAL sync_binlog = 1; {SHOP}; {}", users[0].trim().trim_end_matches(';')));
     users[1].lines().for_each(|statement| drop(rig.sql(statement.trim_end_matches(';')).unwrap()));
     let doris = format!("{} --sql {}", rig.cluster.fe_url.trim_start_matches("http://"), rig.cluster.sql_addr);
 
@@ -72,7 +72,12 @@ fn run_samples(pages: &[&str]) {
         let mut printed = String::new();
         let mut is_true = || {
             printed = output();
-            matches(&sample[1..], &Vec::from_iter(printed.lines().filter(|line| !line.is_empty())))
+            let mut lines = Vec::from_iter(printed.lines().filter(|line| !line.is_empty()));
+            // This warning and its fix depend on the machine.
+            if let Some(at) = lines.iter().position(|line| line.starts_with("warning  the disk of the state")) {
+                lines.drain(at..at + 2);
+            }
+            matches(&sample[1..], &lines)
         };
         let takes_time = ["millstream run", "millstream status", "SELECT"].iter().any(|it| command.starts_with(it));
         if !(if takes_time { wait::within(PATIENCE, is_true) } else { is_true() }) {
