@@ -260,7 +260,7 @@ impl Connected {
                 if let Some(pause) = account.filter(|_| denies_login(&reply.body)).and_then(|account| account.denied())
                 {
                     tokio::time::sleep(pause).await;
-                    return Err(failed(true, "Access denied; check sink.user and its password".into()));
+                    return Err(failed(true, "Access denied for this user; check sink.user and its password".into()));
                 }
                 let is_loaded = || {
                     parse_load(reply.status.as_u16(), &reply.body).is_ok_and(|load| load.status == LoadStatus::Success)
