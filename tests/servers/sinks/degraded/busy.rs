@@ -23,6 +23,8 @@ fn a_full_queue_and_too_many_versions_are_problems_until_they_end() {
 
     sim.clear_knobs();
     engine.wait_for_log("the recovery", PATIENCE, |log| log.contains("accepts loads") && log.contains("sweep done"));
+    // A delay ends with the watermark, which follows the first accepted load.
+    rig.succeeds(&["wait"]);
     rig.succeeds(&["status", "--exit-code"]);
     assert_eq!(report(&rig.stop_when_equal(engine, &["swept", "hot"]))["snapshot_rows"], 1);
 }
