@@ -18,7 +18,12 @@ fn rows_outside_of_where_are_no_difference_and_those_inside_are() {
     server.sql("UPDATE filtered.t SET v = 'came later' WHERE id = 1");
     assert_says(
         &rig.says("verify --repair", 0),
-        &["equal: 501 rows", "499 rows missing in Doris, as expected", "column hidden"],
+        &[
+            "equal except for 499 rows missing: 501 rows",
+            "history intact: 501 changes",
+            "499 rows missing in Doris, as expected",
+            "column hidden",
+        ],
     );
     rig.damage("up_filtered.t", "id = 1", &Damage::alter("v", "x"));
     rig.damage("up_filtered.t", "id = 2", &Damage::Lose);
