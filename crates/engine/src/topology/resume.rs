@@ -109,11 +109,11 @@ impl Topology {
         point.progress.loads.truncate(if obstacle.is_some() { 0 } else { MAX_LOADS });
         let is_requested = self.request(&name).is_any();
         // After a failed rebuild, users still query the rows of the earlier stop.
+        let before = source.notes.stops.iter().find(|stop| stop.target == no);
         let is_stale = self.destination(no)?.rebuild.as_ref().is_some_and(|rebuild| {
-            self.is_rebuilding_after_quarantine(no)
-                || rebuild.since == self.stop_of(no).map(|stop| stop.point.progress.offset())
+            self.is_rebuilding_after_quarantine(no) || rebuild.since == before.map(|stop| stop.point.progress.offset())
         });
-        point.as_of = self.stop_of(no).filter(|_| is_stale).and_then(|stop| stop.point.as_of).or(point.as_of);
+        point.as_of = before.filter(|_| is_stale).and_then(|stop| stop.point.as_of).or(point.as_of);
         let stops = &mut self.source_mut(&name)?.notes.stops;
         let earlier = stops.extract_if(.., |stop| stop.target == no).last();
         let repeated = earlier.filter(|stop| stop.point.progress.offset() == point.progress.offset());
