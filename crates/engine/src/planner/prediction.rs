@@ -168,7 +168,7 @@ impl Trace {
             return fate(
                 Action::Released,
                 format!(
-                    "gets no more rows from {name}, which the source no longer has, unless only SELECT on it is missing"
+                    "gets no more rows if {name} was dropped. If that table still exists, the source user lacks SELECT on it"
                 ),
             );
         }

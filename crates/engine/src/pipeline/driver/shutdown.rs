@@ -5,7 +5,7 @@ use tokio::time::Instant;
 
 use crate::error::RunError;
 
-/// Why the loop ends by itself.
+/// Why the loop ends without a stop request.
 enum Cause {
     GoalReached,
     /// The run ends with this error once all earlier events are delivered.
