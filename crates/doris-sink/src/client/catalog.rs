@@ -80,8 +80,9 @@ impl DorisClient {
     /// Fails if the SQL statement fails.
     pub async fn tables(&self, database: &str, prefix: &str) -> Result<Vec<String>, SinkError> {
         let what = format!("listing the tables {database}.{prefix}*");
-        // Escape `_`, which is a wildcard in LIKE.
-        let like = literal(&format!("{}%", prefix.replace('_', "\\_")));
+        // Doris 4.0 reads escapes in this pattern differently from earlier versions, and all versions reject characters
+        // such as `$`. So the pattern has a wildcard for each special character, and extra matches are removed below.
+        let like = literal(&format!("{}%", prefix.replace(|c: char| !c.is_ascii_alphanumeric(), "_")));
         let found = self.sql.query(&what, &format!("SHOW TABLES FROM {} LIKE {like}", quote_name(database))).await?;
         let column = format!("Tables_in_{database}");
         let names = (0..found.len()).filter_map(|row| found.text(row, &column));

@@ -101,7 +101,11 @@ pub(super) fn statement(p: &mut Parser) -> Result<Show, String> {
     }
     let full = p.word("FULL");
     if p.word("TABLES") {
-        return Ok(Show::Tables { db: p.optional_db()?, like: pattern(p)?, full });
+        let db = p.optional_db()?;
+        // The new planner only removes the quotes.
+        let is_raw = p.release >= Release::V4_0 && p.word("LIKE");
+        let like = if is_raw { Some(p.definition_text(str::to_owned)?) } else { pattern(p)? };
+        return Ok(Show::Tables { db, like, full });
     }
     if p.words("CONSTRAINTS FROM") {
         return p.table_name().map(Show::Constraints);
@@ -272,6 +276,9 @@ fn tables(
     if schemata::is_system(&db) {
         let text = format!("the simulator does not list the tables of {db}");
         return Err(sql_error(release, Planner::Commands, 1105, text));
+    }
+    if let Some(forbidden) = like.and_then(|like| like.chars().find(|c| "<([{^=$!|]})?*+>@".contains(*c))) {
+        return Err(sql_error(release, Planner::Commands, 1105, format!("Forbidden charactor: '{forbidden}'")));
     }
     let head = format!("Tables_in_{db}");
     let mut names = vec![head.as_str()];

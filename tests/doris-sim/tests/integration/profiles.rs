@@ -73,6 +73,18 @@ async fn visible_behaviour_differs_by_release() {
 }
 
 #[test]
+async fn show_tables_reads_escapes_by_release() {
+    for (profile, matches) in [(Profile::V3_0, 1), (Profile::V4_0, 0)] {
+        let sim = start_with(SimOptions::profile(profile)).await;
+        tables(&sim);
+        sim.sql("ALTER TABLE d.a RENAME a_b").unwrap();
+        assert_eq!(sim.sql(r"SHOW TABLES FROM d LIKE 'a\\_%'").unwrap().len(), matches);
+        assert_eq!(sim.sql("SHOW TABLES FROM d LIKE 'a_%'").unwrap().len(), 1);
+        assert!(sim.sql("SHOW TABLES FROM d LIKE 'a$%'").is_err());
+    }
+}
+
+#[test]
 async fn the_cloud_keeps_labels_by_time_alone_and_counts_aborts() {
     let mut options = SimOptions::profile(Profile::Cloud);
     options.limits.aborts_per_label = 3;

@@ -27,7 +27,7 @@ pub(super) const CHECKS: &[Check] = &[
     Check::new(
         "tables.rename",
         "a table can be kept under another name",
-        "rebuilds that keep the old table do not finish",
+        "rebuilds that keep the old table do not finish, or clear text in that table is not reported",
         |cx| Box::pin(rename(cx)),
     ),
     Check::new(
@@ -84,6 +84,8 @@ async fn rename(cx: &Context<'_>) -> Verdict {
     let kept = Table::plan(cx, Mode::Append, vec![0], table.schema.columns.clone())?;
     cx.client.replace_table(cx.database, kept.name(), table.name()).await?;
     expect_gone(cx, table.name()).await?;
+    let listed = cx.client.tables(cx.database, kept.name()).await?;
+    ensure(listed.iter().any(|name| name == kept.name()), "SHOW TABLES … LIKE does not list the new name")?;
     kept.expect("the rows under the new name", &["1|a"]).await
 }
 
