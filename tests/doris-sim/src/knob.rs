@@ -136,6 +136,13 @@ pub enum Fault {
     /// is that their heavy column changes fail on Doris 2.1.
     #[serde(rename = "listed_rollup")]
     ListedRollup,
+    /// On Doris 4.0, matching tables check MODIFY and DROP COLUMN against a synchronous materialized view, whose
+    /// query names its table without a database.
+    #[serde(rename = "sync_view")]
+    SyncView {
+        /// The column that the view uses.
+        column: String,
+    },
     /// `SHOW ROW POLICY` lists a policy. It has no other effect.
     #[serde(rename = "listed_row_policy")]
     ListedRowPolicy {

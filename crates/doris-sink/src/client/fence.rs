@@ -4,8 +4,11 @@ use core::pin::Pin;
 use std::sync::Arc;
 
 use super::DorisClient;
+use super::sql::{UNICODE_NAMES, database_of};
+use crate::classify::says;
 use crate::error::{Kind, SinkError};
 use crate::sql_error::SqlFailure;
+use crate::table::quote_name;
 
 /// The decision of a [`Fence`]. An error explains why the request must not be sent now.
 pub type Admission<'a> = Pin<Box<dyn Future<Output = Result<(), String>> + Send + 'a>>;
@@ -67,24 +70,42 @@ impl DorisClient {
     }
 
     /// Runs a DDL statement. `unicode` is whether it creates a non-ASCII name.
-    ///
-    /// With a fence, the statement is sent only once, in a new session: if a session breaks, the outcome is unknown.
     pub(super) async fn change_table(
         &self,
         what: &str,
         statement: &TableStatement,
         unicode: bool,
     ) -> Result<(), SinkError> {
-        let Some(fence) = &self.fence else { return self.sql.create(what, &statement.sql, unicode).await };
+        let mut setup = Vec::from_iter(unicode.then(|| UNICODE_NAMES.to_owned()));
+        let answer = match self.fence {
+            Some(_) => Box::pin(self.send_once(what, statement, &setup)).await,
+            None => self.sql.create(what, &statement.sql, unicode).await,
+        };
+        match (answer, database_of(&statement.sql)) {
+            // Doris 4.0 resolves the names in the table's synchronous materialized views in the session's database.
+            (Err(error), Some(database)) if says(&error.server_text(), "current database is not set") => {
+                setup.push(format!("USE {}", quote_name(database)));
+                Box::pin(self.send_once(what, statement, &setup)).await
+            }
+            (answer, _) => answer,
+        }
+    }
+
+    /// Runs `setup` and then the statement in a new session. It is not repeated: if the session breaks, the outcome is unknown.
+    async fn send_once(&self, what: &str, statement: &TableStatement, setup: &[String]) -> Result<(), SinkError> {
         let failed = |error| self.sql.refused(&statement.sql, what, error);
         let mut session = self.sql.connect().await.map_err(failed)?;
-        if unicode {
-            session.execute(super::sql::UNICODE_NAMES).await.map_err(failed)?;
+        for sql in setup {
+            session.execute(sql).await.map_err(failed)?;
         }
-        let admitted = fence.admit(statement).await;
-        admitted.map_err(|text| SinkError::new(Kind::GaveUp { what: what.to_owned(), text }))?;
+        if let Some(fence) = &self.fence {
+            let admitted = fence.admit(statement).await;
+            admitted.map_err(|text| SinkError::new(Kind::GaveUp { what: what.to_owned(), text }))?;
+        }
         let answer = session.execute(&statement.sql).await.map(drop).map_err(failed);
-        if !answer.as_ref().is_err_and(|error| error.sql_failure() == Some(SqlFailure::Interrupted)) {
+        if let Some(fence) = &self.fence
+            && !answer.as_ref().is_err_and(|error| error.sql_failure() == Some(SqlFailure::Interrupted))
+        {
             fence.answered(statement);
         }
         session.close().await;

@@ -261,7 +261,7 @@ impl SqlPort {
 }
 
 /// Extracts the database of the first table in a statement that this crate generated.
-fn database_of(sql: &str) -> Option<&str> {
+pub(super) fn database_of(sql: &str) -> Option<&str> {
     sql.split_once("`.`")?.0.rsplit('`').next()
 }
 

@@ -21,6 +21,18 @@ fn a_view_that_forbids_a_rename_stops_only_its_table() {
 }
 
 #[test]
+fn a_synchronous_view_blocks_only_changes_of_its_own_columns() {
+    for (column, is_rejected) in [("id", false), ("v", true)] {
+        let Some(rig) = fixture(SimOptions::profile(Profile::V4_0)) else { return };
+        rig.run_well();
+        rig.sim().set(Knob::always(Fault::SyncView { column: column.to_owned() }).table(&rig.up));
+        rig.source_sql("ALTER TABLE t MODIFY v BIGINT; UPDATE t SET v = 1 << 40");
+        let log = rig.ends_equal(&["t"]).stderr;
+        assert_eq!(log.contains("column contained by mv"), is_rejected, "{log}");
+    }
+}
+
+#[test]
 fn a_job_that_fails_because_of_a_rollup_is_not_repeated() {
     let Some(rig) = fixture(SimOptions::profile(Profile::V2_1)) else { return };
     rig.run_well();

@@ -253,11 +253,30 @@ pub(super) fn run(shared: &Shared, session: &Session, alter: Alter) -> Result<Ou
     Ok(Outcome::Ok(0))
 }
 
+fn check_sync_view(session: &Session, used: &str, clause: &Written) -> Result<(), String> {
+    let (verb, column) = match clause {
+        Written::Modify(column, _) => ("modify", &column.name),
+        Written::Drop(column) => ("drop", column),
+        _ => return Ok(()),
+    };
+    match session.db {
+        None => Err("Current database is not set.".to_owned()),
+        Some(_) if column == used => Err(format!("Can not {verb} column contained by mv, mv=mine")),
+        Some(_) => Ok(()),
+    }
+}
+
 fn change_table(shared: &Shared, session: &Session, name: &Name, clauses: Vec<Written>) -> Result<(), Fail> {
     let release = shared.release();
     let db_name = db_of(session, name.db.as_deref())?;
     let table = (db_name.as_str(), name.table.as_str());
     needs_on(shared, session, Privileges::ALTER, "ALTER TABLE", table)?;
+    let view = |f: &Fault| if let Fault::SyncView { column } = f { Some(column.clone()) } else { None };
+    if let Some(used) = shared.standing(&format!("{db_name}.{}", name.table), view).filter(|_| release >= Release::V4_0)
+    {
+        let allowed = clauses.iter().try_for_each(|clause| check_sync_view(session, &used, clause));
+        allowed.map_err(|text| sql_error(release, Planner::Commands, 1105, text))?;
+    }
     let checked = check::clauses(shared, session, table, &clauses)?;
     conflicts(&clauses).map_err(|text| sql_error(release, Planner::Commands, 1105, text))?;
     let heavy = |f: &Fault| if let Fault::HeavyJob { ms } = f { Some(*ms) } else { None };

@@ -26,7 +26,7 @@ pub(crate) struct Definition {
 /// A parsed column definition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct WrittenColumn {
-    pub(super) name: String,
+    pub(in crate::sql) name: String,
     pub(super) ty: WrittenType,
     pub(super) key: bool,
     /// `None` if neither NULL nor NOT NULL was given.
