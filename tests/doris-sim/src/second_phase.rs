@@ -126,7 +126,10 @@ fn operate(head: &Head, shared: &Arc<Shared>, index: usize, db: &str, host: &str
     };
     let txn = match done {
         Ok(txn) => txn,
-        Err(error) => return refused(&shared.wording(&name).failed(&error)),
+        Err(error) => {
+            let db_id = shared.world().dbs.get(db).map_or(0, |db| db.id);
+            return refused(&shared.wording(&name).second_phase_failed(&error, db_id));
+        }
     };
     let table = format!("{db}.{}", txn.table);
     let reached = if op == Op::Commit { LostAt::Committed } else { LostAt::Aborted };

@@ -162,13 +162,25 @@ impl Wording {
         Refusal::front_end(text)
     }
 
+    /// The error of a commit or abort request in database `db`. In decoupled mode, the BE aborts without the FE.
+    pub(crate) fn second_phase_failed(self, error: &TxnError, db: i64) -> Refusal {
+        let (true, TxnError::Wrong { id, state, step, .. }) = (self.cloud, error) else { return self.failed(error) };
+        let already = |state| format!("transaction [{id}] is already {state}, db_id={db}");
+        match (step, state) {
+            (Step::Abort, TxnState::Aborted) => {
+                Refusal::internal(format!("failed to abort txn: {}", already("aborted")))
+            }
+            (Step::Abort, _) => Refusal::internal(format!("failed to abort txn: {}", already("VISIBLE"))),
+            (_, TxnState::Aborted) => Refusal::front_end(already("aborted")),
+            _ => self.failed(error),
+        }
+    }
+
     fn wrong(self, id: i64, state: TxnState, reason: &str, step: Step) -> String {
         let lower = state.name().to_ascii_lowercase();
         match (step, state) {
             (Step::PreCommit, TxnState::Aborted) => reason.to_owned(),
             (Step::PreCommit, _) => format!("transaction is already {lower}"),
-            (Step::Abort, TxnState::Aborted) if self.cloud => format!("transaction [{id}] is already aborted"),
-            (Step::Abort, _) if self.cloud => format!("transaction [{id}] is already visible, , could not abort"),
             (Step::Abort, TxnState::Aborted) => {
                 format!("transaction [{id}] is already aborted, abort reason: {reason}")
             }

@@ -295,6 +295,8 @@ fn abort_replies_are_classified() {
         ("transaction [5] is already COMMITTED, could not abort.", "committed"),
         ("transaction [5] is already VISIBLE, could not abort.", "committed"),
         ("transaction [5] is already aborted, abort reason: R", "done"),
+        ("failed to abort txn: transaction [5] is already VISIBLE, db_id=7", "committed"),
+        ("failed to abort txn: transaction [5] is already aborted, db_id=7", "done"),
         ("transaction [5] not found", "not found"),
         ("running transaction not found, label=l", "not found"),
         ("No transaction id selected.", "id"),
