@@ -86,10 +86,14 @@ fn the_printed_grants_are_enough_and_follow_a_misspelled_route() {
         let grant = output.stderr.rsplit_once("GRANT ").and_then(|(_, rest)| rest.split_once(" TO 'few'"));
         let grant = format!("GRANT {} TO 'few'", grant.unwrap_or_else(|| panic!("{output:?}")).0);
         assert!(!grants.contains(&grant), "{output:?}");
+        if grant.contains("VAULT") {
+            rig.expect("check", 0, "may use no storage vault");
+        }
         rig.sim().sql(&grant).unwrap();
         grants.push(grant);
     }
     millstream_tests::rig::assert_says(&grants.concat(), &["COMPUTE GROUP", "internal.`order`.*", "STORAGE VAULT"]);
+    assert!(!rig.expect("check", 0, "OK").contains("vault"));
     rig.begin_anew();
     rig.routes = rig.routes.replace("$db.*", "typo.*");
     rig.expect("check", 2, "no captured table matches \"typo.*\". If that is a mistake");

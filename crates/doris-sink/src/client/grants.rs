@@ -83,9 +83,21 @@ impl DorisClient {
         if missing.is_empty() {
             return Ok(None);
         }
+        Ok(Some(self.grant(&missing.join(", "), Object::Database(database)).await))
+    }
+
+    /// The GRANT for a user who may use no storage vault, with a placeholder for its name, which that user cannot see.
+    /// `None` also if the cluster does not use vaults.
+    #[doc(hidden)]
+    pub async fn missing_vault_grant(&self) -> Option<String> {
+        let usable = self.sql.query("listing the storage vaults", "SHOW STORAGE VAULTS").await.ok()?;
+        if usable.is_empty() { Some(self.grant("USAGE_PRIV", Object::StorageVault("NAME")).await) } else { None }
+    }
+
+    async fn grant(&self, privileges: &str, on: Object<'_>) -> String {
         let account = self.sql.query("reading the account's host", "SHOW GRANTS").await.ok();
         let host =
             account.as_ref().and_then(|rows| rows.text(0, "UserIdentity")?.rsplit_once("'@'")?.1.strip_suffix('\''));
-        Ok(Some(privileges::grant(&missing.join(", "), Object::Database(database), self.credentials.user(), host)))
+        privileges::grant(privileges, on, self.credentials.user(), host)
     }
 }

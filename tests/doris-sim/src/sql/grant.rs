@@ -7,7 +7,7 @@ use super::parse::Parser;
 use super::privileges::needs;
 use super::{Fail, Outcome, Session};
 use crate::Shared;
-use crate::accounts::{Account, CATALOG, Identity, On, Password, Place, Privilege, Privileges};
+use crate::accounts::{Account, CATALOG, Identity, On, Password, Place, Privilege, Privileges, STORAGE_VAULT};
 use crate::options::Release;
 
 /// An account management statement.
@@ -42,6 +42,8 @@ pub(crate) enum Grant {
         who: Option<Identity>,
         all: bool,
     },
+    /// SHOW STORAGE VAULTS, which lists only those that the account may use.
+    ShowVaults,
 }
 
 /// Parses an account management statement. Returns `None` for any other statement.
@@ -78,6 +80,8 @@ pub(super) fn statement(p: &mut Parser) -> Result<Option<Grant>, String> {
     } else if p.words("SHOW GRANTS") {
         let who = if p.word("FOR") { Some(identity(p)?) } else { None };
         Grant::Show { who, all: false }
+    } else if p.words("SHOW STORAGE VAULTS") {
+        Grant::ShowVaults
     } else if p.words("SHOW ALL GRANTS") {
         Grant::Show { who: None, all: true }
     } else {
@@ -263,6 +267,17 @@ pub(super) fn run(shared: &Shared, session: &Session, grant: Grant) -> Result<Ou
             if !world.accounts.revoke(&who, &on, rights) {
                 return Err(coded(1141, "There is no such grant defined for user '%s' on host '%s'"));
             }
+        }
+        Grant::ShowVaults if !shared.opts.cloud => {
+            return Err(detail("Storage Vault is only supported for cloud mode"));
+        }
+        Grant::ShowVaults => {
+            let usage = Privileges::of(&[Privilege::Admin, Privilege::Usage]);
+            let is_usable = shared.world().accounts.may(&session.who, usage, On::StorageVault(STORAGE_VAULT));
+            let row =
+                is_usable.then(|| [STORAGE_VAULT, "1", "provider: S3", "true"].map(|it| Some(it.to_owned())).to_vec());
+            // The misspelling is Doris' own.
+            return Ok(super::show::table(&["Name", "Id", "Propeties", "IsDefault"], Vec::from_iter(row)));
         }
         Grant::Show { who, all } => {
             let own = !all && who.as_ref().is_none_or(|who| *who == session.who);
