@@ -8,6 +8,7 @@ use http::{HeaderMap, HeaderValue, Method};
 
 use super::endpoint::Endpoint;
 use super::http::{Reply, SendError};
+use super::state::all;
 use super::{DorisClient, diagnose};
 use crate::classify::{AbortOutcome, FatalCause, LoadOutcome, classify_abort, classify_no_redirect};
 use crate::error::{Kind, PathFault, SinkError};
@@ -18,6 +19,9 @@ use crate::words::OwnWords;
 
 /// The maximum number of consecutive redirects.
 pub(super) const MAX_HOPS: usize = 5;
+
+/// The number of BEs that are probed concurrently.
+pub(super) const PROBES_AT_ONCE: usize = 32;
 
 /// The table, the format and the label prefix of a probe.
 pub(super) const PROBE: &str = "ms_probe";
@@ -161,19 +165,25 @@ impl DorisClient {
     /// Tests the path of two-phase commits, by aborting a load that does not exist. Outages are ignored.
     #[doc(hidden)]
     pub async fn probe_commits(&self, database: &str) -> Result<(), SinkError> {
-        for first in self.entrances()? {
-            let Ok((server, reply)) = Box::pin(self.trace_abort(first, database)).await else { continue };
-            match parse_txn(reply.status.as_u16(), &reply.body) {
-                Err(page @ NoReply::Http { status: 400 | 403..=405, .. }) => {
-                    return Err(self.probe_failed("abort", &server, page, database));
-                }
-                reply => {
-                    if let AbortOutcome::Fatal { cause: FatalCause::BadRequest, .. } = classify_abort(reply) {
-                        return Err(header_removed(&server, "txn_operation", PASS_HEADERS));
-                    }
-                }
-            }
+        for some in self.entrances()?.chunks(PROBES_AT_ONCE) {
+            let probes = Vec::from_iter(some.iter().map(|first| self.probe_abort(first, database)));
+            all(probes.into_iter()).await.into_iter().collect::<Result<(), _>>()?;
         }
         Ok(())
+    }
+
+    async fn probe_abort(&self, first: &Endpoint, database: &str) -> Result<(), SinkError> {
+        let Ok((server, reply)) = self.trace_abort(first, database).await else { return Ok(()) };
+        match parse_txn(reply.status.as_u16(), &reply.body) {
+            Err(page @ NoReply::Http { status: 400 | 403..=405, .. }) => {
+                Err(self.probe_failed("abort", &server, page, database))
+            }
+            reply => match classify_abort(reply) {
+                AbortOutcome::Fatal { cause: FatalCause::BadRequest, .. } => {
+                    Err(header_removed(&server, "txn_operation", PASS_HEADERS))
+                }
+                _ => Ok(()),
+            },
+        }
     }
 }

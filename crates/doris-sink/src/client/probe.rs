@@ -7,15 +7,12 @@ use http::Method;
 use super::DorisClient;
 use super::diagnose::{self, Role};
 use super::endpoint::Endpoint;
-use super::path::PROBE;
+use super::path::{PROBE, PROBES_AT_ONCE};
 use super::state::all;
 use crate::classify::FatalCause;
 use crate::error::{Kind, PathFault, SinkError};
 use crate::request::BACKENDS_PATH;
 use crate::response::{Backend, NoReply, backends, parse_frontend};
-
-/// The number of BEs that are probed concurrently.
-const PROBES_AT_ONCE: usize = 32;
 
 /// The result of probing a cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
