@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use millstream_doris_sink::DorisClient;
-use millstream_wire::ConnectOptions;
 
 use crate::checkpoint::{DynStore, MetadataKey};
 use crate::checkpoint::{Leftover, Rescue};
@@ -16,7 +15,7 @@ use crate::planner::StartMode;
 use crate::schema::ident::QualifiedName;
 use crate::sink::doris::claims::{Acquired, Claimant, History, Ledger, Obstacle, Slot, Wanted, retire};
 use crate::sink::evolve::leftover::dispose;
-use crate::source::liveness;
+use crate::source::{SourceServer, liveness};
 use crate::topology::Topology;
 use crate::topology::names::{dated_name, rebuild_prefix};
 
@@ -181,7 +180,7 @@ impl StartClaims {
     /// returns is raised above the eras of the targets' earlier owners.
     pub(super) async fn claim_and_prepare<T>(
         &mut self,
-        (config, source): (&Config, &ConnectOptions),
+        (config, source): (&Config, SourceServer<'_>),
         mut prepare: impl AsyncFnMut() -> Result<(u32, T), RunError>,
     ) -> Result<(u32, T), RunError> {
         let prepared = async {

@@ -11,7 +11,7 @@ use crate::reason::StopReason;
 use crate::schema::catalog::Catalog;
 use crate::schema::ident::QualifiedName;
 use crate::sink::doris::claims::{Claimant, History, obstacles};
-use crate::source::liveness;
+use crate::source::{SourceServer, liveness};
 
 /// Returns the source tables that are rejected because another pipeline owns one of their targets.
 pub(super) async fn check(
@@ -42,7 +42,7 @@ pub(super) async fn check(
         let all = obstacles(client, &wanted, |_| false).await.unwrap_or_default();
         let claims = all.iter().map(|(_, obstacle)| obstacle.claim());
         for pipeline in claims.filter(|claim| may_be_own(claim)).map(|claim| claim.pipeline).collect::<BTreeSet<_>>() {
-            if let Err(e) = liveness::require_ended(&config.source.connect_options(), pipeline).await
+            if let Err(e) = liveness::require_ended(SourceServer::any(&config.source.connect_options()), pipeline).await
                 && e.reason() == Some(StopReason::Claimed)
             {
                 found.problems.push(e.to_string());

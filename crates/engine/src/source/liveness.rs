@@ -1,9 +1,9 @@
 //! Shows on the source whether a pipeline is running. Its binlog connection holds a named lock, which the server
 //! releases when that connection ends.
 
-use millstream_wire::{ConnectOptions, Connection, Error};
+use millstream_wire::{Connection, Error};
 
-use crate::connect::connect;
+use super::scan::{ScanError, SourceServer};
 use crate::error::RunError;
 use crate::reason::StopReason;
 
@@ -26,14 +26,14 @@ pub(crate) async fn announce(connection: &mut Connection, pipeline: u64) -> Resu
 }
 
 /// Returns the id of the pipeline's binlog connection, or `None` if no connection holds its locks.
-async fn reader_of(source: &ConnectOptions, pipeline: u64) -> Result<Option<String>, Error> {
-    let mut connection = connect(source).await?;
+async fn reader_of(source: SourceServer<'_>, pipeline: u64) -> Result<Option<String>, ScanError> {
+    let mut connection = source.connect().await?;
     let mut reader = None;
     for lock in locks(pipeline) {
         let sql = format!("SELECT IF(GET_LOCK({lock}, {PATIENCE_SECONDS}), NULL, IS_USED_LOCK({lock}))");
         match connection.query_all(&sql).await {
             Ok(rows) => reader = reader.or_else(|| rows.scalar().map(str::to_owned)),
-            Err(e) if e.server_error().is_none() => return Err(e),
+            Err(e) if e.server_error().is_none() => return Err(e.into()),
             Err(_) => {}
         }
     }
@@ -42,7 +42,7 @@ async fn reader_of(source: &ConnectOptions, pipeline: u64) -> Result<Option<Stri
 }
 
 /// Fails if `pipeline` is still running, so that a new pipeline does not take over its targets.
-pub(crate) async fn require_ended(source: &ConnectOptions, pipeline: u64) -> Result<(), RunError> {
+pub(crate) async fn require_ended(source: SourceServer<'_>, pipeline: u64) -> Result<(), RunError> {
     let reader = reader_of(source, pipeline).await.map_err(|e| {
         RunError::retryable(format!("cannot ask the source whether an earlier pipeline is running: {e}")).source_lost()
     })?;

@@ -47,6 +47,11 @@ impl<'a> SourceServer<'a> {
         Self { options, identity: Some(identity) }
     }
 
+    /// Accepts whichever server answers, for a caller without an earlier connection.
+    pub(crate) const fn any(options: &'a ConnectOptions) -> Self {
+        Self { options, identity: None }
+    }
+
     pub(crate) async fn connect(self) -> Result<Connection, ScanError> {
         let mut connection = Box::pin(crate::connect::connect(self.options)).await?;
         let found = connection.query_all(identity_statement(connection.version())).await?;
@@ -112,7 +117,7 @@ pub(crate) async fn files(connection: &mut Connection) -> Result<Vec<Position>, 
 /// # Errors
 /// The file cannot be read, or does not contain the requested information. See [`ScanError`].
 pub async fn file_created(connect: &ConnectOptions, _server_id: u32, file: &str) -> Result<u32, ScanError> {
-    creation_time(SourceServer { options: connect, identity: None }, file).await
+    creation_time(SourceServer::any(connect), file).await
 }
 
 /// [`file_created`] on a known server.
@@ -133,7 +138,7 @@ pub(crate) async fn creation_time(server: SourceServer<'_>, file: &str) -> Resul
 /// # Errors
 /// The file cannot be read, or does not contain the requested information. See [`ScanError`].
 pub async fn gtids_at(connect: &ConnectOptions, _server_id: u32, at: &Position) -> Result<GtidSet, ScanError> {
-    gtids_before(SourceServer { options: connect, identity: None }, at).await
+    gtids_before(SourceServer::any(connect), at).await
 }
 
 /// [`gtids_at`] on a known server.

@@ -35,6 +35,7 @@ use crate::sink::doris::load_log::LoadLog;
 use crate::sink::doris::patience::{Patience, PostponedChecks};
 use crate::sink::doris::takeover::{Found, Hold, Marks, nothing_is_lost};
 use crate::sink::unanswered;
+use crate::source::SourceServer;
 
 /// The tables and targets of a run, with their recovered positions.
 pub(crate) struct Layout {
@@ -244,7 +245,7 @@ impl Layout {
     /// run may use.
     async fn prepare(
         &mut self,
-        Known { control, state, config, connect, past, .. }: &mut Known,
+        Known { control, state, config, connect, past, facts, .. }: &mut Known,
         (client, patience): (&DorisClient, &Patience),
         store: &mut DynStore<'_>,
         claims: &mut StartClaims,
@@ -277,7 +278,8 @@ impl Layout {
         }
         let prepare =
             async || prepare_targets((config, client, patience), (&routes, &annotations), &mut pending.notes).await;
-        let (least_era, unfit) = Box::pin(claims.claim_and_prepare((config, connect), prepare)).await?;
+        let source = SourceServer::new(connect, &facts.server_uuid);
+        let (least_era, unfit) = Box::pin(claims.claim_and_prepare((config, source), prepare)).await?;
         self.unfit = unfit.into_iter().filter_map(|(index, why)| Some((new.get(index)?.target, why))).collect();
         left.extend(self.unfit.iter().map(|(no, _)| *no));
         left.extend(new.iter().filter(|t| patience.has_failed(&t.sink_name())).map(|t| t.target));
