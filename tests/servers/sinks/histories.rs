@@ -71,4 +71,17 @@ fn the_documented_queries_return_the_current_rows() {
     rig.succeeds(&["resync", "--rebuild", "histories.*"]);
     replicate_and_compare(&rig, CHANGES);
     replicate_and_compare(&rig, REPLACEMENT);
+
+    for is_truncated in [true, false] {
+        rig.source_sql(
+            "DROP TABLE visits; CREATE TABLE visits (page VARCHAR(20), visitor INT) SELECT 'z' page, 9 visitor",
+        );
+        rig.run_well();
+        assert!(rig.status_text().contains("histories.visits lacks a truncate marker"), "{}", rig.status_text());
+        if !is_truncated {
+            rig.succeeds(&["resync", "--rebuild", "histories.visits"]);
+        }
+        replicate_and_compare(&rig, if is_truncated { "TRUNCATE visits" } else { "DO 0" });
+        assert!(!rig.status_text().contains("truncate marker"), "{}", rig.status_text());
+    }
 }

@@ -67,6 +67,9 @@ pub(crate) struct TableNotes {
     pub(crate) keeps_deleted: bool,
     /// Whether append targets lack rows that `EXCHANGE PARTITION` added.
     pub(crate) history_lacks_rows: bool,
+    /// Whether a new snapshot follows the old rows of append targets without the truncate marker that was asked for.
+    #[serde(skip_serializing_if = "core::ops::Not::not")]
+    pub(crate) history_lacks_marker: bool,
     /// When the first targets were created, in Unix seconds, if the table had no key then.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) keyless_since: Option<u64>,
@@ -261,16 +264,22 @@ impl TableNotes {
             && self.departed.as_ref().is_none_or(|it| !it.is_dropped)
     }
 
+    /// Clears what is recorded about the gaps of append targets, once they begin with a new snapshot.
+    pub(crate) fn history_restarted(&mut self) {
+        (self.history_lacks_rows, self.history_lacks_marker) = (false, false);
+        self.gaps.clear();
+    }
+
     /// Clears what is recorded about the targets' content after a truncation.
     pub(crate) fn emptied(&mut self) {
-        self.gaps.clear();
+        self.history_restarted();
         self.replaces.clear();
         self.taken_over.clear();
         self.outdated.clear();
         self.unmasked.clear();
         self.history_end = None;
         add_names(&mut self.superseded, self.kept_columns.drain(..).chain(self.kept_in_history.drain(..)));
-        (self.keeps_rows, self.history_lacks_rows, self.rebuild_refused, self.last) = (false, false, false, None);
+        (self.keeps_rows, self.rebuild_refused, self.last) = (false, false, None);
     }
 
     /// Records that upsert targets keep rows that are missing from the source, with sequence numbers up to `up_to`.

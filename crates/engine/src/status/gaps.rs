@@ -80,6 +80,9 @@ impl Gap {
             let lacks = match notes.gaps.last() {
                 _ if notes.history_lacks_rows => "the rows that EXCHANGE PARTITION added".to_owned(),
                 Some(gap) => format!("the changes of skipped binlogs, up to {gap}"),
+                None if notes.history_lacks_marker => {
+                    "a truncate marker before its new snapshot, so the old rows look current".to_owned()
+                }
                 None => continue,
             };
             if targets.any(|(_, it)| it.mode == TableMode::Append && !it.is_quarantined() && it.rebuild.is_none()) {
@@ -90,7 +93,8 @@ impl Gap {
                          dated name.",
                         argument(name)
                     ),
-                    // A history continues after skipped binlogs only if the user asked for that.
+                    // A history continues after skipped binlogs only if the user asked for that. Without a marker, it
+                    // still has every change.
                     accepted: !notes.history_lacks_rows,
                     at: None,
                 });

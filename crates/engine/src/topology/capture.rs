@@ -337,7 +337,9 @@ impl Topology {
                     Resumption::Continue => {
                         // Rows of a full table scan have lower sequence numbers than all changes, so a truncate marker
                         // row cannot precede them.
-                        let marks = (context.policy)(name).marks_truncates && !table.whole;
+                        let wants_marker = (context.policy)(name).marks_truncates;
+                        let marks = wants_marker && !table.whole;
+                        notes.history_lacks_marker = wants_marker && !marks;
                         let marker = Marker {
                             sequence: barrier.sequence.1.saturating_sub(1),
                             time: context.now.saturating_mul(1_000_000),

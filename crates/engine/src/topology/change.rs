@@ -373,8 +373,7 @@ impl Topology {
         if is_last && mode == TableMode::Upsert {
             notes.kept_columns.retain(|kept| is_among(kept, extra));
         } else if is_last {
-            notes.history_lacks_rows = false;
-            notes.gaps.clear();
+            notes.history_restarted();
         }
         self.note_removal(no, Some(&Step::Replace), old)?;
         self.advance(no, true)

@@ -96,7 +96,7 @@ impl Topology {
         let notes = &mut self.source_mut(&name)?.notes;
         notes.target_gaps.retain(|gap| gap.target != table || Some(gap.found_at) > read_from);
         if closes_gaps {
-            (notes.history_lacks_rows, notes.gaps) = (false, Vec::new());
+            notes.history_restarted();
         }
         notes.keep_old_table(&table.database, dated);
         match step {
@@ -104,6 +104,7 @@ impl Topology {
             // During a rebuild, the old table still contains the truncated rows. Mark it as outdated, so that they are
             // not copied into the new table.
             Some(Step::Empty) if rebuild.is_some() && notes.keeps_rows => drop(notes.outdated.insert(table.clone())),
+            Some(Step::Mark(_)) if mode == TableMode::Append => notes.history_lacks_marker = false,
             Some(Step::Adopt) => drop(notes.unprepared.remove(&table)),
             Some(Step::Sweep | Step::Replace | Step::Reset) => {
                 notes.unprepared.remove(&table);
