@@ -162,6 +162,14 @@ pub fn excerpt(body: &[u8]) -> String {
     out
 }
 
+/// Reduces an HTML page, such as a proxy's, to its title.
+fn error_page(status: u16, body: &[u8]) -> NoReply {
+    let page = excerpt(body);
+    let title = page.split_once("<title>").and_then(|(_, rest)| rest.split_once("</title>"));
+    let title = title.map(|(title, _)| title.trim_start_matches(&status.to_string()).trim().to_owned());
+    NoReply::Http { status, text: title.unwrap_or(page) }
+}
+
 fn text(object: &Map<String, Value>, name: &str) -> Option<String> {
     match object.get(name)? {
         Value::String(text) => Some(text.clone()),
@@ -208,7 +216,7 @@ fn frontend_error(object: &Map<String, Value>) -> NoReply {
 /// Returns a description of the response if it is not a load result.
 pub fn parse_load(status: u16, body: &[u8]) -> Result<LoadReply, NoReply> {
     if status != 200 {
-        return Err(NoReply::Http { status, text: excerpt(body) });
+        return Err(error_page(status, body));
     }
     let Some(object) = object(body) else { return Err(NoReply::Unreadable { text: excerpt(body) }) };
     let Some(status) = text(&object, "Status") else {
@@ -273,7 +281,7 @@ pub struct TxnReply {
 /// Returns a description of the response if it is not such a reply.
 pub fn parse_txn(status: u16, body: &[u8]) -> Result<TxnReply, NoReply> {
     if status != 200 {
-        return Err(NoReply::Http { status, text: excerpt(body) });
+        return Err(error_page(status, body));
     }
     let Some(object) = object(body) else { return Err(NoReply::Unreadable { text: excerpt(body) }) };
     let message = || Message::parse(&text(&object, "msg").unwrap_or_default());
@@ -290,7 +298,7 @@ pub fn parse_txn(status: u16, body: &[u8]) -> Result<TxnReply, NoReply> {
 /// Returns a description of the response if it is not a successful FE reply.
 pub fn parse_frontend(status: u16, body: &[u8]) -> Result<Value, NoReply> {
     if status != 200 {
-        return Err(NoReply::Http { status, text: excerpt(body) });
+        return Err(error_page(status, body));
     }
     let Some(mut object) = object(body) else { return Err(NoReply::Unreadable { text: excerpt(body) }) };
     match code(&object) {
@@ -384,7 +392,7 @@ mod tests {
     #[test]
     fn a_reply_without_a_status_is_never_a_success() {
         type Check = fn(&NoReply) -> bool;
-        let cases: [(u16, &str, Check); 9] = [
+        let cases: [(u16, &str, Check); 10] = [
             (200, "", |r| matches!(r, NoReply::Unreadable { .. })),
             (200, "<html>Success</html>", |r| matches!(r, NoReply::Unreadable { .. })),
             (200, "{}", |r| matches!(r, NoReply::Unreadable { .. })),
@@ -400,6 +408,11 @@ mod tests {
                 200,
                 r#"{"msg":"Unauthorized","code":401,"data":"no","count":0}"#,
                 |r| matches!(r, NoReply::Frontend { code: Some(401), message } if message.text == "Unauthorized: no"),
+            ),
+            (
+                404,
+                "<html><title>404 Not Found</title><body>",
+                |r| matches!(r, NoReply::Http { text, .. } if text == "Not Found"),
             ),
             (503, REPLY, |r| matches!(r, NoReply::Http { status: 503, .. })),
         ];

@@ -121,6 +121,32 @@ fn a_load_that_commits_early_is_not_doubled() {
 }
 
 #[test]
+fn an_early_commit_whose_reply_is_lost_is_not_doubled() {
+    for is_killed in [false, true] {
+        let Some(rig) = on_mariadb() else { return };
+        rig.go_live();
+        rig.assert_exact_after_wait(&["a"]);
+        let expected = rig.row_count(&rig.log, "a") + 4;
+        rig.sim().set(drops(Side::Be, "two_phase").table(&rig.log));
+        rig.fault("log_$db.a", Fault::Proxy { status: 504, at: Side::Be, after: true, op: Op::Load });
+        rig.write(&["a"]);
+        rig.until("the early commit", || rig.row_count(&rig.log, "a") == expected);
+        if is_killed {
+            rig.kill();
+            rig.clear_faults();
+            let output = rig.run();
+            assert!(!output.exit.success() && output.stderr.contains("header two_phase_commit"), "{output:?}");
+            assert_eq!(rig.row_count(&rig.log, "a"), expected);
+        } else {
+            rig.clear_faults();
+            rig.quarantined("a", 1);
+            rig.retry();
+            rig.assert_resumed();
+        }
+    }
+}
+
+#[test]
 fn a_missing_route_is_an_outage_once_the_pipeline_has_run() {
     let Some(rig) = on_mariadb() else { return };
     rig.sim().set(Knob::always(answers(Side::Fe, 404)));
@@ -134,8 +160,11 @@ fn a_missing_route_is_an_outage_once_the_pipeline_has_run() {
         rig.adopt(rig.spawn());
         rig.logs(text);
         rig.clear_faults();
-        rig.sim().set(Knob::once(answers(Side::Be, 404)).times(3));
+        rig.assert_exact_after_wait(&["a"]);
+        rig.fault("up_$db.a", answers(Side::Be, 404));
         rig.write(&["a"]);
+        rig.logs("/a/_stream_load; check the routes");
+        rig.clear_faults();
         rig.assert_exact_after_wait(&["a"]);
         rig.kill();
     }

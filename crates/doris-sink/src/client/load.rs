@@ -112,6 +112,13 @@ fn client_error(server: Endpoint, reply: &Reply) -> Option<(Endpoint, u16)> {
     reply.status.is_client_error().then(|| (server, reply.status.as_u16()))
 }
 
+fn with_url(problem: String, rejected: Option<&(Endpoint, u16)>, path: &str) -> String {
+    match rejected {
+        Some((server, 404)) => format!("{problem}, for {server}{path}; check the routes of a proxy there"),
+        _ => problem,
+    }
+}
+
 fn note(outcome: &LoadOutcome) -> String {
     match outcome {
         LoadOutcome::Retry { message, .. } | LoadOutcome::UnknownFailure { message } => message.to_string(),
@@ -384,7 +391,7 @@ impl DorisClient {
                 Route::To(endpoint, target) => (endpoint, target),
                 Route::Outcome(outcome, by) => {
                     *rejected = by;
-                    *last = note(&outcome);
+                    *last = with_url(note(&outcome), rejected.as_ref(), &path);
                     self.skip_frontend(frontend);
                     return Ok(machine.on_outcome(outcome));
                 }
@@ -433,7 +440,7 @@ impl DorisClient {
                 let outcome =
                     Box::pin(self.with_label_state(load, classify_load(parsed, load.rows, load.two_phase))).await;
                 *rejected = client_error(endpoint, &reply);
-                *last = self.shown(note(&outcome), "");
+                *last = with_url(self.shown(note(&outcome), ""), rejected.as_ref(), &path);
                 return Ok(machine.on_outcome(outcome));
             }
             route = match self.redirected(&endpoint, &target, &reply) {

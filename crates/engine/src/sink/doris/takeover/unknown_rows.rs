@@ -69,8 +69,8 @@ impl Look<'_> {
         };
         Err(StopReason::OldState.stopped(format!(
             "{}.{}{others} contains changes that are newer than the checkpoint, and continuing would duplicate them. \
-             The state directory is an old copy, or another millstream process is using a copy of it. Restore the \
-             latest state directory, or {REPLACE_HINT}",
+             The state directory is an old copy, or another millstream process is using a copy of it. A proxy that \
+             removed the header two_phase_commit just before a crash has the same effect. Restore the latest state directory, or {REPLACE_HINT}",
             first.sink.0, first.sink.1
         )))
     }
