@@ -45,7 +45,7 @@ const REJECTED: &[&str] = &[
     // Syntax errors and invalid names.
     "syntax error", "parseexception", "mismatched input", "no viable alternative", "extraneous input", "incorrect … name",
     "name length exceeds", "unknown column", "unknown system variable", "can not found function", "no matching function",
-    "can not cast", "cannot cast", "table not found", "already exists", "is already used", "name conflicts",
+    "can not cast", "cannot cast", "already exists", "is already used", "name conflicts",
     "same column name", "duplicate … column", "duplicated … column", "reduplicated",
     // Unsupported features.
     "not support", "not supported", "doesn't support", "unsupported", "only support", "only supports", "only supported",
@@ -76,6 +76,7 @@ const REJECTED: &[&str] = &[
 pub(crate) fn says_missing(message: &str) -> bool {
     const MISSING: &[&str] = &[
         "unknown table",
+        "table not found",
         "unknown database",
         "unknown databases",
         "doesn't exist",

@@ -244,7 +244,12 @@ fn with<T>(
     }
     let world = shared.world();
     let table = world.dbs.get(&db).and_then(|db| db.tables.get(&name.table));
-    table.map(f).ok_or_else(|| refused(1051, format!("Unknown table '{}'", name.table)))
+    table.map(f).ok_or_else(|| match command {
+        "SHOW PARTITIONS" | "SHOW DATA" if release >= Release::V4_0 => {
+            refused(1105, format!("errCode = 7, detailMessage = table not found, tableName={}", name.table))
+        }
+        _ => refused(1051, format!("Unknown table '{}'", name.table)),
+    })
 }
 
 /// Like [`with`], but passes only the schema, so it also works for `information_schema`.
