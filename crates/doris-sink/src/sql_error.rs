@@ -190,9 +190,12 @@ mod tests {
 
     #[test]
     fn missing_storage_is_not_a_missing_table() {
-        for text in
-            ["Unknown table 'file'", "Table [tablet] does not exist in database [d]", "unknown databases, dbName=d"]
-        {
+        for text in [
+            "Unknown table 'file'",
+            "Table [tablet] does not exist in database [d]",
+            "unknown databases, dbName=d",
+            "errCode = 7, detailMessage = table not found, tableName=backend",
+        ] {
             assert!(says_missing(text), "{text}");
         }
         for text in [
