@@ -18,6 +18,7 @@ pub(crate) mod fresh;
 mod grants;
 mod group_commit;
 mod http;
+mod join;
 mod key_ranges;
 mod load;
 mod marks;

@@ -8,7 +8,7 @@ use http::{HeaderMap, HeaderValue, Method};
 
 use super::endpoint::Endpoint;
 use super::http::{Reply, SendError};
-use super::state::all;
+use super::join::all;
 use super::{DorisClient, diagnose};
 use crate::classify::{AbortOutcome, FatalCause, LoadOutcome, classify_abort, classify_no_redirect};
 use crate::error::{Kind, PathFault, SinkError};

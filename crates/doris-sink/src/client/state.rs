@@ -5,14 +5,13 @@
 //! mode. In every version, any account that can log in can ask an FE for the state of a label, but that reply has no
 //! transaction id.
 
-use core::pin::Pin;
-use core::task::Poll;
 use core::time::Duration;
 use std::sync::atomic::Ordering;
 
 use http::Method;
 use tokio::time::{Instant, sleep};
 
+use super::join::all;
 use super::path::MAX_HOPS;
 use super::sql::{literal, txn_rows};
 use super::{DorisClient, Endpoint};
@@ -43,29 +42,6 @@ const AT_ONCE: usize = 32;
 /// Whether a transaction waits for its load or for its second phase.
 const fn is_open(status: TxnStatus) -> bool {
     matches!(status, TxnStatus::Prepare | TxnStatus::PreCommitted)
-}
-
-/// Runs the futures concurrently and collects their results.
-pub(super) async fn all<F: Future>(futures: impl Iterator<Item = F>) -> Vec<F::Output> {
-    enum One<F: Future> {
-        Going(Pin<Box<F>>),
-        Done(F::Output),
-    }
-    let mut ones: Vec<One<F>> = futures.map(|future| One::Going(Box::pin(future))).collect();
-    core::future::poll_fn(|cx| {
-        let mut going = false;
-        for one in &mut ones {
-            if let One::Going(future) = one {
-                match future.as_mut().poll(cx) {
-                    Poll::Ready(output) => *one = One::Done(output),
-                    Poll::Pending => going = true,
-                }
-            }
-        }
-        if going { Poll::Pending } else { Poll::Ready(()) }
-    })
-    .await;
-    ones.into_iter().filter_map(|one| if let One::Done(output) = one { Some(output) } else { None }).collect()
 }
 
 impl DorisClient {
