@@ -93,8 +93,13 @@ fn the_printed_grants_are_enough_and_follow_a_misspelled_route() {
         grants.push(grant);
     }
     millstream_tests::rig::assert_says(&grants.concat(), &["COMPUTE GROUP", "internal.`order`.*", "STORAGE VAULT"]);
-    assert!(!rig.expect("check", 0, "OK").contains("vault"));
+    assert!(!rig.expect("check", 0, "OK").contains("may use no"));
     rig.begin_anew();
+    // With sink.be, no load passes the FE, which would ask for the compute group.
+    rig.sink = format!("be = ['http://{}']", rig.sim().be_addrs()[0]);
+    rig.routes = rig.routes.replace("{table}", "new_{table}");
+    rig.sim().sql("REVOKE USAGE_PRIV ON COMPUTE GROUP 'default_compute_group' FROM 'few'").unwrap();
+    rig.expect("check", 0, "may use no compute group, so it cannot run queries");
     rig.routes = rig.routes.replace("$db.*", "typo.*");
     rig.expect("check", 2, "no captured table matches \"typo.*\". If that is a mistake");
 }

@@ -86,12 +86,24 @@ impl DorisClient {
         Ok(Some(self.grant(&missing.join(", "), Object::Database(database)).await))
     }
 
-    /// The GRANT for a user who may use no storage vault, with a placeholder for its name, which that user cannot see.
-    /// `None` also if the cluster does not use vaults.
+    /// Warns if a user of a decoupled cluster may use no compute group or no storage vault. Doris lists only usable ones,
+    /// so the GRANTs have a placeholder for the name.
     #[doc(hidden)]
-    pub async fn missing_vault_grant(&self) -> Option<String> {
-        let usable = self.sql.query("listing the storage vaults", "SHOW STORAGE VAULTS").await.ok()?;
-        if usable.is_empty() { Some(self.grant("USAGE_PRIV", Object::StorageVault("NAME")).await) } else { None }
+    pub async fn warnings_about_usage(&self) -> Vec<String> {
+        let mut warnings = Vec::new();
+        for (kind, effect, list, object) in [
+            ("compute group", "run queries", "SHOW COMPUTE GROUPS", Object::ComputeGroup("NAME")),
+            ("storage vault", "create or rebuild tables", "SHOW STORAGE VAULTS", Object::StorageVault("NAME")),
+        ] {
+            if self.sql.query("checking privileges", list).await.is_ok_and(|usable| usable.is_empty()) {
+                let grant = self.grant("USAGE_PRIV", object).await;
+                warnings.push(format!(
+                    "the Doris user (sink.user) may use no {kind}, so it cannot {effect}. As an administrator, find \
+                     the name with {list}, and run: {grant}"
+                ));
+            }
+        }
+        warnings
     }
 
     async fn grant(&self, privileges: &str, on: Object<'_>) -> String {

@@ -208,14 +208,8 @@ async fn check_cluster(
         found.warnings.extend(config.remote_state().map(|_| REMOTE_LABELS.to_owned()));
     }
     found.warnings.extend(probe.warnings);
-    if cluster.is_cloud()
-        && found.is_check
-        && let Some(grant) = client.missing_vault_grant().await
-    {
-        found.warnings.push(format!(
-            "the Doris user (sink.user) may use no storage vault, so it cannot create or rebuild tables. As an \
-             administrator, find the default vault with SHOW STORAGE VAULTS, and run: {grant}"
-        ));
+    if cluster.is_cloud() && found.is_check {
+        found.warnings.extend(client.warnings_about_usage().await);
     }
     if cluster.has_partition_bugs() && targets.iter().any(|t| t.layout.partition.is_some()) {
         found.warnings.push(

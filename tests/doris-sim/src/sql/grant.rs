@@ -7,7 +7,9 @@ use super::parse::Parser;
 use super::privileges::needs;
 use super::{Fail, Outcome, Session};
 use crate::Shared;
-use crate::accounts::{Account, CATALOG, Identity, On, Password, Place, Privilege, Privileges, STORAGE_VAULT};
+use crate::accounts::{
+    Account, CATALOG, COMPUTE_GROUP, Identity, On, Password, Place, Privilege, Privileges, STORAGE_VAULT,
+};
 use crate::options::Release;
 
 /// An account management statement.
@@ -44,6 +46,8 @@ pub(crate) enum Grant {
     },
     /// SHOW STORAGE VAULTS, which lists only those that the account may use.
     ShowVaults,
+    /// SHOW COMPUTE GROUPS, likewise. Only its first column is simulated.
+    ShowGroups,
 }
 
 /// Parses an account management statement. Returns `None` for any other statement.
@@ -82,6 +86,8 @@ pub(super) fn statement(p: &mut Parser) -> Result<Option<Grant>, String> {
         Grant::Show { who, all: false }
     } else if p.words("SHOW STORAGE VAULTS") {
         Grant::ShowVaults
+    } else if p.words("SHOW COMPUTE GROUPS") {
+        Grant::ShowGroups
     } else if p.words("SHOW ALL GRANTS") {
         Grant::Show { who: None, all: true }
     } else {
@@ -278,6 +284,15 @@ pub(super) fn run(shared: &Shared, session: &Session, grant: Grant) -> Result<Ou
                 is_usable.then(|| [STORAGE_VAULT, "1", "provider: S3", "true"].map(|it| Some(it.to_owned())).to_vec());
             // The misspelling is Doris' own.
             return Ok(super::show::table(&["Name", "Id", "Propeties", "IsDefault"], Vec::from_iter(row)));
+        }
+        Grant::ShowGroups if !shared.opts.cloud => {
+            return Err(detail("the simulator does not list groups in coupled mode"));
+        }
+        Grant::ShowGroups => {
+            let usage = Privileges::of(&[Privilege::Admin, Privilege::Usage]);
+            let is_usable = shared.world().accounts.may(&session.who, usage, On::ComputeGroup(COMPUTE_GROUP));
+            let row = is_usable.then(|| vec![Some(COMPUTE_GROUP.to_owned())]);
+            return Ok(super::show::table(&["Name"], Vec::from_iter(row)));
         }
         Grant::Show { who, all } => {
             let own = !all && who.as_ref().is_none_or(|who| *who == session.who);
