@@ -80,7 +80,7 @@ impl DorisClient {
     /// Fails if the SQL statement fails.
     pub async fn tables(&self, database: &str, prefix: &str) -> Result<Vec<String>, SinkError> {
         let what = format!("listing the tables {database}.{prefix}*");
-        // Doris 4.0 reads escapes in this pattern differently from earlier versions, and all versions reject characters
+        // Doris 4.0 reads escapes in this pattern differently from earlier versions, and it rejects characters
         // such as `$`. So the pattern has a wildcard for each special character, and extra matches are removed below.
         let like = literal(&format!("{}%", prefix.replace(|c: char| !c.is_ascii_alphanumeric(), "_")));
         let found = self.sql.query(&what, &format!("SHOW TABLES FROM {} LIKE {like}", quote_name(database))).await?;
