@@ -53,6 +53,8 @@ impl Ticks {
         };
         let is_due = Instant::now() >= self.due;
         match wait {
+            // Ticks have priority. If each pass of the loop takes longer than a tick, the binlog would never be read.
+            TickWait::No | TickWait::Tick if is_due && self.in_a_row > 0 => tokio::task::yield_now().await,
             TickWait::No | TickWait::Tick if is_due => {}
             TickWait::No => core::future::pending().await,
             TickWait::Tick => sleep_until(self.due).await,
@@ -143,6 +145,23 @@ mod tests {
         }
         let (_, mut nobody) = watch::channel(false);
         assert_eq!(waited(&mut ticks, TickWait::Rest, &mut nobody).await, REST);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_slow_loop_alternates_between_ticks_and_events() {
+        for wait in [TickWait::No, TickWait::Tick] {
+            let (mut ticks, (_signal, mut stop)) = (Ticks::new(), watch::channel(false));
+            for expected in [true, false, true, false] {
+                let ticked = tokio::select! {
+                    biased;
+                    () = ticks.next(wait, &mut stop) => true,
+                    () = core::future::ready(()) => false,
+                };
+                assert_eq!(ticked, expected, "{wait:?}");
+                ticks.end_wait(ticked);
+                tokio::time::advance(REST).await;
+            }
+        }
     }
 
     #[tokio::test(start_paused = true)]
