@@ -30,7 +30,7 @@ impl TargetTable {
             refused.push(RefusedColumn {
                 column: schema.table.clone(),
                 reason: "the table has no primary key, so rows cannot be matched".into(),
-                hint: "add a primary key, or route it to an append target (mode = \"append\")",
+                hint: "add a primary key, or keep it as a history (mode = \"append\")",
             });
         }
         let mut columns = Vec::new();

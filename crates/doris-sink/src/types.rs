@@ -227,7 +227,7 @@ pub fn doris_type(column: &Column, key: bool) -> Result<DorisType, RefusedColumn
         Err(RefusedColumn {
             column: column.name.clone(),
             reason: reason.into(),
-            hint: "give the table another primary key, or route it to an append target (mode = \"append\")",
+            hint: "give the table another primary key, or keep it as a history (mode = \"append\")",
         })
     };
     // A key column needs a bounded length. The source key may index only a prefix, so longer values can occur. They are

@@ -100,7 +100,7 @@ reasons! {
     KeyOrder "E0110" "the sort order of a table's keys has changed"
         "The source sorts text with a different collation version than when the table's snapshot started, or does not \
          report its sort order."
-        "Run `millstream resync -c FILE DB.TABLE`. Add `--rebuild` if the table has an append target.";
+        "Run `millstream resync -c FILE DB.TABLE`. Add `--rebuild` if the table has a history.";
     SnapshotRow "E0111" "a snapshot row cannot be read"
         "The source sent a value that is not valid for its column, or the settings of the snapshot's session were \
          changed during the run."

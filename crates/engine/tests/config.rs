@@ -159,7 +159,7 @@ fn each_mistake_is_named_with_its_key_and_the_way_out() {
         (change("\"2s\"", "\"2\""), &["sink.flush.interval: must be a duration such as \"2s\""]),
         (
             change("\"exactly-once\"", "\"at-least-once\""),
-            &["sink.delivery: \"at-least-once\" can duplicate rows in append targets after a failure"],
+            &["sink.delivery: \"at-least-once\" can duplicate rows in histories after a failure"],
         ),
         (
             change("\"exactly-once\"", "\"label\"\ngroup_commit = \"sync\""),

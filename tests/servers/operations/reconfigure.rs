@@ -140,7 +140,7 @@ fn resync_works_on_a_running_and_on_a_stopped_pipeline() {
     let mut engine = rig.spawn();
     engine.wait_until("an engine", || rig.control(&["status"]).stdout.contains("running"));
     for (args, want) in [
-        (&["resync", "any3.orders", "any3.stock"][..], "any3.stock: its append target log_any3.stock"),
+        (&["resync", "any3.orders", "any3.stock"][..], "any3.stock: its history log_any3.stock"),
         (
             &["resync", "any3.order"],
             "any3.order is not captured. The captured tables are: any3.events, any3.orders, any3.stock",

@@ -194,7 +194,7 @@ impl<'d> Drive<'d> {
         self.show.now(|| {
             let phase = if self.until_live.is_some() { "streaming" } else { "snapshot" };
             format!(
-                "{phase}: {} changes written, {} rows visible in the append targets, {} of {} kills",
+                "{phase}: {} changes written, {} rows visible in the histories, {} of {} kills",
                 grouped(written),
                 grouped(rows),
                 self.driven.kills.len(),
@@ -416,7 +416,7 @@ impl<'d> Drive<'d> {
                 return Err(Stopped::failed(format!("millstream did not exit within {LAST_RUN:?} {how}:\n{log}")));
             }
             let rows = self.log_rows();
-            self.show.now(|| format!("finishing: {} rows visible in the append targets", grouped(rows)));
+            self.show.now(|| format!("finishing: {} rows visible in the histories", grouped(rows)));
             std::thread::sleep(POLL_INTERVAL);
         };
         let Some(run) = self.running.take() else { return Ok(()) };

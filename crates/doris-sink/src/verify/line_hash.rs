@@ -1,4 +1,4 @@
-//! Doris' `murmur_hash3_32` (MurmurHash3, x86_32). Every row for an append target is hashed during replication, and MD5
+//! Doris' `murmur_hash3_32` (MurmurHash3, x86_32). Every row for a history is hashed during replication, and MD5
 //! would be too slow for that.
 
 use fearless_simd::prelude::*;

@@ -133,7 +133,7 @@ impl Unfollowed {
                      then run `millstream verify --repair`"
                 }
                 Reason::Ignored => "cascades = \"ignore\" is set",
-                Reason::Append => "append targets contain only the changes in the binlog",
+                Reason::Append => "histories contain only the changes in the binlog",
                 Reason::Hidden(parent) => {
                     grants.insert(account.grant("SELECT", Object::Table(&parent.database, &parent.table)));
                     ""

@@ -396,10 +396,10 @@ impl TableNotes {
             self.keeps_rows.then(|| {
                 "its targets keep rows that are not in the source (dropped partitions, sink.on_existing)".to_owned()
             }),
-            self.history_lacks_rows.then(|| "its append targets lack rows that EXCHANGE PARTITION added".to_owned()),
+            self.history_lacks_rows.then(|| "its histories lack rows that EXCHANGE PARTITION added".to_owned()),
             self.has_late_key.then(|| format!("it has a key now, but its target stays a history: `millstream resync -c FILE --rebuild {}` makes it an \
                      upsert target, and keeps the history under a dated name", argument(name))),
-listed("its append targets lack the changes of binlog gaps, which ended at", &self.gaps),
+listed("its histories lack the changes of binlog gaps, which ended at", &self.gaps),
             listed(
                 "its merged table keeps the earlier name of",
                 &Vec::from_iter(self.aliases.iter().map(|alias| alias.name.clone())),

@@ -142,7 +142,7 @@ enum Commands {
         #[arg(long)]
         quarantined: bool,
         /// Write all rows of the upsert targets again, then remove the rows that exist only in Doris. The targets stay
-        /// complete meanwhile. Append targets are not changed. With --all, it acts like --rebuild if binlogs were purged
+        /// complete meanwhile. Histories are not changed. With --all, it acts like --rebuild if binlogs were purged
         #[arg(long, conflicts_with_all = ["truncate", "quarantined"])]
         sweep: bool,
         /// Fill new tables and swap them in. Rows that only Doris has are carried over, or kept in a dated table.

@@ -84,7 +84,7 @@ pub(crate) fn resolve(path: &Path, mut typed: RawConfig, mut problems: Problems)
     if matches!(&sink, Some(Sink::Doris(doris)) if doris.delivery == Delivery::AtLeastOnce) && appends && !allows {
         p.push(
             "sink.delivery",
-            "\"at-least-once\" can duplicate rows in append targets after a failure: use \"exactly-once\" or \
+            "\"at-least-once\" can duplicate rows in histories after a failure: use \"exactly-once\" or \
              \"label\", or set sink.allow_duplicates = true to accept duplicates",
         );
     }

@@ -200,7 +200,7 @@ impl Asking<'_> {
                  --sweep cannot tell them from stale rows. Resync without --sweep"
             )),
             _ if self.kind == Kind::Sweep && k.has_only_histories() => Err(format!(
-                "{name}: --sweep applies to upsert targets, and {} is an append target; give --rebuild instead to start \
+                "{name}: --sweep applies to upsert targets, and {} is a history; give --rebuild instead to start \
                  a new history",
                 k.append.join(", ")
             )),
@@ -208,7 +208,7 @@ impl Asking<'_> {
             (false, _) => Ok(Request::recover(truncate)),
             _ if k.is_recovering && (!k.append.is_empty() || k.whole) => Ok(Request::recover(false)),
             _ if !k.append.is_empty() => Err(format!(
-                "{name}: its append target {} would contain every row twice; give --rebuild to start a new \
+                "{name}: its history {} would contain every row twice; give --rebuild to start a new \
                  history and keep the old one under a dated name",
                 k.append.join(", ")
             )),
@@ -242,14 +242,14 @@ impl Asking<'_> {
                 Request { discard: true, .. } => "Only the quarantined targets are emptied and filled again.",
                 Request { recover: true, .. } => {
                     "The quarantined targets are rebuilt, and show their old rows until that is complete. The \
-                     old table is kept under a dated name if it is an append target, or has values in columns \
-                     that the source does not have. An append target first catches up if it can, and otherwise \
+                     old table is kept under a dated name if it is a history, or has values in columns \
+                     that the source does not have. A history first catches up if it can, and otherwise \
                      loses the single changes since its quarantine."
                 }
                 _ if k.waits => "Existing upsert targets are rebuilt.",
                 Request { sweep: true, .. } => {
-                    "The upsert targets stay complete, and rows that exist only in Doris are removed at the end. Append \
-                     targets are not changed, unless they are quarantined."
+                    "The upsert targets stay complete, and rows that exist only in Doris are removed at the end. \
+                     Histories are not changed, unless they are quarantined."
                 }
                 _ => {
                     "Rows already deleted in the source stay in Doris, unless the target has a filter or a partition \
@@ -269,7 +269,7 @@ impl Asking<'_> {
         let skipping = self.permission().map(|when| {
             let cause = if when == RebuildWhen::Purged { "was purged" } else { "cannot be read any further" };
             format!(
-                "Only if the binlog {cause}, the pipeline continues from the current binlog position. Append targets \
+                "Only if the binlog {cause}, the pipeline continues from the current binlog position. Histories \
                  then keep their rows and get a new snapshot; `millstream status` shows their gap."
             )
         });
@@ -317,7 +317,7 @@ mod tests {
         assert_eq!(asked(&["a.b.c"], PLAIN, CASE).unwrap(), refill("a.b.c"));
         assert_eq!(asked(&["Shop.Orders"], PLAIN, NameCase::Insensitive).unwrap(), refill("shop.orders"));
         let message = asked(&["Shop.Orders", "shop.log", "orders"], PLAIN, CASE).unwrap_err();
-        for want in ["Shop.Orders is not captured", "shop.log: its append target ods.log", "orders is not captured"] {
+        for want in ["Shop.Orders is not captured", "shop.log: its history ods.log", "orders is not captured"] {
             assert!(message.contains(want), "{message}");
         }
         assert!(asked(&["shop.whole"], PLAIN, CASE).unwrap_err().contains("full table scan"));

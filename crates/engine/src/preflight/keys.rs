@@ -29,7 +29,7 @@ pub(super) fn configure(config: &Config, catalog: &mut Catalog, found: &mut Find
         t.schema.key.is_empty() && config.appends_keyless(&t.schema.database, &t.schema.table, catalog.case)
     };
     found.warnings.extend(listed(catalog.tables.iter().filter(is_appended)).map(|names| {
-        format!("tables without a usable key get append targets, which hold one row for each change (sink.keyless = \"append\"): {names}")
+        format!("tables without a usable key become histories, which hold one row for each change (sink.keyless = \"append\"): {names}")
     }));
 }
 

@@ -1,7 +1,7 @@
 //! Retries targets that are quarantined for a cause inside Doris, at growing intervals. A target
 //! [resumes](super::resume) from the binlog if it can, and is rebuilt otherwise.
 //!
-//! The user did not request such a rebuild, so it must lose no data. It is never used for append targets or for targets
+//! The user did not request such a rebuild, so it must lose no data. It is never used for histories or for targets
 //! that retain rows which the source has dropped, and a column that a user has added still stops it. Each attempt reads
 //! the whole source table, so the wait before the next one doubles, and is several times as long as the failed attempt
 //! took.

@@ -1,4 +1,4 @@
-//! Records in the load journal that a DDL statement may rename or drop columns of an append target. This happens before
+//! Records in the load journal that a DDL statement may rename or drop columns of a history. This happens before
 //! the statement is applied.
 
 use millstream_binlog::TableSchema;

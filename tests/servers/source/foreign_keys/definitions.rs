@@ -37,10 +37,7 @@ fn new_append_targets_share_one_warning() {
         let log = rig.stop_when_equal(engine, &["late"]).stderr;
         let warnings: Vec<&str> =
             log.lines().filter(|line| line.contains("WARN") && line.contains("foreign key")).collect();
-        assert!(
-            matches!(warnings[..], [one] if one.contains("fk_warned.late, fk_warned.later (append targets")),
-            "{log}"
-        );
+        assert!(matches!(warnings[..], [one] if one.contains("fk_warned.late, fk_warned.later (histories")), "{log}");
     }
 }
 

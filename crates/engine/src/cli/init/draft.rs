@@ -54,7 +54,7 @@ pub(super) struct Draft {
     pub(super) sections: Vec<String>,
     /// How many tables are replicated.
     pub(super) tables: usize,
-    /// The tables that get append targets.
+    /// The tables that become histories.
     pub(super) histories: Vec<String>,
     /// Findings that are printed after the file is written.
     pub(super) notes: Vec<String>,

@@ -197,7 +197,7 @@ fn advice(TargetReport { table, mode, outcome, .. }: &TargetReport, repairs: boo
     if outcome.findings.iter().any(|found| *mode == TableMode::Upsert && found.rows_expected > 1) {
         lines.push(
             "different source keys become one key in Doris, which keeps only one of their rows. Correct those keys in \
-             the source, or use an append target"
+             the source, or use a history"
                 .to_owned(),
         );
         if outcome.findings.iter().all(|found| found.repaired || found.rows_expected > 1) {
@@ -208,7 +208,7 @@ fn advice(TargetReport { table, mode, outcome, .. }: &TargetReport, repairs: boo
         _ if outcome.schema_differs => Some("a schema change was not replicated"),
         _ if left == 0 => return lines,
         Some(reason) => Some(reason.as_str()),
-        _ if *mode == TableMode::Append => Some("an append target cannot be rewritten"),
+        _ if *mode == TableMode::Append => Some("a history cannot be rewritten"),
         _ if outcome.findings.len() > MAX_FINDINGS => Some("too many keys differ"),
         _ if outcome.findings.iter().all(|found| found.repaired || found.foreign) => {
             Some("the rows in Doris have higher sequence numbers than a repair would have")

@@ -1,5 +1,5 @@
 //! Skips a binlog that cannot be read: the stream continues at the source's current position, and every table is
-//! captured again as if it had been replaced. Upsert targets are then rebuilt, and append targets keep their rows.
+//! captured again as if it had been replaced. Upsert targets are then rebuilt, and histories keep their rows.
 
 use std::collections::BTreeMap;
 
@@ -60,7 +60,7 @@ pub(super) async fn rebuild_all(
     tracing::warn!(
         gap,
         "continuing from the current binlog position. Upsert targets show their old rows until they are rebuilt. \
-         Append targets keep their rows, lack the changes of the gap, and {}",
+         Histories keep their rows, lack the changes of the gap, and {}",
         if is_automatic { "are quarantined" } else { "get a new snapshot" }
     );
     Ok(())

@@ -15,13 +15,13 @@ use crate::selftest::context::Context;
 use crate::selftest::table::{Change, INT, SHORT_TEXT, Table, column, text};
 use crate::selftest::verdict::{Problem, Verdict};
 
-const REBUILD: &str = "if Doris rejects the change, an upsert target is rebuilt and an append target is quarantined; \
+const REBUILD: &str = "if Doris rejects the change, an upsert target is rebuilt and a history is quarantined; \
                        if it changes values, they stay wrong";
 
 pub(super) const CHECKS: &[Check] = &[
     Check::new("alter.add", "ADD COLUMN gives old rows NULL or the default", REBUILD, |cx| Box::pin(add(cx))),
     Check::new("alter.drop", "DROP COLUMN removes the column and its values", REBUILD, |cx| Box::pin(drop_column(cx))),
-    Check::new("alter.rename.append", "RENAME COLUMN keeps the values of an append target", REBUILD, |cx| {
+    Check::new("alter.rename.append", "RENAME COLUMN keeps the values of a history", REBUILD, |cx| {
         Box::pin(rename(cx, Mode::Append))
     }),
     Check::new(

@@ -16,7 +16,7 @@ pub(super) const CHECKS: &[Check] = &[
     Check::new(
         "delivery.label",
         "a load that is sent twice with one label is stored once",
-        "a retry can duplicate rows in append targets, or the pipeline waits for a load indefinitely",
+        "a retry can duplicate rows in histories, or the pipeline waits for a load indefinitely",
         |cx| Box::pin(label(cx)),
     )
     .on(Scope::EachFe),

@@ -85,8 +85,8 @@ pub(super) const CHECKS: &[Check] = &[
     ),
     Check::new(
         "types.history",
-        "an append target keeps every change with its metadata",
-        "append targets lack changes, or have wrong _ms_ columns",
+        "a history keeps every change with its metadata",
+        "histories lack changes, or have wrong _ms_ columns",
         |cx| Box::pin(history(cx)),
     ),
 ];

@@ -32,7 +32,7 @@ pub(super) const CHECKS: &[Check] = &[
     Check::new(
         "verify.history",
         "Doris computes the expected checksum of a load",
-        "verify cannot compare the values in append targets",
+        "verify cannot compare the values in histories",
         |cx| Box::pin(history(cx)),
     ),
 ];

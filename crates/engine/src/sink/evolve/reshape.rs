@@ -1,6 +1,6 @@
 //! Decides what a target needs when its shape settings have changed between two runs. Does no I/O.
 //!
-//! | What changed | Upsert target | Append target |
+//! | What changed | Upsert target | History |
 //! |---|---|---|
 //! | a column is added, removed or renamed | the same in Doris; a new column is refilled | the same in Doris |
 //! | a column is excluded | it is dropped | it is dropped |

@@ -1,4 +1,4 @@
-//! The journal of loads into append targets. It is a JSON Lines file, from which the load history of each target is
+//! The journal of loads into histories. It is a JSON Lines file, from which the list of loads of each target is
 //! rebuilt.
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,4 +1,4 @@
-//! Verifies an append target. Doris must contain each load as it was sent, and no other rows between the loads.
+//! Verifies a history. Doris must contain each load as it was sent, and no other rows between the loads.
 
 mod journal;
 mod sum;

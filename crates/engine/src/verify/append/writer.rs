@@ -245,7 +245,7 @@ impl JournalWriter {
         tracing::warn!(
             file = %file.display(),
             %reason,
-            "cannot save load checksums; replication continues, but rows loaded into append targets before the next \
+            "cannot save load checksums; replication continues, but rows loaded into histories before the next \
              start cannot be verified"
         );
     }

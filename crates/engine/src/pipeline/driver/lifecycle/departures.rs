@@ -56,7 +56,7 @@ impl Lifecycle<'_> {
         let emptied = departure.empties;
         self.apply(TableEvent::RemovalsPlanned(departure.removals))?;
         let done = if !gone {
-            "another table now has this name: upsert targets are rebuilt, and append targets continue with its rows"
+            "another table now has this name: upsert targets are rebuilt, and histories continue with its rows"
         } else if emptied {
             "table dropped in the source: replication stopped, and its upsert targets are emptied (schema.drops = \
              \"follow\")"

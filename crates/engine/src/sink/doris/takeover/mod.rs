@@ -15,7 +15,7 @@
 //! 3. Abort the open transactions of other processes, and wait until their committed ones are visible.
 //! 4. Check again.
 //!
-//! Unknown rows in an append target would be duplicated, so startup fails. Upsert targets recover automatically when
+//! Unknown rows in a history would be duplicated, so startup fails. Upsert targets recover automatically when
 //! the binlog is read again, because all new sequence numbers are higher than theirs. Such a target is flagged as
 //! possibly having rows in key ranges that the snapshot has not read yet.
 
