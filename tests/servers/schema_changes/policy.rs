@@ -12,7 +12,7 @@ fn drops_are_kept_or_followed() {
         assert_eq!([rig.columns("t"), rig.columns("f")], ["id v w", "id w"]);
         assert_eq!(rig.history_of("f", &["v"]).concat(), [Some("10".to_owned()), Some("20".to_owned()), None]);
         assert_eq!((rig.row_count(&rig.up, "f2"), rig.history("f2")), (0, "r1 r2".to_owned()));
-        assert_says(&rig.status_text(), &["keep columns that were dropped in the source: v"]);
+        assert_says(&rig.status_text(), &["keep columns that were dropped in the source or replaced: v"]);
         rig.source_sql(
             "ALTER TABLE t ADD v VARCHAR(5); INSERT INTO t VALUES (4, 4, 'x'); ALTER TABLE f DROP w, ADD w INT",
         );

@@ -273,7 +273,7 @@ impl DorisClient {
                     tracing::info!(
                         table = format!("{database}.{table}"),
                         column = change.name(),
-                        "the table no longer has a column of this name; update any view or row policy that uses it"
+                        "a column was dropped or renamed in Doris; check any view or row policy that uses it"
                     );
                 }
                 return Ok(how);

@@ -391,7 +391,7 @@ impl TableNotes {
         let parts = [
             self.last.as_ref().map(|last| last.replace(Self::REBUILDING, "needed a rebuild")),
             self.unchecked.map(|_| "its upsert targets are being compared with the source".to_owned()),
-            listed("its targets keep columns that were dropped in the source", &self.all_kept()),
+            listed("its targets keep columns that were dropped in the source or replaced", &self.all_kept()),
             listed("old tables kept after a rebuild, which you can drop unless you need what only they have", &old),
             self.keeps_rows.then(|| {
                 "its targets keep rows that are not in the source (dropped partitions, sink.on_existing)".to_owned()
