@@ -108,6 +108,23 @@ fn early_label_loads_yield_to_a_rejected_one() {
 }
 
 #[test]
+fn rejected_loads_are_logged_once_for_their_table() {
+    let Some(mut rig) = pipeline(1, "bulk_bytes = 0", "") else { return };
+    rig.top = "memory = '16MiB'".to_owned();
+    let mut engine = start(&rig);
+    rig.sim().set(Knob::always(Fault::TabletError { err: -233, above_rows: 0 }).table(".big"));
+    write_transaction(&rig);
+    engine.logs("seconds=3");
+    let log = engine.stderr();
+    let is_first_reminder =
+        |line: &&str| ["does not take loads", &rig.log, "seconds=1"].iter().all(|text| line.contains(text));
+    assert_eq!(log.lines().filter(is_first_reminder).count(), 1, "{log}");
+    rig.sim().clear_knobs();
+    rig.wait_until_equal(&mut engine, "big");
+    rig.finish(engine);
+}
+
+#[test]
 fn the_concurrency_falls_after_an_overload_and_recovers() {
     for (status, delivery) in [(429, "label"), (503, "exactly-once")] {
         let Some(rig) = pipeline(1, "concurrency = 4", &format!("delivery = '{delivery}'")) else { return };

@@ -47,7 +47,10 @@ impl CommitState {
         self.reported_late.retain(|no| self.refused.contains_key(no));
         let target = |stuck: &Stuck| dispatcher.target_of(stuck.load);
         let is_new = |stuck: &Stuck| target(stuck).is_some_and(|t| !self.refused.contains_key(&t.no));
-        for stuck in stuck.iter().take(NAMED).filter(|s| s.told.is_some() || is_new(s)) {
+        // A table may have many loads in flight. The oldest stands for them.
+        let mut seen = BTreeSet::new();
+        let oldest = stuck.iter().filter(|stuck| seen.insert(stuck.load.target));
+        for stuck in oldest.take(NAMED).filter(|s| s.told.is_some() || is_new(s)) {
             tracing::warn!(
                 table = target(stuck).map(AttachedTarget::name),
                 seconds = stuck.told,
