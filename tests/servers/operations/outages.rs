@@ -66,6 +66,22 @@ fn startup_waits_for_servers_and_outages_are_reported() {
 }
 
 #[test]
+fn a_suspended_process_does_not_blame_the_source() {
+    let Some(rig) = behind_proxies(server::database()) else { return };
+    let mut engine = rig.live();
+    rig.caught_up(&engine, "");
+    rig.source_proxy().freeze();
+    engine.signal("STOP").unwrap();
+    // Longer than the silence that counts as an outage.
+    std::thread::sleep(std::time::Duration::from_secs(8));
+    engine.signal("CONT").unwrap();
+    assert_eq!(rig.status()["source"]["state"], "connected");
+    rig.status_when(&engine, |s| s["source"]["state"] == "away");
+    rig.source_proxy().thaw();
+    rig.caught_up(&engine, &rig.insert(2));
+}
+
+#[test]
 fn snapshots_show_their_progress_and_wait_while_they_are_paused() {
     let Some(mut rig) = behind_proxies(server::database()) else { return };
     // Fix the row estimate, which InnoDB otherwise samples from a few random pages.

@@ -29,6 +29,8 @@ const HEARTBEAT: Duration = Duration::from_millis(2500);
 const DRAINED: Duration = Duration::from_millis(40);
 /// A stream that is silent for this long is reported as an outage.
 const SILENCE: Duration = Duration::from_secs(7);
+/// If the main loop has not run for this long, the silence of the stream says nothing about the source.
+const STALL: Duration = Duration::from_secs(5);
 /// How often snapshot row counts are updated (`COUNT`), and how often they are saved for the next start (`KEEP`).
 const COUNT: Duration = Duration::from_secs(1);
 const KEEP: Duration = Duration::from_secs(10);
@@ -50,6 +52,8 @@ pub(super) struct Reporter {
     /// (`busy`).
     heard: Instant,
     busy: Instant,
+    /// When the stream was last checked for silence.
+    checked: Instant,
     /// Tables with a running snapshot. Each has its name, its row counter when the snapshot began, and the number of
     /// rows that earlier runs read.
     reading: BTreeMap<TableIndex, (QualifiedName, u64, u64)>,
@@ -77,6 +81,7 @@ impl Reporter {
             idle_at: None,
             heard: now,
             busy: now,
+            checked: now,
             reading: BTreeMap::new(),
             begun: BTreeMap::new(),
             read_before: BTreeMap::new(),
@@ -303,7 +308,8 @@ impl Driver<'_> {
 
     /// Reports a silent stream. Returns whether the source has nothing more to send.
     fn report_source(&mut self, now: Instant) -> bool {
-        if !self.may_read() || self.dispatcher.is_paused() {
+        let has_stalled = now.saturating_duration_since(core::mem::replace(&mut self.reporter.checked, now)) >= STALL;
+        if has_stalled || !self.may_read() || self.dispatcher.is_paused() {
             self.reporter.busy = now;
             return false;
         }
