@@ -81,7 +81,7 @@ impl Gap {
                 _ if notes.history_lacks_rows => "the rows that EXCHANGE PARTITION added".to_owned(),
                 Some(gap) => format!("the changes of skipped binlogs, up to {gap}"),
                 None if notes.history_lacks_marker => {
-                    "a truncate marker before its new snapshot, so the old rows look current".to_owned()
+                    "a truncate marker before its new snapshot, so a query for its current rows can return old rows and miss new ones".to_owned()
                 }
                 None => continue,
             };
