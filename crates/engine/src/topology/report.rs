@@ -128,7 +128,8 @@ impl Topology {
             )
         });
         format!(
-            "Fix what Doris reports. Then run `millstream retry -c FILE {name}`, which resumes the target from the binlog.{} {reread}",
+            "Fix what Doris reports. Then run `millstream retry -c FILE {name}`, which resumes the target from the binlog.{} {reread} \
+             Also use that command if the Doris table was dropped.",
             automatic.unwrap_or_default()
         )
     }
