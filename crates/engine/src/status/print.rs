@@ -109,8 +109,9 @@ impl Overview {
         let tables = &self.detail.tables;
         let in_state = |state| (tables.iter().filter(|table| table.shown_state() == state).count(), state);
         let differing = (tables.iter().filter(|table| table.differing() > 0).count(), "with differences");
-        let delayed =
-            (tables.iter().filter(|table| table.delayed.is_some() && !table.needs_action()).count(), "with delays");
+        let is_delayed =
+            |table: &&Table| table.delayed.is_some() && !table.needs_action() && table.shown_state() != "parked";
+        let delayed = (tables.iter().filter(is_delayed).count(), "with delays");
         let counts = Table::STATES
             .into_iter()
             .chain(["parked"])
