@@ -57,7 +57,7 @@ fn statement_logged_write_in_the_gap_needs_a_resync() {
     rig.source_sql("SET binlog_format = STATEMENT; UPDATE a SET n = 9");
     rig.catch_up(&["b"]);
     rig.retry();
-    assert_needs_resync(&rig, "a", "a replay would stop at the same change");
+    assert_needs_resync(&rig, "a", "it would stop again at the same change");
     // A write during the rebuild could be in the history before its row's snapshot.
     rig.assert_exact_after_wait(&["a"]);
     rig.write(&["a", "b"]);
@@ -132,7 +132,7 @@ fn small_upsert_target_is_rebuilt_after_three_rejected_replays() {
     }
     rig.advice("a", "(attempt 4)");
     rig.launch();
-    let advice = rig.advice("a", "3 replays have failed");
+    let advice = rig.advice("a", "3 attempts to resume have failed");
     assert!(advice.contains("rebuilds this target automatically"), "{advice}");
 }
 

@@ -142,7 +142,7 @@ impl DetachedTable {
     pub(crate) fn next_notes(&self) -> TableNotes {
         // For an altered table, `statement` may include advice to the user that is obsolete by now.
         let cause = if self.statement == "resync" {
-            "a resync or retry".to_owned()
+            "after a resync or retry".to_owned()
         } else if self.altered {
             "its schema was reloaded".to_owned()
         } else {

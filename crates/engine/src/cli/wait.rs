@@ -83,6 +83,9 @@ pub(super) fn wait(pipeline: &Locator, args: &WaitArgs) -> Result<(), Failure> {
                                 Pass the primary's GTIDs to --until instead.";
                     return print_reply(Ok(text.to_owned()));
                 }
+                None if args.until == "current" => {
+                    return print_reply(Ok("Complete up to the source's position.".to_owned()));
+                }
                 None => return print_reply(Ok(format!("Complete up to {}.", args.until))),
             },
             Ok(Some(Answer::Error(why))) | Err(why) => causes = vec![why],

@@ -369,7 +369,7 @@ impl Delivery {
     pub const fn describe(self) -> &'static str {
         match self {
             Self::ExactlyOnce => "exactly once, with two-phase commit",
-            Self::Label => "each load once, deduplicated by label; the loads of an epoch become visible one at a time",
+            Self::Label => "each load once, deduplicated by label; the loads become visible one at a time",
             Self::AtLeastOnce => "at least once: loads are repeated after a failure",
         }
     }

@@ -69,10 +69,10 @@ impl ChunkReadMode {
     #[must_use]
     pub const fn describe(self) -> &'static str {
         match self {
-            Self::ExecutedSet => "non-locking reads with watermarks from gtid_executed",
-            Self::ExecutedSetWithoutXa => "non-locking reads with watermarks from gtid_executed and XA RECOVER",
+            Self::ExecutedSet => "non-locking reads with positions from gtid_executed",
+            Self::ExecutedSetWithoutXa => "non-locking reads with positions from gtid_executed and XA RECOVER",
             Self::LockingRead => "locking reads (shared row locks while a chunk is read)",
-            Self::LogStatus => "non-locking reads with watermarks from performance_schema.log_status",
+            Self::LogStatus => "non-locking reads with positions from performance_schema.log_status",
             Self::ConsistentSnapshot => "consistent snapshots with their binlog position",
         }
     }

@@ -66,7 +66,7 @@ impl Topology {
             (_, StopReason::TargetChanged) => Some("its table or one of its columns was changed or dropped"),
             (_, StopReason::LogPurged) => Some("the source no longer has those binlogs"),
             (_, why) if !matches!(why, StopReason::LoadRefused | StopReason::ValueRefused) => {
-                Some("a replay would stop at the same change")
+                Some("it would stop again at the same change")
             }
             _ if destination.is_changing() => Some("it stopped during a rebuild, a sweep or a schema change"),
             (Some(point), _) if is_scanned && point.progress.state.done.is_empty() => {

@@ -66,7 +66,7 @@ impl Driver<'_> {
         } else if dispatcher.is_waiting() || dispatcher.cascades().is_waiting() {
             Wait::Long("the source to answer a catalog query")
         } else if self.shutdown.has_begun() {
-            Wait::Short("the last epoch of the run")
+            Wait::Short("the last loads of the run")
         } else if !paused.stream && dispatcher.has_parked() {
             Wait::Long("a parked table to catch up")
         } else if !paused.stream && !self.may_read() {

@@ -47,7 +47,7 @@ impl Candidate {
         if self.may_rebuild && stop.failures >= FAILURES_BEFORE_REBUILD {
             let sizes = client.partition_sizes(&destination.name.database, &destination.name.table).await?;
             if sizes.iter().map(|size| size.bytes).sum::<u64>() < SMALL_TABLE {
-                return never(format!("{} replays have failed at the same position", stop.failures));
+                return never(format!("{} attempts to resume have failed at the same position", stop.failures));
             }
         }
         if stop

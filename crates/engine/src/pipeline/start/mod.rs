@@ -124,7 +124,7 @@ async fn attempt(
     let (mut known, mut layout, offset) = loop {
         session.board.starting("connecting to the source and the sink");
         let mut known = identify(config, store, &mut carried.hosts).await?;
-        session.board.starting("finishing the last epoch and preparing the targets");
+        session.board.starting("finishing the loads of the last run and preparing the targets");
         let mut layout = Box::pin(lay_out(&mut known, options, store, (&mut carried.hold, &mut carried.told))).await?;
         session.board.starting("finding the binlog position");
         if let Some(offset) =
