@@ -1,6 +1,6 @@
 //! Implements `millstream retire`, which releases the targets of a pipeline that is gone.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -25,12 +25,19 @@ pub(super) struct RetireArgs {
     pipeline: String,
 }
 
-/// Returns the name and ID of each pipeline that owns a Doris table or has a pending claim on one.
-async fn owners(client: &DorisClient) -> Result<BTreeSet<(String, u64)>, RunError> {
-    let mut owners = BTreeSet::new();
+/// The Doris databases of pipelines, by their name and ID.
+type Owners = BTreeMap<(String, u64), BTreeSet<String>>;
+
+/// Returns each pipeline that owns a Doris table or has a pending claim on one.
+async fn owners(client: &DorisClient) -> Result<Owners, RunError> {
+    let mut owners = Owners::new();
     for database in client.databases().await.map_err(unanswered)? {
         match client.claims(&database).summary(None).await {
-            Ok(all) => owners.extend(all.into_iter().filter(|c| c.state.is_live()).map(|c| (c.name, c.pipeline))),
+            Ok(all) => {
+                for claim in all.into_iter().filter(|claim| claim.state.is_live()) {
+                    owners.entry((claim.name, claim.pipeline)).or_default().insert(database.clone());
+                }
+            }
             Err(e) if e.is_auth() => {}
             Err(e) => return Err(unanswered(e)),
         }
@@ -38,17 +45,19 @@ async fn owners(client: &DorisClient) -> Result<BTreeSet<(String, u64)>, RunErro
     Ok(owners)
 }
 
-fn choose<'o>(owners: &'o BTreeSet<(String, u64)>, wanted: &str) -> Result<&'o (String, u64), String> {
+fn choose<'o>(owners: &'o Owners, wanted: &str) -> Result<&'o (String, u64), String> {
     let is_meant = |(name, id): &&(String, u64)| name == wanted || format!("{id:016x}").eq_ignore_ascii_case(wanted);
-    let listed = |owners: Vec<&(String, u64)>| {
-        some_of(&owners.into_iter().map(|(name, id)| format!("{name:?} ({id:016x})")).collect::<Vec<_>>())
+    let described = |owner @ (name, id): &(String, u64)| {
+        let databases = Vec::from_iter(owners.get(owner).into_iter().flatten().cloned());
+        format!("{name:?} ({id:016x}, with targets in {})", some_of(&databases))
     };
-    let meant: Vec<_> = owners.iter().filter(is_meant).collect();
+    let listed = |owners: Vec<&(String, u64)>| some_of(&owners.into_iter().map(described).collect::<Vec<_>>());
+    let meant: Vec<_> = owners.keys().filter(is_meant).collect();
     match meant[..] {
         [one] => Ok(one),
         [] if owners.is_empty() => Err(format!("no pipeline {wanted:?} owns a table in Doris, nor does any other")),
         [] => {
-            Err(format!("no pipeline {wanted:?} owns a table in Doris. These do: {}", listed(owners.iter().collect())))
+            Err(format!("no pipeline {wanted:?} owns a table in Doris. These do: {}", listed(owners.keys().collect())))
         }
         _ => Err(format!("several pipelines have this name: {}. Give the ID instead", listed(meant))),
     }
@@ -65,7 +74,7 @@ pub(super) fn retire(args: &RetireArgs) -> Result<(), Failure> {
     let (name, id) = choose(&owners, &args.pipeline).map_err(Failure::refused)?;
     let mut done = runtime.block_on(Box::pin(claims::retire(&client, *id))).map_err(failed)?;
     // The rows are stored by name. A successor with that name removes those that it does not use.
-    if owners.iter().filter(|(other, _)| other == name).count() == 1 {
+    if owners.keys().filter(|(other, _)| other == name).count() == 1 {
         let errors = runtime.block_on(Box::pin(FreshnessTable::retire(&Arc::new(client), name)));
         let advice = |error| format!("{error}. Delete this pipeline's rows from ms_freshness yourself");
         done.warnings.extend(errors.unwrap_or_else(|e| vec![chain(&e)]).into_iter().map(advice));
@@ -75,4 +84,18 @@ pub(super) fn retire(args: &RetireArgs) -> Result<(), Failure> {
         "Pipeline {name:?} ({id:016x}) is retired, with {}. Its rows stay in Doris.",
         plural(done.claims.try_into().unwrap_or(u64::MAX), "claim")
     )))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn pipelines_of_one_name_are_listed_with_their_databases() {
+        let owner = |id, database: &str| (("shop".to_owned(), id), BTreeSet::from([database.to_owned()]));
+        let owners = Owners::from([owner(1, "trial"), owner(2, "ods")]);
+        let error = choose(&owners, "shop").unwrap_err();
+        assert!(error.contains("01, with targets in trial)") && error.contains("02, with targets in ods)"), "{error}");
+        assert_eq!(choose(&owners, "0000000000000002").unwrap().1, 2);
+    }
 }
