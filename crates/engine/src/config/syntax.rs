@@ -14,6 +14,9 @@ pub(super) fn parse(path: &Path, text: &str) -> Result<toml::Table, ConfigError>
         let explained = text.lines().nth(line.saturating_sub(1)).and_then(mistake);
         let message = match explained {
             Some((column, mistake)) => format!("line {line}, column {column}: not valid TOML: {mistake}"),
+            None if e.message().starts_with("duplicate key") => {
+                format!("line {line}, column {column}: not valid TOML: duplicate key; it is also set further up, so keep only one")
+            }
             None => {
                 let hint = foreign::in_other_format(text).unwrap_or_default();
                 format!("line {line}, column {column}: not valid TOML: {}{hint}", e.message())
@@ -78,6 +81,7 @@ mod tests {
         for (text, want) in [
             ("a = 1\nb = [\"x，\"，\"y\"]", "line 2, column 10: not valid TOML: this is a full-width comma (U+FF0C)"),
             ("b = [\n  \"x\"，\n  \"y\",\n]", "line 2, column 6: not valid TOML: this is a full-width comma"),
+            ("[a]\nb = 1\nb = 2", "line 3, column 1: not valid TOML: duplicate key; it is also set further up"),
             ("name\u{a0}= \"x\"", "column 5: not valid TOML: this is a no-break space (U+00A0)"),
             ("name = \"x\"\n\u{3000}\n", "line 2, column 1: not valid TOML: this is a full-width space"),
             ("password = “hunter2”", "a curly quotation mark (U+201C); replace it with the ASCII character \""),
