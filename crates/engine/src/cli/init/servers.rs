@@ -134,7 +134,12 @@ impl Servers {
                 Some((database, _)) if self.databases.iter().any(|it| it == database || is_pattern(it)) => {
                     self.tables.push(pattern.to_owned())
                 }
-                Some(_) => return Err("--tables names a database that is not in --source".to_owned()),
+                Some(_) => {
+                    return Err(format!(
+                        "--tables names a database that is not in --source, which has {}",
+                        self.databases.join(", ")
+                    ));
+                }
             }
         }
         Ok(())
