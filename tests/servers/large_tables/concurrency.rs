@@ -84,7 +84,7 @@ fn label_loads_upload_together_and_none_commits_before_the_first() {
         if kills {
             engine.kill9().unwrap();
             engine = rig.spawn();
-            engine.logs("finishing the last epoch");
+            engine.logs("finishing the loads of the last run");
             assert_eq!(rig.sim().row_count(&rig.log, "big"), 0);
         }
         rig.release();

@@ -50,7 +50,7 @@ pub(crate) async fn recover(
         }
     }
     let record = &without(record, executor);
-    tracing::info!(epoch = record.epoch, loads = record.loads.len(), "finishing the last epoch");
+    tracing::info!(epoch = record.epoch, loads = record.loads.len(), "finishing the loads of the last run");
     let record = &resender.resend(record, executor).await?;
     let record = &without(record, executor);
     let sink = |no| state.targets.iter().find(|t| t.target == no).map(|t| t.sink.clone());
