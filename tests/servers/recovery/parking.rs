@@ -146,7 +146,10 @@ fn purge_behind_a_parked_table_stops_only_that_one() {
     rig.source_sql("FLUSH BINARY LOGS");
     assert_b_continues(&rig);
     super::purged::purge_older_files(rig.server.leased());
-    assert_says(&rig.command(&["check"]).stdout, &["2 rejected"]);
+    assert_says(
+        &rig.command(&["check"]).stdout,
+        &["2 rejected", "It will start without the 2 rejected targets above."],
+    );
     rig.until("the status", || rig.table_status("a")["reason"].to_string().contains("the source has purged"));
     end_jobs(&rig);
     rig.quarantined("a", 2);

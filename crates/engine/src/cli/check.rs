@@ -43,7 +43,11 @@ pub(super) fn check(args: &CheckArgs, Options { ddl, json, on_existing }: Option
                 0 => String::new(),
                 n => format!(", but read {}", above(n, "warning")),
             };
-            let verdict = format!("OK: the pipeline can run with this configuration{warnings}.");
+            let rejected = match checked.predictions.rejected() {
+                0 => String::new(),
+                n => format!(" It will start without {}.", above(n, "rejected target")),
+            };
+            let verdict = format!("OK: the pipeline can run with this configuration{warnings}.{rejected}");
             print(&[report(&checked.to_string()), script(&checked.ddl), report(&verdict)].concat())
         }
         Err(refused) => {

@@ -118,6 +118,10 @@ impl Predictions {
         (!parts.is_empty()).then(|| format!("targets  {}", parts.join(", ")))
     }
 
+    pub(crate) fn rejected(&self) -> usize {
+        self.fates.values().filter(|(action, _)| *action == Action::Rejected).count()
+    }
+
     /// Why a target of this source table is rejected, if one is.
     pub(crate) fn rejection(&self, source: &QualifiedName, target: &QualifiedName) -> Option<&str> {
         let key = (target.clone(), source.clone());
