@@ -191,7 +191,8 @@ impl Watch {
         while let Some((load, labels)) = self.publishing.front_mut() {
             while let Some(label) = labels.last() {
                 let status = self.link.setup.client.label_status(&self.subject.plan.database, *label).await?;
-                if !matches!(status, TxnStatus::Visible | TxnStatus::Unknown) {
+                // The last load of an earlier run may have been aborted. Its rows belong to later loads.
+                if !matches!(status, TxnStatus::Visible | TxnStatus::Unknown | TxnStatus::Aborted) {
                     if self.unpublished.get_or_insert_with(Instant::now).elapsed() > PUBLISH_TIMEOUT {
                         return Err(Halt::Final(format!(
                             "load {label} did not become visible in Doris within 10 minutes"

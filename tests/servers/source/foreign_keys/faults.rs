@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use millstream_test_runner::is_long;
 use millstream_tests::cascades::{SCHEMA, TABLES, statement};
-use millstream_tests::doris::{Damage, Fault, Knob};
+use millstream_tests::doris::{Damage, Fault, Knob, LostAt, Op, TxnState};
 use millstream_tests::engine::Home;
 use millstream_tests::object_store::Store;
 use millstream_tests::rig::PATIENCE;
@@ -46,6 +46,23 @@ fn random_cascades_survive_kills() {
             });
             ends_verified(&rig, engine, &TABLES);
         }
+    }
+}
+
+#[test]
+fn a_repair_whose_load_was_aborted_is_repeated_after_a_restart() {
+    for rig in rigs(server::database(), THREE_LEVELS) {
+        rig.run_well();
+        let mut engine = rig.start();
+        let lost = Fault::ReplyLost { op: Op::Commit, state: LostAt::PreCommitted };
+        rig.sim().set(Knob::always(lost).table(&format!("{}.g", rig.up)));
+        rig.source_sql("DELETE FROM c WHERE id = 1");
+        engine.wait_until("a commit of the repair", || rig.sim().knobs_fired() > 0);
+        engine.kill9().unwrap();
+        rig.sim().advance(Duration::from_secs(7200));
+        rig.sim().clear_knobs();
+        assert!(rig.sim().transactions(&rig.up).iter().any(|txn| txn.table == "g" && txn.state == TxnState::Aborted));
+        ends_verified(&rig, rig.start(), &["p", "c", "g"]);
     }
 }
 

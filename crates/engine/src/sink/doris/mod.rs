@@ -331,7 +331,7 @@ impl DorisSink {
         }
     }
 
-    /// The label of a target's last committed load.
+    /// The label of a target's last committed load. If it is from an earlier run, it may have been aborted instead.
     pub(crate) fn last_label(&self, target: TargetNo) -> Option<Label> {
         self.last.get(&target).map(|(_, label)| *label)
     }
