@@ -54,6 +54,8 @@ fn a_repair_whose_load_was_aborted_is_repeated_after_a_restart() {
     for rig in rigs(server::database(), THREE_LEVELS) {
         rig.run_well();
         let mut engine = rig.start();
+        // The checkpoint must list no earlier load of the table.
+        rig.succeeds(&["wait"]);
         let lost = Fault::ReplyLost { op: Op::Commit, state: LostAt::PreCommitted };
         rig.sim().set(Knob::always(lost).table(&format!("{}.g", rig.up)));
         rig.source_sql("DELETE FROM c WHERE id = 1");
