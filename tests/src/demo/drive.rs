@@ -25,8 +25,6 @@ const LAST_RUN: Duration = Duration::from_secs(600);
 const KILLED: i32 = 128 + 9;
 /// The polling interval.
 const POLL_INTERVAL: Duration = Duration::from_millis(3);
-/// How often to try to stop an epoch after its checkpoint but before its first commit.
-const TRIES: u32 = 50;
 
 /// The kills and measurements of the replication phase.
 #[derive(Debug)]
@@ -334,32 +332,31 @@ impl<'d> Drive<'d> {
         self.restart()
     }
 
-    /// Drops all commit requests, so that the kill falls between an epoch's checkpoint and its commits.
+    /// The pre-committed loads whose commit has been requested, which shows that their checkpoint is durable. Other
+    /// pre-committed loads, such as bulk loads, may be in no checkpoint yet.
+    fn awaiting_commit(&self) -> Vec<i64> {
+        let requests = self.sim.requests();
+        let commits = requests.iter().filter(|request| request.header("txn_operation") == Some("commit"));
+        let requested: Vec<i64> = commits.filter_map(|request| request.header("txn_id")?.parse().ok()).collect();
+        let waiting = self.transactions().into_iter().filter(|txn| txn.state == TxnState::PreCommitted);
+        waiting.map(|txn| txn.id).filter(|id| requested.contains(id)).collect()
+    }
+
+    /// Drops all commit requests, so that the kill falls between a checkpoint and its commits.
     fn kill_precommitted(&mut self) -> Result<(), Stopped> {
-        for _ in 0..TRIES {
-            self.until_busy()?;
-            let before = self.sim.knobs_fired();
-            self.sim.set(Knob::always(Fault::ReplyLost { op: Op::Commit, state: LostAt::PreCommitted }));
-            // The first commit request shows that the checkpoint is durable.
-            self.look_until(|drive| drive.sim.knobs_fired() > before)?;
-            if !precommitted(&self.transactions()).is_empty() {
-                break;
-            }
-            // Some of this epoch's commits succeeded before the fault. Let the epoch finish and try the next one.
-            // Injecting the fault again immediately would keep hitting retries of the same commit.
-            self.sim.clear_knobs();
-            if let Some(begun) = oldest_waiting(&self.transactions()) {
-                self.look_until(|drive| oldest_waiting(&drive.transactions()).is_none_or(|oldest| oldest > begun))?;
-            }
-        }
+        self.until_busy()?;
+        self.sim.set(Knob::always(Fault::ReplyLost { op: Op::Commit, state: LostAt::PreCommitted }));
+        // An earlier request may still succeed.
+        self.sim.clear_requests();
+        self.look_until(|drive| !drive.awaiting_commit().is_empty())?;
         let mut ids = Vec::new();
         self.kill(Moment::Precommitted, |drive| {
-            ids = precommitted(&drive.transactions());
-            format!("{} loads of one epoch", ids.len())
+            ids = drive.awaiting_commit();
+            format!("loads that await their commit: {}", ids.len())
         })?;
         self.sim.clear_knobs();
         if ids.is_empty() {
-            self.driven.doubts.add(|| "no epoch had all its loads pre-committed at the time of the kill".to_owned());
+            self.driven.doubts.add(|| "no load awaited its commit at the time of the kill".to_owned());
         }
         self.restart()?;
         // After a restart, millstream aborts loads that no checkpoint lists. If these loads become visible, their
@@ -427,21 +424,6 @@ impl<'d> Drive<'d> {
         let log = tail(&run.engine.stderr());
         Err(Stopped::failed(format!("millstream exited with code {} {how}:\n{log}", exit.code)))
     }
-}
-
-/// The era and number of the oldest epoch with a pre-committed load.
-fn oldest_waiting(all: &[Txn]) -> Option<(u32, u64)> {
-    let waiting = all.iter().filter(|txn| txn.state == TxnState::PreCommitted);
-    waiting.filter_map(|txn| kills::era_and_epoch(&txn.label)).min()
-}
-
-/// The transaction IDs of the oldest uncommitted epoch, if all its loads are pre-committed.
-fn precommitted(all: &[Txn]) -> Vec<i64> {
-    let of = |txn: &Txn| kills::era_and_epoch(&txn.label);
-    let waiting = |txn: &&Txn| txn.state == TxnState::PreCommitted;
-    let Some(epoch) = oldest_waiting(all) else { return Vec::new() };
-    let loads: Vec<&Txn> = all.iter().filter(|txn| of(txn) == Some(epoch) && txn.state != TxnState::Aborted).collect();
-    if loads.iter().all(waiting) { loads.iter().map(|txn| txn.id).collect() } else { Vec::new() }
 }
 
 /// The tables that log lines report as live.

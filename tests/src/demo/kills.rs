@@ -9,7 +9,7 @@ use fastrand::Rng;
 pub enum Moment {
     /// The snapshot is in progress: only some chunks have been copied.
     Snapshot,
-    /// All loads of an epoch are PRECOMMITTED, its checkpoint is saved, and none is committed yet.
+    /// A checkpoint is saved, and loads that it lists are still PRECOMMITTED.
     Precommitted,
     /// Every table is live and the writers are running.
     Streaming,
