@@ -163,9 +163,13 @@ impl<'d> Drive<'d> {
         Workload::TABLES.iter().map(|table| self.sim.row_count(TARGET, &log_name(table))).sum()
     }
 
-    /// Rows visible in the append targets, as a fraction of the initial rows.
-    fn part_visible(&self) -> f64 {
-        self.log_rows() as f64 / self.options.rows.max(1) as f64
+    /// Rows that the histories have received, as a fraction of the initial rows. They need not be visible: with a slow
+    /// Doris, the whole snapshot can be in a checkpoint before half of it is.
+    fn part_received(&self) -> f64 {
+        let (visible, histories) = (self.log_rows(), Workload::TABLES.map(log_name));
+        let open =
+            self.transactions().into_iter().filter(|txn| !txn.state.is_final() && histories.contains(&txn.table));
+        (visible + open.map(|txn| txn.loaded_rows).sum::<u64>()) as f64 / self.options.rows.max(1) as f64
     }
 
     fn run_mut(&mut self) -> Result<&mut Run, Stopped> {
@@ -280,12 +284,12 @@ impl<'d> Drive<'d> {
         self.start(&["run"])
     }
 
-    /// Kills the engine once the fraction `part` of the rows is visible. Returns false if the snapshot finished first.
+    /// Kills the engine once Doris has the fraction `part` of the rows. Returns false if the snapshot finished first.
     /// [`super::report`] confirms that the snapshot was incomplete, from the rows that a later run read.
     fn kill_in_snapshot(&mut self, part: f64) -> Result<bool, Stopped> {
         let rows = self.run_mut()?.rows;
         self.look_until(|drive| {
-            (drive.part_visible() >= part && drive.log_rows() > rows) || drive.until_live.is_some()
+            (drive.log_rows() > rows && drive.part_received() >= part) || drive.until_live.is_some()
         })?;
         self.snapshot_kills -= 1;
         if self.until_live.is_some() {
