@@ -17,7 +17,7 @@ fn a_view_that_forbids_a_rename_stops_only_its_table() {
     let mut engine = rig.start();
     rig.source_sql("ALTER TABLE t RENAME COLUMN v TO x; ALTER TABLE t ADD later INT; UPDATE other SET v = 0");
     rig.wait_until_equal(&mut engine, "other");
-    assert_says(&engine.stderr(), &["have materialized view index", "update any view or row policy"]);
+    assert_says(&engine.stderr(), &["have materialized view index", "check any view or row policy"]);
 }
 
 #[test]
