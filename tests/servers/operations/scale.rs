@@ -1,7 +1,10 @@
 //! The cost of many tables, slow tables and large rows of uncaptured tables, measured by counts instead of timings.
 
+use std::time::Instant;
+
 use millstream_tests::doris::{Fault, Knob, Op};
 use millstream_tests::proxy::Proxy;
+use millstream_tests::rig::report;
 use millstream_tests::server;
 
 use super::{Traffic as _, assert_ended, behind_proxies, is_durable};
@@ -59,6 +62,22 @@ fn huge_rows_make_the_stream_wait_for_doris() {
     rig.sim().clear_faults();
     rig.caught_up(&engine, &rig.insert(8));
     rig.assert_tables_equal(&["a"]);
+}
+
+#[test]
+fn new_tables_share_checkpoints() {
+    let Some(mut rig) = behind_proxies(server::database()) else { return };
+    (rig.appends, rig.flush) = (false, "{ interval = \"1m\" }".to_owned());
+    rig.run_well();
+    rig.source_sql(
+        &(0..200).map(|n| format!("CREATE TABLE t{n} LIKE a; INSERT INTO t{n} VALUES (1, 'x');")).collect::<String>(),
+    );
+    let start = Instant::now();
+    let epochs = report(&rig.run_well())["epochs"].as_u64().unwrap();
+    // A slower machine only allows more.
+    let seconds = start.elapsed().as_secs();
+    assert!(epochs <= 10 + 2 * seconds, "{epochs} epochs in {seconds} s");
+    rig.assert_tables_equal(&["t0", "t199"]);
 }
 
 #[test]

@@ -62,7 +62,9 @@ impl Driver<'_> {
             let tables = targets.filter_map(|t| self.dispatcher.qualified(t.source).ok()).collect();
             self.lifecycle().apply(TableEvent::Stuck(tables))?;
         }
-        let wants_barrier = self.lifecycle().wants_barrier() && are_late_tables_stuck(&self.dispatcher);
+        let wants_barrier = !self.background.postpones_barrier()
+            && self.lifecycle().wants_barrier()
+            && are_late_tables_stuck(&self.dispatcher);
         self.pausing = !self.shutdown.has_begun()
             && (self.dispatcher.is_held() || wants_barrier || self.dispatcher.topology().is_altering_atomic());
         Ok(())
@@ -103,6 +105,7 @@ impl Driver<'_> {
                 self.apply_held(CursorId::Main, proof).await?;
             } else {
                 self.lifecycle().barrier(proof)?;
+                self.background.last_barrier = Some(Instant::now());
             }
             self.pausing = self.dispatcher.topology().is_altering_atomic();
         }

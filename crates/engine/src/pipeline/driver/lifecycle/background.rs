@@ -37,6 +37,8 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(15);
 const DENIED_PAUSES: (Duration, Duration) = (Duration::from_secs(10), Duration::from_secs(300));
 /// The maximum number of tables whose schemas are read concurrently.
 const CONCURRENT_DESCRIPTIONS: usize = 2;
+/// The minimum time between barriers while more tables are being prepared. Each one commits the loads of all tables.
+const BARRIER_INTERVAL: Duration = Duration::from_secs(2);
 
 pub(crate) enum Finished {
     /// The source has restarted, which may have emptied MEMORY tables without a binlog event.
@@ -92,6 +94,8 @@ pub(crate) struct Background {
     /// Whether background work may be ready to start.
     pub(crate) is_due: bool,
     pub(super) markers: MarkRenewal,
+    /// When the stream last paused to add or resync tables.
+    pub(crate) last_barrier: Option<Instant>,
 }
 
 impl Background {
@@ -107,6 +111,12 @@ impl Background {
             finished = self.watching.next() => finished,
             finished = self.others.next() => finished,
         }
+    }
+
+    /// Whether the next barrier should wait, so that more new tables can share it.
+    pub(crate) fn postpones_barrier(&self) -> bool {
+        (self.creations.is_busy() || !self.describing.is_empty())
+            && self.last_barrier.is_some_and(|last| last.elapsed() < BARRIER_INTERVAL)
     }
 
     pub(super) fn describe(&mut self, table: QualifiedName, ticket: u64, now: Instant) {
