@@ -49,6 +49,52 @@ fn unread_changes_of_a_dropped_shard_must_be_accepted() {
     assert_eq!(shards(&rig), ["t_2"]);
 }
 
+/// Parks `a` with four rows, and then gives it changes that cannot be decoded.
+fn park_with_unreadable_changes(rig: &Rig) {
+    rig.go_live();
+    alter_twice(rig, "a");
+    rig.source_sql("SET sql_log_bin = 0; ALTER TABLE a ADD unlogged INT; SET sql_log_bin = 1; UPDATE a SET n = 7");
+}
+
+#[test]
+fn unread_changes_of_a_dropped_table_do_not_stop_a_new_one() {
+    for is_created_later in [false, true] {
+        let Some(mut rig) = on_mariadb() else { return };
+        rig.appends = false;
+        park_with_unreadable_changes(&rig);
+        rig.source_sql("DROP TABLE a");
+        if is_created_later {
+            assert_b_continues(&rig);
+            end_jobs(&rig);
+            rig.logs("were not read");
+            rig.launch();
+        }
+        rig.create_tables(&["a"]);
+        assert_b_continues(&rig);
+        end_jobs(&rig);
+        rig.logs("a dated table with its rows lacks them");
+        rig.assert_exact_after_wait(&["a"]);
+        let dated = rig.old_tables(&rig.up, "a");
+        let ids =
+            Vec::from_iter(dated.iter().map(|table| rig.query(&format!("SELECT id FROM up_$db.{table} WHERE id > 2"))));
+        assert!(matches!(&ids[..], [kept] if !kept.is_empty()), "{ids:?}");
+    }
+}
+
+#[test]
+fn unread_changes_of_marked_rows_must_be_accepted() {
+    let Some(mut rig) = on_mariadb() else { return };
+    (rig.appends, rig.sink) = (false, "[[table]]\nmatch = \"*.a\"\nkeep_deleted = \"true\"".to_owned());
+    park_with_unreadable_changes(&rig);
+    rig.source_sql("DROP TABLE a");
+    rig.create_tables(&["a"]);
+    assert_b_continues(&rig);
+    end_jobs(&rig);
+    rig.until("the report", || rig.status_text().contains("were not read"));
+    rig.follow(&rig.expect("status --exit-code", 3, "were not read"), "resync");
+    rig.catch_up(&[]);
+}
+
 #[test]
 fn replaced_parked_table_keeps_its_rows_and_reports_the_gap_of_its_history() {
     let Some(rig) = on_mariadb() else { return };

@@ -137,6 +137,9 @@ impl Topology {
         }
         source.renewal = renewal;
         if let Some(reason) = self.lost_changes(name) {
+            if matches!(found, Described::Table(_)) && self.may_replace_incomplete(name) {
+                return self.replace_incomplete(name);
+            }
             return self.refuse(name, reason);
         }
         let source = self.source_mut(name)?;

@@ -6,11 +6,12 @@
 //! | It stays there while the table can still catch up | the table's last changes are lost |
 //! | Otherwise it is applied before either name is captured again | rows show twice |
 //! | If kept rows would then lack changes permanently, it waits for a `resync` | they are wrong, and nothing says so |
+//! | It does not wait if a new table takes those rows out of the target | a live table stops for changes that nobody can recover |
 
 use super::Topology;
 use super::event::Description;
 use crate::checkpoint::parking::Departed;
-use crate::config::Drops;
+use crate::config::{Drops, Reread};
 use crate::error::RunError;
 use crate::schema::ident::QualifiedName;
 use crate::text::advice::argument;
@@ -55,6 +56,29 @@ impl Topology {
                 argument(name)
             )
         })
+    }
+
+    /// Whether a new table with this name may be read without a `resync`, although the dropped one has lost changes. That
+    /// requires that no target keeps the old rows, as marked rows or under another shard name.
+    pub(super) fn may_replace_incomplete(&self, name: &QualifiedName) -> bool {
+        let policy = self.policy.tables.schema(&name.database, &name.table, self.policy.case);
+        let is_renamed = self.departure(name).is_some_and(|it| it.name.is_some());
+        policy.reread == Reread::Auto
+            && self
+                .source(name)
+                .is_ok_and(|it| !it.past().keeps_deleted && (!is_renamed || it.past().shards.is_empty()))
+    }
+
+    /// Makes the departure due. Histories get a gap when it is applied.
+    pub(super) fn replace_incomplete(&mut self, name: &QualifiedName) -> Result<(), RunError> {
+        let Some(departed) = self.departure(name).cloned() else { return Ok(()) };
+        tracing::warn!(
+            table = %name,
+            statement = departed.statement,
+            "the last changes of the dropped table were not read, so a dated table with its rows lacks them. Replication \
+             continues with the new table of this name"
+        );
+        self.note_departure(name, Box::new(Departed { has_unread_changes: false, is_name_reused: true, ..departed }))
     }
 
     /// Whether a new table may join this Doris table only after the table that was renamed to it has left.
