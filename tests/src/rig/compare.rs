@@ -12,7 +12,8 @@ impl Rig {
     pub fn upsert_differences(&self, endpoint: &Endpoint, database: &str, table: &str) -> Vec<String> {
         let source = SourceTable::describe(endpoint, database, table).unwrap();
         let sink_db = format!("up_{database}");
-        let (columns, rows) = self.table(&sink_db, table).unwrap();
+        // A caller that polls can meet the moment in which a target becomes a dated table.
+        let Some((columns, rows)) = self.table(&sink_db, table) else { return vec![format!("{table} is missing")] };
         let order: Vec<usize> = {
             let place = |c: &crate::source::SourceColumn| columns.iter().position(|name| *name == c.name);
             match source.columns.iter().map(place).collect::<Option<_>>() {
@@ -164,9 +165,6 @@ impl Rig {
 
     /// [`Self::upsert_differences`] for a table of the source database. A missing target is a difference.
     pub fn differences(&self, table: &str) -> Vec<String> {
-        if self.table(&self.up, table).is_none() {
-            return vec![format!("{table} is missing")];
-        }
         self.upsert_differences(&self.server.endpoint(), self.database, table)
     }
 
