@@ -82,6 +82,35 @@ fn unread_changes_of_a_dropped_table_do_not_stop_a_new_one() {
 }
 
 #[test]
+fn unread_changes_of_a_dropped_shard_do_not_stop_a_new_one() {
+    let Some(rig) = with_shard() else { return };
+    alter_twice(&rig, "t_1");
+    rig.source_sql("RENAME TABLE t_1 TO t_2; UPDATE t_2 SET n = 7; DROP TABLE t_2");
+    assert_b_continues(&rig);
+    end_jobs(&rig);
+    rig.logs("were not read");
+    rig.create_tables(&["t_2"]);
+    rig.catch_up(&[]);
+    assert_eq!((shards(&rig), rig.row_count(&rig.up, "t")), (vec!["t_2".to_owned()], 2));
+    let kept = |table| rig.query(&format!("SELECT id FROM up_$db.{table} WHERE id > 2")).len();
+    assert_eq!(rig.old_tables(&rig.up, "t").iter().map(kept).sum::<usize>(), 2);
+}
+
+#[test]
+fn unread_changes_of_a_renamed_and_dropped_table_must_be_accepted() {
+    let Some(mut rig) = on_mariadb() else { return };
+    rig.appends = false;
+    park_with_unreadable_changes(&rig);
+    rig.source_sql("RENAME TABLE a TO former; DROP TABLE former");
+    rig.create_tables(&["a"]);
+    assert_b_continues(&rig);
+    end_jobs(&rig);
+    rig.until("the report", || rig.status_text().contains("were not read"));
+    rig.follow(&rig.expect("status --exit-code", 3, "were not read"), "resync");
+    rig.assert_exact_after_wait(&["a"]);
+}
+
+#[test]
 fn unread_changes_of_marked_rows_must_be_accepted() {
     let Some(mut rig) = on_mariadb() else { return };
     (rig.appends, rig.sink) = (false, "[[table]]\nmatch = \"*.a\"\nkeep_deleted = \"true\"".to_owned());

@@ -59,14 +59,11 @@ impl Topology {
     }
 
     /// Whether a new table with this name may be read without a `resync`, although the dropped one has lost changes. That
-    /// requires that no target keeps the old rows, as marked rows or under another shard name.
+    /// requires that the old rows move to a dated table, which marked rows and those of a renamed table do not.
     pub(super) fn may_replace_incomplete(&self, name: &QualifiedName) -> bool {
         let policy = self.policy.tables.schema(&name.database, &name.table, self.policy.case);
         let is_renamed = self.departure(name).is_some_and(|it| it.name.is_some());
-        policy.reread == Reread::Auto
-            && self
-                .source(name)
-                .is_ok_and(|it| !it.past().keeps_deleted && (!is_renamed || it.past().shards.is_empty()))
+        policy.reread == Reread::Auto && !is_renamed && self.source(name).is_ok_and(|it| !it.past().keeps_deleted)
     }
 
     /// Makes the departure due. Histories get a gap when it is applied.
