@@ -33,6 +33,7 @@ pub mod control;
 #[cfg(feature = "cost")]
 #[doc(hidden)]
 pub mod cost;
+mod counter;
 #[doc(hidden)]
 pub mod delivery;
 pub(crate) mod dispatch;

@@ -43,6 +43,7 @@ const ENGINE_LAYERS: &[&str] = &[
     "offset",
     "key",
     "mutants",
+    "counter",
     "slots",
     "text",
 ];

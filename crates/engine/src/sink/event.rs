@@ -12,8 +12,8 @@ use crate::sink::doris::txn::failed;
 /// A completed sink operation.
 #[derive(Debug)]
 pub(crate) enum SinkEvent {
-    /// A load was PRECOMMITTED or failed permanently. `bytes` is its size, and `memory` is the part that was held in memory.
-    Uploaded { id: LoadId, bytes: usize, memory: usize, result: Result<Uploaded, Failed> },
+    /// A load was PRECOMMITTED or failed permanently. `bytes` is its size.
+    Uploaded { id: LoadId, bytes: usize, result: Result<Uploaded, Failed> },
     /// A commit succeeded or failed.
     Committed { id: LoadId, result: Result<Option<u64>, Failed> },
     /// Moving the staged rows of an atomic database succeeded or failed.

@@ -11,7 +11,7 @@ pub(crate) mod removal;
 pub(crate) mod shards;
 pub(crate) mod verify;
 
-use millstream_doris_sink::client::{LoadBody, NameSum};
+use millstream_doris_sink::client::NameSum;
 use rustc_hash::FxHashMap;
 use std::collections::BTreeSet;
 use tokio::time::Instant;
@@ -25,11 +25,10 @@ pub(crate) use doris::{CommitStrategy, DorisSink};
 pub(crate) use event::{Failed, SinkEvent};
 pub(crate) use jsonl::JsonlSink;
 
-use crate::delivery::{CommitPermit, LoadId, TargetNo};
+use crate::delivery::{LoadId, TargetNo};
 use crate::error::RunError;
 use crate::status::Time;
 use batch::attached_target::{AttachedTarget, Upload};
-use doris::atomic::Group;
 
 /// Where rows go.
 #[allow(clippy::large_enum_variant, reason = "a run has one")]
@@ -91,10 +90,9 @@ impl Sink {
         }
     }
 
-    pub(crate) fn upload(&mut self, target: &AttachedTarget, upload: Upload) {
-        if let Self::Doris(doris) = self {
-            doris.upload(target, upload);
-        }
+    /// The bytes that loads charge to the memory budget.
+    pub(crate) fn memory(&self) -> usize {
+        self.doris().map_or(0, DorisSink::memory)
     }
 
     /// Loads and commits that epochs no longer wait for.
@@ -103,6 +101,10 @@ impl Sink {
     }
 
     pub(crate) const fn doris(&self) -> Option<&DorisSink> {
+        if let Self::Doris(doris) = self { Some(doris) } else { None }
+    }
+
+    pub(crate) const fn doris_mut(&mut self) -> Option<&mut DorisSink> {
         if let Self::Doris(doris) = self { Some(doris) } else { None }
     }
 
@@ -131,45 +133,6 @@ impl Sink {
     /// Targets with a load that is slow to be published, and for how many milliseconds.
     pub(crate) fn unpublished(&self) -> FxHashMap<TargetNo, u64> {
         if let Self::Doris(doris) = self { doris.publishing().slow() } else { FxHashMap::default() }
-    }
-
-    /// See [`DorisSink::spill_late_loads`].
-    pub(crate) fn spill_late_loads(
-        &mut self,
-        target: &AttachedTarget,
-        spill: impl FnMut(LoadBody) -> Result<LoadBody, RunError>,
-    ) -> Result<usize, RunError> {
-        if let Self::Doris(doris) = self { doris.spill_late_loads(target, spill) } else { Ok(0) }
-    }
-
-    /// Commits one load, if its checkpoint is durable. Returns whether it is.
-    pub(crate) fn commit(
-        &mut self,
-        delivery: &crate::delivery::Delivery,
-        target: &AttachedTarget,
-        id: LoadId,
-        txn: u64,
-    ) -> bool {
-        let (Self::Doris(doris), Some(permit), Some(label)) = (self, delivery.permit(), delivery.label(id)) else {
-            return false;
-        };
-        doris.commit(permit, target, id, txn, label);
-        doris.upload_after(target, id, delivery);
-        true
-    }
-
-    /// Makes the staged rows of an epoch visible together. The permit proves that its checkpoint is durable.
-    pub(crate) fn publish(&mut self, permit: &CommitPermit, group: Group) {
-        if let Self::Doris(doris) = self {
-            doris.publish(permit, group);
-        }
-    }
-
-    /// Records the transaction that moved an epoch's staged rows, and periodically empties the staging tables.
-    pub(crate) fn moved(&mut self, group: &Group) {
-        if let Self::Doris(doris) = self {
-            doris.moved(group);
-        }
     }
 
     /// Starts to check whether the columns of these tables changed in Doris. Returns `false` if there is nothing to
@@ -233,11 +196,6 @@ impl Sink {
         if let Self::Doris(doris) = self {
             doris.forget_names(lane);
         }
-    }
-
-    /// See [`DorisSink::cancel`].
-    pub(crate) fn cancel(&mut self, id: LoadId) -> usize {
-        if let Self::Doris(doris) = self { doris.cancel(id) } else { 0 }
     }
 
     /// Aborts transactions of earlier eras that are still open, in the background.

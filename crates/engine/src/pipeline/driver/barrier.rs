@@ -72,13 +72,13 @@ impl Driver<'_> {
 
     /// Returns an `AllCommitted` token if the stream is paused and all changes before the pause are committed in Doris.
     fn settled(&self) -> Option<AllCommitted> {
-        let Self { dispatcher, commits, .. } = self;
+        let Self { dispatcher, sink, .. } = self;
         AllCommitted::when(
             self.pausing
                 && !dispatcher.is_inside()
                 && dispatcher.delivery().is_at_rest()
                 && dispatcher.is_clean(true)
-                && commits.uploading_bytes == 0,
+                && sink.memory() == 0,
         )
     }
 

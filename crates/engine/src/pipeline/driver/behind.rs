@@ -70,9 +70,12 @@ impl Driver<'_> {
     pub(crate) fn handle_stuck_loads(&mut self, now: Instant) -> Result<(), RunError> {
         let (stuck, orphans): (Vec<Stuck>, Vec<Stuck>) =
             self.sink.stuck(now).into_iter().partition(|s| self.dispatcher.delivery().has(s.load));
-        for orphan in orphans {
-            self.commits.uploading_bytes = self.commits.uploading_bytes.saturating_sub(self.sink.cancel(orphan.load));
+        if let Some(doris) = self.sink.doris_mut() {
+            for orphan in orphans {
+                doris.cancel(orphan.load);
+            }
         }
+
         let delivery = self.dispatcher.delivery();
         let parts =
             stuck.iter().flat_map(|stuck| delivery.parts(stuck.load).map(|part| (part.target, stuck.reason.clone())));
@@ -182,9 +185,10 @@ impl Driver<'_> {
         };
         target.throttle.set_behind(true);
         let Some((target, file)) = self.dispatcher.outputs_mut().spilling(index) else { return Ok(()) };
-        if file.free_bytes().is_none_or(|free| free / 2 > self.commits.uploading_bytes as u64) {
-            let freed = self.sink.spill_late_loads(target, |body| file.spill(body).map_err(lost))?;
-            self.commits.uploading_bytes = self.commits.uploading_bytes.saturating_sub(freed);
+        if let Some(doris) = self.sink.doris_mut()
+            && file.free_bytes().is_none_or(|free| free / 2 > doris.memory() as u64)
+        {
+            doris.spill_late_loads(target, |body| file.spill(body).map_err(lost))?;
         }
         Ok(())
     }

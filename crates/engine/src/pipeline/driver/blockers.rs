@@ -189,10 +189,8 @@ fn waiting_rows(run: &Lifecycle<'_>) -> BTreeMap<TableIndex, Waiting> {
         tables.entry(target.source).or_default().add(outputs.memory_of(index), outputs.batch_bytes(index));
         lanes.extend((target.loads > 0).then(|| (target.lane(), target.source)));
     }
-    let uploads = run.sink.doris().into_iter().flat_map(|doris| doris.uploads()).chain(&run.commits.waiting_uploads);
-    for upload in
-        uploads.take_while(|_| !lanes.is_empty()).filter(|it| it.id.epoch == run.dispatcher.delivery().filling())
-    {
+    let Some(doris) = run.sink.doris().filter(|_| !lanes.is_empty()) else { return tables };
+    for upload in doris.uploads().filter(|upload| upload.id.epoch == run.dispatcher.delivery().filling()) {
         if let Some(table) = lanes.get(&upload.lane) {
             tables
                 .entry(*table)

@@ -5,11 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
-use rustc_hash::FxHashSet;
 use tokio::time::Instant;
 
 use crate::checkpoint::{Recording, StoreError};
-use crate::delivery::Delivery;
 use crate::delivery::{CommitPermit, LoadId, PrecommitAge, Step, TargetNo};
 use crate::dispatch::Dispatcher;
 use crate::error::RunError;
@@ -31,9 +29,8 @@ use crate::verify::Verifier;
 /// How long a shutdown waits for loads that Doris does not accept, when everything else is done.
 const LATE_LOAD_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Loads and commits in flight.
+/// The progress of the closed epoch, and the targets that delay it.
 pub(super) struct CommitState {
-    pub(super) committing: FxHashSet<LoadId>,
     /// Set while all commits of the epoch are in flight. Polling for the next delivery step scans every load, so it is
     /// skipped until the sink responds, the epoch changes, or a second has passed.
     pub(super) awaits_commits: bool,
@@ -52,9 +49,6 @@ pub(super) struct CommitState {
     /// The epoch's rows in the atomic database's staging tables. Set from the checkpoint write until the transaction
     /// that makes them visible begins.
     pub(super) group: Option<Group>,
-    pub(super) uploading_bytes: usize,
-    /// Partial update loads, which wait until the epoch before theirs is committed.
-    pub(super) waiting_uploads: Vec<Upload>,
     pub(super) schedule: Schedule,
     /// The last logged reason why tables are loaded less often than configured.
     strain: Option<&'static str>,
@@ -69,7 +63,6 @@ pub(super) struct CommitState {
 impl CommitState {
     pub(super) fn new(now: Instant, schedule: Schedule) -> Self {
         Self {
-            committing: FxHashSet::default(),
             awaits_commits: false,
             looking: false,
             recording: None,
@@ -78,8 +71,6 @@ impl CommitState {
             reported_late: BTreeSet::new(),
 
             group: None,
-            uploading_bytes: 0,
-            waiting_uploads: Vec::new(),
             schedule,
             strain: None,
             leftovers_at: now.checked_add(Duration::from_secs(60)).unwrap_or(now),
@@ -131,8 +122,9 @@ impl CommitState {
 
     /// Sends the new and the waiting loads, except those that must wait longer.
     pub(super) fn send(&mut self, new: Vec<Upload>, dispatcher: &mut Dispatcher, sink: &mut Sink) {
+        let Some(doris) = sink.doris_mut() else { return };
+
         for upload in &new {
-            self.uploading_bytes = self.uploading_bytes.saturating_add(upload.weight());
             if upload.columns.is_some()
                 && let Some(throttle) = dispatcher.outputs_mut().throttle_of(upload.lane)
             {
@@ -144,36 +136,32 @@ impl CommitState {
                     .share(shared.parts.iter().map(|part| part.id).collect(), &upload.label.to_string());
             }
         }
-        let (waiting, delivery) = (core::mem::take(&mut self.waiting_uploads), dispatcher.delivery());
+
         // Partial updates must see the rows loaded by earlier epochs.
-        let parts = waiting.iter().chain(&new).any(|upload| upload.columns.is_some());
-        let before = if parts { delivery.first_uncommitted() } else { BTreeMap::new() };
-        let must_wait = |id: LoadId| before.get(&id.target).is_some_and(|epoch| *epoch < id.epoch);
-        for upload in waiting.into_iter().chain(new) {
-            if upload.columns.is_some() && delivery.parts(upload.id).any(must_wait) {
-                self.waiting_uploads.push(upload);
-                continue;
-            }
+        let delivery = dispatcher.delivery();
+        let has_partial_updates = doris.has_waiting_uploads() || new.iter().any(|upload| upload.columns.is_some());
+        let first_uncommitted = if has_partial_updates { delivery.first_uncommitted() } else { BTreeMap::new() };
+        let follows_uncommitted = |id: LoadId| first_uncommitted.get(&id.target).is_some_and(|epoch| *epoch < id.epoch);
+        let must_wait =
+            |upload: &Upload| upload.columns.is_some() && delivery.parts(upload.id).any(follows_uncommitted);
+        let ready = if has_partial_updates { doris.take_ready(must_wait) } else { Vec::new() };
+
+        for upload in ready.into_iter().chain(new) {
             let Some(target) = dispatcher.target_of(upload.id) else { continue };
-            self.schedule.loaded(&target.database, upload.lane, self.clock(Instant::now()));
-            sink.upload(target, upload);
+            if must_wait(&upload) {
+                doris.hold_upload(target, upload);
+            } else {
+                self.schedule.loaded(&target.database, upload.lane, self.clock(Instant::now()));
+                doris.upload(target, upload);
+            }
         }
     }
 
-    /// Drops the state of a detached target, after `delivery` has dropped its loads.
-    pub(super) fn forget(&mut self, target: TargetNo, delivery: &Delivery) {
+    /// Drops the state of a detached target.
+    pub(super) fn forget(&mut self, target: TargetNo) {
         self.stuck.remove(&target);
         self.refused.remove(&target);
-        self.forget_loads(delivery);
-    }
-
-    /// Drops the loads that `delivery` no longer has.
-    pub(super) fn forget_loads(&mut self, delivery: &Delivery) {
         self.awaits_commits = false;
-        self.committing.retain(|id| delivery.has(*id));
-        for upload in self.waiting_uploads.extract_if(.., |upload| !delivery.has(upload.id)) {
-            self.uploading_bytes = self.uploading_bytes.saturating_sub(upload.weight());
-        }
     }
 
     /// Waits for the checkpoint write. Never completes if there is none. Cancel-safe.
@@ -245,7 +233,7 @@ fn break_deadlock(dispatcher: &Dispatcher, Deadlock { table, job, txn, load }: D
 fn postponed_loads(dispatcher: &Dispatcher, sink: &Sink) -> BTreeSet<(String, String)> {
     let Sink::Doris(doris) = sink else { return BTreeSet::new() };
     let named = |(no, label): (_, &str)| Some((dispatcher.numbered(no)?.database.clone(), label.to_owned()));
-    dispatcher.delivery().postponed_labels().filter_map(named).chain(doris.orphan_labels()).collect()
+    dispatcher.delivery().postponed_labels().filter_map(named).chain(doris.abandoned_labels()).collect()
 }
 
 impl Driver<'_> {
@@ -261,7 +249,7 @@ impl Driver<'_> {
             self.commits.send_uploads(&mut self.dispatcher, &mut self.sink, &mut self.verifier)?;
         }
         // Uploads in memory must not stop the rows that can wait on disk.
-        let unused = self.limits.output.saturating_sub(self.commits.uploading_bytes);
+        let unused = self.limits.output.saturating_sub(self.sink.memory());
         if !self.blocking.lacks_disk {
             self.dispatcher.outputs_mut().spill_bulk_batches(unused / 2)?;
         }
@@ -327,8 +315,7 @@ impl Driver<'_> {
     pub(crate) fn sink_event(&mut self, event: SinkEvent) -> Result<(), RunError> {
         self.commits.awaits_commits = false;
         match event {
-            SinkEvent::Uploaded { id, bytes, memory, result } => {
-                self.commits.uploading_bytes = self.commits.uploading_bytes.saturating_sub(memory);
+            SinkEvent::Uploaded { id, bytes, result } => {
                 let uploaded = match result {
                     Ok(uploaded) => uploaded,
                     Err(failed) => return self.sink_failed(id, failed, bytes),
@@ -353,24 +340,17 @@ impl Driver<'_> {
                 }
                 self.session.board.committed();
                 self.verifier.committed(id, self.dispatcher.delivery());
-                self.commits.committing.remove(&id);
                 self.dispatcher.delivery_mut().committed(id);
                 self.dispatcher.count(|report| &mut report.loads);
             }
             SinkEvent::Moved { group, result } => match result? {
                 Moved::Visible(_) => {
-                    self.sink.moved(&group);
                     self.session.board.committed();
-                    let Self { dispatcher, commits, verifier, .. } = self;
-                    commits.committing.retain(|id| {
-                        let moved = id.epoch == group.epoch && dispatcher.delivery().is_staged(*id);
-                        if moved {
-                            verifier.committed(*id, dispatcher.delivery());
-                            dispatcher.delivery_mut().committed(*id);
-                            dispatcher.count(|report| &mut report.loads);
-                        }
-                        !moved
-                    });
+                    for id in self.sink.doris_mut().map(|doris| doris.moved(&group)).unwrap_or_default() {
+                        self.verifier.committed(id, self.dispatcher.delivery());
+                        self.dispatcher.delivery_mut().committed(id);
+                        self.dispatcher.count(|report| &mut report.loads);
+                    }
                 }
                 Moved::Lost => {
                     return Err(RunError::retryable(format!(
@@ -381,7 +361,6 @@ impl Driver<'_> {
             },
             SinkEvent::ColumnsChecked(result) => self.looked(result?)?,
             SinkEvent::TableChecked(id, changed) => {
-                self.commits.committing.remove(&id);
                 if self.dispatcher.delivery().has(id) {
                     self.looked_at(&changed, true)?;
                 }
@@ -422,25 +401,7 @@ impl Driver<'_> {
                     }
                 }
                 Step::Commit(loads) => {
-                    let mut started = false;
-                    for (id, txn) in loads {
-                        if !self.commits.committing.insert(id) {
-                            continue;
-                        }
-                        if self.dispatcher.delivery().is_staged(id) {
-                            // The atomic database's loads are in staging tables, and one Doris transaction makes them
-                            // all visible. Start that transaction only once, for the epoch's first such load.
-                            if let (Some(permit), Some(group)) =
-                                (self.dispatcher.delivery().permit(), self.commits.group.take())
-                            {
-                                self.sink.publish(permit, group);
-                                started = true;
-                            }
-                        } else if let Some(target) = self.dispatcher.target_of(id) {
-                            started |= self.sink.commit(self.dispatcher.delivery(), target, id, txn);
-                        }
-                    }
-                    if !started {
+                    if !self.start_commits(loads)? {
                         self.commits.awaits_commits = true;
                         return Ok(());
                     }
@@ -457,6 +418,27 @@ impl Driver<'_> {
                 _ => return Ok(()),
             }
         }
+    }
+
+    /// Starts the commits that are not in flight yet. Returns whether there were any.
+    fn start_commits(&mut self, loads: Vec<(LoadId, u64)>) -> Result<bool, RunError> {
+        let Some(doris) = self.sink.doris_mut() else { return Ok(false) };
+        let delivery = self.dispatcher.delivery();
+
+        let mut has_started = false;
+        for (id, txn) in loads {
+            if delivery.is_staged(id) {
+                // One Doris transaction makes all staged loads visible. It starts with the epoch's first such load.
+                doris.expect_move(id);
+                if let (Some(permit), Some(group)) = (delivery.permit(), self.commits.group.take()) {
+                    doris.publish(permit, group);
+                    has_started = true;
+                }
+            } else if let Some(target) = self.dispatcher.target_of(id) {
+                has_started |= doris.commit(delivery, target, id, txn)?;
+            }
+        }
+        Ok(has_started)
     }
 
     pub(super) async fn recorded(&mut self, permit: CommitPermit) -> Result<(), RunError> {
@@ -476,7 +458,7 @@ impl Driver<'_> {
             && !self.dispatcher.has_events()
             && (self.shutdown.is_requested() || !self.dispatcher.topology().is_altering())
             && !self.sink.is_aborting()
-            && self.commits.uploading_bytes == 0;
+            && self.sink.memory() == 0;
         let patience = LATE_LOAD_TIMEOUT.min(self.preparer.config.operation().shutdown_timeout.div_f32(4.0));
         if idle && self.shutdown.is_patient() {
             self.sink.wait_visible().await?;

@@ -518,7 +518,7 @@ impl Driver<'_> {
     }
 
     fn output_bytes(&self) -> usize {
-        self.dispatcher.outputs().memory().saturating_add(self.commits.uploading_bytes)
+        self.dispatcher.outputs().memory().saturating_add(self.sink.memory())
     }
 
     /// Processes buffered events until other work is due.
@@ -682,7 +682,7 @@ impl Driver<'_> {
             self.at(Point::BeforeEntry).await?;
         }
         let was_live = self.dispatcher.is_live();
-        let room = self.limits.output.saturating_sub(self.commits.uploading_bytes);
+        let room = self.limits.output.saturating_sub(self.sink.memory());
         let pausing = pausing || self.sink.errors().is_some_and(ErrorLog::is_full);
         let entered = if pausing { 0 } else { self.dispatcher.emit_ready_chunks(room)? };
         let finished = if pausing { false } else { self.advance_full_scans(now)? };

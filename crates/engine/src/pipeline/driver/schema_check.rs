@@ -11,7 +11,7 @@ use crate::error::RunError;
 use crate::pipeline::driver::Driver;
 use crate::reason::StopReason;
 use crate::sink::batch::attached_target::{AttachedTarget, Writer};
-use crate::sink::{Changed, Checked, Sink, TableRole, Watched};
+use crate::sink::{Changed, Checked, DorisSink, Sink, TableRole, Watched};
 use crate::topology::FailureScope;
 use std::collections::BTreeSet;
 
@@ -20,7 +20,7 @@ impl Driver<'_> {
     pub(crate) fn look(&mut self, targets: &[TargetNo]) {
         let (delivery, topology) = (self.dispatcher.delivery(), self.dispatcher.topology());
         // While a target's commit is in flight, checkpoints only repeat its earlier loads.
-        let parts = self.commits.committing.iter().flat_map(|id| delivery.parts(*id));
+        let parts = self.sink.doris().into_iter().flat_map(DorisSink::committing).flat_map(|id| delivery.parts(id));
         let committing = BTreeSet::from_iter(parts.map(|part| part.target));
         let targets = || targets.iter().filter(|no| !committing.contains(no));
         // Once the checkpoint is written, only a quarantine keeps the next start from committing a load.

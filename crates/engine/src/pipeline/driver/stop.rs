@@ -24,13 +24,13 @@ impl Driver<'_> {
         if !self.shutdown.is_requested() && self.shutdown.failed_at().is_none() {
             return Ok(());
         }
+
+        let committing = self.sink.doris().map_or(0, |doris| doris.committing().count());
         let awaited = match self.sink.outage(true, now) {
             Some((_, reason)) => format!("Doris ({reason})"),
             None if self.dispatcher.is_inside() => "the end of the source's open transaction".to_owned(),
-            None if !self.commits.committing.is_empty() => {
-                let loads = self.commits.committing.len();
-                format!("Doris to commit {loads} {}", if loads == 1 { "load" } else { "loads" })
-            }
+            None if committing == 1 => "Doris to commit 1 load".to_owned(),
+            None if committing > 1 => format!("Doris to commit {committing} loads"),
             None if !self.dispatcher.delivery().is_at_rest() => "Doris to accept the last loads".to_owned(),
             None if self.dispatcher.topology().is_altering() => "a schema change in Doris".to_owned(),
             None => "the last rows to become visible".to_owned(),

@@ -2,7 +2,8 @@
 //! reloaded.
 
 use crate::delivery::{Delivery, LoadId, TargetNo};
-use crate::sink::batch::attached_target::{AttachedTarget, Upload};
+use crate::sink::batch::attached_target::AttachedTarget;
+use crate::sink::doris::open_loads::OpenLoad;
 use crate::sink::doris::{CommitStrategy, DorisSink, TableRole};
 use crate::sink::event::SinkEvent;
 use crate::tasks::supervised;
@@ -23,61 +24,60 @@ impl DorisSink {
     /// Like [`Self::detach`], for a target that stays.
     pub(crate) fn abort_loads(&mut self, target: &AttachedTarget, open: Vec<u64>, is_wanted: impl Fn(LoadId) -> bool) {
         self.cancel_early(target.lane());
-        self.saved.retain(|id, _| is_wanted(*id));
+
+        for id in self.loads.ids_where(|id, _| !is_wanted(id)) {
+            if let Some(load) = self.loads.remove(id).filter(OpenLoad::is_sending) {
+                self.loads.insert(id, OpenLoad { is_abandoned: true, ..load });
+            }
+        }
+
         // Rows in a staging table stay invisible until they are moved to the target.
         if target.staging.is_none() {
-            let ours = self.uploads.iter().filter(|(id, (_, upload))| upload.lane == target.lane() && !is_wanted(**id));
-            self.orphans.extend(ours.map(|(id, _)| (*id, target.database.clone())));
-            open.into_iter().for_each(|txn| self.abort(target.database.clone(), txn));
+            for txn in open {
+                self.abort(target.database.clone(), txn);
+            }
         }
     }
 
     /// Whether a load or a commit of a target is in flight. For a shard, any abandoned load of its table counts.
     pub(crate) fn is_sending(&self, target: &AttachedTarget) -> bool {
-        let is_of_lane = |id| self.uploads.get(id).is_some_and(|(_, upload)| upload.lane == target.lane());
-        self.uploads.keys().chain(self.commits.keys()).any(|id| id.target == target.no)
-            || self.orphans.keys().any(is_of_lane)
+        self.has_requests(target.no, target.lane())
     }
 
     /// Like [`Self::is_sending`], for a detached target.
     pub(crate) fn has_requests_of(&self, no: TargetNo, delivery: &Delivery) -> bool {
-        self.uploads
-            .keys()
-            .chain(self.commits.keys())
-            .any(|id| id.target == no || delivery.lane(id.target) == delivery.lane(no) && !delivery.has(*id))
+        self.has_requests(no, delivery.lane(no))
     }
 
-    pub(crate) fn uploads(&self) -> impl Iterator<Item = &Upload> {
-        self.uploads.values().map(|(_, upload)| upload)
+    fn has_requests(&self, no: TargetNo, lane: TargetNo) -> bool {
+        let mut sending = self.loads.iter().filter(|(_, load)| load.is_sending());
+        sending.any(|(id, load)| id.target == no || load.is_abandoned && load.lane == lane)
     }
 
     /// The database and label of each upload that is still running for a detached target.
-    pub(crate) fn orphan_labels(&self) -> impl Iterator<Item = (String, String)> {
-        self.orphans
+    pub(crate) fn abandoned_labels(&self) -> impl Iterator<Item = (String, String)> {
+        self.loads
             .iter()
-            .filter_map(|(id, database)| Some((database.clone(), self.uploads.get(id)?.1.label.to_string())))
+            .filter(|(_, load)| load.is_abandoned && load.upload().is_some() && !load.is_staged)
+            .map(|(_, load)| (load.database.clone(), load.label.to_string()))
     }
 
-    /// Cancels the upload or commit of a load that is no longer needed. Returns the bytes of memory released.
-    pub(crate) fn cancel(&mut self, id: LoadId) -> usize {
-        let orphan = self.orphans.remove(&id).zip(self.uploads.get(&id).map(|(_, upload)| upload.label));
-        if let (Some((database, label)), CommitStrategy::TwoPhases) = (orphan, &self.strategy) {
-            // Doris may have pre-committed the load without a reply. The table's next ALTER job would wait for it.
-            let client = std::sync::Arc::clone(&self.client);
-            self.tasks.spawn(supervised(async move {
-                if let Err(e) = client.abort_label(&database, label).await {
-                    tracing::warn!(database, %label, reason = %e, "could not abort a Doris transaction");
-                }
-                SinkEvent::Swept
-            }));
+    /// Cancels the upload or commit of a load that is no longer needed.
+    pub(crate) fn cancel(&mut self, id: LoadId) {
+        let Some(load) = self.loads.cancel(id) else { return };
+        if load.upload().is_none() || load.is_staged || !self.uses_two_phase_commit() {
+            return;
         }
-        self.commits.remove(&id).inspect(tokio::task::AbortHandle::abort);
-        // Skip an upload that has just finished: its memory is released when its result is handled.
-        let upload = self.uploads.remove(&id).filter(|(task, _)| !task.is_finished());
-        upload.map_or(0, |(task, upload)| {
-            task.abort();
-            upload.weight()
-        })
+
+        // Doris may have pre-committed the load without a reply. The table's next ALTER job would wait for it.
+        let OpenLoad { database, label, .. } = load;
+        let client = std::sync::Arc::clone(&self.client);
+        self.tasks.spawn(supervised(async move {
+            if let Err(e) = client.abort_label(&database, label).await {
+                tracing::warn!(database, %label, reason = %e, "could not abort a Doris transaction");
+            }
+            SinkEvent::Swept
+        }));
     }
 
     /// Aborts a transaction in the background. If that fails, Doris drops it within the hour.

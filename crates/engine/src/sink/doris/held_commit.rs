@@ -8,6 +8,7 @@ use millstream_doris_sink::retry::Backoff;
 use tokio::time::{Instant, sleep};
 
 use super::DorisSink;
+use super::open_loads::Stage;
 use super::schema_check::{Changed, TableRole, unreadable, within};
 use crate::delivery::LoadId;
 use crate::sink::batch::attached_target::AttachedTarget;
@@ -51,12 +52,11 @@ impl DorisSink {
             // A restart would commit the load without its check, so the target stops in any case.
             SinkEvent::Committed { id, result: Err(Failed::OfTable(format!("{database}.{table}: {reason}"))) }
         }));
-        self.commits.insert(id, task);
+        self.loads.set_stage(id, Stage::Committing(task));
         true
     }
 
     pub(super) fn table_checked(&mut self, id: LoadId) {
-        self.commits.remove(&id);
         self.unchecked.retain(|_, (_, check)| *check != Some(id));
     }
 }

@@ -8,12 +8,15 @@ use millstream_doris_sink::client::{DorisClient, Load, LoadBody, LoadStyle, Load
 use millstream_doris_sink::request::TwoPhase;
 use millstream_doris_sink::retry::Backoff;
 use millstream_doris_sink::{Format, GroupCommit, Label, SinkError};
+use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
+use super::flight::Flights;
+use super::open_loads::{OpenLoad, Stage};
 use super::slots::Kind;
-use crate::delivery::{LoadId, LoadRecord};
+use crate::delivery::LoadRecord;
 use crate::error::RunError;
-use crate::failpoint::{Point, Subject};
+use crate::failpoint::{Hooks, Point, Subject};
 use crate::reason::StopReason;
 use crate::sink::batch::attached_target::{AttachedTarget, Upload};
 use crate::sink::doris::atomic::Staging;
@@ -29,19 +32,11 @@ const TABLE_TRIES: u32 = 3;
 const SMALL: usize = 64 << 10;
 
 /// A larger load gains nothing from group commit, and would hold its memory until the group is visible.
-const MAX_GROUPED_BYTES: usize = 1 << 20;
+const MAX_GROUPED_BYTES: u64 = 1 << 20;
 
 /// How often the BEs are counted while loads are large or have to wait.
 const COUNT_BACKENDS: Duration = Duration::from_secs(60);
 const LARGE: u64 = 1 << 20;
-
-/// What is known of a load in the load log without reading it.
-#[derive(Clone, Copy)]
-pub(super) struct Saved {
-    pub(super) kind: Kind,
-    pub(super) bytes: u64,
-    pub(super) is_partial: bool,
-}
 
 impl DorisSink {
     /// Lets the concurrency follow the size of the cluster. If the FE does not answer, it stays as it is.
@@ -60,170 +55,222 @@ impl DorisSink {
         }));
     }
 
+    /// Keeps a partial update until [`Self::take_ready`] returns it.
+    pub(crate) fn hold_upload(&mut self, target: &AttachedTarget, upload: Upload) {
+        let load = OpenLoad::new(target, &upload, Stage::Waiting(upload.clone()));
+        self.loads.insert(upload.id, load);
+    }
+
+    pub(crate) const fn has_waiting_uploads(&self) -> bool {
+        self.loads.has_waiting()
+    }
+
+    /// Takes the partial updates that need not wait any longer.
+    pub(crate) fn take_ready(&mut self, must_wait: impl Fn(&Upload) -> bool) -> Vec<Upload> {
+        let is_ready = |_, load: &OpenLoad| matches!(&load.stage, Stage::Waiting(upload) if !must_wait(upload));
+        let mut ready = Vec::new();
+        for id in self.loads.ids_where(is_ready) {
+            if let Some(OpenLoad { stage: Stage::Waiting(upload), .. }) = self.loads.remove(id) {
+                ready.push(upload);
+            }
+        }
+        ready
+    }
+
+    /// Starts to send a load to Doris, or to copy it into the load log.
     pub(crate) fn upload(&mut self, target: &AttachedTarget, mut upload: Upload) {
-        let own = upload.header.get_or_insert_with(|| target.columns.clone()).clone();
-        let (id, same) = (upload.id, upload.clone());
-        let (client, saving) = (Arc::clone(&self.client), Arc::clone(&self.saving));
-        let kind = if upload.is_bulk { Kind::Bulk } else { Kind::Load };
         if upload.is_bulk || upload.body.size() >= LARGE {
             self.count_backends();
         }
-        let hooks = self.hooks.clone();
-        let (database, table) = (target.database.clone(), target.table.clone());
-        let partial = upload.columns.is_some();
-        let own = || upload.shared.as_ref().map_or(own, |shared| shared.columns.clone());
-        let columns = upload.columns.take().unwrap_or_else(own);
-        if let Some(staging) = &target.staging {
-            return self.stage(Arc::clone(staging), target, upload, columns);
-        }
-        if matches!(self.strategy, CommitStrategy::Ahead(_)) {
-            self.saved.insert(id, Saved { kind, bytes: upload.body.size(), is_partial: partial });
-        }
-        // A partial update reads its missing columns from the table, so all earlier loads must be visible.
-        let before = self.last.get(&target.lane()).filter(|_| partial).cloned();
-        let strategy = self.strategy.clone();
-        let format = upload.format();
-        let records = self.errors.as_ref().and_then(|errors| errors.pending(&target.database, &target.visible));
-        let flights = self.flights.clone();
+
+        let header = upload.header.get_or_insert_with(|| target.columns.clone());
+        let shared_header = upload.shared.as_ref().map(|shared| &shared.columns);
+        let columns = upload.columns.as_ref().or(shared_header).unwrap_or(header).clone();
+        let job = Job {
+            client: Arc::clone(&self.client),
+            hooks: self.hooks.clone(),
+            flights: self.flights.clone(),
+            database: target.database.clone(),
+            table: target.table.clone(),
+            columns,
+            upload: upload.clone(),
+        };
+
+        let route = self.route(target, &upload);
+        let bad_values = self.errors.as_ref().and_then(|errors| errors.pending(&target.database, &target.visible));
+        let id = upload.id;
+        let bytes = usize::try_from(upload.body.size()).unwrap_or(usize::MAX);
         let task = self.tasks.spawn(supervised(async move {
-            let bytes = usize::try_from(upload.body.size()).unwrap_or(usize::MAX);
-            let memory = upload.weight();
-            if let Some(records) = records
-                && let Err(failed) = records.wait(&flights, upload.id).await
-            {
-                return SinkEvent::Uploaded { id: upload.id, bytes, memory, result: Err(failed) };
-            }
-            if let CommitStrategy::Ahead(load_log) = strategy {
-                let here = Subject::Load { load: upload.id, database: &database, table: &table };
-                let result = async {
-                    hooks.at(Point::BeforeLoad, here).await?;
-                    let head = Head { columns, csv: format? == Format::Csv, partial, rows: upload.rows };
-                    let _turn = if upload.is_bulk { saving.acquire().await.ok() } else { None };
-                    keep(load_log, upload.label, head, upload.body).await?;
-                    hooks.at(Point::AfterLoad, here).await?;
-                    Ok(Uploaded { txn: LoadRecord::AHEAD, too_many_versions: 0 })
-                };
-                let result = result.await;
-                return SinkEvent::Uploaded { id: upload.id, bytes, memory, result };
-            }
-            if let Some((database, label)) = &before {
-                let _way = flights.begin(upload.id);
-                if let Err(error) = visible(&client, database, *label).await {
-                    return SinkEvent::Uploaded { id: upload.id, bytes, memory, result: Err(error.into()) };
-                }
-            }
-            let way = flights.enqueue(upload.id, upload.lane, kind, upload.body.size());
-            way.slot().await;
-            let load = Load {
-                database: &database,
-                table: &table,
-                label: upload.label,
-                columns: &columns,
-                partial,
-                body: upload.body,
-                rows: upload.rows,
-                two_phase: if matches!(strategy, CommitStrategy::TwoPhases) { TwoPhase::Yes } else { TwoPhase::No },
-            };
-            let group_commit = match strategy {
-                // Doris ignores the `group_commit` header for partial updates.
-                CommitStrategy::AtLeastOnce(mode)
-                    if mode != GroupCommit::Off && !partial && bytes <= MAX_GROUPED_BYTES =>
-                {
-                    way.expect_group_commit();
-                    mode
-                }
-                _ => GroupCommit::Off,
-            };
-            let here = Subject::Load { load: upload.id, database: &database, table: &table };
             let result = async {
-                hooks.at(Point::BeforeLoad, here).await?;
-                let style = LoadStyle { format: format?, group_commit };
-                let loaded = load_with_retries(&client, &load, style, &way).await;
-                let loaded = loaded.map_err(|failed| way.attribute(failed))?;
-                way.succeeded();
-                hooks.at(Point::AfterLoad, here).await?;
-                let txn = loaded.txn_id.ok_or_else(|| {
-                    RunError::retryable(format!(
-                        "{database}.{table}: Doris returned no transaction ID for load {}",
-                        upload.label
-                    ))
-                })?;
-                Ok(Uploaded { txn, too_many_versions: loaded.too_many_versions })
+                if let Some(bad_values) = bad_values {
+                    bad_values.wait(&job.flights, id).await?;
+                }
+                job.run(route).await
             };
-            let result = result.await;
-            SinkEvent::Uploaded { id: upload.id, bytes, memory, result }
+            SinkEvent::Uploaded { id, bytes, result: result.await }
         }));
-        self.uploads.insert(id, (task, same));
+        self.loads.insert(id, OpenLoad::new(target, &upload, Stage::Uploading(task, upload.clone())));
+    }
+
+    fn route(&self, target: &AttachedTarget, upload: &Upload) -> Route {
+        if let Some(staging) = &target.staging {
+            return Route::Staging(Arc::clone(staging));
+        }
+
+        let is_partial = upload.columns.is_some();
+        let after = self.last.get(&target.lane()).filter(|_| is_partial).cloned();
+        match &self.strategy {
+            CommitStrategy::Ahead(load_log) => Route::LoadLog(load_log.clone(), Arc::clone(&self.saving)),
+            CommitStrategy::TwoPhases => {
+                Route::Table { after, two_phase: TwoPhase::Yes, group_commit: GroupCommit::Off }
+            }
+            CommitStrategy::AtLeastOnce(mode) => {
+                // Doris ignores the `group_commit` header for partial updates.
+                let is_grouped = !is_partial && upload.body.size() <= MAX_GROUPED_BYTES;
+                let group_commit = if is_grouped { *mode } else { GroupCommit::Off };
+                Route::Table { after, two_phase: TwoPhase::No, group_commit }
+            }
+        }
     }
 
     /// Moves the request bodies of a slow target's uploads to disk with `spill`, and restarts the uploads from there.
-    /// Returns the memory freed.
     pub(crate) fn spill_late_loads(
         &mut self,
         target: &AttachedTarget,
         mut spill: impl FnMut(LoadBody) -> Result<LoadBody, RunError>,
-    ) -> Result<usize, RunError> {
-        let ours = self.uploads.iter().filter(|(id, (task, upload))| {
-            upload.lane == target.lane()
-                && upload.weight() > SMALL
-                && !task.is_finished()
-                && !self.orphans.contains_key(id)
-        });
-        let ours: Vec<LoadId> = ours.map(|(id, _)| *id).collect();
-        let mut freed = 0_usize;
-        for id in ours {
-            let Some((task, upload)) = self.uploads.remove(&id) else { continue };
+    ) -> Result<(), RunError> {
+        let is_worth_spilling = |_, load: &OpenLoad| match &load.stage {
+            Stage::Uploading(task, upload) => {
+                load.lane == target.lane() && !load.is_abandoned && upload.weight() > SMALL && !task.is_finished()
+            }
+            _ => false,
+        };
+        for id in self.loads.ids_where(is_worth_spilling) {
             // The retry finds any open transaction by its label and aborts it.
-            task.abort();
-            let before = upload.weight();
-            let body = spill(upload.body)?;
-            freed = freed.saturating_add(before.saturating_sub(body.memory()));
-            self.upload(target, Upload { body, huge: 0, ..upload });
+            if let Some(OpenLoad { stage: Stage::Uploading(_, upload), .. }) = self.loads.cancel(id) {
+                let body = spill(upload.body)?;
+                self.upload(target, Upload { body, huge: 0, ..upload });
+            }
         }
-        Ok(freed)
+        Ok(())
+    }
+}
+
+/// Where an upload goes.
+enum Route {
+    /// The staging table of an atomic database, where the transaction that moves the rows will find them.
+    Staging(Arc<Staging>),
+    /// The load log. The semaphore lets one bulk load at a time be copied.
+    LoadLog(LoadLog, Arc<Semaphore>),
+    Table {
+        /// A partial update reads its missing columns from the table, so this earlier load must be visible.
+        after: Option<(String, Label)>,
+        two_phase: TwoPhase,
+        group_commit: GroupCommit,
+    },
+}
+
+/// What the task of an upload works with.
+struct Job {
+    client: Arc<DorisClient>,
+    hooks: Hooks,
+    flights: Flights,
+    database: String,
+    table: String,
+    /// The `columns` header.
+    columns: String,
+    upload: Upload,
+}
+
+impl Job {
+    async fn run(&self, route: Route) -> Result<Uploaded, Failed> {
+        match route {
+            Route::Staging(staging) => self.stage(&staging).await,
+            Route::LoadLog(load_log, saving) => self.save(load_log, &saving).await,
+            Route::Table { after, two_phase, group_commit } => {
+                if let Some((database, label)) = after {
+                    let _flight = self.flights.begin(self.upload.id);
+                    visible(&self.client, &database, label).await?;
+                }
+                self.send(two_phase, group_commit).await
+            }
+        }
     }
 
-    /// Loads rows into a staging table, where the transaction that moves them will find them.
-    fn stage(&mut self, staging: Arc<Staging>, target: &AttachedTarget, upload: Upload, columns: String) {
-        let (client, hooks) = (Arc::clone(&self.client), self.hooks.clone());
-        let (database, table) = (target.database.clone(), target.table.clone());
-        let format = upload.format();
-        let records = self.errors.as_ref().and_then(|errors| errors.pending(&target.database, &target.visible));
-        let flights = self.flights.clone();
-        self.tasks.spawn(supervised(async move {
-            let bytes = usize::try_from(upload.body.size()).unwrap_or(usize::MAX);
-            let memory = upload.weight();
-            if let Some(records) = records
-                && let Err(failed) = records.wait(&flights, upload.id).await
-            {
-                return SinkEvent::Uploaded { id: upload.id, bytes, memory, result: Err(failed) };
-            }
-            let way = flights.enqueue(upload.id, upload.lane, Kind::Load, upload.body.size());
-            way.slot().await;
-            let load = Load {
-                database: &database,
-                table: staging.name(),
-                label: upload.label,
-                columns: &columns,
-                partial: false,
-                body: upload.body,
-                rows: upload.rows,
-                two_phase: TwoPhase::No,
-            };
-            let here = Subject::Load { load: upload.id, database: &database, table: &table };
-            let result = async {
-                hooks.at(Point::BeforeLoad, here).await?;
-                let style = LoadStyle { format: format?, ..LoadStyle::default() };
-                staging.make(&client, &table).await.map_err(|e| Failed::of(&format!("{database}.{table}"), e))?;
-                let loaded = load_with_retries(&client, &load, style, &way).await?;
-                way.succeeded();
-                visible(&client, &database, upload.label).await?;
-                hooks.at(Point::AfterLoad, here).await?;
-                let txn = loaded.txn_id.unwrap_or(LoadRecord::AHEAD);
-                Ok(Uploaded { txn, too_many_versions: loaded.too_many_versions })
-            };
-            SinkEvent::Uploaded { id: upload.id, bytes, memory, result: result.await }
-        }));
+    async fn failpoint(&self, point: Point) -> Result<(), Failed> {
+        let here = Subject::Load { load: self.upload.id, database: &self.database, table: &self.table };
+        Ok(self.hooks.at(point, here).await?)
+    }
+
+    fn load(&self, two_phase: TwoPhase) -> Load<'_> {
+        Load {
+            database: &self.database,
+            table: &self.table,
+            label: self.upload.label,
+            columns: &self.columns,
+            partial: self.upload.columns.is_some(),
+            body: self.upload.body.clone(),
+            rows: self.upload.rows,
+            two_phase,
+        }
+    }
+
+    async fn save(&self, load_log: LoadLog, saving: &Semaphore) -> Result<Uploaded, Failed> {
+        let upload = &self.upload;
+        self.failpoint(Point::BeforeLoad).await?;
+
+        let head = Head {
+            columns: self.columns.clone(),
+            csv: upload.format()? == Format::Csv,
+            partial: upload.columns.is_some(),
+            rows: upload.rows,
+        };
+        let _turn = if upload.is_bulk { saving.acquire().await.ok() } else { None };
+        keep(load_log, upload.label, head, upload.body.clone()).await?;
+
+        self.failpoint(Point::AfterLoad).await?;
+        Ok(Uploaded { txn: LoadRecord::AHEAD, too_many_versions: 0 })
+    }
+
+    async fn send(&self, two_phase: TwoPhase, group_commit: GroupCommit) -> Result<Uploaded, Failed> {
+        let Self { database, table, upload, .. } = self;
+        let kind = if upload.is_bulk { Kind::Bulk } else { Kind::Load };
+        let flight = self.flights.enqueue(upload.id, upload.lane, kind, upload.body.size());
+        flight.slot().await;
+        if group_commit != GroupCommit::Off {
+            flight.expect_group_commit();
+        }
+        self.failpoint(Point::BeforeLoad).await?;
+
+        let style = LoadStyle { format: upload.format()?, group_commit };
+        let loaded = load_with_retries(&self.client, &self.load(two_phase), style, &flight).await;
+        let loaded = loaded.map_err(|failed| flight.attribute(failed))?;
+        flight.succeeded();
+        self.failpoint(Point::AfterLoad).await?;
+
+        let txn = loaded.txn_id.ok_or_else(|| {
+            let label = upload.label;
+            RunError::retryable(format!("{database}.{table}: Doris returned no transaction ID for load {label}"))
+        })?;
+        Ok(Uploaded { txn, too_many_versions: loaded.too_many_versions })
+    }
+
+    async fn stage(&self, staging: &Staging) -> Result<Uploaded, Failed> {
+        let Self { client, database, table, upload, .. } = self;
+        let flight = self.flights.enqueue(upload.id, upload.lane, Kind::Load, upload.body.size());
+        flight.slot().await;
+        self.failpoint(Point::BeforeLoad).await?;
+
+        let style = LoadStyle { format: upload.format()?, ..LoadStyle::default() };
+        staging.make(client, table).await.map_err(|e| Failed::of(&format!("{database}.{table}"), e))?;
+        let load = Load { table: staging.name(), partial: false, ..self.load(TwoPhase::No) };
+        let loaded = load_with_retries(client, &load, style, &flight).await?;
+        flight.succeeded();
+
+        visible(client, database, upload.label).await?;
+        self.failpoint(Point::AfterLoad).await?;
+        let txn = loaded.txn_id.unwrap_or(LoadRecord::AHEAD);
+        Ok(Uploaded { txn, too_many_versions: loaded.too_many_versions })
     }
 }
 

@@ -17,8 +17,10 @@ pub(crate) mod last_loads;
 pub(crate) mod load;
 pub(crate) mod load_log;
 pub(crate) mod observed;
+mod open_loads;
 pub(crate) mod patience;
 mod publishing;
+mod results;
 pub(crate) mod retry;
 pub(crate) mod saved_load;
 pub(crate) mod schema_check;
@@ -42,19 +44,19 @@ use tokio::time::Instant;
 use crate::checkpoint::DynStore;
 use crate::checkpoint::remote::Lease;
 use crate::config::{self, Config};
-use crate::delivery::{CommitPermit, LoadId, TargetNo};
+use crate::delivery::{CommitPermit, Delivery, LoadId, TargetNo};
 use crate::error::RunError;
 use crate::failpoint::{Hooks, Point, Subject};
+use crate::reason::StopReason;
 use crate::sink::batch::attached_target::{AttachedTarget, Upload};
 use crate::sink::batch::sequence::staged_range;
 use crate::sink::event::{Failed, SinkEvent};
 use crate::tasks::supervised;
 use atomic::Group;
 use flight::{Flights, Stuck};
-use load::Saved;
 use load_log::LoadLog;
+use open_loads::{OpenLoads, Stage};
 use publishing::Publishing;
-use saved_load::Early;
 use schema_check::{Changed, TableRole, Watched};
 use slots::Kind;
 use tablets::TabletMonitor;
@@ -103,10 +105,7 @@ pub(crate) struct DorisSink {
     backends_counted: Option<Instant>,
     /// Lets one bulk load at a time be copied into the load log.
     saving: Arc<Semaphore>,
-    /// The loads in the load log that are not committed.
-    saved: BTreeMap<LoadId, Saved>,
-    /// Those of them that are being uploaded before their turn to commit.
-    early: BTreeMap<LoadId, Early>,
+    loads: OpenLoads,
     pub(crate) flights: Flights,
     /// The last search for a deadlock, and when it began.
     job_search: Option<(Instant, AbortHandle)>,
@@ -120,15 +119,8 @@ pub(crate) struct DorisSink {
     last_commit: Instant,
     /// The start time of the running column check or atomic database transaction.
     statement: Option<Instant>,
-    /// The loads that are still uploading (not yet PRECOMMITTED), each with a handle to cancel its task.
-    uploads: BTreeMap<LoadId, (AbortHandle, Upload)>,
     /// The upload whose failure was reported last.
     rejected: Option<Upload>,
-    /// Commits in flight.
-    commits: BTreeMap<LoadId, AbortHandle>,
-    /// Uploads still running for targets that no longer receive rows, each with its database. Their transactions are
-    /// aborted when the uploads finish.
-    orphans: BTreeMap<LoadId, String>,
     /// The last load of each target, with its database.
     last: BTreeMap<TargetNo, (String, Label)>,
     /// Rows and epochs that went through each staging table since it was emptied.
@@ -166,18 +158,14 @@ impl DorisSink {
             aborts: 0,
             backends_counted: None,
             saving: Arc::new(Semaphore::new(1)),
-            saved: BTreeMap::new(),
-            early: BTreeMap::new(),
+            loads: OpenLoads::default(),
             flights,
             job_search: None,
             has_searched_all: false,
             errors: None,
             freshness: None,
             tablets: TabletMonitor::default(),
-            uploads: BTreeMap::new(),
             rejected: None,
-            commits: BTreeMap::new(),
-            orphans: BTreeMap::new(),
             last,
             staged: BTreeMap::new(),
             names: BTreeMap::new(),
@@ -192,40 +180,84 @@ impl DorisSink {
         self.tasks.is_empty()
     }
 
-    /// Commits one load. The permit proves that its epoch's checkpoint is durable.
-    pub(crate) fn commit(&mut self, permit: &CommitPermit, target: &AttachedTarget, id: LoadId, txn: u64, label: &str) {
+    /// The bytes that loads charge to the memory budget.
+    pub(crate) const fn memory(&self) -> usize {
+        self.loads.memory()
+    }
+
+    /// The loads whose rows are neither in Doris nor in the load log yet.
+    pub(crate) fn uploads(&self) -> impl Iterator<Item = &Upload> {
+        self.loads.iter().filter_map(|(_, load)| load.upload())
+    }
+
+    /// The loads whose commit has been requested, and that a target still needs.
+    pub(crate) fn committing(&self) -> impl Iterator<Item = LoadId> {
+        self.loads.iter().filter(|(_, load)| load.is_commit_requested() && !load.is_abandoned).map(|(id, _)| id)
+    }
+
+    /// Starts to commit a load, if a durable checkpoint permits it and that was not done before. Returns whether it
+    /// has started.
+    pub(crate) fn commit(
+        &mut self,
+        delivery: &Delivery,
+        target: &AttachedTarget,
+        id: LoadId,
+        txn: u64,
+    ) -> Result<bool, RunError> {
+        let Some(load) = self.loads.get(id) else {
+            return Err(StopReason::Fault.stopped(format!("{}: a load to commit was never sent", target.name())));
+        };
         // A postponed load is committed with the permit of a later epoch, so only an earlier permit is invalid.
-        if permit.epoch() < id.epoch || self.check_before_commit(target, id) {
-            return;
+        let is_permitted = delivery.permit().is_some_and(|permit| permit.epoch() >= id.epoch);
+        if load.is_commit_requested() || !is_permitted {
+            return Ok(false);
+        }
+
+        if self.check_before_commit(target, id) {
+            return Ok(true);
         }
         match &self.strategy {
-            CommitStrategy::TwoPhases => {}
-            CommitStrategy::Ahead(_) => return self.commit_saved(target, id, label),
+            CommitStrategy::TwoPhases => self.commit_precommitted(target, id, txn),
+            CommitStrategy::Ahead(_) => self.commit_saved(target, id, delivery),
             // The load needs no separate commit.
             CommitStrategy::AtLeastOnce(_) => {
-                self.tasks.spawn(supervised(async move { SinkEvent::Committed { id, result: Ok(Some(txn)) } }));
-                return;
+                let done = async move { SinkEvent::Committed { id, result: Ok(Some(txn)) } };
+                let task = self.tasks.spawn(supervised(done));
+                self.loads.set_stage(id, Stage::Committing(task));
             }
         }
-        let (client, hooks) = (Arc::clone(&self.client), self.hooks.clone());
-        let (database, table) = (target.database.clone(), target.table.clone());
-        let way = self.flights.enqueue(id, target.lane(), Kind::Commit, 0);
+        Ok(true)
+    }
+
+    fn commit_precommitted(&mut self, target: &AttachedTarget, id: LoadId, txn: u64) {
+        let client = Arc::clone(&self.client);
+        let hooks = self.hooks.clone();
+        let database = target.database.clone();
+        let table = target.table.clone();
+        let flight = self.flights.enqueue(id, target.lane(), Kind::Commit, 0);
+
         let task = self.tasks.spawn(supervised(async move {
-            way.slot().await;
+            flight.slot().await;
+
             let here = Subject::Load { load: id, database: &database, table: &table };
             let result = async {
                 hooks.at(Point::BeforeCommit, here).await?;
                 let name = format!("{database}.{table}");
-                let outcome = client.commit_telling(&database, txn, &|reason| way.refused(reason)).await;
-                let outcome = outcome.map_err(|e| way.attribute(Failed::of(&name, e)))?;
+                let outcome = client.commit_telling(&database, txn, &|reason| flight.refused(reason)).await;
+                let outcome = outcome.map_err(|e| flight.attribute(Failed::of(&name, e)))?;
                 is_committed(&name, txn, outcome)?;
-                way.succeeded();
+                flight.succeeded();
                 hooks.at(Point::AfterCommit, here).await?;
                 Ok(Some(txn))
             };
             SinkEvent::Committed { id, result: result.await }
         }));
-        self.commits.insert(id, task);
+        self.loads.set_stage(id, Stage::Committing(task));
+    }
+
+    /// Records that the transaction of the atomic database commits this staged load.
+    pub(crate) fn expect_move(&mut self, id: LoadId) {
+        self.loads.set_stage(id, Stage::Moving);
     }
 
     /// Makes the staged rows of an epoch visible together. The permit proves that its checkpoint is durable.
@@ -242,7 +274,13 @@ impl DorisSink {
     }
 
     /// Records the transaction that moved an epoch's staged rows, and periodically empties the staging tables.
-    pub(crate) fn moved(&mut self, group: &Group) {
+    /// Returns the loads that are now committed.
+    pub(crate) fn moved(&mut self, group: &Group) -> Vec<LoadId> {
+        let moved = self.loads.ids_where(|id, load| id.epoch == group.epoch && matches!(load.stage, Stage::Moving));
+        for id in &moved {
+            self.loads.remove(*id);
+        }
+
         let mut full = Vec::new();
         for (target, rows) in group.rows() {
             self.publishing.committed(target, &group.database, group.label);
@@ -255,8 +293,9 @@ impl DorisSink {
             }
         }
         if full.is_empty() {
-            return;
+            return moved;
         }
+
         let (client, database) = (Arc::clone(&self.client), group.database.clone());
         self.tasks.spawn(supervised(async move {
             #[allow(clippy::disallowed_methods, reason = "these rows have been moved to their target")]
@@ -271,6 +310,7 @@ impl DorisSink {
             }
             SinkEvent::Swept
         }));
+        moved
     }
 
     /// Starts to check whether the columns of these tables changed in Doris. Returns `false` if there is nothing to
@@ -350,44 +390,6 @@ impl DorisSink {
     /// Whether transactions are being aborted.
     pub(crate) const fn is_aborting(&self) -> bool {
         self.aborts > 0
-    }
-
-    /// Waits for the next completed operation. Cancel-safe.
-    pub(crate) async fn next(&mut self) -> SinkEvent {
-        loop {
-            match self.tasks.join_next().await {
-                Some(Ok(event)) => {
-                    match &event {
-                        SinkEvent::Aborted => self.aborts = self.aborts.saturating_sub(1),
-                        SinkEvent::Uploaded { id, result, .. } => {
-                            self.rejected =
-                                self.uploads.remove(id).filter(|_| result.is_err()).map(|(_, upload)| upload);
-                            if let (Some(database), Ok(uploaded)) = (self.orphans.remove(id), result) {
-                                self.forget(
-                                    self.labels.label(*id).map(|label| label.to_string()).iter().map(String::as_str),
-                                );
-                                self.abort(database, uploaded.txn);
-                            }
-                        }
-                        SinkEvent::Committed { id, result } => {
-                            self.commits.remove(id);
-                            self.saved.remove(id);
-                            if result.is_ok() {
-                                self.last_commit = Instant::now();
-                                self.flights.committed(self.last_commit);
-                            }
-                        }
-                        SinkEvent::TableChecked(id, _) => self.table_checked(*id),
-                        SinkEvent::ColumnsChecked(_) | SinkEvent::Moved { .. } => self.statement = None,
-                        _ => {}
-                    }
-                    return event;
-                }
-                // Tasks do not panic, and a cancelled task has been replaced.
-                Some(Err(_)) => {}
-                None => core::future::pending().await,
-            }
-        }
     }
 
     /// Loads and commits that epochs no longer wait for.

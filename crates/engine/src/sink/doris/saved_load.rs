@@ -14,22 +14,15 @@ use tokio::task::AbortHandle;
 use super::flight::InFlightGuard;
 use super::load::load_with_retries;
 use super::load_log::LoadLog;
-use super::slots::Kind;
+use super::open_loads::{OpenLoad, Stage};
 use super::txn::visible;
-use super::{CommitStrategy, DorisSink, TableRole};
+use super::{CommitStrategy, DorisSink};
 use crate::delivery::{Delivery, LoadId, TargetNo};
 use crate::failpoint::{Point, Subject};
 use crate::reason::StopReason;
 use crate::sink::batch::attached_target::AttachedTarget;
 use crate::sink::event::{Failed, SinkEvent};
 use crate::tasks::supervised;
-
-/// A load that uploads before its turn to commit.
-pub(super) struct Early {
-    lane: TargetNo,
-    task: AbortHandle,
-    turn: Turn,
-}
 
 /// A signal that is given once. Its clones share it.
 #[derive(Clone, Default)]
@@ -72,51 +65,56 @@ impl Pacing for InTurn {
 }
 
 impl DorisSink {
-    /// Lets a saved load commit, and sends it unless it is already uploading.
-    pub(super) fn commit_saved(&mut self, target: &AttachedTarget, id: LoadId, label: &str) {
-        let task = match self.early.remove(&id) {
-            Some(Early { task, turn, .. }) => {
+    /// Lets a saved load commit, and starts to upload those that will be committed after it.
+    pub(super) fn commit_saved(&mut self, target: &AttachedTarget, id: LoadId, delivery: &Delivery) {
+        let task = match self.loads.get(id).map(|load| &load.stage) {
+            Some(Stage::Early(task, turn)) => {
                 turn.give();
-                Some(task)
+                Some(task.clone())
             }
-            None => self.spawn_saved(target, id, label, None),
+            _ => self.spawn_saved(target, id, None),
         };
-        self.commits.extend(task.map(|task| (id, task)));
+        if let Some(task) = task {
+            self.loads.set_stage(id, Stage::Committing(task));
+        }
+
+        self.upload_after(target, id, delivery);
     }
 
-    /// Starts to upload the saved loads that will be committed after `first`.
-    pub(crate) fn upload_after(&mut self, target: &AttachedTarget, first: LoadId, delivery: &Delivery) {
+    fn upload_after(&mut self, target: &AttachedTarget, first: LoadId, delivery: &Delivery) {
         // A partial update reads the table while it uploads.
-        let is_whole = |id: &LoadId| self.saved.get(id).is_some_and(|saved| !saved.is_partial);
-        if !is_whole(&first) || self.unchecked.contains_key(&TableRole::Target(target.lane())) {
+        if self.loads.get(first).is_none_or(|load| load.is_partial) {
             return;
         }
-        let next = delivery.commits_after(first).into_iter().take(self.flights.concurrency().normal());
-        for id in Vec::from_iter(next.take_while(is_whole).filter(|id| !self.early.contains_key(id))) {
+
+        for id in delivery.commits_after(first).into_iter().take(self.flights.concurrency().normal()) {
+            let Some(load) = self.loads.get(id).filter(|load| !load.is_partial) else { break };
+            if !matches!(load.stage, Stage::Uploaded) {
+                continue;
+            }
             let turn = Turn::default();
-            let task = delivery.label(id).and_then(|label| self.spawn_saved(target, id, label, Some(turn.clone())));
-            self.early.extend(task.map(|task| (id, Early { lane: target.lane(), task, turn })));
+            if let Some(task) = self.spawn_saved(target, id, Some(turn.clone())) {
+                self.loads.set_stage(id, Stage::Early(task, turn));
+            }
         }
     }
 
     /// Closes the connections of a table's early loads. They are sent again later.
     pub(crate) fn cancel_early(&mut self, lane: TargetNo) {
-        self.early.extract_if(.., |_, early| early.lane == lane).for_each(|(_, early)| early.task.abort());
+        for id in self.loads.ids_where(|_, load| load.lane == lane && matches!(load.stage, Stage::Early(..))) {
+            if let Some(load) = self.loads.cancel(id) {
+                self.loads.insert(id, OpenLoad { stage: Stage::Uploaded, ..load });
+            }
+        }
     }
 
     /// Sends a saved load. With a `turn`, it commits only after that is given.
-    fn spawn_saved(
-        &mut self,
-        target: &AttachedTarget,
-        id: LoadId,
-        label: &str,
-        turn: Option<Turn>,
-    ) -> Option<AbortHandle> {
+    fn spawn_saved(&mut self, target: &AttachedTarget, id: LoadId, turn: Option<Turn>) -> Option<AbortHandle> {
         let CommitStrategy::Ahead(load_log) = self.strategy.clone() else { return None };
-        let (kind, bytes) = self.saved.get(&id).map_or((Kind::Load, 0), |saved| (saved.kind, saved.bytes));
+        let &OpenLoad { kind, bytes, label, .. } = self.loads.get(id)?;
         let (client, hooks) = (Arc::clone(&self.client), self.hooks.clone());
         let (before, owned) = (self.last.get(&target.lane()).cloned(), Arc::clone(&self.owned));
-        let ahead = Ahead { database: target.database.clone(), table: target.table.clone(), label: label.to_owned() };
+        let ahead = Ahead { database: target.database.clone(), table: target.table.clone(), label: label.to_string() };
         // Queue it here instead of in the task, so that no load takes the slot that an earlier one needs.
         let pacing =
             InTurn { flight: self.flights.enqueue(id, target.lane(), kind, bytes), may_commit: Turn::default() };

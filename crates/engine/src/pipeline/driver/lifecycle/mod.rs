@@ -291,7 +291,7 @@ impl Lifecycle<'_> {
         let delivery = self.dispatcher.delivery();
         self.background.detached_in.extend(self.dispatcher.topology().resumable(no).map(|_| (no, delivery.filling())));
         self.sink.detach(&target, open, |id| delivery.has(id));
-        self.commits.forget(no, delivery);
+        self.commits.forget(no);
         self.reporter.forget(no);
         let name = QualifiedName::of(target.mapping.schema()).to_string();
         self.totals.zero_dates.forget(&name, no);

@@ -86,7 +86,7 @@ impl Lifecycle<'_> {
                 doris.forget(labels.iter().map(String::as_str));
                 doris.abort_loads(target, open, |id| delivery.has(id));
             }
-            self.commits.forget_loads(delivery);
+            self.commits.awaits_commits = false;
             let mut state = target.last.clone();
             state.ahead.get_or_insert_with(|| self.dispatcher.closed_at().clone());
             state.may_hold_more |= self.sink.is_visible_before_checkpoint() && target.loads > 0 && !is_scanned;
