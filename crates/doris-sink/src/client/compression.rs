@@ -6,6 +6,8 @@
 use core::pin::Pin;
 use core::task::{Context, Poll};
 use std::io::{self, Write as _};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use flate2::write::GzEncoder;
@@ -93,6 +95,7 @@ pub(crate) struct RequestBody {
     /// What the end of the body waits for. It moves into `end` with the last chunk.
     release: Option<Wait<'static>>,
     end: Option<HeldEnd>,
+    has_ended: Arc<AtomicBool>,
 }
 
 impl RequestBody {
@@ -107,12 +110,25 @@ impl RequestBody {
                 Some(Encoder::Gzip(Box::new(GzEncoder::new(Vec::new(), flate2::Compression::new(GZIP_LEVEL)))))
             }
         };
-        Self { fillers: 0, parts: body.parts(), rest: Bytes::new(), encoder, release: None, end: None }
+        Self {
+            fillers: 0,
+            parts: body.parts(),
+            rest: Bytes::new(),
+            encoder,
+            release: None,
+            end: None,
+            has_ended: Arc::default(),
+        }
     }
 
     /// Holds back the end of the body until `release` completes.
     pub(super) fn ending_after(self, release: Option<Wait<'static>>) -> Self {
         Self { release, ..self }
+    }
+
+    /// A flag that is set once the last chunk has been taken.
+    pub(super) fn end_signal(&self) -> Arc<AtomicBool> {
+        Arc::clone(&self.has_ended)
     }
 
     /// Leaves all but the end of an uncompressed body to the socket, if it can send it without a copy.
@@ -149,6 +165,20 @@ impl RequestBody {
             }
         }
     }
+
+    fn poll_chunk(&mut self, cx: &mut Context<'_>) -> Poll<Option<io::Result<Bytes>>> {
+        loop {
+            if let Some(end) = &mut self.end {
+                return end.poll_next(cx).map(|chunk| chunk.map(Ok));
+            }
+            let Some(chunk) = self.next_chunk()? else { return Poll::Ready(None) };
+            let is_last = self.is_end_stream();
+            match self.release.take_if(|_| is_last) {
+                Some(release) => self.end = Some(HeldEnd::new(chunk, release)),
+                None => return Poll::Ready(Some(Ok(chunk))),
+            }
+        }
+    }
 }
 
 impl Body for RequestBody {
@@ -157,17 +187,11 @@ impl Body for RequestBody {
 
     fn poll_frame(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, io::Error>>> {
         let this = self.get_mut();
-        loop {
-            if let Some(end) = &mut this.end {
-                return end.poll_next(cx).map(|chunk| chunk.map(Frame::data).map(Ok));
-            }
-            let Some(chunk) = this.next_chunk()? else { return Poll::Ready(None) };
-            let is_last = this.is_end_stream();
-            match this.release.take_if(|_| is_last) {
-                Some(release) => this.end = Some(HeldEnd::new(chunk, release)),
-                None => return Poll::Ready(Some(Ok(Frame::data(chunk)))),
-            }
+        let chunk = this.poll_chunk(cx);
+        if this.is_end_stream() {
+            this.has_ended.store(true, Ordering::Relaxed);
         }
+        chunk.map_ok(Frame::data)
     }
 
     fn is_end_stream(&self) -> bool {
@@ -184,7 +208,6 @@ impl Body for RequestBody {
 #[cfg(test)]
 mod tests {
     use std::io::Read as _;
-    use std::sync::Arc;
 
     use super::*;
     use crate::client::Stored;

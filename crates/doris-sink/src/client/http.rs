@@ -19,6 +19,7 @@ use rustls::pki_types::{CertificateDer, ServerName};
 use super::account::{Account, denies_login};
 use super::compression::RequestBody;
 use super::endpoint::Endpoint;
+use super::meter::{Meter, limit_unsent};
 use super::pool::{Link, Pool};
 use crate::error::{Kind, SinkError, Source};
 use crate::request::Credentials;
@@ -183,12 +184,12 @@ impl Transport {
             SendError { reached: false, what: format!("connecting to {endpoint}{hint}"), source }
         };
         let connecting = async {
-            if !endpoint.tls
-                && let Some(socket) = self.dialer.dial_socket(&endpoint.host, endpoint.port).await?
-            {
-                return Ok::<Link, Source>(Link::over_socket(socket).await?);
-            }
-            let plain = self.dialer.dial(&endpoint.host, endpoint.port).await?;
+            let socket = self.dialer.dial_socket(&endpoint.host, endpoint.port).await?.inspect(limit_unsent);
+            let plain = match socket {
+                Some(socket) if !endpoint.tls => return Ok::<Link, Source>(Link::over_socket(socket).await?),
+                Some(socket) => Box::new(socket),
+                None => self.dialer.dial(&endpoint.host, endpoint.port).await?,
+            };
             if !endpoint.tls {
                 return Ok(Link::over(plain).await?);
             }
@@ -225,6 +226,11 @@ impl Transport {
 }
 
 impl Connected {
+    /// Observes the request that is about to send `body`.
+    pub(super) fn meter(&self, body: &RequestBody) -> Meter {
+        Meter::new(Arc::clone(&self.link.written), body.end_signal(), body.size_hint().lower())
+    }
+
     /// Sends one request and reads the reply, which may arrive before the body is sent. The connection returns to the
     /// pool only if the server is known to have read the whole request.
     pub(crate) async fn exchange(

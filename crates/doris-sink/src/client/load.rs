@@ -14,6 +14,7 @@ use super::endpoint::{Endpoint, follow};
 use super::http::{Connected, Reply, SendError};
 use super::pacing::{Callbacks, Pacing};
 use super::path::{MAX_HOPS, PASS_HEADERS, disarmed, unreachable_redirect};
+use super::watch::until_sent;
 use super::{DorisClient, pick};
 use crate::classify::{
     AbortOutcome, CommitOutcome, FatalCause, LoadOutcome, classify_abort, classify_commit, classify_load,
@@ -88,6 +89,8 @@ struct Replies {
     group: Option<String>,
     /// The server that has answered the last one with a client error, and the HTTP status.
     rejected: Option<(Endpoint, u16)>,
+    /// Whether the last one has met an open transaction with the load's own label.
+    is_label_in_use: bool,
 }
 
 /// Where a request goes next.
@@ -227,7 +230,11 @@ impl DorisClient {
                     return Err(SinkError::new(Kind::GaveUp { what: what(), text: replies.problem }));
                 }
                 tracing::debug!(label = %load.label, ?step, ?wait, reason = %replies.problem, "retrying the load");
-                pacing.refused(&replies.problem);
+                if replies.is_label_in_use {
+                    pacing.waits_for_label(&replies.problem);
+                } else {
+                    pacing.refused(&replies.problem);
+                }
                 sleep(wait).await;
                 if step == Step::Send
                     && let Some(slot) = pacing.before_retry()
@@ -260,6 +267,10 @@ impl DorisClient {
                     })
                 }
                 Step::Done { txn_id } => {
+                    // With group commit, Doris ignores the label, so an unanswered request can still add its rows.
+                    if style.group_commit == GroupCommit::Off {
+                        self.unanswered.committed(load.label);
+                    }
                     if let Some(txn_id) = txn_id {
                         self.remember(load.label, txn_id);
                     }
@@ -340,9 +351,21 @@ impl DorisClient {
         compression: Compression,
         pacing: &dyn Pacing,
         machine: &mut LoadMachine,
-        Replies { problem: last, group, rejected }: &mut Replies,
+        Replies { problem: last, group, rejected, is_label_in_use }: &mut Replies,
     ) -> Result<(Duration, Step), SinkError> {
         *rejected = None;
+        *is_label_in_use = false;
+
+        // An unknown label does not prove that the load is missing, because Doris forgets labels.
+        match Box::pin(self.has_arrived(load.database, load.table, load.label)).await {
+            Ok(false) => {}
+            Ok(true) => return Ok((Duration::ZERO, Step::Done { txn_id: None })),
+            Err(error) => {
+                *last = error.to_string();
+                return Ok(machine.on_transport(true));
+            }
+        }
+
         if self.distrusts_path.load(Ordering::Relaxed) {
             if let Some(error) = self.removed_header(load.database).await {
                 *last = error.to_string();
@@ -419,7 +442,27 @@ impl DorisClient {
             // Wait longer than the server's timeout, in order to receive its error.
             let timeout = self.load_timeout(load).saturating_add(self.options.connect_timeout);
             let body = RequestBody::new(&load.body, compression).ending_after(pacing.before_commit());
-            let reply = match connected.exchange(Method::PUT, &target, headers, body, timeout).await {
+            let meter = connected.meter(&body);
+            let attempt = self.unanswered.request(load.label, meter.clone());
+            let commits_under_label = load.two_phase == TwoPhase::No && style.group_commit == GroupCommit::Off;
+            let reply_is_lost = async {
+                until_sent(&meter, pacing).await;
+                if !commits_under_label {
+                    core::future::pending::<()>().await;
+                }
+                self.until_reply_is_lost(load).await;
+            };
+            let exchanged = tokio::select! {
+                biased;
+                exchanged = connected.exchange(Method::PUT, &target, headers, body, timeout) => exchanged,
+                () = Box::pin(reply_is_lost) => {
+                    let fact = self.transaction(load.database, TxnRef::Label(load.label)).await;
+                    let txn_id = if let Ok(TxnFact::Visible(id)) = fact { Some(id) } else { None };
+                    return Ok((Duration::ZERO, Step::Done { txn_id }));
+                }
+            };
+
+            let reply = match exchanged {
                 Ok(reply) => reply,
                 Err(error) => {
                     *last = error.to_string();
@@ -428,6 +471,13 @@ impl DorisClient {
             };
             if !reply.is_redirect() {
                 let mut parsed = parse_load(reply.status.as_u16(), &reply.body);
+                // A proxy that gives up on a request may still pass it on.
+                if parsed.is_ok() || reply.status.is_client_error() {
+                    attempt.answered();
+                } else {
+                    drop(attempt);
+                }
+
                 if let (Ok(parsed), true) = (&mut parsed, style.group_commit != GroupCommit::Off) {
                     // Group commit was requested, so it is not an error.
                     parsed.group_commit = false;
@@ -439,10 +489,13 @@ impl DorisClient {
                 }
                 let outcome =
                     Box::pin(self.with_label_state(load, classify_load(parsed, load.rows, load.two_phase))).await;
+                *is_label_in_use = matches!(outcome, LoadOutcome::Exists { .. });
                 *rejected = client_error(endpoint, &reply);
                 *last = with_url(self.shown(note(&outcome), ""), rejected.as_ref(), &path);
                 return Ok(machine.on_outcome(outcome));
             }
+
+            attempt.answered();
             route = match self.redirected(&endpoint, &target, &reply) {
                 Ok((next, _)) if self.frontends.contains(&next) => {
                     Route::refused(format!("{endpoint} redirected the load's data to the FE {next} instead of a BE"))

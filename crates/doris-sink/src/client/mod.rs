@@ -22,6 +22,7 @@ mod join;
 mod key_ranges;
 mod load;
 mod marks;
+mod meter;
 mod names;
 mod optional;
 mod options;
@@ -40,6 +41,8 @@ mod state;
 mod stored_names;
 mod sweep;
 mod transaction;
+mod unanswered;
+mod watch;
 mod write;
 mod zero_copy;
 
@@ -78,6 +81,8 @@ pub(crate) use shards::is_shard;
 pub use state::MANY_RUNS;
 pub use sweep::StaleRows;
 pub use transaction::{Begun, POSITIONS, PositionRow, SqlCommit, SqlTransaction, StagedRows};
+#[doc(hidden)]
+pub use unanswered::{LoadedRows, TrackedLoad, UnansweredLoad};
 
 use ::http::{HeaderMap, HeaderName, HeaderValue};
 use millstream_wire::ClientCertificate;
@@ -120,6 +125,7 @@ pub struct DorisClient {
     unlisted: AtomicBool,
     /// The transaction ids and labels of recent loads.
     seen: Mutex<VecDeque<(u64, Label)>>,
+    unanswered: unanswered::Unanswered,
     spellings: spelling::Spellings,
     flexible: flexible::FlexibleTables,
     fence: Option<Arc<dyn Fence>>,
@@ -194,6 +200,7 @@ impl DorisClient {
             whole_names: AtomicBool::new(false),
             unlisted: AtomicBool::new(false),
             seen: Mutex::default(),
+            unanswered: unanswered::Unanswered::default(),
             spellings: spelling::Spellings::default(),
             flexible: flexible::FlexibleTables::default(),
             fence: None,

@@ -25,6 +25,17 @@ pub trait Pacing: Sync {
     /// Receives the reason why an attempt has failed, before the next one.
     fn refused(&self, reason: &str);
 
+    /// Like `refused`, if the load only waits for an earlier attempt with its own label.
+    fn waits_for_label(&self, reason: &str) {
+        self.refused(reason);
+    }
+
+    /// Reports that the network has taken more of the request since the last report. Fast requests report nothing.
+    fn progressed(&self, _bytes: u64, _elapsed: Duration) {}
+
+    /// Called if the whole request is written, and the reply takes a while.
+    fn sent(&self) {}
+
     /// Called when a load begins to wait for its group commit.
     fn accepted(&self) {}
 

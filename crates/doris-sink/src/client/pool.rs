@@ -3,6 +3,7 @@
 use core::pin::Pin;
 use core::task::{Context, Waker};
 use core::time::Duration;
+use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use http::{Request, Response};
@@ -15,6 +16,7 @@ use tokio::time::Instant;
 
 use super::compression::RequestBody;
 use super::endpoint::Endpoint;
+use super::meter::Counting;
 use super::zero_copy;
 
 /// The maximum number of idle connections, across all servers.
@@ -23,19 +25,23 @@ const KEPT: usize = 64;
 /// balancers drop them without a reset, so a request would hang until its timeout.
 pub(crate) const IDLE: Duration = Duration::from_secs(15);
 
-type Io = TokioIo<Box<dyn ByteStream>>;
+type Io = TokioIo<Counting>;
 
 /// A connection, which makes progress only while it is polled.
 pub(super) struct Link {
     sender: http1::SendRequest<RequestBody>,
     pub(super) connection: Pin<Box<http1::Connection<Io, RequestBody>>>,
     zero_copy: Option<zero_copy::Handle>,
+    /// The bytes of all its requests so far.
+    pub(super) written: Arc<AtomicU64>,
 }
 
 impl Link {
     pub(super) async fn over(stream: Box<dyn ByteStream>) -> hyper::Result<Self> {
+        let written = Arc::default();
+        let stream = Counting { stream, written: Arc::clone(&written) };
         let (sender, connection) = http1::Builder::new().handshake(TokioIo::new(stream)).await?;
-        Ok(Self { sender, connection: Box::pin(connection), zero_copy: None })
+        Ok(Self { sender, connection: Box::pin(connection), zero_copy: None, written })
     }
 
     /// Like [`over`](Self::over), but sends stored bodies [without copying them](zero_copy).

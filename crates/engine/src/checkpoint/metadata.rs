@@ -60,6 +60,8 @@ pub(crate) enum MetadataKey {
     Unpublished,
     /// The database and label of each load that the last checkpoint has passed without listing it.
     PostponedLoads,
+    /// The one-phase loads that were sent without an answer, and may still commit.
+    UnansweredLoads,
     /// The [`AwaitedXa`] since the stream began.
     AwaitedXa,
     /// A pending request to rebuild all targets, stored as a [`RebuildWhen`].
@@ -109,6 +111,7 @@ impl MetadataKey {
             | Self::ReplayHead
             | Self::RebuildIsAutomatic
             | Self::Unpublished
+            | Self::UnansweredLoads
             | Self::AwaitedXa
             | Self::ChoseLabels
             | Self::Lineage
@@ -126,6 +129,7 @@ impl MetadataKey {
             Self::RebuildIsAutomatic => "remark/rebuild_is_automatic",
             Self::Unpublished => "remark/unpublished",
             Self::PostponedLoads => "remark/postponed_loads",
+            Self::UnansweredLoads => "remark/unanswered_loads",
             Self::ChoseLabels => "remark/chose_labels",
             Self::Lineage => "remark/lineage",
             Self::Exposures => "remark/exposures",

@@ -10,6 +10,7 @@ mod epoch;
 mod record;
 mod recovery;
 mod resume;
+mod saved;
 mod shared;
 
 pub use crate::offset::{BinlogOffset, PartialTxn, SourceKind, SourceOffset, TargetOffset, TxnId};
@@ -24,6 +25,7 @@ pub use recovery::{
 };
 pub(crate) use resume::Progress;
 pub use resume::resume;
+pub(crate) use saved::{SavedFact, plan_saved};
 pub(crate) use shared::{in_order, plan_shared, saved_in_order};
 
 /// Old name of [`TargetOffset`].

@@ -89,6 +89,11 @@ impl Delivery {
         }
     }
 
+    /// The first and the last sequence number of a single target's load.
+    pub(crate) fn sequence_of(&self, id: LoadId) -> Option<(i64, i64)> {
+        self.loads.get(&id).map(|load| load.sealed.seq)
+    }
+
     pub(crate) fn awaits_precommit(&self, id: LoadId) -> bool {
         self.loads.get(&id).is_some_and(|load| load.precommitted.is_none())
     }

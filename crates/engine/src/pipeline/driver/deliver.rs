@@ -19,6 +19,7 @@ use crate::sink::batch::shared_load::Sharing;
 use crate::sink::batch::spill::lost;
 use crate::sink::batch::throttle::Close;
 use crate::sink::doris::atomic::{Group, Moved};
+use crate::sink::doris::saved_load::LoadTargets;
 use crate::sink::event::Deadlock;
 use crate::sink::{Sink, SinkEvent};
 use crate::status::Phase;
@@ -387,6 +388,7 @@ impl Driver<'_> {
                     })?;
                     let here = Subject::Record { epoch: record.epoch };
                     self.save_suspects(false)?;
+                    self.store_unanswered()?;
                     self.verifier.recording(&record, &self.dispatcher).await;
                     self.hooks.at(Point::BeforeRecord, here).await?;
                     let floor = self.lifecycle().floor(&record);
@@ -409,6 +411,7 @@ impl Driver<'_> {
                 Step::Mark(epoch) => {
                     let here = Subject::Record { epoch };
                     self.hooks.at(Point::BeforeMark, here).await?;
+                    self.store_unanswered()?;
                     self.store.mark_committed(self.era, epoch)?;
                     self.hooks.at(Point::AfterMark, here).await?;
                     self.sink.forget(self.dispatcher.delivery().labels(epoch));
@@ -420,10 +423,19 @@ impl Driver<'_> {
         }
     }
 
+    /// Stores the loads that may still commit. Call this before the last checkpoint stops listing them.
+    pub(super) fn store_unanswered(&mut self) -> Result<(), RunError> {
+        match self.sink.doris_mut() {
+            Some(doris) => Ok(doris.store_unanswered(self.store)?),
+            None => Ok(()),
+        }
+    }
+
     /// Starts the commits that are not in flight yet. Returns whether there were any.
     fn start_commits(&mut self, loads: Vec<(LoadId, u64)>) -> Result<bool, RunError> {
         let Some(doris) = self.sink.doris_mut() else { return Ok(false) };
         let delivery = self.dispatcher.delivery();
+        let targets = LoadTargets { delivery, target: &|no| self.dispatcher.numbered(no) };
 
         let mut has_started = false;
         for (id, txn) in loads {
@@ -435,7 +447,7 @@ impl Driver<'_> {
                     has_started = true;
                 }
             } else if let Some(target) = self.dispatcher.target_of(id) {
-                has_started |= doris.commit(delivery, target, id, txn)?;
+                has_started |= doris.commit(&targets, target, id, txn)?;
             }
         }
         Ok(has_started)

@@ -336,6 +336,12 @@ impl<'r> Driver<'r> {
         self.session.without_bulk.iter().for_each(|lane| self.dispatcher.outputs_mut().bulk.exclude(*lane));
         self.session.began_to_run(&self.monitor.connection);
         let result = self.turn().await;
+        if let Some(doris) = self.sink.doris_mut()
+            && let Err(error) = doris.close(self.store, self.era).await
+        {
+            // The next start then treats the run as if it had crashed.
+            tracing::debug!(%error, "could not store the unanswered loads");
+        }
         Tracking::of(&mut self).withdraw_watermarks_if_retired(&result).await;
         self.monitor.connection.close().await;
         self.cascades.warn(true, self.dispatcher.topology().account());
@@ -638,6 +644,7 @@ impl Driver<'_> {
         self.check_monitor()?;
         self.handle_stop(now)?;
         self.handle_stuck_loads(now)?;
+        self.store_unanswered()?;
         if !self.shutdown.has_begun() {
             slow::postpone_slow_loads(&mut self.lifecycle());
         }

@@ -10,17 +10,9 @@ use crate::checkpoint::resume::Stop;
 use crate::delivery::{LoadRecord, TableMode, TargetState, sink_mode};
 use crate::pipeline::clock::unix_seconds;
 use crate::reason::StopReason;
+use crate::sink::doris::unanswered::request_lifetime;
 use crate::source::identity::SourceFacts;
 use crate::topology::Destination;
-
-/// A load's timeout in seconds. After this time, a request that Doris has not seen can no longer arrive.
-fn request_lifetime() -> u64 {
-    #[cfg(feature = "mutants")]
-    if let Some(seconds) = std::env::var("MILLSTREAM_REQUEST_LIFETIME").ok().and_then(|text| text.parse().ok()) {
-        return seconds;
-    }
-    600
-}
 
 /// An upsert target below this compressed size in bytes (about 1 GiB in the source) is rebuilt after
 /// `FAILURES_BEFORE_REBUILD` failed attempts to resume. The row that Doris rejects may have been corrected since.
@@ -138,12 +130,17 @@ async fn settle(
     if content == Content::Lost {
         return Ok(Verdict::Never("its table in Doris was dropped or emptied".to_owned()));
     }
+
+    // Earlier releases did not store their unanswered loads.
     let may_be_in_flight = destination.quarantine().is_some_and(|why| {
         let was_answered = StopReason::of_marked(&why.reason) == Some(StopReason::LoadRefused) && stop.slice.is_none();
-        !was_answered && unix_seconds() < why.since.saturating_add(request_lifetime())
+        !was_answered && unix_seconds() < why.since.saturating_add(request_lifetime().as_secs())
     });
     let mut statuses = Vec::new();
     for load in &progress.loads {
+        if let Ok(label) = load.label.parse() {
+            client.settle_load(database, label, request_lifetime()).await?;
+        }
         let status = final_status(client, database, load).await?;
         if status == TxnStatus::Committed
             || status != TxnStatus::Visible && load.txn == LoadRecord::AHEAD && may_be_in_flight

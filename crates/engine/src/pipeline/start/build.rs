@@ -68,8 +68,17 @@ pub(crate) async fn build<'r>(
     session: &'r mut RunContext,
     carried: &mut RetryState,
 ) -> Result<Driver<'r>, RunError> {
-    let Layout { era, marks, claims, survey: Survey { plan, pending, .. }, executor, recovered, last_loads, .. } =
-        layout;
+    let Layout {
+        era,
+        marks,
+        claims,
+        survey: Survey { plan, pending, .. },
+        executor,
+        recovered,
+        last_loads,
+        unanswered,
+        ..
+    } = layout;
     let (StartPlan { tables, appeared, routing, .. }, topology) = (plan, executor.into_topology());
     let targets = Vec::from_iter(routing.targets.into_iter().filter(|t| recovered.contains_key(&t.target)));
     let Known { control, facts, state, config, .. } = &mut known;
@@ -107,6 +116,7 @@ pub(crate) async fn build<'r>(
     )
     .await?;
     if let (Sink::Doris(doris), Some(client)) = (&mut sink, &client) {
+        doris.unanswered = unanswered;
         let (recovery, counts) = (config.recovery(), Arc::clone(&session.bad_values));
         doris.errors =
             recovery.max_bad_values.map(|limit| ErrorLog::new(Arc::clone(client), config.name.clone(), limit, counts));

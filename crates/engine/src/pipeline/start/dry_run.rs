@@ -181,8 +181,18 @@ impl DryRun<'_> {
         let served =
             state.targets.iter().filter(|t| survey.continued.contains(&t.target) && !executor.is_out(t.target));
         let recovered = served.map(|t| (t.target, t.state.clone())).collect();
-        let (marks, claims, unfit, last_loads) = Default::default();
-        Ok(Layout { era: state.era, marks, claims, survey, executor, removal, recovered, unfit, last_loads })
+        Ok(Layout {
+            era: state.era,
+            marks: None,
+            claims: None,
+            survey,
+            executor,
+            removal,
+            recovered,
+            unfit: Vec::new(),
+            last_loads: Default::default(),
+            unanswered: Default::default(),
+        })
     }
 
     /// Returns whether the stream continues, rather than skipping the binlog because of `source.on_purged`.

@@ -14,7 +14,7 @@ use super::owner::{self, own};
 use super::recover::recover;
 use super::survey::Survey;
 use super::unchanged::Unchanged;
-use super::{reshape, swaps};
+use super::{reshape, saved, swaps};
 use crate::checkpoint::{DynStore, MetadataKey, StoredState, StoredTarget, TableWrite, restarted};
 use crate::config::on_existing::ExistingRows;
 use crate::config::{Config, Sink};
@@ -34,6 +34,7 @@ use crate::sink::doris::last_loads::LastLoads;
 use crate::sink::doris::load_log::LoadLog;
 use crate::sink::doris::patience::{Patience, PostponedChecks};
 use crate::sink::doris::takeover::{Found, Hold, Marks, nothing_is_lost};
+use crate::sink::doris::unanswered::StoredUnanswered;
 use crate::sink::unanswered;
 use crate::source::SourceServer;
 
@@ -51,6 +52,7 @@ pub(crate) struct Layout {
     /// New shards that do not fit their merged table, each with the reason.
     pub(crate) unfit: Vec<(TargetNo, String)>,
     pub(crate) last_loads: LastLoads,
+    pub(crate) unanswered: StoredUnanswered,
 }
 
 /// Takes ownership of the pipeline, recovers its last epoch, and prepares the targets.
@@ -114,6 +116,7 @@ pub(crate) async fn lay_out(
         recovered,
         unfit: Vec::new(),
         last_loads: LastLoads::default(),
+        unanswered: StoredUnanswered::default(),
     };
     if let Some(client) = doris.clone() {
         let mut claims = Box::pin(layout.resume_claims(known, &client, store)).await?;
@@ -206,17 +209,22 @@ impl Layout {
         &mut self,
         Known { state, config, past, partial_row_images, .. }: &mut Known,
         (client, patience, options): (&DorisClient, &Patience, &RunOptions),
-        store: &DynStore<'_>,
+        store: &mut DynStore<'_>,
         found: &Found,
     ) -> Result<(), RunError> {
         let Survey { plan, pending, continued, .. } = &self.survey;
+        let (committed, stored) = Box::pin(saved::examine(client, state, pending, store)).await?;
+        self.unanswered = stored;
+
         // A full resync skips recovery: the last epoch's remaining transactions are aborted before anything is loaded.
         if *past != StartMode::Dropped {
             let load_log = LoadLog::new(&config.state_dir).shared(store.lease());
             let owned = self.marks.as_ref().map(Marks::owned).unwrap_or_default();
-            let resender = Resender { state, pending, client, load_log, concurrency: Concurrency::of(config) };
+            let resender =
+                Resender { state, pending, client, load_log, concurrency: Concurrency::of(config), committed };
             self.recovered = recover(&resender, patience, &options.hooks, &owned, &mut self.executor).await?;
             self.recovered.retain(|no, _| continued.contains(no));
+            self.unanswered.update(store, client)?;
         }
         for target in &plan.routing.targets {
             let Some(state) = self.recovered.get_mut(&target.target) else { continue };

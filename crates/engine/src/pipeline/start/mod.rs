@@ -23,6 +23,7 @@ mod rehearsal;
 
 mod resend;
 mod reshape;
+mod saved;
 mod selection;
 mod survey;
 mod swaps;

@@ -3,19 +3,20 @@
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::pin::Pin;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::{LocalBoxFuture, MaybeDone, join_all, maybe_done};
 use futures_util::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
-use millstream_doris_sink::Label;
-use millstream_doris_sink::client::{DorisClient, Pacing, Shard, Wait};
-use millstream_doris_sink::txn::TxnStatus;
+use millstream_doris_sink::client::{DorisClient, Pacing, Wait};
+use tokio::sync::Notify;
 use tokio::time::timeout;
 
 use crate::checkpoint::{PendingChanges, StoredState, StoredTarget};
 use crate::delivery::{EpochRecord, LoadId, LoadRecord, TableMode, TargetNo, saved_in_order};
 use crate::error::RunError;
 use crate::pipeline::start::executor::Executor;
+use crate::pipeline::start::saved::{loaded_rows, parse_label};
 use crate::reason::StopReason;
 use crate::sink::doris::concurrency::Concurrency;
 use crate::sink::doris::finish::PATIENCE;
@@ -37,6 +38,8 @@ pub(super) struct Resender<'r> {
     pub(super) client: &'r DorisClient,
     pub(super) load_log: LoadLog,
     pub(super) concurrency: Concurrency,
+    /// The labels that are known to be committed.
+    pub(super) committed: BTreeSet<String>,
 }
 
 /// The results so far, which all tables share.
@@ -53,12 +56,14 @@ struct Upload<'u> {
     label: &'u str,
     turn: Turn,
     refused: Turn,
+    progressed: Arc<Notify>,
     result: MaybeDone<LocalBoxFuture<'u, Result<(), Failed>>>,
 }
 
 struct Signals<L> {
     turn: Turn,
     refused: Turn,
+    progressed: Arc<Notify>,
     log: L,
 }
 
@@ -68,14 +73,35 @@ impl<L: Fn(&str) + Sync> Pacing for Signals<L> {
         (self.log)(reason);
     }
 
+    fn waits_for_label(&self, reason: &str) {
+        (self.log)(reason);
+    }
+
+    fn progressed(&self, _: u64, _: Duration) {
+        self.progressed.notify_one();
+    }
+
     fn before_commit(&self) -> Option<Wait<'static>> {
         self.turn.pending()
     }
 }
 
 impl Upload<'_> {
-    /// Lets this load commit, while the `early` ones continue to upload.
-    async fn commit(mut self, early: &mut VecDeque<Self>) -> Option<Result<(), Failed>> {
+    /// Lets this load commit, while the `early` ones continue to upload. Returns `None` if it makes no progress for
+    /// the time of `patience`. A load that Doris keeps rejecting makes none.
+    async fn commit(self, early: &mut VecDeque<Self>, patience: Duration) -> Option<Result<(), Failed>> {
+        let progressed = Arc::clone(&self.progressed);
+        let refused = self.refused.clone();
+        let stalls =
+            async { while timeout(patience, progressed.notified()).await.is_ok() && refused.pending().is_some() {} };
+        tokio::select! {
+            biased;
+            result = self.finish(early) => result,
+            () = stalls, if patience < Duration::MAX => None,
+        }
+    }
+
+    async fn finish(mut self, early: &mut VecDeque<Self>) -> Option<Result<(), Failed>> {
         self.turn.give();
         let others = join_all(early.iter_mut().map(|it| &mut it.result)).then(|_| core::future::pending());
         let is_refused = tokio::select! {
@@ -141,15 +167,14 @@ impl Resender<'_> {
         };
         let mut early = VecDeque::new();
         // The committed loads. The shards of a merged table share loads, and each is sent once.
-        let mut done = BTreeSet::new();
+        let mut done = BTreeSet::from_iter(self.committed.iter().map(String::as_str));
         for (index, load) in loads.iter().enumerate() {
             let no = load.id.target;
             let Some(target) = self.target(no).filter(|_| !is_out(no)) else { continue };
             let sent = if done.contains(&*load.label) {
                 Some(Ok(()))
             } else if is_abandoned(&load.label) {
-                let is_visible =
-                    load.mode == TableMode::Append && has_rows(self.client, target, self.pending, load).await?;
+                let is_visible = has_rows(self.client, target, self.pending, load).await?;
                 is_visible
                     .then(|| Err(Failed::OfTable(format!("load {} is visible, but an earlier one is not", load.label))))
             } else {
@@ -166,7 +191,7 @@ impl Resender<'_> {
                         early.extend(self.target(no).map(|target| self.upload(next, target, record)));
                     }
                 }
-                timeout(self.patience(load)?, upload.commit(&mut early)).await.ok().flatten()
+                upload.commit(&mut early, self.patience(load)?).await
             };
             if !matches!(sent, Some(Ok(()))) {
                 early.clear();
@@ -218,26 +243,27 @@ impl Resender<'_> {
         let before = before.and_then(|it| Some((database.clone(), it.label.parse().ok()?)));
         let log =
             retry_logger(format!("{database}.{table}: Doris has not accepted a load of the last epoch; retrying"));
-        let signals = Signals { turn: turn.clone(), refused: refused.clone(), log };
+        let progressed = Arc::new(Notify::new());
+        let signals =
+            Signals { turn: turn.clone(), refused: refused.clone(), progressed: Arc::clone(&progressed), log };
+
         let result = async move {
-            let damaged = |e| StopReason::StateDamaged.stopped(format!("{}: {e:?}", load.label));
-            let label = load.label.parse::<Label>().map_err(damaged)?;
-            let status = self.client.label_status(database, label).await.map_err(sink::unanswered)?;
-            let seen = matches!(status, TxnStatus::Visible | TxnStatus::Committed)
-                || load.mode == TableMode::Append && has_rows(self.client, target, self.pending, load).await?;
-            tracing::debug!(label = load.label, ?status, seen, "load of the last epoch, written ahead");
-            if !seen {
-                let ahead = Ahead { database: database.clone(), table: table.clone(), label: load.label.clone() };
-                ahead.send(self.client, &self.load_log, before.as_ref(), &signals).await?;
+            let rows = loaded_rows(target, self.pending, load);
+            let label = parse_label(load)?;
+            if has_rows(self.client, target, self.pending, load).await? {
+                self.client.forget_unanswered(label);
+                return Ok(());
             }
-            Ok(())
+
+            let _tracked = self.client.track_load(database, table, label, rows);
+            let ahead = Ahead { database: database.clone(), table: table.clone(), label: load.label.clone() };
+            ahead.send(self.client, &self.load_log, before.as_ref(), &signals).await.map(drop)
         };
-        Upload { label: &load.label, turn, refused, result: maybe_done(result.boxed_local()) }
+        Upload { label: &load.label, turn, refused, progressed, result: maybe_done(result.boxed_local()) }
     }
 }
 
-/// Whether an append target shows the rows of a load. Other pipelines may use the same sequence numbers in a merged
-/// table.
+/// Whether a history shows the rows of a load.
 pub(super) async fn has_rows(
     client: &DorisClient,
     target: &StoredTarget,
@@ -245,11 +271,6 @@ pub(super) async fn has_rows(
     load: &LoadRecord,
 ) -> Result<bool, RunError> {
     let (database, table) = &target.sink;
-    let found = match pending.shard(target) {
-        Some(name) => {
-            client.count_shard_history(Shard::new((database, table), name), load.seq).await.map(|rows| rows > 0)
-        }
-        None => client.any_row_in_seq_range(database, table, load.seq.0, load.seq.1).await,
-    };
-    found.map_err(sink::unanswered)
+    let Some(rows) = loaded_rows(target, pending, load) else { return Ok(false) };
+    client.has_loaded_rows(database, table, &rows).await.map_err(sink::unanswered)
 }

@@ -27,6 +27,7 @@ impl DorisSink {
 
         for id in self.loads.ids_where(|id, _| !is_wanted(id)) {
             if let Some(load) = self.loads.remove(id).filter(OpenLoad::is_sending) {
+                self.client.abandon_load(load.label);
                 self.loads.insert(id, OpenLoad { is_abandoned: true, ..load });
             }
         }

@@ -1,6 +1,7 @@
 //! Removes rows of a target in bulk, in such a way that a statement which Doris runs late cannot remove newer rows.
 //!
-//! The loads of those rows must be visible, and none may be in progress.
+//! The loads of those rows must be visible, and none may be in progress. A load that was given up can still arrive, so
+//! each function first waits for the table's [unanswered](super::unanswered) loads.
 
 #![allow(clippy::disallowed_methods, reason = "these functions take a permit")]
 
@@ -9,6 +10,7 @@ use millstream_doris_sink::client::{DorisClient, Right, Shard};
 use millstream_doris_sink::verify::{Layout, Session, SinkKey};
 use millstream_doris_sink::{Mode, SinkError};
 
+use super::unanswered::settle;
 use crate::error::chain;
 use crate::schema::ident::QualifiedName;
 use crate::sink::removal::{FullPermit, Permit};
@@ -28,6 +30,8 @@ pub(crate) async fn empty(
     if permit.full().is_none() {
         return sweep(client, RowSet::new((database, table), Mode::Upsert, None), permit).await.map(drop);
     }
+
+    settle(client, database, table).await?;
     let prefix = format!("ms_empty_{:016x}_", name_hash(table));
     match client.empty_table(database, table, &prefix).await {
         Err(e) if !e.is_retryable() && !client.is_fenced() => {
@@ -56,6 +60,7 @@ pub(crate) async fn empty_for_snapshot(
         && (client.has_rollups(database, table).await?
             || client.missing_grant(database, &[Right::Create, Right::Alter]).await?.is_some())
     {
+        settle(client, database, table).await?;
         return client.truncate(database, table).await;
     }
     empty(client, database, table, permit).await
@@ -64,6 +69,8 @@ pub(crate) async fn empty_for_snapshot(
 /// Deletes or marks rows, and returns how many there were.
 pub(crate) async fn sweep(client: &DorisClient, rows: RowSet<'_>, permit: Permit<'_>) -> Result<u64, SinkError> {
     let (RowSet { database, table, mode, .. }, rows) = (rows, rows.after(permit.spared()));
+    settle(client, database, table).await?;
+
     let shard = rows.shard.map(|name| Shard::new((database, table), name));
     let last = match (rows.up_to, shard) {
         (Some(last), _) => Some(last),
@@ -136,6 +143,8 @@ pub(crate) async fn replace(
     new: &str,
     old: OldTable<'_>,
 ) -> Result<(), SinkError> {
+    settle(client, database, table).await?;
+
     if let OldTable::KeptAs(dated) = old
         && client.describe_table(database, table).await?.is_some()
     {

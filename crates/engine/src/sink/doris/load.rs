@@ -98,9 +98,12 @@ impl DorisSink {
 
         let route = self.route(target, &upload);
         let bad_values = self.errors.as_ref().and_then(|errors| errors.pending(&target.database, &target.visible));
+        let is_one_phase = matches!(route, Route::Table { two_phase: TwoPhase::No, .. });
+        let tracked = is_one_phase.then(|| self.client.track_load(&target.database, &target.table, upload.label, None));
         let id = upload.id;
         let bytes = usize::try_from(upload.body.size()).unwrap_or(usize::MAX);
         let task = self.tasks.spawn(supervised(async move {
+            let _tracked = tracked;
             let result = async {
                 if let Some(bad_values) = bad_values {
                     bad_values.wait(&job.flights, id).await?;

@@ -30,6 +30,7 @@ pub(crate) mod tablets;
 pub(crate) mod takeover;
 pub(crate) mod target_check;
 pub(crate) mod txn;
+pub(crate) mod unanswered;
 pub(crate) mod versions;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -44,7 +45,7 @@ use tokio::time::Instant;
 use crate::checkpoint::DynStore;
 use crate::checkpoint::remote::Lease;
 use crate::config::{self, Config};
-use crate::delivery::{CommitPermit, Delivery, LoadId, TargetNo};
+use crate::delivery::{CommitPermit, LoadId, TargetNo};
 use crate::error::RunError;
 use crate::failpoint::{Hooks, Point, Subject};
 use crate::reason::StopReason;
@@ -57,11 +58,13 @@ use flight::{Flights, Stuck};
 use load_log::LoadLog;
 use open_loads::{OpenLoads, Stage};
 use publishing::Publishing;
+use saved_load::LoadTargets;
 use schema_check::{Changed, TableRole, Watched};
 use slots::Kind;
 use tablets::TabletMonitor;
 use takeover::{Marks, Owned};
 use txn::{Labels, all_visible, is_committed, sweep, sweep_exhaustively};
+use unanswered::StoredUnanswered;
 
 /// A staging table is emptied after this many rows or epochs. Rows already copied to the target only waste space,
 /// whereas each cleanup adds a tablet version in Doris.
@@ -106,6 +109,8 @@ pub(crate) struct DorisSink {
     /// Lets one bulk load at a time be copied into the load log.
     saving: Arc<Semaphore>,
     loads: OpenLoads,
+    /// What the state has of the client's unanswered loads.
+    pub(crate) unanswered: StoredUnanswered,
     pub(crate) flights: Flights,
     /// The last search for a deadlock, and when it began.
     job_search: Option<(Instant, AbortHandle)>,
@@ -159,6 +164,7 @@ impl DorisSink {
             backends_counted: None,
             saving: Arc::new(Semaphore::new(1)),
             loads: OpenLoads::default(),
+            unanswered: StoredUnanswered::default(),
             flights,
             job_search: None,
             has_searched_all: false,
@@ -199,7 +205,7 @@ impl DorisSink {
     /// has started.
     pub(crate) fn commit(
         &mut self,
-        delivery: &Delivery,
+        targets: &LoadTargets<'_>,
         target: &AttachedTarget,
         id: LoadId,
         txn: u64,
@@ -208,7 +214,7 @@ impl DorisSink {
             return Err(StopReason::Fault.stopped(format!("{}: a load to commit was never sent", target.name())));
         };
         // A postponed load is committed with the permit of a later epoch, so only an earlier permit is invalid.
-        let is_permitted = delivery.permit().is_some_and(|permit| permit.epoch() >= id.epoch);
+        let is_permitted = targets.delivery.permit().is_some_and(|permit| permit.epoch() >= id.epoch);
         if load.is_commit_requested() || !is_permitted {
             return Ok(false);
         }
@@ -218,7 +224,7 @@ impl DorisSink {
         }
         match &self.strategy {
             CommitStrategy::TwoPhases => self.commit_precommitted(target, id, txn),
-            CommitStrategy::Ahead(_) => self.commit_saved(target, id, delivery),
+            CommitStrategy::Ahead(_) => self.commit_saved(target, id, targets),
             // The load needs no separate commit.
             CommitStrategy::AtLeastOnce(_) => {
                 let done = async move { SinkEvent::Committed { id, result: Ok(Some(txn)) } };
@@ -439,6 +445,10 @@ impl DorisSink {
 
     pub(crate) const fn uses_two_phase_commit(&self) -> bool {
         matches!(self.strategy, CommitStrategy::TwoPhases)
+    }
+
+    const fn saves_loads(&self) -> bool {
+        matches!(self.strategy, CommitStrategy::Ahead(_))
     }
 
     /// Whether rows can be seen before an epoch's checkpoint is written.

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use millstream_doris_sink::client::{DorisClient, Load, LoadStyle, Pacing, Wait};
+use millstream_doris_sink::client::{DorisClient, Load, LoadStyle, LoadedRows, Pacing, Wait};
 use millstream_doris_sink::request::TwoPhase;
 use millstream_doris_sink::{Format, Label};
 use tokio::sync::watch;
@@ -17,12 +17,28 @@ use super::load_log::LoadLog;
 use super::open_loads::{OpenLoad, Stage};
 use super::txn::visible;
 use super::{CommitStrategy, DorisSink};
-use crate::delivery::{Delivery, LoadId, TargetNo};
+use crate::delivery::{Delivery, LoadId, TableMode, TargetNo};
 use crate::failpoint::{Point, Subject};
 use crate::reason::StopReason;
 use crate::sink::batch::attached_target::AttachedTarget;
 use crate::sink::event::{Failed, SinkEvent};
 use crate::tasks::supervised;
+
+/// The loads of the open epochs, and their targets.
+pub(crate) struct LoadTargets<'d> {
+    pub(crate) delivery: &'d Delivery,
+    pub(crate) target: &'d dyn Fn(TargetNo) -> Option<&'d AttachedTarget>,
+}
+
+impl LoadTargets<'_> {
+    /// The rows that show whether a history has a load. If shards share the load, any one of them will do.
+    fn loaded_rows(&self, id: LoadId) -> Option<LoadedRows> {
+        self.delivery.parts(id).find_map(|part| {
+            let history = (self.target)(part.target).filter(|target| target.mode == TableMode::Append)?;
+            Some(LoadedRows::new(history.shard().map(str::to_owned), self.delivery.sequence_of(part)?))
+        })
+    }
+}
 
 /// A signal that is given once. Its clones share it.
 #[derive(Clone, Default)]
@@ -66,34 +82,34 @@ impl Pacing for InTurn {
 
 impl DorisSink {
     /// Lets a saved load commit, and starts to upload those that will be committed after it.
-    pub(super) fn commit_saved(&mut self, target: &AttachedTarget, id: LoadId, delivery: &Delivery) {
+    pub(super) fn commit_saved(&mut self, target: &AttachedTarget, id: LoadId, targets: &LoadTargets<'_>) {
         let task = match self.loads.get(id).map(|load| &load.stage) {
             Some(Stage::Early(task, turn)) => {
                 turn.give();
                 Some(task.clone())
             }
-            _ => self.spawn_saved(target, id, None),
+            _ => self.spawn_saved(target, id, targets.loaded_rows(id), None),
         };
         if let Some(task) = task {
             self.loads.set_stage(id, Stage::Committing(task));
         }
 
-        self.upload_after(target, id, delivery);
+        self.upload_after(target, id, targets);
     }
 
-    fn upload_after(&mut self, target: &AttachedTarget, first: LoadId, delivery: &Delivery) {
+    fn upload_after(&mut self, target: &AttachedTarget, first: LoadId, targets: &LoadTargets<'_>) {
         // A partial update reads the table while it uploads.
         if self.loads.get(first).is_none_or(|load| load.is_partial) {
             return;
         }
 
-        for id in delivery.commits_after(first).into_iter().take(self.flights.concurrency().normal()) {
+        for id in targets.delivery.commits_after(first).into_iter().take(self.flights.concurrency().normal()) {
             let Some(load) = self.loads.get(id).filter(|load| !load.is_partial) else { break };
             if !matches!(load.stage, Stage::Uploaded) {
                 continue;
             }
             let turn = Turn::default();
-            if let Some(task) = self.spawn_saved(target, id, Some(turn.clone())) {
+            if let Some(task) = self.spawn_saved(target, id, targets.loaded_rows(id), Some(turn.clone())) {
                 self.loads.set_stage(id, Stage::Early(task, turn));
             }
         }
@@ -109,7 +125,13 @@ impl DorisSink {
     }
 
     /// Sends a saved load. With a `turn`, it commits only after that is given.
-    fn spawn_saved(&mut self, target: &AttachedTarget, id: LoadId, turn: Option<Turn>) -> Option<AbortHandle> {
+    fn spawn_saved(
+        &mut self,
+        target: &AttachedTarget,
+        id: LoadId,
+        rows: Option<LoadedRows>,
+        turn: Option<Turn>,
+    ) -> Option<AbortHandle> {
         let CommitStrategy::Ahead(load_log) = self.strategy.clone() else { return None };
         let &OpenLoad { kind, bytes, label, .. } = self.loads.get(id)?;
         let (client, hooks) = (Arc::clone(&self.client), self.hooks.clone());
@@ -119,7 +141,10 @@ impl DorisSink {
         let pacing =
             InTurn { flight: self.flights.enqueue(id, target.lane(), kind, bytes), may_commit: Turn::default() };
         pacing.flight.set_held(turn.is_some());
+        let tracked = self.client.track_load(&target.database, &target.table, label, rows);
+
         Some(self.tasks.spawn(supervised(async move {
+            let _tracked = tracked;
             let InTurn { flight, may_commit } = &pacing;
             flight.slot().await;
             let here = Subject::Load { load: id, database: &ahead.database, table: &ahead.table };

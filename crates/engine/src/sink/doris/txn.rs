@@ -201,14 +201,17 @@ pub(crate) const fn fact_of(status: TxnStatus) -> TxnFact {
 pub(crate) async fn sweep(client: &DorisClient, labels: &Labels, record: &[Label]) -> Result<u64, RunError> {
     let mut aborted = 0u64;
     for (database, runs) in &labels.before {
-        for label in BTreeSet::from_iter(client.open_labels(database, labels.pipeline, runs).await.map_err(unanswered)?)
-        {
-            if is_leftover(TxnFact::PreCommitted, label.era() < labels.era, record.contains(&label)) {
-                tracing::info!(%label, "aborting a transaction that an earlier run left open");
-                client.abort_label(database, label).await.map_err(unanswered)?;
-                aborted = aborted.saturating_add(1);
-            }
-        }
+        let mut open =
+            BTreeSet::from_iter(client.open_labels(database, labels.pipeline, runs).await.map_err(unanswered)?);
+        open.retain(|label| is_leftover(TxnFact::PreCommitted, label.era() < labels.era, record.contains(label)));
+        aborted = aborted.saturating_add(open.len() as u64);
+
+        let abort = |label: Label| async move {
+            tracing::info!(%label, "aborting a transaction that an earlier run left open");
+            client.abort_label(database, label).await.map(drop).map_err(unanswered)
+        };
+        let aborts = Vec::from_iter(open.into_iter().map(abort));
+        stream::iter(aborts).buffer_unordered(AT_ONCE).try_collect::<()>().await?;
     }
     Ok(aborted)
 }

@@ -11,6 +11,7 @@ use crate::checkpoint::{Altering, Step, Sweep};
 use crate::schema::shape::DELETED_AT;
 use crate::sink::doris::copy::set_aside;
 use crate::sink::doris::empty::{OldTable, empty, empty_for_snapshot, replace, sweep};
+use crate::sink::doris::unanswered::settle;
 use crate::sink::evolve::fit::ExtraColumns;
 use crate::sink::removal::{Archive, Permit, Reason, grant};
 use crate::topology::Outcome;
@@ -41,6 +42,9 @@ impl Work {
     }
 
     pub(super) async fn remove(&self, step: &Step) -> Result<Outcome, SinkError> {
+        // The rows of a late load must be there when this decides which rows to keep.
+        settle(&self.client, &self.plan.database, &self.plan.table).await?;
+
         let reason = match (step, self.destination.sweep) {
             (Step::Empty, _) => Reason::RemovedInSource,
             (Step::Reset, _) if self.change.statement == Altering::TRUNCATE => Reason::Requested,
