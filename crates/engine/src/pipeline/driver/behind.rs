@@ -91,7 +91,10 @@ impl Driver<'_> {
         if let Sink::Doris(doris) = &mut self.sink {
             let dispatcher = &self.dispatcher;
             // Their transactions and slots may be what the stuck load waits for.
-            stuck.iter().for_each(|stuck| doris.cancel_early(dispatcher.delivery().lane(stuck.load.target)));
+            for stuck in stuck.iter().filter(|stuck| stuck.may_wait_for_held) {
+                doris.reduce_overlap(dispatcher.delivery().lane(stuck.load.target));
+            }
+
             let waiting =
                 |load| Some((dispatcher.target_of(load)?, load, dispatcher.delivery().oldest_waiting_for(load)?));
             doris.find_deadlock(stuck.iter().filter(|s| s.reason.is_some()).map(|s| s.load).filter_map(waiting));

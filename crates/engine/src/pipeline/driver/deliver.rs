@@ -213,6 +213,7 @@ pub(super) fn follow_capacity(dispatcher: &mut Dispatcher, sink: &mut Sink) {
     if doris.flights.is_saturated() {
         doris.count_backends();
     }
+    outputs.bulk.network_limit = doris.flights.max_load_bytes(Instant::now());
     outputs.bulk.pending.concurrency = doris.flights.concurrency().normal();
     if outputs.bulk.is_active() || !outputs.bulk.pending.is_empty() {
         outputs.measure_disk();

@@ -51,8 +51,13 @@ impl Driver<'_> {
         Ok(())
     }
 
-    /// Describes what the main loop is waiting for, so that the watchdog can report a stall. `None` if no work is due.
+    /// Describes what the main loop is waiting for, so that the watchdog can report a stall. `None` if no work is due,
+    /// or if a slow upload makes progress.
     pub(super) fn wait(&self) -> Option<Wait> {
+        if self.sink.doris().is_some_and(|doris| doris.flights.is_uploading(Instant::now())) {
+            return None;
+        }
+
         let (dispatcher, paused) = (&self.dispatcher, self.reporter.paused());
         let reads = !paused.is_any() && !dispatcher.is_live() && self.throttle.reason().is_none();
         let wait = if !self.commits.stuck.is_empty() {

@@ -59,6 +59,8 @@ pub(crate) struct Bulk {
     bytes: usize,
     /// The size of a full ordinary load.
     flush_bytes: usize,
+    /// The size of the largest load that a slow network takes within its timeout.
+    pub(crate) network_limit: Option<usize>,
     burst_wait: u64,
     /// Whether a table's loads commit in order, however many of them upload at once.
     pub(super) is_ordered: bool,
@@ -81,6 +83,7 @@ impl Bulk {
         Self {
             bytes,
             flush_bytes,
+            network_limit: None,
             burst_wait: BURST_WAIT,
             is_ordered: delivery != Delivery::AtLeastOnce,
             now: 0,
@@ -118,7 +121,8 @@ impl Bulk {
         let grown = share.saturating_mul(share).checked_div(self.bytes).unwrap_or(0);
         // The disk needs space for a load in each slot, one that waits, and one that is being collected.
         let fitting = self.pending.limit().checked_div(self.pending.concurrency.saturating_add(2)).unwrap_or(0);
-        grown.max(self.queued).max(self.threshold()).min(fitting).clamp(self.min_size(), self.bytes)
+        let size = grown.max(self.queued).max(self.threshold()).min(fitting).clamp(self.min_size(), self.bytes);
+        self.network_limit.map_or(size, |limit| size.min(limit))
     }
 
     /// The size at which a load is sealed even inside a transaction.

@@ -13,6 +13,7 @@ use tokio::time::Instant;
 
 use super::concurrency::{Concurrency, MIN_DEFAULT};
 use super::slots::{Kind, Queue, Slots, Ticket};
+use super::throughput::{Progress, Throughput, drain_time};
 use crate::delivery::{LoadId, TargetNo};
 use crate::sink::doris::retry::LogThrottle;
 use crate::sink::event::Failed;
@@ -24,10 +25,12 @@ const MIN_OVERDUE: Duration = Duration::from_secs(1);
 /// The most unanswered loads. With the 400 loads of an epoch, they stay below the 1,000 running transactions that
 /// Doris 2.1 allows for a database.
 const MAX_RUNNING: usize = 512;
-/// A load without a response is stuck after this time, plus one second per MiB.
+/// A load without progress or a response is stuck after this time, plus one second per MiB.
 const SILENT: Duration = Duration::from_secs(12);
-/// A load without a response is reported as an outage after this time, plus one second per MiB.
+/// A load without progress or a response is reported as an outage after this time, plus one second per MiB.
 pub(super) const OUTAGE: Duration = Duration::from_secs(7);
+/// After this time without a response, a load that was sent completely may be queued behind its table's held loads.
+const SILENT_BEHIND_HELD: Duration = Duration::from_secs(60);
 /// The extra response time allowed for a load with group commit: Doris' default commit interval plus a margin.
 const GROUP_COMMIT: Duration = Duration::from_secs(15);
 
@@ -72,7 +75,12 @@ struct Flight {
     allowance: Duration,
     /// The time of the first rejection, and the latest reason.
     refused: Option<(Instant, String)>,
+    /// Whether the latest rejection only means that an earlier attempt with its label is still open.
+    waits_for_label: bool,
+    /// What its current attempt has sent.
+    progress: Progress,
     has_reported_overload: bool,
+    has_reported_slowness: bool,
     telling: LogThrottle,
     admitted: Arc<Notify>,
 }
@@ -81,6 +89,24 @@ impl Flight {
     /// The time since which a response is expected.
     fn awaited_since(&self) -> Option<Instant> {
         self.began.filter(|_| !self.is_held)
+    }
+
+    /// The time since which nothing has happened, although a response is expected.
+    fn silent_since(&self) -> Option<Instant> {
+        let began = self.awaited_since()?;
+        Some(self.progress.last.map_or(began, |last| last.max(began)))
+    }
+
+    /// How long it has been silent, beyond the time that its size and the network explain.
+    fn silence(&self, now: Instant) -> Duration {
+        let expected = self.allowance.saturating_add(self.progress.drain_time);
+        self.silent_since()
+            .map_or(Duration::ZERO, |since| now.saturating_duration_since(since).saturating_sub(expected))
+    }
+
+    /// The first rejection and the latest reason, unless the attempt after it makes progress.
+    fn rejection(&self) -> Option<&(Instant, String)> {
+        self.refused.as_ref().filter(|_| self.progress.last.is_none())
     }
 }
 
@@ -93,6 +119,7 @@ struct State {
     overdue_after: Duration,
     /// How long recent loads have taken. It falls slowly, because fast tables are answered between the slow ones.
     response_time: Duration,
+    throughput: Throughput,
 }
 
 impl State {
@@ -124,7 +151,8 @@ pub(crate) struct Flights(Arc<Mutex<State>>);
 #[derive(Clone, Debug)]
 pub(crate) struct Stuck {
     pub(crate) load: LoadId,
-
+    /// Whether the transactions or connections of its table's held loads may be the cause.
+    pub(crate) may_wait_for_held: bool,
     /// Doris' error message, if any.
     pub(crate) reason: Option<String>,
     /// How many seconds the request has been stuck, if it is time to log that.
@@ -142,6 +170,7 @@ impl Flights {
             slots: Slots::new(concurrency, files.map_or(MAX_RUNNING, |files| files.clamp(1, MAX_RUNNING))),
             commits: Commits::default(),
             response_time: Duration::ZERO,
+            throughput: Throughput::default(),
             overdue_after: interval.clamp(MIN_OVERDUE, SILENT),
         })))
     }
@@ -190,7 +219,10 @@ impl Flights {
             is_held: false,
             allowance: Duration::from_secs(bytes >> 20),
             refused: None,
+            waits_for_label: false,
+            progress: Progress::default(),
             has_reported_overload: false,
+            has_reported_slowness: false,
             telling: LogThrottle::since(now),
             admitted: Arc::clone(&admitted),
         };
@@ -206,32 +238,68 @@ impl Flights {
     /// Returns the loads and commits that Doris rejects or does not answer. Also finds the overdue ones, and passes
     /// their slots on.
     pub(crate) fn stuck(&self, now: Instant) -> Vec<Stuck> {
-        let (mut state, mut stuck) = (self.lock(), Vec::new());
-        let State { flights, slots, overdue_after, .. } = &mut *state;
-        for (ticket, flight) in flights {
+        let mut state = self.lock();
+        let State { flights, slots, overdue_after, throughput, .. } = &mut *state;
+        throughput.observe(flights.values().map(|flight| &flight.progress), now);
+
+        let mut stuck = Vec::new();
+        let mut stuck_queues = BTreeSet::new();
+        for (ticket, flight) in flights.iter_mut() {
             let Some(began) = flight.awaited_since() else { continue };
             let waited = now.saturating_duration_since(began);
-            let is_silent = waited >= SILENT.saturating_add(flight.allowance);
-            let is_newly_silent = is_silent && slots.silence(*ticket);
+            let is_silent = flight.silence(now) >= SILENT;
+            if is_silent {
+                slots.silence(*ticket);
+            }
+
             match flight.request {
                 // So many loads may share a slow network that each would run into its timeout.
-                Some((_, Kind::Bulk)) if is_newly_silent && slots.concurrency.bulk() > MIN_DEFAULT => {
-                    slots.concurrency.reduce(MIN_DEFAULT, began, now);
+                Some((_, Kind::Bulk))
+                    if waited >= SILENT.saturating_add(flight.allowance) && slots.concurrency.bulk() > MIN_DEFAULT =>
+                {
+                    if !core::mem::replace(&mut flight.has_reported_slowness, true) {
+                        slots.concurrency.reduce(MIN_DEFAULT, began, now);
+                    }
                 }
                 Some((queue, Kind::Load | Kind::Commit)) if waited >= *overdue_after && slots.is_running(*ticket) => {
                     let time = slots.slow.entry(queue).or_default();
                     *time = waited.max(*time);
+                    slots.set_uploading(*ticket, flight.progress.is_recent(now));
                 }
                 _ => {}
             }
-            if flight.refused.as_ref().map_or(is_silent, |(since, _)| now.saturating_duration_since(*since) >= REFUSED)
-            {
-                let reason = flight.refused.as_ref().map(|(_, reason)| reason.clone());
-                stuck.push(Stuck { load: flight.load, reason, told: flight.telling.due(now) });
+
+            let rejection = flight.rejection();
+            if rejection.map_or(is_silent, |(since, _)| now.saturating_duration_since(*since) >= REFUSED) {
+                let may_wait_for_held = match rejection {
+                    Some(_) => !flight.waits_for_label,
+                    None => !flight.progress.is_complete || flight.silence(now) >= SILENT_BEHIND_HELD,
+                };
+                let reason = rejection.map(|(_, reason)| reason.clone());
+                stuck.push(Stuck { load: flight.load, may_wait_for_held, reason, told: flight.telling.due(now) });
+                stuck_queues.extend(flight.request.map(|(queue, _)| queue));
+            }
+        }
+
+        // The loads behind a stuck one must not keep other tables waiting for slots.
+        for (ticket, flight) in flights.iter().filter(|(_, flight)| flight.is_held) {
+            if flight.request.is_some_and(|(queue, _)| stuck_queues.contains(&queue)) {
+                slots.silence(*ticket);
             }
         }
         state.admit();
         stuck
+    }
+
+    /// Whether the network is taking the body of some load.
+    pub(crate) fn is_uploading(&self, now: Instant) -> bool {
+        self.lock().flights.values().any(|flight| flight.refused.is_none() && flight.progress.is_recent(now))
+    }
+
+    /// The size of the bulk loads that finish well within their timeout. `None` unless uploads were slow recently.
+    pub(crate) fn max_load_bytes(&self, now: Instant) -> Option<usize> {
+        let state = self.lock();
+        state.throughput.max_load_bytes(state.slots.concurrency.bulk(), now)
     }
 
     /// The Doris tables whose latest load or commit was overdue.
@@ -252,13 +320,13 @@ impl Flights {
         let (state, mut silent) = (self.lock(), BTreeSet::new());
         let silence = OUTAGE.max(state.response_time.saturating_mul(2));
         let troubles = state.flights.values().filter_map(|flight| {
-            let (since, limit, reason) = match &flight.refused {
+            let (since, limit, reason) = match flight.rejection() {
                 // A "too many versions" error affects only one table, and shows that Doris is up.
                 Some((_, reason)) if says(reason, "[e-235]") || says(reason, "err=-235") => return None,
                 Some((since, reason)) => (*since, REFUSED.saturating_mul(2), reason.as_str()),
                 None => (
-                    flight.awaited_since()?,
-                    silence.saturating_add(flight.allowance),
+                    flight.silent_since()?,
+                    silence.saturating_add(flight.allowance).saturating_add(flight.progress.drain_time),
                     "no response to a load or commit",
                 ),
             };
@@ -266,7 +334,7 @@ impl Flights {
                 return None;
             }
             silent.insert(flight.request.map_or(flight.load.target, |(queue, _)| queue.lane));
-            (flight.refused.is_some() || has_one_table || silent.len() > 1).then_some((since, reason))
+            (flight.rejection().is_some() || has_one_table || silent.len() > 1).then_some((since, reason))
         });
         troubles.min().map(|(since, reason)| (since, reason.to_owned()))
     }
@@ -353,6 +421,9 @@ impl InFlightGuard {
         let State { flights, slots, .. } = &mut *state;
         if let Some(flight) = flights.get_mut(&self.ticket) {
             flight.refused = Some((flight.refused.as_ref().map_or(now, |(since, _)| *since), reason.to_owned()));
+            flight.waits_for_label = false;
+            flight.progress = Progress::default();
+
             // Each load counts once, or a table that always gets this error would throttle all others.
             if let (Some((_, kind @ (Kind::Load | Kind::Bulk))), Some(began)) = (flight.request, flight.began)
                 && is_overload
@@ -369,6 +440,27 @@ impl InFlightGuard {
 impl Pacing for InFlightGuard {
     fn refused(&self, reason: &str) {
         Self::refused(self, reason);
+    }
+
+    fn waits_for_label(&self, reason: &str) {
+        Self::refused(self, reason);
+        self.update(|flight| flight.waits_for_label = true);
+    }
+
+    fn progressed(&self, bytes: u64, elapsed: Duration) {
+        let mut state = self.flights.lock();
+        let Some(flight) = state.flights.get_mut(&self.ticket) else { return };
+        flight.progress.add(bytes, elapsed, Instant::now());
+
+        // Small loads share the network with this one, but fit into its buffers and report nothing.
+        let drain_time = drain_time(bytes, elapsed);
+        for flight in state.flights.values_mut().filter(|flight| flight.began.is_some()) {
+            flight.progress.drain_time = flight.progress.drain_time.max(drain_time);
+        }
+    }
+
+    fn sent(&self) {
+        self.update(|flight| flight.progress.is_complete = true);
     }
 
     /// Doris has received the rows, so another load can be sent while this one waits for its group commit.
@@ -470,6 +562,49 @@ mod tests {
         advance(Duration::from_secs(10)).await;
         first.succeeded();
         assert!(!is_outage(false, 19) && is_outage(false, 20));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_upload_is_neither_stuck_nor_an_outage_until_it_stops() {
+        let flights = flights(4);
+        let began = Instant::now();
+        let large = load(&flights, 1, 1 << 20);
+        let _small = load(&flights, 2, 1000);
+        let stuck =
+            || Vec::from_iter(flights.stuck(Instant::now()).iter().map(|it| (it.load.target.0, it.may_wait_for_held)));
+
+        for _ in 0..10 {
+            advance(Duration::from_secs(2)).await;
+            large.progressed(64 << 10, Duration::from_secs(2));
+            assert_eq!(stuck(), []);
+            assert_eq!(flights.outage(began, true, Instant::now()), None);
+        }
+
+        // The buffers of the network take 32 s to drain at this speed.
+        large.sent();
+        advance(Duration::from_secs(30)).await;
+        assert_eq!(stuck(), [(2, true)]);
+        advance(Duration::from_secs(20)).await;
+        assert_eq!(stuck(), [(1, false), (2, true)]);
+        assert!(flights.outage(began, false, Instant::now()).is_some());
+        advance(SILENT_BEHIND_HELD).await;
+        assert_eq!(stuck(), [(1, true), (2, true)]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn held_loads_stay_open_behind_a_wait_for_the_label_and_give_up_their_slots() {
+        let flights = flights(2);
+        let [first, held, other] = [1, 1, 2].map(|table| load(&flights, table, 1));
+        held.set_held(true);
+        first.waits_for_label("in use");
+        let third = load(&flights, 3, 1);
+        assert!(other.slot().now_or_never().is_some() && third.slot().now_or_never().is_none());
+
+        advance(REFUSED).await;
+        assert!(!flights.stuck(Instant::now())[0].may_wait_for_held);
+        assert!(third.slot().now_or_never().is_some());
+        first.refused("busy");
+        assert!(flights.stuck(Instant::now())[0].may_wait_for_held);
     }
 
     #[tokio::test(start_paused = true)]

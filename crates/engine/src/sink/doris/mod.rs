@@ -29,6 +29,7 @@ mod slots;
 pub(crate) mod tablets;
 pub(crate) mod takeover;
 pub(crate) mod target_check;
+mod throughput;
 pub(crate) mod txn;
 pub(crate) mod unanswered;
 pub(crate) mod versions;
@@ -111,6 +112,8 @@ pub(crate) struct DorisSink {
     loads: OpenLoads,
     /// What the state has of the client's unanswered loads.
     pub(crate) unanswered: StoredUnanswered,
+    /// The tables that may upload fewer early loads than usual, each with that number.
+    reduced_overlap: BTreeMap<TargetNo, usize>,
     pub(crate) flights: Flights,
     /// The last search for a deadlock, and when it began.
     job_search: Option<(Instant, AbortHandle)>,
@@ -165,6 +168,7 @@ impl DorisSink {
             saving: Arc::new(Semaphore::new(1)),
             loads: OpenLoads::default(),
             unanswered: StoredUnanswered::default(),
+            reduced_overlap: BTreeMap::new(),
             flights,
             job_search: None,
             has_searched_all: false,

@@ -38,6 +38,8 @@ pub(super) struct OpenLoad {
     pub(super) is_staged: bool,
     /// Whether its task still runs although no target needs its rows any more.
     pub(super) is_abandoned: bool,
+    /// If an early upload of it was cancelled: the signal that its transaction is aborted.
+    pub(super) aborted: Option<Turn>,
     pub(super) stage: Stage,
 }
 
@@ -52,6 +54,7 @@ impl OpenLoad {
             is_partial: upload.columns.is_some(),
             is_staged: target.staging.is_some(),
             is_abandoned: false,
+            aborted: None,
             stage,
         }
     }
@@ -195,6 +198,7 @@ mod tests {
             is_partial: false,
             is_staged: false,
             is_abandoned: false,
+            aborted: None,
             stage: Stage::Uploading(task, upload),
         }
     }

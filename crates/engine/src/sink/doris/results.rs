@@ -31,6 +31,7 @@ impl DorisSink {
             SinkEvent::Committed { id, result } => {
                 let load = self.loads.finish(*id, task)?;
                 if result.is_ok() {
+                    self.raise_overlap(load.lane);
                     self.last_commit = Instant::now();
                     self.flights.committed(self.last_commit);
                 } else if !load.is_abandoned {

@@ -4,12 +4,14 @@
 //! table's loads commit in order. Until then it is *early*, and cancelling it leaves nothing that could still commit.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use millstream_doris_sink::client::{DorisClient, Load, LoadStyle, LoadedRows, Pacing, Wait};
 use millstream_doris_sink::request::TwoPhase;
 use millstream_doris_sink::{Format, Label};
 use tokio::sync::watch;
 use tokio::task::AbortHandle;
+use tokio::time::timeout;
 
 use super::flight::InFlightGuard;
 use super::load::load_with_retries;
@@ -23,6 +25,9 @@ use crate::reason::StopReason;
 use crate::sink::batch::attached_target::AttachedTarget;
 use crate::sink::event::{Failed, SinkEvent};
 use crate::tasks::supervised;
+
+/// How long the next attempt of a cancelled load waits for the abort of its transaction.
+const ABORT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The loads of the open epochs, and their targets.
 pub(crate) struct LoadTargets<'d> {
@@ -71,6 +76,18 @@ impl Pacing for InTurn {
         self.flight.refused(reason);
     }
 
+    fn waits_for_label(&self, reason: &str) {
+        self.flight.waits_for_label(reason);
+    }
+
+    fn progressed(&self, bytes: u64, elapsed: Duration) {
+        self.flight.progressed(bytes, elapsed);
+    }
+
+    fn sent(&self) {
+        self.flight.sent();
+    }
+
     fn before_retry(&self) -> Option<Wait<'_>> {
         self.flight.before_retry()
     }
@@ -103,7 +120,8 @@ impl DorisSink {
             return;
         }
 
-        for id in targets.delivery.commits_after(first).into_iter().take(self.flights.concurrency().normal()) {
+        let overlap = self.overlap(target.lane());
+        for id in targets.delivery.commits_after(first).into_iter().take(overlap) {
             let Some(load) = self.loads.get(id).filter(|load| !load.is_partial) else { break };
             if !matches!(load.stage, Stage::Uploaded) {
                 continue;
@@ -115,13 +133,56 @@ impl DorisSink {
         }
     }
 
-    /// Closes the connections of a table's early loads. They are sent again later.
-    pub(crate) fn cancel_early(&mut self, lane: TargetNo) {
-        for id in self.loads.ids_where(|_, load| load.lane == lane && matches!(load.stage, Stage::Early(..))) {
-            if let Some(load) = self.loads.cancel(id) {
-                self.loads.insert(id, OpenLoad { stage: Stage::Uploaded, ..load });
+    /// How many loads of a table may upload early.
+    fn overlap(&self, lane: TargetNo) -> usize {
+        self.reduced_overlap.get(&lane).copied().unwrap_or_else(|| self.flights.concurrency().normal())
+    }
+
+    /// Lets one more load of a table upload early, because one has committed.
+    pub(super) fn raise_overlap(&mut self, lane: TargetNo) {
+        let overlap = self.reduced_overlap.remove(&lane).map(|overlap| overlap.saturating_add(1));
+        if let Some(overlap) = overlap.filter(|overlap| *overlap < self.flights.concurrency().normal()) {
+            self.reduced_overlap.insert(lane, overlap);
+        }
+    }
+
+    /// Cancels the early loads of a table whose first load may wait for them, and halves their number.
+    pub(crate) fn reduce_overlap(&mut self, lane: TargetNo) {
+        let cancelled = self.cancel_early(lane);
+        if cancelled > 0 {
+            self.reduced_overlap.insert(lane, cancelled / 2);
+        }
+    }
+
+    /// Cancels a table's early loads, and returns their number. They are sent again later.
+    pub(super) fn cancel_early(&mut self, lane: TargetNo) -> usize {
+        let early = self.loads.ids_where(|_, load| load.lane == lane && matches!(load.stage, Stage::Early(..)));
+        for id in &early {
+            if let Some(load) = self.loads.cancel(*id) {
+                let aborted = Some(self.abort_early(&load));
+                self.loads.insert(*id, OpenLoad { stage: Stage::Uploaded, aborted, ..load });
             }
         }
+        early.len()
+    }
+
+    /// Aborts the transaction of a cancelled load. A BE may notice the closed connection only a minute later, and keeps
+    /// the label until then. The returned signal says when the label may be used again.
+    fn abort_early(&mut self, load: &OpenLoad) -> Turn {
+        let client = Arc::clone(&self.client);
+        let database = load.database.clone();
+        let label = load.label;
+        let aborted = Turn::default();
+        let signal = aborted.clone();
+
+        self.tasks.spawn(supervised(async move {
+            if let Ok(Err(error)) = timeout(ABORT_TIMEOUT, client.abort_label(&database, label)).await {
+                tracing::debug!(database, %label, %error, "could not abort a cancelled load");
+            }
+            signal.give();
+            SinkEvent::Swept
+        }));
+        aborted
     }
 
     /// Sends a saved load. With a `turn`, it commits only after that is given.
@@ -133,7 +194,8 @@ impl DorisSink {
         turn: Option<Turn>,
     ) -> Option<AbortHandle> {
         let CommitStrategy::Ahead(load_log) = self.strategy.clone() else { return None };
-        let &OpenLoad { kind, bytes, label, .. } = self.loads.get(id)?;
+        let &OpenLoad { kind, bytes, label, ref aborted, .. } = self.loads.get(id)?;
+        let aborted = aborted.clone();
         let (client, hooks) = (Arc::clone(&self.client), self.hooks.clone());
         let (before, owned) = (self.last.get(&target.lane()).cloned(), Arc::clone(&self.owned));
         let ahead = Ahead { database: target.database.clone(), table: target.table.clone(), label: label.to_string() };
@@ -147,6 +209,10 @@ impl DorisSink {
             let _tracked = tracked;
             let InTurn { flight, may_commit } = &pacing;
             flight.slot().await;
+            if let Some(aborted) = aborted {
+                aborted.wait().await;
+            }
+
             let here = Subject::Load { load: id, database: &ahead.database, table: &ahead.table };
             let release = async {
                 if let Some(turn) = &turn {

@@ -46,6 +46,8 @@ struct Running {
     /// Whether its table was already slow when it began.
     began_slow: bool,
     is_silent: bool,
+    /// Whether it is overdue only because its upload takes time. More requests would slow it down.
+    is_uploading: bool,
 }
 
 #[derive(Debug)]
@@ -84,9 +86,16 @@ impl Slots {
         }
     }
 
-    /// Marks a running request as silent. Returns whether that is new.
-    pub(super) fn silence(&mut self, ticket: Ticket) -> bool {
-        self.running.get_mut(&ticket).is_some_and(|request| !core::mem::replace(&mut request.is_silent, true))
+    pub(super) fn silence(&mut self, ticket: Ticket) {
+        if let Some(request) = self.running.get_mut(&ticket) {
+            request.is_silent = true;
+        }
+    }
+
+    pub(super) fn set_uploading(&mut self, ticket: Ticket, is_uploading: bool) {
+        if let Some(request) = self.running.get_mut(&ticket) {
+            request.is_uploading = is_uploading;
+        }
     }
 
     pub(super) fn is_running(&self, ticket: Ticket) -> bool {
@@ -108,8 +117,10 @@ impl Slots {
             Some((kind, if kind == Kind::Bulk { self.next_bulk() } else { self.next_small(kind) }?))
         })?;
         self.remove(ticket, kind);
-        self.running
-            .insert(ticket, Running { queue, kind, began_slow: self.slow.contains_key(&queue), is_silent: false });
+        self.running.insert(
+            ticket,
+            Running { queue, kind, began_slow: self.slow.contains_key(&queue), is_silent: false, is_uploading: false },
+        );
         Some(ticket)
     }
 
@@ -146,7 +157,8 @@ impl Slots {
         let active = || self.running(kind).filter(|it| !it.is_silent);
         let fresh = || active().filter(|it| !it.began_slow);
         let overdue = || fresh().filter(|it| !is_strict && self.slow.contains_key(&it.queue));
-        let slots = (limit.saturating_add(overdue().count()).saturating_add(extra(count_tables(overdue()))))
+        let unanswered_tables = count_tables(overdue().filter(|it| !it.is_uploading));
+        let slots = (limit.saturating_add(overdue().count()).saturating_add(extra(unanswered_tables)))
             .min(MAX_OVERDUE)
             .saturating_add(extra(count_tables(self.running(kind).filter(|it| it.is_silent))));
         if fresh().count() >= slots {
@@ -212,7 +224,7 @@ mod tests {
         for kind in [Kind::Load, Kind::Bulk] {
             let mut slots = slots(Some(1), kind, [1, 1, 2]);
             assert_eq!(admitted(&mut slots), [0]);
-            assert!(slots.silence(0));
+            slots.silence(0);
             assert_eq!(admitted(&mut slots), [2]);
         }
     }
