@@ -46,7 +46,7 @@ use tokio::time::Instant;
 use crate::checkpoint::DynStore;
 use crate::checkpoint::remote::Lease;
 use crate::config::{self, Config};
-use crate::delivery::{CommitPermit, LoadId, TargetNo};
+use crate::delivery::{CommitPermit, LoadId, TableMode, TargetNo};
 use crate::error::RunError;
 use crate::failpoint::{Hooks, Point, Subject};
 use crate::reason::StopReason;
@@ -64,7 +64,7 @@ use schema_check::{Changed, TableRole, Watched};
 use slots::Kind;
 use tablets::TabletMonitor;
 use takeover::{Marks, Owned};
-use txn::{Labels, all_visible, is_committed, sweep, sweep_exhaustively};
+use txn::{Labels, all_visible, is_committed, let_publish, sweep, sweep_exhaustively};
 use unanswered::StoredUnanswered;
 
 /// A staging table is emptied after this many rows or epochs. Rows already copied to the target only waste space,
@@ -244,9 +244,16 @@ impl DorisSink {
         let hooks = self.hooks.clone();
         let database = target.database.clone();
         let table = target.table.clone();
-        let flight = self.flights.enqueue(id, target.lane(), Kind::Commit, 0);
+        let flights = self.flights.clone();
+        let lane = target.lane();
+        let is_bulk = self.loads.get(id).is_some_and(|load| load.kind == Kind::Bulk);
+        let predecessor = self.last_label(lane).filter(|_| is_bulk && target.mode == TableMode::Upsert);
 
         let task = self.tasks.spawn(supervised(async move {
+            if let Some(predecessor) = predecessor {
+                let_publish(&client, &database, predecessor).await;
+            }
+            let flight = flights.enqueue(id, lane, Kind::Commit, 0);
             flight.slot().await;
 
             let here = Subject::Load { load: id, database: &database, table: &table };

@@ -23,6 +23,8 @@ pub(crate) const ALL_TARGETS: u32 = 0;
 pub(super) const AT_ONCE: usize = 8;
 /// How long the end of a run waits for its last transactions to become visible.
 const VISIBLE_TIMEOUT: Duration = Duration::from_secs(120);
+/// How long the commit of a bulk load waits for its predecessor to become visible.
+const PUBLISH_TIMEOUT: Duration = Duration::from_secs(10);
 /// The limit on label lookups when searching for leftover transactions that cannot be listed. Each combination of
 /// target, epoch and earlier run needs one lookup.
 const RUNS: usize = 2000;
@@ -125,6 +127,20 @@ pub(crate) async fn visible(client: &DorisClient, database: &str, label: Label) 
         tokio::time::sleep(backoff.next_exact()).await;
     }
     Ok(())
+}
+
+/// Gives Doris time to publish a load before the next bulk load of its table is committed.
+///
+/// A merge-on-write table publishes its versions in order, and a BE retries an early one without a pause. Only CPU time
+/// is at stake, so the wait is limited, and an error ends it.
+pub(super) async fn let_publish(client: &DorisClient, database: &str, label: Label) {
+    let mut backoff = Backoff::new(Duration::from_millis(10), Duration::from_millis(100));
+    let published = async {
+        while matches!(client.label_status(database, label).await, Ok(TxnStatus::Committed)) {
+            tokio::time::sleep(backoff.next_exact()).await;
+        }
+    };
+    tokio::time::timeout(PUBLISH_TIMEOUT, published).await.ok();
 }
 
 /// Converts the error of a Doris query. A missing privilege is not retryable.
