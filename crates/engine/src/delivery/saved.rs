@@ -67,6 +67,9 @@ fn batches<'l, 'r>(loads: &'l [&'r LoadRecord]) -> impl DoubleEndedIterator<Item
 }
 
 #[cfg(test)]
+mod model_tests;
+
+#[cfg(test)]
 mod tests {
     use super::*;
     use crate::delivery::{LoadEnd, LoadId, TableMode, TargetOffset};
