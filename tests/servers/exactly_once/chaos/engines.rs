@@ -24,6 +24,8 @@ struct Host {
     home: Home,
     process: Option<Engine>,
     not_before: Instant,
+    /// When its suspended process continues, even if the round has ended by then.
+    thaws_at: Option<Instant>,
 }
 
 pub(super) struct Engines<'r> {
@@ -54,7 +56,7 @@ impl<'r> Engines<'r> {
             let file = home.path().join("millstream.toml");
             fs::write(&file, config).unwrap();
             fs::set_permissions(&file, fs::Permissions::from_mode(0o600)).unwrap();
-            Host { home, process: None, not_before: Instant::now() }
+            Host { home, process: None, not_before: Instant::now(), thaws_at: None }
         };
         Self { name, hosts: (0..=usize::from(store.is_some())).map(host).collect(), store, trace }
     }
@@ -78,6 +80,12 @@ impl<'r> Engines<'r> {
     /// Starts the processes that are due. Fails if one has crashed, or has stopped for a reason that needs manual
     /// intervention.
     pub(super) fn supervise(&mut self) -> Result<(), Failure> {
+        for host in 0..self.hosts.len() {
+            if self.hosts[host].thaws_at.take_if(|time| Instant::now() >= *time).is_some() {
+                self.signal(host, "CONT");
+            }
+        }
+
         for (number, host) in self.hosts.iter_mut().enumerate() {
             if let Some(exit) = host.process.as_mut().and_then(|process| process.try_wait().unwrap()) {
                 let log = host.process.take().unwrap().stderr();
@@ -134,6 +142,10 @@ impl<'r> Engines<'r> {
             fs::rename(new, file).unwrap();
             self.signal(host, "KILL");
         }
+    }
+
+    pub(super) fn thaw_after(&mut self, host: usize, delay: Duration) {
+        self.hosts[host].thaws_at = Some(Instant::now() + delay);
     }
 
     pub(super) fn delay_restart(&mut self, host: usize, delay: Duration) {

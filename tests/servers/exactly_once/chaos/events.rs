@@ -40,6 +40,8 @@ pub(super) const EVENTS: &[Kind<Event>] = &[
     kind("wait", 3, |run, _| run.start(&format!("wait --timeout 20s {}", heartbeat::TABLE))),
     kind("kill_readers", 2, kill_readers),
     kind("proxy_fault", 3, proxy_fault),
+    kind("freeze_with_open_loads", 2, freeze_with_open_loads),
+    kind("withhold_load", 2, withhold_load),
 ];
 
 /// The events that can recover a target, and so hide that it needs manual intervention.
@@ -97,6 +99,32 @@ fn freeze_engine(run: &mut Run<'_>, rng: &mut Rng) {
     let host = run.engines.active();
     run.engines.signal(host, "STOP");
     run.later(a_few_seconds(rng).mul_f32(1.4), move |run| run.engines.signal(host, "CONT"));
+}
+
+/// Suspends the active process while a slow load keeps it and the loads behind it open. Its connections stay open until
+/// long after a standby has taken over.
+fn freeze_with_open_loads(run: &mut Run<'_>, rng: &mut Rng) {
+    let (table, _) = &run.victims[rng.usize(..run.victims.len())];
+    let slow = Fault::LoadCost { load_ms: 4000, tablet_ms: 0, mib_ms: 0 };
+    run.rig.sim().set(Knob::always(slow).table(table).lasting(Duration::from_secs(3)));
+
+    run.later(Duration::from_secs(2), |run| {
+        let host = run.engines.active();
+        run.engines.signal(host, "STOP");
+        run.engines.thaw_after(host, Duration::from_secs(if run.engines.store().is_some() { 15 } else { 3 }));
+    });
+}
+
+/// A complete load waits in front of the BE until it counts as stuck, and its table is resynced meanwhile.
+fn withhold_load(run: &mut Run<'_>, rng: &mut Rng) {
+    let (table, _) = run.victims[rng.usize(..run.victims.len())].clone();
+    let knob = Knob::once(Fault::LateBegin { ms: rng.u64(14_000..22_000) }).table(&table);
+    run.trace.note(format!("{knob:?}"));
+    run.rig.sim().set(knob);
+
+    if !run.settings.is_init() && rng.bool() {
+        run.later(Duration::from_secs(2), move |run| run.start(&format!("resync --rebuild {table}")));
+    }
 }
 
 fn doris_fault(run: &mut Run<'_>, rng: &mut Rng) {

@@ -13,6 +13,7 @@ use super::settle::Goal;
 use super::table::{ASIDE, Step};
 
 const SLOW_JOB: Duration = Duration::from_secs(600);
+const LATE_LOAD: Duration = Duration::from_secs(300);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Condition {
@@ -41,10 +42,12 @@ pub(super) enum Condition {
     Rejected,
     /// The table is parked, because it was altered again while Doris ran a slow schema change.
     Parked,
+    /// With `label` delivery, a complete load of the table waits in front of the BE, and arrives after the event.
+    Unanswered,
 }
 
 impl Condition {
-    pub(super) const ALL: [Self; 13] = [
+    pub(super) const ALL: [Self; 14] = [
         Self::Resynced,
         Self::Widened,
         Self::Live,
@@ -58,6 +61,7 @@ impl Condition {
         Self::Corrected,
         Self::Rejected,
         Self::Parked,
+        Self::Unanswered,
     ];
 
     pub(super) fn fits(self, kind: Kind) -> bool {
@@ -69,7 +73,7 @@ impl Condition {
             // The automatic retry would end the quarantine at an unknown time.
             Self::Rejected => !kind.has(Feature::Init),
             Self::Widened => !kind.is_append() && !kind.has(Feature::Shard),
-            Self::Live | Self::Stopped | Self::Purged | Self::Resynced | Self::Parked => true,
+            Self::Live | Self::Stopped | Self::Purged | Self::Resynced | Self::Parked | Self::Unanswered => true,
         }
     }
 
@@ -93,6 +97,7 @@ impl Condition {
             Self::Quarantined | Self::Corrected => quarantine(run),
             Self::Rejected => reject_loads(run),
             Self::Parked => park(run),
+            Self::Unanswered => withhold_loads(run),
             Self::Resynced | Self::Widened => {
                 run.pipeline.command("pause snapshots")?;
                 let tables = Vec::from_iter(run.cells.iter().map(|cell| cell.tables[0].to_string()));
@@ -121,6 +126,12 @@ impl Condition {
                 run.settle(Goal::CaughtUp)?;
                 run.rig.sim().clear_knobs();
                 run.rig.sim().advance(SLOW_JOB);
+                Ok(())
+            }
+            Self::Unanswered => {
+                run.settle(Goal::CaughtUp)?;
+                run.rig.sim().clear_knobs();
+                run.rig.sim().advance(LATE_LOAD);
                 Ok(())
             }
             Self::Throttled => {
@@ -161,6 +172,22 @@ fn reject_loads(run: &mut Run<'_>) -> Result<(), Stop> {
     run.sql(&statements);
     run.settle(Goal::Quarantined)?;
     run.rig.sim().clear_knobs();
+    Ok(())
+}
+
+/// The withheld loads have a row that the source deletes afterwards.
+fn withhold_loads(run: &mut Run<'_>) -> Result<(), Stop> {
+    let ms = u64::try_from(LATE_LOAD.as_millis()).unwrap();
+    for cell in &run.cells {
+        run.rig.sim().set(Knob::once(Fault::LateBegin { ms }).table(&cell.prefix));
+    }
+
+    let statements: String = run.cells.iter().map(|cell| cell.tables[0].transient_row("2026-01-01")).collect();
+    let (deletes, inserts): (Vec<_>, Vec<_>) = statements.lines().partition(|line| line.starts_with("DELETE"));
+    for statements in [inserts, deletes] {
+        run.sql(&statements.concat());
+        run.settle(Goal::CaughtUp)?;
+    }
     Ok(())
 }
 

@@ -22,6 +22,7 @@ pub(super) struct Shared {
     pub(super) has_throttle: bool,
     pub(super) has_freshness: bool,
     pub(super) is_from_init: bool,
+    pub(super) uses_labels: bool,
 }
 
 pub(super) fn file(shared: &Shared, doris: &DorisTarget, cells: &[Cell]) -> String {
@@ -35,6 +36,7 @@ pub(super) fn file(shared: &Shared, doris: &DorisTarget, cells: &[Cell]) -> Stri
     ]);
     let sink = lines(&[
         (shared.has_bulk_loads, "flush.bytes = \"64KiB\"\nflush.bulk_bytes = \"64KiB\"\nflush.concurrency = 3"),
+        (shared.uses_labels, "delivery = \"label\""),
         (shared.is_from_init, "keyless = \"append\""),
         // Without retries, a quarantine lasts until the test runs the advised command, however slow the machine is.
         (!shared.is_from_init, "on_invalid_date = \"fail\"\nretry_quarantined = \"0s\"\nretry_max_delay = \"1s\""),

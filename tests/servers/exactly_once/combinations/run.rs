@@ -60,6 +60,7 @@ impl<'s> Run<'s> {
             nulls_bad_values: kind.has(Feature::BadValue) || kind.has(Feature::Init),
             is_from_init: kind.has(Feature::Init),
             rebuilds_if_purged: condition == Condition::AutoRebuild,
+            uses_labels: condition == Condition::Unanswered,
             has_throttle: false,
             has_freshness: matches!(event.action, Action::Wait),
         };

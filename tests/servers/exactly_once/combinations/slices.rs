@@ -70,6 +70,11 @@ fn parked() {
 }
 
 #[test]
+fn unanswered() {
+    run("unanswered/add_column,truncate,swap,resync_rebuild/plain,history,shard,keep_deleted");
+}
+
+#[test]
 fn second_event() {
     run(
         "resynced/add_column,widen_key,truncate,drop_partition,resync_rebuild/init,history+init,keep_deleted+init,keyless+init,shard+init",
