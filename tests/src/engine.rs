@@ -112,8 +112,13 @@ impl Home {
     /// Sets a variable in the environment of every run, such as one that `${…}` in the config
     /// names.
     pub fn env(mut self, key: impl Into<String>, value: impl Into<String>) -> Self {
-        self.env.push((key.into(), value.into()));
+        self.set_env(key, value);
         self
+    }
+
+    /// Like [`Self::env`], for a directory that is in use.
+    pub fn set_env(&mut self, key: impl Into<String>, value: impl Into<String>) {
+        self.env.push((key.into(), value.into()));
     }
 
     /// Limits the heap, stacks and other private writable memory of later runs to `bytes` (`RLIMIT_DATA`).

@@ -1,7 +1,11 @@
 //! Concurrent loads: how many run, the order of their commits, and tables whose loads are slow.
 
+use std::sync::Mutex;
+use std::time::{Duration, Instant};
+
 use millstream_tests::doris::{Fault, Knob, Op, Profile, Side, SimOptions, TxnState};
 use millstream_tests::engine::Engine;
+use millstream_tests::proxy::{Direction, Proxy};
 use millstream_tests::rig::Rig;
 use millstream_tests::server;
 
@@ -93,6 +97,84 @@ fn label_loads_upload_together_and_none_commits_before_the_first() {
     }
 }
 
+/// Sends the loads through a proxy.
+fn add_be_proxy(rig: &mut Rig) -> Proxy {
+    let proxy = Proxy::start(rig.sim().be_addrs()[0]).unwrap();
+    rig.sink += &format!("\nbe = ['http://127.0.0.1:{}']", proxy.port());
+    proxy
+}
+
+#[test]
+fn a_start_aborts_the_held_loads_of_a_machine_that_has_vanished() {
+    let Some(mut rig) = pipeline(1, "bulk_bytes = 0", "delivery = 'label'") else { return };
+    rig.top = "memory = '16MiB'".to_owned();
+    let direct = rig.sink.clone();
+    let proxy = add_be_proxy(&mut rig);
+    let mut engine = overlap_label_loads(&rig);
+
+    // The BE does not see the connections close.
+    proxy.freeze();
+    engine.kill9().unwrap();
+    rig.sink = direct;
+    let mut engine = rig.spawn();
+    rig.wait_until_equal(&mut engine, "big");
+
+    let log = engine.stderr();
+    assert!(log.matches("aborting a transaction that an earlier run left open").count() >= 3, "{log}");
+    assert!(!log.contains("already in use") && !log.contains("read from the source again"), "{log}");
+    assert_eq!([&rig.up, &rig.log].map(|db| count(&rig, db, TxnState::Prepare)), [0, 0]);
+    rig.finish(engine);
+}
+
+#[test]
+fn uploads_that_share_a_slow_link_are_sent_once_and_are_no_outage() {
+    const BYTES_PER_SECOND: f64 = 200_000.0;
+    const SOURCE_BYTES: u64 = 16 * 64 * 4200;
+
+    for delivery in ["label", "exactly-once"] {
+        let Some(mut rig) = pipeline(1, "bulk_bytes = 0", &format!("delivery = '{delivery}'")) else { return };
+        rig.flush = "{ interval = '100ms', bytes = '1MiB' }".to_owned();
+        rig.appends = false;
+        let proxy = add_be_proxy(&mut rig);
+        let link = Mutex::new(Instant::now());
+        proxy.inspect(move |_, direction, block| {
+            if direction == Direction::ToServer {
+                let mut free_at = link.lock().unwrap();
+                *free_at = free_at.max(Instant::now()) + Duration::from_secs_f64(block.len() as f64 / BYTES_PER_SECOND);
+                let wait = free_at.saturating_duration_since(Instant::now());
+                drop(free_at);
+                std::thread::sleep(wait);
+            }
+        });
+
+        let mut engine = start(&rig);
+        rig.source_sql(&format!("BEGIN; {} COMMIT", insert_large_rows(16)));
+        rig.wait_for_rows(&mut engine, &rig.up, "big", 16);
+
+        let log = engine.stderr();
+        assert!(!log.contains("does not take loads") && !log.contains("unavailable"), "{log}");
+        assert!(proxy.stats().to_server <= SOURCE_BYTES * 11 / 10, "{:?}", proxy.stats());
+        rig.finish(engine);
+    }
+}
+
+#[test]
+fn a_bulk_load_commits_when_the_one_before_it_is_visible() {
+    let Some(mut rig) = pipeline(1, "bulk_bytes = '128KiB'", "") else { return };
+    rig.appends = false;
+    rig.source_sql(&insert("big", 0..ROWS));
+    rig.sim().set(Knob::always(Fault::PublishDelay { ms: Some(300) }).table(".big"));
+    rig.run_well();
+
+    let mut loads = rig.sim().transactions(&rig.up);
+    loads.retain(|load| load.table == "big" && load.committed_ms.is_some());
+    let unpublished_at = |time| loads.iter().filter(|load| load.committed_ms <= time && time < load.visible_ms).count();
+    let most = loads.iter().map(|load| unpublished_at(load.committed_ms)).max();
+    // An ordinary load may come on top.
+    assert!(loads.len() >= 8 && most <= Some(2), "{most:?} of {} loads", loads.len());
+    rig.assert_both_exact();
+}
+
 #[test]
 fn early_label_loads_yield_to_a_rejected_one() {
     let Some(mut rig) = pipeline(1, "bulk_bytes = 0", "delivery = 'label'") else { return };
@@ -167,7 +249,7 @@ fn a_table_with_slow_loads_delays_no_other_and_still_advances() {
                 write();
                 command.try_wait().unwrap().is_some()
             });
-            command.finish(std::time::Duration::ZERO).expect(0, &[]);
+            command.finish(Duration::ZERO).expect(0, &[]);
         }
         rig.release();
         rig.finish(engine);

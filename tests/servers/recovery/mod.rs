@@ -27,4 +27,5 @@ mod signals;
 mod start_requests;
 mod statement_proxy;
 mod two_tables;
+mod unanswered;
 mod unfinished;

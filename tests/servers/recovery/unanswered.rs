@@ -1,0 +1,127 @@
+//! One-phase loads that get no answer: they wait in front of the BE and commit late, or their reply is lost.
+
+use std::time::Duration;
+
+use millstream_tests::doris::{Fault, Knob, Op};
+use millstream_tests::rig::Rig;
+
+use super::two_tables::{Recovery as _, on_mariadb};
+
+/// A simulated delay that lasts until the test advances the clock.
+const HOLD_MS: u64 = 200_000;
+const WAITING: &str = "it was sent without an answer";
+
+fn pipeline(delivery: &str) -> Option<Rig> {
+    let mut rig = on_mariadb()?;
+    rig.sink = format!("delivery = '{delivery}'");
+    rig.appends = false;
+    rig.go_live();
+    Some(rig)
+}
+
+/// Withholds a load of `a` and all its repetitions. The source then deletes its row.
+fn withhold_load(rig: &Rig) {
+    let fired = rig.sim().knobs_fired();
+    rig.fault("up_$db.a", Fault::LateBegin { ms: HOLD_MS });
+    rig.source_sql("INSERT INTO a (id, n) VALUES (9, 0)");
+    rig.until("the withheld load", || rig.sim().knobs_fired() > fired);
+    rig.source_sql("DELETE FROM a WHERE id = 9");
+}
+
+/// Expects that only `a` waits for the withheld load, and lets that arrive.
+fn deliver_load(rig: &Rig) {
+    rig.logs(WAITING);
+    rig.write(&["b"]);
+    rig.assert_exact_after_wait(&["b"]);
+
+    rig.clear_faults();
+    rig.sim().advance(Duration::from_millis(HOLD_MS));
+    rig.write(&["a"]);
+    rig.assert_exact_after_wait(&["a"]);
+}
+
+#[test]
+fn a_rebuild_waits_for_a_discarded_load_also_after_a_kill() {
+    for delivery in ["label", "at-least-once"] {
+        let Some(rig) = pipeline(delivery) else { return };
+        withhold_load(&rig);
+        rig.expect("resync --rebuild $db.a", 0, "");
+        rig.logs(WAITING);
+        rig.launch();
+        deliver_load(&rig);
+    }
+}
+
+#[test]
+fn a_truncation_waits_for_a_load_that_a_start_has_given_up() {
+    let Some(rig) = pipeline("label") else { return };
+    withhold_load(&rig);
+    rig.launch();
+    rig.source_sql("TRUNCATE a");
+    deliver_load(&rig);
+}
+
+#[test]
+fn a_sweep_waits_for_a_load_that_a_stopped_run_has_sent() {
+    let Some(rig) = pipeline("label") else { return };
+    withhold_load(&rig);
+    rig.logs("Doris does not take loads of this table");
+    rig.detach().stop();
+    rig.launch();
+
+    // The rows are read again under new labels.
+    rig.clear_faults();
+    rig.catch_up(&["a"]);
+    rig.expect("resync --sweep $db.a", 0, "");
+    deliver_load(&rig);
+}
+
+#[test]
+fn a_load_that_never_arrives_delays_its_table_only_for_its_lifetime() {
+    let Some(mut rig) = pipeline("label") else { return };
+    withhold_load(&rig);
+    rig.kill();
+    rig.home.set_env("MILLSTREAM_REQUEST_LIFETIME", "15");
+    rig.launch();
+
+    rig.clear_faults();
+    rig.source_sql("TRUNCATE a");
+    rig.write(&["a"]);
+    rig.assert_exact_after_wait(&["a"]);
+}
+
+#[test]
+fn a_rejected_load_delays_no_rebuild_after_a_restart() {
+    let Some(rig) = pipeline("label") else { return };
+    rig.fault("up_$db.a", Fault::LoadFails { message: "[E-9999]an error of this table".to_owned() });
+    rig.write(&["a"]);
+    rig.logs("Doris does not take loads of this table");
+    rig.detach().stop();
+    rig.launch();
+
+    rig.expect("resync --rebuild $db.a", 0, "");
+    rig.logs("rebuild done");
+    rig.clear_faults();
+    rig.assert_exact_after_wait(&["a"]);
+}
+
+#[test]
+fn a_history_gets_a_load_once_although_its_reply_is_lost() {
+    for is_label_forgotten in [true, false] {
+        let Some(mut rig) = on_mariadb() else { return };
+        rig.sink = "delivery = 'label'".to_owned();
+        rig.go_live();
+
+        let reply_is_late = Fault::SlowReply { op: Op::Load, ms: HOLD_MS };
+        rig.sim().set(Knob::once(reply_is_late).table(&format!("{}.a", rig.log)));
+        rig.source_sql("INSERT INTO a (id, n) VALUES (9, 0)");
+        rig.until("the committed load", || rig.row_count(&rig.log, "a") == 3);
+        if is_label_forgotten {
+            rig.sim().purge();
+            rig.sim().restart_be(0);
+        }
+
+        rig.write(&["a"]);
+        rig.assert_exact_after_wait(&["a"]);
+    }
+}
