@@ -51,7 +51,8 @@ pub(crate) enum Fix {
 impl Fix {
     /// The fix for the first error in a chain that has one.
     pub(crate) fn of(error: &(dyn core::error::Error + 'static)) -> Self {
-        let (doris, wire) = (error.downcast_ref::<SinkError>(), error.downcast_ref::<WireError>());
+        let doris = error.downcast_ref::<SinkError>();
+        let wire = error.downcast_ref::<WireError>();
         match (doris, wire) {
             (Some(e), _) if e.grant().is_some() => Self::Statement,
             (Some(e), _) if e.is_of_path() && !e.is_retryable() => Self::Setting,

@@ -44,7 +44,8 @@ fn events(text: &str) -> Vec<String> {
         .filter(|line| !line.starts_with('#') && !line.starts_with('\t'))
         .map(|line| {
             let mut parts = line.trim_start().split('\t');
-            let (place, ty) = (parts.next().unwrap(), parts.nth(1).unwrap());
+            let place = parts.next().unwrap();
+            let ty = parts.nth(1).unwrap();
             format!("{} {ty}", place.split('-').next().unwrap())
         })
         .collect()
@@ -100,7 +101,9 @@ fn a_table_filter_shows_whole_transactions_of_the_tables_and_nothing_else() {
     let rows = |pattern: &str| {
         json(fixture("compression-zstd.bin"), &["--table", pattern, "--type", "insert,update,delete"]).len()
     };
-    let (all, decs, others) = (rows("*.*"), rows("ms.decs"), rows("!ms.decs"));
+    let all = rows("*.*");
+    let decs = rows("ms.decs");
+    let others = rows("!ms.decs");
     assert!(decs > 0 && others > 0 && decs + others == all, "{decs} {others} {all}");
     assert_eq!(ok(fixture("metadata-full.bin"), &["--table", "m.nothing"]), "");
 }
@@ -177,7 +180,8 @@ fn statistics_count_what_the_filter_lets_through() {
         assert_eq!(last["rows"], rows, "{last}");
         last.clone()
     };
-    let (all, one) = (stats(&[]), stats(&["--table", "ms.ints"]));
+    let all = stats(&[]);
+    let one = stats(&["--table", "ms.ints"]);
     assert_eq!(all["read_bytes"], std::fs::metadata(fixture("compression-zstd.bin")).unwrap().len());
     assert_eq!(all["read_bytes"], one["read_bytes"]);
     assert_eq!(all["checksums"], one["checksums"]);

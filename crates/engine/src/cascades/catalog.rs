@@ -55,7 +55,8 @@ pub(crate) async fn read(
     };
     let wanted = Vec::from_iter(tables.iter().filter(|name| needs_definition(name)));
     let mut shown = show_all(connection, &wanted).await?;
-    let (mut open, mut found) = (Vec::from_iter(tables), BTreeMap::new());
+    let mut open = Vec::from_iter(tables);
+    let mut found = BTreeMap::new();
     while let Some(name) = open.pop() {
         if found.contains_key(&name) {
             continue;

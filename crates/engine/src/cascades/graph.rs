@@ -79,7 +79,8 @@ fn reach<'g, I: Iterator<Item = &'g QualifiedName>>(
     from: impl IntoIterator<Item = &'g QualifiedName>,
     next: impl Fn(&'g QualifiedName) -> I,
 ) -> BTreeSet<&'g QualifiedName> {
-    let (mut found, mut open) = (BTreeSet::new(), Vec::from_iter(from));
+    let mut found = BTreeSet::new();
+    let mut open = Vec::from_iter(from);
     while let Some(table) = open.pop() {
         if found.insert(table) {
             open.extend(next(table));

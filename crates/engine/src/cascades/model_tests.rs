@@ -339,7 +339,8 @@ const FAMILIES: [&[&str]; 6] = [
 fn ends_equal(graph: &Graph, tables: &[&str], seed: u64, mutant: Option<Mutant>) -> bool {
     let mut world = world(graph, seed, mutant);
     // Stop the writes abruptly, so that no later round repairs an error by chance.
-    let (rate, steps) = (world.rng.u8(5..60), world.rng.u64(50..400));
+    let rate = world.rng.u8(5..60);
+    let steps = world.rng.u64(50..400);
     for now in 0..100_000 {
         if now < steps && world.rng.u8(..100) < rate {
             (0..world.rng.u8(1..4)).for_each(|_| world.write(tables));
@@ -363,7 +364,8 @@ fn ends_equal(graph: &Graph, tables: &[&str], seed: u64, mutant: Option<Mutant>)
 #[test]
 #[ignore = "in the full set: cargo full"]
 fn every_history_ends_equal() {
-    let (graph, seeds) = (graph(), if std::env::var_os("MILLSTREAM_LONG").is_some() { 100_000 } else { 600 });
+    let graph = graph();
+    let seeds = if std::env::var_os("MILLSTREAM_LONG").is_some() { 100_000 } else { 600 };
     assert_eq!(
         (0..seeds).zip(FAMILIES.iter().cycle()).find(|(seed, tables)| !ends_equal(&graph, tables, *seed, None)),
         None
@@ -395,7 +397,8 @@ fn every_rule_is_needed() {
 /// Random histories rarely stop the stream exactly between a delete and the inserts that undo a part of it.
 #[test]
 fn a_round_must_wait_for_its_high_watermark() {
-    let (graph, row) = (graph(), [Some(0); 3]);
+    let graph = graph();
+    let row = [Some(0); 3];
     for (mutant, is_equal) in [(None, true), (Some(Mutant::NoWaitForHighWatermark), false)] {
         let mut world = world(&graph, 1, mutant);
         for table in ["p", "c", "g"].map(name) {
@@ -419,7 +422,8 @@ fn a_round_must_wait_for_its_high_watermark() {
 #[test]
 fn rounds_end_while_rows_are_inserted_into_a_tree() {
     let graph = graph();
-    let (mut world, tree) = (world(&graph, 1, None), name("t"));
+    let mut world = world(&graph, 1, None);
+    let tree = name("t");
     world.binlog.push((tree.clone(), Some([Some(0), None, None]), None));
     world.stream(0);
     let mut rounds = 0;

@@ -93,7 +93,8 @@ impl ParentEvent<'_> {
         (suspects, moves): (&mut Suspects, &mut Moves),
         now: u64,
     ) -> Result<(), Error> {
-        let (cascades, stale) = (may_cascade(self.rows), suspects.origins(graph, self.table));
+        let cascades = may_cascade(self.rows);
+        let stale = suspects.origins(graph, self.table);
         if !cascades && stale.oldest().is_none() {
             return Ok(());
         }

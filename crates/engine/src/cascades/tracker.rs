@@ -141,7 +141,8 @@ impl Cascades {
 
     /// Adds definitions that were read when the binlog ended at `end`.
     pub(crate) fn learn(&mut self, tables: BTreeMap<QualifiedName, Definition>, end: Position) {
-        let (end, late) = (Arc::new(end), Vec::from_iter(self.overdue.extract_if(.., |it, _| tables.contains_key(it))));
+        let end = Arc::new(end);
+        let late = Vec::from_iter(self.overdue.extract_if(.., |it, _| tables.contains_key(it)));
         for (name, table) in tables {
             self.unread.remove(&name);
             let unlogged = self.readings.get(&name).map_or(self.unlogged, |reading| reading.unlogged);

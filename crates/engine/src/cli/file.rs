@@ -53,7 +53,8 @@ pub(super) fn locate(file: &Path) -> Result<Locator, Failure> {
 /// settings that refer to them do not count.
 pub(super) fn mistakes(file: &Path) -> Vec<String> {
     let table = std::fs::read_to_string(file).ok().and_then(|text| text.parse().ok()).map(toml::Value::Table);
-    let (Some(table), Err(error)) = (table, Config::load(file)) else { return Vec::new() };
+    let Err(error) = Config::load(file) else { return Vec::new() };
+    let Some(table) = table else { return Vec::new() };
     let is_external = |key: &str| {
         let value = key.split('.').try_fold(&table, |value, name| value.get(name.split('[').next()?));
         value.is_some_and(|value| {

@@ -10,7 +10,8 @@ use crate::cli::Program;
 
 /// Writes `dir/man` and `dir/completions`.
 pub(super) fn write(dir: &Path) -> io::Result<()> {
-    let (man, completions) = (dir.join("man"), dir.join("completions"));
+    let man = dir.join("man");
+    let completions = dir.join("completions");
     fs::create_dir_all(&man)?;
     fs::create_dir_all(&completions)?;
     for shell in [Shell::Bash, Shell::Zsh, Shell::Fish] {

@@ -121,7 +121,8 @@ pub(super) fn run(args: &RunArgs, verifies: bool, on_existing: Option<ExistingRo
 
 /// The last line of a run. `targets` is the number of Doris tables, if known. `--json` has the other counters.
 fn summary(report: &Report, targets: Option<usize>) -> String {
-    let (rows, changes) = (plural(report.snapshot_rows, "snapshot row"), plural(report.changes_emitted, "change"));
+    let rows = plural(report.snapshot_rows, "snapshot row");
+    let changes = plural(report.changes_emitted, "change");
     match targets {
         Some(targets) => format!("Done: {rows} and {changes} loaded into {}.", plural(targets as u64, "table")),
         None => format!("Done: {rows} and {changes} written."),

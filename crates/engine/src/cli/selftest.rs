@@ -55,7 +55,8 @@ async fn run(config: &Config, args: &SelftestArgs) -> Result<Report, Failure> {
     let options = Options { database: args.database.clone(), only: args.only.clone() };
     let test = SelfTest::prepare(config, &options).await.map_err(Failure::refused)?;
     let listen = || Signals::listen().map_err(|e| Failure::new(FAILED, &e));
-    let (mut first, mut second) = (listen()?, listen()?);
+    let mut first = listen()?;
+    let mut second = listen()?;
     show(test.overview());
     let twice = async {
         second.next().await;

@@ -39,7 +39,9 @@ pub(super) struct Arguments {
 }
 
 pub(super) fn set(args: &Arguments) -> Result<(), Failure> {
-    let (pipeline, mut speed, mut throttle) = (locate(&args.config)?, Vec::new(), None);
+    let pipeline = locate(&args.config)?;
+    let mut speed = Vec::new();
+    let mut throttle = None;
     for change in &args.settings {
         match *change {
             Change::Speed(setting) => speed.push(setting),

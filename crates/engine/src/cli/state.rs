@@ -33,9 +33,10 @@ pub(super) fn move_state(pipeline: &Locator, back: bool) -> Result<String, Strin
     let remote =
         pipeline.remote.as_ref().ok_or("the configuration needs both state.dir and state.url. Add state.url")?;
     let remote = remote.as_ref().map_err(Clone::clone)?;
-    let (dir, url) = (std::path::absolute(&pipeline.state_dir).map_err(|e| e.to_string())?, remote.to_string());
-    let (me, head) =
-        (standby::new_engine().map_err(|e| e.to_string())?, Head::open(remote).map_err(|e| e.to_string())?);
+    let dir = std::path::absolute(&pipeline.state_dir).map_err(|e| e.to_string())?;
+    let url = remote.to_string();
+    let me = standby::new_engine().map_err(|e| e.to_string())?;
+    let head = Head::open(remote).map_err(|e| e.to_string())?;
     let local = format!("{} on {}", dir.display(), me.name.split(' ').next().unwrap_or_default());
     let (from, to) = if back { (&url, &local) } else { (&local, &url) };
     let told = |e: MoveError| match e {
@@ -60,7 +61,8 @@ pub(super) fn move_state(pipeline: &Locator, back: bool) -> Result<String, Strin
     };
     check().map_err(told)?;
     standby::borrow(&head, |lease| {
-        let (loads, mut object) = (LoadLog::new(&dir).shared(Some(&lease)), lease.clone());
+        let loads = LoadLog::new(&dir).shared(Some(&lease));
+        let mut object = lease;
         let mut file = FileBackend::open(&dir).map_err(|e| e.to_string())?;
         if !back {
             return carry(&mut file, (&mut object, to), &me.id, || {

@@ -32,7 +32,8 @@ pub(super) fn show(args: &StatusArgs, options: &Options) -> Result<(), Failure> 
     if options.watch {
         return watch(&pipeline, args, options);
     }
-    let (mut overview, began) = (read(&pipeline, args).map_err(Failure::refused)?, Instant::now());
+    let mut overview = read(&pipeline, args).map_err(Failure::refused)?;
+    let began = Instant::now();
     while options.exit_code && overview.unproven && began.elapsed() < FIRST_PROOF {
         std::thread::sleep(Duration::from_millis(200));
         overview = read(&pipeline, args).map_err(Failure::refused)?;

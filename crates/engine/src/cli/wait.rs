@@ -56,12 +56,14 @@ pub(super) fn wait(pipeline: &Locator, args: &WaitArgs) -> Result<(), Failure> {
              wrote the changes, and use patterns for the tables"
         )));
     }
-    let ((sender, answers), began) = (mpsc::channel(), Instant::now());
+    let (sender, answers) = mpsc::channel();
+    let began = Instant::now();
     // Poll on a separate thread: a request to a pipeline that is starting can block for longer than `--timeout`.
     for (command, first, pause) in
         [(command, Duration::ZERO, POLL), (Command::Overview, STATUS_POLLS.0, STATUS_POLLS.1)]
     {
-        let (sender, pipeline) = (sender.clone(), pipeline.clone());
+        let sender = sender.clone();
+        let pipeline = pipeline.clone();
         std::thread::spawn(move || {
             std::thread::sleep(first);
             while sender.send(exchange(&engine_dir(&pipeline), &command)).is_ok() {
@@ -70,7 +72,9 @@ pub(super) fn wait(pipeline: &Locator, args: &WaitArgs) -> Result<(), Failure> {
         });
     }
     // The problems of the whole pipeline, and those of the awaited tables.
-    let (mut problems, mut causes, mut has_noted) = (Vec::new(), Vec::new(), false);
+    let mut problems = Vec::new();
+    let mut causes = Vec::new();
+    let mut has_noted = false;
     let timeout = if args.timeout.is_zero() { ONE_CHECK } else { args.timeout };
     while let Ok(answer) = answers.recv_timeout(timeout.saturating_sub(began.elapsed())) {
         match answer {

@@ -78,7 +78,8 @@ pub(crate) struct Problems {
 impl Problems {
     /// Records a problem, unless the key's value was unreadable: reporting it as missing would be misleading.
     pub(crate) fn push(&mut self, key: impl Into<String>, message: impl Into<String>) {
-        let (key, message) = (key.into(), message.into());
+        let key = key.into();
+        let message = message.into();
         let is_unread = |word: &str| word.contains('.') && self.unread.contains(word);
         if !self.unread.contains(&key) && !message.split([' ', ',', ':']).any(is_unread) {
             self.list.push(Problem { key, message });

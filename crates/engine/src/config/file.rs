@@ -515,8 +515,10 @@ fn route(
 ) -> Option<Route> {
     let has_regex = s.has("regex");
     let pattern = selected(r, &mut s);
-    let (to, shard) = (s.string(r, "to"), s.string(r, "shard"));
-    let (mode, last) = (s.choice(r, "mode", &MODES), s.boolean(r, "last"));
+    let to = s.string(r, "to");
+    let shard = s.string(r, "shard");
+    let mode = s.choice(r, "mode", &MODES);
+    let last = s.boolean(r, "last");
     if to.is_none() {
         r.problems.push(s.key("to"), "is missing: set it to the target table, such as \"ods.{table}_log\"");
     }

@@ -53,7 +53,8 @@ pub(super) fn as_written(file: &toml::Table) -> String {
 
 pub(super) fn properties(r: &mut Reading<'_>, s: &mut Section) -> Vec<(String, String)> {
     let section = s.section(r, "properties");
-    let (path, properties) = (s.key("properties"), section.into_texts(r));
+    let path = s.key("properties");
+    let properties = section.into_texts(r);
     for (key, _) in properties.iter().filter(|(key, _)| is_reserved_property(key)) {
         r.problems.push(format!("{path}.{key}"), "cannot be set, because replication depends on its value; remove it");
     }
@@ -62,7 +63,8 @@ pub(super) fn properties(r: &mut Reading<'_>, s: &mut Section) -> Vec<(String, S
 
 fn partition(r: &mut Reading<'_>, parent: &mut Section) -> Option<Partition> {
     let is_given = parent.has("partition");
-    let (key, mut s) = (parent.key("partition"), parent.section(r, "partition"));
+    let key = parent.key("partition");
+    let mut s = parent.section(r, "partition");
     let is_complete = s.has("by") && s.has("every");
     let by = s.string(r, "by");
     let every = s.choice(r, "every", &[Period::Day, Period::Week, Period::Month, Period::Year].map(|p| (p.name(), p)));
@@ -144,7 +146,8 @@ impl Config {
     /// Each setting and each property comes from the first `[[table]]` section that sets it, else from the route, else
     /// from `[sink]`.
     pub(crate) fn layout(&self, source: (&str, &str), sink: (&str, &str), case: NameCase) -> TableLayout {
-        let (Sink::Doris(doris), all) = (&self.sink, &self.routes.added.layouts) else { return TableLayout::default() };
+        let Sink::Doris(doris) = &self.sink else { return TableLayout::default() };
+        let all = &self.routes.added.layouts;
         let sections: Vec<&Settings> = all.sections(source, sink, case).into_iter().map(|(_, s)| s).collect();
         let buckets = sections.iter().find_map(|s| s.buckets);
         let computes_buckets = buckets.is_none() && !all.sink_has_buckets;

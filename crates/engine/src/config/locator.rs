@@ -52,7 +52,8 @@ impl Locator {
         }
         let mut state = top.section(&mut r, "state");
         let dir = file::state_dir(&mut r, &mut state, name.as_deref());
-        let (name, state_dir) = (resolve::name(&mut r.problems, name), resolve::working_dir(&mut r.problems, dir));
+        let name = resolve::name(&mut r.problems, name);
+        let state_dir = resolve::working_dir(&mut r.problems, dir);
         let Some(is_doris) = is_doris.filter(|_| r.problems.is_empty()) else {
             return Err(ConfigError::new(path, r.problems.into_vec()));
         };

@@ -15,7 +15,9 @@ use crate::config::{Address, Doris, Source, SslMode, address, text_file};
 
 /// `password`, `password_file` or `password_command`.
 pub(super) fn password(r: &mut Reading<'_>, s: &mut Section) -> Option<Password> {
-    let (text, file, key) = (s.string(r, "password"), s.path(r, "password_file"), s.key("password_command"));
+    let text = s.string(r, "password");
+    let file = s.path(r, "password_file");
+    let key = s.key("password_command");
     if let Some(command) = s.strings(r, "password_command", Context::Plain) {
         if text.is_some() || file.is_some() {
             r.problems.push(&key, "cannot be used together with password or password_file: set only one of them");
@@ -102,7 +104,8 @@ pub(super) fn exposed(file: &Path, table: &toml::Table) -> Option<String> {
     .into_iter()
     .find(holds)?;
     std::fs::metadata(file).is_ok_and(|m| m.is_file() && m.mode() & 0o004 != 0).then(|| {
-        let (file, instead) = (file.display(), if key == "url" { "password" } else { key });
+        let file = file.display();
+        let instead = if key == "url" { "password" } else { key };
         format!(
             "{file} contains a password ({section}.{key}) and is readable by all users. Run `chmod o-r {file}`, or \
              use {section}.{instead}_file"

@@ -44,7 +44,8 @@ impl Default for Operation {
 
 /// Reads these settings from the top level of the file.
 pub(super) fn read(r: &mut Reading<'_>, top: &mut Section) -> Operation {
-    let (default, day) = (Operation::default(), Duration::from_secs(86_400));
+    let default = Operation::default();
+    let day = Duration::from_secs(86_400);
     let shutdown_timeout = top.duration(r, "shutdown_timeout", Duration::from_secs(1), day);
     let connect_timeout = top.duration(r, "connect_timeout", Duration::ZERO, day);
     let log_values = top.boolean(r, "log_values");

@@ -141,9 +141,11 @@ fn run(command: &[String], timeout: Duration) -> Fetched {
         .spawn();
     let mut child =
         spawned.map_err(|e| format!("cannot be started: {e}. Its first entry must be a program, without arguments"))?;
-    let (stdout, began) = (child.stdout.take().ok_or("has no output")?, Instant::now());
+    let stdout = child.stdout.take().ok_or("has no output")?;
+    let began = Instant::now();
     let reader = std::thread::spawn(move || io::read_to_string(stdout.take(MAX_OUTPUT)).map(Zeroizing::new));
-    let (stderr, (sender, causes)) = (child.stderr.take(), mpsc::channel());
+    let stderr = child.stderr.take();
+    let (sender, causes) = mpsc::channel();
     std::thread::spawn(move || sender.send(stderr.and_then(known_cause)));
     let status = loop {
         match child.try_wait() {

@@ -237,7 +237,8 @@ fn glob(pattern: &str, text: &str, case: NameCase) -> bool {
     if case == NameCase::Insensitive {
         return glob(&pattern.to_lowercase(), &text.to_lowercase(), NameCase::Sensitive);
     }
-    let (mut p, mut t) = (pattern.chars(), text.chars());
+    let mut p = pattern.chars();
+    let mut t = text.chars();
     let mut back: Option<(core::str::Chars<'_>, core::str::Chars<'_>)> = None;
     loop {
         let t_before = t.clone();

@@ -58,7 +58,8 @@ impl<'c> Protection<'c> {
 
     /// The sections that apply to the target `sink`. Inherited route sections apply whatever target they name.
     pub(crate) fn of_target(&self, sink: (&str, &str)) -> Vec<&'c ShapeSection> {
-        let (mut sections, own) = (self.sections(), self.config.shapes().of_target(self.table, sink, self.case));
+        let mut sections = self.sections();
+        let own = self.config.shapes().of_target(self.table, sink, self.case);
         sections.retain(|section| self.is_inherited(section) || own.iter().any(|own| own.path == section.path));
         sections
     }

@@ -111,7 +111,8 @@ pub(super) fn read(r: &mut Reading<'_>, s: &mut Section) -> Option<RemoteState> 
         r.problems.push("state.region", "must be a region name, such as \"eu-central-1\"");
     }
     let virtual_hosted = s.boolean(r, "virtual_hosted").unwrap_or(false);
-    let (keys, tls_ca) = (keys(r, s, provider), s.path(r, "tls_ca"));
+    let keys = keys(r, s, provider);
+    let tls_ca = s.path(r, "tls_ca");
     let lease =
         s.duration(r, "lease", Duration::from_secs(1), Duration::from_secs(3600)).unwrap_or(Duration::from_secs(15));
     place.map(|(provider, bucket, prefix)| RemoteState {

@@ -355,7 +355,10 @@ fn atomic(p: &mut Problems, databases: &[file::Database], sink: &file::Sink, sna
             }
             file::Sink::Unknown => continue,
         };
-        let (Some(name), Some(true)) = (&database.name, database.atomic) else { continue };
+        let Some(name) = &database.name else { continue };
+        if database.atomic != Some(true) {
+            continue;
+        }
         if let Some(other) = found {
             p.push(
                 key("atomic"),

@@ -145,7 +145,8 @@ impl Routes {
         for (database, table) in tables {
             for target in self.targets(database, table, case) {
                 let shard = self.shard_of((database, table), (&target.database, &target.table), case);
-                let (source, target) = (format!("{database}.{table}"), format!("{}.{}", target.database, target.table));
+                let source = format!("{database}.{table}");
+                let target = format!("{}.{}", target.database, target.table);
                 match writers.clash(&target, shard.as_deref()) {
                     Some(other) => clashes.push(TargetClash { target, sources: [String::clone(other), source] }),
                     None => writers.add(&target, shard.as_deref(), source),

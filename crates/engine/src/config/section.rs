@@ -196,7 +196,9 @@ impl Section {
         match value {
             Some(n) if (min..=max).contains(&n) => return Some(n),
             Some(n) => {
-                let (n, min, max) = (units::show_size(n), units::show_size(min), units::show_size(max));
+                let n = units::show_size(n);
+                let min = units::show_size(min);
+                let max = units::show_size(max);
                 r.problems.push(self.key(key), format!("{n} is not allowed: use a size from {min} to {max}"));
             }
             None => r.problems.push(self.key(key), format!("must be {}", units::SIZE_FORM)),

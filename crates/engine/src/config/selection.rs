@@ -26,7 +26,9 @@ pub(crate) fn select<'a, const N: usize>(
         Ok(pattern) if !pattern.is_exact() => matching(&|name| pattern.matches_name(name, case)),
         _ => named(text),
     };
-    let (mut selected, mut excluded, mut unmatched) = (vec![Selected::No; tables.len()], Vec::new(), Vec::new());
+    let mut selected = vec![Selected::No; tables.len()];
+    let mut excluded = Vec::new();
+    let mut unmatched = Vec::new();
     for argument in arguments {
         let (found, how) = match (named(argument), argument.strip_prefix('!')) {
             (found, _) if !found.is_empty() => (found, Selected::ByName),

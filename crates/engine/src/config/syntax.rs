@@ -31,7 +31,8 @@ fn mistake(line: &str) -> Option<(usize, String)> {
     if line.trim_start().starts_with("```") {
         return Some((1, "this line is a Markdown code fence; remove it".to_owned()));
     }
-    let (mut quote, mut is_escaped) = (None, false);
+    let mut quote = None;
+    let mut is_escaped = false;
     for (column, c) in (1..).zip(line.chars()) {
         match (quote, c) {
             (Some('"'), _) if is_escaped || c == '\\' => is_escaped = !is_escaped,

@@ -277,7 +277,8 @@ mod tests {
     }
 
     async fn asked_in(dir: &Path, request: &Request) -> Result<Option<Reply>, String> {
-        let (dir, request) = (dir.to_owned(), request.clone());
+        let dir = dir.to_owned();
+        let request = request.clone();
         tokio::task::spawn_blocking(move || ask(&dir, &request)).await.unwrap()
     }
 

@@ -86,7 +86,8 @@ pub(crate) fn full_status(store: &DynStore<'_>, state: &StoredState) -> Result<S
 }
 
 fn status_and_topology(store: &DynStore<'_>, state: &StoredState) -> Result<(Status, Topology), StoreError> {
-    let (mut status, pending) = (stored_status(state), store.pending_changes()?);
+    let mut status = stored_status(state);
+    let pending = store.pending_changes()?;
     let topology = stored_topology(state, &pending);
     for (table, stored) in status.tables.iter_mut().zip(&state.tables) {
         let name = QualifiedName::of(&stored.schema);
@@ -109,8 +110,8 @@ fn status_and_topology(store: &DynStore<'_>, state: &StoredState) -> Result<(Sta
 }
 
 pub(crate) fn store_retry(store: &mut DynStore<'_>, retry: &super::retry::Retry) -> Result<String, String> {
-    let (state, pending) =
-        (store.read().map_err(|e| e.to_string())?, store.pending_changes().map_err(|e| e.to_string())?);
+    let state = store.read().map_err(|e| e.to_string())?;
+    let pending = store.pending_changes().map_err(|e| e.to_string())?;
     let topology = state.map(|state| stored_topology(&state, &pending)).unwrap_or_default();
     retry.store(store, &topology, NameCase::Sensitive, "at the next start (the pipeline is not running)")
 }

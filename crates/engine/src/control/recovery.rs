@@ -22,7 +22,8 @@ pub(crate) fn accept(store: &mut DynStore<'_>, gtids: &str) -> Result<String, St
         store.metadata(MetadataKey::Accepted).map_err(|e| e.to_string())?.unwrap_or_default();
     accepted.retain(|other| *other != gtids);
     accepted.push(gtids.clone());
-    let (gap, earlier) = (Gap::accepted(&gtids), store.metadata::<Vec<Gap>>(MetadataKey::AcceptedGaps));
+    let gap = Gap::accepted(&gtids);
+    let earlier = store.metadata::<Vec<Gap>>(MetadataKey::AcceptedGaps);
     let earlier = earlier.map_err(|e| e.to_string())?.unwrap_or_default();
     let gaps =
         Vec::from_iter([&gap].into_iter().chain(earlier.iter().filter(|it| it.reason != gap.reason)).take(LISTED));

@@ -186,7 +186,8 @@ impl Asking<'_> {
     }
 
     fn request(self, k: &Known) -> Result<Request, String> {
-        let (name, truncate) = (&k.name, self.resync.truncate);
+        let name = &k.name;
+        let truncate = self.resync.truncate;
         match (k.quarantined.is_empty(), self.kind == Kind::Quarantined) {
             _ if self.kind == Kind::Layout && (k.waits || !k.quarantined.is_empty()) => Err(format!(
                 "{name} is not fully replicated at present. Run `millstream status -c FILE` and follow its advice first"

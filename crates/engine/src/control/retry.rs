@@ -50,8 +50,8 @@ impl Retry {
                 "{name} matches no source table of this pipeline. Run `millstream status -c FILE` to list them"
             ));
         }
-        let (mut request, mut lines) =
-            (ResumeRequest { max_delay: self.max_delay, is_manual: true, ..ResumeRequest::default() }, Vec::new());
+        let mut request = ResumeRequest { max_delay: self.max_delay, is_manual: true, ..ResumeRequest::default() };
+        let mut lines = Vec::new();
         let quarantined = topology.quarantined();
         for ((name, _), _) in
             topology.sources().zip(selected).filter(|(_, how)| matches!(how, Selected::ByName | Selected::ByPattern))

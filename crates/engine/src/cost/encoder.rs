@@ -66,7 +66,8 @@ impl Table {
 /// Encodes the rows in `events`, `passes` times. Returns the row count per pass and the size of the output in bytes.
 pub(super) fn run(events: &[Bytes], format: &str, mode: Mode, passes: usize) -> Result<(u32, usize), Failure> {
     let mut tables = BTreeMap::new();
-    let (gtid, ts_micros) = (Some("8f4d2c61-0d2b-4bb5-8c34-1c7c1b6f7a12:123456"), Some(1_790_000_000_123_456));
+    let gtid = Some("8f4d2c61-0d2b-4bb5-8c34-1c7c1b6f7a12:123456");
+    let ts_micros = Some(1_790_000_000_123_456);
     let mut meta = RowMeta { seq: 1 << 44, op: Op::Create, gtid, file: "binlog.000002", pos: 0, row: 0, ts_micros };
     let mut decoder = EventDecoder::new(DecoderOptions::default());
     for _ in 0..passes {

@@ -58,7 +58,9 @@ fn target(schema: &TableSchema, settings: &[&str]) -> Result<(RowMapping, ValueR
             reads: Vec::new(),
         })
     };
-    let (mut shape, mut rules, mut keys) = (Shape::copying(schema.clone(), 0..), ValueRules::default(), Vec::new());
+    let mut shape = Shape::copying(schema.clone(), 0..);
+    let mut rules = ValueRules::default();
+    let mut keys = Vec::new();
     for setting in settings {
         let (key, value) = setting.split_once('=').ok_or(USAGE)?;
         let mut columns = shape.schema.columns.iter_mut().zip(&mut shape.origins);
@@ -71,7 +73,8 @@ fn target(schema: &TableSchema, settings: &[&str]) -> Result<(RowMapping, ValueR
                 keys.push(value.to_owned());
             }
             name => {
-                let ((column, origin), formula) = (columns.nth(find(name)?).ok_or(USAGE)?, formula(value, false)?);
+                let (column, origin) = columns.nth(find(name)?).ok_or(USAGE)?;
+                let formula = formula(value, false)?;
                 *column = formula.program.column(name.to_owned());
                 *origin = shape::Origin::Computed {
                     formula: Box::new(formula),
@@ -91,7 +94,9 @@ impl Jobs {
     /// # Errors
     /// The file or the settings are invalid.
     pub fn new(log: &[u8], settings: &[&str], updates: bool) -> Result<Self, Failure> {
-        let (mut decoder, mut schema, mut all) = (EventDecoder::new(DecoderOptions::default()), None, Vec::new());
+        let mut decoder = EventDecoder::new(DecoderOptions::default());
+        let mut schema = None;
+        let mut all = Vec::new();
         let mut images = Vec::new();
         for raw in events(log)? {
             match (decoder.decode(&raw)?.body, &schema) {

@@ -18,7 +18,8 @@ const USAGE: &str = "usage: PASSES FILE find|json|csv|auto|values append|upsert
        PASSES FILE find|job inserts|updates [SETTING...]";
 
 fn events(log: &[u8]) -> Result<Vec<Bytes>, Failure> {
-    let (mut file, mut events) = (BinlogFile::new(log, 1 << 30)?, Vec::new());
+    let mut file = BinlogFile::new(log, 1 << 30)?;
+    let mut events = Vec::new();
     while let Some(raw) = file.next()? {
         events.push(Bytes::copy_from_slice(raw.bytes));
     }
@@ -34,12 +35,14 @@ pub fn main() -> Result<(), Failure> {
     let args: Vec<String> = std::env::args().skip(1).collect();
     let args: Vec<&str> = args.iter().map(String::as_str).collect();
     let [passes, path, what @ ..] = args.as_slice() else { return Err(USAGE.into()) };
-    let (passes, log) = (passes.parse::<usize>()?, std::fs::read(path)?);
+    let passes = passes.parse::<usize>()?;
+    let log = std::fs::read(path)?;
     let (rows, bytes) = match *what {
         [format, "append"] => encoder::run(&events(&log)?, format, Mode::Append, passes)?,
         [format, "upsert"] => encoder::run(&events(&log)?, format, Mode::Upsert, passes)?,
         [work @ ("find" | "job"), changes @ ("inserts" | "updates"), ref settings @ ..] => {
-            let (mut jobs, mut batch) = (Jobs::new(&log, settings, changes == "updates")?, Batch::new(Mode::Upsert));
+            let mut jobs = Jobs::new(&log, settings, changes == "updates")?;
+            let mut batch = Batch::new(Mode::Upsert);
             let rows = (0..passes).try_fold(0, |_, _| jobs.pass(work == "job"))?;
             jobs.finish()?.into_iter().for_each(|lines| batch.append(lines));
             (rows, batch.bytes())

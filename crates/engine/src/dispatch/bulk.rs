@@ -22,7 +22,8 @@ impl Dispatcher {
     /// Updates the back-pressure of the loads that wait for Doris.
     pub(crate) fn update_bulk(&mut self, is_stuck: impl Fn(TargetNo) -> bool, drains: bool) {
         self.outputs.trim_spill_files();
-        let (collected, delivery) = (self.outputs.collected(), &self.delivery);
+        let collected = self.outputs.collected();
+        let delivery = &self.delivery;
         let stage = |load: LoadId| {
             delivery.has_part(load).then(|| match load {
                 _ if is_stuck(load.target) => Stage::Stuck,

@@ -22,7 +22,8 @@ impl Dispatcher {
         decoder: EventDecoder,
         weights: Weights,
     ) -> SourceOffset {
-        let (mut start, mut xa) = (self.merge.processed().clone(), XaCheckpoint::default());
+        let mut start = self.merge.processed().clone();
+        let mut xa = XaCheckpoint::default();
         for table in tables {
             start.intersect(&self.here(*table).passed);
             xa.join(&self.restart_point(*table));

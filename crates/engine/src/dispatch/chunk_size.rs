@@ -27,7 +27,8 @@ fn measure<'r>(
     (mut sizer, mapping): (LoadSizer, &'r RowMapping),
     meta: RowMeta<'r>,
 ) -> impl FnMut(&'r Row) -> usize {
-    let (mut shaper, mut assumed) = (Shaper::default(), 0_usize);
+    let mut shaper = Shaper::default();
+    let mut assumed = 0_usize;
     move |row| {
         let mut add =
             |row: &[(usize, ColumnValue<'_>)]| sizer.add(&Vec::from_iter(mapping.apply(row.iter().copied())), &meta);
@@ -52,7 +53,9 @@ fn measure<'r>(
 /// Estimates the encoded size of `rows` from a sample that is spread evenly over their bytes.
 fn estimate<'r>(rows: &'r [(Key, Row)], mut add: impl FnMut(&'r Row) -> usize) -> usize {
     let step = rows.iter().map(|(_, row)| row.packet().len()).sum::<usize>() / SAMPLES;
-    let (mut total, mut sampled, mut passed) = (0_usize, 0, 0_usize);
+    let mut total = 0_usize;
+    let mut sampled = 0;
+    let mut passed = 0_usize;
     for (count, (_, row)) in (1..).zip(rows) {
         passed = passed.saturating_add(row.packet().len());
         if passed >= step || count == rows.len() {

@@ -82,7 +82,8 @@ impl Dispatcher {
         let Some(captured) = of_table else { return Ok(()) };
         let rows = u64::try_from(entry.rows.len()).unwrap_or(u64::MAX);
         captured.snapshot_rows = captured.snapshot_rows.saturating_add(rows);
-        let (schema, defaults) = (Arc::clone(&captured.schema), Arc::clone(&captured.defaults));
+        let schema = Arc::clone(&captured.schema);
+        let defaults = Arc::clone(&captured.defaults);
         self.report.chunks = self.report.chunks.saturating_add(1);
         let first_seq = self.outputs.next_seqs(u32::try_from(rows).unwrap_or(u32::MAX))?;
         let sizes = entry.rows.iter().map(|(_, row)| row.len()).collect();
@@ -143,7 +144,8 @@ impl Dispatcher {
         if self.outputs.batch_bytes(target) == 0 {
             return Ok(());
         }
-        let (group, source) = (t.group, t.source);
+        let group = t.group;
+        let source = t.source;
         let here = self.here(source);
         if self.role(source) != Some(Role::Waiting) {
             self.on_cursor(self.cursor_for(source), |this| this.history.note(&here));

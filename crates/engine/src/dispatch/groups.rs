@@ -86,7 +86,8 @@ impl Dispatcher {
         TargetState { ahead, done, may_hold_more }: TargetState,
         members: Vec<TargetIndex>,
     ) {
-        let (id, is_main) = (self.next_group, self.follows_main(table));
+        let id = self.next_group;
+        let is_main = self.follows_main(table);
         self.next_group = GroupId(id.0.wrapping_add(1));
         let is_passed =
             |at: &TargetOffset| at.partial.is_none() && self.cursor_of(CursorId::Main).1.is_superset(&at.passed);

@@ -51,7 +51,8 @@ impl HistoryTracker {
     pub(crate) fn new(stored: History, begin: &SourceOffset) -> Self {
         let positions: BTreeMap<_, _> = stored.gtids.iter().map(|at| (at.position.clone(), at.clone())).collect();
         let state = begin.place().and_then(|begin| positions.get(&begin.position)?.state.parse().ok());
-        let (now, pinned) = (History { gtids: Vec::new(), ..stored.clone() }, positions.keys().cloned().collect());
+        let now = History { gtids: Vec::new(), ..stored.clone() };
+        let pinned = positions.keys().cloned().collect();
         Self { closed: stored, now, state, positions, pinned, ..Self::default() }
     }
 
@@ -127,7 +128,8 @@ impl HistoryTracker {
     /// Records the GTID state after the open transaction. Returns the `History` that must be stored before a table's
     /// state refers to `end`.
     pub(crate) fn note_end(&mut self, end: &TargetOffset) -> Option<History> {
-        let (mut state, position) = (self.state.clone()?, end.passed.place()?.position.clone());
+        let mut state = self.state.clone()?;
+        let position = end.passed.place()?.position.clone();
         let Id::MariaDb(gtid) = self.open?.id else { return None };
         state.insert(gtid);
         let at = GtidsAt { position: position.clone(), state: state.to_string(), next: None };
@@ -139,7 +141,8 @@ impl HistoryTracker {
 
     /// The binlog fingerprint for a stream that has read up to `position`, without GTID states.
     pub(crate) fn at(&self, position: Option<&Position>) -> History {
-        let (Some((file, created)), Some(position)) = (&self.file, position) else { return self.now.clone() };
+        let Some((file, created)) = &self.file else { return self.now.clone() };
+        let Some(position) = position else { return self.now.clone() };
         // After a restart, the stream reads part of the binlog again. The fingerprint must not move backward then.
         let is_new = self.now.read.as_ref().is_none_or(|read| read.position < *position);
         if !is_new || *file != position.file {

@@ -34,8 +34,10 @@ impl Dispatcher {
             // Add one for the load that is sealed when the epoch closes.
             *n = n.saturating_add(t.loads).saturating_add(1);
         }
-        let (mut first_refused, close_soon) = (None, self.outputs.wants_close());
-        let (late, mut lanes) = (self.delivery.late_lanes(), BTreeMap::<TargetNo, Lane>::new());
+        let mut first_refused = None;
+        let close_soon = self.outputs.wants_close();
+        let late = self.delivery.late_lanes();
+        let mut lanes = BTreeMap::<TargetNo, Lane>::new();
         let bulk = self.select_bulk(close, &late);
         for i in self.outputs.turns() {
             let waits = self.outputs.batch_bytes(i) > 0;

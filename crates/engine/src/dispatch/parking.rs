@@ -97,7 +97,8 @@ impl Dispatcher {
     /// The XA state from which a table can be read again, wherever a crash leaves it.
     pub(crate) fn restart_point(&self, table: TableIndex) -> XaCheckpoint {
         let stored = self.table(table).and_then(|t| self.topology.parking(&QualifiedName::of(&t.schema)));
-        let (xa, closed) = (&self.cursor_of(CursorId::Main).0.xa, self.closed_offset(table));
+        let xa = &self.cursor_of(CursorId::Main).0.xa;
+        let closed = self.closed_offset(table);
         let own = |offset| xa.without_others(&self.qualified(table).ok()?, offset);
         match stored {
             Some(parking) => parking.xa.clone(),
@@ -147,7 +148,8 @@ impl Dispatcher {
             return;
         }
         self.on_cursor(self.cursor_for(table), |this| {
-            let (here, groups) = (this.merge.processed().clone(), this.groups_of(table));
+            let here = this.merge.processed().clone();
+            let groups = this.groups_of(table);
             this.history.note(&TargetOffset::boundary(here.clone()));
 
             let is_unaffected =

@@ -154,7 +154,8 @@ impl Dispatcher {
                 && after.value(*ordinal).is_none()
         };
         if let Some(column) = (0..schema.columns.len()).find(unlogged).and_then(|i| schema.columns.get(i)) {
-            let (database, name) = (&schema.database, &schema.table);
+            let database = &schema.database;
+            let name = &schema.table;
             let reason = format!(
                 "{database}.{name}: this server does not write the generated column {0} to the binlog, so its value \
                  after an UPDATE is unknown. Exclude the column ([[table]] match = \"{database}.{name}\", exclude = \

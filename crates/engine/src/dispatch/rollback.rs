@@ -72,7 +72,8 @@ impl Dispatcher {
 
     /// SAVEPOINT, or with `is_rollback`, ROLLBACK TO.
     pub(super) fn savepoint(&mut self, name: &str, is_rollback: bool) -> Result<(), RunError> {
-        let (name, progress) = (name.to_lowercase(), self.progress());
+        let name = name.to_lowercase();
+        let progress = self.progress();
         if !is_rollback {
             self.cursor.rollbacks.savepoints.insert(name, progress);
             return Ok(());

@@ -64,7 +64,8 @@ impl Dispatcher {
         {
             return Ok(());
         }
-        let (database, table) = (map.database, map.table);
+        let database = map.database;
+        let table = map.table;
         let name = QualifiedName::new(database, table);
         let index = self.names.tables.get(&name).copied();
         if !self.cursor.is_main() && !index.is_some_and(|index| self.reads(index)) {
@@ -91,7 +92,8 @@ impl Dispatcher {
             } else {
                 // The binlog's key may differ from ours: it may be absent or the first unique index, may exist for a table that needs a
                 // full scan, and includes the row end column of a system-versioned table.
-                let (logged, known) = (map.schema().ok(), &captured.schema);
+                let logged = map.schema().ok();
+                let known = &captured.schema;
                 let schema = logged.as_ref().map_or_else(|| (**known).clone(), |l| captured.unseen.filled(known, l));
                 let may_have_row_id = captured.index.is_some() || captured.access.is_whole();
                 let schema = with_row_id(schema, logged.as_ref().filter(|_| may_have_row_id));
@@ -235,9 +237,13 @@ impl Dispatcher {
         };
         let row_end = self.tables.get(table).and_then(|t| t.row_end);
         let count = self.outputs.read_rows(rows, table, schema, row_end).map_err(|e| self.broken(e))?;
-        let (Some(captured), Some(ordinal), Some(open)) =
-            (self.tables.get(table), self.cursor.ordinals.get_mut(table.slot()), &self.cursor.transaction)
-        else {
+        let Some(captured) = self.tables.get(table) else {
+            return Ok(());
+        };
+        let Some(ordinal) = self.cursor.ordinals.get_mut(table.slot()) else {
+            return Ok(());
+        };
+        let Some(open) = &self.cursor.transaction else {
             return Ok(());
         };
         if let Some(tap) = &mut self.tap
@@ -296,7 +302,8 @@ impl Dispatcher {
             Ok(row) => return Some(row),
             Err(e) => e,
         };
-        let (name, why) = (QualifiedName::of(schema), crate::error::chain(&e));
+        let name = QualifiedName::of(schema);
+        let why = crate::error::chain(&e);
         let text = format!(
             "{name}: {why}; set binlog_row_value_options = '' on the source, then run `millstream resync -c FILE {}`",
             argument(&name)
@@ -347,7 +354,8 @@ impl Dispatcher {
         };
         let Ok(Event { body: EventBody::Rows(rows), .. }) = event else { return };
         let Some(Mapped::Captured { table, schema, .. }) = self.cursor.maps.get(&rows.table_id) else { return };
-        let (table, schema) = (*table, Arc::clone(schema));
+        let table = *table;
+        let schema = Arc::clone(schema);
         if self.needs_weights(table) {
             // A corrupt event is reported when it is processed.
             self.prefetch_weights(table, &schema, &rows).ok();
@@ -378,9 +386,13 @@ impl Dispatcher {
         let Self { tables, merge, outputs, delivery, report, key, tap, history, .. } = self;
         let Cursor { ordinals, again, transaction, at, weights, .. } = &mut self.cursor;
         let at = at.position();
-        let (Some(captured), Some(ordinal), Some(open)) =
-            (tables.get(table), ordinals.get_mut(table.slot()), transaction.as_ref())
-        else {
+        let Some(captured) = tables.get(table) else {
+            return Ok(());
+        };
+        let Some(ordinal) = ordinals.get_mut(table.slot()) else {
+            return Ok(());
+        };
+        let Some(open) = transaction.as_ref() else {
             return Ok(());
         };
         let number = *ordinal;

@@ -142,7 +142,8 @@ pub(crate) struct ChangedTable {
 impl ChangedTable {
     /// What the statement does to a table that it drops, renames or replaces.
     pub(crate) fn departure(&self) -> Departed {
-        let (name, statement) = (self.renamed.clone(), self.statement.clone());
+        let name = self.renamed.clone();
+        let statement = self.statement.clone();
         Departed {
             is_dropped: name.is_none() && (self.follow == Follow::Drop || !self.gone),
             name,
@@ -327,7 +328,8 @@ impl Dispatcher {
             Some(TwoPhaseAlter::Rollback { .. }) => return Some("alter_failed"),
             Some(TwoPhaseAlter::Commit { .. }) | None => {}
         }
-        let (names, tables) = (&self.names, &self.tables);
+        let names = &self.names;
+        let tables = &self.tables;
         let full = |name: &TableName| {
             let known = tables.get(names.find(name.database.as_deref().unwrap_or(database), &name.table)?)?;
             Some((query.thread_id, QualifiedName::of(&known.schema)))
@@ -429,7 +431,8 @@ impl Dispatcher {
     fn with_defaults(&self, evolution: Box<Evolution>, text: &str) -> Option<ChangedTable> {
         let table = self.names.find(&evolution.schema.database, &evolution.schema.table);
         let table = table.filter(|table| !self.has_passed(*table))?;
-        let (reason, statement) = (text.to_owned(), text.to_owned());
+        let reason = text.to_owned();
+        let statement = text.to_owned();
         Some(ChangedTable {
             name: self.qualified(table).ok()?,
             reason,
@@ -592,7 +595,8 @@ impl Dispatcher {
 /// Asks for the collations of the keys that a statement may have changed, unless they were read.
 #[allow(clippy::result_large_err, reason = "a question is rare, and taken apart at once")]
 fn with_key_collations(effect: Result<Effect, Question>, facts: &Facts) -> Result<Effect, Question> {
-    let (effect, mut question) = (effect?, Question::default());
+    let effect = effect?;
+    let mut question = Question::default();
     for impact in &effect.impacts {
         if let Follow::Evolve(evolution) = &impact.follow
             && (evolution.reordered || evolution.catalog.is_some())

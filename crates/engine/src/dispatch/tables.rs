@@ -53,8 +53,8 @@ impl Dispatcher {
             let last = outputs.target(outputs.index_of(no)?)?.last.clone();
             let progress = delivery
                 .progress(no, TargetState { ahead: Some(last.ahead.unwrap_or_else(|| closed_at.clone())), ..last });
-            let (table, at) =
-                (QualifiedName::of(outputs.target(outputs.index_of(no)?)?.mapping.schema()), progress.offset().passed);
+            let table = QualifiedName::of(outputs.target(outputs.index_of(no)?)?.mapping.schema());
+            let at = progress.offset().passed;
             let mut state = xa.without_others(&table, Some(&at)).unwrap_or_else(|| xa.places.at(&at));
             // The stream has read everything before the resume point and found no XA PREPARE, so a replay need not
             // start earlier.

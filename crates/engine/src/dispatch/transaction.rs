@@ -203,7 +203,8 @@ mod tests {
     #[test]
     fn gtid_text_does_not_depend_on_the_previous_gtid() {
         let mut text = GtidText::default();
-        let (plain, tagged) = (Tag::default(), Tag::new(b"blue").unwrap());
+        let plain = Tag::default();
+        let tagged = Tag::new(b"blue").unwrap();
         for (uuid, tag, gno) in [(1, plain, 9), (1, plain, 10), (1, tagged, 10), (2, tagged, 1), (1, plain, u64::MAX)] {
             let gtid = Gtid { tsid: Tsid { uuid: Uuid([uuid; 16]), tag }, gno };
             assert_eq!(*text.of(gtid), *gtid.to_string());

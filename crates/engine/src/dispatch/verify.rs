@@ -294,7 +294,8 @@ impl Dispatcher {
         op: Op,
         row: &[(usize, ColumnValue<'_>)],
     ) -> Result<(), RunError> {
-        let (seq, at) = (self.outputs.next_seq()?, self.cursor.at.position());
+        let seq = self.outputs.next_seq()?;
+        let at = self.cursor.at.position();
         let meta = RowMeta { seq, op, gtid: None, file: &at.file, pos: at.offset, row: 0, ts_micros: None };
         let Some(AttachedTarget { writer: Writer::Doris { encoder, .. }, mapping, .. }) = self.outputs.target(target)
         else {
@@ -317,7 +318,8 @@ impl Dispatcher {
         row: &[(usize, ColumnValue<'_>)],
         bytes: usize,
     ) -> Result<(), RunError> {
-        let (seq, at) = (self.outputs.next_seq()?, self.cursor.at.position());
+        let seq = self.outputs.next_seq()?;
+        let at = self.cursor.at.position();
         let meta = RowMeta { seq, op, gtid: None, file: &at.file, pos: at.offset, row: 0, ts_micros: None };
         self.outputs.accept(target, 1);
         self.outputs.emit_as_it_is(target, &meta, bytes, row)

@@ -81,7 +81,8 @@ pub(super) fn parse(text: &[u8]) -> Option<(DateTime, Option<u8>)> {
 pub(super) fn parse_relaxed(text: &[u8]) -> Option<i64> {
     let digits = |text: &[u8]| text.iter().take_while(|b| b.is_ascii_digit()).count();
     let push = |n: u32, digit: &u8| n * 10 + u32::from(digit - b'0');
-    let (mut rest, mut fields) = (text.trim_ascii(), [0; 6]);
+    let mut rest = text.trim_ascii();
+    let mut fields = [0; 6];
     let is_compact = digits(rest) > 4;
     let year_width = match digits(rest) {
         width @ ..=4 => width,
@@ -134,6 +135,7 @@ pub(super) fn add_months(from: i64, months: i128) -> Option<i64> {
     let at = civil(from)?;
     let months =
         u32::try_from(months.checked_add(i128::from(at.date.year) * 12 + i128::from(at.date.month) - 1)?).ok()?;
-    let (year, month) = (u16::try_from(months / 12).ok()?, u8::try_from(months % 12 + 1).ok()?);
+    let year = u16::try_from(months / 12).ok()?;
+    let month = u8::try_from(months % 12 + 1).ok()?;
     checked((1..=at.date.day).rev().find_map(|day| moment(DateTime { date: Date { year, month, day }, ..at }))?.into())
 }

@@ -23,7 +23,8 @@ impl Context<'_, '_> {
         match (a, b) {
             (Value::Null, _) | (_, Value::Null) => None,
             (Value::Float(_), _) | (_, Value::Float(_)) => {
-                let (a, b) = (self.float(a)?, self.float(b)?);
+                let a = self.float(a)?;
+                let b = self.float(b)?;
                 let is_near = matches!(detail, Detail::Tolerance(tolerance) if (a - b).abs() < *tolerance);
                 if is_near { Some(Ordering::Equal) } else { a.partial_cmp(&b) }
             }
@@ -34,7 +35,8 @@ impl Context<'_, '_> {
 
     #[inline(never)]
     pub(super) fn is_in(&mut self, value: &Node, list: &[Node], detail: &Detail) -> Result<Option<bool>, Fault> {
-        let (value, mut found) = (self.eval(value)?, Some(false));
+        let value = self.eval(value)?;
+        let mut found = Some(false);
         let constants = if let Detail::Sorted(constants) = detail { *constants } else { 0 };
         let (sorted, others) = list.split_at_checked(constants).ok_or(Fault::Malformed)?;
         if matches!(value, Value::Null) {

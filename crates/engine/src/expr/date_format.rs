@@ -59,8 +59,12 @@ pub(super) fn write(at: DateTime, mut format: Range<usize>, out: &mut Vec<u8>) -
 
 fn specifier(at: DateTime, letter: u8, out: &mut Vec<u8>) -> Option<()> {
     let Date { year, month, day } = at.date;
-    let (year, month, day, hour) = (i64::from(year), i64::from(month), i64::from(day), i64::from(at.hour));
-    let (today, iso) = (day_number(year, month, day), letter.is_ascii_lowercase());
+    let year = i64::from(year);
+    let month = i64::from(month);
+    let day = i64::from(day);
+    let hour = i64::from(at.hour);
+    let today = day_number(year, month, day);
+    let iso = letter.is_ascii_lowercase();
     let week = |year| (today - first_week(year, iso)).div_euclid(7) + 1;
     let week_year = || [year + 1, year].into_iter().find(|year| week(*year) > 0).unwrap_or(year - 1);
     let mut name = |names: &[&str], index: i64| {

@@ -76,7 +76,8 @@ impl Context<'_, '_> {
                 Ok(Value::truth(Some((a.of(self.text) == literal.as_bytes()) == (func == Func::Eq))))
             }
             (Func::Eq | Func::Ne | Func::Lt | Func::Le | Func::Gt | Func::Ge | Func::NullSafeEq, [a, b]) => {
-                let (a, b) = (self.eval(a)?, self.eval(b)?);
+                let a = self.eval(a)?;
+                let b = self.eval(b)?;
                 let order = self.compare(a, b, &node.detail);
                 Ok(Value::truth(match func {
                     Func::Eq => order.map(Ordering::is_eq),

@@ -62,7 +62,8 @@ pub(super) fn evaluate(program: &Program, invalid_date: InvalidDate) -> Result<S
     let settings = Settings { invalid_date, hash_key: Some(HashKey::new(b"key")), ..Settings::default() };
     let mut text = Vec::new();
     let mut context = Context { row: &row, change_time: 1_700_000_000_000_001, settings: &settings, text: &mut text };
-    let (value, column) = (program.compute(&mut context)?.value(&row, &text).unwrap(), program.column(String::new()));
+    let value = program.compute(&mut context)?.value(&row, &text).unwrap();
+    let column = program.column(String::new());
     match (value, column.ty) {
         (ColumnValue::Null, ColumnType::Date | ColumnType::DateTime { .. }) => {}
         (ColumnValue::Null, _) => assert!(column.nullable),

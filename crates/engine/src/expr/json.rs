@@ -41,7 +41,8 @@ pub(super) fn is_valid(document: &[u8]) -> bool {
 
 impl Path {
     pub(super) fn parse(text: &str) -> Option<Self> {
-        let (mut rest, mut steps) = (text.trim().strip_prefix('$')?, Vec::new());
+        let mut rest = text.trim().strip_prefix('$')?;
+        let mut steps = Vec::new();
         while !rest.is_empty() {
             if let Some(inner) = rest.strip_prefix('[') {
                 let (index, tail) = inner.split_once(']')?;

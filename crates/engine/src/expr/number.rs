@@ -44,7 +44,8 @@ impl Number {
             [sign @ (b'-' | b'+'), rest @ ..] => (*sign == b'-', rest),
             _ => (false, text),
         };
-        let (mut digits, mut scale) = (0_i128, None::<u8>);
+        let mut digits = 0_i128;
+        let mut scale = None::<u8>;
         for byte in text {
             if *byte == b'.' && scale.is_none() {
                 scale = Some(0);
@@ -79,7 +80,8 @@ impl Number {
 
     /// Rounds to `scale` decimal places, with halves away from zero.
     pub(super) fn rounded(self, scale: u8) -> Option<Self> {
-        let (digits, unit) = (self.at_scale(scale.max(self.scale))?, power(self.scale.saturating_sub(scale))?);
+        let digits = self.at_scale(scale.max(self.scale))?;
+        let unit = power(self.scale.saturating_sub(scale))?;
         let carry = digits.checked_rem(unit)?.checked_mul(2)?.checked_div(unit)?;
         Some(Self { digits: digits.checked_div(unit)?.checked_add(carry)?, scale })
     }
@@ -120,7 +122,8 @@ impl Number {
     }
 
     pub(super) fn write_to(self, out: &mut Vec<u8>) {
-        let (mut buffer, scale) = (itoa::Buffer::new(), usize::from(self.scale));
+        let mut buffer = itoa::Buffer::new();
+        let scale = usize::from(self.scale);
         let size = self.digits.unsigned_abs();
         // Formatting 128 bits takes much longer.
         let digits = match u64::try_from(size) {

@@ -126,7 +126,8 @@ impl Parser {
 
     fn chain(&mut self, func: Func, operand: fn(&mut Self) -> Parsed) -> Parsed {
         let first = operand(self)?;
-        let (at, mut rest) = (first.at, Vec::new());
+        let at = first.at;
+        let mut rest = Vec::new();
         while self.eat(func.name()) {
             rest.push(operand(self)?);
         }
@@ -160,7 +161,8 @@ impl Parser {
 
     fn predicate(&mut self) -> Parsed {
         let left = self.bits()?;
-        let (at, not) = (left.at, self.eat("NOT"));
+        let at = left.at;
+        let not = self.eat("NOT");
         let predicate = if self.eat("IN") {
             self.require("(")?;
             let first = self.expression()?;
@@ -227,7 +229,8 @@ impl Parser {
     }
 
     fn primary(&mut self) -> Parsed {
-        let (at, token) = (self.at(), self.peek().clone());
+        let at = self.at();
+        let token = self.peek().clone();
         self.advance();
         let kind = match token {
             Token::Number(number) => Kind::Number(number),
@@ -313,7 +316,8 @@ impl Parser {
             subject = Some(self.expression()?);
             self.require("WHEN")?;
         }
-        let (mut args, mut nodes) = (Vec::new(), 0_usize);
+        let mut args = Vec::new();
+        let mut nodes = 0_usize;
         loop {
             let when = self.expression()?;
             let when = match &subject {

@@ -168,10 +168,13 @@ fn possessive([repeated, quantifier]: [&str; 2], rest: &[&str], flags: Flags) ->
 }
 
 fn translate(tokens: &[&str]) -> Option<(String, Option<&'static str>)> {
-    let (mut out, mut difference) = (String::new(), None);
-    let (mut flags, mut outer) = (Flags::default(), Vec::new());
+    let mut out = String::new();
+    let mut difference = None;
+    let mut flags = Flags::default();
+    let mut outer = Vec::new();
     for (at, &token) in tokens.iter().enumerate() {
-        let (before, rest) = (tokens.get(..at)?, tokens.get(at.saturating_add(1)..)?);
+        let before = tokens.get(..at)?;
+        let rest = tokens.get(at.saturating_add(1)..)?;
         let mut differs = |what, text: &str| {
             difference = Some(what);
             text.to_owned()

@@ -96,7 +96,8 @@ impl Program {
     /// Compiles `expr` for a table. With `condition`, the result must be a boolean.
     pub(crate) fn compile(expr: &Expr, scope: Scope<'_>, condition: bool) -> Result<Self, Mistake> {
         let tree = |scope| check::root(expr, Some(scope), condition);
-        let (modern, earlier) = (tree(scope.with_legacy(false))?, tree(scope.with_legacy(true)).ok());
+        let modern = tree(scope.with_legacy(false))?;
+        let earlier = tree(scope.with_legacy(true)).ok();
         // An expression that earlier releases rejected has no legacy types.
         let mut root = tree(scope).unwrap_or_else(|_| modern.clone());
         let is_corrected = earlier.as_ref().is_some_and(|earlier| {

@@ -139,8 +139,10 @@ fn mutations_of_the_fuzz_seeds_are_handled() {
         std::fs::read_dir(dir).unwrap().map(|file| std::fs::read(file.unwrap().path()).unwrap()).collect();
     let mut rng = fastrand::Rng::with_seed(1);
     for _ in 0..20_000 {
-        let (mut text, other) = (rng.choice(&seeds).unwrap().clone(), rng.choice(&seeds).unwrap());
-        let (at, from) = (rng.usize(..text.len()), rng.usize(..other.len()));
+        let mut text = rng.choice(&seeds).unwrap().clone();
+        let other = rng.choice(&seeds).unwrap();
+        let at = rng.usize(..text.len());
+        let from = rng.usize(..other.len());
         let piece = other.iter().skip(from).take(rng.usize(..12)).copied();
         text.splice(at..text.len().min(at + rng.usize(..8)), piece);
         fuzz::expression(&text);

@@ -87,7 +87,8 @@ impl Context<'_, '_> {
         let chars = strings::char_length(text);
         let (head, tail) = if chars > head.saturating_add(tail) { (head, tail) } else { (0, 0) };
         let prefix = |count| if chars == text.len() { count } else { strings::prefix(text, count) };
-        let (first, last) = (span.part(0..prefix(head)), span.part(prefix(chars.saturating_sub(tail))..text.len()));
+        let first = span.part(0..prefix(head));
+        let last = span.part(prefix(chars.saturating_sub(tail))..text.len());
         Value::Text(self.append(|out| {
             out.extend_from_within(first.range());
             out.resize(out.len().saturating_add(chars.saturating_sub(head).saturating_sub(tail)), b'*');

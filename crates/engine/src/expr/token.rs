@@ -30,7 +30,8 @@ const fn is_word(c: char) -> bool {
 
 /// The tokens with their byte offsets. The last one is [`Token::End`]. `comments`: whether to recognize comments.
 pub(super) fn split(text: &str, comments: bool) -> Result<Vec<(usize, Token)>, Mistake> {
-    let (mut chars, mut tokens) = (text.char_indices().peekable(), Vec::new());
+    let mut chars = text.char_indices().peekable();
+    let mut tokens = Vec::new();
     while let Some(&(at, c)) = chars.peek() {
         let rest = text.get(at..).unwrap_or_default();
         if comments && let Some(length) = comment(rest, at)? {

@@ -91,7 +91,8 @@ impl Warnings<'_> {
     }
 
     fn call(&mut self, node: &Node) {
-        let (Some(func), args @ [first, ..]) = (node.func(), node.args()) else { return };
+        let Some(func) = node.func() else { return };
+        let args @ [first, ..] = node.args() else { return };
         match func {
             _ if func.is_comparison() => {
                 self.collation(func, args);
@@ -135,7 +136,8 @@ Func::DateFormat if args.last().and_then(Node::text_literal).is_some_and(|format
         {
             return self.add(warning);
         }
-        let (has_upper, has_lower) = (has(char::is_uppercase), has(char::is_lowercase));
+        let has_upper = has(char::is_uppercase);
+        let has_lower = has(char::is_lowercase);
         let is_padded = literals.iter().any(|text| text.ends_with(' '));
         for Source { column, folded, trimmed } in args.iter().flat_map(sources) {
             let name = self.name(column);
@@ -253,7 +255,9 @@ Func::DateFormat if args.last().and_then(Node::text_literal).is_some_and(|format
                 } else {
                     "For equal digests, use CONVERT(x USING utf8mb4) at the source"
                 };
-                let (func, name, charset) = (func.name(), self.name(column), column.charset);
+                let func = func.name();
+                let name = self.name(column);
+                let charset = column.charset;
                 self.add(format!("applies {func}() to {name} in UTF-8, but the source uses {charset}. {advice}"));
             }
         }

@@ -68,7 +68,8 @@ impl Wide {
     /// The result of an arithmetic operator. `None` for a division by zero.
     pub(super) fn apply(&self, func: Func, other: &Self) -> Option<Self> {
         let common = self.scale.max(other.scale);
-        let (a, b) = (self.at_scale(common), other.at_scale(common));
+        let a = self.at_scale(common);
+        let b = other.at_scale(common);
         let exact = match func {
             Func::Add => Self { digits: a + b, scale: common },
             Func::Sub => Self { digits: a - b, scale: common },

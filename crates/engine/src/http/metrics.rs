@@ -83,7 +83,8 @@ impl Writer<'_> {
 
 fn health(of: &Overview, out: &mut Writer<'_>) -> fmt::Result {
     out.gauge("healthy", "1 if `status --exit-code` succeeds.", Some((of.health() == Health::Healthy).into()))?;
-    let (mut problems, mut warnings) = (BTreeMap::new(), BTreeMap::new());
+    let mut problems = BTreeMap::new();
+    let mut warnings = BTreeMap::new();
     for found in of.findings(Time::now()) {
         let counts = if found.kind.health == Health::Healthy { &mut warnings } else { &mut problems };
         *counts.entry(found.kind.name).or_insert(0.0) += found.count as f64;

@@ -163,7 +163,8 @@ mod tests {
 
     #[test]
     fn key_comparison_ignores_the_stored_text() {
-        let (a, b) = (Key::with_text(&[1, 2], b"a"), Key::with_text(&[1, 2], b"A"));
+        let a = Key::with_text(&[1, 2], b"a");
+        let b = Key::with_text(&[1, 2], b"A");
         assert_eq!(a, b);
         assert_eq!(a, Key::from([1, 2]));
         assert!(a < Key::from([1, 2, 0]) && *a == [1, 2]);

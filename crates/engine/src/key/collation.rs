@@ -136,7 +136,8 @@ impl Collations {
             "COLLATION_NAME AS n, CHARACTER_SET_NAME AS c FROM information_schema.COLLATIONS"
         };
         let named = connection.query_all(&format!("SELECT {place} WHERE ID = {id}")).await?;
-        let (Some(name), Some(charset)) = (named.text(0, "n"), named.text(0, "c")) else { return Ok(()) };
+        let Some(name) = named.text(0, "n") else { return Ok(()) };
+        let Some(charset) = named.text(0, "c") else { return Ok(()) };
         // Valid names have only letters, digits and underscores. Any other collation is skipped, and later rejected as
         // unknown.
         if ![name, charset].iter().all(|n| n.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'_')) {

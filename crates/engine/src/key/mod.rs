@@ -375,7 +375,8 @@ impl KeyCodec {
     /// # Errors
     /// The key was not encoded by this codec.
     pub fn decode(&self, key: &Key) -> Result<Vec<KeyValue>, KeyError> {
-        let (mut rest, mut texts) = (key.order(), key.text());
+        let mut rest = key.order();
+        let mut texts = key.text();
         let mut values = Vec::with_capacity(self.parts.len());
         for part in &self.parts {
             let decoded = match part.kind {

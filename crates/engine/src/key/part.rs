@@ -238,7 +238,8 @@ fn time_micros(v: Time) -> Option<i64> {
 
 fn time_of(micros: i64) -> Option<Time> {
     let rest = micros.unsigned_abs();
-    let (seconds, micros_left) = (rest / 1_000_000, rest % 1_000_000);
+    let seconds = rest / 1_000_000;
+    let micros_left = rest % 1_000_000;
     let hours = u16::try_from(seconds / 3600).ok().filter(|h| *h <= 838)?;
     Some(Time {
         negative: micros < 0,

@@ -68,7 +68,8 @@ fn times() -> impl Strategy<Value = i64> {
 }
 
 fn time(micros: i64) -> Time {
-    let (rest, negative) = (micros.unsigned_abs(), micros < 0);
+    let rest = micros.unsigned_abs();
+    let negative = micros < 0;
     let part = |unit: u64, count: u64| u32::try_from(rest / unit % count).unwrap();
     Time {
         negative,
@@ -95,14 +96,18 @@ proptest! {
         ] {
             let shift = 64 - 8 * bytes;
             let signed = codec(vec![plain("k", make(false))]);
-            let (a, b) = (a >> shift, b >> shift);
-            let (ea, eb) = (encoded(&signed, &[ColumnValue::Int(a)]), encoded(&signed, &[ColumnValue::Int(b)]));
+            let a = a >> shift;
+            let b = b >> shift;
+            let ea = encoded(&signed, &[ColumnValue::Int(a)]);
+            let eb = encoded(&signed, &[ColumnValue::Int(b)]);
             prop_assert_eq!(ea.cmp(&eb), a.cmp(&b));
             prop_assert_eq!(ea.len(), bytes);
             prop_assert_eq!(signed.decode(&key(&ea)).unwrap(), vec![KeyValue::Int(a)]);
             let unsigned = codec(vec![plain("k", make(true))]);
-            let (c, d) = (c >> shift, d >> shift);
-            let (ec, ed) = (encoded(&unsigned, &[ColumnValue::UInt(c)]), encoded(&unsigned, &[ColumnValue::UInt(d)]));
+            let c = c >> shift;
+            let d = d >> shift;
+            let ec = encoded(&unsigned, &[ColumnValue::UInt(c)]);
+            let ed = encoded(&unsigned, &[ColumnValue::UInt(d)]);
             prop_assert_eq!(ec.cmp(&ed), c.cmp(&d));
             prop_assert_eq!(unsigned.decode(&key(&ec)).unwrap(), vec![KeyValue::UInt(c)]);
         }
@@ -111,7 +116,8 @@ proptest! {
     #[test]
     fn decimal_encoding_preserves_order_for_binlog_and_select(a in decimals(), b in decimals()) {
         let codec = codec(vec![plain("k", ColumnType::Decimal { precision: 24, scale: 4 })]);
-        let (ta, tb) = (decimal_text(a), decimal_text(b));
+        let ta = decimal_text(a);
+        let tb = decimal_text(b);
         let ea = encoded(&codec, &[ColumnValue::DecimalText(ta.as_bytes())]);
         let eb = encoded(&codec, &[ColumnValue::DecimalText(tb.as_bytes())]);
         prop_assert_eq!(ea.cmp(&eb), a.cmp(&b));
@@ -124,17 +130,20 @@ proptest! {
     #[test]
     fn temporal_encoding_preserves_order(a in datetimes(), b in datetimes(), s in 0..1_u64 << 40, t in 0..1_u64 << 40) {
         let date = codec(vec![plain("k", ColumnType::Date)]);
-        let (x, y) = (encoded(&date, &[ColumnValue::Date(a.date)]), encoded(&date, &[ColumnValue::Date(b.date)]));
+        let x = encoded(&date, &[ColumnValue::Date(a.date)]);
+        let y = encoded(&date, &[ColumnValue::Date(b.date)]);
         prop_assert_eq!(x.cmp(&y), a.date.cmp(&b.date));
         prop_assert_eq!(date.decode(&key(&x)).unwrap(), vec![KeyValue::Date(a.date)]);
         let datetime = codec(vec![plain("k", ColumnType::DateTime { fsp: 6 })]);
-        let (x, y) = (encoded(&datetime, &[ColumnValue::DateTime(a)]), encoded(&datetime, &[ColumnValue::DateTime(b)]));
+        let x = encoded(&datetime, &[ColumnValue::DateTime(a)]);
+        let y = encoded(&datetime, &[ColumnValue::DateTime(b)]);
         prop_assert_eq!(x.cmp(&y), a.cmp(&b));
         prop_assert_eq!(datetime.decode(&key(&x)).unwrap(), vec![KeyValue::DateTime(a)]);
         let stamp = codec(vec![plain("k", ColumnType::Timestamp { fsp: 6 })]);
         let a = Timestamp { seconds: s, micros: a.micros };
         let b = Timestamp { seconds: t, micros: b.micros };
-        let (x, y) = (encoded(&stamp, &[ColumnValue::Timestamp(a)]), encoded(&stamp, &[ColumnValue::Timestamp(b)]));
+        let x = encoded(&stamp, &[ColumnValue::Timestamp(a)]);
+        let y = encoded(&stamp, &[ColumnValue::Timestamp(b)]);
         prop_assert_eq!(x.cmp(&y), a.cmp(&b));
         prop_assert_eq!(stamp.decode(&key(&x)).unwrap(), vec![KeyValue::Timestamp(a)]);
     }
@@ -144,7 +153,8 @@ proptest! {
         a in any::<u16>(), b in any::<u16>(), c in any::<u64>(), d in any::<u64>(), t in times(), u in times(),
     ) {
         let labels: Arc<[String]> = vec![String::new(); 4096].into();
-        let (e, f) = (a % 4097, b % 4097);
+        let e = a % 4097;
+        let f = b % 4097;
         let set = ColumnType::Set { labels: vec![String::new(); 12].into(), bytes: 2 };
         for (ty, x, y, order) in [
             (ColumnType::Year, KeyValue::Year(a), KeyValue::Year(b), a.cmp(&b)),
@@ -155,7 +165,8 @@ proptest! {
             (ColumnType::Time { fsp: 6 }, KeyValue::Time(time(t)), KeyValue::Time(time(u)), t.cmp(&u)),
         ] {
             let codec = codec(vec![plain("k", ty)]);
-            let (ex, ey) = (encoded(&codec, &[x.as_value()]), encoded(&codec, &[y.as_value()]));
+            let ex = encoded(&codec, &[x.as_value()]);
+            let ey = encoded(&codec, &[y.as_value()]);
             prop_assert_eq!(ex.cmp(&ey), order, "{:?} {:?}", x, y);
             prop_assert_eq!(codec.decode(&key(&ex)).unwrap(), vec![x]);
         }
@@ -312,7 +323,8 @@ fn weighed_text_orders_by_its_weights_and_keeps_its_spelling() {
         let encode = |text: &'static [u8], n| {
             let value =
                 move |i| Some(if i == 0 { ColumnValue::Text { bytes: text, charset } } else { ColumnValue::UInt(n) });
-            let (mut out, weight) = (Vec::new(), weight(text, wide));
+            let mut out = Vec::new();
+            let weight = weight(text, wide);
             codec.encode(value, |_, _| Some(&weight), &mut out).unwrap();
             codec.bound(&out, value)
         };

@@ -176,7 +176,8 @@ mod tests {
             // Weights have `width` bytes, and the second lowest is that of a space.
             let weights = |s: &[u8]| s.iter().flat_map(|n| (1..width).map(|_| 9).chain([*n])).collect::<Vec<u8>>();
             let space = weights(&[1]);
-            let (wa, wb) = (weights(&a), weights(&b));
+            let wa = weights(&a);
+            let wb = weights(&b);
             let n = wa.len().max(wb.len());
             let fill = |s: &[u8]| s.iter().chain(space.iter().cycle()).take(n.max(s.len())).copied().collect::<Vec<u8>>();
             let encoded = |s: &[u8]| {
@@ -184,7 +185,8 @@ mod tests {
                 encode_padded(s, &space, &mut out);
                 out
             };
-            let (mut ea, eb) = (encoded(&wa), encoded(&wb));
+            let mut ea = encoded(&wa);
+            let eb = encoded(&wb);
             prop_assert_eq!(ea.cmp(&eb), fill(&wa).cmp(&fill(&wb)));
             ea.push(7);
             let (value, rest) = decode_padded(&ea, &space).unwrap();

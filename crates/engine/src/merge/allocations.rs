@@ -59,7 +59,8 @@ fn event() -> Vec<u8> {
 
 #[test]
 fn keys_and_verdicts_take_no_allocation() {
-    let (schema, raw) = (schema(), event());
+    let schema = schema();
+    let raw = event();
     let codec = KeyCodec::new(&schema, &crate::key::Collations::default()).unwrap();
     let mut decoder = EventDecoder::new(DecoderOptions::default());
     let EventBody::Rows(rows) = decoder.decode(&raw).unwrap().body else { panic!() };

@@ -197,7 +197,8 @@ mod tests {
     #[test]
     fn xa_commit_visible_before_it_is_logged_counts_as_scanned() {
         let mut m = merge();
-        let (seen, other) = (Xid::new(1, b"seen", b""), Xid::new(1, b"other", b""));
+        let seen = Xid::new(1, b"seen", b"");
+        let other = Xid::new(1, b"other", b"");
         assert!(m.open_whole_with(T, at(40), [seen.clone()].into()));
         let commit = |m: &mut Merge<u32>, xid: &Xid, end| {
             m.begin(gtid(end));

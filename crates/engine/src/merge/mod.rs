@@ -571,7 +571,10 @@ impl<R> Merge<R> {
         row: impl FnOnce() -> (R, usize),
     ) -> Verdict {
         let by_lw = self.lw_applies();
-        let (Some(t), Some(txn)) = (self.tables.get_mut(table), self.current.as_ref()) else {
+        let Some(t) = self.tables.get_mut(table) else {
+            return Verdict::Drop(DropRule::Unread);
+        };
+        let Some(txn) = self.current.as_ref() else {
             return Verdict::Drop(DropRule::Unread);
         };
         let delivered = t.ahead.as_ref().is_some_and(|c| c.covers(txn, ordinal));
@@ -636,7 +639,10 @@ impl<R> Merge<R> {
         row: impl FnOnce() -> (R, usize),
         onto: Onto<R>,
     ) -> Verdict {
-        let (Some(t), Some(gtid)) = (self.tables.get(table), self.current.as_ref()) else {
+        let Some(t) = self.tables.get(table) else {
+            return Verdict::Drop(DropRule::Unread);
+        };
+        let Some(gtid) = self.current.as_ref() else {
             return Verdict::Drop(DropRule::Unread);
         };
         let RangeState::Reading(chunk) = *t.ranges.state(key) else {

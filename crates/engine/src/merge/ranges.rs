@@ -331,7 +331,8 @@ impl RangeSet {
     }
 
     fn join(&mut self, same: impl Fn(&RangeState, &RangeState) -> bool) {
-        let (mut from, mut to) = (0_usize, 0_usize);
+        let mut from = 0_usize;
+        let mut to = 0_usize;
         // `dedup_by` passes the later range first. The earlier range is kept and extended to the later one's bound.
         self.ranges.dedup_by(|later, earlier| {
             let join = same(&earlier.state, &later.state);

@@ -185,7 +185,8 @@ fn read(merge: &mut Merge<u64>, range: KeyRange, lw: SourceOffset, rows: &[(u8, 
 
 #[test]
 fn changes_in_lw_are_dropped_until_another_change_is_emitted() {
-    let (mut m, mut sink) = (merge(), Sink::default());
+    let mut m = merge();
+    let mut sink = Sink::default();
     read(&mut m, KeyRange::default(), set([1, 3, 4]), &[(1, 4), (2, 3)]);
     enter(&mut m, &mut sink);
     assert!(m.is_live(T) && m.has_watermarks(T) && !m.needs_key(T));
@@ -201,7 +202,8 @@ fn changes_in_lw_are_dropped_until_another_change_is_emitted() {
 
 #[test]
 fn held_changes_are_applied_and_invalidate_the_watermark() {
-    let (mut m, mut sink) = (merge(), Sink::default());
+    let mut m = merge();
+    let mut sink = Sink::default();
     let chunk = m.open(T, KeyRange::default()).unwrap().chunk;
     judge(&mut m, &mut sink, 1, &[(1, Some(1)), (2, None)], false);
     // The SELECT saw transaction 2, which reinserts key 2. The low watermark includes transaction 2 but not 1.
@@ -215,7 +217,8 @@ fn held_changes_are_applied_and_invalidate_the_watermark() {
 
 #[test]
 fn watermarks_are_bounded_and_removed_once_passed() {
-    let (mut m, mut sink) = (merge(), Sink::default());
+    let mut m = merge();
+    let mut sink = Sink::default();
     for n in 0..200_u8 {
         let lo = n.checked_sub(1).map(|n| Key::from([n]));
         m.cut(T, &Key::from([n]));

@@ -307,7 +307,9 @@ fn the_state_of_a_table_stays_small_however_many_chunks_were_walked() {
     m.add_table(T, &[], false, None);
     m.advance(at(4));
     let mut rng = fastrand::Rng::with_seed(1);
-    let (mut chunks, mut most, mut longest) = (0_u32, 0, 0);
+    let mut chunks = 0_u32;
+    let mut most = 0;
+    let mut longest = 0;
     loop {
         let unread = m.unread(T);
         if unread.is_empty() {

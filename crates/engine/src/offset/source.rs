@@ -313,7 +313,8 @@ mod tests {
 
     #[test]
     fn gtid_and_position_offsets_share_no_transactions() {
-        let (mut set, place) = (set("1-4"), SourceOffset::from(at(9, 9)));
+        let mut set = set("1-4");
+        let place = SourceOffset::from(at(9, 9));
         let before = set.clone();
         set.union(&place);
         set.intersect(&place);

@@ -87,11 +87,13 @@ mod tests {
 
     #[test]
     fn joined_offset_covers_both_inputs() {
-        let (one, four) = (format!("{U}:1-3"), format!("{U}:1-4"));
+        let one = format!("{U}:1-3");
+        let four = format!("{U}:1-4");
         let five = format!("{U}:1-3:5");
         let gap = format!("{U}:4");
         assert_eq!(place(&four, None).joined(&place(&five, None)), Some(place(&format!("{U}:1-5"), None)));
-        let (a, b) = (place(&one, Some((&gap, 2))), place(&one, Some((&gap, 7))));
+        let a = place(&one, Some((&gap, 2)));
+        let b = place(&one, Some((&gap, 7)));
         assert_eq!(a.joined(&b), Some(b.clone()));
         assert_eq!(a.joined(&place(&four, None)), Some(place(&four, None)), "the transaction has ended");
         assert_eq!(a.joined(&place(&one, None)), Some(a.clone()));
@@ -102,7 +104,8 @@ mod tests {
     #[test]
     fn offset_inside_a_transaction_covers_its_first_rows() {
         let p = place(&format!("{U}:1-3"), Some((&format!("{U}:4"), 2)));
-        let (three, four) = (txn(&format!("{U}:3")), txn(&format!("{U}:4")));
+        let three = txn(&format!("{U}:3"));
+        let four = txn(&format!("{U}:4"));
         assert!(p.covers(&three, 9) && p.covers(&four, 1) && !p.covers(&four, 2));
         assert!(!p.is_reached_by(&set(&format!("{U}:1-3"))));
         assert!(p.is_reached_by(&set(&format!("{U}:1-4"))));

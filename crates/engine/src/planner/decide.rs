@@ -69,7 +69,8 @@ impl Target<'_> {
     /// # Errors
     /// The settings do not fit the source table.
     pub(crate) fn decide(&self, layout: &TableLayout, observed: &Observed) -> Result<Decision, RunError> {
-        let (plan, name) = (self.plan()?, format!("{}.{}", self.sink.0, self.sink.1));
+        let plan = self.plan()?;
+        let name = format!("{}.{}", self.sink.0, self.sink.1);
         let Some(found) = &observed.table else {
             let why = cannot_create(observed.cluster, &plan, layout);
             return Ok(why.map_or(Decision::Create, |why| Decision::Reject { code: StopReason::DorisRefuses, why }));
@@ -143,7 +144,8 @@ impl Target<'_> {
 
     /// How the table differs from what the target needs.
     pub(crate) fn differences(&self, found: &FoundTable) -> Result<Vec<String>, RunError> {
-        let (schema, plan) = (&self.spec.schema, self.plan()?);
+        let schema = &self.spec.schema;
+        let plan = self.plan()?;
         let mut differences = partition::differences(&self.spec.mapping(self.sink)?, &plan, found);
         // Do not report an excluded column as present in Doris if the Doris column only shares its name, and was
         // retained from a column that the source dropped earlier.

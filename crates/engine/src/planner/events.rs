@@ -39,12 +39,15 @@ impl StartPlan {
             let is_live = config.snapshot.mode == SnapshotMode::Never && !is_read;
             let done = Vec::from_iter(is_live.then(KeyRange::default));
             let state = TargetState { ahead: None, done, may_hold_more: holds_more(target) };
-            let (no, name, mode) = (target.target, target.sink_name(), target.mode);
+            let no = target.target;
+            let name = target.sink_name();
+            let mode = target.mode;
             new.entry(target.source_name()).or_default().push(NewTarget { no, name, mode, state, origin });
         }
         let planned = self.tables.iter().filter_map(|table| {
             let key = QualifiedName::of(&table.schema);
-            let (is_new, targets) = (self.unstored.contains(&key), new.remove(&key).unwrap_or_default());
+            let is_new = self.unstored.contains(&key);
+            let targets = new.remove(&key).unwrap_or_default();
             (is_new || !targets.is_empty() || pending.notes.get(&key) != stored_notes.get(&key)).then(|| Planned {
                 table: table.stored(),
                 is_new,

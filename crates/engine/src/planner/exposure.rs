@@ -45,7 +45,8 @@ pub(crate) fn all<'r>(
     reshaped: impl Iterator<Item = &'r Reshaped>,
     up_to: i64,
 ) -> Vec<Exposure> {
-    let (mut all, reshaped) = (Vec::new(), BTreeMap::from_iter(reshaped.map(|target| (target.no, target))));
+    let mut all = Vec::new();
+    let reshaped = BTreeMap::from_iter(reshaped.map(|target| (target.no, target)));
     let tables = BTreeMap::from_iter(plan.tables.iter().map(|table| (name(&table.schema), &table.schema)));
     let mut add = |(source, notes): ((&str, &str), &TableNotes),
                    sink: &(_, _),
@@ -62,14 +63,13 @@ pub(crate) fn all<'r>(
         }
     };
     for target in &plan.routing.targets {
-        let (source, changed) = ((&*target.source.0, &*target.source.1), reshaped.get(&target.target).copied());
+        let source = (&*target.source.0, &*target.source.1);
+        let changed = reshaped.get(&target.target).copied();
         add((source, &pending.notes(source.0, source.1)), &(pending.visible(target), target.mode), &[], changed);
     }
     for (source, schema) in &tables {
-        let (notes, columns) = (
-            pending.notes(source.0, source.1),
-            Vec::from_iter(schema.columns.iter().map(|column| column.name.clone())),
-        );
+        let notes = pending.notes(source.0, source.1);
+        let columns = Vec::from_iter(schema.columns.iter().map(|column| column.name.clone()));
         notes.former_targets.iter().for_each(|sink| add((*source, &notes), sink, &columns, None));
     }
     for renewal in &pending.renewals {
@@ -107,7 +107,8 @@ fn add_earlier_names(all: &mut Vec<Exposure>, pending: &PendingChanges) {
         next = next.saturating_add(1);
         let renewals = earlier.iter().filter(|(name, _)| **name == Some(&later.source)).flat_map(|(_, all)| all);
         for (renewal, target) in renewals.flat_map(|it| it.detached.iter().map(move |target| (it, target))) {
-            let (source, sink) = (QualifiedName::new(&renewal.database, &renewal.table), target.sink.clone());
+            let source = QualifiedName::new(&renewal.database, &renewal.table);
+            let sink = target.sink.clone();
             if all.iter().all(|it| (&it.source, &it.sink, &it.column) != (&source, &sink, &later.column)) {
                 let shard = renewal.notes.shard(sink.parts()).map(str::to_owned);
                 all.push(Exposure { source, sink, mode: target.mode, shard, ..later.clone() });

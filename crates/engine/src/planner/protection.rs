@@ -45,8 +45,10 @@ pub(crate) fn reload(
 ) {
     notes.shaped.origins.extend(ancestry.origins.iter().cloned());
     let (before, has_gap) = if before.is_empty() { (&*ancestry.before_gap, true) } else { (before, has_gap) };
-    let (protection, columns) = (config.protection(name(now), &notes.shaped.origins, case), column_names(now));
-    let (named, partitions) = (protection.named(), protection.partition_columns());
+    let protection = config.protection(name(now), &notes.shaped.origins, case);
+    let columns = column_names(now);
+    let named = protection.named();
+    let partitions = protection.partition_columns();
     if named.is_empty() && partitions.is_empty() {
         return;
     }
@@ -95,7 +97,8 @@ pub(crate) fn reload(
 /// The candidates are new columns at its old position, or a column that has swapped positions with it. The other
 /// `named` columns may have moved in the same way, so they are not used to locate that position.
 fn rename_candidates((name, named): (&str, &[String]), before: &[String], now: &[String]) -> Option<Vec<usize>> {
-    let (old, new) = (position(name, before)?, position(name, now)?);
+    let old = position(name, before)?;
+    let new = position(name, now)?;
     if old != new && now.get(old).is_some_and(|other| position(other, before) == Some(new)) {
         return Some(vec![old]);
     }
@@ -139,7 +142,8 @@ pub(super) fn guess_origins(config: &Config, (state, catalog): (&StoredState, &C
         pending.renewals.iter().map(|renewal| ((&*renewal.database, &*renewal.table), renewal.columns.clone()));
     let known = std::collections::BTreeMap::from_iter(stored.chain(released));
     for new in catalog.tables.iter().map(|table| &table.schema) {
-        let (columns, own) = (column_names(new), known.get(&name(new)));
+        let columns = column_names(new);
+        let own = known.get(&name(new));
         if own == Some(&columns) {
             continue;
         }

@@ -45,7 +45,8 @@ impl Replacement<'_> {
                 .then(|| format!("column `{}` changes from {} to {now}", column.name, column.type_text))
         });
         let keys: Vec<&str> = self.plan.keys().map(|column| column.name.as_str()).collect();
-        let (was, now) = (old.keys.join(", "), keys.join(", "));
+        let was = old.keys.join(", ");
+        let now = keys.join(", ");
         let rekeyed = (was.to_lowercase() != now.to_lowercase())
             .then(|| format!("it becomes an {} target, and its key changes from ({was}) to ({now})", self.plan.mode));
         retyped.chain(rekeyed).collect()

@@ -86,8 +86,11 @@ fn holds(old: &Form, new: &Form) -> bool {
 
 /// The definition of a target under `config`.
 fn form(config: &Config, table: &TableSpec, sink: (&str, &str), mode: TableMode) -> Result<Form, RunError> {
-    let (mapping, Shaping { zone, hash_key, .. }) = (table.mapping(sink)?, config.shaping());
-    let (plan, values, shape) = (table.plan(&mapping, sink, mode)?, table.values(&mapping), mapping.to_shape());
+    let mapping = table.mapping(sink)?;
+    let Shaping { zone, hash_key, .. } = config.shaping();
+    let plan = table.plan(&mapping, sink, mode)?;
+    let values = table.values(&mapping);
+    let shape = mapping.to_shape();
     let reads_timestamp =
         |inputs: &[usize]| inputs.iter().filter_map(|at| table.schema.columns.get(*at)).any(is_timestamp);
     let zoned = |is_zoned: bool| Recipe { zone: zone.clone().filter(|_| is_zoned), ..Recipe::default() };
@@ -152,11 +155,12 @@ pub(crate) fn plan<'p>(
     let mut all = Vec::new();
     for new in &start.tables {
         let key @ (database, table) = name(&new.schema);
-        let (Some(stored), Some(targets)) = (stored.get(&key), targets.get(&key)) else { continue };
+        let Some(stored) = stored.get(&key) else { continue };
+        let Some(targets) = targets.get(&key) else { continue };
         let notes = pending.notes(database, table);
         // An earlier release may have stored the schema only in part.
-        let (schema, index) =
-            (TableSchema { key: stored.schema.key.clone(), ..(*new.schema).clone() }, stored.index.clone());
+        let schema = TableSchema { key: stored.schema.key.clone(), ..(*new.schema).clone() };
+        let index = stored.index.clone();
         let before = StoredTable { schema, index, whole: stored.whole, ..new.stored() };
         let old = TableSpec::new(configs[0], new.case, before, &notes);
         let is_early = planned.get(&QualifiedName::new(database, table)).is_some_and(|n| n.shaped.awaits_any());
@@ -186,7 +190,10 @@ fn plan_target(
     target: &StoredTarget,
     pending: &PendingChanges,
 ) -> Result<Option<Reshaped>, RunError> {
-    let (no, mode, table, case) = (target.target, target.mode, tables.new, tables.new.case);
+    let no = target.target;
+    let mode = target.mode;
+    let table = tables.new;
+    let case = tables.new.case;
     let (database, name) = name(&table.schema);
     let sink = (target.sink.0.as_str(), pending.beside.get(&no).unwrap_or(&target.sink.1).as_str());
     let old = tables.old.map_err(ToString::to_string);
@@ -223,7 +230,8 @@ fn plan_target(
             && !is_emptied
             && forms.is_none_or(|(old, new)| reshape::outdates([old, new], filter_counts))
     };
-    let (is_outdated, has_other_values) = (outdates(true), outdates(false));
+    let is_outdated = outdates(true);
+    let has_other_values = outdates(false);
     reshaped.is_outdated = is_outdated;
     let rules = &configs[1].table_rules;
     let situation = Situation {

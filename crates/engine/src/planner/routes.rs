@@ -25,7 +25,8 @@ pub(crate) struct Routing {
 }
 
 fn new_target(target: TargetNo, source: QualifiedName, sink: QualifiedName, mode: TableMode) -> StoredTarget {
-    let (source, sink) = (source.into(), sink.into());
+    let source = source.into();
+    let sink = sink.into();
     StoredTarget { target, source, sink, mode, state: TargetState::default(), quarantine: None, emptying: false }
 }
 
@@ -40,7 +41,8 @@ impl Routing {
         (state, pending): (&StoredState, &mut PendingChanges),
         past: StartMode,
     ) -> Result<Self, RunError> {
-        let (mut all, mut last) = (Self::default(), pending.last_target(state));
+        let mut all = Self::default();
+        let mut last = pending.last_target(state);
         let feeds = pending.feeds();
         let with_route = || state.targets.iter().filter(|t| !feeds.contains_key(&t.target));
         let known: HashMap<_, _> = with_route().map(|t| ((t.source_name(), pending.visible(t)), t)).collect();
@@ -59,7 +61,8 @@ impl Routing {
                 pending.notes.entry(source.clone()).or_default().has_late_key = has_late_key;
             }
             for (sink, mode) in targets {
-                let (stored, mut notes) = (stored(&sink), pending.notes(&source.database, &source.table));
+                let stored = stored(&sink);
+                let mut notes = pending.notes(&source.database, &source.table);
                 let shards = notes.shards.clone();
                 name_shard((config, case), (&source, &sink), (stored.is_some(), empties), &mut notes)
                     .map_err(|why| StopReason::TargetChanged.refused(why))?;

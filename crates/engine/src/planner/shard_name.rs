@@ -19,8 +19,8 @@ pub(crate) fn name_shard(
     notes: &mut TableNotes,
 ) -> Result<(), String> {
     let wanted = config.routes.shard_of((&source.database, &source.table), sink.parts(), case);
-    let (table, target) =
-        (format!("{}.{}", source.database, source.table), format!("{}.{}", sink.database, sink.table));
+    let table = format!("{}.{}", source.database, source.table);
+    let target = format!("{}.{}", sink.database, sink.table);
     if let Some((name, problem)) = wanted.as_deref().and_then(|name| Some((name, shard_name_problem(name)?))) {
         return Err(format!("the shard name {name:?} of {table} {problem}. Change \"shard\" in its route"));
     }

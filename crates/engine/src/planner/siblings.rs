@@ -55,7 +55,8 @@ impl Siblings {
             other.columns.iter().eq(names()) && other.excluded == notes.excluded && other.shaped == notes.shaped
         };
         if !self.0.iter().any(is_same) {
-            let (excluded, shaped) = (notes.excluded.clone(), notes.shaped.clone());
+            let excluded = notes.excluded.clone();
+            let shaped = notes.shaped.clone();
             self.0.push(Sibling { columns: names().cloned().collect(), excluded, shaped });
         }
     }

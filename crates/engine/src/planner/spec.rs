@@ -112,7 +112,8 @@ impl TableSpec {
 
     /// The form in which the table is saved in the state.
     pub(crate) fn stored(&self) -> StoredTable {
-        let (schema, index) = ((*self.schema).clone(), self.index.clone());
+        let schema = (*self.schema).clone();
+        let index = self.index.clone();
         StoredTable { schema, index, defaults: self.defaults.to_vec(), whole: self.whole }
     }
 

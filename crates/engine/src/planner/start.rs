@@ -77,12 +77,14 @@ impl StartPlan {
     /// The configuration is rejected.
     pub(crate) fn new(start: Start<'_>, pending: &mut PendingChanges) -> Result<Self, RunError> {
         let Start { config, state, past, catalog, .. } = start;
-        let (mut plan, left_out) = (Self { case: catalog.case, ..Self::default() }, state.left_out());
+        let mut plan = Self { case: catalog.case, ..Self::default() };
+        let left_out = state.left_out();
         let in_catalog: HashMap<_, _> = catalog.tables.iter().map(|t| (name(&t.schema), t)).collect();
         let unusable: HashSet<_> =
             catalog.left_out.iter().map(|(database, table, _)| (&**database, &**table)).collect();
         for stored in &state.tables {
-            let (table, key) = (name(&stored.schema), QualifiedName::of(&stored.schema));
+            let table = name(&stored.schema);
+            let key = QualifiedName::of(&stored.schema);
             let now = in_catalog.get(&table).copied();
             if !config.source.tables.captures(table.0, table.1, catalog.case)
                 || past == StartMode::Dropped && now.is_none()
@@ -142,7 +144,9 @@ impl StartPlan {
         (stored, now): (&StoredTable, Option<&CatalogTable>),
         notes: &mut TableNotes,
     ) -> Result<StoredTable, RunError> {
-        let (rules, case, key) = (&start.config.table_rules, start.catalog.case, QualifiedName::of(&stored.schema));
+        let rules = &start.config.table_rules;
+        let case = start.catalog.case;
+        let key = QualifiedName::of(&stored.schema);
         let mut table = stored.clone();
         if upgrade::is_outdated(stored) {
             self.unstored.insert(key.clone());
@@ -203,7 +207,8 @@ impl StartPlan {
         let renewed: HashSet<QualifiedName> =
             pending.renewals.iter().map(|r| QualifiedName::new(&r.database, &r.table)).collect();
         for table in &catalog.tables {
-            let (key, before) = (QualifiedName::of(&table.schema), stored.get(&name(&table.schema)));
+            let key = QualifiedName::of(&table.schema);
+            let before = stored.get(&name(&table.schema));
             if before.is_some() && past != StartMode::Dropped {
                 continue;
             }
@@ -249,9 +254,10 @@ impl StartPlan {
         (index, earlier): (usize, &StoredTable),
         pending: &mut PendingChanges,
     ) -> Result<(), RunError> {
-        let (Some(table), key) = (self.tables.get_mut(index), QualifiedName::of(&earlier.schema)) else {
+        let Some(table) = self.tables.get_mut(index) else {
             return Ok(());
         };
+        let key = QualifiedName::of(&earlier.schema);
         let earlier = match self.keys.get(&key) {
             Some(new) => {
                 new.apply(earlier).ok_or_else(|| rejected(format!("{}.{}: {CATCH_UP}", key.database, key.table)))?
@@ -268,7 +274,8 @@ impl StartPlan {
 
 /// Allows the settings to refer to columns that are added or renamed later in the binlog.
 fn await_columns(start: Start<'_>, (stored, now): (&TableSchema, &TableSchema), notes: &mut TableNotes) {
-    let (table, case) = (name(stored), start.catalog.case);
+    let table = name(stored);
+    let case = start.catalog.case;
     notes.shaped.await_columns(&start.config.protection(table, &notes.shaped.origins, case).named(), (stored, now));
     let Some(former) = start.former else { return };
     // If the settings already use a column's new name, it must stay hidden under its old name until the stream reaches

@@ -106,7 +106,8 @@ fn the_rows_of_a_new_shard_follow_on_existing() {
 
 #[test]
 fn a_merged_table_rejects_only_the_shards_that_it_cannot_hold() {
-    let (config, layout) = (config(""), TableLayout::default());
+    let config = config("");
+    let layout = TableLayout::default();
     for mode in [Upsert, Append] {
         let plan = |ty| planned(&config, ty, mode, false).1;
         let shards = [ColumnType::Date, INT, INT, ColumnType::BigInt { unsigned: false }].map(|ty| plan(ty).merged());

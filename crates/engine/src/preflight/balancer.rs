@@ -10,7 +10,8 @@ const LOGINS: usize = 3;
 
 /// Compares the server of `first` with that of a few more logins. Other checks report failed logins.
 pub(super) async fn problem(config: &Config, address: &Address, first: &mut Connection) -> Option<String> {
-    let (options, identity) = (config.source.connect_options_to(address), server_identity(first).await.ok()?);
+    let options = config.source.connect_options_to(address);
+    let identity = server_identity(first).await.ok()?;
     for _ in 0..LOGINS {
         match SourceServer::new(&options, &identity).connect().await {
             Ok(connection) => connection.close().await,

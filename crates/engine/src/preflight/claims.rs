@@ -25,10 +25,8 @@ pub(super) async fn check(
     }
     let claimant = Claimant { pipeline: 0, server: String::new(), case: catalog.case };
     let wants = |Plan { table, target }: &Plan| {
-        let (source, sink) = (
-            QualifiedName::of(&catalog.tables.get(*table)?.schema),
-            QualifiedName::new(&target.database, &target.table),
-        );
+        let source = QualifiedName::of(&catalog.tables.get(*table)?.schema);
+        let sink = QualifiedName::new(&target.database, &target.table);
         let is_new = !found.columns.contains_key(&source);
         is_new.then(|| claimant.wants(config, (&source, &sink, target.mode), History::New))
     };

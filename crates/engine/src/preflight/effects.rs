@@ -18,7 +18,8 @@ impl Effects {
 
     /// Records which settings of `sections` took effect in a target's `shape`.
     pub(super) fn add(&mut self, sections: &[&ShapeSection], shape: &Shape) {
-        let (mut renamed, mut lists) = (BTreeSet::new(), BTreeSet::new());
+        let mut renamed = BTreeSet::new();
+        let mut lists = BTreeSet::new();
         for section @ ShapeSection { path, .. } in sections {
             for rule in section.rules() {
                 self.note(rule.key.clone(), shape.formulas().any(|formula| formula.parts.contains(&rule.key)));
@@ -37,11 +38,13 @@ impl Effects {
     }
 
     pub(super) fn warnings(mut self, (config, catalog): (&Config, &Catalog), plans: &[Plan]) -> Vec<String> {
-        let (case, mut routed) = (catalog.case, BTreeMap::<&str, bool>::new());
+        let case = catalog.case;
+        let mut routed = BTreeMap::<&str, bool>::new();
         for (table, target) in
             plans.iter().filter_map(|plan| Some((&catalog.tables.get(plan.table)?.schema, &plan.target)))
         {
-            let (source, sink) = ((&*table.database, &*table.table), (&*target.database, &*target.table));
+            let source = (&*table.database, &*table.table);
+            let sink = (&*target.database, &*target.table);
             let own = config.shapes().of_target(source, sink, case);
             for section in config.shapes().of_table(source, case) {
                 *routed.entry(&section.path).or_default() |= own.iter().any(|own| own.path == section.path);

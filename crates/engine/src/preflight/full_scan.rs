@@ -18,9 +18,12 @@ pub(crate) async fn look(
     account: &Account,
     found: &mut Findings,
 ) -> Result<(), Error> {
-    let (mut names, mut waits, mut denied) = (Vec::new(), Vec::new(), BTreeSet::new());
+    let mut names = Vec::new();
+    let mut waits = Vec::new();
+    let mut denied = BTreeSet::new();
     for table in catalog.tables.iter().filter(|t| t.whole) {
-        let (database, name) = (&table.schema.database, &table.schema.table);
+        let database = &table.schema.database;
+        let name = &table.schema.table;
         let needs_read_lock = storage::needs_read_lock(&table.engine);
         if found.known.as_ref().is_some_and(|_| found.is_known(database, name)) {
             continue;

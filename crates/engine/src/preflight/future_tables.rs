@@ -87,7 +87,8 @@ fn target_databases(config: &Config, case: NameCase) -> BTreeSet<String> {
 
 /// Warnings for the Doris databases that are not `used` yet.
 pub(super) async fn doris(client: &DorisClient, config: &Config, case: NameCase, used: &BTreeSet<&str>) -> Vec<String> {
-    let (mut databases, mut warnings) = (target_databases(config, case), Vec::new());
+    let mut databases = target_databases(config, case);
+    let mut warnings = Vec::new();
     databases.retain(|database| !used.contains(&**database));
     for database in databases {
         warnings.extend(match client.missing_grant(&database, config.doris_privileges(&database)).await {

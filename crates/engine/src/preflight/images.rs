@@ -54,7 +54,8 @@ pub(super) fn check(config: &Config, catalog: &Catalog, plans: &[Plan], found: &
         ));
         return;
     };
-    let (database, name) = (&table.schema.database, &table.schema.table);
+    let database = &table.schema.database;
+    let name = &table.schema.table;
     let why = if table.whole {
         format!("a full table scan ({database}.{name} has no usable key)")
     } else {

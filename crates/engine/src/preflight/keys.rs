@@ -36,7 +36,8 @@ pub(super) fn configure(config: &Config, catalog: &mut Catalog, found: &mut Find
 /// Checks the trusted keys of tables that are not captured yet.
 pub(super) async fn prove(connection: &mut Connection, catalog: &Catalog, found: &mut Findings) -> Result<(), Error> {
     for CatalogTable { schema, .. } in catalog.tables.iter().filter(|t| trusted_key::is_trusted(t.index.as_deref())) {
-        let (database, table) = (&schema.database, &schema.table);
+        let database = &schema.database;
+        let table = &schema.table;
         found.warnings.push(format!(
             "{database}.{table}: no unique index enforces the key ({}) (trust_key). Rows that get a duplicate key later \
              overwrite each other in Doris, which only `millstream verify` reports. A NULL in the key quarantines the table",

@@ -26,7 +26,8 @@ pub(super) fn cache_warning(connection: &Connection) -> Option<String> {
 }
 
 pub(crate) fn source(config: &Config, address: &Address, e: &Error) -> String {
-    let (source, text) = (&config.source, chain(e));
+    let source = &config.source;
+    let text = chain(e);
     let is_sink = matches!((&config.sink, address), (Sink::Doris(doris), Address::Tcp(at)) if doris.sql.contains(at));
     let hint = if is_sink {
         "; this is the address of Doris (sink.sql). Set source.url to the MySQL or MariaDB server"

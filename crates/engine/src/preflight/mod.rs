@@ -235,7 +235,8 @@ struct Findings {
 fn stored_targets(state: &StoredState, pending: &PendingChanges) -> BTreeMap<(QualifiedName, QualifiedName), Stored> {
     let feeds = pending.feeds();
     let captured = state.targets.iter().filter(|target| !feeds.contains_key(&target.target)).map(|target| {
-        let (source, visible) = (target.source_name(), pending.beside.get(&target.target));
+        let source = target.source_name();
+        let visible = pending.beside.get(&target.target);
         let stored = match target.quarantine {
             _ if pending.requests.contains_key(&source) => Stored::Other,
             Some(_) => Stored::Quarantined,
@@ -484,7 +485,8 @@ pub(crate) async fn another_server(
 /// Checks the first reachable host. A pipeline that has run before also skips unusable hosts.
 async fn source(config: &Config, found: &mut Findings) -> Option<Catalog> {
     let has_choice = found.has_run && !config.source.others.is_empty();
-    let (mut passed_over, mut outages) = (Vec::new(), Vec::new());
+    let mut passed_over = Vec::new();
+    let mut outages = Vec::new();
     for address in config.source.addresses() {
         let options = config.source.connect_options_to(&address);
         let connected = match Connection::connect(&options).await {

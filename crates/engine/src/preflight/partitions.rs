@@ -24,7 +24,8 @@ pub(super) async fn count(
 ) -> Result<(), Error> {
     for (pattern, Partition { key, by, every }) in config.all_partitions() {
         for schema in catalog.tables.iter().map(|table| &table.schema) {
-            let (database, table) = (&schema.database, &schema.table);
+            let database = &schema.database;
+            let table = &schema.table;
             let is_first = |target: &crate::config::Target| {
                 let all = config.partitions((database, table), (&target.database, &target.table), catalog.case);
                 all.first().is_some_and(|(first, _)| first.key == *key)

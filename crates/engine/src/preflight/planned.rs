@@ -26,8 +26,9 @@ impl<'c> Planned<'c> {
     /// another check.
     pub(super) fn of(config: &Config, catalog: &'c Catalog, plan: &Plan, found: &mut Findings) -> Option<Self> {
         let table = catalog.tables.get(plan.table).filter(|table| table.key_codec(&catalog.collations).is_ok())?;
-        let (source, sink, mode) =
-            (name(&table.schema), (&*plan.target.database, &*plan.target.table), plan.target.mode);
+        let source = name(&table.schema);
+        let sink = (&*plan.target.database, &*plan.target.table);
+        let mode = plan.target.mode;
         let mut notes = found.notes.get(&QualifiedName::new(source.0, source.1)).cloned().unwrap_or_default();
         notes.excluded = found.renamed(source.0, source.1).to_vec();
         let spec = TableSpec::new(config, catalog.case, table.clone().into(), &notes).ok()?;

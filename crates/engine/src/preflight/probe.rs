@@ -27,7 +27,9 @@ pub(crate) async fn serve(
     source: watch::Receiver<Option<Arc<StatusConnection>>>,
     mut requests: ProbeRequests,
 ) {
-    let (mut asked, mut settings_asked, mut has_failed) = (None, None, false);
+    let mut asked = None;
+    let mut settings_asked = None;
+    let mut has_failed = false;
     let mut oldest = OldestBinlog::default();
     let is_old = |at: Option<Instant>, holds| at.is_none_or(|at| at.elapsed() >= holds);
     while let Some(done) = requests.recv().await {

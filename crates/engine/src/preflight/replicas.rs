@@ -22,7 +22,8 @@ pub(super) async fn check<'t>(
         let tables = databases.entry(&target.database).or_default();
         tables.insert(target.table.to_lowercase(), Replication::of(&layout.properties));
     }
-    let (mut defaults, mut most) = (Defaults::new(), 0);
+    let mut defaults = Defaults::new();
+    let mut most = 0;
     for (database, tables) in databases {
         let default = client.replication(database).await?;
         most = tables.values().flatten().chain([&default]).map(Replication::total).fold(most, u16::max);
@@ -43,7 +44,8 @@ pub(super) async fn check<'t>(
 
 async fn enough_backends(client: &DorisClient, replicas: u16, found: &mut Findings) -> Result<(), SinkError> {
     let backends = client.registered_backends().await?;
-    let (registered, alive) = (backends.len(), backends.iter().filter(|backend| backend.alive).count());
+    let registered = backends.len();
+    let alive = backends.iter().filter(|backend| backend.alive).count();
     if usize::from(replicas) > registered {
         // Only a warning after the first start, since all tables may exist already.
         let list = if found.fresh { &mut found.problems } else { &mut found.warnings };

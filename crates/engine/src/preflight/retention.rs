@@ -213,8 +213,10 @@ mod tests {
 
     #[test]
     fn retention_shorter_than_the_snapshot_causes_a_warning() {
-        let (short, long) = (Some(Estimate::of(0)), Some(Estimate::of(100 << 30)));
-        assert_eq!(long.unwrap().to_string(), "about 171 min for 102400 MiB of rows");
+        let short = Some(Estimate::of(0));
+        let long = Estimate::of(100 << 30);
+        assert_eq!(long.to_string(), "about 171 min for 102400 MiB of rows");
+        let long = Some(long);
         for (changes, snapshot, wants) in [
             (&[][..], long, &[][..]),
             (

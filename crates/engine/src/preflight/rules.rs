@@ -59,7 +59,8 @@ pub(super) fn check(config: &Config, catalog: &Catalog, found: &mut Findings) {
 
 /// A section matches no captured table. That is an error if it hides data and its name may be a typo.
 fn unmatched(config: &Config, catalog: &Catalog, i: usize, rule: &TableRule, found: &mut Findings) {
-    let (pattern, case) = (&rule.pattern, catalog.case);
+    let pattern = &rule.pattern;
+    let case = catalog.case;
     // The section matches a refused table, which is reported separately.
     if catalog.left_out.iter().any(|(database, table, _)| pattern.matches(database, table, case)) {
         return;
@@ -128,7 +129,8 @@ fn zone_warning<'t>(
 pub(super) fn describe(config: &Config, catalog: &Catalog, found: &mut Findings) {
     let mut label = "rules";
     for CatalogTable { schema, defaults, .. } in &catalog.tables {
-        let (database, table) = (&schema.database, &schema.table);
+        let database = &schema.database;
+        let table = &schema.table;
         let renamed = found.renamed(database, table);
         let excluded = hidden::excluded(&config.table_rules, schema, defaults, renamed, catalog.case);
         let excluded = excluded.unwrap_or_default().into_iter().filter_map(|i| schema.columns.get(i));

@@ -38,7 +38,8 @@ pub(super) fn bind(
 
 pub(super) fn check(config: &Config, catalog: &Catalog, plans: &[Plan], found: &mut Findings) {
     config.shapes().sections.iter().for_each(|section| check_section(catalog, section, found));
-    let (mut warned, mut effects) = (std::collections::BTreeSet::new(), Effects::default());
+    let mut warned = std::collections::BTreeSet::new();
+    let mut effects = Effects::default();
     if config.shapes().key_has_bom {
         let warning = "the hash key starts with a byte order mark (BOM), which counts as a part of it. Save its file without \
                        one; that changes all hashes";
@@ -52,7 +53,8 @@ pub(super) fn check(config: &Config, catalog: &Catalog, plans: &[Plan], found: &
     let mut described = std::collections::BTreeSet::new();
     for Plan { table, target } in plans {
         let Some(table) = catalog.tables.get(*table) else { continue };
-        let (database, name) = (&table.schema.database, &table.schema.table);
+        let database = &table.schema.database;
+        let name = &table.schema.table;
         let shape = match bind((config, catalog.case), table, target, found) {
             Ok(Some(shape)) => shape,
             Ok(None) => continue,
@@ -88,8 +90,8 @@ pub(super) fn check(config: &Config, catalog: &Catalog, plans: &[Plan], found: &
             .add(&config.shapes().of_target((database, name), (&target.database, &target.table), catalog.case), &shape);
         // Describe a merged table only once, using its first shard.
         if described.insert(target) {
-            let (settings, mapping) =
-                (config.values().of(database, name, catalog.case), RowMapping::shaped(shape.clone()));
+            let settings = config.values().of(database, name, catalog.case);
+            let mapping = RowMapping::shaped(shape.clone());
             let rules = values::rules(&settings, (&table.schema, &table.defaults), &mapping);
             let mode = if target.mode == TableMode::Upsert { Mode::Upsert } else { Mode::Append };
             let plan = values::plan(&mapping, &rules, (&target.database, &target.table), mode).ok();
@@ -110,7 +112,8 @@ pub(super) fn is_altered(table: &CatalogTable, found: &Findings) -> bool {
 /// Rejects a section that matches no table, and an entry of a wildcard section that matches no column. Otherwise a typo
 /// could leave a column unmasked.
 fn check_section(catalog: &Catalog, section: &ShapeSection, found: &mut Findings) {
-    let (ShapeSection { path, pattern, .. }, case) = (section, catalog.case);
+    let ShapeSection { path, pattern, .. } = section;
+    let case = catalog.case;
     let matches = |name: &QualifiedName| pattern.matches(&name.database, &name.table, case);
     let tables: Vec<_> =
         catalog.tables.iter().filter(|t| pattern.matches(&t.schema.database, &t.schema.table, case)).collect();

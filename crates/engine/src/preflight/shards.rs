@@ -92,7 +92,9 @@ async fn fate(
         }
     };
     let has_rows = there.is_some() && client.has_rows(&plan.database, &plan.table).await?;
-    let (mut unfit, mut filled, mut rows) = (0_usize, 0_usize, Ok(Rows::None));
+    let mut unfit = 0_usize;
+    let mut filled = 0_usize;
+    let mut rows = Ok(Rows::None);
     for (planned, misfit) in new.into_iter().zip(misfits) {
         let shard = Shard::new(planned.sink(), name(planned));
         let names = (QualifiedName::of(planned.schema), QualifiedName::new(shard.database, shard.table));

@@ -122,7 +122,8 @@ pub(crate) async fn doris(
     let open = open.filter(|planned| !claimed.contains(&QualifiedName::of(planned.schema)));
     let open = open.filter(|planned| found.is_check || found.is_known(&planned.schema.database, &planned.schema.table));
     let (shards, others): (Vec<_>, Vec<_>) = open.partition(|planned| planned.target.is_merged());
-    let (only_warns, mut failure) = (found.has_run && !found.is_check, Ok(()));
+    let only_warns = found.has_run && !found.is_check;
+    let mut failure = Ok(());
     let inspection = Box::pin(async {
         let merged = super::shards::check((config, doris, &client), &shards, found).await;
         merged.map_err(|e| ("a merged table in Doris".to_owned(), e))?;
@@ -165,7 +166,8 @@ async fn check_cluster(
 ) -> bool {
     let database = targets.first().map(|it| &*it.target.database);
     let probed = async {
-        let (probe, cluster) = (client.probe_for(database).await?, client.cluster().await?);
+        let probe = client.probe_for(database).await?;
+        let cluster = client.cluster().await?;
         let chooses_labels = config.defaults_to_labels(cluster) && !found.keeps_two_phase;
         let delivery = if chooses_labels { Delivery::Label } else { doris.delivery };
         if let (Delivery::ExactlyOnce, Some(database)) = (delivery, database) {
@@ -176,7 +178,8 @@ async fn check_cluster(
     let (probe, cluster, delivery) = match probed.await {
         Ok(probed) => probed,
         Err(e) => {
-            let (passes, problem) = (e.is_retryable() || found.has_run && e.is_of_path(), login::doris(doris, &e));
+            let passes = e.is_retryable() || found.has_run && e.is_of_path();
+            let problem = login::doris(doris, &e);
             if e.grant().is_some() || e.fatal_cause().is_some_and(|cause| cause != FatalCause::Auth) {
                 found.failed(Side::Doris, passes, problem);
             } else {
@@ -251,7 +254,8 @@ async fn check_targets(
     targets: Vec<&Planned<'_>>,
     found: &mut Findings,
 ) -> Result<(), (String, SinkError)> {
-    let (mut replaces, can_park) = (false, found.has_run && found.is_check);
+    let mut replaces = false;
+    let can_park = found.has_run && found.is_check;
     let limit = if can_park { TABLE_TIMEOUT } else { core::time::Duration::MAX };
     for planned in targets {
         if found.was_tried(&planned.schema.database, &planned.schema.table) {

@@ -56,7 +56,8 @@ pub(super) async fn look(config: &Config) -> (Findings, Option<Store<MemoryBacke
 
 fn in_store(config: &Config, remote: &RemoteState) -> Result<(Findings, Option<Store<MemoryBackend>>), StoreError> {
     let head = Head::open(remote)?;
-    let (warning, seen) = (standby::check(&head)?, head.read(None)?);
+    let warning = standby::check(&head)?;
+    let seen = head.read(None)?;
     let (store, state) = standby::fits(config, &head, seen.as_ref())?;
     let owner = seen.filter(|seen| !seen.header.free).map(|seen| seen.header.writer.name);
     let mut found = Findings { running: owner.is_some(), ..Findings::of(config, &store) };

@@ -36,7 +36,8 @@ pub(super) async fn look(
     let readable = readable_databases(connection, found.to_try(catalog), suffix).await?;
     let mut unlocked = None;
     for table in &catalog.tables {
-        let (database, name) = (&table.schema.database, &table.schema.table);
+        let database = &table.schema.database;
+        let name = &table.schema.table;
         let excluded = definition(table, context, found);
         if found.was_tried(database, name) {
             continue;
@@ -121,7 +122,8 @@ async fn readable_databases<'c>(
 /// Checks a table's definition using only the catalog. Returns the excluded columns.
 fn definition(table: &CatalogTable, context: &Context<'_>, found: &mut Findings) -> Vec<usize> {
     let Context { config, catalog, facts, .. } = *context;
-    let (database, name) = (&table.schema.database, &table.schema.table);
+    let database = &table.schema.database;
+    let name = &table.schema.table;
     if let Err(e) = table.key_codec(&catalog.collations) {
         found.shape_problem(database, name, e.to_string());
     }
@@ -159,7 +161,8 @@ async fn try_filter(
     found: &mut Findings,
 ) -> Result<(), Error> {
     let Context { config, catalog, .. } = *context;
-    let (database, name) = (&table.schema.database, &table.schema.table);
+    let database = &table.schema.database;
+    let name = &table.schema.table;
     if let Some(filter) = config.table_rules.filter(database, name, catalog.case) {
         let tried = format!("SELECT 1 FROM {}.{} WHERE {} LIMIT 0", quoted(database), quoted(name), condition(filter));
         match lock_wait::query(connection, &tried).await {

@@ -33,7 +33,8 @@ pub(super) async fn fate(
     {
         return Ok("the rows of a dropped table will be removed");
     }
-    let (target, observed) = (Target { config, spec, notes, sink, mode: *mode }, Observed::read(client, sink).await?);
+    let target = Target { config, spec, notes, sink, mode: *mode };
+    let observed = Observed::read(client, sink).await?;
     let decision = target.decide(layout, &observed);
     if let Some(there) = observed.table.as_ref().filter(|_| !matches!(decision, Ok(Decision::Replace { .. }))) {
         warn_of_definition((config, client), planned, there, found).await?;

@@ -54,7 +54,8 @@ pub(crate) async fn read(
     }
     let mut all = Annotations::new();
     for some in tables.chunks(AT_ONCE) {
-        let (databases, tables) = (some.iter().map(|t| t.0), some.iter().map(|t| t.1));
+        let databases = some.iter().map(|t| t.0);
+        let tables = some.iter().map(|t| t.1);
         let place = format!("{} AND {}", among("TABLE_SCHEMA", databases), among("TABLE_NAME", tables));
         let size = if sizes { "DATA_LENGTH AS bytes, TABLE_ROWS AS n" } else { "NULL AS bytes, NULL AS n" };
         let statement = format!(

@@ -79,7 +79,8 @@ impl Catalog {
                 && table.engine_problem(config, case).is_none();
         }
         let is_skipped = |t: &mut CatalogTable| {
-            let (database, table) = (&t.schema.database, &t.schema.table);
+            let database = &t.schema.database;
+            let table = &t.schema.table;
             !t.has_identity() && config.skips_keyless(database, table, case) && !captured(database, table)
         };
         self.tables.extract_if(.., is_skipped).collect()
@@ -130,7 +131,8 @@ impl CatalogTable {
 
     /// Why the table's storage engine prevents its capture, if it does.
     pub(crate) fn engine_problem(&self, config: &Config, case: NameCase) -> Option<String> {
-        let (database, table) = (&self.schema.database, &self.schema.table);
+        let database = &self.schema.database;
+        let table = &self.schema.table;
         storage::problem(
             &self.engine,
             (database, table),
@@ -508,7 +510,8 @@ fn select<'a>(
 ) -> Selection<'a> {
     let chosen: Vec<&Listed> =
         listed.iter().filter(|l| l.base && patterns.captures(&l.database, &l.table, case)).collect();
-    let (mut problems, mut warnings) = (Vec::new(), Vec::new());
+    let mut problems = Vec::new();
+    let mut warnings = Vec::new();
     for pattern in patterns.include() {
         let mut matching = listed.iter().filter(|l| pattern.matches(&l.database, &l.table, case)).peekable();
         match (matching.peek(), pattern.is_exact()) {
@@ -620,7 +623,8 @@ async fn table(
     let mut schema =
         TableSchema { database: database.clone(), table: table.clone(), columns: Vec::new(), key: Vec::new() };
     let mut defaults = Vec::new();
-    let (mut booleans, mut formats) = (Vec::new(), Vec::new());
+    let mut booleans = Vec::new();
+    let mut formats = Vec::new();
     let mariadb = connection.version().is_mariadb();
     let mut denied = Denied::read(connection, (database, table), &columns, excluded).await?;
     for row in 0..columns.len() {
@@ -629,7 +633,8 @@ async fn table(
         }
         match column(&column_row(&columns, row, collations)) {
             Ok(column) => {
-                let (text, extra) = (columns.text(row, "dflt"), columns.text(row, "extra").unwrap_or_default());
+                let text = columns.text(row, "dflt");
+                let extra = columns.text(row, "extra").unwrap_or_default();
                 defaults.push(ColumnDefault::new(&column, DefaultRow { text, extra, mariadb }));
                 booleans
                     .extend((columns.text(row, "column_type") == Some("tinyint(1)")).then_some(schema.columns.len()));

@@ -235,7 +235,9 @@ fn constant_of<'a>(ty: &ColumnType, text: &'a str) -> Option<ColumnValue<'a>> {
 
 fn date(text: &str) -> Option<Date> {
     let mut parts = text.splitn(3, '-');
-    let (year, month, day) = (parts.next()?, parts.next()?, parts.next()?);
+    let year = parts.next()?;
+    let month = parts.next()?;
+    let day = parts.next()?;
     Some(Date { year: year.parse().ok()?, month: month.parse().ok()?, day: day.parse().ok()? })
 }
 
@@ -243,7 +245,8 @@ fn date(text: &str) -> Option<Date> {
 fn clock(text: &str) -> Option<(u16, u8, u8, u32)> {
     let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
     let mut parts = whole.splitn(3, ':');
-    let (hours, minutes) = (parts.next()?.parse().ok()?, parts.next()?.parse().ok()?);
+    let hours = parts.next()?.parse().ok()?;
+    let minutes = parts.next()?.parse().ok()?;
     let digits: String = fraction.chars().chain("000000".chars()).take(6).collect();
     Some((hours, minutes, parts.next()?.parse().ok()?, digits.parse().ok()?))
 }

@@ -65,7 +65,8 @@ fn by_table(rows: ResultSet) -> BTreeMap<[String; 2], ResultSet> {
 /// Reads the columns and unique indexes for each of `tables`, in the same order.
 pub(super) async fn describe(connection: &mut Connection, tables: &[(&str, &str)]) -> Result<Vec<Described>, Error> {
     let all = ask(connection, tables).await?;
-    let (mut columns, mut indexes) = (by_table(all.columns), by_table(all.indexes));
+    let mut columns = by_table(all.columns);
+    let mut indexes = by_table(all.indexes);
     let mut described = Vec::new();
     for table in tables {
         let name = [table.0.to_owned(), table.1.to_owned()];

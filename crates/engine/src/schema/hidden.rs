@@ -178,7 +178,8 @@ impl Denied {
     /// A column is neither visible nor excluded.
     pub(crate) fn behind(&self, schema: &TableSchema, defaults: &mut Vec<ColumnDefault>) -> Result<(), String> {
         if self.found > self.names.len() {
-            let (database, table) = (&schema.database, &schema.table);
+            let database = &schema.database;
+            let table = &schema.table;
             return Err(format!(
                 "{database}.{table}: the user has the SELECT privilege on only some columns; list the other columns in \
                  \"exclude\" of a [[table]] section"

@@ -96,7 +96,8 @@ const GRANTEE: &str = "CONCAT('''', LEFT(CURRENT_USER(), CHAR_LENGTH(CURRENT_USE
                        '''@''', SUBSTRING_INDEX(CURRENT_USER(), '@', -1), '''')";
 
 async fn triggers(connection: &mut Connection, name: &QualifiedName) -> Result<Option<Vec<String>>, Error> {
-    let (database, table) = (text_literal(&name.database), text_literal(&name.table));
+    let database = text_literal(&name.database);
+    let table = text_literal(&name.table);
     let statement = format!(
         "SELECT ACTION_STATEMENT AS body FROM information_schema.TRIGGERS WHERE EVENT_OBJECT_SCHEMA = {database} AND \
          EVENT_OBJECT_TABLE = {table}"

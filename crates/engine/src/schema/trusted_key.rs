@@ -20,7 +20,8 @@ pub(crate) fn is_trusted(index: Option<&str>) -> bool {
 pub(crate) async fn problem(connection: &mut Connection, schema: &TableSchema) -> Result<Option<String>, Error> {
     let columns: Vec<String> =
         schema.key.iter().filter_map(|i| schema.columns.get(*i)).map(|c| quoted(&c.name)).collect();
-    let (key, table) = (columns.join(", "), format!("{}.{}", quoted(&schema.database), quoted(&schema.table)));
+    let key = columns.join(", ");
+    let table = format!("{}.{}", quoted(&schema.database), quoted(&schema.table));
     let is_null = columns.iter().map(|column| format!("{column} <=> NULL")).collect::<Vec<_>>().join(" OR ");
     let groups = format!("FROM {table} GROUP BY {key} HAVING COUNT(*) > 1 OR {is_null}");
     let found = lock_wait::scan(connection, &format!("SELECT MAX({is_null}) {groups} LIMIT 1")).await?;

@@ -155,7 +155,8 @@ mod tests {
         let int = || ColumnType::Int { unsigned: false };
         let time = || ColumnType::Timestamp { fsp: 6 };
         let hidden = Period { start: None, end: None };
-        let (mut implicit, mut defaults) = (schema(&[("id", int())]), vec![ColumnDefault::Zero]);
+        let mut implicit = schema(&[("id", int())]);
+        let mut defaults = vec![ColumnDefault::Zero];
         hidden.complete(&mut implicit, &mut defaults).unwrap();
         let names: Vec<&str> = implicit.columns.iter().map(|c| c.name.as_str()).collect();
         assert_eq!((names, row_end(&defaults)), (vec!["id", "row_start", "row_end"], Some(2)));

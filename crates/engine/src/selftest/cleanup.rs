@@ -138,7 +138,8 @@ impl<'s> Cleaner<'s> {
     }
 
     async fn remove_table(&self, table: &str) -> Result<(), SinkError> {
-        let (client, database) = (&self.client, self.database);
+        let client = &self.client;
+        let database = self.database;
         // Doris neither drops nor renames a table during a schema change job, and a job may be stuck.
         let job = client.schema_change(database, table).await;
         if job.is_ok_and(|state| state.is_some_and(|state| !matches!(state.as_str(), "FINISHED" | "CANCELLED"))) {

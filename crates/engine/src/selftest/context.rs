@@ -81,7 +81,8 @@ impl<'s> Context<'s> {
 
     pub(super) async fn send(&self, payload: &Payload, label: Label, two_phase: TwoPhase) -> Result<Loaded, SinkError> {
         let Payload { table, columns, partial, format, body, rows } = payload;
-        let (database, body) = (self.database, body.clone());
+        let database = self.database;
+        let body = body.clone();
         let load = Load { database, table, label, columns, partial: *partial, body, rows: *rows, two_phase };
         self.client.load_as(&load, LoadStyle { format: *format, ..LoadStyle::default() }).await
     }

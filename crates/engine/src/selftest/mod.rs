@@ -145,7 +145,8 @@ impl SelfTest {
     /// Fails if no table can be created.
     pub async fn run(&self, stop: impl Future<Output = ()>, mut show: impl FnMut(&Outcome)) -> Result<Report, String> {
         let new_client = || client(&self.config, &self.doris, |_| {}).map(Arc::new).map_err(|e| chain(&e));
-        let (scratch, heartbeat) = (&self.setup.scratch, new_client()?);
+        let scratch = &self.setup.scratch;
+        let heartbeat = new_client()?;
         let cleaner = Cleaner::new(new_client()?, scratch, self.overview.can_drop_tables);
         let cannot_create = |e| format!("cannot create a table in {}: {}", scratch.database, chain(&e));
         scratch.begin(&heartbeat, self.setup.replicas.clone()).await.map_err(cannot_create)?;
@@ -166,7 +167,8 @@ impl SelfTest {
                 ((), earlier) = async { tokio::join!(checks, limited(cleaner.remove_abandoned())) } => Some(earlier),
                 () = stop => None,
             };
-            let (started, complete) = (Instant::now(), earlier.is_some());
+            let started = Instant::now();
+            let complete = earlier.is_some();
             let verdict = limited(cleaner.remove_own()).await.and(earlier.unwrap_or(Ok(())));
             record(Outcome::of(&cleanup::DESCRIPTION, None, verdict, started.elapsed()));
             complete

@@ -79,7 +79,9 @@ impl Scratch {
 
     /// Changes the heartbeat until the future is dropped.
     pub(super) async fn keep_alive(&self, client: &DorisClient) -> Infallible {
-        let (database, table, mut beats) = (&self.database, self.run.heartbeat_table(), 0_u64);
+        let database = &self.database;
+        let table = self.run.heartbeat_table();
+        let mut beats = 0_u64;
         loop {
             sleep(HEARTBEAT_INTERVAL).await;
             beats = beats.wrapping_add(1);

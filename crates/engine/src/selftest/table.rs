@@ -66,7 +66,8 @@ impl<'c> Table<'c> {
         key: Vec<usize>,
         columns: Vec<Column>,
     ) -> Result<Self, Problem> {
-        let (database, table) = (cx.database.to_owned(), cx.setup.scratch.table_name());
+        let database = cx.database.to_owned();
+        let table = cx.setup.scratch.table_name();
         let schema = TableSchema { database, table, columns, key };
         let plan = TargetTable::plan(&schema, &schema.database, &schema.table, mode)?;
         Ok(Self { cx, schema, plan, rules: ValueRules::default() })
@@ -134,7 +135,9 @@ impl<'c> Table<'c> {
 
     /// Encodes changes into one load. Partial rows with different columns become a flexible update.
     pub(super) fn encode(&self, encoding: Encoding, changes: &[Change<'_>]) -> Result<Payload, Problem> {
-        let (schema, plan, options) = (&self.schema, &self.plan, self.options());
+        let schema = &self.schema;
+        let plan = &self.plan;
+        let options = self.options();
         let (format, auto) = match encoding {
             Encoding::Csv => (Format::Csv, false),
             Encoding::Json => (Format::Json, false),
@@ -144,7 +147,8 @@ impl<'c> Table<'c> {
             RowEncoder::with_rules(schema, plan, &EncodeOptions { format, ..options }, self.rules.clone(), auto);
         let mut batch = Batch::new(plan.mode);
         for (row, Change { op, seq, values }) in (0..).zip(changes) {
-            let (gtid, ts_micros) = (Some("0-1-7"), Some(1_700_000_000_123_456));
+            let gtid = Some("0-1-7");
+            let ts_micros = Some(1_700_000_000_123_456);
             let meta = RowMeta { seq: *seq, op: *op, gtid, file: "binlog.000001", pos: 1 << 32, row, ts_micros };
             batch.push(&mut encoder, values.iter().copied(), &meta)?;
         }

@@ -150,7 +150,8 @@ impl<'t> PreparedChunk<'t> {
         let ChunkTable { schema, sql, .. } = table;
         if !sql.knows_order() && !sql.is_filtered() {
             // Most indexes ascend, so do not wait for the answer.
-            let (order, text) = (order_statement(schema), Self::text(connection, table, range, limit_rows)?);
+            let order = order_statement(schema);
+            let text = Self::text(connection, table, range, limit_rows)?;
             let requests = [&[Request::Query(&order), Request::Prepare(&text)], next].concat();
             connection.pipeline(&requests).await.map_err(wire)?;
             learn_order(connection, schema, sql).await?;
@@ -249,7 +250,8 @@ pub(crate) async fn fetch(
     statement: Statement,
     (limit_rows, limit_bytes): (u64, usize),
 ) -> Result<ChunkRows, ReadError> {
-    let (mut rows, mut bytes) = (Vec::<(Key, Row)>::new(), 0_usize);
+    let mut rows = Vec::<(Key, Row)>::new();
+    let mut bytes = 0_usize;
     let fetch = async {
         let mut result = connection.execute_statement(&statement, &[]).await.map_err(wire)?;
         let mut key = Vec::new();
@@ -314,7 +316,8 @@ async fn wait_for_first_row(
 
 /// Whether the server has ordered and bounded the rows as their encoded keys say.
 fn is_in_order(sql: &TableSql, rows: &[(Key, Row)], (low, high): Bounds<'_>) -> bool {
-    let (order, keys) = (sql.order(), || rows.iter().map(|(key, _)| key));
+    let order = sql.order();
+    let keys = || rows.iter().map(|(key, _)| key);
     let is_within = if sql.leaves_gaps() {
         keys().all(|key| low < Some(key) && high.is_none_or(|high| key <= high))
     } else {
@@ -500,7 +503,8 @@ pub(super) async fn read_keys(
     let wire = |e| ReadError::wire("looking up a chunk boundary", e);
     let ChunkTable { schema, codec, .. } = table;
     let name = || format!("{}.{}", schema.database, schema.table);
-    let (mut rows, mut found) = (connection.query(statement).await.map_err(wire)?, Vec::new());
+    let mut rows = connection.query(statement).await.map_err(wire)?;
+    let mut found = Vec::new();
     while let Some(row) = rows.next().await.map_err(wire)? {
         let mut parts: Vec<(usize, ColumnValue<'_>)> = Vec::new();
         for (ordinal, value) in codec.ordinals().zip(row.values()) {

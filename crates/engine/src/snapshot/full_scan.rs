@@ -123,13 +123,15 @@ fn failed(e: millstream_wire::Error) -> JobError {
 
 impl Reading {
     async fn at(&self, point: Point, rows: usize, bytes: usize) -> Result<(), JobError> {
-        let (database, table) = (&self.access.schema.database, &self.access.schema.table);
+        let database = &self.access.schema.database;
+        let table = &self.access.schema.table;
         let range = &KeyRange::default();
         Ok(self.hooks.at(point, Subject::Chunk { chunk: ChunkId(0), database, table, range, rows, bytes }).await?)
     }
 
     async fn read(mut self) -> Result<(), JobError> {
-        let (mut connection, mut locker) = (self.sessions.take().await?, self.sessions.take().await?);
+        let mut connection = self.sessions.take().await?;
+        let mut locker = self.sessions.take().await?;
         table_lock::read_setup(&mut connection).await.map_err(JobError::Read)?;
         let stays_locked = match self.lock(&mut locker, &mut connection).await {
             Err(JobError::Read(e)) if e.is_locked() => return Err(JobError::Locked(e)),

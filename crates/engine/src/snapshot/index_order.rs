@@ -40,7 +40,8 @@ impl IndexOrder<'_> {
         let Some(last) = rows.last().map(|(key, _)| key.clone()) else { return vec![0] };
         rows.sort_by(|a, b| a.0.cmp(&b.0));
         // An unread key shares some columns with the last one, and lies beyond it in the next column.
-        let (mut prefix, mut gaps) = (Vec::new(), Vec::new());
+        let mut prefix = Vec::new();
+        let mut gaps = Vec::new();
         for (column, part) in self.codec.split(&last).enumerate() {
             prefix.extend_from_slice(part);
             gaps.push(rows.partition_point(|(key, _)| {

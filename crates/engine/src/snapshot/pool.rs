@@ -271,7 +271,8 @@ impl Reader {
                     rows,
                     bytes,
                 };
-                let (low, high) = (range.lo.as_ref(), range.hi.as_ref());
+                let low = range.lo.as_ref();
+                let high = range.hi.as_ref();
                 let before = self.fence.low_requests(connection.version(), &decided);
                 let after = match self.backfill {
                     // A hook can act between the SELECT and what follows it.

@@ -7,7 +7,8 @@ use crate::key::{KeyValue, uuid_of_order, uuid_order};
 
 /// The point `i / parts` of the way from `a` to `b`.
 pub(crate) fn between(a: &KeyValue, b: &KeyValue, i: usize, parts: usize) -> Option<KeyValue> {
-    let (i, parts) = (u128::try_from(i).ok()?, u128::try_from(parts).ok()?);
+    let i = u128::try_from(i).ok()?;
+    let parts = u128::try_from(parts).ok()?;
     // A 64-bit span times the number of parts fits in `u128`.
     let scale = |span: u64| u64::try_from(u128::from(span).checked_mul(i)?.checked_div(parts)?).ok();
     match (a, b) {
@@ -29,13 +30,15 @@ pub(crate) fn between(a: &KeyValue, b: &KeyValue, i: usize, parts: usize) -> Opt
             Some(KeyValue::Enum(a.checked_add(u16::try_from(scale(span)?).ok()?)?))
         }
         (KeyValue::Decimal(a), KeyValue::Decimal(b)) => {
-            let (a, b) = (digits(a)?, digits(b)?);
+            let a = digits(a)?;
+            let b = digits(b)?;
             let span = b.0.checked_sub(a.0)?;
             let step = span.checked_div(i128::try_from(parts).ok()?)?.checked_mul(i128::try_from(i).ok()?)?;
             Some(KeyValue::Decimal(decimal(a.0.checked_add(step)?, a.1)))
         }
         (KeyValue::Date(a), KeyValue::Date(b)) => {
-            let (a, b) = (day_number(*a), day_number(*b));
+            let a = day_number(*a);
+            let b = day_number(*b);
             Some(KeyValue::Date(date_of(a.checked_add(scale(b.checked_sub(a)?)?)?)?))
         }
         (KeyValue::DateTime(a), KeyValue::DateTime(b)) => {
@@ -43,7 +46,8 @@ pub(crate) fn between(a: &KeyValue, b: &KeyValue, i: usize, parts: usize) -> Opt
                 let clock = u64::from(v.hour).checked_mul(3600)?.checked_add(u64::from(v.minute).checked_mul(60)?)?;
                 day_number(v.date).checked_mul(86_400)?.checked_add(clock)?.checked_add(u64::from(v.second))
             };
-            let (a, b) = (seconds(a)?, seconds(b)?);
+            let a = seconds(a)?;
+            let b = seconds(b)?;
             let at = a.checked_add(scale(b.checked_sub(a)?)?)?;
             Some(KeyValue::DateTime(DateTime {
                 date: date_of(at / 86_400)?,
@@ -59,7 +63,8 @@ pub(crate) fn between(a: &KeyValue, b: &KeyValue, i: usize, parts: usize) -> Opt
                 let seconds = clock.checked_add(i64::from(v.seconds))?;
                 if v.negative { seconds.checked_neg() } else { Some(seconds) }
             };
-            let (a, b) = (seconds(a)?, seconds(b)?);
+            let a = seconds(a)?;
+            let b = seconds(b)?;
             let at = a.checked_add(i64::try_from(scale(u64::try_from(b.checked_sub(a)?).ok()?)?).ok()?)?;
             let rest = at.unsigned_abs();
             Some(KeyValue::Time(Time {

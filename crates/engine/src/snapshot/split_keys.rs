@@ -40,8 +40,10 @@ pub(super) async fn split_keys(
     }
     let is_open = lo.is_none() || hi.is_none();
     let ends = if is_open { read_keys(connection, table, &table.sql.ends()).await? } else { Vec::new() };
-    let (first, last) = (lo.or_else(|| ends.iter().min().cloned()), hi.or_else(|| ends.into_iter().max()));
-    let (Some(first), Some(last)) = (first, last) else { return Ok(Vec::new()) };
+    let first = lo.or_else(|| ends.iter().min().cloned());
+    let last = hi.or_else(|| ends.into_iter().max());
+    let Some(first) = first else { return Ok(Vec::new()) };
+    let Some(last) = last else { return Ok(Vec::new()) };
     let Some(statement) = table.sql.split_points(&first, &last, pieces).map_err(|e| table.bad_key(e))? else {
         return Ok(Vec::new());
     };

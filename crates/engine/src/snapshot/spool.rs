@@ -77,7 +77,8 @@ async fn blocking<T: Send + 'static>(work: impl FnOnce() -> io::Result<T> + Send
 impl<'s> Spool<'s> {
     /// Creates an empty buffer for the result of a prepared statement. Its file will be in `dir`.
     pub(crate) fn new(rows: &Rows<'_>, schema: &'s TableSchema, dir: &'s Path) -> Self {
-        let (columns, period) = (rows.columns().into(), (Instant::now(), 0));
+        let columns = rows.columns().into();
+        let period = (Instant::now(), 0);
         Self { schema, dir, columns, file: None, file_bytes: 0, left: 0, is_read: false, period }
     }
 
@@ -96,7 +97,8 @@ impl<'s> Spool<'s> {
         rows: &mut Rows<'_>,
         request: impl Future<Output = T>,
     ) -> Result<Option<T>, JobError> {
-        let (since, mut request) = (Instant::now(), core::pin::pin!(request));
+        let since = Instant::now();
+        let mut request = core::pin::pin!(request);
         while !self.is_read {
             let is_too_slow = self.period.0.elapsed() >= LEAST.1;
             let step = step(since.elapsed(), is_too_slow, self.file_bytes, self.free_bytes());
@@ -137,7 +139,8 @@ impl<'s> Spool<'s> {
         let (some, bytes, _) = self.read(rows, u64::MAX, BUFFER).await?;
         self.left = self.left.saturating_add(some.len() as u64);
         self.file_bytes = self.file_bytes.saturating_add(bytes as u64);
-        let (file, path) = (self.file.take(), self.dir.join(format!("scan-{:016x}.rows", fastrand::u64(..))));
+        let file = self.file.take();
+        let path = self.dir.join(format!("scan-{:016x}.rows", fastrand::u64(..)));
         let write = move || {
             let (mut file, reader) = file.map_or_else(|| RowFile::unlinked(path), Ok)?;
             some.iter().try_for_each(|row| file.write(row.packet().to_vec()))?;
@@ -163,9 +166,12 @@ impl<'s> Spool<'s> {
 
     /// Like [`Self::next_rows`], but only from the file.
     pub(crate) async fn buffered_rows(&mut self, limit_rows: u64, limit_bytes: usize) -> Result<Batch, JobError> {
-        let (mut file, columns, count) = (self.file.take(), Arc::clone(&self.columns), self.left.min(limit_rows));
+        let mut file = self.file.take();
+        let columns = Arc::clone(&self.columns);
+        let count = self.left.min(limit_rows);
         let read = move || {
-            let (mut rows, mut bytes) = (Vec::new(), 0_usize);
+            let mut rows = Vec::new();
+            let mut bytes = 0_usize;
             while (rows.len() as u64) < count && bytes < limit_bytes {
                 let packet = file.as_mut().ok_or(io::ErrorKind::BrokenPipe)?.1.read()?;
                 bytes = bytes.saturating_add(packet.len()).saturating_add(ROW_OVERHEAD);

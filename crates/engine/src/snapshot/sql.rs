@@ -217,7 +217,8 @@ impl TableSql {
     /// Selects a key that starts with `prefix`, and has the greatest values in the next [run](Self::end_of_run) of
     /// columns. `floor` (inclusive) and `below` limit the first of these columns.
     pub(super) fn greatest(&self, prefix: &[KeyValue], floor: Option<&KeyValue>, below: Option<&KeyValue>) -> String {
-        let (at, mut terms) = (prefix.len(), self.equal(prefix, 0));
+        let at = prefix.len();
+        let mut terms = self.equal(prefix, 0);
         // A list with a single value would make the server sort.
         terms.extend(
             floor.filter(|floor| number(floor).is_none()).and_then(|floor| self.comparison(at, floor, true, true)),
@@ -263,7 +264,8 @@ impl TableSql {
             let pairs = self.key.iter().enumerate().map(|(i, column)| format!("{column} {link} `_ms_key_{i}`"));
             Vec::from_iter(pairs).join(separator)
         };
-        let (named, equal) = (pairs("AS", ", "), pairs("=", " AND "));
+        let named = pairs("AS", ", ");
+        let equal = pairs("=", " AND ");
         let scans =
             scans.iter().map(|scan| format!("(SELECT {named} FROM {table} FORCE INDEX ({index}){scan} LIMIT 1)"));
         let found = Vec::from_iter(scans).join(" UNION ALL ");
@@ -279,7 +281,8 @@ impl TableSql {
 
     /// The WHERE and ORDER BY clauses of each dive.
     fn dive_clauses(&self, low: &Key, high: &Key, parts: usize) -> Result<Vec<String>, KeyError> {
-        let (low, high) = (self.codec.decode(low)?, self.codec.decode(high)?);
+        let low = self.codec.decode(low)?;
+        let high = self.codec.decode(high)?;
         let Some((at, (from, to))) = low.iter().zip(&high).enumerate().find(|(_, (a, b))| a != b) else {
             return Ok(Vec::new());
         };
@@ -370,7 +373,8 @@ impl TableSql {
     fn comparison(&self, at: usize, value: &KeyValue, greater: bool, or_equal: bool) -> Option<String> {
         let column = self.key.get(at)?;
         let (Some(value), Some(greatest)) = (number(value), self.codec.greatest_listed().nth(at)?) else {
-            let (sign, equal) = (if greater { '>' } else { '<' }, if or_equal { "=" } else { "" });
+            let sign = if greater { '>' } else { '<' };
+            let equal = if or_equal { "=" } else { "" };
             return Some(key_term(at, format!("{column} {sign}{equal} {}", literal(value))));
         };
         let numbers = if greater { value..=greatest } else { 0..=value };
@@ -513,7 +517,8 @@ mod tests {
         let sql = TableSql::new(&schema, &codec, None);
         let bound = |e| key(&codec, &[ColumnValue::UInt(1), ColumnValue::Enum(e), ColumnValue::Int(3)]);
         let of = |low: Option<u16>, high: Option<u16>| {
-            let (low, high) = (low.map(bound), high.map(bound));
+            let low = low.map(bound);
+            let high = high.map(bound);
             let text = sql.chunk(low.as_ref(), high.as_ref(), 1).unwrap();
             text.split(" WHERE ").nth(1).unwrap().split(" ORDER").next().unwrap().to_owned()
         };

@@ -96,7 +96,8 @@ pub async fn next_rows(
     limit_rows: u64,
     limit_bytes: usize,
 ) -> Result<(Vec<Row>, usize, bool), ReadError> {
-    let (mut some, mut bytes) = (Vec::new(), 0_usize);
+    let mut some = Vec::new();
+    let mut bytes = 0_usize;
     while u64::try_from(some.len()).unwrap_or(u64::MAX) < limit_rows && bytes < limit_bytes {
         let Some(row) = rows.next().await.map_err(|e| ReadError::wire("reading a table", e))? else {
             return Ok((some, bytes, true));

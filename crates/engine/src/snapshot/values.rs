@@ -123,7 +123,8 @@ fn uuid(text: &[u8]) -> Option<[u8; 16]> {
     let mut digits = text.iter().filter(|b| **b != b'-').map(|b| char::from(*b).to_digit(16));
     let mut uuid = [0; 16];
     for byte in &mut uuid {
-        let (high, low) = (digits.next()??, digits.next()??);
+        let high = digits.next()??;
+        let low = digits.next()??;
         *byte = u8::try_from((high << 4) | low).ok()?;
     }
     digits.next().is_none().then_some(uuid)

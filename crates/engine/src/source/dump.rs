@@ -87,7 +87,8 @@ impl Skip {
 
 /// Overwrites fields of an event, and corrects its checksum if it has one.
 fn patched(event: &[u8], fields: &[(usize, &[u8])]) -> Option<Bytes> {
-    let (mut copy, (body, checksum)) = (event.to_vec(), event.split_last_chunk()?);
+    let mut copy = event.to_vec();
+    let (body, checksum) = event.split_last_chunk()?;
     for (at, value) in fields {
         copy.get_mut(*at..)?.get_mut(..value.len())?.copy_from_slice(value);
     }

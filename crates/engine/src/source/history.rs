@@ -25,7 +25,8 @@ pub(crate) async fn compare(
     history: &History,
 ) -> Result<Binlog, ScanError> {
     let Some(ReadPosition { position, created, last_offset }) = &history.read else { return Ok(Binlog::Same) };
-    let (files, file) = (files(connection).await?, &position.file);
+    let files = files(connection).await?;
+    let file = &position.file;
     let Some(end) = files.iter().find(|end| end.file == *file) else {
         return Ok(match files.last() {
             Some(end) if end < position => Binlog::Changed(format!(
@@ -62,7 +63,8 @@ pub(crate) async fn has_same(
 ) -> Result<Option<bool>, ScanError> {
     let gtid = last.gtid.parse::<Gtid>().ok().filter(|gtid| executed.contains(gtid) && !purged.contains(gtid));
     let Some(gtid) = gtid else { return Ok(None) };
-    let (mut only, mut others) = (GtidSet::new(), executed.clone());
+    let mut only = GtidSet::new();
+    let mut others = executed.clone();
     only.insert(gtid);
     others.subtract(&only);
     let found = match first_transaction(server, DumpStart::Gtid(others.encode()), true).await {

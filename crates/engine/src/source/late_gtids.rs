@@ -44,7 +44,13 @@ pub(crate) async fn gtid_sets(
     let server = control.query_all("SELECT @@GLOBAL.gtid_mode AS mode, @@GLOBAL.gtid_purged AS purged").await?;
     // The positions are still in the binlog, so purged transactions precede them or were never logged.
     let purged = server.text(0, "purged").and_then(|text| text.parse::<GtidSet>().ok());
-    let (Some("ON"), Some(purged), Some(first)) = (server.text(0, "mode"), purged, wanted.first()) else {
+    if server.text(0, "mode") != Some("ON") {
+        return Ok(None);
+    }
+    let Some(purged) = purged else {
+        return Ok(None);
+    };
+    let Some(first) = wanted.first() else {
         return Ok(None);
     };
     let ends = Vec::from_iter(files(control).await?.into_iter().skip_while(|end| end.file != first.file));
@@ -71,7 +77,9 @@ async fn scan(
     let start = DumpStart::Position { file: first.file.to_string(), position: offset };
     let (mut stream, mut decoder) = dump_from(source, start).await?;
     let mut at = PositionTracker::new(Position { offset, ..first.clone() });
-    let (mut found, mut has_gtid, mut file_has_anonymous) = (BTreeMap::new(), false, false);
+    let mut found = BTreeMap::new();
+    let mut has_gtid = false;
+    let mut file_has_anonymous = false;
     while at.position() < end
         && let Some(raw) = stream.next().await?
     {

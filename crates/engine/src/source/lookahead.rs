@@ -21,7 +21,9 @@ pub(crate) async fn altered_after_rows<'t>(
     let find = |database: &str, table: &str| {
         tables.iter().find(|it| case.same(&it.database, database) && case.same(&it.table, table))
     };
-    let (mut written, mut altered, mut at) = (BTreeSet::new(), BTreeSet::new(), PositionTracker::new(from.clone()));
+    let mut written = BTreeSet::new();
+    let mut altered = BTreeSet::new();
+    let mut at = PositionTracker::new(from.clone());
     let start = DumpStart::Position { file: from.file.to_string(), position: from.offset };
     let (mut stream, mut decoder) = dump_from(source, start).await?;
     let mut statements = Statements::default();

@@ -22,7 +22,8 @@ pub(crate) async fn state_at(connection: &mut Connection, position: &Position) -
         Err(e) if e.server_error().is_some() && !e.is_retryable() => None,
         Err(e) => return Err(e),
     };
-    let (Some(last), server) = (last, Server::read(connection).await?) else { return Ok(None) };
+    let server = Server::read(connection).await?;
+    let Some(last) = last else { return Ok(None) };
     // `BINLOG_GTID_POS` returns only the last GTID of each domain. Add the current GTIDs of the other originating
     // servers, if they have written nothing since `position`.
     let is_earlier = |gtid: &MariaGtid| last.domain(gtid.domain).is_some_and(|last| gtid.sequence < last.sequence);
@@ -123,9 +124,12 @@ impl Search<'_> {
     pub(crate) async fn run(&self, connection: &mut Connection) -> Result<Vec<BinlogOffset>, NotFound> {
         let file = self.first_file(connection).await?;
         let (mut stream, mut decoder) = dump(self.connect, &file).await?;
-        let (mut at, mut created) = (PositionTracker::new(Position::new(file, 4)), None);
+        let mut at = PositionTracker::new(Position::new(file, 4));
+        let mut created = None;
         let mut found: Vec<Option<BinlogOffset>> = vec![None; self.wanted.len()];
-        let (mut state, mut open, mut is_timed) = (MariaGtidList::new(), None, false);
+        let mut state = MariaGtidList::new();
+        let mut open = None;
+        let mut is_timed = false;
         let mut statements = Statements::default();
         while found.contains(&None) {
             let Some(raw) = stream.next().await? else {

@@ -63,7 +63,8 @@ impl Drop for Monitor {
 impl Monitor {
     /// Starts the task. `first` is the replication status that was read at startup.
     pub(crate) fn start(watched: Watched, connection: Arc<StatusConnection>, first: &Upstream, board: Board) -> Self {
-        let ((sender, findings), (requests, requested)) = (mpsc::channel(16), watch::channel(None));
+        let (sender, findings) = mpsc::channel(16);
+        let (requests, requested) = watch::channel(None);
         let mut delay = Delay::default();
         delay.observe(first, Instant::now());
         delay.report(&board);
@@ -100,7 +101,8 @@ pub(crate) async fn poll(source: &StatusConnection) -> Result<(Probe, Upstream),
 /// Whether a host is another server than `current`, and receives changes.
 async fn is_better(host: &ConnectOptions, current: &str) -> Result<bool, StatusError> {
     let mut connection = connect(host).await?;
-    let (identity, upstream) = (server_identity(&mut connection).await?, Upstream::read(&mut connection).await?);
+    let identity = server_identity(&mut connection).await?;
+    let upstream = Upstream::read(&mut connection).await?;
     connection.close().await;
     Ok(identity != current && upstream.stall.is_none())
 }
@@ -258,7 +260,8 @@ mod tests {
 
     #[test]
     fn the_delay_grows_during_a_stall_and_while_a_queue_is_not_applied() {
-        let (start, mut delay) = (Instant::now(), Delay::default());
+        let start = Instant::now();
+        let mut delay = Delay::default();
         let mut see = |seconds, change: &dyn Fn(&mut Upstream)| {
             let mut upstream = Upstream::default();
             change(&mut upstream);

@@ -57,9 +57,13 @@ mod tests {
 
     /// Simulates ten seconds of evenly spaced 400-byte transactions. Returns the number of reads and the longest sleep.
     fn follow(per_second: u32, limit: Duration) -> (u32, Duration) {
-        let (start, gap) = (Instant::now(), Duration::from_secs(1) / per_second);
-        let (mut pacer, mut now, mut read) = (Pacer::new(start), Duration::ZERO, 0);
-        let (mut reads, mut longest) = (0, Duration::ZERO);
+        let start = Instant::now();
+        let gap = Duration::from_secs(1) / per_second;
+        let mut pacer = Pacer::new(start);
+        let mut now = Duration::ZERO;
+        let mut read = 0;
+        let mut reads = 0;
+        let mut longest = Duration::ZERO;
         while read < per_second * 10 {
             now = now.max(gap * (read + 1));
             let arrived = u32::try_from(now.as_nanos() / gap.as_nanos()).unwrap();

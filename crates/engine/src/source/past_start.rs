@@ -60,8 +60,9 @@ async fn scan(
     mut control: Connection,
     (mut stream, mut decoder): (Dump, EventDecoder),
 ) -> Result<Option<String>, ScanError> {
-    let (mut written, mut has_compressed_rows, mut prepared) =
-        (BTreeSet::<QualifiedName>::new(), false, BTreeSet::new());
+    let mut written = BTreeSet::<QualifiedName>::new();
+    let mut has_compressed_rows = false;
+    let mut prepared = BTreeSet::new();
     let mut statements = Statements::default();
     while let Some(raw) = stream.next().await? {
         stream.stream.try_many(|_, event| is_rows(event));

@@ -35,7 +35,8 @@ fn copy_all(
     buffer: &mut Vec<u8>,
     out: &mut Events,
 ) -> Result<(), Error> {
-    let (mut events, mut start) = (reader.open(payload)?, buffer.len());
+    let mut events = reader.open(payload)?;
+    let mut start = buffer.len();
     buffer.extend_from_slice(events.peek(usize::try_from(payload.uncompressed_size.unwrap_or(0)).unwrap_or(0))?);
     while let Some(inner) = events.next_borrowed()? {
         let end = start.wrapping_add(inner.len());
@@ -87,7 +88,8 @@ impl PayloadDecompressor {
     ///
     /// `self` must have the state from before the first event, because the checksum setting may change within `events`.
     pub(crate) fn decompress_all(mut self, events: Events, bytes: usize) -> Events {
-        let (mut reader, mut buffer) = (self.reader(), Vec::with_capacity(bytes));
+        let mut reader = self.reader();
+        let mut buffer = Vec::with_capacity(bytes);
         let mut opened = events.expanded(|raw, out| {
             let ty = raw.get(TYPE_AT).map(|ty| EventType(*ty));
             if !matches!(ty, Some(EventType::TRANSACTION_PAYLOAD | EventType::FORMAT_DESCRIPTION)) {
@@ -153,7 +155,9 @@ impl PayloadDecompressor {
 
     /// Returns a large transaction with all of its inner events. Decompression fails if they exceed the declared `size`.
     pub(crate) async fn decompress_parts(self, raw: Bytes, size: u64, part_bytes: usize) -> Events {
-        let (mut reader, mut place, mut events) = (PayloadReader::new(MAX_EVENT, size), None, Events::default());
+        let mut reader = PayloadReader::new(MAX_EVENT, size);
+        let mut place = None;
+        let mut events = Events::default();
         events.push(raw.clone());
         events.verify_checksums();
         loop {
@@ -238,7 +242,9 @@ pub(super) mod tests {
     /// Decompresses `raw` in parts, treating delete events as unwanted.
     fn parts(raw: &[u8], limit: usize) -> Vec<Events> {
         let decompressor = PayloadDecompressor::new();
-        let (mut reader, mut place, mut parts) = (decompressor.reader(), None, Vec::new());
+        let mut reader = decompressor.reader();
+        let mut place = None;
+        let mut parts = Vec::new();
         loop {
             let mut part = Events::default();
             place = decompressor.decompress_part(&mut reader, raw, place, limit, |head| head[TYPE_AT] == 32, &mut part);

@@ -40,7 +40,8 @@ async fn ask(connection: &mut Connection, position: &Position) -> Result<Members
         return Ok(known);
     }
     // The server has listed this file name.
-    let (file, offset) = (position.file.replace('\'', "''"), position.offset.to_string());
+    let file = position.file.replace('\'', "''");
+    let offset = position.offset.to_string();
     match connection.query_all(&format!("SHOW BINLOG EVENTS IN '{file}' FROM {offset} LIMIT 1")).await {
         Ok(events) if events.text(0, "Pos") == Some(&offset) => Ok(Membership::Boundary),
         Err(e) if e.is_retryable() || e.server_error().is_none() => Err(e.into()),

@@ -12,7 +12,8 @@ use crate::status::watermark::{Clock, Probe};
 
 /// Takes a probe, and reads the source's replication status with it.
 pub(super) async fn take(connection: &mut Connection) -> Result<(Probe, Upstream), StatusError> {
-    let (asked, began) = (Time::now(), Instant::now());
+    let asked = Time::now();
+    let began = Instant::now();
     let now = connection.query_all("SELECT CAST(@@timestamp * 1000000 AS UNSIGNED)").await?;
     let upstream = Upstream::read(connection).await?;
     let has_origin_times = connection.version().is_at_least(Flavor::MySql, (8, 0, 1));
@@ -30,6 +31,7 @@ pub(super) async fn take(connection: &mut Connection) -> Result<(Probe, Upstream
         maria_gtids = Some(parsed.map_err(|e| StatusError::Rejected(format!("cannot read gtid_binlog_state: {e}")))?);
     }
     let end = high_watermark(connection).await?;
-    let (purged, has_upstream) = (upstream.purged.clone(), upstream.standalone_channels() != Some(0));
+    let purged = upstream.purged.clone();
+    let has_upstream = upstream.standalone_channels() != Some(0);
     Ok((Probe { asked, began, clock, end, maria_gtids, purged, has_upstream }, upstream))
 }

@@ -304,7 +304,8 @@ impl BatchSender {
             return self.prepare(bytes, own.decompress_parts(raw, size, BATCH_BYTES)).await;
         }
         // Decompress the large transaction part by part, on demand.
-        let (mut reader, mut place) = (decompressor.reader(), None);
+        let mut reader = decompressor.reader();
+        let mut place = None;
         let mut part = Events::default();
         part.push(raw.clone());
         loop {

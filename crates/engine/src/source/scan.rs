@@ -147,7 +147,8 @@ pub(super) async fn gtids_before(server: SourceServer<'_>, at: &Position) -> Res
     let mut set: Option<GtidSet> = None;
     let mut open = None;
     let mut place = PositionTracker::new(Position { file: Arc::clone(&at.file), offset: 4 });
-    let (mut offset, mut began) = (4u64, 4u64);
+    let mut offset = 4u64;
+    let mut began = 4u64;
     while let Some(raw) = stream.next().await? {
         let event = decoder.decode(&raw)?;
         let boundary = matches!(event.body, EventBody::Gtid(_) | EventBody::Rotate(_) | EventBody::Stop);

@@ -25,7 +25,8 @@ pub(super) async fn position(
     }
     let wanted = time.duration_since(UNIX_EPOCH).unwrap_or_default();
     let mut connection = source.connect().await?;
-    let (files, is_mariadb) = (files(&mut connection).await?, connection.version().is_mariadb());
+    let files = files(&mut connection).await?;
+    let is_mariadb = connection.version().is_mariadb();
     connection.close().await;
     let mut first = None;
     for end in files.iter().rev() {
@@ -44,7 +45,9 @@ pub(super) async fn position(
         )));
     };
     let (mut stream, mut decoder) = dump(source, file).await?;
-    let (mut at, mut found, mut has_gtids) = (PositionTracker::new(Position::new(&**file, 4)), None, false);
+    let mut at = PositionTracker::new(Position::new(&**file, 4));
+    let mut found = None;
+    let mut has_gtids = false;
     let mut statements = Statements::default();
     while let Some(raw) = stream.next().await? {
         let event = statements.inflate(decoder.decode(&raw)?)?;

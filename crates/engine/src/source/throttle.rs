@@ -85,7 +85,8 @@ pub(crate) struct ReadThrottle(Option<(Arc<Shared>, Arc<JoinSet<()>>)>);
 impl ReadThrottle {
     pub(crate) fn start(sessions: Sessions, limits: &ReadLimits, board: Board) -> Self {
         Self((*limits != ReadLimits::default()).then(|| {
-            let (shared, mut task) = (Arc::default(), JoinSet::new());
+            let shared = Arc::default();
+            let mut task = JoinSet::new();
             task.spawn(supervised(poll(sessions, limits.clone(), board, Arc::clone(&shared))));
             (shared, Arc::new(task))
         }))
@@ -126,7 +127,8 @@ impl ReadThrottle {
 
 /// Gives the user's query the server's default settings, and makes the server abort it when its poll times out.
 async fn prepare_for_query(connection: &mut Connection) {
-    let (seconds, version) = (TIMEOUT.as_secs(), connection.version());
+    let seconds = TIMEOUT.as_secs();
+    let version = connection.version();
     let limit = if version.is_mariadb() {
         format!(", max_statement_time = {seconds}")
     } else if version.is_at_least(Flavor::MySql, (5, 7, 9)) {

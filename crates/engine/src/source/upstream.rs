@@ -140,7 +140,8 @@ impl Upstream {
     /// users of a primary should not need.
     fn infer_channel(&mut self, variables: &Values, status: &Values) {
         let position = |name| variables.get(name).parse::<MariaGtidPos>().unwrap_or_default();
-        let (applied, logged) = (position("gtid_slave_pos"), position("gtid_binlog_pos"));
+        let applied = position("gtid_slave_pos");
+        let logged = position("gtid_binlog_pos");
         let newest = applied.iter().map(|gtid| gtid.sequence).max();
         let own_id = variables.get("server_id").parse().unwrap_or(0);
         // A promoted replica keeps its gtid_slave_pos, and has written transactions of its own since.

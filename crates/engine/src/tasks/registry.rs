@@ -130,7 +130,8 @@ impl Registry {
 
     pub(super) fn add(&self, Spec { what, scopes }: Spec, retry: Option<(Retrying, bool)>) -> Registration {
         let since = retry.as_ref().map_or_else(Instant::now, |(retrying, _)| retrying.since);
-        let (mut entries, entry) = (self.entries(), Entry { what, since, retry });
+        let mut entries = self.entries();
+        let entry = Entry { what, since, retry };
         let number = entries.last.saturating_add(1);
         entries.last = number;
         entries.by_scope.extend(scopes.iter().map(|scope| ((scope.clone(), number), entry.clone())));
@@ -187,7 +188,8 @@ pub(crate) async fn supervise<T>(run: impl Future<Output = Result<T, RunError>>)
 
 /// Wraps the future of a task, so that its panic ends the calling run.
 pub(crate) fn supervised<T>(work: impl Future<Output = T>) -> impl Future<Output = T> {
-    let (registry, work) = (CURRENT.try_with(Registry::clone).ok(), Box::pin(work));
+    let registry = CURRENT.try_with(Registry::clone).ok();
+    let work = Box::pin(work);
     async move {
         let Some(registry) = registry else { return work.await };
         let panic = match AssertUnwindSafe(CURRENT.scope(registry.clone(), work)).catch_unwind().await {

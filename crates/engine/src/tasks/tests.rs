@@ -39,8 +39,9 @@ async fn a_task_is_listed_until_its_result_is_taken_or_its_owner_is_dropped() {
 #[tokio::test(start_paused = true)]
 async fn a_running_job_is_no_failure_and_a_replaced_step_has_no_result() {
     in_run(async |registry| {
-        let (mut steps, began, spec) =
-            (Steps::default(), Instant::now(), Spec::required("x").for_targets([TargetNo(7)]));
+        let mut steps = Steps::default();
+        let began = Instant::now();
+        let spec = Spec::required("x").for_targets([TargetNo(7)]);
         steps.add(7, spec.clone(), began);
         for (error, is_failure) in
             [(StepError::StillRunning("job".into()), false), (StepError::Failed("no".into()), true)]

@@ -34,7 +34,9 @@ pub(crate) fn cut(text: &str, columns: usize) -> String {
 /// Breaks a text into lines of at most `columns`, at spaces if possible. A command in backticks stays on one line if it
 /// fits, so that it can be copied.
 pub(crate) fn wrapped(text: &str, columns: usize) -> Vec<&str> {
-    let (mut lines, mut rest, mut in_command) = (Vec::new(), text, false);
+    let mut lines = Vec::new();
+    let mut rest = text;
+    let mut in_command = false;
     while !rest.is_empty() {
         // Two columns hold any character, so every line makes progress.
         let (fits, beyond) = split(rest, columns.max(2));

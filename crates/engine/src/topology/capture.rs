@@ -235,7 +235,9 @@ impl Topology {
         else {
             return Ok(());
         };
-        let (description, renewal, request) = (description.clone(), renewal.as_deref(), self.request(name));
+        let description = description.clone();
+        let renewal = renewal.as_deref();
+        let request = self.request(name);
         let must_ask = (context.policy)(name).reread == Reread::Ask;
         if let Some(reason) = self
             .conflict(&description)
@@ -302,7 +304,8 @@ impl Topology {
         // from which position this table's schema is valid.
         notes.since = (self.is_altering() || !self.stuck.is_empty()).then(|| barrier.offset.passed.clone());
         let source = self.source_mut(name)?;
-        let (renewal, was_refused) = (source.renewal.take(), source.refusal.take().is_some());
+        let renewal = source.renewal.take();
+        let was_refused = source.refusal.take().is_some();
         source.is_retried = false;
         source.state = CaptureState::Captured { schema: Arc::new(table.schema.clone()), whole: table.whole };
         if let Some(renewal) = &renewal {
@@ -314,7 +317,9 @@ impl Topology {
         if renewal.is_none() && table.schema.key.is_empty() {
             notes.keyless_since = Some(context.now);
         }
-        let (mut lasts, mut kept_modes, mut continued) = (Vec::new(), Vec::new(), Vec::new());
+        let mut lasts = Vec::new();
+        let mut kept_modes = Vec::new();
+        let mut continued = Vec::new();
         for (route, mode) in routes {
             let old = renewal.as_deref().filter(|renewal| renewal.owns(&route));
             let detached = old.and_then(|renewal| renewal.detached(&route));

@@ -73,11 +73,13 @@ impl Topology {
         feeding: Option<Feeding>,
         context: &Context<'_>,
     ) -> Result<Vec<Leftover>, RunError> {
-        let (source, mut destination) = (self.source(self.source_of(no)?)?, self.destination(no)?.clone());
-        let (whole, keeps_rows) = (source.is_scanned(), source.notes.keeps_rows);
+        let source = self.source(self.source_of(no)?)?;
+        let mut destination = self.destination(no)?.clone();
+        let whole = source.is_scanned();
+        let keeps_rows = source.notes.keeps_rows;
         let is_open = destination.state == DestinationState::Open;
-        let (since, leftovers) =
-            (visible_up_to(no, &destination, context), self.abandon(no, destination.feed().is_some())?);
+        let since = visible_up_to(no, &destination, context);
+        let leftovers = self.abandon(no, destination.feed().is_some())?;
         if destination.shard.is_some() {
             // Before the `Started` event, only changed settings cause a rebuild, so the shard has missed no deletes.
             destination.refill_shard((whole, context.sequence), (self.started, !is_open), (requested, statement));
@@ -163,7 +165,8 @@ impl Topology {
         let plans = plans.into_iter().filter_map(|(no, plan)| Some((no, plan.ok()?)));
         let plans =
             plans.map(|(no, plan)| Ok((no, self.sweep_or_rebuild(no, plan)?))).collect::<Result<Vec<_>, RunError>>()?;
-        let (mut leftovers, is_starting) = (Vec::new(), !self.started);
+        let mut leftovers = Vec::new();
+        let is_starting = !self.started;
         for (no, plan) in &plans {
             let destination = self.destination_mut(*no)?;
             if let DestinationState::Altering(change) = &mut destination.state
@@ -263,7 +266,8 @@ impl Topology {
     }
 
     pub(super) fn step_ended(&mut self, no: TargetNo, outcome: Outcome, context: &Context<'_>) -> Result<(), RunError> {
-        let (name, destination) = (self.source_of(no)?.clone(), self.destination(no)?);
+        let name = self.source_of(no)?.clone();
+        let destination = self.destination(no)?;
         let Some(mut change) = destination.altering().cloned() else {
             return Err(impossible(format_args!(
                 "a step of {} has ended, and it is not being altered",
@@ -353,7 +357,8 @@ impl Topology {
         let destination = self.destination_mut(no)?;
         destination.state = DestinationState::Open;
         let rebuild = destination.rebuild.take().unwrap_or_default();
-        let (table, mode) = (destination.name.clone(), destination.mode);
+        let table = destination.name.clone();
+        let mode = destination.mode;
         tracing::info!(%table, "rebuild done: the new table has replaced the old one");
         if let (TableMode::Append, Some(dated), Some(from)) = (mode, &old, rebuild.fed_from) {
             self.remove_overlap(
@@ -382,8 +387,10 @@ impl Topology {
     /// Handles a step that Doris has rejected. After a rejected column change, the table is rebuilt instead if that
     /// loses no data.
     fn refused(&mut self, no: TargetNo, change: &Altering, why: &str, context: &Context<'_>) -> Result<(), RunError> {
-        let (name, destination) = (self.source_of(no)?.clone(), self.destination(no)?);
-        let (table, is_upsert) = (destination.name.clone(), destination.mode == TableMode::Upsert);
+        let name = self.source_of(no)?.clone();
+        let destination = self.destination(no)?;
+        let table = destination.name.clone();
+        let is_upsert = destination.mode == TableMode::Upsert;
         // A shard's retry would submit the job again. A rebuild discards the changes that have waited for it.
         let awaits_user = why.contains("user cancelled") && (destination.shard.is_some() || !self.is_mirror(no));
         let may_reread = (context.policy)(&name).reread != Reread::Ask && !awaits_user;

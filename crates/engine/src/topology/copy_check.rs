@@ -67,7 +67,8 @@ impl Topology {
         let upserts = self.targets_of(source).filter(|(_, d)| d.mode == TableMode::Upsert && !d.is_quarantined());
         let upserts: Vec<_> = upserts.map(|(no, _)| no).collect();
         let must_ask = (context.policy)(name).reread == Reread::Ask;
-        let (mut leftovers, mut rebuilt) = (Vec::new(), Vec::new());
+        let mut leftovers = Vec::new();
+        let mut rebuilt = Vec::new();
         for no in upserts {
             if must_ask {
                 self.wait_for_resync(no, (CAUSE, &format!("{why}; {MUST_ASK}")), context)?;

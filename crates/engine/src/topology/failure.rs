@@ -123,10 +123,8 @@ impl Topology {
             failure.cause
         };
         if !self.may_quarantine(&[no], cause) {
-            let (error, resync) = (
-                failure.why.stopped(&failure.text),
-                format!("`millstream resync -c FILE --rebuild {}`", argument(&name)),
-            );
+            let error = failure.why.stopped(&failure.text);
+            let resync = format!("`millstream resync -c FILE --rebuild {}`", argument(&name));
             return Err(match failure.why {
                 StopReason::Statement => error.with_advice(format!("Run {resync}")),
                 _ if self.started => error,
@@ -344,7 +342,8 @@ impl Topology {
         context: &Context<'_>,
         adjust: impl FnOnce(&mut DetachedTable),
     ) -> Result<(), RunError> {
-        let (mut copies, was_parked) = (Vec::new(), self.abandon_parking(name)? || self.departure(name).is_some());
+        let mut copies = Vec::new();
+        let was_parked = self.abandon_parking(name)? || self.departure(name).is_some();
         for no in self.source(name)?.targets.clone() {
             copies.extend(self.end_feed(no, context)?.then_some(no));
         }
@@ -355,12 +354,14 @@ impl Topology {
         let columns = schema.columns.iter().map(|column| column.name.clone()).collect();
         source.notes.forbid_resuming("its source table was renamed, replaced or reloaded");
         let mut renewal = DetachedTable::new(name, columns, core::mem::take(&mut source.notes), statement);
-        let (mut leftovers, mut detach) = (Vec::new(), Vec::new());
+        let mut leftovers = Vec::new();
+        let mut detach = Vec::new();
         let targets = core::mem::take(&mut source.targets);
         let was_attached = self.withdraw(name, &targets);
         for no in targets {
             let destination = self.destination(no)?.clone();
-            let (at, quarantine) = (visible_up_to(no, &destination, context), destination.quarantine().cloned());
+            let at = visible_up_to(no, &destination, context);
+            let quarantine = destination.quarantine().cloned();
             detach.extend((quarantine.is_none() && was_attached).then_some(TableAction::Detach(no)));
             let is_recovered = destination.rebuild.as_ref().is_some_and(|rebuild| rebuild.requested);
             let is_recovered = is_recovered
@@ -372,7 +373,8 @@ impl Topology {
             };
             leftovers.extend(self.abandon(no, copies.contains(&no))?);
             self.remove_target(no)?;
-            let (sink, mode) = (destination.name.clone(), destination.mode);
+            let sink = destination.name.clone();
+            let mode = destination.mode;
             renewal.add(DetachedTarget { no, sink, mode, at, quarantine, unfinished, last: None });
         }
         adjust(&mut renewal);

@@ -52,7 +52,8 @@ impl Topology {
     ///
     /// A takeover is a first snapshot. The rows of a full table scan cannot follow changes, which have higher numbers.
     pub(crate) fn takes_every_change(&self, no: TargetNo) -> Result<bool, RunError> {
-        let (source, destination) = (self.source(self.source_of(no)?)?, self.destination(no)?);
+        let source = self.source(self.source_of(no)?)?;
+        let destination = self.destination(no)?;
         let sink = destination.name.clone();
         let is_takeover = source.notes.replaces.contains(&sink) || source.notes.taken_over.contains(&sink);
         Ok(destination.has_last_step() && destination.feed().is_none() && !is_takeover && !source.is_scanned())
@@ -92,7 +93,9 @@ impl Topology {
         feeding: Feeding,
         context: &Context<'_>,
     ) -> Result<Option<Feed>, RunError> {
-        let (name, old, state) = (self.source_of(no)?.clone(), self.destination(no)?, (context.committed)(no));
+        let name = self.source_of(no)?.clone();
+        let old = self.destination(no)?;
+        let state = (context.committed)(no);
         let is_complete = state.done == [KeyRange::default()];
         let is_in_use = is_complete || state.may_hold_more || old.mode == TableMode::Append && !state.done.is_empty();
         if !is_in_use || old.interrupted || self.request(&name).truncate {
@@ -182,14 +185,16 @@ impl Topology {
     /// Gives up the failed rebuild of a history, whose feed becomes the target. A quarantine would leave a gap. Returns
     /// whether that was possible.
     pub(super) fn keep_history(&mut self, no: TargetNo, why: &str) -> Result<bool, RunError> {
-        let (name, destination) = (self.source_of(no)?.clone(), self.destination(no)?);
+        let name = self.source_of(no)?.clone();
+        let destination = self.destination(no)?;
         let Some(feed) = destination.exact_feed().filter(|_| self.started && destination.mode == TableMode::Append)
         else {
             return Ok(false);
         };
         let text = format!("{} continues its history, because its rebuild failed: {why}", destination.name);
         tracing::error!("{text}");
-        let (leftovers, rebuilt) = (self.abandon(no, true)?, self.remove_target(no)?);
+        let leftovers = self.abandon(no, true)?;
+        let rebuilt = self.remove_target(no)?;
         let mut old = self.destination(feed)?.clone();
         let was_draining = old.state == DestinationState::Draining;
         if was_draining {

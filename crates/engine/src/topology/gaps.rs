@@ -10,7 +10,8 @@ use crate::reason::StopReason;
 impl Topology {
     pub(super) fn went_back(&mut self, no: TargetNo, context: &Context<'_>) -> Result<(), RunError> {
         let Ok(destination) = self.destination(no) else { return Ok(()) };
-        let (name, table) = (self.source_of(no)?.clone(), destination.name.clone());
+        let name = self.source_of(no)?.clone();
+        let table = destination.name.clone();
         if destination.rebuild.is_some() {
             let text = format!("the new table of {table} was restored, replaced or truncated in Doris");
             return self.failed(
@@ -29,7 +30,8 @@ impl Topology {
 
     /// Returns a target's `last` sequence number, if a copy of its table that has this change is up to date.
     pub(crate) fn last_change(&self, no: TargetNo, last: Option<i64>) -> Option<i64> {
-        let (destination, source) = (self.destination(no).ok()?, self.source(self.source_of(no).ok()?).ok()?);
+        let destination = self.destination(no).ok()?;
+        let source = self.source(self.source_of(no).ok()?).ok()?;
         let is_emptied = source.notes.emptied_at.iter().any(|(target, at)| *target == no && Some(*at) > last);
         last.filter(|_| destination.shard.is_none() && !destination.is_changing() && !is_emptied)
     }

@@ -45,7 +45,9 @@ impl Topology {
         for table in tables {
             if !renewal.owns(&table) {
                 self.last_target = self.last_target.saturating_add(1);
-                let (no, sink, mode) = (TargetNo(self.last_target), table.clone(), TableMode::Upsert);
+                let no = TargetNo(self.last_target);
+                let sink = table.clone();
+                let mode = TableMode::Upsert;
                 renewal.add(DetachedTarget {
                     no,
                     sink,
@@ -72,8 +74,8 @@ impl Topology {
         step: Option<&Step>,
         dated: Option<String>,
     ) -> Result<(), RunError> {
-        let (name, Destination { name: table, rebuild, mode, .. }) =
-            (self.source_of(no)?.clone(), self.destination(no)?.clone());
+        let name = self.source_of(no)?.clone();
+        let Destination { name: table, rebuild, mode, .. } = self.destination(no)?.clone();
         let is_behind = |(other, d): (TargetNo, &Destination)| {
             other != no && d.mode == TableMode::Upsert && (d.is_changing() || d.is_quarantined())
         };

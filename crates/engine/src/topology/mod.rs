@@ -117,7 +117,8 @@ impl Policy {
     pub(crate) fn of(config: &Config, case: NameCase, rules: Rules) -> Self {
         let atomic = if let Sink::Doris(doris) = &config.sink { doris.atomic.clone() } else { None };
         let first_retry = config.retry_quarantined().filter(|_| config.snapshot.mode != SnapshotMode::Never);
-        let (first_retry, tables) = (first_retry.map(|wait| wait.as_secs().max(1)), config.table_rules.clone());
+        let first_retry = first_retry.map(|wait| wait.as_secs().max(1));
+        let tables = config.table_rules.clone();
         Self {
             stops_for_one: config.sink.on_poison() == OnPoison::Stop,
             atomic,
@@ -500,14 +501,16 @@ impl Topology {
     ) -> Result<TableUpdate, RunError> {
         let target = |(no, state)| Ok(self.destination(no)?.stored(no, state));
         let targets = targets.into_iter().map(target).collect::<Result<Vec<TargetUpdate>, RunError>>()?;
-        let (notes, request) = (self.source(name)?.notes.clone(), self.request(name));
+        let notes = self.source(name)?.notes.clone();
+        let request = self.request(name);
         Ok(TableUpdate { name: name.clone(), table: None, notes, request, targets, leftovers: Vec::new() })
     }
 
     /// Makes an update durable, with the feeds that it begins. Then drops the tables of the rebuilds that it abandons.
     fn commit(&mut self, mut update: TableUpdate) {
         self.note_emptied(&mut update);
-        let (name, feeds) = (update.name.clone(), core::mem::take(&mut self.new_feeds));
+        let name = update.name.clone();
+        let feeds = core::mem::take(&mut self.new_feeds);
         for (no, state) in &feeds {
             let stored = self.destination(*no).map(|feed| feed.stored(*no, Some(state.clone())));
             update

@@ -209,13 +209,15 @@ impl World {
 
     fn read_event(&mut self) -> Result<(), Crash> {
         let Some(&(table, logged)) = self.log.get(self.at) else { return Ok(()) };
-        let (targets, name) = (self.served(table), name(table));
+        let targets = self.served(table);
+        let name = name(table);
         if targets.iter().any(|(_, destination)| destination.is_held()) {
             return Ok(());
         }
         let notes = self.run.topology.source(&name).map(|source| source.notes.clone()).unwrap_or_default();
         let is_applied = notes.since.as_ref().is_some_and(|since| since.contains(&TxnId::At(position(self.at))));
-        let (statement, gone) = (format!("{logged:?}"), logged == Logged::Drop);
+        let statement = format!("{logged:?}");
+        let gone = logged == Logged::Drop;
         match logged {
             _ if is_applied => {}
             Logged::Row(row, is_there) => {
@@ -275,7 +277,8 @@ impl World {
 
     /// Simulates a target's snapshot. An interrupted full table scan copies only some of the rows.
     fn snapshot(&mut self, no: TargetNo, is_wild: bool) -> Result<(), Crash> {
-        let (topology, state) = (&self.run.topology, &self.run.attached[&no]);
+        let topology = &self.run.topology;
+        let state = &self.run.attached[&no];
         let table = topology.source_of(no).unwrap().table.clone();
         let Some(rows) = self
             .source
@@ -304,7 +307,8 @@ impl World {
     fn step(&mut self, no: TargetNo, is_wild: bool) -> Result<(), Crash> {
         let destination = self.run.topology.destination(no).unwrap().clone();
         let source = self.run.topology.source_of(no).unwrap().table.clone();
-        let (visible, table) = (destination.name.table.to_string(), destination.loads_into());
+        let visible = destination.name.table.to_string();
+        let table = destination.loads_into();
         let Some(change) = destination.altering() else {
             let is_filled = destination.has_last_step()
                 && destination.feed().is_none_or(|feed| self.run.topology.may_read(feed))
@@ -396,7 +400,8 @@ impl World {
                     Request::recover(false),
                     Request::recover(true),
                 ];
-                let (table, request) = (self.rng.choice(TABLES).unwrap(), self.rng.choice(requests).unwrap());
+                let table = self.rng.choice(TABLES).unwrap();
+                let request = self.rng.choice(requests).unwrap();
                 self.request(table, request)?;
             }
             (6, Some(no)) => self.apply(TableEvent::Blocked(no))?,
@@ -501,7 +506,8 @@ fn a_crash_after_any_one_action_ends_equal() {
 #[test]
 #[ignore = "in the full set: cargo full"]
 fn long_histories_with_many_crashes_end_equal() {
-    let (mut actions, mut feeds) = (0, 0);
+    let mut actions = 0;
+    let mut feeds = 0;
     for seed in seeds(200) {
         let mut world = World::new(seed, None);
         actions += world.play(400, seed % 4 > 0);

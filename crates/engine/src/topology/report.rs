@@ -144,7 +144,9 @@ impl Topology {
             Some(StopReason::Statement | StopReason::TargetChanged) => "Run",
             _ => "Fix the cause. Then run",
         };
-        let (name, destination, notes) = (argument(name), self.destination(no).ok(), &source.notes);
+        let name = argument(name);
+        let destination = self.destination(no).ok();
+        let notes = &source.notes;
         let is_history = destination.is_some_and(|it| it.mode == crate::delivery::TableMode::Append);
         let gap = if is_history { " No table gets the single changes since the quarantine." } else { "" };
         if destination.is_some_and(|it| it.shard.is_some()) {

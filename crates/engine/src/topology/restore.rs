@@ -25,7 +25,8 @@ impl Topology {
         wants: &dyn Fn(&QualifiedName) -> bool,
         rng: fastrand::Rng,
     ) -> Self {
-        let (requests, leftovers) = (pending.requests.clone(), pending.leftovers.clone());
+        let requests = pending.requests.clone();
+        let leftovers = pending.leftovers.clone();
         let mut this = Self { policy, pipeline: state.pipeline, requests, leftovers, rng, ..Self::default() };
         this.last_target = pending.last_target(state);
         for table in &state.tables {
@@ -36,7 +37,8 @@ impl Topology {
             let successors =
                 source.notes.parked.iter_mut().flat_map(|parking| core::mem::take(&mut parking.successors));
             if let [new] = &*Vec::from_iter(successors.filter(|new| belongs_to(&new.table).is_none())) {
-                let (name, statement) = (Some(new.clone()), "RENAME TABLE".to_owned());
+                let name = Some(new.clone());
+                let statement = "RENAME TABLE".to_owned();
                 source.notes.departed = Some(Box::new(Departed { name, statement, ..Departed::default() }));
             }
             this.sources.insert(name, source);
@@ -83,7 +85,8 @@ impl Topology {
     }
 
     fn restore_target(&mut self, target: &StoredTarget, pending: &PendingChanges) {
-        let (no, name) = (target.target, QualifiedName::from(&target.source));
+        let no = target.target;
+        let name = QualifiedName::from(&target.source);
         let Some(SourceTable { state: CaptureState::Captured { .. }, notes, .. }) = self.sources.get_mut(&name) else {
             return;
         };

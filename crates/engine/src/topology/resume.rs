@@ -61,7 +61,8 @@ impl Topology {
         failure: &TargetFailure,
         point: Option<&ResumePoint>,
     ) -> Result<Option<&'static str>, RunError> {
-        let (destination, is_scanned) = (self.destination(no)?, self.source(self.source_of(no)?)?.is_scanned());
+        let destination = self.destination(no)?;
+        let is_scanned = self.source(self.source_of(no)?)?.is_scanned();
         Ok(match (point, failure.why) {
             (_, StopReason::TargetChanged) => Some("its table or one of its columns was changed or dropped"),
             (_, StopReason::LogPurged) => Some("the source no longer has those binlogs"),
@@ -96,7 +97,8 @@ impl Topology {
         failure: &TargetFailure,
         context: &Context<'_>,
     ) -> Result<(), RunError> {
-        let (name, point) = (self.source_of(no)?.clone(), (context.resume_point)(no));
+        let name = self.source_of(no)?.clone();
+        let point = (context.resume_point)(no);
         let source = self.source(&name)?;
         // A pending comparison with the source will skip this target, so request another one when it resumes.
         let missed_cascades = source.notes.unchecked.is_some();

@@ -69,7 +69,8 @@ impl Topology {
     ///
     /// That is the case if all targets of the table are quarantined, or if a target to be truncated is being altered or parked, which may take hours.
     pub(super) fn recover_if_unserved(&mut self, name: &QualifiedName, context: &Context<'_>) -> Result<(), RunError> {
-        let (source, request) = (self.source(name)?, self.request(name));
+        let source = self.source(name)?;
+        let request = self.request(name);
         let is_altered = |d: &Destination| {
             !d.is_atomic(&self.policy)
                 && d.rewritten_table().is_none()
@@ -96,7 +97,8 @@ impl Topology {
     pub(super) fn blocked(&mut self, no: TargetNo, context: &Context<'_>) -> Result<(), RunError> {
         let name = self.source_of(no)?.clone();
         let has_history = self.targets_of(self.source(&name)?).any(|(_, it)| it.mode == TableMode::Append);
-        let (request, destination) = (self.request(&name), self.destination(no)?);
+        let request = self.request(&name);
+        let destination = self.destination(no)?;
         if destination.is_atomic(&self.policy) {
             return Ok(());
         }
@@ -203,15 +205,19 @@ impl Topology {
         let before = source.notes.clone();
         let served = self.targets_of(source).find(|(_, destination)| !destination.is_quarantined());
         let sibling = served.and_then(|(no, _)| (context.committed)(no).ahead);
-        let (mut rescanned, mut refilled, mut recovered) = (Vec::new(), Vec::new(), Vec::new());
-        let (mut leftovers, mut copied) = (Vec::new(), Vec::new());
+        let mut rescanned = Vec::new();
+        let mut refilled = Vec::new();
+        let mut recovered = Vec::new();
+        let mut leftovers = Vec::new();
+        let mut copied = Vec::new();
         for no in source.targets.clone() {
             let cannot_be_swept = self.cannot_be_swept(no)?;
             let rebuilds = request.rebuild || resumed.contains(&no);
             let has_gap = before.gap_of(&self.destination(no)?.name).is_some();
             let sweeps = request.sweep || request.refill && (has_gap || barrier.always_swept.contains(&no));
             let destination = self.destination_mut(no)?;
-            let (table, mode) = (destination.name.clone(), destination.mode);
+            let table = destination.name.clone();
+            let mode = destination.mode;
             if destination.is_quarantined() {
                 if request.discard && before.is_discarded(mode) {
                     destination.alter(vec![Step::Reset], Altering::TRUNCATE);

@@ -26,10 +26,15 @@ impl Topology {
     /// Whether a rebuild would recover a target exactly, and the configuration allows one without a request.
     pub(crate) fn may_retry(&self, no: TargetNo) -> bool {
         let policy = &self.policy;
-        let (Ok(name), Ok(destination), Some(_)) = (self.source_of(no), self.destination(no), policy.first_retry)
-        else {
+        let Ok(name) = self.source_of(no) else {
             return false;
         };
+        let Ok(destination) = self.destination(no) else {
+            return false;
+        };
+        if policy.first_retry.is_none() {
+            return false;
+        }
         destination.mode == TableMode::Upsert
             && !destination.is_atomic(policy)
             && self.source(name).is_ok_and(|source| !source.notes.keeps_rows)

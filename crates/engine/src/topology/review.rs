@@ -47,7 +47,9 @@ impl Topology {
         let columns = schema.columns.iter().map(|column| column.name.clone()).collect();
         let mut table = DetachedTable::new(name, columns, source.notes.clone(), "resync");
         for (no, target) in self.targets_of(source) {
-            let (sink, mode, at) = (target.name.clone(), target.mode, TargetOffset::default());
+            let sink = target.name.clone();
+            let mode = target.mode;
+            let at = TargetOffset::default();
             table.add(DetachedTarget { no, sink, mode, at, quarantine: None, unfinished: None, last: None });
         }
         Some(table)

@@ -92,7 +92,8 @@ impl Topology {
 
     /// Gives up `resync --layout`. The table is unchanged, so the target continues.
     pub(super) fn keep_layout(&mut self, no: TargetNo, why: &str) -> Result<(), RunError> {
-        let (name, destination) = (self.source_of(no)?.clone(), self.destination_mut(no)?);
+        let name = self.source_of(no)?.clone();
+        let destination = self.destination_mut(no)?;
         let leftovers = Vec::from_iter(destination.rewritten_table().map(Leftover::expendable));
         destination.state = DestinationState::Open;
         let text = format!("{} keeps its layout, because `resync --layout` failed: {why}", destination.name);
@@ -147,7 +148,8 @@ impl Topology {
         if barrier.shared.contains(&table) {
             return Ok(());
         }
-        let (mut steps, mut updates) = (self.agreed_renames(&table), Vec::new());
+        let mut steps = self.agreed_renames(&table);
+        let mut updates = Vec::new();
         let members = Vec::from_iter(self.members(&table).map(|(no, _)| (no, (context.committed)(no))));
         for (no, state) in &members {
             let name = self.source_of(*no)?.clone();

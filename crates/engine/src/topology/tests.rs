@@ -37,7 +37,8 @@ pub(super) fn description(table: StoredTable, notes: TableNotes, fence: usize) -
 }
 
 pub(super) fn barrier(at: usize) -> TableEvent {
-    let (here, offset) = (Some(position(at)), offset(at));
+    let here = Some(position(at));
+    let offset = offset(at);
     TableEvent::Barrier(Barrier {
         proof: proof(),
         here,
@@ -144,7 +145,8 @@ impl Bench {
 
     fn changed(steps: Vec<Step>) -> TableEvent {
         let plans = vec![(UPSERT, Ok(TargetPlan { reread: steps == [Step::Create], steps, ..TargetPlan::default() }))];
-        let (table, notes) = (Box::new(table("t", false)), Box::default());
+        let table = Box::new(table("t", false));
+        let notes = Box::default();
         TableEvent::Changed { proof: proof(), table, notes, statement: "ALTER".into(), plans }
     }
 
@@ -274,7 +276,8 @@ fn every_event_in_every_state_keeps_the_invariants_or_is_an_internal_error() {
             (TableEvent::LeftoverDropped(t()), &all),
         ];
         for (event, possible) in events {
-            let (mut topology, case) = (bench.topology.clone(), format!("{state}: {event:?}"));
+            let mut topology = bench.topology.clone();
+            let case = format!("{state}: {event:?}");
             match apply_at(&mut topology, event, 10) {
                 Ok(_) => {
                     assert!(possible.contains(state), "no error for {case}");

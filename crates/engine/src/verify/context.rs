@@ -40,14 +40,17 @@ pub(crate) struct Described {
 
 impl Context {
     pub(crate) fn new(link: Link, progress: Progress, options: Options) -> Self {
-        let (source, doris) = (Source::new(Arc::clone(&link.setup)), Session::new(Arc::clone(&link.setup.client)));
+        let source = Source::new(Arc::clone(&link.setup));
+        let doris = Session::new(Arc::clone(&link.setup.client));
         Self { link, progress, options, source, doris, omits_rows: true, looked_up: 0, next_read_at: Instant::now() }
     }
 
     /// Reads the target's definition from Doris. Restarts the target's verification if the schema fingerprint has
     /// changed.
     pub(crate) async fn describe(&mut self, report: &TargetReport) -> Result<Described, Halt> {
-        let (setup, source, target) = (Arc::clone(&self.link.setup), report.table.clone(), report.target.clone());
+        let setup = Arc::clone(&self.link.setup);
+        let source = report.table.clone();
+        let target = report.target.clone();
         let lane = self.link.lane;
         let found = self.link.call(move |stream, _| {
             Ok(stream.at_boundary.then(|| Subject::find(stream, &setup, (&source, &target), lane)))

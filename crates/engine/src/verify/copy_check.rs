@@ -70,7 +70,8 @@ impl Verifier {
     ) -> Option<Vec<TargetReport>> {
         let mut reports = Vec::new();
         for (no, destination) in dispatcher.topology().targets_of(source).filter(|(_, d)| d.mode == TableMode::Upsert) {
-            let (Some(target), Some(setup)) = (dispatcher.numbered(no), &self.setup) else { continue };
+            let Some(target) = dispatcher.numbered(no) else { continue };
+            let Some(setup) = &self.setup else { continue };
             if destination.is_changing() || subject::is_being_read(dispatcher, target) {
                 return None;
             }

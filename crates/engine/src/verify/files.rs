@@ -37,7 +37,8 @@ fn named(path: &Path, e: &io::Error) -> io::Error {
 
 /// Replaces the file's content atomically and durably.
 pub(crate) fn replace(dir: &Path, name: &str, text: &[u8]) -> io::Result<()> {
-    let (path, new) = (path(dir, name), path(dir, &format!("{name}.new")));
+    let new = path(dir, &format!("{name}.new"));
+    let path = path(dir, name);
     let write = || {
         let mut file = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&new)?;
         file.write_all(text)?;

@@ -99,7 +99,8 @@ impl Verifier {
         if let (Some(check), Some(setup)) = (&mut shared.lock().check, &setup) {
             check.options.rows_per_second = setup.config.snapshot.rows_per_second;
         }
-        let (setup, loads) = (setup.map(Arc::new), Loads::default());
+        let setup = setup.map(Arc::new);
+        let loads = Loads::default();
         let mut verifier = Self {
             setup,
             shared,

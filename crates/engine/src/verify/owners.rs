@@ -32,7 +32,8 @@ pub(super) async fn other_rows(setup: &Setup, verified: &[String]) -> Vec<OtherR
 }
 
 async fn count(setup: &Setup, table: &QualifiedName, own: u64, found: &mut OtherRows) -> Result<(), SinkError> {
-    let (shard, name) = (quote_name(SHARD), format!("{}.{}", quote_name(&table.database), quote_name(&table.table)));
+    let shard = quote_name(SHARD);
+    let name = format!("{}.{}", quote_name(&table.database), quote_name(&table.table));
     let sql = format!("SELECT {shard}, COUNT(*) FROM {name} GROUP BY {shard}");
     // A shard is claimed before it receives rows. Count first and read the claims afterwards, so that a new shard does
     // not appear unowned.

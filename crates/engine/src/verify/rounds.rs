@@ -145,7 +145,8 @@ impl Rounds {
     }
 
     fn ended(&mut self, round: &Round, ended: Ended, dispatcher: &mut Dispatcher, patience: Duration) {
-        let (table, now) = (&round.table, Instant::now());
+        let table = &round.table;
+        let now = Instant::now();
         let pace = self.paces.entry(table.clone()).or_default();
         let halt = match ended {
             Ok(rows) => {
@@ -327,7 +328,8 @@ impl Verifier {
         (table, is_whole): (QualifiedName, bool),
         hurries: bool,
     ) {
-        let (now, pace) = (Instant::now(), self.rounds.paces.get(&table).cloned().unwrap_or_default());
+        let now = Instant::now();
+        let pace = self.rounds.paces.get(&table).cloned().unwrap_or_default();
         let rest = if is_whole { pace.compare } else { pace.lookup };
         if pace.retry.max(rest.filter(|_| !hurries)) > Some(now) {
             return;

@@ -18,7 +18,8 @@ use crate::verify::watch::BEHIND;
 /// Fails with [`Halt::Schema`] if the schemas differ, and with [`Halt::Changed`] if the cause is a DDL statement that
 /// the stream had not reached yet.
 pub(crate) async fn check(context: &Context, subject: &Arc<Subject>) -> Result<(), Halt> {
-    let (setup, stored) = (Arc::clone(&context.link.setup), &subject.table);
+    let setup = Arc::clone(&context.link.setup);
+    let stored = &subject.table;
     let excluded = setup.config.table_rules.excluded_names(&stored.schema.database, &stored.schema.table, setup.case);
     let found = context.source.catalog(&stored.schema).await?;
     let halt = match &found {
@@ -146,7 +147,8 @@ mod tests {
             ("id a", "id a secret", None),
             ("id -secret a", "id a", Some("`a` is at position 2")),
         ] {
-            let (was, now) = (table(stored), table(catalog));
+            let was = table(stored);
+            let now = table(catalog);
             let found = difference((&was.0, &was.1), (&now.0, &now.1), &["secret".to_owned()]);
             let fits = match (&found, expected) {
                 (Some(found), Some(part)) => found.contains(part),

@@ -95,7 +95,8 @@ impl Source {
     /// unusable.
     pub(crate) async fn catalog(&self, schema: &TableSchema) -> Result<Result<CatalogTable, String>, Halt> {
         let mut connection = self.connection().await?;
-        let (config, case) = (&self.setup.config, self.setup.case);
+        let config = &self.setup.config;
+        let case = self.setup.case;
         let excluded = config.table_rules.excluded_names(&schema.database, &schema.table, case);
         let read = catalog::read_table(&mut connection, (&schema.database, &schema.table), excluded, case).await;
         let found = read.map_err(|e| match e.connection() {
@@ -143,7 +144,8 @@ impl Source {
         let mut connection = self.reader().await?;
         let table = ChunkTable { schema, codec, sql, dialect: self.setup.fence.dialect };
         let limit = rows.saturating_add(looks_ahead.into());
-        let (fence, version) = (self.setup.fence, connection.version());
+        let fence = self.setup.fence;
+        let version = connection.version();
         let low = fence.low_requests(version, &processed.decided);
         let prepared = PreparedChunk::new(&mut connection, table, (lo.as_ref(), hi.as_ref()), limit, &low).await?;
         fence.low(&mut connection, &processed.offset, &processed.decided).await?;
@@ -199,7 +201,8 @@ impl Source {
         let lock = self.setup.fence.dialect.suffix_without_waiting(connection.version());
         let text = format!("{} WHERE {condition}{lock}", table.sql.whole());
         let statement = self.prepare(&mut connection, &text, processed).await?;
-        let (began, mut has_rows) = (Instant::now(), false);
+        let began = Instant::now();
+        let mut has_rows = false;
         let read = loop {
             let read = async {
                 let mut result = connection.execute_statement(&statement, &[]).await.map_err(wire)?;
@@ -249,8 +252,10 @@ impl Source {
         table_lock::limit_waits(&mut connection).await?;
         let statement = self.prepare(&mut connection, &table.sql.whole(), processed).await?;
         let mut result = connection.execute_statement(&statement, &[]).await.map_err(wire)?;
-        let (config, schema) = (&self.setup.config, &table.schema);
-        let (mut spool, bytes) = (Spool::new(&result, schema, &config.state_dir), self.chunk_bytes() / 2);
+        let config = &self.setup.config;
+        let schema = &table.schema;
+        let mut spool = Spool::new(&result, schema, &config.state_dir);
+        let bytes = self.chunk_bytes() / 2;
         if config.table_rules.capture().allows_read_lock(&schema.database, &schema.table, self.setup.case) {
             // The SELECT may block writers, so it must not wait for the comparison.
             spool.fill(&mut result).await?;

@@ -35,7 +35,8 @@ pub(crate) async fn run(link: Link, shared: Arc<Shared>, task: u64) {
         sweep(&link, &progress).await;
         let rest = options.every.unwrap_or_default().saturating_sub(Duration::from_secs(now().saturating_sub(began)));
         tokio::time::sleep(rest.max(Duration::from_secs(1))).await;
-        let (setup, names) = (Arc::clone(&link.setup), options.tables.clone());
+        let setup = Arc::clone(&link.setup);
+        let names = options.tables.clone();
         let targets = link.call(move |stream, _| Ok(Some(subject::list(stream.dispatcher, &setup, &names).0))).await;
         progress.state(|state| state.continuous.replace(Sweep::new(options, targets)));
     }
@@ -127,7 +128,8 @@ fn log(progress: &Progress, report: &TargetReport, stage: &Stage) {
 /// Verifies one target, with retries.
 async fn sweep_with_retries(context: &mut Context, journal: &mut JournalReader, report: &TargetReport) -> Stage {
     let mut backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(5));
-    let (mut stuck, mut refusals) = (None, 0_u32);
+    let mut stuck = None;
+    let mut refusals = 0_u32;
     loop {
         let Err(halt) = attempt(context, journal, report).await else { return Stage::Done };
         let cells = context.progress.with(|outcome, _| outcome.cells);

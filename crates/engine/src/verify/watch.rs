@@ -108,7 +108,9 @@ impl Watch {
         room: Option<usize>,
     ) -> Self {
         let owner = Arc::new(());
-        let (weak, of, lane) = (Arc::downgrade(&owner), Arc::clone(subject), link.lane);
+        let weak = Arc::downgrade(&owner);
+        let of = Arc::clone(subject);
+        let lane = link.lane;
         progress.waits(Some(BEHIND));
         let opened = link.call(move |stream, _| {
             if !end.is_passed(stream, &of) {
@@ -146,7 +148,8 @@ impl Watch {
     /// Returns the next changes, with a `Mark` if they reach a transaction boundary at or after `hw`. Without a `Mark`,
     /// more changes follow.
     pub(crate) async fn next(&mut self, hw: Option<HighWatermark>) -> Result<(Tapped, Option<Mark>), Halt> {
-        let (subject, lane) = (Arc::clone(&self.subject), self.link.lane);
+        let subject = Arc::clone(&self.subject);
+        let lane = self.link.lane;
         let hurries = self.idle.is_some() && self.progress.slot != Slot::Continuous;
         let reason = if hw.is_some() { BEHIND } else { "a load is not yet visible in Doris" };
         self.progress.waits(Some(reason));

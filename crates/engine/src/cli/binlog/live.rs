@@ -74,7 +74,8 @@ pub(crate) fn read<W: Write>(live: &Live, options: &Options, walk: &mut Walk<'_,
 
 async fn follow<W: Write>(live: &Live, options: &Options, walk: &mut Walk<'_, W>) -> Result<(), Error> {
     let failed = |doing: &'static str| move |source| Error::Server { at: live.at.clone(), doing, source };
-    let (mut interrupt, mut terminate) = (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
+    let mut interrupt = signal(SignalKind::interrupt())?;
+    let mut terminate = signal(SignalKind::terminate())?;
     // Until the stream is open, a signal needs no cleanup.
     let mut stream = tokio::select! {
         biased;

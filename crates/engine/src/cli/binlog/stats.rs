@@ -102,7 +102,8 @@ impl Summary {
         let next = self.tables.len();
         let number = *self.numbers.entry((database.to_owned(), table.to_owned())).or_insert(next);
         if number == next {
-            let (database, table) = (database.to_owned(), table.to_owned());
+            let database = database.to_owned();
+            let table = table.to_owned();
             self.tables.push(TableCount { database, table, ..TableCount::default() });
         }
         number
@@ -166,7 +167,8 @@ impl Summary {
         )?;
         writeln!(out, "# {} rows, {} values: {rows:.0} rows/s", self.rows, self.values)?;
         for t in self.busy() {
-            let (database, table) = (Escaped(t.database.as_bytes()), Escaped(t.table.as_bytes()));
+            let database = Escaped(t.database.as_bytes());
+            let table = Escaped(t.table.as_bytes());
             writeln!(
                 out,
                 "# table {database}.{table}: {} inserts, {} updates, {} deletes, {} bytes",

@@ -111,7 +111,8 @@ fn details(body: &EventBody<'_>, rows: Option<(&TableSchema, u64)>, out: &mut Ve
             put!(out, "\t{xa}{}", if xa.one_phase { ", one phase: committed" } else { "" });
         }
         EventBody::TableMap(map) => {
-            let (database, table) = (Escaped(map.database.as_bytes()), Escaped(map.table.as_bytes()));
+            let database = Escaped(map.database.as_bytes());
+            let table = Escaped(map.table.as_bytes());
             put!(out, "\t{} is {database}.{table}", map.table_id);
         }
         EventBody::Rows(event) => row_event(rows, event.is_statement_end(), out),
@@ -164,7 +165,8 @@ fn details(body: &EventBody<'_>, rows: Option<(&TableSchema, u64)>, out: &mut Ve
 
 fn row_event(rows: Option<(&TableSchema, u64)>, statement_end: bool, out: &mut Vec<u8>) {
     if let Some((schema, count)) = rows {
-        let (database, table) = (Escaped(schema.database.as_bytes()), Escaped(schema.table.as_bytes()));
+        let database = Escaped(schema.database.as_bytes());
+        let table = Escaped(schema.table.as_bytes());
         put!(out, "\t{database}.{table}: {count} row{}", if count == 1 { "" } else { "s" });
     }
     if statement_end {
@@ -248,7 +250,8 @@ impl RowLines {
     fn update(&mut self, before: Row<'_, '_>, after: Row<'_, '_>, invalid: &mut u64, out: &mut Vec<u8>) {
         out.extend_from_slice(b"\t~ ");
         let mut between: &[u8] = b"";
-        let (mut old, mut new) = (before.values().peekable(), after.values().peekable());
+        let mut old = before.values().peekable();
+        let mut new = after.values().peekable();
         for (i, column) in before.schema().columns.iter().enumerate() {
             let was = old.next_if(|(at, _)| *at == i).map(|(_, value)| value);
             let is = new.next_if(|(at, _)| *at == i).map(|(_, value)| value);
@@ -259,7 +262,8 @@ impl RowLines {
             between = b", ";
             name(&column.name, out);
             out.push(b'=');
-            let (mut old_text, mut new_text) = (std::mem::take(&mut self.old), std::mem::take(&mut self.new));
+            let mut old_text = std::mem::take(&mut self.old);
+            let mut new_text = std::mem::take(&mut self.new);
             old_text.clear();
             new_text.clear();
             if let Some(value) = was {

@@ -183,7 +183,8 @@ impl<'o, W: Write> Walk<'o, W> {
                 return Ok(Flow::Stop);
             }
         }
-        let (is_chosen, ends) = (self.is_chosen(role, event), matches!(item, Item::End { .. }));
+        let is_chosen = self.is_chosen(role, event);
+        let ends = matches!(item, Item::End { .. });
         if let Item::Table(table) = &mut item
             && is_chosen
             && table.tag.is_none()
@@ -311,7 +312,8 @@ impl<'o, W: Write> Walk<'o, W> {
     }
 
     fn rows(&mut self, event: &Event<'_>, rows: TableRows<'_>, place: Place<'_>, is_wanted: bool) -> Result<(), Error> {
-        let (table, is_last) = (rows.table(), rows.is_statement_end());
+        let table = rows.table();
+        let is_last = rows.is_statement_end();
         let number = table.tag.unwrap_or_else(|| self.tag(table));
         if is_wanted && number != FILTERED {
             let failed = |e| place.error(Some(event.header.event_type), e);
@@ -346,7 +348,9 @@ impl<'o, W: Write> Walk<'o, W> {
             Format::Json => json = Some(json::RowLines::new(event, schema, place, gtid)),
             Format::None => {}
         }
-        let (mut count, mut values, mut invalid) = (0u64, 0u64, 0u64);
+        let mut count = 0u64;
+        let mut values = 0u64;
+        let mut invalid = 0u64;
         let mut visit = |row: &Row<'_, '_>| {
             for (_, value) in row.values() {
                 black_box(value);

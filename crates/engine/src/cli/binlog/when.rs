@@ -89,7 +89,8 @@ fn part<'a>(
 fn rfc3339(text: &str) -> Option<u64> {
     let (date, rest) = text.split_at_checked(10)?;
     let days = crate::expr::days(date.as_bytes()).filter(|days| *days >= 0)?;
-    let (mut clock, mut fraction) = (0i64, 0);
+    let mut clock = 0i64;
+    let mut fraction = 0;
     if !rest.is_empty() {
         let rest = rest.strip_prefix(['T', 't', ' '])?;
         let (hour, rest) = part(rest, "", 2, 0..=23)?;

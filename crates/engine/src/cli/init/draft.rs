@@ -63,7 +63,8 @@ pub(super) struct Draft {
 impl Draft {
     pub(super) fn new(servers: Servers, path: &Path, passwords: &Passwords) -> Self {
         let password = |name| Vec::from_iter(passwords.variable(name).map(|_| format!("password = \"${{{name}}}\"")));
-        let (mut source, mut sink) = (password(password::SOURCE), password(password::DORIS));
+        let mut source = password(password::SOURCE);
+        let mut sink = password(password::DORIS);
         let options = &servers.source.options;
         source.extend(tls_settings(options, ["ssl_mode", "ssl_ca", "ssl_cert", "ssl_key"]));
         sink.extend(tls_settings(&servers.doris.options, ["sql_ssl_mode", "tls_ca", "tls_cert", "tls_key"]));
@@ -143,7 +144,8 @@ impl fmt::Display for Draft {
             f,
             "\n[snapshot]\nmax_threads_running = {threads}  # table reads wait while the source runs more threads"
         )?;
-        let (fe, sql) = (list(fe), if let [one] = &sql[..] { string(&one.to_string()) } else { list(sql) });
+        let fe = list(fe);
+        let sql = if let [one] = &sql[..] { string(&one.to_string()) } else { list(sql) };
         writeln!(f, "\n[sink]\ntype = \"doris\"\nfe = {fe}\nsql = {sql}\nuser = {}", string(&doris.user))?;
         if !be.is_empty() {
             writeln!(f, "be = {}  # loads go here, and not to the addresses that the FE names", list(be))?;
@@ -160,7 +162,8 @@ impl fmt::Display for Draft {
         self.routes.iter().try_for_each(|routes| writeln!(f, "\n{routes}"))?;
         if target.is_some() && target.as_deref() != self.servers.only_database() {
             let (database, table) = self.servers.target_of("{db}", "{table}");
-            let (pattern, to) = (string(&self.all_tables()), string(&format!("{database}.{table}")));
+            let pattern = string(&self.all_tables());
+            let to = string(&format!("{database}.{table}"));
             writeln!(f, "\n[[route]]\nmatch = {pattern}\nto = {to}")?;
         }
         self.sections.iter().try_for_each(|section| writeln!(f, "\n{section}"))

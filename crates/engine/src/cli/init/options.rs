@@ -20,8 +20,11 @@ pub(super) struct Options {
 
 impl Options {
     pub(super) fn of(url: &Url) -> Result<Self, String> {
-        let (mut options, mut ignored) = (Self::default(), Vec::new());
-        let (mut uses_tls, mut requires_tls, mut verifies) = (None, false, false);
+        let mut options = Self::default();
+        let mut ignored = Vec::new();
+        let mut uses_tls = None;
+        let mut requires_tls = false;
+        let mut verifies = false;
         for (name, value) in &url.options {
             let flag = || match &*normalize(value) {
                 "true" | "yes" | "1" => Ok(true),

@@ -59,7 +59,8 @@ impl Servers {
         let mut notes = Vec::new();
 
         let source = mysql_url(source).map_err(of_source)?;
-        let (hosts, databases) = (source.hosts(3306).map_err(of_source)?, source.databases().map_err(of_source)?);
+        let hosts = source.hosts(3306).map_err(of_source)?;
+        let databases = source.databases().map_err(of_source)?;
         if databases.is_empty() {
             return Err(of_source("names no database".to_owned()));
         }
@@ -103,7 +104,8 @@ impl Servers {
             [name] if !is_pattern(name) => Some(name.clone()),
             _ => return Err("--doris and --sql can name only one database. Omit it to keep the source's names".into()),
         };
-        let (source, doris) = (Login::new(source, "--source", &mut notes)?, Login::new(doris, doris_flag, &mut notes)?);
+        let source = Login::new(source, "--source", &mut notes)?;
+        let doris = Login::new(doris, doris_flag, &mut notes)?;
         let tables = databases.iter().map(|name| format!("{name}.*")).collect();
         Ok(Self { source, hosts, databases, tables, doris, fe, be: Vec::new(), sql, target, notes })
     }

@@ -58,7 +58,8 @@ pub(super) fn suggest(tables: &[CatalogTable], draft: &mut Draft) {
         let common = a.schema.columns.iter().filter(|c| b.schema.columns.iter().any(|d| c.name == d.name)).count();
         key(a) == key(b) && common > a.schema.columns.len().max(b.schema.columns.len()) / 2
     };
-    let (mut routes, mut names) = (Vec::new(), Vec::new());
+    let mut routes = Vec::new();
+    let mut names = Vec::new();
     for ((database, table), group) in groups {
         if !matches!(&group[..], [first, others @ ..] if !others.is_empty() && others.iter().all(|t| is_like(first, t)))
         {

@@ -218,7 +218,8 @@ async fn settings(connection: &mut Connection, tables: &[CatalogTable], draft: &
 
 /// Adds sections for binary columns that seem to hold text. They are commented out, because a sample is no proof.
 async fn suggest_text(connection: &mut Connection, tables: &[CatalogTable], draft: &mut Draft) -> Result<(), Error> {
-    let (mut lines, mut names) = (Vec::new(), Vec::new());
+    let mut lines = Vec::new();
+    let mut names = Vec::new();
     for table in tables {
         let columns = text_columns(connection, table).await?;
         if !columns.is_empty() {

@@ -54,8 +54,10 @@ impl Url {
             return Err("must use the same scheme and user for all hosts".to_owned());
         }
         let (user, password, rest) = split_login(rest);
-        let (mut user, mut password) = (decode(user)?, decode(password.unwrap_or_default())?);
-        let (mut options, mut has_secret_option) = (Vec::new(), false);
+        let mut user = decode(user)?;
+        let mut password = decode(password.unwrap_or_default())?;
+        let mut options = Vec::new();
+        let mut has_secret_option = false;
         // URLs that are copied from XML have `&amp;`.
         for option in query.split('&').map(|option| option.trim_start_matches("amp;")).filter(|o| !o.is_empty()) {
             let (name, value) =

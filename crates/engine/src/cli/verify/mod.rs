@@ -168,8 +168,10 @@ pub(super) fn verify(args: &VerifyArgs) -> Result<(), Failure> {
 /// Shows the progress of a verification pass until it ends. The error says why watching stopped early.
 async fn follow(dir: &Path, id: u64, joined: bool) -> Result<(), String> {
     let listen = |kind| signal(kind).map_err(|e| format!("cannot install a signal handler: {e}"));
-    let (mut interrupt, mut terminate) = (listen(SignalKind::interrupt())?, listen(SignalKind::terminate())?);
-    let (mut meter, mut answered) = (Meter::new(joined), Instant::now());
+    let mut interrupt = listen(SignalKind::interrupt())?;
+    let mut terminate = listen(SignalKind::terminate())?;
+    let mut meter = Meter::new(joined);
+    let mut answered = Instant::now();
     loop {
         match ask(dir, &Request::Progress(id)) {
             Ok(Some(Reply::Running(running))) => {

@@ -30,8 +30,8 @@ impl Meter {
             writeln!(io::stderr(), "continuing the verification that was started earlier").ok();
         }
         let style = ProgressStyle::with_template("{wide_msg}").unwrap_or_else(|_| ProgressStyle::default_spinner());
-        let (bar, now) =
-            (ProgressBar::no_length().with_style(style).with_finish(ProgressFinish::AndClear), Instant::now());
+        let bar = ProgressBar::no_length().with_style(style).with_finish(ProgressFinish::AndClear);
+        let now = Instant::now();
         Self { bar, printed: now, pause: PAUSES.0, target: None, first: (now, 0), moved: (now, 0) }
     }
 

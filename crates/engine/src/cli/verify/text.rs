@@ -161,7 +161,8 @@ fn difference(mode: TableMode, found: &Finding, show_values: bool) -> String {
     let by = if found.foreign { "written by another client with " } else { "" };
     let sequence = found.sequence.map(|seq| format!(", {by}sequence {seq}")).unwrap_or_default();
     let repaired = if found.repaired { "; repaired" } else { "" };
-    let (key, how) = (width::padded(&key.join(", "), 12), width::padded(&how, 36));
+    let key = width::padded(&key.join(", "), 12);
+    let how = width::padded(&how, 36);
     format!("{key}  {how}  found at {}{sequence}{repaired}", found.position)
 }
 
@@ -187,7 +188,8 @@ fn notes(outcome: &Outcome) -> impl Iterator<Item = String> {
 }
 
 fn advice(TargetReport { table, mode, outcome, .. }: &TargetReport, repairs: bool, output: &Output<'_>) -> Vec<String> {
-    let (file, left) = (file::name().unwrap_or_else(|| "FILE".to_owned()), outcome.unrepaired());
+    let file = file::name().unwrap_or_else(|| "FILE".to_owned());
+    let left = outcome.unrepaired();
     let table = argument(table);
     let repaired = report::count(outcome.findings.len()).saturating_sub(left);
     let kept = files::path(output.dir, files::REPAIRS);

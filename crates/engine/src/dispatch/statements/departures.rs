@@ -39,7 +39,9 @@ impl Dispatcher {
             let is_migrated = statement.renames().into_iter().any(|(from, to)| is_it(to) && is_copy(from));
             let name = renamed(statement, database, (now, self.names.case)).filter(|new| new != now && !is_migrated);
             (!before.is_dropped && (is_dropped || name.is_some())).then(|| {
-                let (name, statement, txn) = (name.or(before.name), text.to_owned(), Some(txn.clone()));
+                let name = name.or(before.name);
+                let statement = text.to_owned();
+                let txn = Some(txn.clone());
                 TableEvent::Departed(table.clone(), Box::new(Departed { name, is_dropped, statement, txn, ..before }))
             })
         };

@@ -57,7 +57,8 @@ impl Dispatcher {
     /// Writes a statement's lines in binlog order with the row events.
     pub(super) fn write_events(&mut self, Events { tables, statement }: &Events) -> Result<(), RunError> {
         let Some(origin) = self.cursor.transaction.as_ref().map(|open| &open.origin) else { return Ok(()) };
-        let (at, ts_ms) = (self.cursor.at.position(), origin.ts_micros.map(|micros| micros / 1000));
+        let at = self.cursor.at.position();
+        let ts_ms = origin.ts_micros.map(|micros| micros / 1000);
         for QualifiedName { database: db, table } in tables {
             let source = EventSource { gtid: origin.gtid.as_deref(), file: &at.file, pos: at.offset, ts_ms };
             let event = Event { op: "ddl", db, table, statement, source, seq: self.outputs.next_seq()?.to_string() };

@@ -47,7 +47,8 @@ impl Dispatcher {
             *is_unsaved |= lineage.add(settings, (&name.database, &name.table), ancestry);
         }
         for (from, to) in statement.derivations() {
-            let (ancestry, to) = (inheritance(lineage, &from.in_database(database)), to.in_database(database));
+            let ancestry = inheritance(lineage, &from.in_database(database));
+            let to = to.in_database(database);
             *is_unsaved |= lineage.add(settings, (&to.database, &to.table), ancestry);
         }
     }

@@ -60,7 +60,8 @@ impl World {
     }
 
     fn is_at_rest(&mut self) -> bool {
-        let (dispatcher, topology) = (&self.dispatcher, self.dispatcher.topology());
+        let dispatcher = &self.dispatcher;
+        let topology = self.dispatcher.topology();
         self.main.is_at_end(&self.source)
             && !(dispatcher.has_parked() || dispatcher.is_inside() || dispatcher.is_held() || topology.is_altering())
             && topology.parked().next().is_none()

@@ -451,7 +451,8 @@ mod tests {
     #[test]
     fn commit_without_prepare_is_skipped_if_chunks_see_it() {
         let mut book = fenced();
-        let (a, z) = (xid("a"), xid("z"));
+        let a = xid("a");
+        let z = xid("z");
         assert_eq!(book.unseen(&a, &at(50), []), None, "every table is Unread");
         assert_eq!(
             book.unseen(&a, &at(50), [T]),

@@ -425,7 +425,8 @@ fn options(c: &mut Cursor<'_>) -> Option<Clause> {
         "TABLESPACE",
         "TRANSACTIONAL",
     ];
-    let (mut found, mut collating) = (SAME, Collating::default());
+    let mut found = SAME;
+    let mut collating = Collating::default();
     while !at_clause_end(c) {
         c.take("DEFAULT");
         if collating.take(c)? {

@@ -48,9 +48,11 @@ pub(crate) fn follow<'s>(
     captured: impl Fn(&QualifiedName) -> Option<&'s TableSchema>,
 ) -> Followed {
     let mut found = Followed::default();
-    let (mut tables, mut calls): (Vec<(QualifiedName, Option<String>)>, Vec<QualifiedName>) = (Vec::new(), Vec::new());
+    let mut tables: Vec<(QualifiedName, Option<String>)> = Vec::new();
+    let mut calls: Vec<QualifiedName> = Vec::new();
     let mut queue = vec![(writes.clone(), database.to_owned())];
-    let (mut next_table, mut next_call) = (0_usize, 0_usize);
+    let mut next_table = 0_usize;
+    let mut next_call = 0_usize;
     loop {
         for (Writes { tables: targets, calls: called }, database) in queue.drain(..) {
             let full = |name: TableName| name.in_database(&database);

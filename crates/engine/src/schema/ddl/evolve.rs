@@ -72,7 +72,8 @@ impl Evolution {
     /// Describes a statement that affects rows but leaves the schema unchanged.
     pub(crate) fn of_rows(schema: &TableSchema, rows: Rows) -> Self {
         let columns = schema.columns.len();
-        let (was, defaults) = ((0..columns).map(Some).collect(), vec![None; columns]);
+        let was = (0..columns).map(Some).collect();
+        let defaults = vec![None; columns];
         Self {
             schema: schema.clone(),
             was,
@@ -424,7 +425,8 @@ fn convert(column: &mut Column, id: u16) -> Option<()> {
     if now != column.charset && labels(&column.ty).is_some_and(|labels| !labels.iter().all(has_same_bytes)) {
         return None;
     }
-    let (before, after) = (column.charset.max_char_bytes(), now.max_char_bytes());
+    let before = column.charset.max_char_bytes();
+    let after = now.max_char_bytes();
     let bytes = |n: u32| n.checked_div(before)?.checked_mul(after);
     match &mut column.ty {
         ColumnType::Char { max_bytes } | ColumnType::VarChar { max_bytes } => {

@@ -50,7 +50,8 @@ impl fmt::Display for ForeignKey {
 
 /// The foreign keys with actions in the `SHOW CREATE TABLE` output for `child`, read with an empty `sql_mode`.
 pub(crate) fn foreign_keys(child: &QualifiedName, create: &[u8]) -> Vec<ForeignKey> {
-    let (mut c, mut keys) = (Cursor::new(Tokens::new(create, 0, true)), Vec::new());
+    let mut c = Cursor::new(Tokens::new(create, 0, true));
+    let mut keys = Vec::new();
     while c.peek().is_some() {
         if c.take("CONSTRAINT") {
             keys.extend(definition(&mut c, child));
@@ -68,7 +69,8 @@ fn definition(c: &mut Cursor<'_>, child: &QualifiedName) -> Option<ForeignKey> {
     c.all(&["REFERENCES"])?;
     let QualifiedName { database, table } = c.table()?.in_database(&child.database);
     let referenced = column_list(c)?;
-    let (mut on_delete, mut on_update) = (Action::None, Action::None);
+    let mut on_delete = Action::None;
+    let mut on_update = Action::None;
     while c.take("ON") {
         let action = if c.next()?.is_word("DELETE") { &mut on_delete } else { &mut on_update };
         if c.take("CASCADE") {
@@ -82,7 +84,8 @@ fn definition(c: &mut Cursor<'_>, child: &QualifiedName) -> Option<ForeignKey> {
         }
     }
     let acts = on_delete != Action::None || on_update != Action::None;
-    let (child, parent) = (child.clone(), QualifiedName::new(&database, &table));
+    let child = child.clone();
+    let parent = QualifiedName::new(&database, &table);
     (acts && columns.len() == referenced.len()).then_some(ForeignKey {
         name,
         child,

@@ -22,9 +22,12 @@ pub fn statement(data: &[u8]) {
 
 /// Returns whether the statement's effect on a table was predicted.
 pub(super) fn check_statement(sql: &[u8], session: Session<'_>) -> bool {
-    let (shop, facts, migrations) = (Shop::new(), &catalog(), &Migrations::default());
+    let shop = Shop::new();
+    let facts = &catalog();
+    let migrations = &Migrations::default();
     let context = Context { sql, session, database: "shop", accessed: None, facts, migrations };
-    let (statement, text) = (read(sql, session.sql_mode, session.mariadb), String::from_utf8_lossy(sql));
+    let statement = read(sql, session.sql_mode, session.mariadb);
+    let text = String::from_utf8_lossy(sql);
     assert!(excerpt(&statement, &context, false).chars().count() <= 300);
     let keys = super::foreign_keys(&crate::schema::ident::QualifiedName::new("shop", "orders"), sql);
     assert!(keys.iter().all(|key| !key.columns.is_empty() && key.columns.len() == key.referenced.len()), "{text}");
@@ -65,8 +68,10 @@ pub fn column(data: &[u8]) {
 pub(super) fn check_column(data: &[u8]) -> bool {
     let text = String::from_utf8_lossy(data);
     let mut fields = text.split('\t');
-    let (data_type, column_type) = (fields.next().unwrap_or_default(), fields.next().unwrap_or_default());
-    let (size, charset) = (Some(9), Some("utf8mb4"));
+    let data_type = fields.next().unwrap_or_default();
+    let column_type = fields.next().unwrap_or_default();
+    let size = Some(9);
+    let charset = Some("utf8mb4");
     let row = ColumnRow {
         data_type,
         column_type,
@@ -82,7 +87,8 @@ pub(super) fn check_column(data: &[u8]) -> bool {
         let printed = format!("{data_type}({})", labels.iter().map(quote).collect::<Vec<_>>().join(","));
         assert_eq!(column_type::column(&ColumnRow { column_type: &printed, ..row }).unwrap().ty, column.ty);
     }
-    let (text, extra) = (fields.next(), fields.next().unwrap_or_default());
+    let text = fields.next();
+    let extra = fields.next().unwrap_or_default();
     for mariadb in [false, true] {
         let default = ColumnDefault::new(&column, DefaultRow { text, extra, mariadb });
         match (&default, default.value(&column)) {

@@ -252,7 +252,8 @@ impl<'a> Judge<'a> {
             Statement::Unknown => {
                 self.effect.rule = SkipRule::NotUnderstood;
                 let tables = self.tables;
-                let (c, case) = (self.c, tables.case());
+                let c = self.c;
+                let case = tables.case();
                 for known in tables.all().filter(|k| is_named(c, case, *k)) {
                     let what = of_captured("an unrecognized statement that may be a change", known);
                     let follow = self.seen(known, &[], Rows::Other);
@@ -333,7 +334,8 @@ impl<'a> Judge<'a> {
         let resolver = Resolver::new(self.c.facts, session, &known, alter);
         let mut defaults =
             Evolution { collation: resolver.new_collation(&known), ..Evolution::of_rows(known.schema, Rows::Same) };
-        let (mut keeps, mut key) = (true, None);
+        let mut keeps = true;
+        let mut key = None;
         for clause in &alter.clauses {
             keeps &= self.keeps(known, (clause, alter.ignore), &resolver, &mut defaults);
             if let Clause::DropsIndex(lost) = clause {
@@ -373,7 +375,8 @@ impl<'a> Judge<'a> {
     /// Treats the swap of an online schema change as an ALTER of the original table. Returns that table.
     fn migrated(&mut self, pairs: &[(TableName, TableName)]) -> Option<QualifiedName> {
         let [(table, aside), (copy, to)] = pairs else { return None };
-        let (of, from) = (self.full(table), self.full(copy));
+        let of = self.full(table);
+        let from = self.full(copy);
         let is_copy = belongs_to(&from.table) == Some((&*of.table, Role::Copy))
             && self.full(to) == of
             && from.database == of.database;
@@ -531,7 +534,8 @@ fn same_column(
     definition: &Definition,
     resolver: &Resolver<'_>,
 ) -> Option<ColumnDefault> {
-    let (columns, (mut now, default)) = (&known.schema.columns, resolver.column(definition)?);
+    let columns = &known.schema.columns;
+    let (mut now, default) = resolver.column(definition)?;
     let was =
         columns.get(ordinal).filter(|_| booleans(known.defaults).contains(&ordinal) == definition.is_boolean())?;
     now.nullable &= !(known.index.is_none() && known.schema.key.contains(&ordinal));
@@ -564,7 +568,8 @@ fn mark_as_copied(evolution: &mut Evolution, known: Known<'_>) {
 
 /// Whether an unparsable statement mentions the table.
 fn is_named(c: &Context<'_>, case: NameCase, known: Known<'_>) -> bool {
-    let (database, table) = (known.schema.database.as_str(), known.schema.table.as_str());
+    let database = known.schema.database.as_str();
+    let table = known.schema.table.as_str();
     let text = |token: &Token<'_>| match token {
         Token::Word(word) => Some(String::from_utf8_lossy(word).into_owned()),
         Token::Name(name) => Some(String::from_utf8_lossy(name).into_owned()),

@@ -77,7 +77,8 @@ fn number(c: &mut Cursor<'_>, minus: bool) -> Literal {
 /// Parses adjacent string literals, which the server concatenates.
 fn text(c: &mut Cursor<'_>) -> Literal {
     // `0x31` is 49 in a numeric column and '1' in a text column.
-    let (hexadecimal, mut bytes) = (c.is_hexadecimal(), Vec::new());
+    let hexadecimal = c.is_hexadecimal();
+    let mut bytes = Vec::new();
     while let Some(Token::Text(part)) = c.peek() {
         bytes.extend_from_slice(part);
         c.next();

@@ -39,7 +39,8 @@ impl<'a> Resolver<'a> {
             pads_char: session.pads_char(),
             fixed_zone: session.has_fixed_zone(facts.system_is_utc),
         };
-        let (table_collation, converts) = (table_collation(known.defaults), alter.converts());
+        let table_collation = table_collation(known.defaults);
+        let converts = alter.converts();
         let mut this = Self { facts, session, conversion, table_collation, converts };
         if let Some(named) = alter.default_collating().as_ref().or(converts) {
             this.table_collation = this.collation(named);

@@ -520,7 +520,8 @@ proptest! {
 
     #[test]
     fn truncated_and_spliced_statements_never_panic(i in 0..STATEMENTS.len(), j in 0..STATEMENTS.len(), at in 0..200_usize) {
-        let (a, b) = (STATEMENTS[i].0.as_bytes(), STATEMENTS[j].0.as_bytes());
+        let a = STATEMENTS[i].0.as_bytes();
+        let b = STATEMENTS[j].0.as_bytes();
         let mixed = [&a[..at.min(a.len())], &b[at.min(b.len())..]].concat();
         drop(classify(&mixed, 0));
     }

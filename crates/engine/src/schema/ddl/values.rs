@@ -143,7 +143,8 @@ mod tests {
     /// prefix.
     fn column(text: &str) -> Column {
         let mut parts = text.split(':');
-        let (name, size) = (parts.next().unwrap(), parts.next().unwrap());
+        let name = parts.next().unwrap();
+        let size = parts.next().unwrap();
         let charset = Charset::from_name(parts.next().unwrap_or("utf8mb4")).unwrap();
         let labels = || size.split(',').map(str::to_owned).collect();
         let ty = match name {

@@ -139,7 +139,9 @@ impl<'b> Binder<'b> {
     }
 
     fn entries(&self) -> Result<Entries, String> {
-        let (mut entries, mut seen, mut retired) = (Entries::default(), BTreeSet::new(), Vec::new());
+        let mut entries = Entries::default();
+        let mut seen = BTreeSet::new();
+        let mut retired = Vec::new();
         let SourceTable { history, excluded, .. } = self.table;
         let names = self.sections.iter().flat_map(|section| &section.columns).map(|(name, _)| name);
         for name in names.filter(|name| seen.insert(name.to_lowercase())) {
@@ -147,7 +149,8 @@ impl<'b> Binder<'b> {
             let [column, former] = self.covered(name);
             let applying = |section: &'b ShapeSection| {
                 let (_, rule) = section.columns.iter().find(|(other, _)| same(other, name))?;
-                let (is_inherited, is_general) = (self.protection.is_inherited(section), !section.pattern.is_exact());
+                let is_inherited = self.protection.is_inherited(section);
+                let is_general = !section.pattern.is_exact();
                 let is_skipped = match column.or(former) {
                     Some(at) => is_general && excluded.contains(&at),
                     None => is_inherited || is_general && rule.expr.columns().iter().any(|read| same(read, name)),
@@ -182,11 +185,14 @@ impl<'b> Binder<'b> {
 
     /// The ordinals of the columns that `include` leaves out.
     fn omitted(&self) -> Result<BTreeSet<usize>, String> {
-        let (schema, mut omitted) = (self.table.schema, BTreeSet::new());
+        let schema = self.table.schema;
+        let mut omitted = BTreeSet::new();
         for (section, names) in self.protection.first(&self.sections, |section| section.include.as_ref()) {
             let included = BTreeSet::from_iter(names.iter().flat_map(|name| self.covered(name)).flatten());
             if let Some(key) = schema.key.iter().find(|at| !included.contains(at)) {
-                let (path, table, column) = (&section.path, self.table.name(), column_names(schema, [*key]));
+                let path = &section.path;
+                let table = self.table.name();
+                let column = column_names(schema, [*key]);
                 return Err(format!("{path}.include: add \"{column}\", which is a key column of {table}"));
             }
             omitted.extend((0..schema.columns.len()).filter(|at| !included.contains(at)));
@@ -265,11 +271,13 @@ pub(crate) fn bind(
     let explained =
         |why: String| if binder.protection.inherits_any() { format!("{why}. {END_INHERITANCE}") } else { why };
     let Entries { mut replacing, new, secret } = binder.entries().map_err(explained)?;
-    let (filter, omitted) = (binder.filter().map_err(explained)?, binder.omitted().map_err(explained)?);
+    let filter = binder.filter().map_err(explained)?;
+    let omitted = binder.omitted().map_err(explained)?;
     // The remaining settings are not inherited from other tables, so use only this table's own sections.
     let sections = config.shapes().of_target((&source.database, &source.table), sink, case);
     let mut renames = table.renames(&sections)?;
-    let (mut columns, mut origins) = (Vec::new(), Vec::new());
+    let mut columns = Vec::new();
+    let mut origins = Vec::new();
     for (at, column) in source.columns.iter().enumerate().filter(|(at, _)| !omitted.contains(at)) {
         let name = renames.remove(&at).unwrap_or_else(|| column.name.clone());
         if let Some(formula) = replacing.remove(&at) {
@@ -295,7 +303,8 @@ pub(crate) fn bind(
         ));
     }
     if keep_deleted.is_some() {
-        let (name, ty) = (DELETED_AT.to_owned(), ColumnType::DateTime { fsp: 6 });
+        let name = DELETED_AT.to_owned();
+        let ty = ColumnType::DateTime { fsp: 6 };
         columns.push(Column { name, ty, nullable: true, charset: Charset::Binary, collation: 63 });
         origins.push(Origin::DeletedAt);
     }

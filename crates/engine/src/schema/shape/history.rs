@@ -122,7 +122,8 @@ impl ColumnHistory {
 
     /// Removes the entries for names that are no longer in the configuration. Returns whether there were any.
     pub(crate) fn prune(&mut self, sections: &[&ShapeSection]) -> bool {
-        let (names, before) = (names(sections), self.clone());
+        let names = names(sections);
+        let before = self.clone();
         self.renamed.retain(|name, _| names.contains(name));
         self.secret.retain(|name, _| names.contains(name));
         self.reused.retain(|name, _| names.contains(name));

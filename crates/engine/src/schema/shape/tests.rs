@@ -120,7 +120,8 @@ fn a_replaced_column_stays_secret_under_any_name() {
 #[test]
 fn an_expression_does_not_read_a_secret_that_takes_the_name_of_its_input() {
     let config = config("[[table]]\nmatch = 'd.t'\ncolumns = { phone = 'hash(phone)', label = 'upper(note)' }");
-    let (sections, now) = (config.shapes().of_table(("d", "t"), NameCase::Sensitive), table("id note phone"));
+    let sections = config.shapes().of_table(("d", "t"), NameCase::Sensitive);
+    let now = table("id note phone");
     let before = ["id", "phone", "note"].map(str::to_owned);
     let swapped = ColumnHistory::default().after(&sections, &before, &now, (&[0, 1, 2].map(Some), true));
     assert_eq!(

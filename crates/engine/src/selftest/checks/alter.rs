@@ -31,15 +31,18 @@ pub(super) const CHECKS: &[Check] = &[
         |cx| Box::pin(rename(cx, Mode::Upsert)),
     ),
     Check::new("alter.varchar", "a VARCHAR can be made longer", REBUILD, |cx| {
-        let (old, new) = ((text("🎈"), "🎈"), (text("🎈🎈🎈"), "🎈🎈🎈"));
+        let old = (text("🎈"), "🎈");
+        let new = (text("🎈🎈🎈"), "🎈🎈🎈");
         Box::pin(widen(cx, [T::VarChar { max_bytes: 4 }, SHORT_TEXT], [old, new]))
     }),
     Check::new("alter.string", "a VARCHAR can become a STRING", REBUILD, |cx| {
-        let (old, new) = ((text("🎈"), "🎈"), (text("🎈🎈🎈"), "🎈🎈🎈"));
+        let old = (text("🎈"), "🎈");
+        let new = (text("🎈🎈🎈"), "🎈🎈🎈");
         Box::pin(widen(cx, [T::VarChar { max_bytes: 4 }, T::Text { length_bytes: 2 }], [old, new]))
     }),
     Check::new("alter.integer", "an integer column can be widened", REBUILD, |cx| {
-        let (old, new) = ((Int(2_147_483_647), "2147483647"), (UInt(u64::MAX), "18446744073709551615"));
+        let old = (Int(2_147_483_647), "2147483647");
+        let new = (UInt(u64::MAX), "18446744073709551615");
         Box::pin(widen(cx, [INT, T::BigInt { unsigned: true }], [old, new]))
     }),
     Check::new("alter.decimal", "a DECIMAL can get more digits", REBUILD, |cx| {
@@ -49,7 +52,8 @@ pub(super) const CHECKS: &[Check] = &[
     Check::new("alter.datetime", "a DATETIME can get more fractional digits", REBUILD, |cx| {
         let date = Date { year: 9999, month: 12, day: 31 };
         let at = |micros| ColumnValue::DateTime(DateTime { date, hour: 23, minute: 59, second: 59, micros });
-        let (old, new) = ((at(999_000), "9999-12-31 23:59:59.999000"), (at(999_999), "9999-12-31 23:59:59.999999"));
+        let old = (at(999_000), "9999-12-31 23:59:59.999000");
+        let new = (at(999_999), "9999-12-31 23:59:59.999999");
         Box::pin(widen(cx, [3, 6].map(|fsp| T::DateTime { fsp }), [old, new]))
     }),
     Check::new("alter.nullable", "a NOT NULL column can become nullable", REBUILD, |cx| Box::pin(nullable(cx))),
@@ -130,8 +134,8 @@ async fn widen(cx: &Context<'_>, [from, to]: [T; 2], [old, new]: [(ColumnValue<'
 /// Checks making a NOT NULL value column nullable. Such columns exist only in tables that users created themselves.
 async fn nullable(cx: &Context<'_>) -> Verdict {
     let table = Table::plan(cx, Mode::Upsert, vec![0], vec![column("id", INT), column("v", INT)])?;
-    let (planned, name) =
-        (cx.setup.layout(cx.setup.buckets).create_sql(&table.plan, cx.setup.cluster), quote_name("v"));
+    let planned = cx.setup.layout(cx.setup.buckets).create_sql(&table.plan, cx.setup.cluster);
+    let name = quote_name("v");
     cx.query(&planned.replace(&format!("{name} INT NULL"), &format!("{name} INT NOT NULL"))).await?;
     table.load(&[Change::new(Op::Create, 1, [Int(1), Int(7)])]).await?;
     apply(&table, SchemaStep::Modify { name: "v".to_owned(), doris_type: DorisType::Int, nullable: true }).await?;

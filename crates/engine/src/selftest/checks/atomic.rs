@@ -47,12 +47,15 @@ async fn staged<'c>(cx: &'c Context<'c>, mode: Mode) -> Result<(Table<'c>, Stage
 }
 
 async fn transaction(cx: &Context<'_>) -> Verdict {
-    let (client, database, pipeline) = (&cx.client, cx.database, cx.setup.scratch.run.0);
+    let client = &cx.client;
+    let database = cx.database;
+    let pipeline = cx.setup.scratch.run.0;
     let (upsert, upsert_rows) = staged(cx, Mode::Upsert).await?;
     let (append, append_rows) = staged(cx, Mode::Append).await?;
     client.create_positions(database, cx.setup.replicas.clone()).await?;
     client.catch_up().await?;
-    let (label, position) = (cx.label()?, PositionRow { pipeline, epoch: 7, place: "binlog.000001:4" });
+    let label = cx.label()?;
+    let position = PositionRow { pipeline, epoch: 7, place: "binlog.000001:4" };
     let Begun::Open(mut txn) = client.begin_transaction(database, label, position, &append_rows).await? else {
         return Err(Problem::Wrong("Doris reports that an unused label is in use".to_owned()));
     };

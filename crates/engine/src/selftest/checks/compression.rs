@@ -47,7 +47,9 @@ async fn round_trip(cx: &Context<'_>, compression: Compression) -> Verdict {
 
 async fn send(cx: &Context<'_>, payload: &Payload, compression: Compression) -> Verdict {
     let Payload { table, columns, partial, format, body, rows } = payload;
-    let (database, label, body) = (cx.database, cx.label()?, body.clone());
+    let database = cx.database;
+    let label = cx.label()?;
+    let body = body.clone();
     let load = Load { database, table, label, columns, partial: *partial, body, rows: *rows, two_phase: TwoPhase::No };
     let style = LoadStyle { format: *format, ..LoadStyle::default() };
     match cx.client.load_compressed(&load, style, compression, &|_| {}).await {

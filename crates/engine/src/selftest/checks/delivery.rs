@@ -50,7 +50,8 @@ pub(super) const CHECKS: &[Check] = &[
 
 async fn label(cx: &Context<'_>) -> Verdict {
     let table = Table::simple(cx, Mode::Append).await?;
-    let (payload, label) = (table.encode(Encoding::Auto, &[Change::simple(Op::Create, 1, 1, "a")])?, cx.label()?);
+    let payload = table.encode(Encoding::Auto, &[Change::simple(Op::Create, 1, 1, "a")])?;
+    let label = cx.label()?;
     expect("the state of an unused label", cx.client.label_status(cx.database, label).await?, TxnStatus::Unknown)?;
     for _ in 0..2 {
         cx.send(&payload, label, TwoPhase::No).await?;
@@ -61,7 +62,8 @@ async fn label(cx: &Context<'_>) -> Verdict {
 
 async fn commit(cx: &Context<'_>) -> Verdict {
     let table = Table::simple(cx, Mode::Append).await?;
-    let (payload, label) = (table.encode(Encoding::Auto, &[Change::simple(Op::Create, 1, 1, "a")])?, cx.label()?);
+    let payload = table.encode(Encoding::Auto, &[Change::simple(Op::Create, 1, 1, "a")])?;
+    let label = cx.label()?;
     cx.precommit(&payload, label).await?;
     // Repeat the request, as a client does after a lost reply.
     let txn_id = cx.precommit(&payload, label).await?;
@@ -77,7 +79,8 @@ async fn commit(cx: &Context<'_>) -> Verdict {
 
 async fn abort(cx: &Context<'_>) -> Verdict {
     let table = Table::simple(cx, Mode::Append).await?;
-    let (payload, label) = (table.encode(Encoding::Auto, &[Change::simple(Op::Create, 1, 1, "a")])?, cx.label()?);
+    let payload = table.encode(Encoding::Auto, &[Change::simple(Op::Create, 1, 1, "a")])?;
+    let label = cx.label()?;
     let txn_id = cx.precommit(&payload, label).await?;
     cx.client.catch_up().await?;
     let open = cx.client.open_labels(cx.database, label.pipeline(), &[label]).await?;
@@ -93,7 +96,8 @@ async fn abort(cx: &Context<'_>) -> Verdict {
 
 async fn upsert(cx: &Context<'_>) -> Verdict {
     let table = Table::simple(cx, Mode::Upsert).await?;
-    let (payload, label) = (table.encode(Encoding::Auto, &[Change::simple(Op::Create, 1, 1, "a")])?, cx.label()?);
+    let payload = table.encode(Encoding::Auto, &[Change::simple(Op::Create, 1, 1, "a")])?;
+    let label = cx.label()?;
     let is_needed = cx.setup.delivery == Delivery::ExactlyOnce && cx.setup.has_upsert_targets;
     let txn_id = match cx.precommit(&payload, label).await {
         Err(Problem::Error(e)) if e.fatal_cause() == Some(FatalCause::TwoPhaseUnsupported) => {
@@ -112,7 +116,8 @@ async fn upsert(cx: &Context<'_>) -> Verdict {
 }
 
 async fn recovery(cx: &Context<'_>) -> Verdict {
-    let (client, database) = (&cx.client, cx.database);
+    let client = &cx.client;
+    let database = cx.database;
     for mode in [Mode::Upsert, Mode::Append] {
         let table = Table::simple(cx, mode).await?;
         table.load(&[Change::simple(Op::Create, 10, 1, "a"), Change::simple(Op::Delete, 20, 2, "b")]).await?;

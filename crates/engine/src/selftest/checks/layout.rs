@@ -51,7 +51,8 @@ async fn partitions(cx: &Context<'_>) -> Verdict {
     let plan = || Table::plan(cx, Mode::Upsert, vec![0, 1], vec![column("id", INT), column("day", ColumnType::Date)]);
     let row =
         |op, seq, id, month| Change::new(op, seq, [Int(id), ColumnValue::Date(Date { year: 2026, month, day: 2 })]);
-    let (table, mut layout) = (plan()?, cx.setup.layout(Some(1)));
+    let table = plan()?;
+    let mut layout = cx.setup.layout(Some(1));
     layout.partition = Some(("day".to_owned(), Period::Month));
     cx.client.create_table_with(&table.plan, &layout).await?;
     table.describe().await?;
@@ -61,7 +62,8 @@ async fn partitions(cx: &Context<'_>) -> Verdict {
     cx.client.sweep((cx.database, table.name()), 2, StaleRows::Delete).await?;
     table.expect("the rows after a sweep", &["1|2026-03-02"]).await?;
 
-    let (rebuilt, mut carried) = (plan()?, Carried::default());
+    let rebuilt = plan()?;
+    let mut carried = Carried::default();
     layout.partition = Some(("day".to_owned(), Period::Week));
     carried.partition.clone_from(&layout.partition);
     cx.client.create_rebuilt(table.name(), &rebuilt.plan, &carried).await?;

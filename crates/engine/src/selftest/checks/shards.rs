@@ -35,7 +35,8 @@ pub(super) const CHECKS: &[Check] = &[
 
 async fn merged(cx: &Context<'_>, mode: Mode) -> Verdict {
     // Names that differ only in case are different shards.
-    let (first, second) = ("db/订单's", "DB/订单's");
+    let first = "db/订单's";
+    let second = "DB/订单's";
     let table = Table::plan(cx, mode, vec![0], vec![column("id", INT), column("v", SHORT_TEXT)])?;
     let wider = table.reshaped(&[column("v", SHORT_TEXT), column("n", INT)])?.into_shard(second);
     let table = table.into_shard(first).create().await?;

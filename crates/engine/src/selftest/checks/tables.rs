@@ -119,7 +119,9 @@ async fn expect_names(cx: &Context<'_>, table: &str, names: &[&str]) -> Verdict 
 }
 
 async fn ownership(cx: &Context<'_>) -> Verdict {
-    let (client, database, table) = (&cx.client, cx.database, cx.setup.scratch.table_name());
+    let client = &cx.client;
+    let database = cx.database;
+    let table = cx.setup.scratch.table_name();
     client.create_mark(database, &table, "initial", cx.setup.replicas.clone()).await?;
     client.replace_mark(database, &table, "initial", "winner").await?;
     match client.replace_mark(database, &table, "initial", "loser").await {

@@ -141,7 +141,8 @@ fn is_same(ty: &ColumnType, found: &str, expected: &str) -> bool {
 }
 
 async fn compare(filled: &Filled<'_>) -> Verdict {
-    let (table, columns) = (&filled.table, filled.columns());
+    let table = &filled.table;
+    let columns = filled.columns();
     let list: Vec<String> = columns.iter().map(|column| exact(&column.name, &column.ty)).collect();
     let rows = table.cx.query(&format!("SELECT {} FROM {} ORDER BY `id`", list.join(", "), table.sql_name())).await?;
     expect("the number of rows", rows.len(), filled.texts.len())?;

@@ -147,7 +147,8 @@ async fn bulk(cx: &Context<'_>) -> Verdict {
         [(Op::Update, 5, 1, "new"), (Op::Delete, 6, 2, "new"), (Op::Create, 7, 3, "new"), (Op::Update, 8, 4, "old")];
     let [first, second] = [first, second]
         .map(|rows| table.encode(Encoding::Auto, &rows.map(|(op, seq, id, v)| Change::simple(op, seq, id, v))));
-    let (mut load, second) = (first?, second?);
+    let mut load = first?;
+    let second = second?;
     if let (LoadBody::Memory(parts), LoadBody::Memory(more)) = (&load.body, &second.body) {
         load.body = Vec::from_iter(parts.iter().chain(more.iter()).cloned()).into();
     }
@@ -175,7 +176,8 @@ async fn sweep(cx: &Context<'_>) -> Verdict {
 
 async fn copy(cx: &Context<'_>) -> Verdict {
     let columns = [column("v", SHORT_TEXT), column("at", ColumnType::DateTime { fsp: 0 })];
-    let (old, new) = (Table::with(cx, Mode::Upsert, &columns).await?, Table::with(cx, Mode::Upsert, &columns).await?);
+    let old = Table::with(cx, Mode::Upsert, &columns).await?;
+    let new = Table::with(cx, Mode::Upsert, &columns).await?;
     let row = |seq, id, v| Change::new(Op::Read, seq, [Int(id), text(v), Null]);
     old.load(&[1, 2, 3].map(|id| row(id, id, "old"))).await?;
     cx.client
@@ -193,7 +195,8 @@ async fn copy(cx: &Context<'_>) -> Verdict {
     cx.client.sweep_rows(rows.after(Some(2)), 3, StaleRows::Delete).await?;
     old.expect("the rows after a sweep that spares the oldest", &[marked, "2|old|NULL"]).await?;
 
-    let (history, copy) = (Table::with(cx, Mode::Append, &[]).await?, Table::with(cx, Mode::Append, &[]).await?);
+    let history = Table::with(cx, Mode::Append, &[]).await?;
+    let copy = Table::with(cx, Mode::Append, &[]).await?;
     let [rows, copies] = [&history, &copy].map(|table| RowSet::new((cx.database, table.name()), Mode::Append, None));
     for _ in 0..2 {
         cx.client.append_once(rows, &[(APPEND_SEQ.to_owned(), "1".to_owned())]).await?;

@@ -51,7 +51,8 @@ async fn formats(cx: &Context<'_>) -> Verdict {
 /// The layout of a table, and its rows as `verify` computes them from source values, in key order.
 async fn expected(filled: &Filled<'_>) -> Result<(Layout, Vec<(SinkKey, RowText)>), Problem> {
     let table = &filled.table;
-    let (found, dialect) = (table.describe().await?, table.cx.session.lock().await.dialect().await?);
+    let found = table.describe().await?;
+    let dialect = table.cx.session.lock().await.dialect().await?;
     let mut layout = Layout::new(&table.schema, &table.plan, &found, &table.options(), &dialect)
         .map_err(|key| Problem::Unsupported(format!("{}: {}", key.column, key.reason)))?;
     let mut rows = Vec::new();
@@ -72,7 +73,8 @@ fn sums(rows: &[(SinkKey, RowText)]) -> Sums {
 async fn rows(cx: &Context<'_>) -> Verdict {
     let filled = Filled::with_values(cx, Mode::Upsert, Encoding::Auto, &all()).await?;
     let (layout, rows) = expected(&filled).await?;
-    let (mut session, everything) = (cx.session.lock().await, SinkRange::default());
+    let mut session = cx.session.lock().await;
+    let everything = SinkRange::default();
     let keys: Vec<SinkKey> = rows.iter().map(|(key, _)| key.clone()).collect();
     let mut stored = session.rows(&layout, &keys).await?;
     stored.sort_by(|a, b| a.key.cmp(&b.key));
@@ -93,7 +95,8 @@ async fn rows(cx: &Context<'_>) -> Verdict {
 async fn ranges(cx: &Context<'_>) -> Verdict {
     let filled = Filled::with_keys(cx).await?;
     let (layout, rows) = expected(&filled).await?;
-    let (mut session, everything) = (cx.session.lock().await, SinkRange::default());
+    let mut session = cx.session.lock().await;
+    let everything = SinkRange::default();
     let keys: Vec<SinkKey> = rows.iter().map(|(key, _)| key.clone()).collect();
     ensure(session.bounds(&layout, 1).await? == keys, "the keys that split the table differ from the loaded keys")?;
     let sorted = session.hashes(&layout, &everything, keys.len()).await?;
@@ -116,7 +119,8 @@ async fn history(cx: &Context<'_>) -> Verdict {
     }
     let filled = Filled::with_values(cx, Mode::Append, Encoding::Auto, &all()).await?;
     let plan = &filled.table.plan;
-    let (mut ordinals, mut columns) = (Vec::new(), Vec::new());
+    let mut ordinals = Vec::new();
+    let mut columns = Vec::new();
     for (ordinal, column) in filled.columns().iter().enumerate() {
         let ty = plan.columns.iter().find(|planned| planned.name == column.name).map(|planned| planned.doris_type);
         if let Some(ty) = ty.filter(|ty| is_hashed(*ty) && dialect.prints(*ty)) {

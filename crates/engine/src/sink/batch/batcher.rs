@@ -436,7 +436,8 @@ impl Batcher {
                 self.pushed(target, meta, pushed)
             }
             Writer::Jsonl { encoder } => {
-                let (before, after) = (before().map(mapped), after().map(mapped));
+                let before = before().map(mapped);
+                let after = after().map(mapped);
                 let encoded = encoder.encode(before, after, meta, &mut self.lines);
                 encoded.map_err(|e| StopReason::ValueRefused.stopped(self.refusal(&e, &place(meta))))?;
                 self.queued(target, 1);
@@ -616,9 +617,11 @@ impl Batcher {
     /// Switches a target to the row format of `fresh`. The target must have no pending rows.
     pub(crate) fn set_form(&mut self, target: TargetIndex, fresh: AttachedTarget) {
         if let Some(t) = self.targets.get_mut(target) {
-            let (gate, waiting) = (t.gate, t.leave());
+            let gate = t.gate;
+            let waiting = t.leave();
             self.batches = self.batches.saturating_sub(waiting);
-            let (throttle, partial_updates) = (core::mem::take(&mut t.throttle), t.partial_updates);
+            let throttle = core::mem::take(&mut t.throttle);
+            let partial_updates = t.partial_updates;
             *t = AttachedTarget {
                 gate,
                 throttle,

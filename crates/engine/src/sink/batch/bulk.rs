@@ -199,7 +199,8 @@ impl Bulk {
             return false;
         }
         self.backlog.0 = self.backlog.0.saturating_add(if is_in_snapshot { 0 } else { bytes });
-        let (now, threshold) = (self.now, self.threshold());
+        let now = self.now;
+        let threshold = self.threshold();
         let table = self.tables.entry(lane).or_insert_with(|| Table { since: now, ..Table::default() });
         // An old event timestamp does not prove a backlog: delayed replicas and `SET timestamp` cause them too. So also
         // require that the rows arrive quickly.
@@ -269,7 +270,8 @@ impl Bulk {
     /// Whether the closing epoch should load a table's rows, although they do not fill a load. Returns `None` if the
     /// table has left bulk mode.
     pub(crate) fn is_due(&mut self, lane: TargetNo, collected: Collected) -> Option<bool> {
-        let (is_small, has_space) = (collected.bytes < self.threshold(), self.has_space());
+        let is_small = collected.bytes < self.threshold();
+        let has_space = self.has_space();
         let is_late = collected.is_late || self.pending.unsent(Some(lane)) > 0;
         let table = self.tables.get_mut(&lane)?;
         let waited = self.now.saturating_sub(table.since);

@@ -309,7 +309,8 @@ impl Job {
         self.bytes = self.bytes.saturating_add(data.len());
         let images = (number(core::mem::replace(&mut self.kept, self.images.len())), number(self.images.len()));
         let last = |length: usize| number(length.wrapping_sub(1));
-        let (transaction, file) = (last(self.transactions.len()), last(self.files.len()));
+        let transaction = last(self.transactions.len());
+        let file = last(self.files.len());
         Task { written: 0, transaction, file, buffer, data: number(start), images, row, seq, pos: at.offset }
     }
 
@@ -404,7 +405,8 @@ impl Job {
                 tasks.iter().for_each(prefetch);
             }
             for task in tasks {
-                let (to, of) = (&mut self.written[index(task.written)], &self.transactions[index(task.transaction)]);
+                let to = &mut self.written[index(task.written)];
+                let of = &self.transactions[index(task.transaction)];
                 let data = data_of(task);
                 let first = RowMeta {
                     seq: task.seq,

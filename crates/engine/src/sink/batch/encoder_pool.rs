@@ -215,7 +215,8 @@ impl Encoding {
     /// from removing the reads.
     #[inline]
     pub(crate) fn probe(&self, table: TableIndex, target: TargetIndex, rows: &RowEncoder) -> Option<(bool, usize)> {
-        let (of, last) = (self.layouts.get(table.slot())?.as_ref()?, self.targets.get(target.slot())?.as_ref()?);
+        let of = self.layouts.get(table.slot())?.as_ref()?;
+        let last = self.targets.get(target.slot())?.as_ref()?;
         Some((
             last.encoder.is_of(rows, &of.schema),
             self.filling.written.get(last.place).map_or(0, |to| to.target.slot()),
@@ -421,40 +422,50 @@ mod tests {
     #[test]
     #[ignore = "in the full set: cargo full"]
     fn jobs_with_many_targets_are_larger_and_keep_the_order_of_each() {
-        let (history, schema) = (history(), schema());
+        let history = history();
+        let schema = schema();
         let run = |targets: usize| {
-            let (mut encoding, mut seq) = (Encoding::new(), 1);
+            let mut encoding = Encoding::new();
+            let mut seq = 1;
             encoding.set_largest_job(1 << 20);
             let encoders = vec![encoder(&schema, Mode::Append); targets];
             for (raw, _) in &history {
                 seq += i64::try_from(push(&mut encoding, (raw, &Bytes::new()), &schema, seq, &encoders)).unwrap();
             }
-            let (jobs, mut batch) = (encoding.queue.pending(), Batch::new(Mode::Append));
+            let jobs = encoding.queue.pending();
+            let mut batch = Batch::new(Mode::Append);
             encoding.finish().unwrap().into_iter().filter(|w| w.target == 0.into()).for_each(|w| batch.append(w.lines));
             (jobs, batch.seal().unwrap().parts.concat())
         };
-        let ((small, one), (large, many)) = (run(1), run(64));
+        let (small, one) = run(1);
+        let (large, many) = run(64);
         assert!(large < small && one == many, "{small} and {large} jobs");
     }
 
     #[test]
     fn each_of_many_tables_gets_its_own_rows_in_order_and_their_buffers_are_not_kept() {
         const TABLES: usize = 100;
-        let (schema, mut encoding, mut rng) = (schema(), Encoding::new(), fastrand::Rng::with_seed(1));
-        let (encoder, mapping) = (encoder(&schema, Mode::Upsert), RowMapping::new(&schema, &[]));
+        let schema = schema();
+        let mut encoding = Encoding::new();
+        let mut rng = fastrand::Rng::with_seed(1);
+        let encoder = encoder(&schema, Mode::Upsert);
+        let mapping = RowMapping::new(&schema, &[]);
         let origin = Origin { txn: TxnId::At(Position::new("b", 70)), gtid: None, ts_micros: None };
-        let (mut expected, at) = (vec![String::new(); TABLES], Position::new("b", 4));
+        let mut expected = vec![String::new(); TABLES];
+        let at = Position::new("b", 4);
         let events: Vec<Bytes> = (1..2000).map(|seq| event(30, &[(seq, -seq)])).collect();
         let first = Bytes::from(events[..100].concat());
         for (seq, (number, own)) in (1..).zip(events.iter().enumerate()) {
             // The first 100 events share one buffer, so the job reaches many targets while still in that buffer.
             let in_first = || first.slice(number * own.len()..(number + 1) * own.len());
-            let (table, raw) =
-                (rng.usize(..TABLES), if number < 100 { in_first() } else { Bytes::copy_from_slice(own) });
+            let table = rng.usize(..TABLES);
+            let raw = if number < 100 { in_first() } else { Bytes::copy_from_slice(own) };
             let options = DecoderOptions { stream_checksum: Some(Checksum::None), ..DecoderOptions::default() };
             let EventBody::Rows(rows) = EventDecoder::new(options).decode(&raw).unwrap().body else { panic!() };
             encoding.read(&rows, table.into(), &schema, None).unwrap();
-            let (data, schema, origin) = (rows.data(), &schema, &origin);
+            let data = rows.data();
+            let schema = &schema;
+            let origin = &origin;
             let change = Change { data, buffer: &raw, schema, origin, at: &at, seq, row: 0 };
             encoding.push(&change, [(table.into(), &encoder, &mapping)].into_iter());
             expected[table] += &format!("0\x01{seq}\x01-{seq}\x01{seq}\x02");
@@ -472,9 +483,9 @@ mod tests {
         let schema = schema();
         let one_by_one = [Mode::Upsert, Mode::Append].map(|mode| {
             let mut encoder = encoder(&schema, mode);
-            let (mut batch, mut seq) = (Batch::new(mode), 0);
-            for (row, (op, key, value)) in history.iter().flat_map(|(_, changes)| (0..).zip(changes)) {
-                seq += 1;
+            let mut batch = Batch::new(mode);
+            let changes = history.iter().flat_map(|(_, changes)| (0..).zip(changes));
+            for (seq, (row, (op, key, value))) in (1..).zip(changes) {
                 let meta = RowMeta { seq, op: *op, gtid: None, file: "b", pos: 4, row, ts_micros: None };
                 let values = [*key, *value].map(|n| ColumnValue::Int(n.into()));
                 batch.push(&mut encoder, values.into_iter().enumerate(), &meta).unwrap();
@@ -516,7 +527,9 @@ mod tests {
 
     #[test]
     fn sparse_rows_do_not_keep_all_read_buffers_alive() {
-        let (schema, mut encoding, raw) = (schema(), Encoding::new(), event(30, &[(1, 1)]));
+        let schema = schema();
+        let mut encoding = Encoding::new();
+        let raw = event(30, &[(1, 1)]);
         let encoders = [encoder(&schema, Mode::Upsert)];
         let buffers: Vec<Bytes> = (0..50).map(|_| [&raw[..], &vec![0; 256 << 10]].concat().into()).collect();
         for buffer in &buffers {
@@ -527,9 +540,13 @@ mod tests {
 
     #[test]
     fn rows_use_the_schema_and_encoder_of_their_event() {
-        let (signed, mut unsigned, mut encoding, raw) = (schema(), schema(), Encoding::new(), event(30, &[(1, -1)]));
+        let signed = schema();
+        let mut unsigned = schema();
+        let mut encoding = Encoding::new();
+        let raw = event(30, &[(1, -1)]);
         Arc::make_mut(&mut unsigned).columns[1].ty = ColumnType::Int { unsigned: true };
-        let (upsert, append) = ([encoder(&signed, Mode::Upsert)], [encoder(&signed, Mode::Append)]);
+        let upsert = [encoder(&signed, Mode::Upsert)];
+        let append = [encoder(&signed, Mode::Append)];
         for (schema, encoders) in [(&signed, &upsert), (&unsigned, &upsert), (&unsigned, &append)] {
             push(&mut encoding, (&raw, &raw), schema, 7, encoders);
         }

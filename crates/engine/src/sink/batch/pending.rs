@@ -169,7 +169,8 @@ impl PendingLoads {
     pub(super) fn pressure(&self, has_backlog: bool) -> Pressure {
         // Pre-committed bulk loads count too, which limits the open transactions behind a slow one.
         let moving = self.bytes(|load| (load.is_on_disk || load.is_bulk) && load.stage != Stage::Stuck);
-        let (limit, used) = (self.limit(), moving.saturating_add(self.collected));
+        let limit = self.limit();
+        let used = moving.saturating_add(self.collected);
         let late_limit = limit.max(MIN_STREAM_LIMIT).min(self.allowance);
         // Loads that Doris keeps rejecting never pause the stream. They count only partly against the snapshot limit,
         // so that other tables' snapshots can continue.
@@ -189,7 +190,8 @@ mod tests {
     use super::*;
 
     fn with_load(bytes: usize, stage: Option<Stage>) -> PendingLoads {
-        let (mut pending, lane) = (PendingLoads::new(100, false), TargetNo(1));
+        let mut pending = PendingLoads::new(100, false);
+        let lane = TargetNo(1);
         let load = Load { lane, bytes, is_bulk: true, is_on_disk: true, stage: Stage::Uploading, sealed_at: 0 };
         pending.add(LoadId { epoch: 1, target: lane, part: 0 }, load);
         pending.update(|_| stage, 0);

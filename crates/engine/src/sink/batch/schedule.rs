@@ -231,11 +231,13 @@ mod tests {
     fn busy(tables: u32, interval: u64, tick: u64) -> (u64, u64) {
         let mut schedule = Schedule::new(tick, 2000);
         let mut paces = vec![(Throttle::every(interval), 0); tables.try_into().unwrap()];
-        let (mut loads, mut longest) = (0, 0);
+        let mut loads = 0;
+        let mut longest = 0;
         for now in (0..=20 * MINUTE).step_by(500) {
             let Some(close) = schedule.due(now) else { continue };
             schedule.observe(now, FxHashMap::default());
-            let (mut room, mut overflow) = (schedule.open_loads(), false);
+            let mut room = schedule.open_loads();
+            let mut overflow = false;
             for (no, (throttle, last)) in (0..).map(TargetNo).zip(&mut paces) {
                 if !throttle.is_due(close, now, tick, schedule.gap("d", no)) {
                     continue;
@@ -263,11 +265,14 @@ mod tests {
 
     #[test]
     fn the_owners_of_a_merged_table_take_turns() {
-        let (owners, tick, no) = (16, 2000, TargetNo(1));
+        let owners = 16;
+        let tick = 2000;
+        let no = TargetNo(1);
         let mut loads = Vec::new();
         for rank in 0..owners {
             // Each pipeline has its own monotonic clock, and closes epochs at its own times.
-            let (mut schedule, mut throttle) = (Schedule::new(tick, 2000), Throttle::every(tick));
+            let mut schedule = Schedule::new(tick, 2000);
+            let mut throttle = Throttle::every(tick);
             let start = 1_700_000_000_000 + 777 * rank as u64;
             for now in (0..11 * MINUTE).step_by(2000) {
                 schedule.share(BTreeMap::new(), [(no, Turns::new((rank, owners), now, start + now))]);

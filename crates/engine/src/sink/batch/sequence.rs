@@ -88,8 +88,10 @@ mod tests {
     #[test]
     fn given_since_covers_exactly_the_numbers_issued() {
         let take = |sequence: &mut Sequence| [sequence.next_snapshot_seq().unwrap(), sequence.next().unwrap()];
-        let (mut first, mut second) = (Sequence::new(3), Sequence::new(5));
-        let (before, mark) = (take(&mut first), first.upcoming());
+        let mut first = Sequence::new(3);
+        let mut second = Sequence::new(5);
+        let before = take(&mut first);
+        let mark = first.upcoming();
         let mut since = Vec::new();
         for sequence in [&mut first, &mut second] {
             since.extend(take(sequence));
@@ -101,7 +103,8 @@ mod tests {
 
     #[test]
     fn sequence_numbers_of_a_later_era_are_greater() {
-        let (mut old, mut new) = (Sequence::new(3), Sequence::new(4));
+        let mut old = Sequence::new(3);
+        let mut new = Sequence::new(4);
         let last = (0..1000).map(|_| old.next().unwrap()).last().unwrap();
         let first = new.next().unwrap();
         assert!(last < first);
@@ -114,7 +117,8 @@ mod tests {
     fn full_scan_rows_sort_between_earlier_eras_and_current_changes() {
         let mut old = Sequence { era: 3, n: HALF - 2, below: 0 };
         let mut new = Sequence::new(4);
-        let (last, change) = (old.next().unwrap(), new.next().unwrap());
+        let last = old.next().unwrap();
+        let change = new.next().unwrap();
         let rows = [new.next_snapshot_seq().unwrap(), new.next_snapshot_seq().unwrap()];
         assert!(last < rows[0] && rows[0] < rows[1] && rows[1] < change, "{last} {rows:?} {change}");
         assert!(

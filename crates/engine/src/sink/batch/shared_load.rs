@@ -89,7 +89,9 @@ impl Sharing {
     /// Adds a shard's load to a shared load with the same `columns` and format. Starts a new shared load if none
     /// matches, or if it would exceed `limit` bytes.
     pub(crate) fn add(&mut self, part: Upload, columns: &str, limit: usize) -> Result<(), RunError> {
-        let (lane, format, bytes) = (part.lane, part.format()?, part.body.size());
+        let lane = part.lane;
+        let format = part.format()?;
+        let bytes = part.body.size();
         // A shard's second batch starts new shared loads, so that no load repeats a key and the batches stay in order.
         if !part.follows && !self.present.insert((lane, part.id.target)) {
             self.loads.iter_mut().filter(|load| load.first.lane == lane).for_each(|load| load.is_open = false);
@@ -107,7 +109,9 @@ impl Sharing {
         if let Some(load) = self.loads.iter_mut().rev().find(fits) {
             load.push(part, bytes);
         } else {
-            let (first, columns, (parts, bodies)) = (part.clone(), columns.to_owned(), Default::default());
+            let first = part.clone();
+            let columns = columns.to_owned();
+            let (parts, bodies) = Default::default();
             let mut load = Open { first, columns, format, bytes: 0, huge: 0, parts, bodies, is_open: true };
             load.push(part, bytes);
             self.loads.push(load);
@@ -149,8 +153,10 @@ fn with_parts(like: &Upload, body: LoadBody, shared: Shared) -> Upload {
 /// Splits the `wanted` parts of a shared load into up to two loads. Returns no loads if it has only one part.
 pub(crate) fn halves(load: &Upload, wanted: &[LoadId], file: &mut SpillFile) -> Result<Vec<Upload>, RunError> {
     let Some(shared) = load.shared.as_deref().filter(|shared| shared.parts.len() > 1) else { return Ok(Vec::new()) };
-    let (body, wanted) = (stored(load.body.clone(), file)?, BTreeSet::from_iter(wanted));
-    let (mut placed, mut at) = (Vec::new(), 0_u64);
+    let body = stored(load.body.clone(), file)?;
+    let wanted = BTreeSet::from_iter(wanted);
+    let mut placed = Vec::new();
+    let mut at = 0_u64;
     for part in &shared.parts {
         placed.extend(wanted.contains(&part.id).then_some((*part, at)));
         at = at.saturating_add(part.bytes);

@@ -405,7 +405,8 @@ impl SpillFile {
 
     /// Appends to the current file.
     fn write(&mut self, write: impl FnOnce(&mut BufWriter<End<'_>>) -> io::Result<()>) -> io::Result<Piece> {
-        let (file, at) = (self.file()?, self.end);
+        let file = self.file()?;
+        let at = self.end;
         let mut out = BufWriter::with_capacity(BUFFER, End { file: &file, at });
         write(&mut out)?;
         self.end = out.into_inner().map_err(io::IntoInnerError::into_error)?.at;
@@ -500,7 +501,8 @@ impl SpillFile {
     /// Converts the body to JSON, in parts, if CSV cannot represent it.
     pub(crate) fn as_sent(&mut self, body: LoadBody, to_json: Option<&ToJson>) -> io::Result<LoadBody> {
         let Some(to_json) = to_json else { return Ok(body) };
-        let (mut converting, mut json) = (to_json.converting(), Vec::new());
+        let mut converting = to_json.converting();
+        let mut json = Vec::new();
         let piece = self.write(|out| {
             for part in body.parts() {
                 json.clear();
@@ -530,8 +532,11 @@ impl SpillFile {
             }));
         }
         let replaced = replaced(&spilled, KEYS_AT_ONCE)?;
-        let (mut copied, mut pieces): (Vec<Piece>, Vec<Piece>) = (Vec::new(), Vec::new());
-        let (mut rows, mut seq, mut number) = (0u64, None, 0u64);
+        let mut copied: Vec<Piece> = Vec::new();
+        let mut pieces: Vec<Piece> = Vec::new();
+        let mut rows = 0u64;
+        let mut seq = None;
+        let mut number = 0u64;
         for part in &spilled.parts {
             let mut at = part.lines.at;
             each_key(part, |key| {
@@ -698,14 +703,16 @@ mod tests {
             for _ in 0..50 {
                 let keys: Vec<i64> = (0..rng.i64(1..300)).map(|_| rng.i64(0..100)).collect();
                 let whole = rows.batch(0, keys.iter().copied()).seal().unwrap();
-                let (mut spilled, mut seq) = (Spilled::default(), 0);
+                let mut spilled = Spilled::default();
+                let mut seq = 0;
                 for part in keys.chunks(rng.usize(1..100)) {
                     overflow.put(&rows.batch(seq, part.iter().copied()), mode, &mut spilled).unwrap();
                     seq += i64::try_from(part.len()).unwrap();
                 }
                 assert_eq!(spilled.pushed(), u64::try_from(keys.len()).unwrap());
                 if mode == Mode::Upsert {
-                    let (one, many) = (replaced(&spilled, 1 << 20).unwrap(), replaced(&spilled, 9).unwrap());
+                    let one = replaced(&spilled, 1 << 20).unwrap();
+                    let many = replaced(&spilled, 9).unwrap();
                     assert_eq!(one.0, many.0, "however many keys are compared at a time");
                 }
                 let load = overflow.load(spilled, mode).unwrap().unwrap();
@@ -720,14 +727,15 @@ mod tests {
     #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
     async fn batches_that_another_thread_writes_keep_their_order() {
         let dir = tempfile::tempdir().unwrap();
-        let (mut file, mut rows, mut spilled) =
-            (SpillFile::new(dir.path().into()), Rows::new(Mode::Append), Spilled::default());
+        let mut file = SpillFile::new(dir.path().into());
+        let mut rows = Rows::new(Mode::Append);
+        let mut spilled = Spilled::default();
         for keys in [0..9000, 9000..9001, 9001..18_000] {
             file.put_later(rows.batch(keys.start, keys), Mode::Append, &mut spilled).unwrap();
         }
         assert_eq!(file.writes.pending(), 2);
-        let (load, whole) =
-            (file.load(spilled, Mode::Append).unwrap().unwrap(), rows.batch(0, 0..18_000).seal().unwrap());
+        let load = file.load(spilled, Mode::Append).unwrap().unwrap();
+        let whole = rows.batch(0, 0..18_000).seal().unwrap();
         assert_eq!((load.rows, load.seq, file.unwritten), (whole.rows, whole.seq_range, 0));
         assert!(bytes(&load.body) == whole.parts.concat());
     }
@@ -735,8 +743,9 @@ mod tests {
     #[test]
     fn a_load_with_many_replaced_rows_is_compacted() {
         let dir = tempfile::tempdir().unwrap();
-        let (mut overflow, mut rows, mut spilled) =
-            (SpillFile::new(dir.path().into()), Rows::new(Mode::Upsert), Spilled::default());
+        let mut overflow = SpillFile::new(dir.path().into());
+        let mut rows = Rows::new(Mode::Upsert);
+        let mut spilled = Spilled::default();
         let count = i64::try_from(5 * MOST_PIECES).unwrap();
         overflow.put(&rows.batch(0, 0..count), Mode::Upsert, &mut spilled).unwrap();
         overflow.put(&rows.batch(count, (0..count).step_by(2)), Mode::Upsert, &mut spilled).unwrap();
@@ -749,7 +758,8 @@ mod tests {
     #[test]
     fn one_row_that_csv_cannot_carry_makes_the_whole_load_json() {
         let dir = tempfile::tempdir().unwrap();
-        let (mut overflow, mut spilled) = (SpillFile::new(dir.path().into()), Spilled::default());
+        let mut overflow = SpillFile::new(dir.path().into());
+        let mut spilled = Spilled::default();
         let column =
             |name: &str, ty| Column { name: name.into(), ty, nullable: false, charset: Charset::Utf8mb4, collation: 0 };
         let columns =
@@ -797,8 +807,10 @@ mod tests {
     #[test]
     fn a_spill_file_is_unlinked_and_freed_with_its_last_rows() {
         let dir = tempfile::tempdir().unwrap();
-        let (mut overflow, mut rows) = (SpillFile::new(dir.path().join("state")), Rows::new(Mode::Upsert));
-        let (mut one, mut other) = (Spilled::default(), Spilled::default());
+        let mut overflow = SpillFile::new(dir.path().join("state"));
+        let mut rows = Rows::new(Mode::Upsert);
+        let mut one = Spilled::default();
+        let mut other = Spilled::default();
         overflow.put(&rows.batch(0, 0..40), Mode::Upsert, &mut one).unwrap();
         overflow.put(&rows.batch(40, 0..10), Mode::Upsert, &mut other).unwrap();
         assert_eq!(std::fs::read_dir(dir.path().join("state")).unwrap().count(), 0);

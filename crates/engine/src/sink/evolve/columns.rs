@@ -79,14 +79,17 @@ pub(crate) fn changes(
 ) -> ColumnChanges {
     let upsert = new.table.mode == Mode::Upsert;
     let mut all = ColumnChanges::default();
-    let (mut carried, mut renames, mut last) = (Vec::new(), Vec::new(), Vec::new());
+    let mut carried = Vec::new();
+    let mut renames = Vec::new();
+    let mut last = Vec::new();
     let copied = evolution.was.iter().enumerate().map(|(at, was)| (new.of(at), was.and_then(|i| old.of(i)), Some(at)));
     let computed = shaped::computed([old.mapping, new.mapping], &evolution.was).into_iter();
     for (now, before, ordinal) in
         copied.chain(computed.map(|(at, was)| (new.at(at), was.and_then(|i| old.at(i)), None)))
     {
         let Some(now) = now else { continue };
-        let (name, ty) = (now.name.clone(), now.doris_type.to_string());
+        let name = now.name.clone();
+        let ty = now.doris_type.to_string();
         let converts = |before: &TargetColumn| {
             before.doris_type != now.doris_type && !is_same_kind(before.doris_type, now.doris_type)
                 || old.values.conversion(&before.name) != new.values.conversion(&now.name)

@@ -76,12 +76,14 @@ pub(crate) fn for_another_table(
 pub(crate) fn unfit_rows(old: &ExistingTable, new: &ExistingTable, notes: &TableNotes) -> Option<Vec<String>> {
     let mut unfit = Vec::new();
     for was in &old.columns {
-        let (now, name) = (new.columns.iter().find(|now| now.name == was.name)?, quote_name(&was.name));
+        let now = new.columns.iter().find(|now| now.name == was.name)?;
+        let name = quote_name(&was.name);
         unfit.extend((was.nullable && !now.nullable).then(|| format!("{name} IS NULL")));
         if was.type_text == now.type_text {
             continue;
         }
-        let (from, to) = (DorisType::parse(&was.type_text)?, DorisType::parse(&now.type_text));
+        let from = DorisType::parse(&was.type_text)?;
+        let to = DorisType::parse(&now.type_text);
         let is_text = matches!(from, DorisType::Char(_) | DorisType::VarChar(_) | DorisType::String);
         match to {
             // A wider text key may format the same value differently, as after a change from TIME to TIME(3).
@@ -134,7 +136,8 @@ pub(crate) fn definition_after(
         })
     };
     let changed = |old: &TargetColumn| {
-        let (mut new, is_it) = (old.clone(), |name: &str| name.eq_ignore_ascii_case(&old.name));
+        let mut new = old.clone();
+        let is_it = |name: &str| name.eq_ignore_ascii_case(&old.name);
         match change {
             Some(Step::Drop { name }) if is_it(name) => return None,
             Some(Step::Rename { name, to }) if is_it(name) => new.name.clone_from(to),
@@ -151,11 +154,12 @@ pub(crate) fn definition_after(
         }
         Some(new)
     };
-    let (old, key_columns) =
-        (Vec::from_iter(columns.iter().filter_map(column)), columns.iter().filter(|c| c.key).count());
+    let old = Vec::from_iter(columns.iter().filter_map(column));
+    let key_columns = columns.iter().filter(|c| c.key).count();
     if change == Some(&Step::Layout) {
         // The partition column of an upsert table is part of its key.
-        let (mut columns, place) = (old, |name: &str| plan.keys().position(|key| key.name.eq_ignore_ascii_case(name)));
+        let mut columns = old;
+        let place = |name: &str| plan.keys().position(|key| key.name.eq_ignore_ascii_case(name));
         columns.sort_by_key(|column| place(&column.name).unwrap_or(usize::MAX));
         return Some(TargetTable { columns, staged: false, ..plan.clone() });
     }

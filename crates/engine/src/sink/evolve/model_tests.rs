@@ -135,7 +135,9 @@ impl Run {
 
     fn predict(&self, sql: &str) -> Result<Option<Evolution>, String> {
         let facts = &Facts { tables: [(QualifiedName::new("d", "t"), false)].into(), ..Facts::default() };
-        let (sql, sql_mode, migrations) = (sql.as_bytes(), 1 << 21, &Migrations::default());
+        let sql = sql.as_bytes();
+        let sql_mode = 1 << 21;
+        let migrations = &Migrations::default();
         let context = Context {
             sql,
             session: ddl::Session::with_mode(sql_mode, true),
@@ -158,7 +160,8 @@ impl Run {
             .map(|schema| (planned(schema), RowMapping::new(&Arc::new(schema.clone()), &[])));
         let values = &ValueRules::default();
         let shapes = Some(forms.each_ref().map(|(table, mapping)| Shape { table, mapping, values }));
-        let (partly_read, rebuilding) = (!self.merge.is_live(GROUP), self.destination().rebuild.is_some());
+        let partly_read = !self.merge.is_live(GROUP);
+        let rebuilding = self.destination().rebuild.is_some();
         let policy = SchemaPolicy { drops, ..SchemaPolicy::default() };
         let change = Change {
             before,
@@ -256,7 +259,8 @@ impl World {
     }
 
     fn apply(&mut self, run: &mut Run, event: TableEvent) {
-        let (state, is_progress) = (run.state(run.at), matches!(event, TableEvent::StepEnded(_, Outcome::Done)));
+        let state = run.state(run.at);
+        let is_progress = matches!(event, TableEvent::StepEnded(_, Outcome::Done));
         let is_statement = matches!(event, TableEvent::Changed { .. });
         let policy = &|_: &QualifiedName| SchemaPolicy { drops: self.drops, ..SchemaPolicy::default() };
         for action in run
@@ -326,7 +330,8 @@ impl World {
         if evolution.rows == Rows::Other && !self.holds(Rule::UnknownRowsAreRebuilt) {
             evolution.rows = Rows::Changed;
         }
-        let (table, mut notes) = (run.table.evolved(&evolution), run.notes().clone());
+        let table = run.table.evolved(&evolution);
+        let mut notes = run.notes().clone();
         let mut plan = run.plan(&evolution, self.drops, &mut notes)?;
         if plan.read == Read::Refill && !self.holds(Rule::UnknownValuesAreRead) {
             plan.read = Read::No;
@@ -381,7 +386,8 @@ impl World {
             .map(read)
             .collect::<Option<_>>()?;
         let covered = rows.get(1).map_or(Covered::ToEnd, |(last, _)| Covered::UpTo(last.clone()));
-        let (chunk, end) = (run.merge.open(GROUP, range)?.chunk, self.source.log.len());
+        let chunk = run.merge.open(GROUP, range)?.chunk;
+        let end = self.source.log.len();
         (run.merge.fence(chunk, place(end)) && run.merge.read(chunk, rows, covered, position(end))).then_some(())
     }
 
@@ -416,14 +422,13 @@ impl World {
             }
             return Ok(());
         };
-        let (name, plan) = (destination.loads_into(), planned(&run.table.schema));
+        let name = destination.loads_into();
+        let plan = planned(&run.table.schema);
         let outcome = match &change.steps[change.next] {
             Step::Create => self.create(name, &plan, run.notes()),
             Step::Describe if self.holds(Rule::StepsFitTheTable) => {
-                let (columns, mut kept) = (
-                    self.doris.get(name).ok_or("the table is not there")?.columns.clone(),
-                    run.notes().kept_columns.clone(),
-                );
+                let columns = self.doris.get(name).ok_or("the table is not there")?.columns.clone();
+                let mut kept = run.notes().kept_columns.clone();
                 Outcome::Fitted { steps: fitted(&change.steps, columns, &mut kept), kept }
             }
             Step::Replace => {
@@ -486,7 +491,8 @@ impl World {
     }
 
     fn play(&mut self) -> Result<(), String> {
-        let (mut run, had_own) = (self.start(), self.doris["t"].has("own"));
+        let mut run = self.start();
+        let had_own = self.doris["t"].has("own");
         for turn in 0..5000 {
             let is_wild = turn < 300;
             match self.rng.u8(..30) {

@@ -243,7 +243,8 @@ impl Differences {
     }
 
     fn carried(&mut self, before: &FormColumn, now: &FormColumn, upsert: bool) {
-        let (name, ty) = (now.name.clone(), now.ty.to_string());
+        let name = now.name.clone();
+        let ty = now.ty.to_string();
         let converts = before.conversion != now.conversion || before.ty != now.ty && !is_same_kind(before.ty, now.ty);
         if before.name.to_lowercase() != name.to_lowercase() {
             self.what.push(format!("column `{}` renamed to `{name}`", before.name));
@@ -353,7 +354,8 @@ pub(crate) fn plan(forms: [&Form; 2], target: &Situation<'_>) -> Result<Option<R
     let upsert = target.mode == TableMode::Upsert;
     if upsert && found.what == [PARTITIONS] && has_same_identity(forms) && !target.is_altering && !target.is_rebuilding
     {
-        let (action, changed) = ("keeps its rows, which are copied inside Doris".to_owned(), PARTITIONS.to_owned());
+        let action = "keeps its rows, which are copied inside Doris".to_owned();
+        let changed = PARTITIONS.to_owned();
         return Ok(Some(Reshape {
             steps: vec![Step::Layout],
             read: Read::No,

@@ -314,7 +314,8 @@ impl Work {
         for column in
             kept.filter(|kept| !self.plan.columns.iter().any(|planned| planned.name.eq_ignore_ascii_case(&kept.name)))
         {
-            let (name, source) = (column.name.clone(), Source::Column(usize::MAX));
+            let name = column.name.clone();
+            let source = Source::Column(usize::MAX);
             plan.columns.extend(DorisType::parse(&column.type_text).map(|doris_type| TargetColumn {
                 name,
                 doris_type,

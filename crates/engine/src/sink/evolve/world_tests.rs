@@ -52,7 +52,8 @@ impl Source {
     }
 
     fn change(&mut self, rng: &mut Rng) -> Event {
-        let (id, deleted) = (rng.i64(1..7), rng.u8(..4) == 0);
+        let id = rng.i64(1..7);
+        let deleted = rng.u8(..4) == 0;
         let value = |(name, ty): &(String, &str)| {
             if name == "id" { id } else { rng.i64(30..999) << if *ty == "INT" { 0 } else { 32 } }
         };

@@ -42,7 +42,8 @@ impl Partitioning {
         (sink, is_upsert): ((&str, &str), bool),
         notes: &TableNotes,
     ) -> Self {
-        let (settings, adopted) = (config.partitions(source, sink, case), notes.adopted_key(sink).to_vec());
+        let settings = config.partitions(source, sink, case);
+        let adopted = notes.adopted_key(sink).to_vec();
         Self { settings, adopted, renames: notes.renames.clone(), is_upsert }
     }
 
@@ -114,8 +115,8 @@ pub(crate) fn further_keys(mapping: &RowMapping, plan: &TargetTable, found: &Fou
 
 /// Returns the table's extra key columns, or `None` unless its key is that of `plan` plus columns of `mapping`.
 fn beyond<'m>(mapping: &'m RowMapping, plan: &TargetTable, found: &FoundTable) -> Option<Vec<&'m Column>> {
-    let (planned, keys): (Vec<String>, _) =
-        (plan.keys().map(|column| column.name.clone()).collect(), &found.table.keys);
+    let planned: Vec<String> = plan.keys().map(|column| column.name.clone()).collect();
+    let keys = &found.table.keys;
     let column = |name| mapping.schema().columns.iter().find(|c| is_among(&c.name, core::slice::from_ref(name)));
     let fits = plan.mode == Mode::Upsert
         && found.table.model == Model::Unique
@@ -128,7 +129,8 @@ fn beyond<'m>(mapping: &'m RowMapping, plan: &TargetTable, found: &FoundTable) -
 /// With extra key columns, any key order is accepted. In a partitioned append target, date columns may be NOT NULL if
 /// they are NOT NULL in the source.
 pub(crate) fn differences(mapping: &RowMapping, plan: &TargetTable, found: &FoundTable) -> Vec<String> {
-    let (further, mut found) = (beyond(mapping, plan, found), found.clone());
+    let further = beyond(mapping, plan, found);
+    let mut found = found.clone();
     if mapping.shape().is_some_and(|shape| !shape.extra_key.is_empty()) && further.as_ref().is_some_and(Vec::is_empty) {
         found.table.keys = plan.keys().map(|column| column.name.clone()).collect();
     }

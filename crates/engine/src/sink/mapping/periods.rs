@@ -54,8 +54,8 @@ impl Retention {
     /// partitions that exist, so it may keep older ones too.
     pub(crate) fn may_have_dropped(&self, value: &str, now: u64) -> bool {
         // The clock of an FE can be up to 14 hours ahead of UTC.
-        let (latest, mut today) =
-            (Timestamp { seconds: (now / 1_000_000).saturating_add(14 * 3600), micros: 0 }, Vec::new());
+        let latest = Timestamp { seconds: (now / 1_000_000).saturating_add(14 * 3600), micros: 0 };
+        let mut today = Vec::new();
         latest.to_utc().date.write_to(&mut today);
         let periods = number(value.as_bytes(), self.period).zip(number(&today, self.period));
         periods.is_some_and(|(own, current)| current.saturating_sub(own) > self.count)

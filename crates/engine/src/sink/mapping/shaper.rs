@@ -133,8 +133,8 @@ impl Shaper {
         write: &mut Write<'_>,
     ) -> Shaped<()> {
         let mut values: Vec<Option<ColumnValue<'v>>> = recycled(core::mem::take(&mut self.source));
-        let (before, after) =
-            (before.map(|image| append(&mut values, image)), after.map(|image| append(&mut values, image)));
+        let before = before.map(|image| append(&mut values, image));
+        let after = after.map(|image| append(&mut values, image));
         let row = |range: Option<Range<usize>>| values.get(range?);
         let result = self.apply(shape, change, [row(before), row(after)], write);
         self.source = recycled(values);
@@ -151,7 +151,8 @@ impl Shaper {
         row: impl Iterator<Item = (usize, ColumnValue<'v>)>,
         mut read: impl FnMut(&ShapedRow<'_>) -> T,
     ) -> Shaped<Option<T>> {
-        let (change, mut result) = (SourceChange { op: Op::Read, moved: false, time: now(), both_images: false }, None);
+        let change = SourceChange { op: Op::Read, moved: false, time: now(), both_images: false };
+        let mut result = None;
         self.change(shape, change, [None, Some(row)], &mut |_, _, after| result = after.map(&mut read))?;
         Ok(result)
     }
@@ -165,7 +166,8 @@ impl Shaper {
     ) -> Shaped<()> {
         let Self { computed, text, .. } = self;
         let mut step = Evaluation { shape, time: change.time, text };
-        let (before, after) = (step.inside(before)?, step.inside(after)?);
+        let before = step.inside(before)?;
+        let after = step.inside(after)?;
         if let (Some(row), Op::Delete, false) = (before, change.op, change.moved)
             && shape.keep_deleted.as_ref().map_or(Ok(false), |condition| step.holds(condition, row))?
         {
@@ -198,7 +200,8 @@ impl Shaper {
         [before, after]: [Option<&SourceRow<'_>>; 2],
         write: impl FnOnce(Option<&ShapedRow<'_>>, Option<&ShapedRow<'_>>),
     ) -> Shaped<()> {
-        let (mut out, mut computed) = (recycled(core::mem::take(&mut self.shaped)), self.computed.iter());
+        let mut out = recycled(core::mem::take(&mut self.shaped));
+        let mut computed = self.computed.iter();
         let before = before.map(|row| assemble(shape, row, (&mut computed, &self.text), &mut out)).transpose()?;
         let after = after.map(|row| assemble(shape, row, (&mut computed, &self.text), &mut out)).transpose()?;
         write(before.and_then(|range| out.get(range)), after.and_then(|range| out.get(range)));
@@ -378,8 +381,10 @@ mod tests {
             columns = { phone = "mask(phone, 1, 1)", mail = "hash(lower(mail))", n = "json_value(state, '$.a')" }"#;
         let shape =
             shape_of(&table("id state phone mail"), &keys.replace("json_value(state", "json_value('{\\\"a\\\": 1}'"));
-        let (mut shaper, mut rows) = (Shaper::default(), 0);
-        let (before, after) = ("1 a 12345 A@b", "1 b 54321 c@D");
+        let mut shaper = Shaper::default();
+        let mut rows = 0;
+        let before = "1 a 12345 A@b";
+        let after = "1 b 54321 c@D";
         let change = SourceChange { both_images: true, ..change(before, after, false) };
         let mut shape_one =
             || shaper.change(&shape, change, [row(before), row(after)], &mut |_, _, _| rows += 1).unwrap();

@@ -16,7 +16,8 @@ pub(crate) fn rules(
     (source, defaults): (&TableSchema, &[ColumnDefault]),
     mapping: &RowMapping,
 ) -> ValueRules {
-    let (booleans, route) = (booleans(defaults), mapping.shape().map_or(&[][..], |shape| &shape.types));
+    let booleans = booleans(defaults);
+    let route = mapping.shape().map_or(&[][..], |shape| &shape.types);
     let mut rules = ValueRules::default();
     rules.zero_dates = settings.zero_dates.then(Arc::default);
     rules.zone = settings.zone.clone();

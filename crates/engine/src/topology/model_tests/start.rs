@@ -41,9 +41,13 @@ impl World {
     pub(super) fn start(&mut self) -> Result<(), Crash> {
         self.run = Run { topology: restored(&self.store, self.rng.u64(..)), ..Run::default() };
         self.run.topology.check();
-        let (state, mut pending) = (self.store.read().unwrap().unwrap(), self.store.pending_changes().unwrap());
-        let (config, catalog, stored_notes) = (&*CONFIG, &self.catalog(), pending.notes.clone());
-        let (past, is_behind) = (StartMode::of(config, Some(&state), CASE), self.at < self.log.len());
+        let state = self.store.read().unwrap().unwrap();
+        let mut pending = self.store.pending_changes().unwrap();
+        let config = &*CONFIG;
+        let catalog = &self.catalog();
+        let stored_notes = pending.notes.clone();
+        let past = StartMode::of(config, Some(&state), CASE);
+        let is_behind = self.at < self.log.len();
         let start = Start { config, former: None, state: &state, past, catalog, is_behind, empties_silently: false };
         let plan = StartPlan::new(start, &mut pending).unwrap();
         let is_new =

@@ -182,7 +182,8 @@ mod tests {
 {"load":[7,[8,8],1,4]}
 {"load":[7,[9,"#;
         files::append(dir.path(), files::LOAD_SUMS, lines).unwrap();
-        let (mut early, mut late) = (JournalReader::default(), JournalReader::default());
+        let mut early = JournalReader::default();
+        let mut late = JournalReader::default();
         early.catch_up(dir.path()).unwrap();
         files::append(dir.path(), files::LOAD_SUMS, "{\"fill\":\"d.t\"}\n{\"load\":[7,[20,20],1,1]}\n").unwrap();
         late.catch_up(dir.path()).unwrap();

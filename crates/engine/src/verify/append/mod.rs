@@ -112,7 +112,8 @@ impl AppendSweep<'_> {
         }
         let mut shown = BTreeSet::from([fill]);
         for run in loads.chunk_by(|a, b| a.fill == b.fill) {
-            let (Some(first), Some(last)) = (run.first(), run.last()) else { continue };
+            let Some(first) = run.first() else { continue };
+            let Some(last) = run.last() else { continue };
             if !shown.contains(&first.fill) && self.ask(&[], (first.seq.0, last.seq.1)).await?.sums.rows > 0 {
                 shown.insert(first.fill);
             }
@@ -180,7 +181,8 @@ impl AppendSweep<'_> {
             if any.sums.rows == 0 {
                 break;
             }
-            let (era, current) = (era_of(any.seq.0), self.context.link.setup.era);
+            let era = era_of(any.seq.0);
+            let current = self.context.link.setup.era;
             let kept = self.kept_up_to.filter(|kept| any.seq.0 <= *kept);
             let end = if era > current { last } else { first_number(era.saturating_add(1)).saturating_sub(1) };
             let end = kept.unwrap_or(end).min(last);

@@ -22,7 +22,9 @@ pub(super) fn sums(body: &LoadBody, columns: &[(String, DorisType)]) -> io::Resu
         .collect();
     let has_decimal = columns.iter().any(|(_, ty)| matches!(ty, DorisType::Decimal { .. }));
     let signed_zero = has_decimal.then(|| memchr::memmem::Finder::new(b"\x01-0"));
-    let (mut sums, mut line, mut fields) = (LoadSums::default(), Vec::new(), vec![Vec::new(); columns.len()]);
+    let mut sums = LoadSums::default();
+    let mut line = Vec::new();
+    let mut fields = vec![Vec::new(); columns.len()];
     each_row(body, |row| {
         let hash = if row.starts_with(b"{") {
             serde_json::Deserializer::from_slice(row).deserialize_map(Object { columns, fields: &mut fields })?;
@@ -86,7 +88,8 @@ fn hash<'f>(fields: impl Iterator<Item = &'f [u8]>, columns: &[(String, DorisTyp
 }
 
 fn each_row(body: &LoadBody, mut visit: impl FnMut(&[u8]) -> io::Result<()>) -> io::Result<()> {
-    let (mut end, mut begun) = (None, Vec::new());
+    let mut end = None;
+    let mut begun = Vec::new();
     for part in body.parts() {
         let part = part?;
         let Some(first) = part.first() else { continue };

@@ -81,7 +81,8 @@ impl JournalWriter {
     /// Registers a sealed load. Unless its rows were hashed during encoding, it is checksummed concurrently with its
     /// upload.
     pub(crate) fn sealed(&mut self, target: &AttachedTarget, upload: &Upload) {
-        let (TableMode::Append, Writer::Doris { plan, encoder, .. }) = (target.mode, &target.writer) else { return };
+        let TableMode::Append = target.mode else { return };
+        let Writer::Doris { plan, encoder, .. } = &target.writer else { return };
         let columns = columns(plan, encoder);
         let id = files::fingerprint(&(target.rows_name(), &columns));
         if self.shapes.insert(id, target.rows_name()).is_none() {

@@ -170,7 +170,9 @@ impl<V: Value> RowLedger<V> {
     ) -> (Tally, Vec<SinkKey>) {
         let mut both: BTreeMap<_, &[_]> = self.keys.range(range.bounds()).map(|(key, _)| (key, &[][..])).collect();
         both.extend(stored.chunk_by(|a, b| a.key == b.key).filter_map(|rows| Some((&rows.first()?.key, rows))));
-        let (mut tally, mut differing, unseen) = (Tally::default(), Vec::new(), History::default());
+        let mut tally = Tally::default();
+        let mut differing = Vec::new();
+        let unseen = History::default();
         for (key, rows) in both {
             match self.keys.get(key).unwrap_or(&unseen).judge(rows, window, kept_up_to) {
                 Some(counted) => tally.add(counted),

@@ -53,7 +53,8 @@ fn scans(ordered: bool, ranges: &[SinkRange]) -> Vec<SinkRange> {
 
 /// Marks the cells with equal checksums as finished, and returns the others.
 async fn compare_sums<S: Sides>(sides: &mut S, cells: &[SinkRange]) -> Result<Vec<SinkRange>, S::Error> {
-    let (mut ledger, mut suspects) = (SumLedger::new(cells), Vec::new());
+    let mut ledger = SumLedger::new(cells);
+    let mut suspects = Vec::new();
     let scans = scans(sides.terms().ordered, cells);
     for (scanned, range) in (1..).zip(&scans) {
         let is_last = scanned == scans.len();
@@ -93,7 +94,8 @@ async fn read_sums<S: Sides>(sides: &mut S, ledger: &mut SumLedger<'_>, range: &
 
 /// Reads as many row hashes as fit in memory. Also returns the first load for which they are known.
 async fn read_hashes<S: Sides>(sides: &mut S, ranges: &[SinkRange]) -> Result<(RowLedger<RowHash>, LoadNo), S::Error> {
-    let (mut ledger, mut complete) = (RowLedger::new(ranges, &[]), 0);
+    let mut ledger = RowLedger::new(ranges, &[]);
+    let mut complete = 0;
     let ordered = sides.terms().ordered;
     'scans: for range in scans(ordered, ranges) {
         sides.begin_scan(&range, true);
@@ -150,7 +152,9 @@ async fn compare_page<S: Sides>(
 async fn compare_hashes<S: Sides>(sides: &mut S, ranges: &[SinkRange]) -> Result<Vec<SinkRange>, S::Error> {
     let mut read = read_hashes(sides, ranges).await?;
     let mut left = read.0.ranges().to_vec();
-    let (mut settled, mut tally, mut suspects) = (Vec::new(), Tally::default(), Vec::new());
+    let mut settled = Vec::new();
+    let mut tally = Tally::default();
+    let mut suspects = Vec::new();
     while let Some(range) = left.first().filter(|_| suspects.len() < sides.terms().most_hashes) {
         let page = compare_page(sides, &mut read, range.clone()).await?;
         subtract(&mut left, &page.range);

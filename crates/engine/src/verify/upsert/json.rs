@@ -10,7 +10,8 @@ use super::shaped::ShapedRows;
 use crate::verify::proof::Difference;
 
 pub(super) fn is_only_printed_differently(rows: &Rows, Difference { source, stored, .. }: &Difference) -> bool {
-    let (Some(source), [stored]) = (source, stored.as_slice()) else { return false };
+    let Some(source) = source else { return false };
+    let [stored] = stored.as_slice() else { return false };
     let schema = rows.shaped.as_ref().map_or(&*rows.table.schema, ShapedRows::compared);
     let is_json =
         |name: &str| schema.columns.iter().any(|c| c.ty == ColumnType::Json && c.name.eq_ignore_ascii_case(name));
@@ -26,7 +27,8 @@ pub(super) fn is_only_printed_differently(rows: &Rows, Difference { source, stor
 }
 
 fn without_zero_fractions(mut json: &[u8]) -> Vec<u8> {
-    let (mut out, mut in_string) = (Vec::with_capacity(json.len()), false);
+    let mut out = Vec::with_capacity(json.len());
+    let mut in_string = false;
     loop {
         json = match json {
             [] => return out,

@@ -135,7 +135,8 @@ fn time(text: &str) -> Option<Time> {
 
 fn moment(text: &str) -> Option<Value<'static>> {
     let (day, clock) = text.split_once(' ')?;
-    let (Date { year, month, day }, Time { hours, minutes, seconds, micros, .. }) = (date(day)?, time(clock)?);
+    let Date { year, month, day } = date(day)?;
+    let Time { hours, minutes, seconds, micros, .. } = time(clock)?;
     Some(Value::DateTime { year, month, day, hour: hours.try_into().ok()?, minute: minutes, second: seconds, micros })
 }
 
@@ -153,7 +154,8 @@ pub(super) fn all_equal<'c>(columns: impl Iterator<Item = &'c Column>, values: &
 }
 
 fn term(column: &Column, value: &KeyValue, epoch: bool) -> String {
-    let (name, is) = (quoted(&column.name), literal(value));
+    let name = quoted(&column.name);
+    let is = literal(value);
     let or_invalid =
         || format!("({name} = {is} OR (DAYOFMONTH({name}) BETWEEN 1 AND DAYOFMONTH(LAST_DAY({name}))) IS NOT TRUE)");
     match (value, &column.ty) {

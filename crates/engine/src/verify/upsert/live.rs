@@ -108,7 +108,8 @@ impl<'c> Live<'c> {
         hw: HighWatermark,
     ) -> bool {
         let repair = Repair::new(keys, read.into_iter().map(|row| (self.rows.key(&row), BufferedRow::Select(row))));
-        let (subject, lane) = (Arc::clone(&self.subject), self.context.link.lane);
+        let subject = Arc::clone(&self.subject);
+        let lane = self.context.link.lane;
         let mut stored: BTreeMap<SinkKey, Vec<RowText>> = BTreeMap::new();
         old.iter().for_each(|row| stored.entry(row.key.clone()).or_default().push(row.value.clone()));
         let mut rewrite = Rewrite {
@@ -139,9 +140,11 @@ impl<'c> Live<'c> {
         let archive = Archive { has_marks: true, mark: Some(&value), ..Archive::MIRROR };
         for StoredRow { key, seq, .. } in stored.iter().filter(|row| !present.contains(&row.key)) {
             let reason = if self.has_moved(key).await? { Reason::Reshaped } else { Reason::ReadAgain };
-            let (Some(seq), Some(permit)) = (*seq, grant(reason, archive)) else { continue };
+            let Some(permit) = grant(reason, archive) else { continue };
+            let Some(seq) = *seq else { continue };
             self.watch.check().await?;
-            let (client, plan) = (&self.context.link.setup.client, &self.subject.plan);
+            let client = &self.context.link.setup.client;
+            let plan = &self.subject.plan;
             sweep_key(client, (&plan.database, &plan.table), (&self.rows.layout, key, seq), permit).await?;
         }
         Ok(())
@@ -170,7 +173,8 @@ impl Sides for Live<'_> {
     type Error = Halt;
 
     fn terms(&self) -> Terms {
-        let (room, widest) = (self.context.link.room(), self.context.progress.with(|_, cursor| cursor.widest));
+        let room = self.context.link.room();
+        let widest = self.context.progress.with(|_, cursor| cursor.widest);
         Terms {
             ordered: self.ordered,
             kept_up_to: self.kept_up_to,
@@ -180,7 +184,8 @@ impl Sides for Live<'_> {
     }
 
     async fn follow<L: Ledger>(&mut self, ledger: &mut L) -> Result<Mark, Halt> {
-        let (hw, decisive) = (self.hw.take(), core::mem::take(&mut self.decisive));
+        let hw = self.hw.take();
+        let decisive = core::mem::take(&mut self.decisive);
         loop {
             let (tapped, mark) = self.watch.next(hw.clone()).await?;
             // If the server crashed, the read may have seen transactions that its binlog has lost.
@@ -288,7 +293,8 @@ impl Sides for Live<'_> {
     }
 
     fn report(&mut self, differences: Vec<Difference>) -> Result<(), Halt> {
-        let (at, era) = (self.watch.point(), self.context.link.setup.era);
+        let at = self.watch.point();
+        let era = self.context.link.setup.era;
         let finding = |difference: &Difference| {
             let finding = findings::finding(&self.rows.layout, difference, &at, era);
             match self.shared_keys.get(&difference.key) {

@@ -48,7 +48,9 @@ pub(crate) async fn sweep(context: &mut Context, described: Described) -> Result
         && keys::is_ordered(&rows.table, context.link.setup.encoding.invalid_date == InvalidDate::Epoch);
     let total = context.doris.count(&rows.layout, &SinkRange::default()).await?;
     let bounds = bounds(context, &mut rows, total, ordered).await?;
-    let (progress, repairs, lane) = (context.progress.clone(), context.options.repair, context.link.lane);
+    let progress = context.progress.clone();
+    let repairs = context.options.repair;
+    let lane = context.link.lane;
     let cells = progress.with(|outcome, cursor| {
         if cursor.form.replace(described.form).is_none() {
             let all = [SinkRange::default()];
@@ -129,9 +131,11 @@ fn rows(setup: &Setup, Described { subject, found, dialect, .. }: &Described) ->
     let defaults = Arc::clone(&subject.table.defaults);
     let converted = rows::converted(schema, &defaults);
     let names = converted.iter().filter_map(|ordinal| Some(schema.columns.get(*ordinal)?.name.as_str()));
-    let (trailing, sql) = (usize::from(sql.is_filtered()), sql.for_verification(names));
+    let trailing = usize::from(sql.is_filtered());
+    let sql = sql.for_verification(names);
     let table = Arc::new(TableReader { schema: Arc::clone(schema), codec: codec.clone(), sql });
-    let (source, sink) = ((&*schema.database, &*schema.table), (&*subject.plan.database, &*subject.plan.table));
+    let source = (&*schema.database, &*schema.table);
+    let sink = (&*subject.plan.database, &*subject.plan.table);
     let retention = Retention::of(&setup.config.layout(source, sink, setup.case), &subject.mapping);
     Ok(Rows { shaped, table, defaults, layout, omitted, retention, converted, trailing })
 }

@@ -57,7 +57,8 @@ impl Rewrite {
             return Ok(Some(false));
         }
         let Rows { table, layout, defaults, shaped, .. } = &mut self.rows;
-        let (target, name) = (self.subject.index, stream.dispatcher.cascades().name(&table.schema));
+        let target = self.subject.index;
+        let name = stream.dispatcher.cascades().name(&table.schema);
         let emit = |dispatcher: &mut Dispatcher, op, row: &[(usize, ColumnValue<'_>)], bytes| match self.lane {
             Lane::Verify => dispatcher.emit_repair(target, op, row),
             Lane::Round(_) => dispatcher.emit_cascaded(target, op, row, bytes),
@@ -67,8 +68,8 @@ impl Rewrite {
             if let (None, Some(values)) = (&row, &values) {
                 stream.dispatcher.cascades_mut().row_repaired(&name, |column| keys::column_text(table, values, column));
             }
-            let (bytes, row) =
-                (row.as_ref().map_or(0, BufferedRow::len), row.as_ref().map(|row| row.values(&table.schema, defaults)));
+            let bytes = row.as_ref().map_or(0, BufferedRow::len);
+            let row = row.as_ref().map(|row| row.values(&table.schema, defaults));
             loads.repaired = loads.repaired.saturating_add((self.lane != Lane::Verify).into());
             if row.is_none() && self.permit.is_none() {
                 continue;

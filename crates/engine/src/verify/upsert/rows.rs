@@ -102,7 +102,8 @@ impl Rows {
 
     /// Returns the rows that pass the target's filter, with their text mapped by `keep`.
     pub(super) fn selected<V>(&mut self, rows: &[Row], keep: fn(&RowText) -> V) -> Vec<SourceRow<V>> {
-        let (mut text, now) = (RowText::default(), now());
+        let mut text = RowText::default();
+        let now = now();
         let one = |row: &Row| {
             let values = values(&self.table.schema, row, &self.converted, self.trailing);
             write(&mut self.layout, &mut self.shaped, values.iter().copied().enumerate(), &mut text).then_some(())?;

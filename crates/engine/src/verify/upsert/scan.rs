@@ -89,10 +89,13 @@ impl Scan {
             }
             self.chunk(context, rows, (most, !self.again && fitting >= LOOK_AHEAD_FROM), processed).await?
         };
-        let (number, widest) = (count(read.len()), read.iter().map(|row| row.packet().len()).max());
+        let number = count(read.len());
+        let widest = read.iter().map(|row| row.packet().len()).max();
         rows.layout.take_bad_values();
-        let (rows, bad_values, last) =
-            (rows.selected(&read, RowText::hash), rows.layout.take_bad_values(), reach.is_none());
+        let selected = rows.selected(&read, RowText::hash);
+        let bad_values = rows.layout.take_bad_values();
+        let rows = selected;
+        let last = reach.is_none();
         self.stage = if last { Stage::Read } else { Stage::Reading };
         context.progress.with(|outcome, cursor| {
             outcome.bad_values = outcome.bad_values.saturating_add(if self.again { 0 } else { bad_values });

@@ -12,7 +12,8 @@ use crate::topology::TableEvent;
 impl World {
     /// Gives the active cursor a few events. Returns whether it has reached the end of the binlog.
     fn read(&mut self) -> Checked<bool> {
-        let (count, yields) = (self.random.u8(1..30), self.random.u8(..4) > 0);
+        let count = self.random.u8(1..30);
+        let yields = self.random.u8(..4) > 0;
         for number in 0.. {
             let dispatcher = &mut self.dispatcher;
             let is_over = number >= count && !(yields && dispatcher.is_cursor_inside());

@@ -26,7 +26,9 @@ fn rows_of(upload: &Upload) -> Checked<Vec<(TargetNo, Change)>> {
 
 impl World {
     pub(super) fn send_uploads(&mut self) -> Checked {
-        let (mut loads, mut sharing, mut rows) = (Vec::new(), Sharing::default(), BTreeMap::new());
+        let mut loads = Vec::new();
+        let mut sharing = Sharing::default();
+        let mut rows = BTreeMap::new();
         for upload in self.dispatcher.outputs.take_uploads() {
             rows.insert(upload.id, rows_of(&upload)?);
             match self.dispatcher.target(upload.target).unwrap().shared_lane {
@@ -36,7 +38,8 @@ impl World {
         }
         loads.extend(sharing.finish(self.dispatcher.outputs.spill_file())?);
         for load in loads {
-            let (label, delivery) = (load.label.to_string(), &mut self.dispatcher.delivery);
+            let label = load.label.to_string();
+            let delivery = &mut self.dispatcher.delivery;
             if let Some(shared) = &load.shared {
                 delivery.share(shared.parts.iter().map(|part| part.id).collect(), &label);
             }

@@ -57,7 +57,8 @@ impl World {
                 targets.into_iter().for_each(|(no, state)| self.reconfigure(no, state));
             }
             TableAction::Advance(no) => {
-                let (index, gate) = (self.dispatcher.find_target(no).unwrap(), self.dispatcher.topology.gate(no));
+                let index = self.dispatcher.find_target(no).unwrap();
+                let gate = self.dispatcher.topology.gate(no);
                 self.dispatcher.outputs.set_gate(index, gate, self.dispatcher.topology.destination(no)?.loads_into());
             }
             other => panic!("{other:?} is not modeled"),
@@ -66,7 +67,8 @@ impl World {
     }
 
     fn attach(&mut self, name: &QualifiedName, targets: Vec<(TargetNo, TargetState)>) -> Checked {
-        let (notes, dispatcher) = (self.store.notes((&name.database, &name.table))?, &mut self.dispatcher);
+        let notes = self.store.notes((&name.database, &name.table))?;
+        let dispatcher = &mut self.dispatcher;
         let first = targets[0].0;
         let table = dispatcher.served(name).unwrap_or_else(|| dispatcher.add_table(version(table_of(first))));
         dispatcher.note_since(table, &notes);
@@ -111,7 +113,8 @@ impl World {
         self.settle_output()?;
         let mut records = Vec::new();
         for &table in tables {
-            let (name, mut xa) = (self.dispatcher.qualified(table)?, self.dispatcher.restart_point(table));
+            let name = self.dispatcher.qualified(table)?;
+            let mut xa = self.dispatcher.restart_point(table);
             xa.read_from.take_if(|_| self.has(Flaw::XaPointIsDropped));
             if self.dispatcher.topology.parking(&name).is_none() {
                 records.push((name, Some(Parking { xa, ..Parking::default() })));
@@ -178,7 +181,8 @@ impl World {
         let behind = self.dispatcher.behind(&held);
         let steps = vec![Step::Mark(Marker { sequence: self.dispatcher.outputs.next_seq()?, time: 0 })];
         for name in held.tables.iter().map(|changed| &changed.name) {
-            let (Some(index), merge) = (self.dispatcher.served(name), &self.dispatcher.merge) else { continue };
+            let Some(index) = self.dispatcher.served(name) else { continue };
+            let merge = &self.dispatcher.merge;
             let plan = |t: &AttachedTarget| {
                 let state =
                     TargetState { ahead: Some(merge.place(t.group, behind.clone())), ..merge.checkpoint(t.group) };
@@ -187,7 +191,8 @@ impl World {
             let plans = self.dispatcher.targets_of_table(index).map(plan).collect();
             let (table, mut notes) = self.store.table(&name.database, &name.table)?;
             notes.since = Some(behind.passed.clone());
-            let (proof, statement) = (AllCommitted::when(true).unwrap(), "TRUNCATE".to_owned());
+            let proof = AllCommitted::when(true).unwrap();
+            let statement = "TRUNCATE".to_owned();
             self.note_table(what, index);
             self.apply(TableEvent::Changed { proof, table: table.into(), notes: notes.into(), statement, plans })?;
         }
@@ -220,7 +225,8 @@ impl World {
         let dispatcher = &self.dispatcher;
         let stop = self.random.choice(Vec::from_iter(dispatcher.topology.all_resumable()));
         let Some(stop) = stop.filter(|_| !dispatcher.is_inside() && !dispatcher.is_held()) else { return Ok(()) };
-        let (no, mut progress) = (stop.target, stop.point.progress.clone());
+        let no = stop.target;
+        let mut progress = stop.point.progress.clone();
         let is_visible =
             |label: &str| self.doris.txns.iter().any(|txn| txn.label == label && txn.fact == TxnFact::Visible);
         progress.advance(progress.loads.iter().take_while(|load| is_visible(&load.label)).count());

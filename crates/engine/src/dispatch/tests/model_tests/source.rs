@@ -88,7 +88,8 @@ impl Source {
 
     /// Builds up to three INSERT statements after the `first` event.
     fn inserts(&mut self, first: Bytes, random: &mut Rng) -> (Vec<Bytes>, Rows) {
-        let (mut events, mut rows) = (vec![first], Vec::new());
+        let mut events = vec![first];
+        let mut rows = Vec::new();
         for _ in 0..random.u8(1..4) {
             let table = random.u8(..=CAPTURED as u8);
             let map = [table + 1, 0, 0, 0, 0, 0, 1, 0, 1, b'd', 0, 2, b't', b'0' + table, 0, 1, 3, 0, 0];

@@ -64,10 +64,11 @@ impl World {
         states: &mut States,
         topology: &mut Topology,
     ) -> Checked<SourceOffset> {
-        let (floor, mut behind) = (self.store.floor(state)?, BTreeMap::<QualifiedName, Option<Parking>>::new());
+        let floor = self.store.floor(state)?;
+        let mut behind = BTreeMap::<QualifiedName, Option<Parking>>::new();
         for (no, target) in &mut *states {
-            let (at, name) =
-                (&target.ahead.get_or_insert_with(|| state.stream.clone()).passed, topology.source_of(*no)?);
+            let at = &target.ahead.get_or_insert_with(|| state.stream.clone()).passed;
+            let name = topology.source_of(*no)?;
             if topology.parking(name).is_none() && floor.as_ref().is_some_and(|floor| !at.is_superset(&floor.offset)) {
                 let parking = behind.entry(name.clone()).or_default().get_or_insert_default();
                 parking.xa.join(&state.xa_at(at).clone().anchored(at));
@@ -94,7 +95,8 @@ impl World {
             self.note("encoded by helpers", String::new());
         }
         self.era = self.store.next_era()?;
-        let (state, pending) = (self.store.read()?.unwrap(), self.store.pending_changes()?);
+        let state = self.store.read()?.unwrap();
+        let pending = self.store.pending_changes()?;
         let mut topology = Topology::restore(Policy::default(), (&state, &pending), &|_| true, self.random.fork());
         let mut states = self.recover(&state)?;
         let begin = self.find_offset(&state, &mut states, &mut topology)?;
@@ -110,7 +112,8 @@ impl World {
         let tracker = XaTracker::new(xa.clone(), self.source.end.clone(), false);
         self.note("started", format!("at {begin}, reading from {}", tracker.read_from(&begin)));
         (self.main, self.pass, self.recording) = (Dump::new(tracker.read_from(&begin)), None, None);
-        let (buffer, flush_bytes) = (XaBuffer::new(&self.spill_dir, 1 << 20)?, self.random.usize(100..1500));
+        let buffer = XaBuffer::new(&self.spill_dir, 1 << 20)?;
+        let flush_bytes = self.random.usize(100..1500);
         self.dispatcher = Dispatcher::new(
             decoder(),
             topology,

@@ -47,7 +47,8 @@ impl Batcher {
 
     /// Switches a table to bulk loads if it has its share of a large backlog.
     pub(super) fn join_shared_backlog(&mut self, target: TargetIndex) {
-        let (bytes, others) = (self.batch_bytes(target), self.batches.saturating_sub(self.memory_of(target)));
+        let bytes = self.batch_bytes(target);
+        let others = self.batches.saturating_sub(self.memory_of(target));
         if self.target(target).is_some_and(|t| t.allows_bulk() && self.bulk.is_one_of_many(t.lane(), bytes, others)) {
             self.start_bulk(target, true);
         }
@@ -56,7 +57,8 @@ impl Batcher {
     fn start_bulk(&mut self, target: TargetIndex, is_one_of_many: bool) {
         self.measure_disk();
         let Some(t) = self.targets.get(target) else { return };
-        let (has_space, is_in_memory) = (self.bulk.has_space(), self.spill_file.is_in_memory());
+        let has_space = self.bulk.has_space();
+        let is_in_memory = self.spill_file.is_in_memory();
         if has_space && !is_in_memory {
             self.bulk.start(t.lane(), is_one_of_many);
         }
@@ -83,7 +85,8 @@ impl Batcher {
 
     /// Adapts the limits of loads and spill files to the free disk space.
     pub(crate) fn measure_disk(&mut self) {
-        let (pending, file) = (&mut self.bulk.pending, &mut self.spill_file);
+        let pending = &mut self.bulk.pending;
+        let file = &mut self.spill_file;
         if file.is_in_memory() {
             pending.set_free_space(self.room, pending.on_disk());
         } else if let Some(free) = file.free_bytes().and_then(|free| usize::try_from(free).ok()) {

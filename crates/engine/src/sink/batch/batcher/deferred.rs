@@ -52,8 +52,8 @@ impl Batcher {
                 batch.push(encoder, t.mapping.apply(image), meta)
             }
             Writer::Jsonl { encoder } => {
-                let (before, after) =
-                    (before().map(|row| t.mapping.apply(row)), after().map(|row| t.mapping.apply(row)));
+                let before = before().map(|row| t.mapping.apply(row));
+                let after = after().map(|row| t.mapping.apply(row));
                 let lines = t.deferred.lines(meta.op);
                 let encoded = encoder.encode(before, after, meta, &mut lines.here);
                 lines.count = lines.count.saturating_add(u64::from(encoded.is_ok()));

@@ -81,7 +81,8 @@ impl Batcher {
     ) -> Result<bool, RunError> {
         self.join_encoders()?;
         let Some(t) = self.targets.get(target).filter(|t| t.gate.takes_rows()) else { return Ok(true) };
-        let (row, partial_updates) = (row_of(t, meta, images), t.partial_updates);
+        let row = row_of(t, meta, images);
+        let partial_updates = t.partial_updates;
         self.emitted = true;
         if let Some(line) = self.event_in_pieces(target, meta, images)? {
             self.push_pieces([line]);
@@ -106,12 +107,16 @@ impl Batcher {
         meta: &RowMeta<'_>,
         images: [Option<&Values<'_>>; 2],
     ) -> Result<bool, RunError> {
-        let (event, load) = (self.event_in_pieces(target, meta, images)?, self.load_limit(target));
+        let event = self.event_in_pieces(target, meta, images)?;
+        let load = self.load_limit(target);
         let Some(t) = self.targets.get_mut(target) else { return Ok(true) };
         if let Some(line) = event {
             return t.deferred.lines(meta.op).push_stored(line, &mut self.spill_file).map(|()| true).map_err(lost);
         }
-        let (Some((row, true)), Writer::Doris { encoder, .. }) = (row_of(t, meta, images), &mut t.writer) else {
+        let Some((row, true)) = row_of(t, meta, images) else {
+            return Ok(false);
+        };
+        let Writer::Doris { encoder, .. } = &mut t.writer else {
             return Ok(false);
         };
         self.batches = self.batches.saturating_sub(t.deferred.memory());
@@ -174,7 +179,8 @@ impl Batcher {
         else {
             return Ok(());
         };
-        let (held, before) = (batch.memory(), long.size());
+        let held = batch.memory();
+        let before = long.size();
         let written =
             self.spill_file.write_pieces(|write| batch.push_with_references(encoder, row, meta, before, write));
         self.batches = self.batches.saturating_sub(held).saturating_add(batch.memory());

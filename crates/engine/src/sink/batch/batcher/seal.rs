@@ -110,7 +110,8 @@ impl Batcher {
         done: Vec<KeyRange>,
     ) -> Result<(), RunError> {
         self.join_encoders()?;
-        let (is_bulk, is_in_snapshot) = (self.is_bulk(target), done != [KeyRange::default()]);
+        let is_bulk = self.is_bulk(target);
+        let is_in_snapshot = done != [KeyRange::default()];
         if is_bulk {
             self.spill_batch(target)?;
         } else {
@@ -189,18 +190,22 @@ impl Batcher {
             });
             // One large row can produce a load for each of many targets.
             let waiting = self.uploads_memory;
-            let (lane, memory, bulk) = (t.shared_lane.unwrap_or(t.no), body.body.memory(), &mut self.bulk);
+            let lane = t.shared_lane.unwrap_or(t.no);
+            let memory = body.body.memory();
+            let bulk = &mut self.bulk;
             let spills = waiting > 0 && waiting.saturating_add(memory) > self.room
                 || t.throttle.is_behind() && !bulk.pressure.pauses_transaction
                 || bulk.is_ordered
                     && bulk.pending.should_spill(memory, self.flush_bytes, self.room)
                     && !self.spill_file.is_in_memory();
             let body_of = if spills { self.spill_file.spill(body.body).map_err(lost)? } else { body.body };
-            let (sums, huge) = (sums.take(), if is_bulk || t.throttle.is_behind() { 0 } else { body.huge });
+            let sums = sums.take();
+            let huge = if is_bulk || t.throttle.is_behind() { 0 } else { body.huge };
             let load = bulk.load(lane, usize::try_from(body_of.size()).unwrap_or(usize::MAX));
             bulk.sealed(id, Load { is_bulk, is_on_disk: body_of.memory() == 0, ..load }, is_in_snapshot || t.filled);
             self.uploads_memory = waiting.saturating_add(body_of.memory());
-            let (follows, rows) = (index > 0, body.rows);
+            let follows = index > 0;
+            let rows = body.rows;
             self.uploads.push(Upload {
                 id,
                 target,

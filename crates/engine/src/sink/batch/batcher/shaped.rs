@@ -86,7 +86,9 @@ impl Batcher {
         let Some(shape) = t.mapping.for_shaper().map(Arc::clone) else { return Ok(()) };
         let is_jsonl = matches!(t.writer, Writer::Jsonl { .. });
         let change = SourceChange { moved, both_images: is_jsonl, ..SourceChange::of(meta) };
-        let (mut shaper, mut rows, mut written) = (core::mem::take(&mut self.shaper), 0_u8, Ok(()));
+        let mut shaper = core::mem::take(&mut self.shaper);
+        let mut rows = 0_u8;
+        let mut written = Ok(());
         let shaped = shaper.change(&shape, change, images, &mut |op, before, after| {
             rows = rows.saturating_add(1);
             if written.is_ok() {
@@ -118,7 +120,8 @@ impl Batcher {
             meta.seq = self.next_seq()?;
             self.accept(target, 1);
         }
-        let (before, after) = (|| before.map(|row| row.iter().copied()), || after.map(|row| row.iter().copied()));
+        let before = || before.map(|row| row.iter().copied());
+        let after = || after.map(|row| row.iter().copied());
         if waits {
             self.hold_back(target, &meta, bytes, before, after)
         } else {

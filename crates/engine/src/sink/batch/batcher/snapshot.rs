@@ -69,7 +69,9 @@ pub(super) struct Job {
 impl Job {
     fn encode(&mut self, Input { rows, mapping, at, first_seq }: &Input) -> Result<u64, Failed> {
         // The encoder clones a row's iterator several times, which is cheap for a slice.
-        let (mut values, mut shaper, mut filtered) = (Vec::new(), Shaper::default(), 0_u64);
+        let mut values = Vec::new();
+        let mut shaper = Shaper::default();
+        let mut filtered = 0_u64;
         for row in self.rows.clone() {
             let meta = meta(at, *first_seq, row);
             values.clear();
@@ -81,7 +83,8 @@ impl Job {
                 push(Op::Read, &values).map_err(Failed::Encode)?;
                 continue;
             };
-            let (images, mut pushed) = ([None, Some(values.iter().copied())], None);
+            let images = [None, Some(values.iter().copied())];
+            let mut pushed = None;
             let shaped = shaper.change(shape, SourceChange::of(&meta), images, &mut |op, before, after| {
                 pushed = after.or(before).map(|row| push(op, row));
             });
@@ -102,7 +105,9 @@ impl Work for Job {
 
 /// Splits rows of these sizes into jobs, each with its size.
 fn split(sizes: &[usize]) -> Vec<(Range<usize>, usize)> {
-    let (mut jobs, mut start, mut bytes) = (Vec::new(), 0, 0_usize);
+    let mut jobs = Vec::new();
+    let mut start = 0;
+    let mut bytes = 0_usize;
     for (end, size) in (1..).zip(sizes) {
         bytes = bytes.saturating_add(*size);
         if end == sizes.len() || bytes >= if start == 0 { FIRST_JOB_BYTES } else { JOB_BYTES } {
@@ -134,7 +139,8 @@ impl Batcher {
                 self.emit_sized(target, &meta(at, first_seq, row), *size, || None, || Some(values.iter().copied()))
             });
         };
-        let (parts, mut first) = (split(rows.sizes()), None::<(Job, usize)>);
+        let parts = split(rows.sizes());
+        let mut first = None::<(Job, usize)>;
         let input = Arc::new(Input { rows, mapping: mapping.clone(), at: at.clone(), first_seq });
         for (input, (rows, bytes)) in core::iter::repeat_n(Some(input), parts.len()).zip(parts) {
             let mut job = Job { input, rows, encoder: encoder.clone(), lines: Lines::default(), result: Ok(0) };

@@ -72,7 +72,10 @@ struct Outcome {
 /// Reads a backlog of `total` bytes at 200 MiB/s. Each of 12 slots sends `speed` bytes a second, and the loads commit
 /// in order.
 fn replay(total: usize, speed: usize, disk: usize) -> Outcome {
-    let (mut bulk, mut outcome, mut unread, mut collected) = (bulk(256 * MIB), Outcome::default(), total, 0);
+    let mut bulk = bulk(256 * MIB);
+    let mut outcome = Outcome::default();
+    let mut unread = total;
+    let mut collected = 0;
     // The size and the unsent bytes of each uncommitted load.
     let mut loads: BTreeMap<LoadId, (usize, usize)> = BTreeMap::new();
     bulk.pending.concurrency = 12;

@@ -116,7 +116,8 @@ impl Written {
             *failed = pushed.err().map(|e| (txn.clone(), e));
             return;
         }
-        let (change, mut meta) = (SourceChange::of(first), *first);
+        let change = SourceChange::of(first);
+        let mut meta = *first;
         for (row, image) in (first.row..).zip(images) {
             let [before, after] = image.both(data);
             let change = SourceChange { op: image.op, moved: image.moved, ..change };

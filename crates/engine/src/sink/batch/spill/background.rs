@@ -21,7 +21,8 @@ pub(super) struct Job {
 
 impl Job {
     fn write(&self) -> io::Result<()> {
-        let (mut texts, mut end) = (self.batch.live_text().map(IoSlice::new).peekable(), self.place.at);
+        let mut texts = self.batch.live_text().map(IoSlice::new).peekable();
+        let mut end = self.place.at;
         while texts.peek().is_some() {
             // After a large write, the kernel manages the file's cache in larger units.
             let mut slices = Vec::from_iter(texts.by_ref().take(MAX_SLICES));

@@ -40,7 +40,8 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let mut spill = SpillFile::new(dir.path().into());
         let [first, empty, _, last] = ["first ", "", "other", "last"].map(|text| write(&mut spill, text));
-        let (body, (socket, mut peer)) = (Pieces::of([first, empty, last]), UnixStream::pair().unwrap());
+        let body = Pieces::of([first, empty, last]);
+        let (socket, mut peer) = UnixStream::pair().unwrap();
         let sent = [(0, 4), (4, 9), (6, 9)].map(|(at, most)| body.send(socket.as_fd(), at, most).unwrap());
         assert_eq!(sent, [4, 2, 4]);
 

@@ -9,7 +9,8 @@ use crate::topology::Outcome;
 
 impl Work {
     pub(super) async fn run_with_job(&self) -> Result<Option<Outcome>, SinkError> {
-        let (client, table) = (&self.client, (&*self.plan.database, &*self.plan.table));
+        let client = &self.client;
+        let table = (&*self.plan.database, &*self.plan.table);
         if let Some(job) = &self.change.job {
             if self.is_superseded && client.running_job(table).await?.as_ref() == Some(job) {
                 tracing::info!(table = %self.destination.name, job, "cancelling a schema change, because a rebuild is requested");
@@ -28,7 +29,8 @@ impl Work {
             || matches!(self.change.step(), Some(Step::Modify { .. })) && client.running_job(table).await?.is_none();
         match self.run().await {
             Err(e) if is_own && e.is_job_running() => {
-                let (job, reason) = (client.running_job(table).await?, chain(&e));
+                let job = client.running_job(table).await?;
+                let reason = chain(&e);
                 job.map(|job| Some(Outcome::JobStarted { job, reason })).ok_or(e)
             }
             result => result,

@@ -83,7 +83,8 @@ impl Work {
             (Step::Reset, None) => return self.reset(permit).await,
             (Step::Reset | Step::Clear, _) => return self.clear(permit).await,
             _ => {
-                let (shard, rows) = (rows.shard, sweep(&self.client, rows, permit).await?);
+                let shard = rows.shard;
+                let rows = sweep(&self.client, rows, permit).await?;
                 tracing::info!(table = %self.destination.name, shard, rows, "sweep done: the stale rows are removed");
             }
         }
@@ -103,14 +104,16 @@ impl Work {
     }
 
     async fn reset(&self, permit: Permit<'_>) -> Result<Outcome, SinkError> {
-        let (client, TargetTable { database, table, .. }) = (&self.client, &self.plan);
+        let client = &self.client;
+        let TargetTable { database, table, .. } = &self.plan;
         let Some(found) = client.find_table(database, table).await? else {
             self.create_plain(&self.plan).await?;
             tracing::info!(table = %self.destination.name, "created");
             return Ok(Outcome::Done);
         };
         let ExtraColumns { kept, superseded, own } = ExtraColumns::of(&found.table.columns, &self.plan, &self.notes);
-        let (mut differences, former) = (self.plan.compare_found(&found), [kept, superseded].concat());
+        let mut differences = self.plan.compare_found(&found);
+        let former = [kept, superseded].concat();
         if !former.is_empty() && client.missing_grant(database, &[Right::Create, Right::Alter]).await?.is_none() {
             differences.push(format!("columns dropped in the source or excluded: {}", former.join(", ")));
         }
@@ -124,7 +127,8 @@ impl Work {
     }
 
     async fn clear(&self, permit: Permit<'_>) -> Result<Outcome, SinkError> {
-        let (client, rows @ RowSet { database, table, mode, shard, .. }) = (&self.client, self.rows());
+        let client = &self.client;
+        let rows @ RowSet { database, table, mode, shard, .. } = self.rows();
         if let Some(ranges) = &self.present_rows {
             for (first, last) in ranges {
                 sweep(client, rows.after(first.checked_sub(1)).up_to(Some(*last)), permit).await?;

@@ -41,8 +41,10 @@ fn pairs<'c>([old, new]: [&'c [ExistingColumn]; 2], change: Option<&Step>) -> Ve
 
 impl Work {
     pub(super) async fn rewrite(&self, into: &str, change: Option<&Step>, attempt: u32) -> Result<Outcome, SinkError> {
-        let (client, table) = (&self.client, (&*self.plan.database, &*self.plan.table));
-        let (old, new) = (self.columns_of(table.1).await?, self.columns_of(into).await?);
+        let client = &self.client;
+        let table = (&*self.plan.database, &*self.plan.table);
+        let old = self.columns_of(table.1).await?;
+        let new = self.columns_of(into).await?;
         let is_optional = self.change.statement == Altering::LAYOUT;
         let give_up =
             |e: SinkError| if is_optional && self.is_overdue { Ok(Outcome::Refused(chain(&e))) } else { Err(e) };

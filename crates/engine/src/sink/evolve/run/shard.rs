@@ -59,7 +59,10 @@ impl Work {
 
     /// Adds a column to a merged table. The shard's existing rows get the column's default, even if another shard added it.
     async fn add_column(&self, step: &Step) -> Result<Outcome, SinkError> {
-        let (Step::Add { name, default, .. }, Some(change)) = (step, step.of_columns()) else {
+        let Step::Add { name, default, .. } = step else {
+            return Ok(Outcome::Done);
+        };
+        let Some(change) = step.of_columns() else {
             return Ok(Outcome::Done);
         };
         let place = (&*self.plan.database, &*self.plan.table);

@@ -48,7 +48,8 @@ impl Work {
     }
 
     pub(super) async fn replace(&self) -> Result<Outcome, SinkError> {
-        let (client, database) = (&self.client, &self.plan.database);
+        let client = &self.client;
+        let database = &self.plan.database;
         if let Some(new) = client.describe_table(database, &self.plan.table).await?
             && let Some(unfinished) = self.swap(&new).await?
         {
@@ -113,11 +114,14 @@ impl Work {
 
     /// Replaces the old table with the new one. Returns `None` on completion, or else the progress or obstacle.
     async fn swap(&self, new: &ExistingTable) -> Result<Option<Outcome>, SinkError> {
-        let (client, database, visible) = (&self.client, &*self.plan.database, &*self.destination.name.table);
+        let client = &self.client;
+        let database = &*self.plan.database;
+        let visible = &*self.destination.name.table;
         if self.change.proof == Some(SwapProof::NotBegun) {
             return self.identify(visible, &self.plan.table).await.map(Some);
         }
-        let (mut archive, mut has_own_values) = (Archive::MIRROR, false);
+        let mut archive = Archive::MIRROR;
+        let mut has_own_values = false;
         if let Some(old) = client.describe_table(database, visible).await? {
             let extra = ExtraColumns::of(&old.columns, &self.plan, &self.notes);
             // A user may have added a column while the new table was filled.

@@ -54,7 +54,8 @@ impl Live<'_> {
             }
             let Some(mut current) = self.source_keys(&in_source).await? else { return Ok(Left::Anything) };
             left = left.max(if in_doris.is_some() { Left::Nothing } else { Left::StaleRows });
-            let (mut after, limit) = (None, self.terms().most_hashes);
+            let mut after = None;
+            let limit = self.terms().most_hashes;
             while let Some(in_doris) = &in_doris {
                 let page = self.context.doris.matching(&self.rows.layout, in_doris, after.take(), limit).await?;
                 after = page.last().filter(|_| page.len() >= limit).map(|row| row.key.clone());
@@ -111,7 +112,8 @@ impl Live<'_> {
         let Some(mut values) = keys::values(&table, &mut self.rows.layout, key) else { return Ok(false) };
         for (column, value) in table.schema.key.iter().filter_map(|at| table.schema.columns.get(*at)).zip(&mut values) {
             let Some(old) = value_text(column, value.as_value()) else { continue };
-            let (schema, name) = (Arc::clone(&table.schema), column.name.to_lowercase());
+            let schema = Arc::clone(&table.schema);
+            let name = column.name.to_lowercase();
             let moved = self
                 .context
                 .link
@@ -127,8 +129,11 @@ impl Live<'_> {
     /// The keys of the source's rows that match `condition`; `None` if they do not fit in memory.
     async fn source_keys(&mut self, condition: &str) -> Result<Option<BTreeSet<SinkKey>>, Halt> {
         self.mark().await?;
-        let (limit, table) = (self.terms().most_hashes, Arc::clone(&self.rows.table));
-        let (mut keys, mut count, rows) = (BTreeSet::new(), 0_usize, &mut self.rows);
+        let limit = self.terms().most_hashes;
+        let table = Arc::clone(&self.rows.table);
+        let mut keys = BTreeSet::new();
+        let mut count = 0_usize;
+        let rows = &mut self.rows;
         let condition = format!("{condition} LIMIT {limit}");
         let read = self.context.source.select_each(&table, &condition, &self.watch.processed, |read| {
             count = count.saturating_add(read.len());
@@ -199,7 +204,8 @@ impl Live<'_> {
             let subject = Arc::clone(&self.subject);
             let call = self.context.link.call(move |stream, loads| {
                 let cascades = stream.dispatcher.cascades();
-                let (name, since) = (cascades.name(&subject.table.schema), since.unwrap_or_else(|| cascades.now()));
+                let name = cascades.name(&subject.table.schema);
+                let since = since.unwrap_or_else(|| cascades.now());
                 loads.awaits_rounds = cascades.oldest(Some(&name)).is_some_and(|oldest| oldest <= since);
                 Ok(Some((since, loads.awaits_rounds, cascades.is_child(&name))))
             });
