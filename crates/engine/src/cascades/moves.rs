@@ -18,7 +18,7 @@ pub(super) struct Moves(BTreeMap<(QualifiedName, String, String), String>);
 
 impl Moves {
     /// Records that a column which `key` references has changed from `old` to `new`.
-    pub(super) fn note(&mut self, graph: &Graph, (key, referenced): (&ForeignKey, &str), [old, new]: [&String; 2]) {
+    pub(super) fn note(&mut self, graph: &Graph, key: &ForeignKey, referenced: &str, [old, new]: [&String; 2]) {
         let column = key.referenced.iter().zip(&key.columns).find(|(name, _)| *name == referenced);
         let Some((_, column)) = column.filter(|_| key.on_update == Action::Cascade && self.0.len() < MOST_MOVES) else {
             return;
@@ -26,7 +26,7 @@ impl Moves {
         if old != new
             && self.0.insert((key.child.clone(), column.clone(), old.to_lowercase()), new.clone()).as_ref() != Some(new)
         {
-            graph.keys_to(&key.child).iter().for_each(|lower| self.note(graph, (lower, column), [old, new]));
+            graph.keys_to(&key.child).iter().for_each(|lower| self.note(graph, lower, column, [old, new]));
         }
     }
 

@@ -90,7 +90,8 @@ impl ParentEvent<'_> {
     pub(super) fn note(
         &self,
         graph: &Graph,
-        (suspects, moves): (&mut Suspects, &mut Moves),
+        suspects: &mut Suspects,
+        moves: &mut Moves,
         now: u64,
     ) -> Result<(), Error> {
         let cascades = may_cascade(self.rows);
@@ -106,7 +107,7 @@ impl ParentEvent<'_> {
                 key.referenced.iter().map(|name| position(schema, name)).collect::<Option<Vec<usize>>>()
             });
             match ordinals {
-                Some(ordinals) => self.note_rows((graph, key), &ordinals, (suspects, moves), (stale, now))?,
+                Some(ordinals) => self.note_rows(graph, key, &ordinals, suspects, moves, stale, now)?,
                 None if cascades && (self.rows.kind == RowsKind::Update || key.on_delete != Action::None) => {
                     suspects.parent_changed(key, None, now)
                 }
@@ -118,10 +119,13 @@ impl ParentEvent<'_> {
 
     fn note_rows(
         &self,
-        (graph, key): (&Graph, &ForeignKey),
+        graph: &Graph,
+        key: &ForeignKey,
         ordinals: &[usize],
-        (suspects, moves): (&mut Suspects, &mut Moves),
-        (stale, now): (Origins, u64),
+        suspects: &mut Suspects,
+        moves: &mut Moves,
+        stale: Origins,
+        now: u64,
     ) -> Result<(), Error> {
         let Some((schema, row_end)) = self.schema else { return Ok(()) };
         let text = |image: &Image<'_>| -> Option<Value> {
@@ -149,7 +153,7 @@ impl ParentEvent<'_> {
                 && let (Some(old), Some(new)) = (text(old), text(new))
             {
                 for (column, (old, new)) in key.referenced.iter().zip(old.iter().zip(&new)) {
-                    moves.note(graph, (key, column), [old, new]);
+                    moves.note(graph, key, column, [old, new]);
                 }
             }
             images.iter().filter(is_referenced).for_each(|image| suspects.parent_changed(key, text(image), now));

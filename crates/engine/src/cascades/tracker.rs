@@ -178,11 +178,12 @@ impl Cascades {
         &mut self,
         statement: &Statement,
         database: &str,
-        (sql, sql_mode): (&[u8], u64),
+        sql: &[u8],
+        sql_mode: u64,
         here: &Position,
     ) {
         let Some(scope) = &self.scope else { return };
-        self.unions.statement(scope, (statement, database), (sql, sql_mode));
+        self.unions.statement(scope, statement, database, sql, sql_mode);
         let name = |table: &TableName| scope.name(table.database.as_deref().unwrap_or(database), &table.table);
         let (named, renames): (Vec<QualifiedName>, bool) = match statement {
             Statement::Alter(alter) => {
@@ -306,7 +307,7 @@ impl Cascades {
         if self.watched.contains(&parent.name) {
             event.note_new_keys(&mut self.suspects, self.now)?;
         }
-        event.note(&self.graph, (&mut self.suspects, &mut self.moves), self.now)
+        event.note(&self.graph, &mut self.suspects, &mut self.moves, self.now)
     }
 
     /// Schedules a check of a row's children before a repair deletes the row. `value` returns the text of a column, if

@@ -28,8 +28,10 @@ impl Unions {
             match connection.query_all(&format!("SHOW CREATE TABLE {}.{}", quoted(database), quoted(table))).await {
                 Ok(answer) => unions.define(
                     scope,
-                    (scope.name(database, table), database),
-                    (answer.value(0, "Create Table").unwrap_or_default(), 0),
+                    scope.name(database, table),
+                    database,
+                    answer.value(0, "Create Table").unwrap_or_default(),
+                    0,
                 ),
                 // Skip a MERGE table that was dropped meanwhile or cannot be opened.
                 Err(e) if e.server_error().is_some() && !e.is_retryable() && !is_locked(&e) => {}
@@ -39,16 +41,23 @@ impl Unions {
         Ok(unions)
     }
 
-    fn define(&mut self, scope: &Scope, (table, database): (QualifiedName, &str), (sql, sql_mode): (&[u8], u64)) {
+    fn define(&mut self, scope: &Scope, table: QualifiedName, database: &str, sql: &[u8], sql_mode: u64) {
         let name = |member: &TableName| scope.name(member.database.as_deref().unwrap_or(database), &member.table);
         self.0.extend(union_members(sql, sql_mode).map(|members| (table, members.iter().map(name).collect())));
     }
 
-    pub(super) fn statement(&mut self, scope: &Scope, (statement, database): (&Statement, &str), sql: (&[u8], u64)) {
+    pub(super) fn statement(
+        &mut self,
+        scope: &Scope,
+        statement: &Statement,
+        database: &str,
+        sql: &[u8],
+        sql_mode: u64,
+    ) {
         let name = |table: &TableName| scope.name(table.database.as_deref().unwrap_or(database), &table.table);
         match statement {
-            Statement::Create { table, .. } => self.define(scope, (name(table), database), sql),
-            Statement::Alter(alter) => self.define(scope, (name(&alter.table), database), sql),
+            Statement::Create { table, .. } => self.define(scope, name(table), database, sql, sql_mode),
+            Statement::Alter(alter) => self.define(scope, name(&alter.table), database, sql, sql_mode),
             Statement::Drop(tables) => tables.iter().for_each(|table| drop(self.0.remove(&name(table)))),
             _ => {}
         }

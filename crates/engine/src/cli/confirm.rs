@@ -5,10 +5,10 @@ use std::io::{self, BufRead, IsTerminal, Write};
 /// Announces what `option` destroys, and names the option to use `instead`. Fails if the user declines.
 pub(super) fn truncation(option: &str, instead: &str, is_confirmed: bool) -> Result<(), String> {
     let asks = !is_confirmed && io::stdin().is_terminal() && io::stderr().is_terminal();
-    announce((option, instead), asks.then(|| io::stdin().lock()), io::stderr())
+    announce(option, instead, asks.then(|| io::stdin().lock()), io::stderr())
 }
 
-fn announce((option, instead): (&str, &str), answers: Option<impl BufRead>, mut out: impl Write) -> Result<(), String> {
+fn announce(option: &str, instead: &str, answers: Option<impl BufRead>, mut out: impl Write) -> Result<(), String> {
     writeln!(
         out,
         "warning: {option} destroys any rows that only Doris has: histories, rows marked as deleted, and rows of \
@@ -38,7 +38,7 @@ mod tests {
             (Some("no\n"), false),
         ] {
             let mut out = Vec::new();
-            assert_eq!(announce(("--truncate", "--rebuild"), answer.map(str::as_bytes), &mut out).is_ok(), continues);
+            assert_eq!(announce("--truncate", "--rebuild", answer.map(str::as_bytes), &mut out).is_ok(), continues);
             assert!(out.starts_with(b"warning: --truncate destroys"));
             assert_eq!(out.ends_with(b"[y/N] "), answer.is_some());
         }

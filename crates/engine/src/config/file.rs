@@ -217,7 +217,7 @@ pub(crate) fn read(r: &mut Reading<'_>, table: Table) -> RawConfig {
     let mut routing = Routing::default();
     let routes = route_sections
         .into_iter()
-        .filter_map(|s| route(r, s, (is_doris, &mut layouts), &mut pacing, &mut shapes, &mut routing))
+        .filter_map(|s| route(r, s, is_doris, &mut layouts, &mut pacing, &mut shapes, &mut routing))
         .collect();
     let mut schema = schema(top.section(r, "schema"), r);
     schema.all.cascades = cascades;
@@ -225,7 +225,7 @@ pub(crate) fn read(r: &mut Reading<'_>, table: Table) -> RawConfig {
     for (rule, policy) in top
         .sections(r, "table")
         .into_iter()
-        .filter_map(|s| table_rule(r, s, (is_doris, &mut layouts), &mut pacing, &mut shapes, &mut values, &mut capture))
+        .filter_map(|s| table_rule(r, s, is_doris, &mut layouts, &mut pacing, &mut shapes, &mut values, &mut capture))
     {
         schema.tables.push((rule.pattern.clone(), policy));
         tables.push(rule);
@@ -508,7 +508,8 @@ fn selected(r: &mut Reading<'_>, s: &mut Section) -> Option<Pattern> {
 fn route(
     r: &mut Reading<'_>,
     mut s: Section,
-    (is_doris, layouts): (bool, &mut Layouts),
+    is_doris: bool,
+    layouts: &mut Layouts,
     pacing: &mut Pacing,
     shapes: &mut ShapeRules,
     routing: &mut Routing,
@@ -546,7 +547,8 @@ fn route(
 fn table_rule(
     r: &mut Reading<'_>,
     mut s: Section,
-    (is_doris, layouts): (bool, &mut Layouts),
+    is_doris: bool,
+    layouts: &mut Layouts,
     pacing: &mut Pacing,
     shapes: &mut ShapeRules,
     values: &mut ValueSettings,

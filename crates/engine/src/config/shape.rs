@@ -242,7 +242,7 @@ impl Config {
     }
 
     /// Makes expressions evaluate as they did in the last run, by restoring its legacy mode and hash version.
-    pub(crate) const fn with_semantics(mut self, (is_legacy, hash_version): (bool, u8)) -> Self {
+    pub(crate) const fn with_semantics(mut self, is_legacy: bool, hash_version: u8) -> Self {
         (self.routes.added.shapes.is_legacy, self.routes.added.shapes.hash_version) = (is_legacy, Some(hash_version));
         self
     }

@@ -38,7 +38,9 @@ pub struct TableRules(pub(crate) Vec<TableRule>, pub(crate) SchemaRules);
 impl TableRules {
     fn first<'c, T>(
         &'c self,
-        (database, table, case): (&str, &str, NameCase),
+        database: &str,
+        table: &str,
+        case: NameCase,
         setting: impl Fn(&'c TableRule) -> Option<T>,
     ) -> Option<T> {
         self.0.iter().filter(|rule| rule.pattern.matches(database, table, case)).find_map(setting)
@@ -77,19 +79,19 @@ impl TableRules {
     /// The condition that selects the rows of the table's snapshot.
     #[must_use]
     pub fn filter(&self, database: &str, table: &str, case: NameCase) -> Option<&str> {
-        self.first((database, table, case), |rule| rule.filter.as_deref())
+        self.first(database, table, case, |rule| rule.filter.as_deref())
     }
 
     /// The configured key columns of the table.
     #[must_use]
     pub fn key(&self, database: &str, table: &str, case: NameCase) -> Option<&[String]> {
-        self.first((database, table, case), |rule| rule.key.as_deref())
+        self.first(database, table, case, |rule| rule.key.as_deref())
     }
 
     /// The configured mode of all targets of the table.
     #[must_use]
     pub fn mode(&self, database: &str, table: &str, case: NameCase) -> Option<TableMode> {
-        self.first((database, table, case), |rule| rule.mode)
+        self.first(database, table, case, |rule| rule.mode)
     }
 
     /// The ordinals of the excluded columns, in ascending order.
@@ -103,7 +105,7 @@ impl TableRules {
 
     /// The names of the excluded columns, as written in the configuration.
     pub(crate) fn excluded_names(&self, database: &str, table: &str, case: NameCase) -> &[String] {
-        self.first((database, table, case), |rule| rule.exclude.as_deref()).unwrap_or_default()
+        self.first(database, table, case, |rule| rule.exclude.as_deref()).unwrap_or_default()
     }
 
     /// Like `excluded`, but accepts unknown column names if `all_seen` is false. Such a column may have been renamed,
@@ -114,11 +116,10 @@ impl TableRules {
         case: NameCase,
         all_seen: bool,
     ) -> Result<Vec<usize>, Vec<String>> {
-        let place = (schema.database.as_str(), schema.table.as_str(), case);
-        let Some((names, exact)) = self.first(place, |rule| Some((rule.exclude.as_deref()?, rule.pattern.is_exact())))
-        else {
-            return Ok(Vec::new());
-        };
+        let found = self.first(&schema.database, &schema.table, case, |rule| {
+            Some((rule.exclude.as_deref()?, rule.pattern.is_exact()))
+        });
+        let Some((names, exact)) = found else { return Ok(Vec::new()) };
         let mut problems = Vec::new();
         let mut ordinals = Vec::new();
         for name in names {

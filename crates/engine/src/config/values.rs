@@ -129,7 +129,8 @@ impl TableValues {
     /// `types` of the target's route.
     pub(crate) fn conversion(
         &self,
-        (name, is_boolean): (&str, bool),
+        name: &str,
+        is_boolean: bool,
         column: &Column,
         route: &[(String, Option<Conversion>)],
     ) -> Option<Conversion> {

@@ -24,7 +24,8 @@ const MAX_MEASURED: usize = 1 << 20;
 /// Returns a function that adds a row to an imaginary load, and returns the size of that load.
 fn measure<'r>(
     schema: &'r TableSchema,
-    (mut sizer, mapping): (LoadSizer, &'r RowMapping),
+    mut sizer: LoadSizer,
+    mapping: &'r RowMapping,
     meta: RowMeta<'r>,
 ) -> impl FnMut(&'r Row) -> usize {
     let mut shaper = Shaper::default();
@@ -87,7 +88,7 @@ impl Dispatcher {
             let is_trusted = limit >= TRUSTED_FROM;
             // Leave room for the held changes.
             let limit = limit.saturating_sub(limit / 16);
-            let load = || measure(&table.schema, (LoadSizer::new(encoder), &target.mapping), meta);
+            let load = || measure(&table.schema, LoadSizer::new(encoder), &target.mapping, meta);
             let mut bytes = estimate(rows, load());
             if bytes > limit || !is_trusted && bytes > limit / 2 {
                 let mut add = load();

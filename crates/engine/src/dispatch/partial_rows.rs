@@ -115,7 +115,7 @@ impl Dispatcher {
                 }
                 RowChange::Delete(row) => self.delete(table, schema, &row, false)?,
                 RowChange::Update { before, after } => {
-                    let Some(after) = self.apply_json_diffs((table, schema), &before, after, &mut completed) else {
+                    let Some(after) = self.apply_json_diffs(table, schema, &before, after, &mut completed) else {
                         continue;
                     };
                     self.update(table, schema, &of, &before, &after)?;
@@ -138,7 +138,7 @@ impl Dispatcher {
         }
         let held = || BufferedRow::Stream(row.share(&Bytes::new(), schema).into());
         let image = Image::new(&values, row.as_bytes().len(), &held);
-        self.dispatch_change(table, schema, (Op::Delete, moved), Some(image), None)
+        self.dispatch_change(table, schema, Op::Delete, moved, Some(image), None)
     }
 
     fn update(

@@ -208,13 +208,13 @@ impl Dispatcher {
                 RowChange::Insert(row) => self.change(table, &schema, Op::Create, None, Some(row))?,
                 RowChange::Delete(row) => self.change(table, &schema, Op::Delete, Some(row), None)?,
                 RowChange::Update { before, after } => {
-                    let Some(after) = self.apply_json_diffs((table, &schema), &before, after, &mut completed) else {
+                    let Some(after) = self.apply_json_diffs(table, &schema, &before, after, &mut completed) else {
                         continue;
                     };
                     if same_key(&schema, &before, &after) {
                         self.change(table, &schema, Op::Update, Some(before), Some(after))?;
                     } else {
-                        self.dispatch_change(table, &schema, (Op::Delete, true), Some(before), None)?;
+                        self.dispatch_change(table, &schema, Op::Delete, true, Some(before), None)?;
                         self.change(table, &schema, Op::Create, None, Some(after))?;
                     }
                 }
@@ -293,7 +293,8 @@ impl Dispatcher {
     /// Completes the after image by applying its JSON diffs to the before image. If that is impossible, the table fails.
     pub(crate) fn apply_json_diffs<'a, 't>(
         &mut self,
-        (table, schema): (TableIndex, &TableSchema),
+        table: TableIndex,
+        schema: &TableSchema,
         before: &Row<'_, '_>,
         after: Row<'a, 't>,
         completed: &'a mut Vec<u8>,
@@ -371,7 +372,7 @@ impl Dispatcher {
         before: Option<I>,
         after: Option<I>,
     ) -> Result<(), RunError> {
-        self.dispatch_change(table, schema, (op, false), before, after)
+        self.dispatch_change(table, schema, op, false, before, after)
     }
 
     /// Emits, holds or drops one change. `moved` marks the delete half of an update that changes the key.
@@ -379,7 +380,8 @@ impl Dispatcher {
         &mut self,
         table: TableIndex,
         schema: &Arc<TableSchema>,
-        (op, moved): (Op, bool),
+        op: Op,
+        moved: bool,
         before: Option<I>,
         after: Option<I>,
     ) -> Result<(), RunError> {

@@ -246,7 +246,8 @@ impl Dispatcher {
             self.cascades.statement(
                 statement,
                 &database,
-                (sql, query.status.sql_mode().unwrap_or(0)),
+                sql,
+                query.status.sql_mode().unwrap_or(0),
                 self.cursor.at.position(),
             );
         }
@@ -274,7 +275,7 @@ impl Dispatcher {
         }
         for table in &mut tables {
             table.renamed =
-                renamed(statement, &database, (&table.name, self.names.case)).filter(|new| *new != table.name);
+                renamed(statement, &database, &table.name, self.names.case).filter(|new| *new != table.name);
         }
         // Many schema changes need no work in Doris, and therefore no pause.
         if let [ChangedTable { follow: Follow::Evolve(_), .. }] = tables.as_slice() {
@@ -609,7 +610,7 @@ fn with_key_collations(effect: Result<Effect, Question>, facts: &Facts) -> Resul
 }
 
 /// The name that a table has after a statement which renames it.
-fn renamed(statement: &Statement, database: &str, (table, case): (&QualifiedName, NameCase)) -> Option<QualifiedName> {
+fn renamed(statement: &Statement, database: &str, table: &QualifiedName, case: NameCase) -> Option<QualifiedName> {
     let pairs = Some(statement.renames()).filter(|pairs| !pairs.is_empty())?;
     let last = pairs.into_iter().fold(table.clone(), |now, (from, to)| {
         let from = from.in_database(database);

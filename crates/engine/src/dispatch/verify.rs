@@ -244,7 +244,8 @@ impl Dispatcher {
     /// Call this between transactions.
     pub(crate) fn open_tap(
         &mut self,
-        (lane, target): (Lane, TargetIndex),
+        lane: Lane,
+        target: TargetIndex,
         access: Arc<TableReader>,
         owner: Weak<()>,
         room: Option<usize>,

@@ -11,11 +11,7 @@ use crate::schema::ident::QualifiedName;
 use std::collections::BTreeMap;
 
 /// Returns a test for whether the configuration masks or excludes a column.
-fn hides(
-    (config, case): (&Config, NameCase),
-    table: (&str, &str),
-    notes: &TableNotes,
-) -> impl Fn(&str) -> bool + use<> {
+fn hides(config: &Config, case: NameCase, table: (&str, &str), notes: &TableNotes) -> impl Fn(&str) -> bool + use<> {
     let protection = config.protection(table, &notes.shaped.origins, case);
     let present = |names: &[String]| {
         Vec::from_iter(names.iter().map(|name| notes.shaped.present(name).to_owned()).chain(names.iter().cloned()))
@@ -33,7 +29,7 @@ pub(crate) fn newly_hidden(
     notes: &TableNotes,
     columns: &[String],
 ) -> Vec<String> {
-    let [old, new] = configs.map(|config| hides((config, case), table, notes));
+    let [old, new] = configs.map(|config| hides(config, case, table, notes));
     columns.iter().filter(|column| new(column) && !old(column)).cloned().collect()
 }
 
@@ -92,7 +88,7 @@ pub(crate) fn all<'r>(
         }
     }
     add_earlier_names(&mut all, pending);
-    cover_merged_tables(&mut all, (configs[1], plan.case), pending);
+    cover_merged_tables(&mut all, configs[1], plan.case, pending);
     all
 }
 
@@ -118,12 +114,12 @@ fn add_earlier_names(all: &mut Vec<Exposure>, pending: &PendingChanges) {
 }
 
 /// Has a merged table searched as a whole for a column that all of its present shards hide.
-fn cover_merged_tables(all: &mut [Exposure], (config, case): (&Config, NameCase), pending: &PendingChanges) {
+fn cover_merged_tables(all: &mut [Exposure], config: &Config, case: NameCase, pending: &PendingChanges) {
     let mut seen = std::collections::BTreeSet::new();
     for exposure in all.iter_mut().filter(|it| it.shard.is_some() && seen.insert((it.sink.clone(), it.column.clone())))
     {
         let present = || pending.notes.iter().filter(|(_, notes)| notes.shard(exposure.sink.parts()).is_some());
-        if present().all(|(name, notes)| hides((config, case), name.parts(), notes)(&exposure.column)) {
+        if present().all(|(name, notes)| hides(config, case, name.parts(), notes)(&exposure.column)) {
             let former = pending.renewals.iter().filter(|it| !it.columns.is_empty()).map(|it| &it.notes);
             let known =
                 present().map(|(_, notes)| notes).chain(former).filter_map(|notes| notes.shard(exposure.sink.parts()));

@@ -137,7 +137,7 @@ impl Predictions {
     /// Adds the targets that were in the state. `topology` is the result of the dry run.
     pub(crate) fn add_stored(&mut self, plan: &StartPlan, trace: &Trace, topology: &Topology) {
         for ((target, source), was_quarantined) in &trace.stored {
-            let fate = trace.fate(plan, topology, (source, target), *was_quarantined);
+            let fate = trace.fate(plan, topology, source, target, *was_quarantined);
             self.fates.insert((target.clone(), source.clone()), fate);
         }
     }
@@ -165,7 +165,8 @@ impl Trace {
         &self,
         plan: &StartPlan,
         topology: &Topology,
-        (name, target): (&QualifiedName, &QualifiedName),
+        name: &QualifiedName,
+        target: &QualifiedName,
         was_quarantined: bool,
     ) -> Fate {
         if plan.missing.contains(name) {

@@ -30,8 +30,8 @@ pub(crate) fn follow(
     notes: &mut TableNotes,
 ) {
     let protection = config.protection(name(now), &notes.shaped.origins, case);
-    notes.excluded = renamed_after((&protection.excluded(), &notes.excluded), before, now, was, exact);
-    notes.shaped = notes.shaped.after(&protection.sections(), before, now, (was, exact));
+    notes.excluded = renamed_after(&protection.excluded(), &notes.excluded, before, now, was, exact);
+    notes.shaped = notes.shaped.after(&protection.sections(), before, now, was, exact);
     notes.note_renames(before, &now.columns, was);
 }
 
@@ -77,8 +77,8 @@ pub(crate) fn reload(
     let replaced = Vec::from_iter(protection.sections().iter().flat_map(|s| &s.columns).map(|(name, _)| name.clone()));
     for name in &named {
         let successors = ancestry.successors(name, now);
-        notes.shaped.adopt((name, is_among(name, &replaced)), &successors, now);
-        let suspects = rename_candidates((notes.shaped.present(name), &named), before, &columns).into_iter().flatten();
+        notes.shaped.adopt(name, is_among(name, &replaced), &successors, now);
+        let suspects = rename_candidates(notes.shaped.present(name), &named, before, &columns).into_iter().flatten();
         let suspects = suspects.filter(|at| has_gap && !now.key.contains(at)).filter_map(|at| columns.get(at).cloned());
         let suspects = Vec::from_iter(suspects.chain(successors));
         if is_among(name, &replaced) {
@@ -96,7 +96,7 @@ pub(crate) fn reload(
 ///
 /// The candidates are new columns at its old position, or a column that has swapped positions with it. The other
 /// `named` columns may have moved in the same way, so they are not used to locate that position.
-fn rename_candidates((name, named): (&str, &[String]), before: &[String], now: &[String]) -> Option<Vec<usize>> {
+fn rename_candidates(name: &str, named: &[String], before: &[String], now: &[String]) -> Option<Vec<usize>> {
     let old = position(name, before)?;
     let new = position(name, now)?;
     if old != new && now.get(old).is_some_and(|other| position(other, before) == Some(new)) {
@@ -124,7 +124,7 @@ pub(crate) fn inherited_protection(
 ) -> Ancestry {
     let mut ancestry = lineage.of(table, case);
     if let Some(notes) = notes {
-        ancestry.learn(&notes.shaped, (&config.protection(table, &ancestry.origins, case).excluded(), &notes.excluded));
+        ancestry.learn(&notes.shaped, &config.protection(table, &ancestry.origins, case).excluded(), &notes.excluded);
         ancestry.needs_consent = !notes.unmasked.is_empty();
     }
     ancestry.origins.insert((table.0.to_owned(), table.1.to_owned()));
@@ -135,7 +135,7 @@ pub(crate) fn inherited_protection(
 ///
 /// A new table may derive from any stored table with mostly the same columns; tables that share its name prefix are
 /// preferred. A stored table that now has exactly the former columns of another may have replaced it.
-pub(super) fn guess_origins(config: &Config, (state, catalog): (&StoredState, &Catalog), pending: &mut PendingChanges) {
+pub(super) fn guess_origins(config: &Config, state: &StoredState, catalog: &Catalog, pending: &mut PendingChanges) {
     const SHORTEST_PREFIX: usize = 3;
     let stored = state.tables.iter().map(|table| (name(&table.schema), table.column_names()));
     let released =

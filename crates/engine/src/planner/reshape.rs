@@ -58,10 +58,10 @@ pub(crate) fn with_settings(config: &Config, settings: &Shaping) -> Result<Confi
 /// Returns `config` with the last run's shape settings and expression semantics, or `None` if they are unchanged.
 pub(crate) fn former<B: Backend + ?Sized>(config: &Config, store: &Store<B>) -> Result<Option<Config>, RunError> {
     let stored = store.shaping(config.shaping())?.settings;
-    let semantics @ (is_legacy, version) = store.semantics()?;
+    let (is_legacy, version) = store.semantics()?;
     let has_other_hashes = stored.has_expressions() && config.shapes().hash_version.is_some_and(|now| now != version);
     let differs = is_legacy || has_other_hashes || stored != *config.shaping();
-    differs.then(|| Ok(with_settings(config, &stored)?.with_semantics(semantics))).transpose()
+    differs.then(|| Ok(with_settings(config, &stored)?.with_semantics(is_legacy, version))).transpose()
 }
 
 /// Whether any shape setting of a table differs. This is all that can be compared without its schema.
@@ -165,7 +165,7 @@ pub(crate) fn plan<'p>(
         let old = TableSpec::new(configs[0], new.case, before, &notes);
         let is_early = planned.get(&QualifiedName::new(database, table)).is_some_and(|n| n.shaped.awaits_any());
         let tables = Versions { old: old.as_ref(), new, is_early, is_rekeyed: stored.schema.key != new.schema.key };
-        let changed = targets.iter().filter_map(|t| plan_target(configs, (tables, &notes), t, pending).transpose());
+        let changed = targets.iter().filter_map(|t| plan_target(configs, tables, &notes, t, pending).transpose());
         let changed = changed
             .collect::<Result<Vec<_>, _>>()
             .map_err(|e| if is_early { StopReason::TableRefused.refused(format!("{e}\n{CATCH_UP}")) } else { e })?;
@@ -186,7 +186,8 @@ struct Versions<'t> {
 
 fn plan_target(
     configs: [&Config; 2],
-    (tables, notes): (Versions<'_>, &TableNotes),
+    tables: Versions<'_>,
+    notes: &TableNotes,
     target: &StoredTarget,
     pending: &PendingChanges,
 ) -> Result<Option<Reshaped>, RunError> {

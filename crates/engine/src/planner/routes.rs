@@ -36,9 +36,11 @@ impl Routing {
     /// # Errors
     /// A merged table would get rows twice or in two modes.
     pub(super) fn of(
-        (config, case): (&Config, NameCase),
+        config: &Config,
+        case: NameCase,
         tables: &[TableSpec],
-        (state, pending): (&StoredState, &mut PendingChanges),
+        state: &StoredState,
+        pending: &mut PendingChanges,
         past: StartMode,
     ) -> Result<Self, RunError> {
         let mut all = Self::default();

@@ -80,7 +80,7 @@ impl Siblings {
         for name in config.table_rules.excluded_names(table.0, table.1, case).iter().filter(lacks) {
             let (holders, known) = self.holders(name, |sibling| is_among(name, &sibling.excluded));
             let renamed: Vec<String> = holders.iter().flat_map(|holder| holder.excluded.clone()).collect();
-            notes.excluded.extend(renamed_after_gap((core::slice::from_ref(name), &renamed), &known, schema));
+            notes.excluded.extend(renamed_after_gap(core::slice::from_ref(name), &renamed, &known, schema));
         }
         notes.excluded.sort_unstable();
         notes.excluded.dedup();
@@ -93,7 +93,7 @@ impl Siblings {
         // The new shard may also have both a hidden column that was renamed and a new column with the old name.
         let mut ancestry = Ancestry::default();
         for Sibling { shaped, excluded, .. } in &self.0 {
-            ancestry.learn(shaped, (config.table_rules.excluded_names(table.0, table.1, case), excluded));
+            ancestry.learn(shaped, config.table_rules.excluded_names(table.0, table.1, case), excluded);
         }
         super::protection::reload((config, case), (&[], schema), (&ancestry, false), notes);
     }

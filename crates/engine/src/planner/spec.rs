@@ -70,7 +70,7 @@ impl TableSpec {
         let excluded = hidden::excluded(&config.table_rules, &schema, &defaults, &elsewhere, case);
         let mut excluded = excluded.map_err(|e| StopReason::TableRefused.refused(e.join("\n")))?;
         let protection = config.protection(name(&schema), &notes.shaped.origins, case);
-        hidden::add_inherited(&mut excluded, &schema, (&protection.inherited_excludes(), &notes.excluded))
+        hidden::add_inherited(&mut excluded, &schema, &protection.inherited_excludes(), &notes.excluded)
             .map_err(|why| StopReason::TableRefused.refused(why))?;
         let values = config.values().of(&schema.database, &schema.table, case);
         let source =
@@ -79,15 +79,15 @@ impl TableSpec {
         let targets =
             if is_partitioned { config.routes.targets(&schema.database, &schema.table, case) } else { Vec::new() };
         let partitioning = |config::Target { database, table, mode }| {
-            let target = ((&*database, &*table), mode == TableMode::Upsert && !schema.key.is_empty());
-            let partitioning = Partitioning::of((config, case), name(&schema), target, notes);
+            let is_upsert = mode == TableMode::Upsert && !schema.key.is_empty();
+            let partitioning = Partitioning::of(config, case, name(&schema), (&database, &table), is_upsert, notes);
             (QualifiedName::new(&database, &table), partitioning)
         };
         let partitionings = targets.into_iter().map(partitioning).collect();
         let mut shapes = Vec::new();
         if !protection.sections().is_empty() {
             for (sink, mode) in targets_of(config, &schema, case, |_| false) {
-                let shape = shape::bind(config, case, source, (sink.parts(), mode));
+                let shape = shape::bind(config, case, source, sink.parts(), mode);
                 shapes.push((sink, shape));
             }
         }
@@ -155,7 +155,7 @@ impl TableSpec {
 
     /// The rules for converting the values of `mapping` for the sink.
     pub(crate) fn values(&self, mapping: &RowMapping) -> ValueRules {
-        values::rules(&self.values, (&self.schema, &self.defaults), mapping)
+        values::rules(&self.values, &self.schema, &self.defaults, mapping)
     }
 
     /// The layout of a new table for the target `plan`.

@@ -97,9 +97,9 @@ impl StartPlan {
                     plan.missing.insert(key.clone());
                 }
                 let mut notes = pending.notes(table.0, table.1);
-                let table = if is_out { stored.clone() } else { plan.resume(start, (stored, now), &mut notes)? };
+                let table = if is_out { stored.clone() } else { plan.resume(start, stored, now, &mut notes)? };
                 if let Some(now) = now {
-                    await_columns(start, (&stored.schema, &now.schema), &mut notes);
+                    await_columns(start, &stored.schema, &now.schema, &mut notes);
                 }
                 plan.capture(start, table, notes, pending)?;
             }
@@ -114,10 +114,10 @@ impl StartPlan {
             }
         }
         if config.protects_any() && (past == StartMode::Dropped || pending.may_skip_binlog) {
-            protection::guess_origins(config, (state, catalog), pending);
+            protection::guess_origins(config, state, catalog, pending);
         }
         plan.add_new(start, pending)?;
-        plan.routing = Routing::of((config, catalog.case), &plan.tables, (state, pending), past)?;
+        plan.routing = Routing::of(config, catalog.case, &plan.tables, state, pending, past)?;
         Ok(plan)
     }
 
@@ -141,7 +141,8 @@ impl StartPlan {
     fn resume(
         &mut self,
         start: Start<'_>,
-        (stored, now): (&StoredTable, Option<&CatalogTable>),
+        stored: &StoredTable,
+        now: Option<&CatalogTable>,
         notes: &mut TableNotes,
     ) -> Result<StoredTable, RunError> {
         let rules = &start.config.table_rules;
@@ -266,17 +267,17 @@ impl StartPlan {
         };
         let notes = pending.notes.entry(key).or_default();
         let names = config.protection(name(&earlier.schema), &notes.shaped.origins, table.case).named();
-        notes.shaped.await_columns(&names, (&earlier.schema, &table.schema));
+        notes.shaped.await_columns(&names, &earlier.schema, &table.schema);
         *table = TableSpec::new(config, table.case, earlier, notes)?;
         Ok(())
     }
 }
 
 /// Allows the settings to refer to columns that are added or renamed later in the binlog.
-fn await_columns(start: Start<'_>, (stored, now): (&TableSchema, &TableSchema), notes: &mut TableNotes) {
+fn await_columns(start: Start<'_>, stored: &TableSchema, now: &TableSchema, notes: &mut TableNotes) {
     let table = name(stored);
     let case = start.catalog.case;
-    notes.shaped.await_columns(&start.config.protection(table, &notes.shaped.origins, case).named(), (stored, now));
+    notes.shaped.await_columns(&start.config.protection(table, &notes.shaped.origins, case).named(), stored, now);
     let Some(former) = start.former else { return };
     // If the settings already use a column's new name, it must stay hidden under its old name until the stream reaches
     // the rename.

@@ -17,7 +17,9 @@ use crate::schema::ident::QualifiedName;
 
 pub(super) async fn look(
     connection: &mut Connection,
-    (config, facts, captured): (&Config, &Facts, &Catalog),
+    config: &Config,
+    facts: &Facts,
+    captured: &Catalog,
     account: &Account,
     found: &mut Findings,
 ) {

@@ -17,7 +17,8 @@ use crate::source::{SourceServer, liveness};
 pub(super) async fn check(
     config: &Config,
     client: &DorisClient,
-    (catalog, plans): (&Catalog, &[Plan]),
+    catalog: &Catalog,
+    plans: &[Plan],
     found: &mut Findings,
 ) -> BTreeSet<QualifiedName> {
     if !found.is_check && found.has_run || found.running {

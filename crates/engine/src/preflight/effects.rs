@@ -37,7 +37,7 @@ impl Effects {
         }
     }
 
-    pub(super) fn warnings(mut self, (config, catalog): (&Config, &Catalog), plans: &[Plan]) -> Vec<String> {
+    pub(super) fn warnings(mut self, config: &Config, catalog: &Catalog, plans: &[Plan]) -> Vec<String> {
         let case = catalog.case;
         let mut routed = BTreeMap::<&str, bool>::new();
         for (table, target) in

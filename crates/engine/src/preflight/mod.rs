@@ -576,11 +576,11 @@ async fn examine(
     found.full_images = facts.set("binlog_row_image", "'FULL'");
     let account = Account::read(connection).await?;
     let logs = facts.setting("log_bin").eq_ignore_ascii_case("ON");
-    replication_grants(connection, (config, address), &mut facts, &account, logs, found).await?;
+    replication_grants(connection, config, address, &mut facts, &account, logs, found).await?;
 
     let Some(catalog) = read_catalog(config, connection, found).await else { return Ok(None) };
     full_scan::open_memory_tables(connection, &catalog).await?;
-    replication::check(connection, (&config.source.tables, &catalog), &account, found).await?;
+    replication::check(connection, &config.source.tables, &catalog, &account, found).await?;
     let to_try = found.to_try(&catalog);
 
     if matches!(config.sink, Sink::Doris(_)) && found.is_check {
@@ -615,7 +615,7 @@ async fn examine(
     ));
     let Some(dialect) = choose_read_mode(connection, &facts, found).await else { return Ok(None) };
     reads::throttle(address, config, found).await;
-    cascades::look(connection, (config, &facts, &catalog), &account, found).await;
+    cascades::look(connection, config, &facts, &catalog, &account, found).await;
     keys::prove(connection, &catalog, found).await?;
     if config.snapshot.mode != SnapshotMode::Never {
         full_scan::look(connection, &catalog, &account, found).await?;
@@ -699,7 +699,8 @@ async fn choose_read_mode(connection: &mut Connection, facts: &Facts, found: &mu
 /// Tests the replication privileges by using them, which accounts for roles, wildcards and partial revokes.
 async fn replication_grants(
     connection: &mut Connection,
-    (config, address): (&Config, &Address),
+    config: &Config,
+    address: &Address,
     facts: &mut Facts,
     account: &Account,
     logs: bool,

@@ -95,7 +95,8 @@ pub(super) fn unused(
 /// Warns if 1970-01-01 is used as a placeholder date in a table with partition retention. Doris drops the oldest
 /// partition first, and with it all those rows.
 pub(super) fn placeholder_warning(
-    (config, case): (&Config, NameCase),
+    config: &Config,
+    case: NameCase,
     (database, table): (&str, &str),
     layout: &TableLayout,
 ) -> Option<String> {

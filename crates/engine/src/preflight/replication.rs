@@ -12,7 +12,8 @@ use crate::source::upstream::Upstream;
 
 pub(super) async fn check(
     connection: &mut Connection,
-    (patterns, catalog): (&TablePatterns, &Catalog),
+    patterns: &TablePatterns,
+    catalog: &Catalog,
     account: &Account,
     found: &mut Findings,
 ) -> Result<(), Error> {

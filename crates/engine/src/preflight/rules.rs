@@ -22,7 +22,7 @@ pub(super) fn check(config: &Config, catalog: &Catalog, found: &mut Findings) {
             continue;
         }
         if let Some(sql) = &rule.filter {
-            found.warnings.extend(zone_warning(config, (i, sql), tables.iter().map(|(_, table)| *table)));
+            found.warnings.extend(zone_warning(config, i, sql, tables.iter().map(|(_, table)| *table)));
             found.warnings.extend(where_warning(i, pattern, config.snapshot.mode));
         }
         let Some(columns) = &rule.exclude else { continue };
@@ -109,7 +109,8 @@ fn where_warning(i: usize, pattern: &Pattern, mode: SnapshotMode) -> Option<Stri
 /// Warns if `where` depends on the time zone, because the source evaluates it in UTC, not in `sink.time_zone`.
 fn zone_warning<'t>(
     config: &Config,
-    (i, sql): (usize, &str),
+    i: usize,
+    sql: &str,
     tables: impl Iterator<Item = &'t CatalogTable>,
 ) -> Option<String> {
     const FUNCTIONS: [&str; 7] =

@@ -19,7 +19,8 @@ const OLD_HASH: &str = "hashes its argument as earlier releases computed it, whi
 
 /// Resolves a target's shape against the source table's current definition.
 pub(super) fn bind(
-    (config, case): (&Config, NameCase),
+    config: &Config,
+    case: NameCase,
     CatalogTable { schema, defaults, whole, .. }: &CatalogTable,
     target: &Target,
     found: &Findings,
@@ -33,7 +34,7 @@ pub(super) fn bind(
         hidden::excluded(&config.table_rules, schema, defaults, found.renamed(&name.database, &name.table), case);
     let table =
         SourceTable { schema, defaults, excluded: &excluded.unwrap_or_default(), history: &history, whole: *whole };
-    shape::bind(config, case, table, ((&target.database, &target.table), target.mode))
+    shape::bind(config, case, table, (&target.database, &target.table), target.mode)
 }
 
 pub(super) fn check(config: &Config, catalog: &Catalog, plans: &[Plan], found: &mut Findings) {
@@ -55,7 +56,7 @@ pub(super) fn check(config: &Config, catalog: &Catalog, plans: &[Plan], found: &
         let Some(table) = catalog.tables.get(*table) else { continue };
         let database = &table.schema.database;
         let name = &table.schema.table;
-        let shape = match bind((config, catalog.case), table, target, found) {
+        let shape = match bind(config, catalog.case, table, target, found) {
             Ok(Some(shape)) => shape,
             Ok(None) => continue,
             // The mismatch may come from an ALTER that the stream has not reached yet. A run uses the stored schema.
@@ -92,13 +93,13 @@ pub(super) fn check(config: &Config, catalog: &Catalog, plans: &[Plan], found: &
         if described.insert(target) {
             let settings = config.values().of(database, name, catalog.case);
             let mapping = RowMapping::shaped(shape.clone());
-            let rules = values::rules(&settings, (&table.schema, &table.defaults), &mapping);
+            let rules = values::rules(&settings, &table.schema, &table.defaults, &mapping);
             let mode = if target.mode == TableMode::Upsert { Mode::Upsert } else { Mode::Append };
             let plan = values::plan(&mapping, &rules, (&target.database, &target.table), mode).ok();
-            describe(&shape, (target, plan.as_ref()), &mut found.lines);
+            describe(&shape, target, plan.as_ref(), &mut found.lines);
         }
     }
-    found.warnings.extend(effects.warnings((config, catalog), plans));
+    found.warnings.extend(effects.warnings(config, catalog, plans));
 }
 
 /// Whether an ALTER of this captured table could explain why the shape settings do not match its columns.
@@ -159,7 +160,7 @@ fn check_section(catalog: &Catalog, section: &ShapeSection, found: &mut Findings
 }
 
 /// Lists a shaped target's filters and columns. `plan` is `None` if no Doris table could be planned for it.
-fn describe(shape: &Shape, (target, plan): (&Target, Option<&TargetTable>), lines: &mut Vec<String>) {
+fn describe(shape: &Shape, target: &Target, plan: Option<&TargetTable>, lines: &mut Vec<String>) {
     let mut title = format!("shape    {}.{}", target.database, target.table);
     for (what, condition) in [("rows where", &shape.filter), ("keeps deleted rows where", &shape.keep_deleted)] {
         title.extend(condition.iter().map(|condition| format!("; {what} {}", condition.canonical)));

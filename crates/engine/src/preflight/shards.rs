@@ -20,7 +20,9 @@ use crate::text::count;
 const NAMED: usize = 5;
 
 pub(super) async fn check(
-    (config, doris, client): (&Config, &Doris, &DorisClient),
+    config: &Config,
+    doris: &Doris,
+    client: &DorisClient,
     shards: &[&Planned<'_>],
     found: &mut Findings,
 ) -> Result<(), SinkError> {
@@ -30,7 +32,7 @@ pub(super) async fn check(
         .for_each(|shard| tables.entry((&shard.target.database, &shard.target.table)).or_default().push(shard));
     for ((database, table), shards) in tables {
         let Some(first) = shards.first() else { continue };
-        let fate = fate((config, client), (first, &shards), found).await?;
+        let fate = fate(config, client, first, &shards, found).await?;
         let sources = match shards.as_slice() {
             [_, .., last] => format!(
                 "{} shards, {} to {}",
@@ -60,8 +62,10 @@ fn name<'p>(shard: &'p Planned<'_>) -> &'p str {
 
 /// Describes what the next run will do with one merged table.
 async fn fate(
-    (config, client): (&Config, &DorisClient),
-    (first, shards): (&Planned<'_>, &[&Planned<'_>]),
+    config: &Config,
+    client: &DorisClient,
+    first: &Planned<'_>,
+    shards: &[&Planned<'_>],
     found: &mut Findings,
 ) -> Result<String, SinkError> {
     let plan = &first.target;

@@ -69,7 +69,7 @@ pub(crate) async fn doris(
             return;
         }
     };
-    if !Box::pin(check_cluster((config, doris, &client), &targets, found)).await {
+    if !Box::pin(check_cluster(config, doris, &client, &targets, found)).await {
         return;
     }
     let mut databases: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
@@ -112,9 +112,9 @@ pub(crate) async fn doris(
             }
         }
     }
-    freshness((config, &client), targets.iter().any(|t| t.target.is_merged()), found).await;
+    freshness(config, &client, targets.iter().any(|t| t.target.is_merged()), found).await;
     let claimed = match catalog {
-        Some(catalog) => super::claims::check(config, &client, (catalog, plans), found).await,
+        Some(catalog) => super::claims::check(config, &client, catalog, plans, found).await,
         None => BTreeSet::new(),
     };
 
@@ -125,9 +125,9 @@ pub(crate) async fn doris(
     let only_warns = found.has_run && !found.is_check;
     let mut failure = Ok(());
     let inspection = Box::pin(async {
-        let merged = super::shards::check((config, doris, &client), &shards, found).await;
+        let merged = super::shards::check(config, doris, &client, &shards, found).await;
         merged.map_err(|e| ("a merged table in Doris".to_owned(), e))?;
-        check_targets((config, &client), others, found).await
+        check_targets(config, &client, others, found).await
     });
     if only_warns {
         // The start compares the stored targets with Doris itself, and reports those that do not answer.
@@ -141,7 +141,7 @@ pub(crate) async fn doris(
 }
 
 /// Checks the privileges for `ms_freshness`. A shard is added only after its merged table's row there is reset.
-async fn freshness((config, client): (&Config, &DorisClient), has_shards: bool, found: &mut Findings) {
+async fn freshness(config: &Config, client: &DorisClient, has_shards: bool, found: &mut Findings) {
     let Some(database) = &config.recovery().freshness_database else { return };
     let exists = matches!(client.describe_table(database, "ms_freshness").await, Ok(Some(_)));
     let needed = Vec::from_iter([Right::Select, Right::Load].into_iter().chain((!exists).then_some(Right::Create)));
@@ -160,7 +160,9 @@ async fn freshness((config, client): (&Config, &DorisClient), has_shards: bool, 
 
 /// Checks the cluster's version, mode and BEs. Returns whether its tables can be checked.
 async fn check_cluster(
-    (config, doris, client): (&Config, &Doris, &DorisClient),
+    config: &Config,
+    doris: &Doris,
+    client: &DorisClient,
     targets: &[Planned<'_>],
     found: &mut Findings,
 ) -> bool {
@@ -250,7 +252,8 @@ async fn check_cluster(
 
 /// Checks the targets that are not shards of a merged table.
 async fn check_targets(
-    (config, client): (&Config, &DorisClient),
+    config: &Config,
+    client: &DorisClient,
     targets: Vec<&Planned<'_>>,
     found: &mut Findings,
 ) -> Result<(), (String, SinkError)> {
@@ -263,7 +266,7 @@ async fn check_targets(
         }
         let target = &planned.target;
         let name = QualifiedName::new(&target.database, &target.table);
-        let fate = match tokio::time::timeout(limit, super::target::fate((config, client), planned, found)).await {
+        let fate = match tokio::time::timeout(limit, super::target::fate(config, client, planned, found)).await {
             Ok(Err(e)) if can_park && !e.is_auth() => Err(chain(&e)),
             Ok(fate) => Ok(fate.map_err(|e| (format!("the Doris table {name}"), e))?),
             Err(_) => Err("no response".to_owned()),

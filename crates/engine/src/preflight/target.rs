@@ -19,14 +19,15 @@ pub(super) const REPLACED: &str = "will be replaced";
 
 /// Returns the predicted action for the report, such as "will be created". Adds problems and warnings to `found`.
 pub(super) async fn fate(
-    (config, client): (&Config, &DorisClient),
+    config: &Config,
+    client: &DorisClient,
     planned: &Planned<'_>,
     found: &mut Findings,
 ) -> Result<&'static str, SinkError> {
     let Planned { schema, spec, notes, mode, layout, .. } = planned;
     let sink @ (database, table) = planned.sink();
     if let Some(stored) = found.stored(schema, sink) {
-        return resumed((config, client), planned, stored, found).await;
+        return resumed(config, client, planned, stored, found).await;
     }
     if config.existing_rows() == crate::config::on_existing::ExistingRows::Fail
         && found.removals.contains(&QualifiedName::new(database, table))
@@ -37,7 +38,7 @@ pub(super) async fn fate(
     let observed = Observed::read(client, sink).await?;
     let decision = target.decide(layout, &observed);
     if let Some(there) = observed.table.as_ref().filter(|_| !matches!(decision, Ok(Decision::Replace { .. }))) {
-        warn_of_definition((config, client), planned, there, found).await?;
+        warn_of_definition(config, client, planned, there, found).await?;
     }
     let existing = match &decision {
         Ok(Decision::Replace { .. }) => Some("is read into a new table, which replaces the existing one"),
@@ -88,7 +89,8 @@ pub(super) async fn fate(
 /// Predicts the action for a target that is in the state. Its columns are not checked here: a run compares them with
 /// the stored schema, which may be older than the source's current one.
 async fn resumed(
-    (config, client): (&Config, &DorisClient),
+    config: &Config,
+    client: &DorisClient,
     planned: &Planned<'_>,
     stored: Stored,
     found: &mut Findings,
@@ -96,7 +98,7 @@ async fn resumed(
     let (database, table) = planned.sink();
     let there = client.find_table(database, table).await?;
     if let Some(there) = &there {
-        warn_of_definition((config, client), planned, there, found).await?;
+        warn_of_definition(config, client, planned, there, found).await?;
     }
     Ok(match (stored, there) {
         (Stored::Quarantined, _) => "quarantined",
@@ -107,7 +109,8 @@ async fn resumed(
 }
 
 async fn warn_of_definition(
-    (config, client): (&Config, &DorisClient),
+    config: &Config,
+    client: &DorisClient,
     planned @ Planned { target, layout, .. }: &Planned<'_>,
     there: &FoundTable,
     found: &mut Findings,

@@ -391,7 +391,7 @@ pub(crate) async fn read_table(
     };
     let mut found = table(connection, &listed, described, &ids, excluded).await?;
     if let Ok(CatalogTable { schema, defaults, .. }) = &mut found {
-        exact::correct(connection, (schema, defaults), excluded, true).await?;
+        exact::correct(connection, schema, defaults, excluded, true).await?;
     }
     Ok(Some(found))
 }
@@ -413,7 +413,7 @@ async fn make_exact(
              the column ([[table]] match = \"{name}\", exclude = [\"{column}\"])"
         )
     };
-    match exact::correct(connection, (schema, defaults), excluded, !required).await {
+    match exact::correct(connection, schema, defaults, excluded, !required).await {
         Ok(unknown) => Ok(unknown.into_iter().map(problem).collect()),
         Err(e) if exact::is_locked(&e) && !required => Ok(vec![format!("{name} is locked by another session")]),
         Err(e) => Err(e.into()),

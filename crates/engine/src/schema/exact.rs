@@ -43,7 +43,8 @@ struct Table<'c> {
 /// The connection breaks, or the table [is locked](is_locked).
 pub(crate) async fn correct(
     connection: &mut Connection,
-    (schema, defaults): (&mut TableSchema, &mut [ColumnDefault]),
+    schema: &mut TableSchema,
+    defaults: &mut [ColumnDefault],
     excluded: &[String],
     texts_only: bool,
 ) -> Result<Vec<String>, Error> {

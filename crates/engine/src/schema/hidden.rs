@@ -57,7 +57,8 @@ pub(crate) const END_INHERITANCE: &str = "The table was made from another one, w
 pub(crate) fn add_inherited(
     ordinals: &mut Vec<usize>,
     schema: &TableSchema,
-    (inherited, renamed): (&[String], &[String]),
+    inherited: &[String],
+    renamed: &[String],
 ) -> Result<(), String> {
     let renamed = if inherited.iter().any(|name| is_among(name, renamed)) { renamed } else { &[] };
     for (at, Column { name, .. }) in
@@ -87,7 +88,8 @@ pub(crate) fn is_among(name: &str, names: &[String]) -> bool {
 /// `was` maps each column in `now` to its ordinal in `before`. If this mapping is not `exact`, any new column may be a
 /// missing excluded column under a new name.
 pub(crate) fn renamed_after(
-    (configured, renamed): (&[String], &[String]),
+    configured: &[String],
+    renamed: &[String],
     before: &[String],
     now: &TableSchema,
     was: &[Option<usize>],
@@ -116,9 +118,14 @@ pub(crate) fn renamed_after(
 }
 
 /// Like [`renamed_after`], for when the DDL statements between the two schemas are unknown.
-pub(crate) fn renamed_after_gap(excluded: (&[String], &[String]), before: &[String], now: &TableSchema) -> Vec<String> {
+pub(crate) fn renamed_after_gap(
+    configured: &[String],
+    renamed: &[String],
+    before: &[String],
+    now: &TableSchema,
+) -> Vec<String> {
     let was = |c: &Column| before.iter().position(|name| name.to_lowercase() == c.name.to_lowercase());
-    renamed_after(excluded, before, now, &now.columns.iter().map(was).collect::<Vec<_>>(), false)
+    renamed_after(configured, renamed, before, now, &now.columns.iter().map(was).collect::<Vec<_>>(), false)
 }
 
 /// Columns that the catalog hides because the user has no privileges on them. Their names are assumed to be the entries

@@ -32,7 +32,7 @@ pub(crate) struct Ancestry {
 impl Ancestry {
     /// Imports a table's stored column renames. `history` has those for shape settings. `configured` lists the names in
     /// `exclude`, and `excluded` the later names of those columns.
-    pub(crate) fn learn(&mut self, history: &ColumnHistory, (configured, excluded): (&[String], &[String])) {
+    pub(crate) fn learn(&mut self, history: &ColumnHistory, configured: &[String], excluded: &[String]) {
         let moved = configured.iter().filter(|name| is_among(name, excluded));
         let pairs =
             history.successors().chain(moved.flat_map(|name| excluded.iter().map(move |column| (name, column))));

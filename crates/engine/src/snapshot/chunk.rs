@@ -207,7 +207,7 @@ impl<'t> PreparedChunk<'t> {
             connection.pipeline(&[&[Request::Execute(&statement, &[])], next].concat()).await.map_err(wire)?;
         }
         connection.set_buffer_reuse(limit_bytes);
-        let mut read = match fetch(connection, table, statement, (limit_rows, limit_bytes)).await {
+        let mut read = match fetch(connection, table, statement, limit_rows, limit_bytes).await {
             Err(e) if e.is_locked() && dialect.has_nowait(connection.version()) => {
                 Box::pin(wait_for_first_row(connection, table, bounds)).await?.ok_or(e)?
             }
@@ -240,7 +240,7 @@ fn divide<'k>(sql: &TableSql, (low, high): Bounds<'k>, end: Option<&'k Key>) -> 
 /// Runs a SELECT of at most one row.
 async fn select_one(connection: &mut Connection, table: ChunkTable<'_>, text: &str) -> Result<ChunkRows, ReadError> {
     let statement = connection.prepare(text).await.map_err(wire)?;
-    fetch(connection, table, statement, (1, usize::MAX)).await
+    fetch(connection, table, statement, 1, usize::MAX).await
 }
 
 /// Runs a chunk's SELECT. The rows and the covered range are in index order.
@@ -248,7 +248,8 @@ pub(crate) async fn fetch(
     connection: &mut Connection,
     table: ChunkTable<'_>,
     statement: Statement,
-    (limit_rows, limit_bytes): (u64, usize),
+    limit_rows: u64,
+    limit_bytes: usize,
 ) -> Result<ChunkRows, ReadError> {
     let mut rows = Vec::<(Key, Row)>::new();
     let mut bytes = 0_usize;

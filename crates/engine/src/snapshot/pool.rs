@@ -364,7 +364,7 @@ impl Reader {
             Job::Cut { id, access, range, pieces, rows } => {
                 learn_order(&mut connection, &access.schema, &access.sql).await.map_err(JobError::Read)?;
                 let table = access.table(self.fence.dialect);
-                let keys = split_keys(&mut connection, table, range, (pieces, rows)).await.map_err(JobError::Read)?;
+                let keys = split_keys(&mut connection, table, range, pieces, rows).await.map_err(JobError::Read)?;
                 self.sessions.put(connection).await;
                 Ok(Outcome::Cut { id, keys })
             }

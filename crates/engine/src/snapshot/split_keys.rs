@@ -30,7 +30,8 @@ pub(super) async fn split_keys(
     connection: &mut Connection,
     table: ChunkTable<'_>,
     KeyRange { lo, hi }: KeyRange,
-    (mut pieces, chunk_rows): (usize, Option<u64>),
+    mut pieces: usize,
+    chunk_rows: Option<u64>,
 ) -> Result<Vec<Key>, ReadError> {
     if let Some(rows) = chunk_rows {
         pieces = pieces.min(worthwhile_pieces(connection, table, (lo.as_ref(), hi.as_ref()), rows).await?);

@@ -190,7 +190,7 @@ pub(crate) async fn first_position(
     if *start == Start::Current {
         return Ok(position);
     }
-    match super::past_start::obstacle(config, facts.at(connect), (&position, facts.case))
+    match super::past_start::obstacle(config, facts.at(connect), &position, facts.case)
         .await
         .map_err(|e| unreadable(&position, e))?
     {

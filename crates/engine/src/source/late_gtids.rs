@@ -58,7 +58,7 @@ pub(crate) async fn gtid_sets(
     let Some(end) = ends.last().filter(|_| ends.len() == 1 || bytes <= MAX_BYTES) else { return Ok(None) };
     // The first file may have transactions without GTIDs before the position, and can then be read only from there.
     for offset in [FILE_START, first.offset] {
-        match scan(source, (offset, end), purged.clone(), wanted.clone()).await {
+        match scan(source, offset, end, purged.clone(), wanted.clone()).await {
             Err(ScanError::Wire(e)) if is_at_anonymous(&e) => {}
             found => return found,
         }
@@ -69,7 +69,8 @@ pub(crate) async fn gtid_sets(
 /// Reads the binlog from `offset` in the file of the first wanted position up to `end`.
 async fn scan(
     source: SourceServer<'_>,
-    (offset, end): (u64, &Position),
+    offset: u64,
+    end: &Position,
     mut passed: GtidSet,
     mut wanted: BTreeSet<Position>,
 ) -> Result<Option<BTreeMap<Position, GtidSet>>, ScanError> {

@@ -23,7 +23,8 @@ use crate::tasks::supervised;
 pub(super) async fn obstacle(
     config: &Config,
     source: SourceServer<'_>,
-    (start, case): (&SourceOffset, NameCase),
+    start: &SourceOffset,
+    case: NameCase,
 ) -> Result<Option<String>, ScanError> {
     let start = match start {
         SourceOffset::Gtids(set) => DumpStart::Gtid(set.encode()),
@@ -32,10 +33,10 @@ pub(super) async fn obstacle(
         }
     };
     let control = source.connect().await?;
-    let dump = dump_from(source, start).await?;
+    let (stream, decoder) = dump_from(source, start).await?;
     // Outside of a task, each read would wake two threads. The set cancels the task if this future is dropped.
     let mut task = JoinSet::new();
-    task.spawn(supervised(scan(config.source.clone(), case, control, dump)));
+    task.spawn(supervised(scan(config.source.clone(), case, control, stream, decoder)));
     task.join_all().await.into_iter().find_map(Result::transpose).transpose()
 }
 
@@ -58,7 +59,8 @@ async fn scan(
     source: Source,
     case: NameCase,
     mut control: Connection,
-    (mut stream, mut decoder): (Dump, EventDecoder),
+    mut stream: Dump,
+    mut decoder: EventDecoder,
 ) -> Result<Option<String>, ScanError> {
     let mut written = BTreeSet::<QualifiedName>::new();
     let mut has_compressed_rows = false;

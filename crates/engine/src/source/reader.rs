@@ -136,7 +136,7 @@ impl SourceReader {
         let task = tokio::spawn(supervised(async move {
             let feed =
                 BatchSender { sender, budget: Arc::new(Semaphore::new(units)), units, has_spare_cores: workers > 2 };
-            if let Err(end) = feed.read((&plan, pipeline), (processed, &history), unwanted, delay).await {
+            if let Err(end) = feed.read(&plan, pipeline, processed, &history, unwanted, delay).await {
                 // The receiver may have been dropped.
                 drop(feed.sender.send(Ahead::End(end)).await);
             }
@@ -200,8 +200,10 @@ struct ReceiverDropped;
 impl BatchSender {
     async fn read(
         &self,
-        (plan, pipeline): (&StreamPlan, Option<u64>),
-        (processed, history): (SourceOffset, &History),
+        plan: &StreamPlan,
+        pipeline: Option<u64>,
+        processed: SourceOffset,
+        history: &History,
         mut unwanted: Option<Unwanted>,
         mut max_delay: watch::Receiver<Duration>,
     ) -> Result<(), StreamEnd> {

@@ -6,8 +6,10 @@ use std::sync::Arc;
 use millstream_binlog::Position;
 
 use super::Topology;
+use super::change::RebuildCause;
 use super::event::{Barrier, Context, Described, Description, NotCreated, TableAction};
 use super::resumption::Resumption;
+use super::shard::ShardRefill;
 use super::state::{CaptureState, Destination, DestinationState, SourceTable};
 use crate::checkpoint::Altering;
 use crate::checkpoint::Marker;
@@ -241,7 +243,7 @@ impl Topology {
         let must_ask = (context.policy)(name).reread == Reread::Ask;
         if let Some(reason) = self
             .conflict(&description)
-            .or_else(|| Self::needs_decision(renewal?, &description, request, (must_ask, context.now)))
+            .or_else(|| Self::needs_decision(renewal?, &description, request, must_ask, context.now))
         {
             return self.refuse(name, reason);
         }
@@ -327,19 +329,22 @@ impl Topology {
             let mut destination = Destination::new(route, mode, &notes);
             if let Some(renewal) = old {
                 let since = detached.map_or(&barrier.offset, |target| &target.at).clone();
-                match Resumption::of(renewal, (&destination.name, mode), request) {
+                match Resumption::of(renewal, &destination.name, mode, request) {
                     Resumption::Reset => destination.alter(vec![Step::Reset], Altering::TRUNCATE),
                     Resumption::Rebuild { requested } if destination.shard.is_some() => {
-                        destination.refill_shard(
-                            (table.whole, barrier.sequence.1),
+                        let refill = ShardRefill {
+                            is_scanned: table.whole,
+                            next_sequence: barrier.sequence.1,
+                            missed_deletes: true,
                             // An heir has missed the deletes since the rename, so only earlier kept rows stay in it.
-                            (true, !(renewal.is_heir() && notes.keeps_rows) || renewal.altered),
-                            (requested, &renewal.statement),
-                        );
+                            has_gap: !(renewal.is_heir() && notes.keeps_rows) || renewal.altered,
+                        };
+                        destination.refill_shard(refill, RebuildCause { requested, statement: &renewal.statement });
                         lasts.push((no, Some(barrier.sequence.1.saturating_sub(1))));
                     }
                     Resumption::Rebuild { requested } => {
-                        let rebuild = self.begin_rebuild(&mut destination, since, requested, &renewal.statement);
+                        let cause = RebuildCause { requested, statement: &renewal.statement };
+                        let rebuild = self.begin_rebuild(&mut destination, since, cause);
                         rebuild.last_own = detached.filter(|_| renewal.gone).and_then(|target| target.last);
                     }
                     Resumption::Continue => {
@@ -383,7 +388,7 @@ impl Topology {
             if is_loaded_as_it_is && notes.replaces.contains(&destination.name) {
                 self.begin_replacement(&mut destination);
             } else if old.is_none() && notes.taken_over.contains(&destination.name) {
-                destination.take_shard_over((table.whole, barrier.sequence.1));
+                destination.take_shard_over(table.whole, barrier.sequence.1);
                 lasts.push((no, Some(barrier.sequence.1.saturating_sub(1))));
             }
             self.add_target(name, no, destination);

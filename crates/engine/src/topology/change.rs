@@ -8,6 +8,7 @@ use super::event::{Context, FailureScope, Outcome, TableAction, TargetPlan};
 use super::failure::visible_up_to;
 use super::feed::Feeding;
 use super::names::{dated_name, rebuild_name};
+use super::shard::ShardRefill;
 use super::state::{CaptureState, Destination, DestinationState};
 use super::{Topology, impossible};
 use crate::checkpoint::{Altering, Rebuild, Step, StoredTable, SwapProof, TableNotes, TableUpdate};
@@ -22,6 +23,25 @@ use crate::schema::ident::QualifiedName;
 
 /// The reason reported when the configuration forbids an automatic snapshot.
 pub(crate) const MUST_ASK: &str = "it needs a new snapshot, and schema.reread = \"ask\"";
+
+/// Why a target is rebuilt.
+#[derive(Clone, Copy)]
+pub(super) struct RebuildCause<'s> {
+    /// Whether the user has asked for the rebuild.
+    pub(super) requested: bool,
+    /// The statement or command that messages name.
+    pub(super) statement: &'s str,
+}
+
+impl<'s> RebuildCause<'s> {
+    pub(super) const fn requested(statement: &'s str) -> Self {
+        Self { requested: true, statement }
+    }
+
+    pub(super) const fn automatic(statement: &'s str) -> Self {
+        Self { requested: false, statement }
+    }
+}
 
 impl Destination {
     pub(super) fn alter(&mut self, steps: Vec<Step>, statement: &str) {
@@ -44,8 +64,7 @@ impl Topology {
         &mut self,
         destination: &'d mut Destination,
         since: TargetOffset,
-        requested: bool,
-        statement: &str,
+        RebuildCause { requested, statement }: RebuildCause<'_>,
     ) -> &'d mut Rebuild {
         let table = rebuild_name(self.pipeline, &destination.name.table, &mut self.rng);
         destination.interrupted = false;
@@ -62,14 +81,14 @@ impl Topology {
 
     /// Starts a rebuild that replaces a pre-existing Doris table (`sink.on_existing`).
     pub(super) fn begin_replacement(&mut self, destination: &mut Destination) {
-        self.begin_rebuild(destination, TargetOffset::default(), false, "sink.on_existing = replace");
+        self.begin_rebuild(destination, TargetOffset::default(), RebuildCause::automatic("sink.on_existing = replace"));
     }
 
     /// Starts a rebuild for a target of a captured table. A feed continues, and `feeding` allows a new one.
     pub(super) fn rebuild(
         &mut self,
         no: TargetNo,
-        (requested, statement): (bool, &str),
+        cause: RebuildCause<'_>,
         feeding: Option<Feeding>,
         context: &Context<'_>,
     ) -> Result<Vec<Leftover>, RunError> {
@@ -82,16 +101,22 @@ impl Topology {
         let leftovers = self.abandon(no, destination.feed().is_some())?;
         if destination.shard.is_some() {
             // Before the `Started` event, only changed settings cause a rebuild, so the shard has missed no deletes.
-            destination.refill_shard((whole, context.sequence), (self.started, !is_open), (requested, statement));
+            let refill = ShardRefill {
+                is_scanned: whole,
+                next_sequence: context.sequence,
+                missed_deletes: self.started,
+                has_gap: !is_open,
+            };
+            destination.refill_shard(refill, cause);
         } else {
             let earlier = destination.rebuild.take();
-            let requested = requested || earlier.as_ref().is_some_and(|earlier| earlier.requested);
+            let requested = cause.requested || earlier.as_ref().is_some_and(|earlier| earlier.requested);
             let feed = match (&earlier, feeding.filter(|_| is_open)) {
                 (Some(earlier), _) => earlier.feed,
                 (None, Some(feeding)) => self.begin_feed(no, feeding, context)?,
                 (None, None) => None,
             };
-            let rebuild = self.begin_rebuild(&mut destination, since, requested, statement);
+            let rebuild = self.begin_rebuild(&mut destination, since, RebuildCause { requested, ..cause });
             // The new table of a target with kept rows gets every delete, also for keys that are not read yet.
             rebuild.has_gap = feed.is_none() && !(is_open && earlier.is_none() && keeps_rows);
             (rebuild.feed, rebuild.fed_from) = (feed, feed.map(|_| context.sequence));
@@ -144,7 +169,7 @@ impl Topology {
         // First quarantine the targets that cannot apply the statement. If that stops the run, the new schema is not
         // stored yet, and the next run reads the statement again.
         for (no, why) in plans.iter().filter_map(|(no, plan)| Some((*no, plan.as_ref().err()?))) {
-            self.wait_for_resync(no, (statement, why), context)?;
+            self.wait_for_resync(no, statement, why, context)?;
         }
         for (feed, plan) in of_feeds {
             plans.extend(self.plan_feed(feed, plan, context)?.map(|plan| (feed, Ok(plan))));
@@ -191,7 +216,7 @@ impl Topology {
             if plan.steps.first() == Some(&Step::Create) {
                 let feeding = plan.fits.then(|| Feeding { at: plan.state.ahead.clone(), is_exact: false });
                 let requested = plan.gains_key || !self.started && self.request(&name).is_any();
-                leftovers.extend(self.rebuild(*no, (requested, statement), feeding, context)?);
+                leftovers.extend(self.rebuild(*no, RebuildCause { requested, statement }, feeding, context)?);
                 if plan.gains_key {
                     self.destination_mut(*no)?.mode = TableMode::Upsert;
                 }
@@ -333,13 +358,13 @@ impl Topology {
                     "it must be rebuilt, and has columns that the source does not have ({})",
                     columns.join(", ")
                 );
-                self.wait_for_resync(no, (&change.statement, &why), context)?;
+                self.wait_for_resync(no, &change.statement, &why, context)?;
                 return self.recover_if_unserved(&name, context);
             }
             Outcome::Shared(why) => {
                 // The other pipeline that shares a merged table may replace it with a copy that has the new types, after which a retry succeeds.
                 let cause = if destination.shard.is_some() { FailureScope::Rejection } else { FailureScope::Decision };
-                self.stop_at(no, (&change.statement, &why), cause, context)?;
+                self.stop_at(no, &change.statement, &why, cause, context)?;
                 return self.recover_if_unserved(&name, context);
             }
             Outcome::Refused(why) => return self.refused(no, &change, &why, context),
@@ -407,12 +432,8 @@ impl Topology {
         if !(is_upsert && may_reread && change.steps.iter().all(|step| step.of_columns().is_some() || step.is_layout()))
         {
             notes.rebuild_refused |= matches!(change.steps.get(change.next), Some(Step::Create | Step::Replace));
-            self.stop_at(
-                no,
-                (&change.statement, &format!("Doris rejected the change: {why}")),
-                if awaits_user { FailureScope::Decision } else { FailureScope::Rejection },
-                context,
-            )?;
+            let cause = if awaits_user { FailureScope::Decision } else { FailureScope::Rejection };
+            self.stop_at(no, &change.statement, &format!("Doris rejected the change: {why}"), cause, context)?;
             return self.recover_if_unserved(&name, context);
         }
         tracing::warn!(%table, reason = why, "Doris rejected a schema change; rebuilding the target in a new table");
@@ -422,7 +443,7 @@ impl Topology {
     /// Begins to rebuild a target whose loads are held.
     pub(super) fn rebuild_now(&mut self, no: TargetNo, statement: &str, context: &Context<'_>) -> Result<(), RunError> {
         let name = self.source_of(no)?.clone();
-        let leftovers = self.rebuild(no, (false, statement), None, context)?;
+        let leftovers = self.rebuild(no, RebuildCause::automatic(statement), None, context)?;
         let state = TargetState { ahead: (context.committed)(no).ahead, ..TargetState::default() };
         let update = self.update(&name, [(no, Some(state.clone()))])?;
         self.commit(TableUpdate { leftovers, ..update });

@@ -1,6 +1,7 @@
 //! Tracks tables whose upsert targets need verification because an online migration replaced the source table with a
 //! copy. They are compared with the source in the background, and rebuilt if they cannot be repaired.
 
+use super::change::RebuildCause;
 use super::event::{CheckResult, Context};
 use super::feed::Feeding;
 use super::state::SourceTable;
@@ -71,12 +72,12 @@ impl Topology {
         let mut rebuilt = Vec::new();
         for no in upserts {
             if must_ask {
-                self.wait_for_resync(no, (CAUSE, &format!("{why}; {MUST_ASK}")), context)?;
+                self.wait_for_resync(no, CAUSE, &format!("{why}; {MUST_ASK}"), context)?;
                 continue;
             }
             tracing::warn!(table = %self.destination(no)?.name, reason = why, "rebuilding the target after {CAUSE}");
             let feeding = Feeding { at: (context.committed)(no).ahead, is_exact: false };
-            leftovers.extend(self.rebuild(no, (false, CAUSE), Some(feeding), context)?);
+            leftovers.extend(self.rebuild(no, RebuildCause::automatic(CAUSE), Some(feeding), context)?);
             rebuilt.push((no, TargetState { ahead: (context.committed)(no).ahead, ..TargetState::default() }));
         }
         self.source_mut(name)?.notes.unchecked = None;

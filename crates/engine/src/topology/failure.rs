@@ -154,7 +154,7 @@ impl Topology {
             self.abandon_parking(&name)?;
         }
         QuarantinedTarget {
-            way_out: self.way_out(no, (&name, self.source(&name)?), &target.reason),
+            way_out: self.way_out(no, &name, self.source(&name)?, &target.reason),
             target,
             as_of: None,
             can_resume: self.resumable(no).is_some(),
@@ -174,16 +174,18 @@ impl Topology {
     pub(super) fn wait_for_resync(
         &mut self,
         no: TargetNo,
-        statement_and_why: (&str, &str),
+        statement: &str,
+        why: &str,
         context: &Context<'_>,
     ) -> Result<(), RunError> {
-        self.stop_at(no, statement_and_why, FailureScope::Decision, context)
+        self.stop_at(no, statement, why, FailureScope::Decision, context)
     }
 
     pub(super) fn stop_at(
         &mut self,
         no: TargetNo,
-        (statement, why): (&str, &str),
+        statement: &str,
+        why: &str,
         cause: FailureScope,
         context: &Context<'_>,
     ) -> Result<(), RunError> {
@@ -195,7 +197,8 @@ impl Topology {
         &mut self,
         name: &QualifiedName,
         statement: &str,
-        (gone, emptied): (bool, bool),
+        gone: bool,
+        emptied: bool,
         context: &Context<'_>,
     ) -> Result<(), RunError> {
         let departed = self.departure(name).cloned();
@@ -250,7 +253,7 @@ impl Topology {
         let histories = self.targets_of(self.source(name)?).filter(|(_, d)| d.mode == TableMode::Append);
         for no in histories.map(|(no, _)| no).collect::<Vec<_>>() {
             let why = "later changes cannot be decoded, so its history would have a gap";
-            self.wait_for_resync(no, (what, why), context)?;
+            self.wait_for_resync(no, what, why, context)?;
         }
         if !self.is_served(self.source(name)?) {
             return self.recover_if_unserved(name, context);
@@ -277,7 +280,7 @@ impl Topology {
                 let why = "this happened again after its schema was reloaded, so the source's catalog and binlog disagree. \
                            Exclude the table, or change the column in the source";
                 for no in targets.clone() {
-                    self.wait_for_resync(no, (what, why), context)?;
+                    self.wait_for_resync(no, what, why, context)?;
                 }
                 return Ok(());
             }
@@ -290,8 +293,10 @@ impl Topology {
     pub(super) fn changes_lost(
         &mut self,
         name: &QualifiedName,
-        (gap, is_automatic): (String, bool),
-        (gone, emptied): (bool, bool),
+        gap: String,
+        is_automatic: bool,
+        gone: bool,
+        emptied: bool,
         context: &Context<'_>,
     ) -> Result<(), RunError> {
         if !self.source(name)?.is_captured() {

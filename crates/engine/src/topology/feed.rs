@@ -75,12 +75,7 @@ impl Topology {
             .any(|(dated, overlap)| dated.database == history.database && *overlap.history == *history.table)
     }
 
-    pub(super) fn add_feed(
-        &mut self,
-        (feed, of): (TargetNo, TargetNo),
-        source: QualifiedName,
-        destination: Destination,
-    ) {
+    pub(super) fn add_feed(&mut self, feed: TargetNo, of: TargetNo, source: QualifiedName, destination: Destination) {
         self.destinations.insert(DestinationId::of(feed), destination);
         self.targets.insert(feed, Target { source, destination: DestinationId::of(feed) });
         self.feeds.insert(feed, of);
@@ -105,7 +100,7 @@ impl Topology {
         let destination = Destination::new(old.name.clone(), old.mode, &self.source(&name)?.notes);
         self.last_target = self.last_target.saturating_add(1);
         let target = TargetNo(self.last_target);
-        self.add_feed((target, no), name, destination);
+        self.add_feed(target, no, name, destination);
         self.new_feeds.push((target, live(feeding.at)));
         Ok(Some(Feed { target, is_exact }))
     }

@@ -259,10 +259,10 @@ impl Topology {
             }
             TableEvent::ChangedInPlace { schema, notes } => self.changed_in_place(schema, *notes)?,
             TableEvent::Replaced { table, statement, gone, emptied, .. } => {
-                self.replaced(&table, &statement, (gone, emptied), context)?;
+                self.replaced(&table, &statement, gone, emptied, context)?;
             }
             TableEvent::ChangesLost { table, gap, gone, emptied, is_automatic } => {
-                self.changes_lost(&table, (gap, is_automatic), (gone, emptied), context)?
+                self.changes_lost(&table, gap, is_automatic, gone, emptied, context)?
             }
             TableEvent::RowsDoNotMatch { table, what } => self.rows_do_not_match(&table, &what, context)?,
             TableEvent::RowsDoNotFit { table, what } => self.rows_do_not_fit(&table, &what, context)?,

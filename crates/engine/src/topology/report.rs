@@ -42,20 +42,16 @@ impl Topology {
     pub(crate) fn quarantined(&self) -> Vec<QuarantinedTarget> {
         let mut all = Vec::new();
         for (name, source) in &self.sources {
-            let mut add = |target: &QualifiedName, at: &TargetOffset, reason: &str, way_out, (as_of, can_resume)| {
+            let mut add = |target: &QualifiedName, at: &TargetOffset, reason: &str, way_out, as_of, can_resume| {
                 let target = Quarantined::new(name.to_string(), target.to_string(), at, reason.to_owned());
                 all.push(QuarantinedTarget { target, as_of, can_resume, way_out });
             };
             for (no, destination) in self.targets_of(source) {
                 let Some(why) = destination.quarantine() else { continue };
                 let as_of = self.stop_of(no).and_then(|stop| stop.point.as_of).unwrap_or(why.since);
-                add(
-                    &destination.name,
-                    &why.at,
-                    &why.reason,
-                    self.way_out(no, (name, source), &why.reason),
-                    (Some(as_of), self.resumable(no).is_some()),
-                );
+                let way_out = self.way_out(no, name, source, &why.reason);
+                let can_resume = self.resumable(no).is_some();
+                add(&destination.name, &why.at, &why.reason, way_out, Some(as_of), can_resume);
             }
             if let (true, Some(reason), Some(renewal)) = (source.is_refused(), &source.refusal, &source.renewal) {
                 let flag = if reason.contains("--rebuild ") { "--rebuild " } else { "" };
@@ -66,7 +62,8 @@ impl Topology {
                 for target in &renewal.targets {
                     let at = renewal.detached(target).map(|detached| detached.at.clone()).unwrap_or_default();
                     let since = renewal.detached(target).and_then(|detached| Some(detached.quarantine.as_ref()?.since));
-                    add(target, &at, &StopReason::Statement.marked(reason), way_out.clone(), (since, false));
+                    let can_resume = false;
+                    add(target, &at, &StopReason::Statement.marked(reason), way_out.clone(), since, can_resume);
                 }
             }
         }
@@ -81,14 +78,14 @@ impl Topology {
         destinations.find(|it| it.is_quarantined() && it.is_atomic(&self.policy))
     }
 
-    pub(super) fn way_out(&self, no: TargetNo, (name, source): (&QualifiedName, &SourceTable), reason: &str) -> String {
+    pub(super) fn way_out(&self, no: TargetNo, name: &QualifiedName, source: &SourceTable, reason: &str) -> String {
         if self.resumable(no).is_some() {
             return self.way_to_resume(no, name, reason);
         }
         let obstacle = self.stop_of(no).and_then(|stop| stop.obstacle.as_deref()).filter(|why| !why.is_empty());
         let manual = format!(
             "{} It cannot resume from the binlog, because {}.",
-            self.manual_fix((no, name, source), reason),
+            self.manual_fix(no, name, source, reason),
             obstacle.unwrap_or("its exact position is not known")
         );
         let Some((due, attempts)) = self.next_retry(no) else { return manual };
@@ -134,7 +131,7 @@ impl Topology {
         )
     }
 
-    fn manual_fix(&self, (no, name, source): (TargetNo, &QualifiedName, &SourceTable), reason: &str) -> String {
+    fn manual_fix(&self, no: TargetNo, name: &QualifiedName, source: &SourceTable, reason: &str) -> String {
         let first = match StopReason::of_marked(reason) {
             Some(StopReason::ValueRefused) => {
                 "Fix or delete the row in the source. Or change the setting that the error names, or exclude the column, \

@@ -57,7 +57,7 @@ impl Topology {
                 .get(&target.target)
                 .cloned()
                 .map_or(DestinationState::Open, DestinationState::Altering);
-            this.add_feed((target.target, *of), (&target.source).into(), feed);
+            this.add_feed(target.target, *of, (&target.source).into(), feed);
         }
         let waiting = || SourceTable::new(CaptureState::Describing { ticket: 0 });
         for refused in &pending.refusals {

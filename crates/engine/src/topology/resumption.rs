@@ -21,7 +21,7 @@ pub(super) enum Resumption<'r> {
 }
 
 impl<'r> Resumption<'r> {
-    pub(super) fn of(renewal: &'r DetachedTable, (route, mode): (&QualifiedName, TableMode), request: Request) -> Self {
+    pub(super) fn of(renewal: &'r DetachedTable, route: &QualifiedName, mode: TableMode, request: Request) -> Self {
         let (quarantine, unfinished) =
             renewal.detached(route).map_or((None, None), |target| (target.quarantine.as_ref(), target.unfinished));
         let gains_key = mode == TableMode::Upsert
@@ -47,19 +47,20 @@ impl Topology {
         renewal: &DetachedTable,
         description: &Description,
         request: Request,
-        (must_ask, now): (bool, u64),
+        must_ask: bool,
+        now: u64,
     ) -> Option<String> {
-        let obstacle =
-            |(route, mode): &(QualifiedName, TableMode)| match Resumption::of(renewal, (route, *mode), request) {
-                Resumption::Reset => None,
-                _ if !(request.rebuild || *mode == TableMode::Upsert && renewal.notes.expects_key(now))
-                    && renewal.detached(route).is_some_and(|target| target.mode != *mode) =>
-                {
-                    Some(("it was loaded in a different mode before", "--rebuild "))
-                }
+        let obstacle = |(route, mode): &(QualifiedName, TableMode)| match Resumption::of(renewal, route, *mode, request)
+        {
+            Resumption::Reset => None,
+            _ if !(request.rebuild || *mode == TableMode::Upsert && renewal.notes.expects_key(now))
+                && renewal.detached(route).is_some_and(|target| target.mode != *mode) =>
+            {
+                Some(("it was loaded in a different mode before", "--rebuild "))
+            }
 
-                _ => (must_ask && !request.is_any() && !renewal.is_heir()).then_some((MUST_ASK, "")),
-            };
+            _ => (must_ask && !request.is_any() && !renewal.is_heir()).then_some((MUST_ASK, "")),
+        };
         let old = description.routes.iter().filter(|(route, _)| renewal.owns(route));
         let (route, (why, flag)) =
             old.filter_map(|route| Some((&route.0, obstacle(route)?))).max_by_key(|(_, (_, flag))| flag.len())?;

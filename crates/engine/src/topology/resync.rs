@@ -16,6 +16,7 @@
 use millstream_binlog::Position;
 
 use super::Topology;
+use super::change::RebuildCause;
 use super::event::{Barrier, Context, FailureScope, TargetFailure};
 use super::feed::Feeding;
 use super::state::{CaptureState, Destination, DestinationState, Review, SourceTable};
@@ -222,9 +223,9 @@ impl Topology {
                 if request.discard && before.is_discarded(mode) {
                     destination.alter(vec![Step::Reset], Altering::TRUNCATE);
                 } else if request.is_any() {
-                    self.rebuild(no, (true, "resync"), None, context)?;
+                    self.rebuild(no, RebuildCause::requested("resync"), None, context)?;
                 } else if retried.contains(&no) {
-                    self.rebuild(no, (false, "an automatic retry"), None, context)?;
+                    self.rebuild(no, RebuildCause::automatic("an automatic retry"), None, context)?;
                 } else {
                     continue;
                 }
@@ -234,7 +235,7 @@ impl Topology {
                 let state = restarted(mode, &(context.committed)(no), true);
                 let feeding = Feeding { at: state.ahead.clone(), is_exact: rebuilds };
                 let statement = if rebuilds { "resync" } else { "resync --sweep" };
-                leftovers.extend(self.rebuild(no, (true, statement), Some(feeding), context)?);
+                leftovers.extend(self.rebuild(no, RebuildCause::requested(statement), Some(feeding), context)?);
                 rescanned.push((no, state));
             } else if core::mem::take(&mut destination.interrupted) {
                 destination.alter(vec![Step::Clear], "an interrupted full table scan");

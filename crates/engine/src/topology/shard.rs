@@ -7,6 +7,7 @@
 //! | rebuilt, and its history kept under another name | refilled, and its old rows are moved to a dated table |
 
 use super::DestinationState;
+use super::change::RebuildCause;
 use super::state::Destination;
 use super::{Context, FailureScope, MUST_ASK, TargetFailure, Topology};
 use crate::checkpoint::{Step, Sweep};
@@ -16,25 +17,37 @@ use crate::error::RunError;
 use crate::reason::StopReason;
 use crate::schema::ident::QualifiedName;
 
+/// How the rows of a shard are replaced.
+#[derive(Clone, Copy)]
+pub(super) struct ShardRefill {
+    /// Whether the source table is read by a full table scan.
+    pub(super) is_scanned: bool,
+    /// The sequence number that the next change will have.
+    pub(super) next_sequence: i64,
+    /// See [`Sweep::missed_deletes`].
+    pub(super) missed_deletes: bool,
+    /// See [`Sweep::has_gap`].
+    pub(super) has_gap: bool,
+}
+
 impl Destination {
-    /// Starts to replace all rows of a shard. `next` is the sequence number that the next change will have.
-    pub(super) fn refill_shard(
-        &mut self,
-        (whole, next): (bool, i64),
-        (missed_deletes, has_gap): (bool, bool),
-        (requested, statement): (bool, &str),
-    ) {
+    /// Starts to replace all rows of a shard.
+    pub(super) fn refill_shard(&mut self, refill: ShardRefill, cause: RebuildCause<'_>) {
+        let ShardRefill { is_scanned, next_sequence, missed_deletes, has_gap } = refill;
+        let reshaped = true;
         self.interrupted = false;
-        self.add_sweep(Sweep { missed_deletes, has_gap, ..Sweep::before(next, true) });
-        self.alter(vec![if whole { Step::Reset } else { Step::Adopt }], statement);
+        self.add_sweep(Sweep { missed_deletes, has_gap, ..Sweep::before(next_sequence, reshaped) });
+
+        self.alter(vec![if is_scanned { Step::Reset } else { Step::Adopt }], cause.statement);
         if let DestinationState::Altering(change) = &mut self.state {
-            change.requested = requested;
+            change.requested = cause.requested;
         }
     }
 
     /// Starts to replace the rows that a new shard already has in its merged table.
-    pub(super) fn take_shard_over(&mut self, read: (bool, i64)) {
-        self.refill_shard(read, (true, true), (false, "sink.on_existing = replace"));
+    pub(super) fn take_shard_over(&mut self, is_scanned: bool, next_sequence: i64) {
+        let refill = ShardRefill { is_scanned, next_sequence, missed_deletes: true, has_gap: true };
+        self.refill_shard(refill, RebuildCause::automatic("sink.on_existing = replace"));
     }
 
     /// Whether the target's existing rows are being replaced by a new snapshot.
@@ -84,7 +97,7 @@ impl Topology {
     ) -> Result<(), RunError> {
         let name = self.source_of(no)?.clone();
         if (context.policy)(&name).reread == Reread::Ask {
-            self.wait_for_resync(no, (statement, MUST_ASK), context)?;
+            self.wait_for_resync(no, statement, MUST_ASK, context)?;
             return self.recover_if_unserved(&name, context);
         }
         tracing::info!(table = %name, statement, "reading this shard again: the merged table has another default for its new column");

@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use super::change::RebuildCause;
 use super::event::{Context, NewTarget, Origin, Planned};
 use super::state::{CaptureState, Destination, SourceTable};
 use super::{Topology, impossible};
@@ -135,12 +136,16 @@ impl Topology {
         match target.origin {
             Origin::Resynced => destination.alter(vec![Step::Reset], Altering::TRUNCATE),
             Origin::OtherMode => {
-                self.begin_rebuild(&mut destination, TargetOffset::default(), true, "a change of its mode");
+                self.begin_rebuild(
+                    &mut destination,
+                    TargetOffset::default(),
+                    RebuildCause::requested("a change of its mode"),
+                );
             }
             Origin::New if notes.replaces.contains(&target.name) => self.begin_replacement(&mut destination),
             Origin::New if notes.taken_over.contains(&target.name) => {
                 let whole = self.source(name)?.is_scanned();
-                destination.take_shard_over((whole, self.sequence));
+                destination.take_shard_over(whole, self.sequence);
             }
             Origin::New if notes.unprepared.contains(&target.name) => {
                 destination.alter(vec![Step::Adopt], Altering::NEW_ROUTE)

@@ -53,7 +53,7 @@ impl Context {
         let target = report.target.clone();
         let lane = self.link.lane;
         let found = self.link.call(move |stream, _| {
-            Ok(stream.at_boundary.then(|| Subject::find(stream, &setup, (&source, &target), lane)))
+            Ok(stream.at_boundary.then(|| Subject::find(stream, &setup, &source, &target, lane)))
         });
         let subject = Arc::new(found.await?);
         let found = self.link.setup.client.describe_table(&subject.plan.database, &subject.plan.table).await?;

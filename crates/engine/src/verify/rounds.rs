@@ -314,8 +314,8 @@ impl Verifier {
             }
         }
         if stream.at_boundary {
-            for waiting in stream.dispatcher.cascades().waiting() {
-                self.begin_round(stream.dispatcher, &setup, waiting, is_ending || self.loads.awaits_rounds);
+            for (table, is_whole) in stream.dispatcher.cascades().waiting() {
+                self.begin_round(stream.dispatcher, &setup, table, is_whole, is_ending || self.loads.awaits_rounds);
             }
         }
         Ok((has_ended, core::mem::take(&mut self.loads.repaired)))
@@ -325,7 +325,8 @@ impl Verifier {
         &mut self,
         dispatcher: &mut Dispatcher,
         setup: &Arc<Setup>,
-        (table, is_whole): (QualifiedName, bool),
+        table: QualifiedName,
+        is_whole: bool,
         hurries: bool,
     ) {
         let now = Instant::now();

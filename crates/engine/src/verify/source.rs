@@ -138,7 +138,8 @@ impl Source {
         &self,
         TableReader { schema, codec, sql }: &TableReader,
         KeyRange { lo, hi }: &KeyRange,
-        (rows, looks_ahead): (u64, bool),
+        rows: u64,
+        looks_ahead: bool,
         processed: &Processed,
     ) -> Result<(ChunkRows, Option<(Key, Row)>, HighWatermark), Halt> {
         let mut connection = self.reader().await?;
@@ -171,7 +172,7 @@ impl Source {
         let statement = self.prepare(&mut connection, &text, processed).await?;
         let leave = self.setup.fence.leave_requests();
         connection.pipeline(&[&[Request::Execute(&statement, &[])], &*leave].concat()).await.map_err(wire)?;
-        let row = fetch(&mut connection, table, statement, (1, usize::MAX)).await?.rows.pop();
+        let row = fetch(&mut connection, table, statement, 1, usize::MAX).await?.rows.pop();
         self.setup.fence.leave(&mut connection).await?;
         self.setup.sessions.put(connection).await;
         Ok(row)

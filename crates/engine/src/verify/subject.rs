@@ -113,7 +113,8 @@ impl Subject {
     pub(crate) fn find(
         stream: &Stream<'_>,
         setup: &Setup,
-        (source, wanted): (&str, &str),
+        source: &str,
+        wanted: &str,
         lane: Lane,
     ) -> Result<Self, Halt> {
         let dispatcher = &*stream.dispatcher;

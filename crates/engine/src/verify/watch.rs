@@ -116,7 +116,7 @@ impl Watch {
             if !end.is_passed(stream, &of) {
                 return Ok(None);
             }
-            stream.dispatcher.open_tap((lane, of.index), Arc::clone(&of.table.access), weak.clone(), room);
+            stream.dispatcher.open_tap(lane, of.index, Arc::clone(&of.table.access), weak.clone(), room);
             let processed = Processed {
                 offset: stream.dispatcher.merge().processed().clone(),
                 decided: stream.dispatcher.recent_xa_decisions(),

@@ -37,7 +37,7 @@ impl Dispatcher {
             // After an online migration, the copy counts as the same table.
             let is_copy = |name: &TableName| belongs_to(&name.table).is_some_and(|(_, role)| role == Role::Copy);
             let is_migrated = statement.renames().into_iter().any(|(from, to)| is_it(to) && is_copy(from));
-            let name = renamed(statement, database, (now, self.names.case)).filter(|new| new != now && !is_migrated);
+            let name = renamed(statement, database, now, self.names.case).filter(|new| new != now && !is_migrated);
             (!before.is_dropped && (is_dropped || name.is_some())).then(|| {
                 let name = name.or(before.name);
                 let statement = text.to_owned();

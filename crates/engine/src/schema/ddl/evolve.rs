@@ -158,12 +158,7 @@ const fn is_generated(default: &ColumnDefault) -> bool {
 }
 
 /// Whether defining the column at `ordinal` as `now` preserves its values.
-pub(crate) fn keeps_values(
-    known: &Known<'_>,
-    ordinal: usize,
-    (d, now): (&Definition, &Column),
-    how: Conversion,
-) -> bool {
+pub(crate) fn keeps_values(known: &Known<'_>, ordinal: usize, d: &Definition, now: &Column, how: Conversion) -> bool {
     let Some(was) = known.schema.columns.get(ordinal) else { return false };
     let is_numbered = d.numbered && (was.nullable || known.defaults.get(ordinal) != Some(&ColumnDefault::Unknown));
     // The stored schema does not record UNSIGNED for these types, so it may be new. Negative values then become 0.
@@ -228,7 +223,7 @@ impl Table<'_> {
 
     /// Records how redefining the column at `ordinal` as `now` affects rows. `kept` means that the column's own values
     /// are preserved, though generated columns may still change.
-    fn redefined(&mut self, (ordinal, before): (usize, &Column), now: &Column, kept: bool) {
+    fn redefined(&mut self, ordinal: usize, before: &Column, now: &Column, kept: bool) {
         if !kept {
             self.values_change(Some(ordinal));
         }
@@ -255,7 +250,7 @@ impl Table<'_> {
                 Clause::Names { column, to, .. } if is(column) => item.column.name.clone_from(to),
                 Clause::Defines { column, definition, .. } if is(column) => {
                     let (now, default) = self.resolver.column(definition)?;
-                    self.redefined((ordinal, before), &now, keeps_values(self.known, ordinal, (definition, &now), how));
+                    self.redefined(ordinal, before, &now, keeps_values(self.known, ordinal, definition, &now, how));
                     let item = Item {
                         column: now,
                         was: Some(ordinal),
@@ -271,7 +266,7 @@ impl Table<'_> {
         }
         if alter.converts().is_some() && before.charset != Charset::Binary {
             convert(&mut item.column, self.resolver.converted()?)?;
-            self.redefined((ordinal, before), &item.column, preserves_values(before, &item.column, how));
+            self.redefined(ordinal, before, &item.column, preserves_values(before, &item.column, how));
             if matches!(self.known.defaults.get(ordinal), Some(ColumnDefault::Text(t)) if !can_store(item.column.charset, t))
             {
                 item.default = Some(ColumnDefault::Unknown);

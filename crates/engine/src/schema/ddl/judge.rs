@@ -337,7 +337,7 @@ impl<'a> Judge<'a> {
         let mut keeps = true;
         let mut key = None;
         for clause in &alter.clauses {
-            keeps &= self.keeps(known, (clause, alter.ignore), &resolver, &mut defaults);
+            keeps &= self.keeps(known, clause, alter.ignore, &resolver, &mut defaults);
             if let Clause::DropsIndex(lost) = clause {
                 key = key.or_else(|| lost_key(known, lost));
             }
@@ -417,7 +417,8 @@ impl<'a> Judge<'a> {
     fn keeps(
         &self,
         known: Known<'_>,
-        (clause, ignore): (&Clause, bool),
+        clause: &Clause,
+        ignore: bool,
         resolver: &Resolver<'_>,
         evolution: &mut Evolution,
     ) -> bool {
@@ -551,7 +552,7 @@ fn same_column(
         && !definition.primary
         && !was_generated;
     (is_same
-        && keeps_values(&known, ordinal, (definition, &now), resolver.conversion)
+        && keeps_values(&known, ordinal, definition, &now, resolver.conversion)
         && keeps_generated(&known, was, &now))
     .then_some(default)
 }

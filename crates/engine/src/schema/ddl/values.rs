@@ -36,10 +36,10 @@ pub(crate) fn preserves_values(was: &Column, now: &Column, how: Conversion) -> b
         return how.strict || if a.unsigned == b.unsigned { b.bits >= a.bits } else { a.unsigned && b.bits > a.bits };
     }
     match (&was.ty, &now.ty) {
-        (T::Enum { labels: a, .. }, T::Enum { labels: b, .. }) => keeps_labels((was, a), (now, b), how),
+        (T::Enum { labels: a, .. }, T::Enum { labels: b, .. }) => keeps_labels(was, a, now, b, how),
         // The members of a SET are printed in the order of their definition.
         (T::Set { labels: a, .. }, T::Set { labels: b, .. }) => {
-            keeps_labels((was, a), (now, b), how) && b.iter().filter(|label| a.contains(label)).eq(a.iter())
+            keeps_labels(was, a, now, b, how) && b.iter().filter(|label| a.contains(label)).eq(a.iter())
         }
         (a, b) if a == b && was.charset == now.charset => true,
         (T::Char { .. }, T::Char { .. }) | (T::VarChar { .. } | T::Text { .. }, T::VarChar { .. } | T::Text { .. }) => {
@@ -91,7 +91,7 @@ const fn integer(ty: &ColumnType) -> Option<Integer> {
 
 /// Whether every value keeps its label. The server copies a value by its text, and picks the first label that equals
 /// it in the new collation.
-fn keeps_labels((was, old): (&Column, &[String]), (now, new): (&Column, &[String]), how: Conversion) -> bool {
+fn keeps_labels(was: &Column, old: &[String], now: &Column, new: &[String], how: Conversion) -> bool {
     let is_extended = was.collation == now.collation && new.starts_with(old);
     // An empty label is ambiguous: the empty SET and the invalid ENUM value also read as ''.
     let is_unambiguous = (how.strict || are_distinct(new)) && !new.contains(&String::new());

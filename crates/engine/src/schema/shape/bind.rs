@@ -71,7 +71,8 @@ impl<'b> Binder<'b> {
     /// Compiles `expr`, which combines `rules`. `own` binds one column name to a fixed ordinal.
     fn compile(
         &self,
-        (rules, expr): (&[&Rule], &Expr),
+        rules: &[&Rule],
+        expr: &Expr,
         own: Option<(&str, usize)>,
         is_condition: bool,
     ) -> Result<Formula, String> {
@@ -79,7 +80,7 @@ impl<'b> Binder<'b> {
         let find =
             |name: &str| own.filter(|(own, _)| same(own, name)).map_or_else(|| self.input(name), |(_, at)| Ok(at));
         let column = |name: &str| schema.columns.get(find(name).ok()?);
-        let is_text = |c: &Column| self.values.conversion((&c.name, false), c, &[]) == Some(Conversion::Text);
+        let is_text = |c: &Column| self.values.conversion(&c.name, false, c, &[]) == Some(Conversion::Text);
         let dialect =
             Dialect { binary_is_text: expr.columns().into_iter().filter_map(column).any(is_text), ..self.dialect };
         let scope = Scope { table: schema, find: &find, dialect, declared: &|at| declared(defaults, at) };
@@ -109,7 +110,7 @@ impl<'b> Binder<'b> {
             .iter()
             .map(|rule| rule.expr.clone())
             .reduce(|all, next| if is_same(&all, &next) { all } else { all.and(&next) });
-        expr.map(|expr| self.compile((&rules, &expr), None, true)).transpose()
+        expr.map(|expr| self.compile(&rules, &expr, None, true)).transpose()
     }
 
     /// Selects the rules to combine: the table's and the route's. The legacy dialect ignores the route's rule if the
@@ -120,7 +121,7 @@ impl<'b> Binder<'b> {
 
     /// Compiles a column's mask. If the table and the route have different expressions, the route's is applied to the
     /// result of the table's.
-    fn replacement(&self, rules: &[&Rule], (name, at): (&str, usize)) -> Result<Formula, String> {
+    fn replacement(&self, rules: &[&Rule], name: &str, at: usize) -> Result<Formula, String> {
         let expr = match rules {
             [Rule { key, .. }, ..] if self.table.schema.key.contains(&at) => {
                 return Err(format!(
@@ -135,7 +136,7 @@ impl<'b> Binder<'b> {
             }
             _ => rules.first().ok_or("no expression")?.expr.clone(),
         };
-        self.compile((rules, &expr), Some((name, at)), false)
+        self.compile(rules, &expr, Some((name, at)), false)
     }
 
     fn entries(&self) -> Result<Entries, String> {
@@ -162,14 +163,14 @@ impl<'b> Binder<'b> {
             let Some(first) = rules.first() else { continue };
             match (column, former) {
                 (Some(at), _) if entries.replacing.contains_key(&at) => {}
-                (Some(at), _) => match self.replacement(&rules, (name, at)) {
+                (Some(at), _) => match self.replacement(&rules, name, at) {
                     // The masked column was renamed, and another column now has its name. The mask does not compile for
                     // that column's type, so omit that column from the target.
                     Err(_) if former.is_some_and(|former| former != at) => entries.secret.push(name.clone()),
                     formula => drop(entries.replacing.insert(at, formula?)),
                 },
                 (None, None) if !history.awaits(name) => {
-                    entries.new.push((name.clone(), self.compile((&[first], &first.expr), None, false)?))
+                    entries.new.push((name.clone(), self.compile(&[first], &first.expr, None, false)?))
                 }
                 (None, _) => {}
             }
@@ -177,7 +178,7 @@ impl<'b> Binder<'b> {
         }
         for (rules, name, at) in retired {
             if let btree_map::Entry::Vacant(entry) = entries.replacing.entry(at) {
-                entry.insert(self.replacement(&rules, (name, at))?);
+                entry.insert(self.replacement(&rules, name, at)?);
             }
         }
         Ok(entries)
@@ -248,7 +249,8 @@ pub(crate) fn bind(
     config: &Config,
     case: NameCase,
     table: SourceTable<'_>,
-    (sink, mode): ((&str, &str), TableMode),
+    sink: (&str, &str),
+    mode: TableMode,
 ) -> Result<Option<Shape>, String> {
     let source = table.schema;
     let protection = config.protection((&source.database, &source.table), &table.history.origins, case);
@@ -294,7 +296,7 @@ pub(crate) fn bind(
     }
     let is_upsert = mode == TableMode::Upsert && matches!(config.sink, Sink::Doris(_));
     let keep_deleted = sections.iter().find_map(|section| section.keep_deleted.as_ref()).filter(|_| is_upsert);
-    let keep_deleted = keep_deleted.map(|rule| binder.compile((&[rule], &rule.expr), None, true)).transpose()?;
+    let keep_deleted = keep_deleted.map(|rule| binder.compile(&[rule], &rule.expr, None, true)).transpose()?;
     if let Some(Formula { key, .. }) = keep_deleted.as_ref().filter(|_| table.whole) {
         return Err(format!(
             "{key}: {} is read by a full table scan, which empties its target if it is interrupted. Give the table \

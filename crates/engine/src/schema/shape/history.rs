@@ -51,7 +51,7 @@ impl ColumnHistory {
     }
 
     /// Records the `names` that are missing in the schema `now` but present in `later`.
-    pub(crate) fn await_columns(&mut self, names: &[String], (now, later): (&TableSchema, &TableSchema)) {
+    pub(crate) fn await_columns(&mut self, names: &[String], now: &TableSchema, later: &TableSchema) {
         let is_awaited = |name: &&String| !has(now, self.present(name)) && has(later, name);
         let awaited: Vec<String> = names.iter().filter(is_awaited).map(|name| name.to_lowercase()).collect();
         self.awaited.extend(awaited);
@@ -89,7 +89,7 @@ impl ColumnHistory {
     }
 
     /// Records that these columns of `now` were formerly called `name`.
-    pub(crate) fn adopt(&mut self, (name, is_replaced): (&str, bool), columns: &[String], now: &TableSchema) {
+    pub(crate) fn adopt(&mut self, name: &str, is_replaced: bool, columns: &[String], now: &TableSchema) {
         let name = name.to_lowercase();
         if let [column] = columns
             && (is_replaced || !has(now, &name))
@@ -137,7 +137,8 @@ impl ColumnHistory {
         sections: &[&ShapeSection],
         before: &[String],
         now: &TableSchema,
-        (was, exact): (&[Option<usize>], bool),
+        was: &[Option<usize>],
+        exact: bool,
     ) -> Self {
         let successor = |name: &str| {
             let ordinal = before.iter().position(|old| old.to_lowercase() == name.to_lowercase())?;
@@ -152,7 +153,7 @@ impl ColumnHistory {
             Some((name.clone(), successor(column).unwrap_or_else(|| name.clone())))
         });
         let secret = sections.iter().flat_map(|section| &section.columns).filter_map(|(name, _)| {
-            let names = renamed_after((core::slice::from_ref(name), self.secrets(name)), before, now, was, exact);
+            let names = renamed_after(core::slice::from_ref(name), self.secrets(name), before, now, was, exact);
             (!names.is_empty()).then(|| (name.to_lowercase(), names))
         });
         let awaited = self.awaited.iter().filter(|name| !has(now, name)).cloned().collect();
@@ -168,7 +169,7 @@ impl ColumnHistory {
             .chain(self.secret.get(&name.to_lowercase()).into_iter().flatten())
             .cloned()
             .collect();
-        let secrets = renamed_after_gap((core::slice::from_ref(name), &known), before, now);
+        let secrets = renamed_after_gap(core::slice::from_ref(name), &known, before, now);
         self.secret.extend((!secrets.is_empty()).then(|| (name.to_lowercase(), secrets)));
         let is_present = |new: &&str| now.columns.iter().any(|c| c.name.to_lowercase() == new.to_lowercase());
         let present = others.iter().map(|other| other.present(name)).find(is_present);

@@ -16,7 +16,7 @@ fn config(sections: &str) -> Config {
 fn bound(config: &Config, schema: &TableSchema, history: &ColumnHistory, sink: &str) -> Result<Shape, String> {
     let excluded = config.table_rules.excluded(schema, NameCase::Sensitive).unwrap();
     let table = SourceTable { schema, defaults: &[], excluded: &excluded, history, whole: false };
-    bind(config, NameCase::Sensitive, table, (("d", sink), TableMode::Upsert)).map(Option::unwrap)
+    bind(config, NameCase::Sensitive, table, ("d", sink), TableMode::Upsert).map(Option::unwrap)
 }
 
 /// Builds the shape for `d.t` from a `[[table]]` section with these settings.
@@ -100,20 +100,19 @@ fn a_replaced_column_stays_secret_under_any_name() {
 
     // The masked column is renamed, and a new column takes its name.
     let now = table("id tel phone");
-    let renamed =
-        ColumnHistory::default().after(&sections, &names("id phone"), &now, (&[Some(0), Some(1), None], true));
+    let renamed = ColumnHistory::default().after(&sections, &names("id phone"), &now, &[Some(0), Some(1), None], true);
     assert_eq!(shown(&now, &renamed), "id=id tel=hash(`tel`) phone=hash(`phone`)");
     assert_eq!(renamed.stale_names(), ["phone (now tel)"]);
 
     // If part of the binlog was never read, any new column may be the masked one under a new name.
     let now = table("id a b");
     assert_eq!(
-        shown(&now, &renamed.after(&sections, &names("id tel phone"), &now, (&[Some(0), None, None], false))),
+        shown(&now, &renamed.after(&sections, &names("id tel phone"), &now, &[Some(0), None, None], false)),
         "id=id"
     );
 
     // If the binlog shows that the masked column was dropped, new columns are replicated normally.
-    let dropped = ColumnHistory::default().after(&sections, &names("id phone"), &now, (&[Some(0), None, None], true));
+    let dropped = ColumnHistory::default().after(&sections, &names("id phone"), &now, &[Some(0), None, None], true);
     assert_eq!(shown(&now, &dropped), "id=id a=a b=b");
 }
 
@@ -123,7 +122,7 @@ fn an_expression_does_not_read_a_secret_that_takes_the_name_of_its_input() {
     let sections = config.shapes().of_table(("d", "t"), NameCase::Sensitive);
     let now = table("id note phone");
     let before = ["id", "phone", "note"].map(str::to_owned);
-    let swapped = ColumnHistory::default().after(&sections, &before, &now, (&[0, 1, 2].map(Some), true));
+    let swapped = ColumnHistory::default().after(&sections, &before, &now, &[0, 1, 2].map(Some), true);
     assert_eq!(
         columns(&bound(&config, &now, &swapped, "t").unwrap()),
         "id=id note=hash(`note`) phone=hash(`phone`) label=upper(`phone`)"

@@ -418,7 +418,7 @@ impl Job {
                     ts_micros: of.ts_micros,
                 };
                 if to.shaping.is_some() {
-                    to.push_shaped(&mut self.shaper, (&self.images[task.images()], data), (&first, &of.txn));
+                    to.push_shaped(&mut self.shaper, &self.images[task.images()], data, &first, &of.txn);
                     continue;
                 }
                 let images = self.images[task.images()].iter().map(|image| image.of(data));

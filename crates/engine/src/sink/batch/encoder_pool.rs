@@ -341,7 +341,8 @@ mod tests {
     /// changes.
     fn push(
         encoding: &mut Encoding,
-        (raw, buffer): (&[u8], &Bytes),
+        raw: &[u8],
+        buffer: &Bytes,
         schema: &Arc<TableSchema>,
         seq: i64,
         encoders: &[RowEncoder],
@@ -405,7 +406,7 @@ mod tests {
         for (number, (raw, changes)) in history.iter().enumerate() {
             // Some events are outside their buffer, like decompressed MariaDB events.
             let buffer = if number % 5 == 0 { &Bytes::new() } else { raw };
-            assert_eq!(push(encoding, (raw, buffer), &schema, seq, &encoders), changes.len());
+            assert_eq!(push(encoding, raw, buffer, &schema, seq, &encoders), changes.len());
             seq += i64::try_from(changes.len()).unwrap();
             if number % 50 == 49 {
                 take(encoding.take_done());
@@ -430,7 +431,7 @@ mod tests {
             encoding.set_largest_job(1 << 20);
             let encoders = vec![encoder(&schema, Mode::Append); targets];
             for (raw, _) in &history {
-                seq += i64::try_from(push(&mut encoding, (raw, &Bytes::new()), &schema, seq, &encoders)).unwrap();
+                seq += i64::try_from(push(&mut encoding, raw, &Bytes::new(), &schema, seq, &encoders)).unwrap();
             }
             let jobs = encoding.queue.pending();
             let mut batch = Batch::new(Mode::Append);
@@ -516,7 +517,7 @@ mod tests {
         encoding.use_threads(8);
         let mut pushed = 0;
         for (raw, changes) in &history {
-            push(&mut encoding, (raw, raw), &schema, 1, core::slice::from_ref(&encoder));
+            push(&mut encoding, raw, raw, &schema, 1, core::slice::from_ref(&encoder));
             encoding.submit();
             pushed += changes.len();
         }
@@ -533,7 +534,7 @@ mod tests {
         let encoders = [encoder(&schema, Mode::Upsert)];
         let buffers: Vec<Bytes> = (0..50).map(|_| [&raw[..], &vec![0; 256 << 10]].concat().into()).collect();
         for buffer in &buffers {
-            push(&mut encoding, (&buffer[..raw.len()], &buffer.slice(..100)), &schema, 1, &encoders);
+            push(&mut encoding, &buffer[..raw.len()], &buffer.slice(..100), &schema, 1, &encoders);
         }
         assert!(buffers.iter().filter(|buffer| !buffer.is_unique()).count() < 4);
     }
@@ -548,7 +549,7 @@ mod tests {
         let upsert = [encoder(&signed, Mode::Upsert)];
         let append = [encoder(&signed, Mode::Append)];
         for (schema, encoders) in [(&signed, &upsert), (&unsigned, &upsert), (&unsigned, &append)] {
-            push(&mut encoding, (&raw, &raw), schema, 7, encoders);
+            push(&mut encoding, &raw, &raw, schema, 7, encoders);
         }
         let mut batch = Batch::new(Mode::Append);
         encoding.finish().unwrap().into_iter().for_each(|written| batch.append(written.lines));
@@ -566,7 +567,7 @@ mod tests {
         let raw = event(30, &[(1, 1), (2, 2)]);
         let txn = TxnId::At(Position::new("b", 70));
         let mut encoding = Encoding::new();
-        push(&mut encoding, (&raw, &raw), &schema, 1, &[encoder]);
+        push(&mut encoding, &raw, &raw, &schema, 1, &[encoder]);
         let written = encoding.finish().unwrap();
         let failed = written[0].failed.as_ref().unwrap();
         assert_eq!((written.len(), written[0].target, &failed.0), (1, 0.into(), &txn));

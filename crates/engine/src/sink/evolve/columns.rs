@@ -99,11 +99,7 @@ pub(crate) fn changes(
             |before: &TargetColumn| !before.nullable && !now.nullable && before.doris_type.fits_described(&ty);
         // If the values need a conversion, an append target keeps the old column and adds a new one.
         let Some(before) = before.filter(|before| upsert || !converts(before) || keeps_partitions(before)) else {
-            let default = if upsert {
-                in_old_rows(evolution, (ordinal, new.mapping), now, (options, new.values))
-            } else {
-                Some(None)
-            };
+            let default = if upsert { in_old_rows(evolution, ordinal, new, now, options) } else { Some(None) };
             all.needs_refill |= default.is_none();
             last.push(Step::Add { name, ty, default: default.flatten() });
             continue;
@@ -190,17 +186,18 @@ pub(super) fn order_renames(mut pairs: Vec<(String, String)>) -> Vec<Step> {
 /// The Doris default (NULL or a string) that gives existing rows the new column's value. `None` if no default can express it.
 fn in_old_rows(
     evolution: &Evolution,
-    (ordinal, mapping): (Option<usize>, &RowMapping),
+    ordinal: Option<usize>,
+    Shape { mapping, values: rules, .. }: Shape<'_>,
     target: &TargetColumn,
-    encoding: (&EncodeOptions, &ValueRules),
+    options: &EncodeOptions,
 ) -> Option<Option<String>> {
     let value = match (ordinal, target.source) {
         (Some(ordinal), _) => {
             let column = evolution.schema.columns.get(ordinal).filter(|_| evolution.was.get(ordinal) == Some(&None))?;
-            encoded(column, target, evolution.defaults.get(ordinal)?.as_ref()?.value(column)?, encoding)
+            encoded(column, target, evolution.defaults.get(ordinal)?.as_ref()?.value(column)?, options, rules)
         }
         (None, Source::Column(at)) => shaped::in_old_rows(mapping.shape()?, at, evolution, |value| {
-            encoded(mapping.schema().columns.get(at)?, target, value, encoding)
+            encoded(mapping.schema().columns.get(at)?, target, value, options, rules)
         }),
         (None, Source::Meta(_)) => None,
     };
@@ -225,7 +222,8 @@ fn encoded(
     column: &Column,
     TargetColumn { name, doris_type, .. }: &TargetColumn,
     value: ColumnValue<'_>,
-    (options, rules): (&EncodeOptions, &ValueRules),
+    options: &EncodeOptions,
+    rules: &ValueRules,
 ) -> Option<serde_json::Value> {
     if let ColumnValue::DecimalText(text) = value {
         return Some(String::from_utf8_lossy(text).into());

@@ -37,9 +37,11 @@ pub(crate) const fn is_dated(ty: &ColumnType) -> bool {
 
 impl Partitioning {
     pub(crate) fn of(
-        (config, case): (&Config, NameCase),
+        config: &Config,
+        case: NameCase,
         source: (&str, &str),
-        (sink, is_upsert): ((&str, &str), bool),
+        sink: (&str, &str),
+        is_upsert: bool,
         notes: &TableNotes,
     ) -> Self {
         let settings = config.partitions(source, sink, case);

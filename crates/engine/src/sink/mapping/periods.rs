@@ -71,7 +71,8 @@ impl WideLoads {
         &mut self,
         no: TargetNo,
         mapping: &RowMapping,
-        (encoder, plan): (&RowEncoder, &TargetTable),
+        encoder: &RowEncoder,
+        plan: &TargetTable,
         batch: &Batch,
     ) {
         let Some((column, period)) = mapping.partition_by() else { return };

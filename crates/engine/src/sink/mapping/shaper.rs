@@ -202,8 +202,8 @@ impl Shaper {
     ) -> Shaped<()> {
         let mut out = recycled(core::mem::take(&mut self.shaped));
         let mut computed = self.computed.iter();
-        let before = before.map(|row| assemble(shape, row, (&mut computed, &self.text), &mut out)).transpose()?;
-        let after = after.map(|row| assemble(shape, row, (&mut computed, &self.text), &mut out)).transpose()?;
+        let before = before.map(|row| assemble(shape, row, &mut computed, &self.text, &mut out)).transpose()?;
+        let after = after.map(|row| assemble(shape, row, &mut computed, &self.text, &mut out)).transpose()?;
         write(before.and_then(|range| out.get(range)), after.and_then(|range| out.get(range)));
         self.shaped = recycled(out);
         Ok(())
@@ -214,7 +214,8 @@ impl Shaper {
 fn assemble<'v>(
     shape: &Shape,
     row: &SourceRow<'v>,
-    (computed, text): (&mut core::slice::Iter<'_, Result<Computed, Fault>>, &'v [u8]),
+    computed: &mut core::slice::Iter<'_, Result<Computed, Fault>>,
+    text: &'v [u8],
     out: &mut Vec<(usize, ColumnValue<'v>)>,
 ) -> Shaped<Range<usize>> {
     let start = out.len();

@@ -13,7 +13,8 @@ use crate::sink::mapping::RowMapping;
 /// Returns the value conversion rules for the columns that `mapping` copies from the table `source`.
 pub(crate) fn rules(
     settings: &TableValues,
-    (source, defaults): (&TableSchema, &[ColumnDefault]),
+    source: &TableSchema,
+    defaults: &[ColumnDefault],
     mapping: &RowMapping,
 ) -> ValueRules {
     let booleans = booleans(defaults);
@@ -23,7 +24,7 @@ pub(crate) fn rules(
     rules.zone = settings.zone.clone();
     for (ordinal, original) in source.columns.iter().enumerate() {
         let Some(column) = mapping.ordinal(ordinal).and_then(|at| mapping.schema().columns.get(at)) else { continue };
-        let conversion = settings.conversion((&original.name, booleans.contains(&ordinal)), column, route);
+        let conversion = settings.conversion(&original.name, booleans.contains(&ordinal), column, route);
         rules.conversions.extend(conversion.map(|to| (column.name.clone(), to)));
     }
     rules

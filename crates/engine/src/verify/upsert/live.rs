@@ -101,12 +101,7 @@ impl<'c> Live<'c> {
     /// have been read after the last transaction boundary that `follow` returned.
     ///
     /// Returns `false` if nothing was written because they may be stale.
-    async fn enter(
-        &mut self,
-        (keys, old): (&[SinkKey], &[StoredRow<RowText>]),
-        read: Vec<Row>,
-        hw: HighWatermark,
-    ) -> bool {
+    async fn enter(&mut self, keys: &[SinkKey], old: &[StoredRow<RowText>], read: Vec<Row>, hw: HighWatermark) -> bool {
         let repair = Repair::new(keys, read.into_iter().map(|row| (self.rows.key(&row), BufferedRow::Select(row))));
         let subject = Arc::clone(&self.subject);
         let lane = self.context.link.lane;
@@ -251,7 +246,7 @@ impl Sides for Live<'_> {
         let (read, hw) = self.select(&keys).await?;
         let stored: Vec<_> = differences.iter().flat_map(|difference| difference.stored.clone()).collect();
         self.mark_deleted(&stored, &read).await?;
-        self.enter((&keys, &stored), read, hw).await;
+        self.enter(&keys, &stored, read, hw).await;
         for key in &keys {
             // A key that the source's types cannot represent is deleted directly in Doris. No load can contain it, so
             // the delete cannot race with a load. If Doris rejects the delete, the key stays a difference.

@@ -98,7 +98,7 @@ pub(crate) async fn repair_suspects(context: &mut Context, described: &Described
     let mut left = Left::Nothing;
     for (columns, values) in &work.values {
         let sets_null = columns.iter().any(|column| work.updated.get(column) == Some(&true));
-        left = left.max(Box::pin(live.repair_values((columns, sets_null), values)).await?);
+        left = left.max(Box::pin(live.repair_values(columns, sets_null, values)).await?);
     }
     live.wait_for_loads().await.map(|()| left)
 }

@@ -76,8 +76,7 @@ impl Rewrite {
             }
             if let Some(shaped) = shaped {
                 let stored = self.stored.get(&key).map_or(&[][..], Vec::as_slice);
-                shaped
-                    .repair((values, row), (layout, stored), &mut |op, row| emit(stream.dispatcher, op, row, bytes))?;
+                shaped.repair(values, row, layout, stored, &mut |op, row| emit(stream.dispatcher, op, row, bytes))?;
             } else if let Some(row) = row {
                 emit(stream.dispatcher, Op::Read, &row, bytes)?;
             } else if let Some(values) = values {

@@ -87,7 +87,7 @@ impl Scan {
             {
                 self.expected.add(key, rows.key(&row));
             }
-            self.chunk(context, rows, (most, !self.again && fitting >= LOOK_AHEAD_FROM), processed).await?
+            self.chunk(context, rows, most, !self.again && fitting >= LOOK_AHEAD_FROM, processed).await?
         };
         let number = count(read.len());
         let widest = read.iter().map(|row| row.packet().len()).max();
@@ -112,13 +112,13 @@ impl Scan {
         &mut self,
         context: &Context,
         rows: &mut Rows,
-        (most, looks_ahead): (u64, bool),
+        most: u64,
+        looks_ahead: bool,
         processed: &Processed,
     ) -> Result<Read, Halt> {
         let mut tries = 0;
         let (read, next, hw) = loop {
-            match context.source.chunk(&rows.table, &self.range, ((most >> tries).max(1), looks_ahead), processed).await
-            {
+            match context.source.chunk(&rows.table, &self.range, (most >> tries).max(1), looks_ahead, processed).await {
                 Err(Halt::Away(_)) if tries < TRIES => tokio::time::sleep(Duration::from_millis(50 << tries)).await,
                 read => break read?,
             }

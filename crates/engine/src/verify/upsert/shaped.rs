@@ -94,8 +94,10 @@ impl ShapedRows {
     /// Replaces `stored`, the target's rows with the source key `key`, by the source's `row`.
     pub(super) fn repair(
         &mut self,
-        (key, row): (Option<Vec<KeyValue>>, Option<Values<'_>>),
-        (layout, stored): (&Layout, &[RowText]),
+        key: Option<Vec<KeyValue>>,
+        row: Option<Values<'_>>,
+        layout: &Layout,
+        stored: &[RowText],
         emit: &mut Emit<'_>,
     ) -> Result<(), RunError> {
         let shape = Arc::clone(&self.shape);

@@ -121,7 +121,7 @@ impl Batcher {
         let Writer::Doris { batch, plan, encoder } = &mut t.writer else { return Ok(()) };
         let full = core::mem::replace(batch, Batch::new(sink_mode(t.mode)));
         self.batches = self.batches.saturating_sub(full.memory());
-        self.wide_loads.note(t.no, &t.mapping, (encoder, plan), &full);
+        self.wide_loads.note(t.no, &t.mapping, encoder, plan, &full);
         let mut replaced = replaced_in(&full);
         t.repeats_keys = repeats_keys(&full).unwrap_or(t.repeats_keys);
         t.created |= full.creates();

@@ -92,8 +92,7 @@ impl Batcher {
         let shaped = shaper.change(&shape, change, images, &mut |op, before, after| {
             rows = rows.saturating_add(1);
             if written.is_ok() {
-                written =
-                    self.write_shaped(target, (RowMeta { op, ..*meta }, rows), (bytes, waits(op)), [before, after]);
+                written = self.write_shaped(target, RowMeta { op, ..*meta }, rows, bytes, waits(op), [before, after]);
             }
         });
         self.shaper = shaper;
@@ -110,8 +109,10 @@ impl Batcher {
     fn write_shaped(
         &mut self,
         target: TargetIndex,
-        (mut meta, number): (RowMeta<'_>, u8),
-        (bytes, waits): (usize, bool),
+        mut meta: RowMeta<'_>,
+        number: u8,
+        bytes: usize,
+        waits: bool,
         [before, after]: [Option<&ShapedRow<'_>>; 2],
     ) -> Result<(), RunError> {
         if number > 1 {

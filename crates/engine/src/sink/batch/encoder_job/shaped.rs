@@ -103,8 +103,10 @@ impl Written {
     pub(super) fn push_shaped(
         &mut self,
         shaper: &mut Shaper,
-        (images, data): (&[Image], &[u8]),
-        (first, txn): (&RowMeta<'_>, &TxnId),
+        images: &[Image],
+        data: &[u8],
+        first: &RowMeta<'_>,
+        txn: &TxnId,
     ) {
         let Self { lines, encoder, failed, shaping: Some(shaping), .. } = self else { return };
         let Shaping { plan, filtered, added, failed: unshaped } = &mut **shaping;

@@ -39,12 +39,13 @@ impl Live<'_> {
     /// cascade may have set these columns to NULL.
     pub(crate) async fn repair_values(
         &mut self,
-        (columns, sets_null): (&[String], bool),
+        columns: &[String],
+        sets_null: bool,
         values: &BTreeSet<Value>,
     ) -> Result<Left, Halt> {
         let mut left = Left::Nothing;
         for values in Vec::from_iter(values).chunks(if columns.len() == 1 { MAX_VALUES } else { MAX_TUPLES }) {
-            let Some((in_doris, in_source)) = self.conditions((columns, sets_null), values) else {
+            let Some((in_doris, in_source)) = self.conditions(columns, sets_null, values) else {
                 return Ok(Left::Anything);
             };
             // Doris cannot be searched by value, so a full comparison follows. It also finds the missing rows, unless
@@ -74,7 +75,8 @@ impl Live<'_> {
     /// `None` if Doris cannot be searched by these columns.
     fn conditions(
         &mut self,
-        (columns, sets_null): (&[String], bool),
+        columns: &[String],
+        sets_null: bool,
         values: &[&Value],
     ) -> Option<(Option<String>, String)> {
         let schema = Arc::clone(&self.rows.table.schema);
@@ -179,7 +181,7 @@ impl Live<'_> {
             // such a key.
             rows.retain(|row| old.iter().filter(|old| old.key == row.key).count() < 2);
             keys.retain(|key| !rows.iter().any(|row| row.key == *key && stored.get(key) == Some(&Some(row.value))));
-            if !self.enter((&keys, &old), read, hw).await {
+            if !self.enter(&keys, &old, read, hw).await {
                 self.watch.check().await?;
                 return Err(Halt::Away("the rows may have changed since they were read".to_owned()));
             }
