@@ -194,11 +194,14 @@ impl Dispatcher {
         let ReadChunk { lw, rows, covered, hw } = read;
         let rows: Vec<(Key, BufferedRow)> =
             rows.into_iter().map(|(key, row): (Key, Row)| (key, BufferedRow::Select(row))).collect();
-        self.merge.fence(chunk, lw)
-            && match hw {
-                Some(hw) => self.merge.read(chunk, rows, covered, hw),
-                None => self.merge.read_at_once(chunk, rows, covered),
-            }
+
+        if !self.merge.fence(chunk, lw) {
+            return false;
+        }
+        match hw {
+            Some(hw) => self.merge.read(chunk, rows, covered, hw),
+            None => self.merge.read_at_once(chunk, rows, covered),
+        }
     }
 
     /// Holds or releases a chunk that waits for an XA COMMIT to appear in the binlog.

@@ -80,21 +80,24 @@ impl Dispatcher {
         let reading = BTreeSet::from_iter(
             self.merge.not_live().flat_map(|group| self.targets_in(group)).map(AttachedTarget::lane),
         );
-        let decisions = collected.into_iter().filter_map(|(lane, mut table)| {
-            (table.is_in_snapshot, table.is_late) = (reading.contains(&lane), late.contains(&lane));
+        let mut decisions = BTreeMap::new();
+        for (lane, mut table) in collected {
+            table.is_in_snapshot = reading.contains(&lane);
+            table.is_late = late.contains(&lane);
             table.is_urgent |= close == Close::Flush;
-            Some((lane, self.outputs.bulk.is_due(lane, table)?))
-        });
-        decisions.collect()
+            if let Some(is_due) = self.outputs.bulk.is_due(lane, table) {
+                decisions.insert(lane, is_due);
+            }
+        }
+        decisions
     }
 
     /// Postpones the closed epoch's bulk loads, so that the epoch does not wait for them. Call this before and after
     /// writing the checkpoint.
     pub(crate) fn put_off_bulk_loads(&mut self) {
         let loads = self.outputs.bulk.loads().filter(|load| self.delivery.has_part(*load));
-        for target in
-            BTreeMap::from_iter(loads.map(|load| (self.delivery.lane(load.target), load.target))).into_values()
-        {
+        let one_per_lane = BTreeMap::from_iter(loads.map(|load| (self.delivery.lane(load.target), load.target)));
+        for target in one_per_lane.into_values() {
             self.put_off(target);
         }
     }

@@ -76,11 +76,10 @@ impl Dispatcher {
     /// Duplicates arise if Doris has extra key columns: a new row then does not overwrite a retained row with the same
     /// source key.
     pub(crate) fn watch_kept_keys(&mut self, no: TargetNo) {
-        let Some(target) =
-            self.numbered(no).filter(|t| t.mapping.shape().is_some_and(|shape| !shape.extra_key.is_empty()))
-        else {
+        let Some(target) = self.numbered(no) else { return };
+        if target.mapping.shape().is_none_or(|shape| shape.extra_key.is_empty()) {
             return;
-        };
+        }
         if let Ok(name) = self.topology.source_of(no)
             && self.topology.source(name).is_ok_and(|source| source.notes.keeps_rows)
         {

@@ -29,7 +29,9 @@ impl Dispatcher {
             xa.join(&self.restart_point(*table));
         }
         let mut read_from = start.clone();
-        xa.read_from.iter().for_each(|earlier| read_from.intersect(earlier));
+        if let Some(earlier) = &xa.read_from {
+            read_from.intersect(earlier);
+        }
         let mut cursor = Cursor::new(decoder, self.cursor.xa.fork(xa.without_rows), weights);
         let reread = (!read_from.is_superset(&start)).then(|| (read_from.clone(), start.clone()));
         cursor.trail = Some(Box::new(Trail { reread, awaited: None }));
@@ -41,7 +43,9 @@ impl Dispatcher {
         self.on_cursor(CursorId::CatchUp, |this| {
             for table in tables {
                 this.parked.entry(*table).and_modify(|parked| parked.role = Role::CatchingUp);
-                this.groups_of(*table).into_iter().for_each(|group| this.merge.join_stream(group));
+                for group in this.groups_of(*table) {
+                    this.merge.join_stream(group);
+                }
             }
         });
         read_from
@@ -84,7 +88,8 @@ impl Dispatcher {
     /// Lets the cursor continue if the main one has advanced. Returns whether it was waiting for that.
     pub(crate) fn follow_main(&mut self) -> bool {
         let Some(trail) = self.other.as_mut().and_then(|other| other.cursor.trail.as_mut()) else { return false };
-        trail.awaited.take_if(|txn| self.merge.processed().contains(txn)).is_some() || trail.awaited.is_some()
+        let is_released = trail.awaited.take_if(|txn| self.merge.processed().contains(txn)).is_some();
+        is_released || trail.awaited.is_some()
     }
 
     /// Prepares the cursor for a new connection, after it has read to the end of the binlog. Returns where that
@@ -110,9 +115,9 @@ impl Dispatcher {
             return;
         };
         self.on_cursor(CursorId::CatchUp, |this| this.history.note(&here));
-        for table in
-            Vec::from_iter(self.catching_up().filter(|table| !self.closed_offset(*table).is_superset(&here.passed)))
-        {
+        let advanced =
+            Vec::from_iter(self.catching_up().filter(|table| !self.closed_offset(*table).is_superset(&here.passed)));
+        for table in advanced {
             self.mark_dirty(table);
         }
     }
@@ -123,9 +128,11 @@ impl Dispatcher {
             this.history.note(&TargetOffset::boundary(this.merge.processed().clone()));
             let milestone = this.milestone();
             for table in Vec::from_iter(this.catching_up().filter(|table| this.has_reached(*table))) {
-                this.parked
-                    .entry(table)
-                    .and_modify(|parked| parked.next = parked.next.take().or_else(|| milestone.clone()));
+                if let Some(parked) = this.parked.get_mut(&table)
+                    && parked.next.is_none()
+                {
+                    parked.next = milestone.clone();
+                }
             }
         });
     }
@@ -146,13 +153,20 @@ impl Dispatcher {
         for table in Vec::from_iter(self.catching_up().filter(is_covered)) {
             let groups = self.groups_of(table);
             self.on_cursor(CursorId::CatchUp, |this| {
-                groups.iter().for_each(|group| this.merge.hand_over(*group));
+                for group in &groups {
+                    this.merge.hand_over(*group);
+                }
                 this.cursor.maps.clear();
             });
-            groups.into_iter().for_each(|group| self.merge.join_stream(group));
-            self.parked
-                .entry(table)
-                .and_modify(|parked| (parked.role, parked.at, parked.next) = (Role::Rejoined, main.clone(), None));
+            for group in groups {
+                self.merge.join_stream(group);
+            }
+
+            if let Some(parked) = self.parked.get_mut(&table) {
+                parked.role = Role::Rejoined;
+                parked.at = main.clone();
+                parked.next = None;
+            }
             self.mark_dirty(table);
         }
         true

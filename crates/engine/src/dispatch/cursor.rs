@@ -104,7 +104,8 @@ impl Cursor {
     /// How many of the open transaction's changes to a table were processed.
     pub(super) fn processed(&self, table: TableIndex) -> u32 {
         let before = self.again.as_ref().and_then(|(_, processed)| processed.get(table.slot()));
-        self.ordinals.get(table.slot()).filter(|_| self.is_inside()).max(before).copied().unwrap_or(0)
+        let now = if self.is_inside() { self.ordinals.get(table.slot()) } else { None };
+        now.max(before).copied().unwrap_or(0)
     }
 
     /// Skips the rest of a table's rows in the open transaction.

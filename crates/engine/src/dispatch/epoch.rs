@@ -136,7 +136,10 @@ impl Dispatcher {
         if self.outputs.batch_bytes(target) == 0 {
             return Ok(());
         }
-        self.outputs.companions(target).into_iter().chain([target]).try_for_each(|target| self.seal_alone(target))
+        for companion in self.outputs.companions(target) {
+            self.seal_alone(companion)?;
+        }
+        self.seal_alone(target)
     }
 
     fn seal_alone(&mut self, target: TargetIndex) -> Result<(), RunError> {
@@ -160,13 +163,10 @@ impl Dispatcher {
         self.report.gtids = self.closed_at.passed.gtids().map(ToString::to_string).unwrap_or_default();
         let done = self.outputs.take_counts();
         self.report.skip_many("filtered", done.filtered);
-        for (count, more) in [
-            (&mut self.report.rows_sent, done.sent),
-            (&mut self.report.rows_collapsed, done.collapsed),
-            (&mut self.report.changes_encoded_beside, done.beside),
-        ] {
-            *count = count.saturating_add(more);
-        }
+        let report = &mut self.report;
+        report.rows_sent = report.rows_sent.saturating_add(done.sent);
+        report.rows_collapsed = report.rows_collapsed.saturating_add(done.collapsed);
+        report.changes_encoded_beside = report.changes_encoded_beside.saturating_add(done.beside);
     }
 
     /// Closes the current epoch, between transactions. Returns `false` if the epoch is empty or cannot be closed yet.
@@ -187,7 +187,8 @@ impl Dispatcher {
         let has_news = dirty || self.outputs.has_emitted() || self.delivery.has_loads() || self.delivery.wants_record();
         if !has_news && next == self.closed_at {
             self.outputs.epoch_closed();
-            return self.outputs.check_accounts().map(|()| false);
+            self.outputs.check_accounts()?;
+            return Ok(false);
         }
         let active: Vec<TargetIndex> = self.outputs.active().map(|(index, _)| index).collect();
         for &target in &active {

@@ -53,7 +53,9 @@ impl Dispatcher {
             targets.into_iter().map(|target| self.outputs.add_target(AttachedTarget { source: table, ..target }));
         let targets: Vec<TargetIndex> = targets.collect();
         for target in targets.iter().filter_map(|index| self.outputs.target(*index)) {
-            target.shared_lane.into_iter().for_each(|lane| self.delivery.join_lane(target.no, lane));
+            if let Some(lane) = target.shared_lane {
+                self.delivery.join_lane(target.no, lane);
+            }
         }
         self.form_groups(table, &targets);
     }
@@ -70,13 +72,17 @@ impl Dispatcher {
     /// each change.
     fn form_groups(&mut self, table: TableIndex, targets: &[TargetIndex]) {
         let mut groups: Vec<(TargetState, Vec<TargetIndex>)> = Vec::new();
-        for (index, state) in targets.iter().filter_map(|index| Some((*index, &self.outputs.target(*index)?.last))) {
+        for &index in targets {
+            let Some(target) = self.outputs.target(index) else { continue };
+            let state = &target.last;
             match groups.iter_mut().find(|(other, _)| other == state) {
                 Some((_, members)) => members.push(index),
                 None => groups.push((state.clone(), vec![index])),
             }
         }
-        groups.into_iter().for_each(|(state, members)| self.add_group(table, state, members));
+        for (state, members) in groups {
+            self.add_group(table, state, members);
+        }
         self.progressed.insert(table);
     }
 
@@ -103,7 +109,10 @@ impl Dispatcher {
                 self.on_cursor(CursorId::CatchUp, |this| this.merge.join_stream(id));
             }
         }
-        if let Some(name) = self.tables.get(table).filter(|_| done.is_empty()).map(|t| QualifiedName::of(&t.schema)) {
+        if done.is_empty()
+            && let Some(captured) = self.tables.get(table)
+        {
+            let name = QualifiedName::of(&captured.schema);
             self.on_cursor(CursorId::Main, |this| this.cursor.xa.fence(id, &name));
         }
         let Some(captured) = self.tables.get_mut(table) else { return };
@@ -123,8 +132,11 @@ impl Dispatcher {
     fn leave_group(&mut self, target: TargetIndex) -> Option<GroupId> {
         let AttachedTarget { source, group: id, .. } = *self.outputs.target(target)?;
         let groups = &mut self.tables.get_mut(source)?.groups;
-        groups.iter_mut().for_each(|group| group.targets.retain(|other| *other != target));
-        groups.remove(groups.iter().position(|group| group.targets.is_empty())?);
+        for group in groups.iter_mut() {
+            group.targets.retain(|other| *other != target);
+        }
+        let emptied = groups.iter().position(|group| group.targets.is_empty())?;
+        groups.remove(emptied);
         self.on_cursor(self.cursor_for(source), |this| this.merge.drop_table(id));
         self.on_cursor(CursorId::Main, |this| this.cursor.xa.book.forget(id));
         self.table_of.remove(&id);
@@ -232,12 +244,18 @@ impl Dispatcher {
     pub(crate) fn to_read(&self, whole: bool) -> impl Iterator<Item = (&Captured, GroupId)> {
         let begun = self.merge.is_start_passed();
         let chunked = begun && !whole && self.merge.not_live().len() > self.full_scans.len();
-        let scans = self.full_scans.iter().copied().take_while(move |_| begun && whole);
-        let groups = scans.chain(self.merge.not_live().take_while(move |_| chunked)).filter_map(|id| self.group(id));
-        let groups = groups.filter(move |(_, table, group)| table.access.is_whole() == whole && self.may_fill(group));
-        groups
-            .map(|(_, table, group)| (table, group.id))
-            .filter(|(_, id)| self.merge.may_open(*id) && self.cursor.xa.book.may_open(*id))
+        let scans = (begun && whole).then(|| self.full_scans.iter().copied());
+        let chunks = chunked.then(|| self.merge.not_live());
+
+        let candidates = scans.into_iter().flatten().chain(chunks.into_iter().flatten());
+        candidates.filter_map(move |id| {
+            let (_, table, group) = self.group(id)?;
+            let is_ready = table.access.is_whole() == whole
+                && self.may_fill(group)
+                && self.merge.may_open(id)
+                && self.cursor.xa.book.may_open(id);
+            is_ready.then_some((table, id))
+        })
     }
 
     /// Records that a group's snapshot is fully emitted. Its targets are flushed without waiting for their intervals.

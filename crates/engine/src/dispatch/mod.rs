@@ -336,7 +336,8 @@ impl Dispatcher {
 
     /// How many tables are live.
     pub(crate) fn live_tables(&self) -> usize {
-        self.tables.iter().map(|(_, table)| table).filter(|t| t.groups.iter().all(|g| self.merge.is_live(g.id))).count()
+        let is_live = |table: &Captured| table.groups.iter().all(|group| self.merge.is_live(group.id));
+        self.tables.iter().filter(|(_, table)| is_live(table)).count()
     }
 
     pub(crate) fn position(&self) -> Position {
@@ -413,7 +414,8 @@ impl Dispatcher {
         if self.cursor.rollbacks.buffers {
             self.buffer_transaction(event);
         }
-        if !(self.cursor.xa.is_open() && self.buffer_xa_event(&raw.share(), event, raw.inner)?) {
+        let is_buffered = self.cursor.xa.is_open() && self.buffer_xa_event(&raw.share(), event, raw.inner)?;
+        if !is_buffered {
             self.inflate_and_apply(event, raw.buffer)?;
             self.hold_unweighed(raw);
         }

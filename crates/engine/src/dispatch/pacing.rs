@@ -27,9 +27,10 @@ impl Dispatcher {
     /// transactions. Returns whether that limit was hit.
     pub(crate) fn select_throttled(&mut self, schedule: &Schedule, close: Close, now: u64) -> bool {
         let mut open: BTreeMap<String, usize> = BTreeMap::new();
-        for (_, t) in
-            self.outputs.active().filter(|(_, t)| t.loads > 0 && t.staging.is_none() && t.shared_lane.is_none())
-        {
+        for (_, t) in self.outputs.active() {
+            if t.loads == 0 || t.staging.is_some() || t.shared_lane.is_some() {
+                continue;
+            }
             let n = open.entry(t.database.clone()).or_default();
             // Add one for the load that is sealed when the epoch closes.
             *n = n.saturating_add(t.loads).saturating_add(1);
@@ -71,7 +72,9 @@ impl Dispatcher {
                 let n = open.entry(t.database.clone()).or_default();
                 *n = n.saturating_add(1);
                 let refused = *n > schedule.open_loads() && !urgent;
-                first_refused = first_refused.or_else(|| refused.then_some(i));
+                if refused {
+                    first_refused.get_or_insert(i);
+                }
                 refused
             } else {
                 true
@@ -102,7 +105,9 @@ impl Dispatcher {
                 // Merged tables are considered last. Load them even if another table has already hit the limit on open
                 // transactions, or they would starve.
                 goes = must_go || first_refused.is_some() || *n <= schedule.open_loads();
-                first_refused = first_refused.or_else(|| lane.shards.first().copied().filter(|_| !goes));
+                if !goes && first_refused.is_none() {
+                    first_refused = lane.shards.first().copied();
+                }
             }
             if goes {
                 throttle.taken(now);

@@ -42,7 +42,9 @@ pub(crate) struct Milestone {
 
 pub(super) fn earliest<'o>(mut offsets: impl Iterator<Item = &'o SourceOffset>) -> Option<SourceOffset> {
     let mut least = offsets.next()?.clone();
-    offsets.for_each(|offset| least.intersect(offset));
+    for offset in offsets {
+        least.intersect(offset);
+    }
     Some(least)
 }
 
@@ -116,7 +118,9 @@ impl Dispatcher {
 
     pub(super) fn mark_dirty(&mut self, table: TableIndex) {
         for index in self.of_table(table) {
-            self.target_mut(index).into_iter().for_each(|target| target.dirty = true);
+            if let Some(target) = self.target_mut(index) {
+                target.dirty = true;
+            }
         }
     }
 
@@ -131,7 +135,9 @@ impl Dispatcher {
         let all = self.parked.keys().flat_map(|table| self.of_table(*table));
         let left = BTreeSet::from_iter(all.filter(|index| self.target(*index).is_some_and(is_left)));
         for index in &left {
-            self.target_mut(*index).into_iter().for_each(|target| target.dirty = true);
+            if let Some(target) = self.target_mut(*index) {
+                target.dirty = true;
+            }
         }
         left
     }
@@ -157,7 +163,9 @@ impl Dispatcher {
             let own = this.cursor.xa.book.place_without_rows(&here).filter(|_| is_unaffected);
             let next = this.milestone().filter(|_| this.has_reached(table));
             let next = next.map(|next| Milestone { xa: own.unwrap_or(next.xa), ..next });
-            groups.iter().for_each(|group| this.merge.leave_stream(*group, &here));
+            for group in &groups {
+                this.merge.leave_stream(*group, &here);
+            }
             let at =
                 earliest(groups.iter().filter_map(|group| Some(&this.merge.ahead(*group)?.passed))).unwrap_or(here);
             this.cursor.release(table, "parked");
@@ -175,7 +183,9 @@ impl Dispatcher {
 
     /// Parks a table for targets that are about to be attached or reset at `offset`. It must be on no cursor.
     pub(crate) fn park_at(&mut self, table: TableIndex, mut offset: SourceOffset) {
-        self.parked.get(&table).into_iter().for_each(|parked| offset.intersect(&parked.at));
+        if let Some(parked) = self.parked.get(&table) {
+            offset.intersect(&parked.at);
+        }
         // The table may have been quarantined while the catch-up cursor waited at its statement.
         if let Some(held) = self.other.as_mut().and_then(|other| other.cursor.statements.held.as_mut()) {
             held.tables.retain(|changed| self.names.tables.get(&changed.name) != Some(&table));
@@ -201,10 +211,13 @@ impl Dispatcher {
                 && !self.is_partly_changed(table)
                 && self.groups_of(table).into_iter().all(is_ahead)
         };
-        self.parked
-            .iter()
-            .filter_map(|(table, parked)| is_past(*table, parked.displaced.as_ref()?).then_some(*table))
-            .collect()
+        let mut tables = BTreeSet::new();
+        for (table, parked) in &self.parked {
+            if parked.displaced.as_ref().is_some_and(|former| is_past(*table, former)) {
+                tables.insert(*table);
+            }
+        }
+        tables
     }
 
     /// The targets of a table that cannot catch up after a purge. Those that a resumed target has displaced are spared
@@ -243,8 +256,12 @@ impl Dispatcher {
 
     /// The active cursor's position. `None` while it does not know its prepared XA transactions.
     pub(super) fn milestone(&self) -> Option<Milestone> {
+        if self.cursor.trail.as_ref().is_some_and(|trail| trail.reread.is_some()) {
+            return None;
+        }
+
         let offset = self.merge.processed();
-        self.cursor.trail.as_ref().is_none_or(|trail| trail.reread.is_none()).then(|| Milestone {
+        Some(Milestone {
             offset: offset.clone(),
             xa: self.cursor.xa.book.place(offset).anchored(offset),
             time: self.cursor.activity.times().map(|(_, latest)| latest),
@@ -253,12 +270,17 @@ impl Dispatcher {
 
     /// Takes the milestones that are committed. `None` stands for a table that is no longer parked.
     pub(crate) fn take_reached(&mut self) -> Vec<(TableIndex, Option<Milestone>)> {
-        let is_reached = |(table, parked): (&TableIndex, &Parked)| {
-            let goal = if parked.role == Role::Rejoined { &parked.at } else { &parked.next.as_ref()?.offset };
-            let is_reached = self.is_durable(*table) && self.closed_offset(*table).is_superset(goal);
-            is_reached.then(|| (*table, parked.next.clone().filter(|_| parked.role != Role::Rejoined)))
-        };
-        let reached = Vec::from_iter(self.parked.iter().filter_map(is_reached));
+        let mut reached = Vec::new();
+        for (&table, parked) in &self.parked {
+            let (goal, milestone) = match (parked.role, &parked.next) {
+                (Role::Rejoined, _) => (&parked.at, None),
+                (_, Some(next)) => (&next.offset, Some(next)),
+                (_, None) => continue,
+            };
+            if self.is_durable(table) && self.closed_offset(table).is_superset(goal) {
+                reached.push((table, milestone.cloned()));
+            }
+        }
         for (table, milestone) in &reached {
             match self.parked.get_mut(table).zip(milestone.as_ref()) {
                 Some((parked, reached)) => {
@@ -286,19 +308,23 @@ impl Dispatcher {
 
     /// The tables of the main or the catch-up cursor's pending statement.
     pub(crate) fn statement_tables(&self, id: CursorId) -> impl Iterator<Item = TableIndex> {
-        let held =
-            self.cursor_of(id).0.statements.held.iter().filter(move |_| id == CursorId::Main || self.other.is_some());
-        held.flat_map(|held| &held.tables).filter_map(|changed| self.served(&changed.name))
+        let exists = id == CursorId::Main || self.other.is_some();
+        let held = self.cursor_of(id).0.statements.held.as_ref().filter(|_| exists);
+        held.into_iter().flat_map(|held| &held.tables).filter_map(|changed| self.served(&changed.name))
     }
 
     /// The tables about which the main or the catch-up cursor waits for the catalog. Once they are parked, the main
     /// cursor examines its statement again without them.
     pub(crate) fn questioned_tables(&self, id: CursorId) -> BTreeSet<TableIndex> {
+        let (cursor, _) = self.cursor_of(id);
+        if cursor.id() != id {
+            return BTreeSet::new();
+        }
+
         let is_parkable = |table: &TableIndex| {
             self.table(*table).is_some() && self.may_park(*table) && !self.is_partly_changed(*table)
         };
-        let cursor = Some(self.cursor_of(id).0).filter(|cursor| cursor.id() == id);
-        cursor.iter().flat_map(|cursor| &cursor.statements.questioned).copied().filter(is_parkable).collect()
+        cursor.statements.questioned.iter().copied().filter(is_parkable).collect()
     }
 
     /// The positions of parked tables that the state has or will get.
@@ -311,15 +337,19 @@ impl Dispatcher {
     /// Where the stream can restart from `record` without the `waiting` tables.
     pub(crate) fn floor(&self, record: &EpochRecord, waiting: &BTreeSet<TableIndex>, as_of: u64) -> Floor {
         let counts = |t: &AttachedTarget| !waiting.contains(&t.source) && self.role(t.source).is_none();
-        let changed = record.targets.iter().filter(|change| self.numbered(change.target).is_some_and(counts));
-        let others = self.outputs.active().filter(|(_, t)| counts(t));
-        let others = others.flat_map(|(_, t)| [t.last.ahead.as_ref(), self.delivery.late_place(t.no)]);
         let mut offset = record.previous.passed.clone();
-        changed
-            .map(|change| change.previous.ahead.as_ref())
-            .chain(others)
-            .flatten()
-            .for_each(|at| offset.intersect(&at.passed));
+        for change in &record.targets {
+            if self.numbered(change.target).is_some_and(counts)
+                && let Some(at) = &change.previous.ahead
+            {
+                offset.intersect(&at.passed);
+            }
+        }
+        for (_, t) in self.outputs.active().filter(|(_, t)| counts(t)) {
+            for at in [t.last.ahead.as_ref(), self.delivery.late_place(t.no)].into_iter().flatten() {
+                offset.intersect(&at.passed);
+            }
+        }
         Floor {
             end: record.next.passed.clone(),
             xa: self.cursor.xa.places.at(&offset).anchored(&offset),

@@ -31,6 +31,8 @@ impl Dispatcher {
             black_box((ends.fold(0, |all, byte| all ^ byte), captured.row_end, self.cursor.activity.of(table).changes));
             targets.extend(captured.groups.iter().flat_map(|group| &group.targets).map(|target| (table, *target)));
         }
-        targets.into_iter().for_each(|(table, target)| self.outputs.prefetch(table, target));
+        for (table, target) in targets {
+            self.outputs.prefetch(table, target);
+        }
     }
 }

@@ -70,10 +70,9 @@ impl Dispatcher {
         let index = self.names.tables.get(&name).copied();
         if !self.cursor.is_main() && !index.is_some_and(|index| self.reads(index)) {
             let is_merged = index.is_none() && self.stop_members((database, table));
-            self.cursor.maps.insert(
-                id,
-                if is_merged { Mapped::Inactive } else { Mapped::Other { definition: map.definition().into() } },
-            );
+            let mapped =
+                if is_merged { Mapped::Inactive } else { Mapped::Other { definition: map.definition().into() } };
+            self.cursor.maps.insert(id, mapped);
             return Ok(());
         }
         if let Some(index) = index {
@@ -122,11 +121,7 @@ impl Dispatcher {
             self.cursor.maps.insert(id, Mapped::Inactive);
             return Ok(());
         }
-        let known = self
-            .wanted
-            .wants(database, table)
-            .then(|| self.topology.find(&QualifiedName::new(database, table)))
-            .flatten();
+        let known = if self.wanted.wants(database, table) { self.topology.find(&name) } else { None };
         let mapped = match known.map(|name| self.topology.source(name)).transpose()? {
             Some(_) if known.is_some_and(|name| self.topology.resumable_of(name).next().is_some()) => {
                 Mapped::Deferred("quarantined")
@@ -237,15 +232,9 @@ impl Dispatcher {
         };
         let row_end = self.tables.get(table).and_then(|t| t.row_end);
         let count = self.outputs.read_rows(rows, table, schema, row_end).map_err(|e| self.broken(e))?;
-        let Some(captured) = self.tables.get(table) else {
-            return Ok(());
-        };
-        let Some(ordinal) = self.cursor.ordinals.get_mut(table.slot()) else {
-            return Ok(());
-        };
-        let Some(open) = &self.cursor.transaction else {
-            return Ok(());
-        };
+        let Some(captured) = self.tables.get(table) else { return Ok(()) };
+        let Some(ordinal) = self.cursor.ordinals.get_mut(table.slot()) else { return Ok(()) };
+        let Some(open) = &self.cursor.transaction else { return Ok(()) };
         if let Some(tap) = &mut self.tap
             && let Some(load) = tap.load_of(table, &self.outputs)
         {
@@ -388,21 +377,14 @@ impl Dispatcher {
         let Self { tables, merge, outputs, delivery, report, key, tap, history, .. } = self;
         let Cursor { ordinals, again, transaction, at, weights, .. } = &mut self.cursor;
         let at = at.position();
-        let Some(captured) = tables.get(table) else {
-            return Ok(());
-        };
-        let Some(ordinal) = ordinals.get_mut(table.slot()) else {
-            return Ok(());
-        };
-        let Some(open) = transaction.as_ref() else {
-            return Ok(());
-        };
+        let Some(captured) = tables.get(table) else { return Ok(()) };
+        let Some(ordinal) = ordinals.get_mut(table.slot()) else { return Ok(()) };
+        let Some(open) = transaction.as_ref() else { return Ok(()) };
         let number = *ordinal;
         *ordinal = number.saturating_add(1);
-        if again
-            .as_ref()
-            .and_then(|(_, processed)| processed.get(table.slot()))
-            .is_some_and(|processed| number < *processed)
+        // Skip the changes that were processed before the connection was lost.
+        if let Some((_, processed)) = again
+            && processed.get(table.slot()).is_some_and(|processed| number < *processed)
         {
             return Ok(());
         }

@@ -179,15 +179,18 @@ impl ddl::Tables for ByName<'_> {
     }
 
     fn certainty(&self, known: Known<'_>) -> Certainty {
-        let index = self.dispatcher.names.find(&known.schema.database, &known.schema.table);
-        match index.and_then(|i| Some((i, self.dispatcher.tables.get(i)?))) {
-            Some((index, _))
-                if self.dispatcher.statements.past.is_ahead(index, self.dispatcher.cursor.at.position()) =>
-            {
-                Certainty::Ahead
-            }
-            Some((_, table)) if table.row_end.is_some() || !table.unseen.is_none() => Certainty::HiddenColumns,
-            _ => Certainty::Sure,
+        let dispatcher = self.dispatcher;
+        let Some(index) = dispatcher.names.find(&known.schema.database, &known.schema.table) else {
+            return Certainty::Sure;
+        };
+        let Some(table) = dispatcher.tables.get(index) else { return Certainty::Sure };
+
+        if dispatcher.statements.past.is_ahead(index, dispatcher.cursor.at.position()) {
+            Certainty::Ahead
+        } else if table.row_end.is_some() || !table.unseen.is_none() {
+            Certainty::HiddenColumns
+        } else {
+            Certainty::Sure
         }
     }
 }
@@ -611,16 +614,19 @@ fn with_key_collations(effect: Result<Effect, Question>, facts: &Facts) -> Resul
 
 /// The name that a table has after a statement which renames it.
 fn renamed(statement: &Statement, database: &str, table: &QualifiedName, case: NameCase) -> Option<QualifiedName> {
-    let pairs = Some(statement.renames()).filter(|pairs| !pairs.is_empty())?;
-    let last = pairs.into_iter().fold(table.clone(), |now, (from, to)| {
+    let pairs = statement.renames();
+    if pairs.is_empty() {
+        return None;
+    }
+
+    let mut now = table.clone();
+    for (from, to) in pairs {
         let from = from.in_database(database);
         if case.same(&from.database, &now.database) && case.same(&from.table, &now.table) {
-            to.in_database(database)
-        } else {
-            now
+            now = to.in_database(database);
         }
-    });
-    Some(last)
+    }
+    Some(now)
 }
 
 /// The statement that a server logs for a MEMORY table emptied by a restart.

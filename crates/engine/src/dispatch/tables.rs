@@ -42,8 +42,10 @@ impl Dispatcher {
         as_of: &dyn Fn(TargetNo) -> Option<u64>,
     ) -> Result<Vec<TableAction>, RunError> {
         let Self { topology, delivery, outputs, closed_at, rules, names, cursor, other, .. } = self;
-        let Cursor { xa, activity, .. } =
-            other.as_ref().map(|other| &other.cursor).filter(|other| other.is_main()).unwrap_or(cursor);
+        let Cursor { xa, activity, .. } = match other {
+            Some(other) if other.cursor.is_main() => &other.cursor,
+            _ => &*cursor,
+        };
         let committed = &|no: TargetNo| {
             let last = || Some(outputs.target(outputs.index_of(no)?)?.last.clone());
             let state = delivery.committed_state(no).or_else(last).unwrap_or_default();
@@ -105,7 +107,11 @@ impl Dispatcher {
                     self.table_created(to.database.as_deref().unwrap_or(default_database), &to.table);
                 }
             }
-            Statement::Drop(names) => names.iter().for_each(|name| self.vanish(name, default_database)),
+            Statement::Drop(names) => {
+                for name in names {
+                    self.vanish(name, default_database);
+                }
+            }
             Statement::DropDatabase(database) => self.events.push_back(TableEvent::DatabaseDropped(database.clone())),
             _ => {}
         }

@@ -118,12 +118,12 @@ impl Dispatcher {
             self.advance();
             return Ok(());
         }
-        if let Some((_, processed)) = self.cursor.again.take()
-            && processed.iter().zip(&self.cursor.ordinals).enumerate().any(|(table, (before, now))| {
-                before > now && self.tables.contains(table.into()) && self.reads(table.into())
-            })
-        {
-            return Err(RunError::retryable("the source resent a transaction with fewer rows than before"));
+        if let Some((_, processed)) = self.cursor.again.take() {
+            for (slot, (before, now)) in processed.iter().zip(&self.cursor.ordinals).enumerate() {
+                if before > now && self.tables.contains(slot.into()) && self.reads(slot.into()) {
+                    return Err(RunError::retryable("the source resent a transaction with fewer rows than before"));
+                }
+            }
         }
         self.report.transactions = self.report.transactions.saturating_add(self.cursor.is_main().into());
         self.cursor.activity.commit(&self.cursor.ordinals, transaction.origin.ts_micros);
@@ -131,11 +131,14 @@ impl Dispatcher {
         let was_ahead = self.merge.is_any_ahead();
         self.cursor.xa.book.passed(self.cursor.at.position());
         self.merge.commit_at(self.cursor.at.position());
-        if was_ahead && self.cursor.is_main() && !core::mem::replace(&mut self.ahead_are_dirty, true) {
+        if was_ahead && self.cursor.is_main() && !self.ahead_are_dirty {
+            self.ahead_are_dirty = true;
             let ahead =
                 self.outputs.active().filter(|(_, target)| target.last.ahead.is_some() && self.reads(target.source));
             for index in ahead.map(|(index, _)| index).collect::<Vec<_>>() {
-                self.outputs.target_mut(index).into_iter().for_each(|target| target.dirty = true);
+                if let Some(target) = self.outputs.target_mut(index) {
+                    target.dirty = true;
+                }
             }
         }
         Ok(())
@@ -179,8 +182,10 @@ impl Dispatcher {
             Statement::Plain(Classified::XaRollback(xid)) => self.xa_rollback(&xid_of(xid)),
             Statement::Plain(Classified::Savepoint | Classified::XaEnd(_)) => {
                 self.report.skip("savepoint");
-                ddl::savepoint(&sql, query.status.sql_mode().unwrap_or(0))
-                    .map_or(Ok(()), |(name, is_rollback)| self.savepoint(&name, is_rollback))
+                match ddl::savepoint(&sql, query.status.sql_mode().unwrap_or(0)) {
+                    Some((name, is_rollback)) => self.savepoint(&name, is_rollback),
+                    None => Ok(()),
+                }
             }
             _ if self.cursor.transaction.as_ref().is_some_and(|t| t.known) => {
                 self.report.skip("judged_before");

@@ -93,8 +93,10 @@ impl Tapped {
             Image::Logged(range) => range.len(),
             Image::Held(row) => row.len().saturating_add(size_of::<BufferedRow>()),
         };
-        self.bytes =
-            rows.iter().flatten().map(size).chain([size_of_val(&rows)]).fold(self.bytes, usize::saturating_add);
+        self.bytes = self.bytes.saturating_add(size_of_val(&rows));
+        for copy in rows.iter().flatten() {
+            self.bytes = self.bytes.saturating_add(size(copy));
+        }
         match self.runs.last_mut().filter(|run| run.load == load && Arc::ptr_eq(&run.schema, schema)) {
             Some(run) => run.changes.push(rows),
             None => self.runs.push(Run { load, schema: Arc::clone(schema), changes: vec![rows] }),
@@ -187,16 +189,22 @@ impl Taps {
         schema: &Arc<TableSchema>,
         row_end: Option<usize>,
     ) {
-        self.copying(loads).for_each(|(tap, load)| tap.event(load, rows, schema, row_end));
+        for (tap, load) in self.copying(loads) {
+            tap.event(load, rows, schema, row_end);
+        }
     }
 
     #[allow(clippy::needless_pass_by_value, reason = "the caller builds the rows for this call")]
     pub(super) fn change(&mut self, loads: Loads, schema: &Arc<TableSchema>, rows: [Option<BufferedRow>; 2]) {
-        self.copying(loads).for_each(|(tap, load)| tap.change(load, schema, rows.clone()));
+        for (tap, load) in self.copying(loads) {
+            tap.change(load, schema, rows.clone());
+        }
     }
 
     pub(super) fn connection_lost(&mut self) {
-        self.0.iter_mut().flatten().for_each(|tap| tap.was_lost = true);
+        for tap in self.0.iter_mut().flatten() {
+            tap.was_lost = true;
+        }
     }
 }
 
@@ -265,7 +273,9 @@ impl Dispatcher {
 
     /// Notifies the tap of `verify` that a repair of foreign key cascades has started on `table`.
     pub(crate) fn overtake_tap(&mut self, table: TableIndex) {
-        self.tap(Lane::Verify).into_iter().for_each(|tap| tap.was_overtaken |= tap.table == table);
+        if let Some(tap) = self.tap(Lane::Verify) {
+            tap.was_overtaken |= tap.table == table;
+        }
     }
 
     /// Removes the taps whose owner was dropped, and invalidates those whose table has changed. Runs in every iteration

@@ -69,7 +69,9 @@ fn row_identity(table: TableIndex, schema: &TableSchema, row: &Row<'_, '_>) -> u
     let mut hasher = DefaultHasher::new();
     table.hash(&mut hasher);
     if schema.key.is_empty() {
-        row.values().for_each(|(_, value)| value.to_string().hash(&mut hasher));
+        for (_, value) in row.values() {
+            value.to_string().hash(&mut hasher);
+        }
     }
     for ordinal in &schema.key {
         row.value(*ordinal).map(|value| value.to_string()).hash(&mut hasher);
@@ -199,7 +201,9 @@ impl Xa {
 
     /// Discards all but the first `count` buffered events. `false` if the transaction is not being buffered.
     pub(crate) fn undo(&mut self, count: u64) -> bool {
-        self.open.as_mut().map(|open| open.rows.undo(count)).is_some()
+        let Some(open) = &mut self.open else { return false };
+        open.rows.undo(count);
+        true
     }
 
     pub(crate) fn start(&mut self) {
@@ -287,7 +291,9 @@ impl Dispatcher {
                 self.table_map(map)?;
                 if self.cursor.is_main() && self.cascades.is_parent(map.table_id) {
                     let bare = self.cursor.xa.bare(raw, inner);
-                    self.cursor.xa.open.iter_mut().for_each(|open| drop(open.maps.insert(map.table_id, bare.clone())));
+                    if let Some(open) = &mut self.cursor.xa.open {
+                        open.maps.insert(map.table_id, bare);
+                    }
                 }
                 if matches!(self.cursor.maps.get(&map.table_id), Some(Mapped::Captured { .. } | Mapped::Deferred(_))) {
                     let bare = self.cursor.xa.bare(raw, inner);
@@ -301,11 +307,13 @@ impl Dispatcher {
                 Ok(true)
             }
             EventBody::Rows(rows) => {
-                if let (true, Some(Mapped::Captured { table, schema, .. })) =
-                    (self.cursor.xa.logged_late, self.cursor.maps.get(&rows.table_id))
+                if self.cursor.xa.logged_late
+                    && let Some(Mapped::Captured { table, schema, .. }) = self.cursor.maps.get(&rows.table_id)
                 {
                     let changed = row_identities(*table, schema, rows).map_err(|e| self.broken(e))?;
-                    self.cursor.xa.open.iter_mut().for_each(|open| open.changed.extend(&changed));
+                    if let Some(open) = &mut self.cursor.xa.open {
+                        open.changed.extend(&changed);
+                    }
                 }
                 self.keep_rows(rows.table_id, raw, inner)
             }
@@ -489,13 +497,11 @@ impl Dispatcher {
     /// Processes the next buffered rows of the transaction that is being committed.
     pub(crate) fn replay(&mut self) -> Result<(), RunError> {
         for _ in 0..INNER_EVENTS_PER_TURN {
-            let Some(raw) = self.cursor.xa.next_event().map_err(|e| {
+            let next = self.cursor.xa.next_event().map_err(|e| {
                 let text = "cannot read the buffered rows of a prepared XA transaction";
                 RunError::retryable(format!("{text} ({e}); they will be read from the source again")).with_source(e)
-            })?
-            else {
-                return self.replayed();
-            };
+            })?;
+            let Some(raw) = next else { return self.replayed() };
             let event = self.cursor.decoder.decode_inner(&raw).map_err(|e| self.broken(e))?;
             self.inflate_and_apply(&event, &raw)?;
             self.hold_unweighed(EventRef::whole(&raw, true));

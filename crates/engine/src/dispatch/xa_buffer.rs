@@ -142,7 +142,10 @@ impl Cursor {
             Some(file) => file,
             None => self.file.insert(spilled.open()?),
         };
-        (u64::try_from(number).unwrap_or(u64::MAX) < rows.count).then(|| file.read()).transpose()
+        if u64::try_from(number).unwrap_or(u64::MAX) >= rows.count {
+            return Ok(None);
+        }
+        file.read().map(Some)
     }
 }
 

@@ -31,7 +31,9 @@ impl Topology {
         }
         if !self.sources.get(&name).is_some_and(SourceTable::is_captured) {
             self.describe(&name);
-            self.sources.entry(name).and_modify(|source| source.is_retried = false);
+            if let Some(source) = self.sources.get_mut(&name) {
+                source.is_retried = false;
+            }
         }
     }
 
@@ -81,7 +83,10 @@ impl Topology {
     pub(super) fn database_dropped(&mut self, database: &str, context: &Context<'_>) -> Result<(), RunError> {
         let names =
             self.sources.keys().filter(|name| self.policy.case.same(&name.database, database) && !self.is_idle(name));
-        names.cloned().collect::<Vec<_>>().iter().try_for_each(|name| self.vanished(name, context))
+        for name in Vec::from_iter(names.cloned()) {
+            self.vanished(&name, context)?;
+        }
+        Ok(())
     }
 
     /// Removes a table that has no targets.
@@ -241,10 +246,13 @@ impl Topology {
         let renewal = renewal.as_deref();
         let request = self.request(name);
         let must_ask = (context.policy)(name).reread == Reread::Ask;
-        if let Some(reason) = self
-            .conflict(&description)
-            .or_else(|| Self::needs_decision(renewal?, &description, request, must_ask, context.now))
+        let mut refusal = self.conflict(&description);
+        if refusal.is_none()
+            && let Some(renewal) = renewal
         {
+            refusal = Self::needs_decision(renewal, &description, request, must_ask, context.now);
+        }
+        if let Some(reason) = refusal {
             return self.refuse(name, reason);
         }
         let is_new = |(route, _): &&(QualifiedName, TableMode)| renewal.is_none_or(|renewal| !renewal.owns(route));
@@ -256,16 +264,17 @@ impl Topology {
 
     fn conflict(&self, description: &Description) -> Option<String> {
         let mut own = std::collections::BTreeSet::new();
-        description.routes.iter().find_map(|(route, _)| {
+        for (route, _) in &description.routes {
             let shard = description.notes.shard((&route.database, &route.table));
-            match (self.tables.clash(&route.to_string(), shard).and_then(|no| self.source_of(*no).ok()), shard) {
-                (Some(other), Some(shard)) => {
-                    Some(format!("its shard name {shard:?} in {route} clashes with the table {other}"))
-                }
-                (None, _) if own.insert(route.folded()) => None,
-                _ => Some(format!("its target {route} belongs to another table")),
+            let other = self.tables.clash(&route.to_string(), shard).and_then(|no| self.source_of(*no).ok());
+            if let (Some(other), Some(shard)) = (other, shard) {
+                return Some(format!("its shard name {shard:?} in {route} clashes with the table {other}"));
             }
-        })
+            if other.is_some() || !own.insert(route.folded()) {
+                return Some(format!("its target {route} belongs to another table"));
+            }
+        }
+        None
     }
 
     pub(super) fn created(&mut self, name: &QualifiedName, result: Result<bool, NotCreated>) -> Result<(), RunError> {
@@ -357,19 +366,25 @@ impl Topology {
                             sequence: barrier.sequence.1.saturating_sub(1),
                             time: context.now.saturating_mul(1_000_000),
                         };
-                        let steps = marks.then_some(Step::Mark(marker)).into_iter().chain([Step::Adopt]);
-                        destination.alter(steps.collect(), &renewal.statement);
-                        continued.extend((!table.whole).then_some(no));
+                        let steps = if marks { vec![Step::Mark(marker), Step::Adopt] } else { vec![Step::Adopt] };
+                        destination.alter(steps, &renewal.statement);
+
+                        if !table.whole {
+                            continued.push(no);
+                        }
                         notes.history_end = table.whole.then_some(barrier.sequence);
-                        lasts.push((
-                            no,
-                            detached.map_or_else(|| Some(barrier.sequence.1.saturating_sub(1)), |target| target.last),
-                        ));
+                        let last = match detached {
+                            Some(target) => target.last,
+                            None => Some(barrier.sequence.1.saturating_sub(1)),
+                        };
+                        lasts.push((no, last));
                     }
                     Resumption::Wait(why) => destination.state = DestinationState::Quarantined(why.clone()),
                 }
                 let is_emptied = destination.altering().is_some_and(|change| change.statement == Altering::TRUNCATE);
-                kept_modes.extend((!is_emptied).then_some(mode));
+                if !is_emptied {
+                    kept_modes.push(mode);
+                }
                 // The source no longer has a dropped table's rows under any name. `keep_deleted` marks them instead.
                 let is_another_table = renewal.gone || !renewal.altered && !renewal.is_heir();
                 let is_kept = is_another_table && renewal.notes.renamed_to.is_none() && !notes.keeps_deleted;
@@ -408,7 +423,6 @@ impl Topology {
         let source = self.source(name)?;
         // A replacement table always gets a snapshot, whatever the snapshot mode.
         let is_filled = |d: &Destination| d.is_replaced() || d.is_reset();
-
         let live = barrier.skips_snapshot && is_preexisting && !self.targets_of(source).any(|(_, d)| is_filled(d));
         // A history that continues also gets the changes of rows that the snapshot has not read yet.
         let state = |no| TargetState {
@@ -419,7 +433,9 @@ impl Topology {
         let mut update = self.update(name, source.targets.iter().map(|no| (*no, Some(state(*no)))))?;
         for target in &mut update.targets {
             target.last = lasts.iter().find(|(no, _)| *no == target.no).and_then(|(_, last)| *last);
-            target.altering.take_if(|_| request.truncate && !self.policy.rules.hold(Broken::TruncateIntent));
+            if request.truncate && !self.policy.rules.hold(Broken::TruncateIntent) {
+                target.altering = None;
+            }
         }
         let served = self.targets_of(source).filter(|(_, d)| !d.is_quarantined());
         let targets: Vec<_> = served.map(|(no, _)| (no, state(no))).collect();

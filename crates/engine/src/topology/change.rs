@@ -172,7 +172,9 @@ impl Topology {
             self.wait_for_resync(no, statement, why, context)?;
         }
         for (feed, plan) in of_feeds {
-            plans.extend(self.plan_feed(feed, plan, context)?.map(|plan| (feed, Ok(plan))));
+            if let Some(plan) = self.plan_feed(feed, plan, context)? {
+                plans.push((feed, Ok(plan)));
+            }
         }
         self.report_missed_change(&name)?;
         let source = self.source_mut(&name)?;
@@ -184,12 +186,18 @@ impl Topology {
         let keeps_more = notes.last_kept != source.notes.last_kept || notes.all_kept() != source.notes.all_kept();
         source.notes = notes;
         for no in source.targets.clone() {
-            self.destination_mut(no)?.rebuild.iter_mut().for_each(|rebuild| rebuild.is_mirror &= !keeps_more);
+            if let Some(rebuild) = &mut self.destination_mut(no)?.rebuild {
+                rebuild.is_mirror &= !keeps_more;
+            }
         }
         self.set_schema(Arc::new(table.schema.clone()), Some(table.whole))?;
-        let plans = plans.into_iter().filter_map(|(no, plan)| Some((no, plan.ok()?)));
-        let plans =
-            plans.map(|(no, plan)| Ok((no, self.sweep_or_rebuild(no, plan)?))).collect::<Result<Vec<_>, RunError>>()?;
+        let mut accepted = Vec::new();
+        for (no, plan) in plans {
+            if let Ok(plan) = plan {
+                accepted.push((no, self.sweep_or_rebuild(no, plan)?));
+            }
+        }
+        let plans = accepted;
         let mut leftovers = Vec::new();
         let is_starting = !self.started;
         for (no, plan) in &plans {
@@ -221,13 +229,17 @@ impl Topology {
                     self.destination_mut(*no)?.mode = TableMode::Upsert;
                 }
             } else {
-                plan.sweep.into_iter().for_each(|sweep| destination.add_sweep(sweep));
+                if let Some(sweep) = plan.sweep {
+                    destination.add_sweep(sweep);
+                }
                 destination.alter(plan.steps.clone(), statement);
             }
         }
         let mut update = self.update(&name, plans.iter().map(|(no, plan)| (*no, Some(plan.state.clone()))))?;
         if !self.policy.rules.hold(Broken::SchemaIntent) {
-            update.targets.iter_mut().for_each(|target| target.altering = None);
+            for target in &mut update.targets {
+                target.altering = None;
+            }
         }
         self.commit(TableUpdate { table: Some(table), leftovers, ..update });
         for (no, TargetPlan { reread, state, .. }) in plans {
@@ -268,7 +280,9 @@ impl Topology {
         }
         let was_fed = self.end_feed(no, context)?;
         let destination = self.destination_mut(no)?;
-        destination.rebuild.iter_mut().for_each(|rebuild| rebuild.has_gap &= !was_fed);
+        if let Some(rebuild) = &mut destination.rebuild {
+            rebuild.has_gap &= !was_fed;
+        }
         let statement = "the end of its rebuild".to_owned();
         let swap = Altering {
             steps: vec![Step::Replace],
@@ -330,7 +344,8 @@ impl Topology {
                 if change.step() == Some(&Step::Sweep) {
                     return self.end_sweep(no, context.now);
                 }
-                (change.copied_key, change.proof) = Default::default();
+                change.copied_key = Vec::new();
+                change.proof = None;
                 (change.next, change.carried, change.job) = (change.next.saturating_add(1), None, None);
             }
             Outcome::Fitted { steps, kept } if !is_swap => {
@@ -344,11 +359,9 @@ impl Topology {
                 let table = destination.name.clone();
                 self.source_mut(&name)?.notes.keep_old_table(&table.database, dated);
                 let text = format!("the rebuilt table of {table} was dropped in Doris");
-                return self.failed(
-                    no,
-                    &super::TargetFailure { why: StopReason::TargetChanged, text, cause: FailureScope::Rejection },
-                    context,
-                );
+                let failure =
+                    super::TargetFailure { why: StopReason::TargetChanged, text, cause: FailureScope::Rejection };
+                return self.failed(no, &failure, context);
             }
             Outcome::CopiedRange(end) => change.copied_key = end,
             Outcome::Carried(up_to) => change.carried = Some(up_to),
@@ -429,8 +442,8 @@ impl Topology {
                 _ => {}
             }
         }
-        if !(is_upsert && may_reread && change.steps.iter().all(|step| step.of_columns().is_some() || step.is_layout()))
-        {
+        let only_alters = change.steps.iter().all(|step| step.of_columns().is_some() || step.is_layout());
+        if !(is_upsert && may_reread && only_alters) {
             notes.rebuild_refused |= matches!(change.steps.get(change.next), Some(Step::Create | Step::Replace));
             let cause = if awaits_user { FailureScope::Decision } else { FailureScope::Rejection };
             self.stop_at(no, &change.statement, &format!("Doris rejected the change: {why}"), cause, context)?;

@@ -42,10 +42,15 @@ impl Topology {
         }
         for no in &source.targets {
             let destination = self.destination(*no)?;
-            let fault =
-                (self.source_of(*no)? != name).then_some("belongs to two tables").or_else(|| broken(destination));
-            let fault =
-                fault.or_else(|| (self.feeds.get(&destination.feed()?) != Some(no)).then_some("has lost its feed"));
+            let fault = if self.source_of(*no)? != name {
+                Some("belongs to two tables")
+            } else if let Some(fault) = broken(destination) {
+                Some(fault)
+            } else if destination.feed().is_some_and(|feed| self.feeds.get(&feed) != Some(no)) {
+                Some("has lost its feed")
+            } else {
+                None
+            };
             if let Some(fault) = fault {
                 return Err(impossible(format_args!("the target {} {fault}", destination.name)));
             }

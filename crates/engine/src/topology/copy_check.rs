@@ -18,8 +18,10 @@ impl Topology {
     /// The tables that wait for their comparison, each with the id of that request.
     pub(crate) fn unchecked(&self) -> impl Iterator<Item = (&QualifiedName, &SourceTable, u64)> {
         let waiting = self.unchecked.iter().filter(|name| !self.differing.contains_key(*name));
-        waiting
-            .filter_map(|name| self.sources.get(name).and_then(|source| Some((name, source, source.notes.unchecked?))))
+        waiting.filter_map(|name| {
+            let source = self.sources.get(name)?;
+            Some((name, source, source.notes.unchecked?))
+        })
     }
 
     pub(super) fn reindex_check(&mut self, name: &QualifiedName) {

@@ -48,14 +48,16 @@ impl Topology {
     pub(super) fn lost_changes(&self, name: &QualifiedName) -> Option<String> {
         let keeps = self.policy.tables.schema(&name.database, &name.table, self.policy.case).drops == Drops::Keep;
         let departed = self.departure(name).filter(|it| it.is_dropped && it.has_unread_changes)?;
-        (keeps && !self.request(name).is_any()).then(|| {
-            format!(
-                "its last changes before {:?} were not read, so the rows that Doris keeps lack them. To accept that, run \
-                 `millstream resync -c FILE {}`",
-                departed.statement,
-                argument(name)
-            )
-        })
+        if !keeps || self.request(name).is_any() {
+            return None;
+        }
+
+        Some(format!(
+            "its last changes before {:?} were not read, so the rows that Doris keeps lack them. To accept that, run \
+             `millstream resync -c FILE {}`",
+            departed.statement,
+            argument(name)
+        ))
     }
 
     /// Whether a new table with this name may be read without a `resync`, although the dropped one has lost changes. That
@@ -80,14 +82,14 @@ impl Topology {
 
     /// Whether a new table may join this Doris table only after the table that was renamed to it has left.
     pub(super) fn awaits_departure(&self, table: &QualifiedName, name: &QualifiedName) -> bool {
+        let writes = |source| self.targets_of(source).any(|(_, it)| it.name == *table && !it.is_quarantined());
+        let has_rows_there =
+            |old| self.source(old).is_ok_and(|it| writes(it) || it.renewal.as_ref().is_some_and(|it| it.owns(table)));
+
         self.departures().any(|(old, departed)| {
-            let writes = |source| self.targets_of(source).any(|(_, it)| it.name == *table && !it.is_quarantined());
-            old == name
-                || !departed.is_dropped
-                    && departed.name.as_ref().and_then(|new| self.find(new)) == Some(name)
-                    && self
-                        .source(old)
-                        .is_ok_and(|it| writes(it) || it.renewal.as_ref().is_some_and(|it| it.owns(table)))
+            let is_renamed_to_it =
+                !departed.is_dropped && departed.name.as_ref().and_then(|new| self.find(new)) == Some(name);
+            old == name || is_renamed_to_it && has_rows_there(old)
         })
     }
 

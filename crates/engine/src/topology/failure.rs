@@ -43,17 +43,24 @@ impl Topology {
     /// The upsert targets of a table, also while it is not captured, each with its shard name in a merged table.
     pub(crate) fn upserts_of(&self, name: &QualifiedName) -> Vec<(TargetNo, QualifiedName, Option<String>)> {
         let Some(source) = self.sources.get(name) else { return Vec::new() };
-        let captured = self.targets_of(source).map(|(no, d)| (no, d.name.clone(), d.mode, &source.notes));
-        let detached = source
-            .renewal
-            .iter()
-            .flat_map(|renewal| renewal.detached.iter().map(|t| (t.no, t.sink.clone(), t.mode, &renewal.notes)));
-        let upserts = captured.chain(detached).filter(|(_, _, mode, _)| *mode == TableMode::Upsert);
+
+        let mut upserts = Vec::new();
+        let mut add = |no, table: &QualifiedName, mode, notes: &crate::checkpoint::TableNotes| {
+            if mode == TableMode::Upsert {
+                let shard = notes.shard((&table.database, &table.table)).map(str::to_owned);
+                upserts.push((no, table.clone(), shard));
+            }
+        };
+
+        for (no, destination) in self.targets_of(source) {
+            add(no, &destination.name, destination.mode, &source.notes);
+        }
+        if let Some(renewal) = &source.renewal {
+            for target in &renewal.detached {
+                add(target.no, &target.sink, target.mode, &renewal.notes);
+            }
+        }
         upserts
-            .map(|(no, table, _, notes)| {
-                (no, table.clone(), notes.shard((&table.database, &table.table)).map(str::to_owned))
-            })
-            .collect()
     }
 
     /// Whether these targets may be quarantined. If not, their failure stops the run. This is decided nowhere else.
@@ -145,21 +152,14 @@ impl Topology {
         if let CaptureState::Captured { schema, .. } = &source.state {
             source.notes.froze(schema.columns.iter().map(|column| column.name.clone()));
         }
-        self.schedule_retry(
-            no,
-            matches!(failure.cause, FailureScope::Destination | FailureScope::Rejection),
-            context.now,
-        )?;
+        let is_inside_doris = matches!(failure.cause, FailureScope::Destination | FailureScope::Rejection);
+        self.schedule_retry(no, is_inside_doris, context.now)?;
         if !self.is_served(self.source(&name)?) {
             self.abandon_parking(&name)?;
         }
-        QuarantinedTarget {
-            way_out: self.way_out(no, &name, self.source(&name)?, &target.reason),
-            target,
-            as_of: None,
-            can_resume: self.resumable(no).is_some(),
-        }
-        .log();
+        let way_out = self.way_out(no, &name, self.source(&name)?, &target.reason);
+        let can_resume = self.resumable(no).is_some();
+        QuarantinedTarget { way_out, target, as_of: None, can_resume }.log();
         // The quarantine must be durable before any checkpoint that omits the target.
         let update = self.update(&name, [(no, Some((context.committed)(no)))])?;
         self.persist(TableWrite::Update(Box::new(TableUpdate { leftovers: leftovers.clone(), ..update })));
@@ -309,11 +309,14 @@ impl Topology {
         if is_automatic {
             let text = "the source has purged binlogs, so this history would have a gap".to_owned();
             let failure = TargetFailure { why: StopReason::LogPurged, text, cause: FailureScope::Decision };
-            histories.into_iter().try_for_each(|no| self.quarantine(no, &failure, context))?;
+            for no in histories {
+                self.quarantine(no, &failure, context)?;
+            }
         } else {
             self.persist(TableWrite::Requests(vec![(name.clone(), Request::REFILL)]));
         }
-        self.release(name, if is_automatic { "purged binlogs" } else { "resync --rebuild" }, context, |renewal| {
+        let statement = if is_automatic { "purged binlogs" } else { "resync --rebuild" };
+        self.release(name, statement, context, |renewal| {
             (renewal.altered, renewal.gone, renewal.has_gap) = (true, gone, true);
             renewal.notes.keeps_rows &= !emptied;
             if renewal.notes.keeps_rows {
@@ -321,7 +324,9 @@ impl Topology {
                 // be retained.
                 renewal.notes.keep_rows(context.sequence.saturating_sub(1));
             }
-            renewal.notes.gaps.extend(has_history.then_some(gap));
+            if has_history {
+                renewal.notes.gaps.push(gap);
+            }
         })
     }
 
@@ -350,7 +355,9 @@ impl Topology {
         let mut copies = Vec::new();
         let was_parked = self.abandon_parking(name)? || self.departure(name).is_some();
         for no in self.source(name)?.targets.clone() {
-            copies.extend(self.end_feed(no, context)?.then_some(no));
+            if self.end_feed(no, context)? {
+                copies.push(no);
+            }
         }
         let source = self.source_mut(name)?;
         let CaptureState::Captured { schema, .. } = &source.state else {
@@ -367,7 +374,9 @@ impl Topology {
             let destination = self.destination(no)?.clone();
             let at = visible_up_to(no, &destination, context);
             let quarantine = destination.quarantine().cloned();
-            detach.extend((quarantine.is_none() && was_attached).then_some(TableAction::Detach(no)));
+            if quarantine.is_none() && was_attached {
+                detach.push(TableAction::Detach(no));
+            }
             let is_recovered = destination.rebuild.as_ref().is_some_and(|rebuild| rebuild.requested);
             let is_recovered = is_recovered
                 || destination.mode == TableMode::Append && (destination.sweep.is_some() || destination.is_reset());
@@ -383,13 +392,15 @@ impl Topology {
             renewal.add(DetachedTarget { no, sink, mode, at, quarantine, unfinished, last: None });
         }
         adjust(&mut renewal);
-        renewal.notes.departed.take_if(|_| renewal.gone);
-        renewal.notes.departed.iter_mut().for_each(|departed| departed.has_unread_changes = true);
+        if renewal.gone {
+            renewal.notes.departed = None;
+        } else if let Some(departed) = &mut renewal.notes.departed {
+            departed.has_unread_changes = true;
+        }
         let keeps_table = renewal.gone && (context.policy)(name).drops == Drops::Keep;
-        leftovers
-            .iter_mut()
-            .flat_map(|leftover| &mut leftover.rescue)
-            .for_each(|rescue| rescue.is_mirror &= !keeps_table);
+        for rescue in leftovers.iter_mut().filter_map(|leftover| leftover.rescue.as_mut()) {
+            rescue.is_mirror &= !keeps_table;
+        }
         self.persist(TableWrite::Released { renewal: Box::new(renewal.clone()), leftovers: leftovers.clone() });
         self.actions.extend(detach);
         self.drop_leftovers(leftovers);

@@ -116,14 +116,15 @@ impl Topology {
         match plan.ok().filter(|_| self.destination(feed).is_ok_and(|it| it.altering().is_none())) {
             Some(plan) if !plan.reread => Ok(Some(plan)),
             Some(plan) if plan.fits => {
-                self.destination_mut(of)?
-                    .rebuild
-                    .iter_mut()
-                    .flat_map(|it| &mut it.feed)
-                    .for_each(|it| it.is_exact = false);
+                if let Some(feed) = self.destination_mut(of)?.rebuild.as_mut().and_then(|it| it.feed.as_mut()) {
+                    feed.is_exact = false;
+                }
                 Ok(Some(TargetPlan { state: live(plan.state.ahead), ..TargetPlan::default() }))
             }
-            _ => self.freeze(feed, "it cannot hold the rows of the new schema", context).map(|()| None),
+            _ => {
+                self.freeze(feed, "it cannot hold the rows of the new schema", context)?;
+                Ok(None)
+            }
         }
     }
 
@@ -170,7 +171,9 @@ impl Topology {
             TableAction::Advance(no) => *no != removed,
             _ => true,
         });
-        self.actions.extend(was_attached.then_some(TableAction::Detach(removed)));
+        if was_attached {
+            self.actions.push(TableAction::Detach(removed));
+        }
         if let Some(atomic) = destination.filter(|it| it.is_atomic(&self.policy)) {
             let staging = super::names::staging_name(self.pipeline, removed);
             self.drop_leftovers(vec![Leftover::expendable(QualifiedName::new(&atomic.name.database, &staging))]);
@@ -200,9 +203,12 @@ impl Topology {
         self.persist(TableWrite::Forgotten { tables: Vec::new(), targets: vec![no], leftovers: leftovers.clone() });
         self.retire(feed, no, Some(&rebuilt));
         self.actions.push(TableAction::ForgetChecksums(rebuilt.name));
-        self.actions.extend(was_draining.then_some(TableAction::Advance(feed)));
+        if was_draining {
+            self.actions.push(TableAction::Advance(feed));
+        }
         self.drop_leftovers(leftovers);
-        self.change_notes(&name, |notes| notes.last = Some(text)).map(|()| true)
+        self.change_notes(&name, |notes| notes.last = Some(text))?;
+        Ok(true)
     }
 
     /// Gives up the rebuild of a history whose feed has failed, so that the feed can be quarantined and resume. A frozen

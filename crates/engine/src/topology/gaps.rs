@@ -14,11 +14,8 @@ impl Topology {
         let table = destination.name.clone();
         if destination.rebuild.is_some() {
             let text = format!("the new table of {table} was restored, replaced or truncated in Doris");
-            return self.failed(
-                no,
-                &TargetFailure { why: StopReason::TargetChanged, text, cause: FailureScope::Decision },
-                context,
-            );
+            let failure = TargetFailure { why: StopReason::TargetChanged, text, cause: FailureScope::Decision };
+            return self.failed(no, &failure, context);
         }
         tracing::error!(
             %table,

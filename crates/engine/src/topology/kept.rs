@@ -15,7 +15,9 @@ impl Topology {
             return Ok(());
         }
         // The rows that a renamed shard has passed on include those that were deleted since.
-        self.source_mut(name)?.renewal.iter_mut().for_each(|renewal| renewal.altered |= renewal.is_heir());
+        if let Some(renewal) = &mut self.source_mut(name)?.renewal {
+            renewal.altered |= renewal.is_heir();
+        }
         self.change_notes(name, |notes| notes.keep_rows(context.sequence.saturating_sub(1)))
     }
 

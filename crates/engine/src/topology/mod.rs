@@ -294,7 +294,11 @@ impl Topology {
                 self.overlaps.remove(&dated);
                 self.persist(TableWrite::Overlap(dated, None));
             }
-            TableEvent::RemovalsPlanned(all) => all.into_iter().for_each(|removal| self.queue_removal(removal)),
+            TableEvent::RemovalsPlanned(all) => {
+                for removal in all {
+                    self.queue_removal(removal);
+                }
+            }
             TableEvent::RemovalAdvanced(id, rest) => self.removal_advanced(id, rest),
             TableEvent::LeftoverDropped(name) => self.leftover_dropped(name),
             TableEvent::LeftoverKept(leftover, name) => self.leftover_kept(leftover, name)?,
@@ -312,11 +316,17 @@ impl Topology {
 
     /// Looks up the stored spelling of a table name, using the source's case sensitivity.
     pub(crate) fn find(&self, name: &QualifiedName) -> Option<&QualifiedName> {
-        let exact = self.sources.get_key_value(name).map(|(name, _)| name);
+        if let Some((exact, _)) = self.sources.get_key_value(name) {
+            return Some(exact);
+        }
+
         let case = self.policy.case;
-        let is_same =
-            |other: &&QualifiedName| case.same(&other.table, &name.table) && case.same(&other.database, &name.database);
-        exact.or_else(|| self.sources.keys().take_while(|_| case != NameCase::Sensitive).find(is_same))
+        if case == NameCase::Sensitive {
+            return None;
+        }
+        self.sources
+            .keys()
+            .find(|other| case.same(&other.table, &name.table) && case.same(&other.database, &name.database))
     }
 
     pub(crate) fn source(&self, name: &QualifiedName) -> Result<&SourceTable, RunError> {
@@ -444,7 +454,9 @@ impl Topology {
         self.tables.remove(&destination.name.to_string(), destination.shard.as_deref());
         self.changing.remove(&no);
         self.exclusive.remove(&no);
-        self.aliased.extend(destination.shard.is_some().then(|| destination.name.clone()));
+        if destination.shard.is_some() {
+            self.aliased.insert(destination.name.clone());
+        }
         self.retry_times.remove(&no);
         Ok(destination)
     }
@@ -512,10 +524,10 @@ impl Topology {
         let name = update.name.clone();
         let feeds = core::mem::take(&mut self.new_feeds);
         for (no, state) in &feeds {
-            let stored = self.destination(*no).map(|feed| feed.stored(*no, Some(state.clone())));
-            update
-                .targets
-                .extend(stored.map(|stored| TargetUpdate { last: Some(self.sequence.saturating_sub(1)), ..stored }));
+            if let Ok(feed) = self.destination(*no) {
+                let last = Some(self.sequence.saturating_sub(1));
+                update.targets.push(TargetUpdate { last, ..feed.stored(*no, Some(state.clone())) });
+            }
         }
         let leftovers = update.leftovers.clone();
         self.persist(TableWrite::Update(Box::new(update)));

@@ -53,7 +53,10 @@ impl Topology {
                 let can_resume = self.resumable(no).is_some();
                 add(&destination.name, &why.at, &why.reason, way_out, Some(as_of), can_resume);
             }
-            if let (true, Some(reason), Some(renewal)) = (source.is_refused(), &source.refusal, &source.renewal) {
+            if source.is_refused()
+                && let Some(reason) = &source.refusal
+                && let Some(renewal) = &source.renewal
+            {
                 let flag = if reason.contains("--rebuild ") { "--rebuild " } else { "" };
                 let way_out = format!(
                     "Fix the reported cause. Then run `millstream resync -c FILE {flag}{}` to retry the table.",

@@ -52,11 +52,9 @@ impl Topology {
                 continue;
             };
             let mut feed = Destination::new((&target.sink).into(), target.mode, &TableNotes::default());
-            feed.state = pending
-                .altering
-                .get(&target.target)
-                .cloned()
-                .map_or(DestinationState::Open, DestinationState::Altering);
+            if let Some(change) = pending.altering.get(&target.target) {
+                feed.state = DestinationState::Altering(change.clone());
+            }
             this.add_feed(target.target, *of, (&target.source).into(), feed);
         }
         let waiting = || SourceTable::new(CaptureState::Describing { ticket: 0 });
@@ -80,7 +78,9 @@ impl Topology {
             }
         }
         this.touched.clear();
-        this.sources.keys().cloned().collect::<Vec<_>>().iter().for_each(|name| this.reindex(name));
+        for name in Vec::from_iter(this.sources.keys().cloned()) {
+            this.reindex(&name);
+        }
         this
     }
 
@@ -159,16 +159,14 @@ impl Topology {
         }
         self.actions.retain(|action| !matches!(action, TableAction::DropLeftover(_)));
         self.actions.extend(self.leftovers.iter().cloned().map(TableAction::DropLeftover));
-        self.actions.extend(
-            self.overlaps.clone().into_iter().map(|(dated, overlap)| TableAction::RemoveOverlap(dated, overlap)),
-        );
+        for (dated, overlap) in self.overlaps.clone() {
+            self.actions.push(TableAction::RemoveOverlap(dated, overlap));
+        }
         for name in self.sources.keys().cloned().collect::<Vec<_>>() {
             let served = self.writers_of(self.source(&name)?).filter(|(_, destination)| !destination.is_quarantined());
             let targets = served.map(|(no, _)| Some((no, states.remove(&no)?))).collect::<Option<Vec<_>>>();
-            self.attach_targets(
-                &name,
-                targets.ok_or_else(|| impossible(format_args!("a target of {name} has no position")))?,
-            );
+            let targets = targets.ok_or_else(|| impossible(format_args!("a target of {name} has no position")))?;
+            self.attach_targets(&name, targets);
             if self.source(&name)?.is_captured() {
                 self.recover_if_unserved(&name, context)?;
                 self.review(&name);

@@ -45,8 +45,10 @@ impl Topology {
     /// A quarantined target that gets one more replay before a resync, which could not read its missing changes.
     pub(super) fn replay_before_rebuild(&self, name: &QualifiedName) -> Option<&Stop> {
         let request = self.request(name);
-        let stop = self.resumable_of(name).find(|stop| !stop.is_after_request && !self.is_mirror(stop.target));
-        stop.filter(|_| request.is_any() && !request.truncate && !request.discard)
+        if !request.is_any() || request.truncate || request.discard {
+            return None;
+        }
+        self.resumable_of(name).find(|stop| !stop.is_after_request && !self.is_mirror(stop.target))
     }
 
     /// Whether a new process tries to resume a quarantined target at once.
@@ -153,7 +155,9 @@ impl Topology {
 
     fn change_stop(&mut self, no: TargetNo, change: impl FnOnce(&mut Stop)) -> Result<(), RunError> {
         let name = self.source_of(no)?.clone();
-        self.source_mut(&name)?.notes.stops.iter_mut().find(|stop| stop.target == no).map(change);
+        if let Some(stop) = self.source_mut(&name)?.notes.stops.iter_mut().find(|stop| stop.target == no) {
+            change(stop);
+        }
         let update = self.update(&name, [])?;
         self.commit(update);
         Ok(())
@@ -164,7 +168,10 @@ impl Topology {
             return Ok(());
         }
         tracing::warn!(table = %self.destination(no)?.name, "this target cannot resume from the binlog, because {why}");
-        self.change_stop(no, |stop| (stop.obstacle, stop.slice) = (Some(why.to_owned()), None))
+        self.change_stop(no, |stop| {
+            stop.obstacle = Some(why.to_owned());
+            stop.slice = None;
+        })
     }
 
     pub(super) fn cascades_missed(&mut self, no: TargetNo) -> Result<(), RunError> {
@@ -182,10 +189,16 @@ impl Topology {
         let is_last = !self.targets_of(self.source(&name)?).any(|(_, destination)| destination.is_quarantined());
         let is_resynced = self.request(&name).is_any();
         let notes = &mut self.source_mut(&name)?.notes;
-        notes.resumed_for_resync.extend(is_resynced.then_some(no));
+        if is_resynced {
+            notes.resumed_for_resync.push(no);
+        }
         // Restarts may have advanced the position from which the schema is valid. Move it back to the resume point.
-        notes.since.iter_mut().for_each(|since| since.intersect(&stop.point.progress.offset().passed));
-        notes.frozen_columns.retain(|_| !is_last);
+        if let Some(since) = &mut notes.since {
+            since.intersect(&stop.point.progress.offset().passed);
+        }
+        if is_last {
+            notes.frozen_columns.clear();
+        }
         let cause = "it resumes after a quarantine".to_owned();
         let parking =
             notes.parked.get_or_insert_with(|| Box::new(Parking { as_of: context.now, ..Parking::default() }));
@@ -198,7 +211,9 @@ impl Topology {
             own.obstacle = Some(String::new());
         }
         let mut update = self.update(&name, [(no, Some(state.clone()))])?;
-        update.targets.iter_mut().for_each(|target| target.last = Some(stop.last_sequence).filter(|last| *last > 0));
+        for target in &mut update.targets {
+            target.last = Some(stop.last_sequence).filter(|last| *last > 0);
+        }
         self.commit(update);
         self.attach_targets(&name, vec![(no, state)]);
         Ok(())

@@ -22,11 +22,11 @@ pub(super) enum Resumption<'r> {
 
 impl<'r> Resumption<'r> {
     pub(super) fn of(renewal: &'r DetachedTable, route: &QualifiedName, mode: TableMode, request: Request) -> Self {
-        let (quarantine, unfinished) =
-            renewal.detached(route).map_or((None, None), |target| (target.quarantine.as_ref(), target.unfinished));
-        let gains_key = mode == TableMode::Upsert
-            && quarantine.is_none()
-            && renewal.detached(route).is_some_and(|target| target.mode != mode);
+        let detached = renewal.detached(route);
+        let quarantine = detached.and_then(|target| target.quarantine.as_ref());
+        let unfinished = detached.and_then(|target| target.unfinished);
+        let gains_key =
+            mode == TableMode::Upsert && quarantine.is_none() && detached.is_some_and(|target| target.mode != mode);
         let requested = request.is_any() || unfinished.is_some() || gains_key;
         match (mode, quarantine) {
             _ if request.truncate || unfinished == Some(Unfinished::Reset) => Self::Reset,

@@ -118,11 +118,8 @@ impl Topology {
         if request.rebuild && !request.truncate && has_history {
             if destination.shard.is_none() {
                 let text = "Doris does not accept its loads, and a resync will replace its rows".to_owned();
-                self.failed(
-                    no,
-                    &TargetFailure { why: StopReason::LoadRefused, text, cause: FailureScope::Decision },
-                    context,
-                )?;
+                let failure = TargetFailure { why: StopReason::LoadRefused, text, cause: FailureScope::Decision };
+                self.failed(no, &failure, context)?;
             }
         } else if request.starts_over() {
             tracing::warn!(
@@ -244,10 +241,8 @@ impl Topology {
                 if sweeps {
                     destination.add_sweep(Sweep::before(barrier.sequence.1, false));
                 }
-                destination.alter(
-                    Vec::from_iter([Step::Adopt].into_iter().chain(request.layout.then_some(Step::Layout))),
-                    "resync",
-                );
+                let steps = if request.layout { vec![Step::Adopt, Step::Layout] } else { vec![Step::Adopt] };
+                destination.alter(steps, "resync");
                 refilled.push((no, restarted(mode, &(context.committed)(no), false)));
             } else if request.layout && destination.rebuild.is_none() {
                 destination.alter(vec![Step::Layout], Altering::LAYOUT);
@@ -269,11 +264,10 @@ impl Topology {
             notes.keeps_rows &= !request.discard || others_keep_rows;
         }
         tracing::info!(table = %name, "resync started");
-        let all = rescanned.iter().chain(&refilled).chain(&recovered);
-        let mut update = self.update(
-            name,
-            all.map(|(no, state)| (*no, Some(state.clone()))).chain(copied.iter().map(|no| (*no, None))),
-        )?;
+        let restarted =
+            rescanned.iter().chain(&refilled).chain(&recovered).map(|(no, state)| (*no, Some(state.clone())));
+        let unmoved = copied.iter().map(|no| (*no, None));
+        let mut update = self.update(name, restarted.chain(unmoved))?;
         for target in update.targets.iter_mut().filter(|t| self.destination(t.no).is_ok_and(Destination::is_replaced)) {
             // Account for all sequence numbers used so far. A load shared with other shards may have written rows of a
             // quarantined shard that no checkpoint lists.

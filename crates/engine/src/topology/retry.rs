@@ -26,12 +26,8 @@ impl Topology {
     /// Whether a rebuild would recover a target exactly, and the configuration allows one without a request.
     pub(crate) fn may_retry(&self, no: TargetNo) -> bool {
         let policy = &self.policy;
-        let Ok(name) = self.source_of(no) else {
-            return false;
-        };
-        let Ok(destination) = self.destination(no) else {
-            return false;
-        };
+        let Ok(name) = self.source_of(no) else { return false };
+        let Ok(destination) = self.destination(no) else { return false };
         if policy.first_retry.is_none() {
             return false;
         }
@@ -82,10 +78,8 @@ impl Topology {
 
         let interval = self.policy.first_retry?.saturating_mul(2_u64.saturating_pow(attempts)).min(DAY);
         if self.resumable(no).is_some() {
-            return Some((
-                since.saturating_add(interval.min(self.policy.first_retry?.max(MAX_REPLAY_INTERVAL))),
-                attempts,
-            ));
+            let longest = self.policy.first_retry?.max(MAX_REPLAY_INTERVAL);
+            return Some((since.saturating_add(interval.min(longest)), attempts));
         }
         let due = since.saturating_add(interval.max(spent.saturating_mul(REST)));
         (self.destination(no).ok()?.is_quarantined() && self.may_retry(no)).then_some((due, attempts))
@@ -112,7 +106,9 @@ impl Topology {
         let name = self.source_of(no)?.clone();
         let retries = &mut self.source_mut(&name)?.notes.retries;
         retries.retain(|retry| retry.target != no);
-        retries.extend(retry.map(|(attempts, phase)| Retry { target: no, attempts, phase }));
+        if let Some((attempts, phase)) = retry {
+            retries.push(Retry { target: no, attempts, phase });
+        }
         Ok(())
     }
 
@@ -124,10 +120,8 @@ impl Topology {
             earlier => (earlier.map_or(0, |(attempts, _)| attempts), 0),
         };
         let is_possible = self.destination(no)?.mode == TableMode::Upsert || self.resumable(no).is_some();
-        self.set_retry(
-            no,
-            (is_inside_doris && is_possible).then_some((attempts, RetryPhase::Waiting { since: now, spent })),
-        )
+        let retry = (attempts, RetryPhase::Waiting { since: now, spent });
+        self.set_retry(no, (is_inside_doris && is_possible).then_some(retry))
     }
 
     /// Starts a retry that is due. Like a resync, it waits for the stream to pause, unless all targets of the table are
@@ -147,7 +141,7 @@ impl Topology {
         let mut begun = Vec::new();
         for no in self.source(name)?.targets.clone() {
             let is_due = core::mem::take(&mut self.destination_mut(no)?.retry_due);
-            if let Some((_, attempts)) = self.next_retry(no).filter(|_| is_due) {
+            if is_due && let Some((_, attempts)) = self.next_retry(no) {
                 let attempt = attempts.saturating_add(1);
                 tracing::info!(table = %self.destination(no)?.name, attempt, "retrying a quarantined target by rebuilding it");
                 self.set_retry(no, Some((attempt, RetryPhase::Rebuilding { since: now })))?;
@@ -159,8 +153,10 @@ impl Topology {
 
     /// Ends a retry after the rebuilt table is swapped in.
     pub(super) fn end_retry(&mut self, no: TargetNo, now: u64) -> Result<(), RunError> {
-        let unfinished = self.retry_of(no).filter(|retry| !matches!(retry.phase, RetryPhase::Recovered { .. }));
-        unfinished
-            .map_or(Ok(()), |retry| self.set_retry(no, Some((retry.attempts, RetryPhase::Recovered { since: now }))))
+        let Some(retry) = self.retry_of(no) else { return Ok(()) };
+        if matches!(retry.phase, RetryPhase::Recovered { .. }) {
+            return Ok(());
+        }
+        self.set_retry(no, Some((retry.attempts, RetryPhase::Recovered { since: now })))
     }
 }

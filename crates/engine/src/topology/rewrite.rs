@@ -55,7 +55,11 @@ impl Topology {
     /// not stored, because a restart derives it from the stored step.
     pub(super) fn hold_other_shards(&mut self) -> Result<(), RunError> {
         self.aliased = self.aliased.iter().filter(|table| !self.agreed_renames(table).is_empty()).cloned().collect();
-        for no in Vec::from_iter(self.exclusive.iter().copied().filter(|_| self.started)) {
+        if !self.started {
+            return Ok(());
+        }
+
+        for no in Vec::from_iter(self.exclusive.iter().copied()) {
             let open =
                 self.members(&self.destination(no)?.name).filter(|(_, shard)| shard.state == DestinationState::Open);
             for no in Vec::from_iter(open.map(|(no, _)| no)) {
@@ -113,7 +117,8 @@ impl Topology {
             Vec::from_iter(aliases.map(|alias| Step::Rename { name: alias.stored.clone(), to: alias.name.clone() }))
         };
         let mut all = self.members(table).map(of_shard);
-        all.next().filter(|first| !first.is_empty() && all.all(|other| other == *first)).unwrap_or_default()
+        let Some(first) = all.next() else { return Vec::new() };
+        if !first.is_empty() && all.all(|other| other == first) { first } else { Vec::new() }
     }
 
     /// The merged tables whose key columns get their new names at the next barrier.

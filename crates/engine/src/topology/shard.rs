@@ -77,11 +77,8 @@ impl Topology {
             }
             // The shard may have been detached or resynced in the meantime.
             if self.destination(no).is_ok_and(|shard| !shard.awaits_refill()) {
-                self.failed(
-                    no,
-                    &TargetFailure { why: StopReason::TargetChanged, text, cause: FailureScope::Rejection },
-                    context,
-                )?;
+                let failure = TargetFailure { why: StopReason::TargetChanged, text, cause: FailureScope::Rejection };
+                self.failed(no, &failure, context)?;
             }
         }
         Ok(())

@@ -109,7 +109,9 @@ impl Topology {
         source.notes = notes;
         self.stale_refusals |= source.refusal.take().is_some();
         self.rename_shards(&name)?;
-        targets.iter().try_for_each(|target| self.add_planned(&name, target))?;
+        for target in &targets {
+            self.add_planned(&name, target)?;
+        }
         let update = self.update(&name, targets.into_iter().map(|target| (target.no, Some(target.state))))?;
         self.commit(TableUpdate { table: is_new.then_some(table), ..update });
         Ok(())

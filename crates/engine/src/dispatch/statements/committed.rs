@@ -11,12 +11,12 @@ impl Dispatcher {
     pub(crate) fn is_ready(&self, table: &QualifiedName) -> bool {
         let late = self.delivery.late_lanes();
         let mut writers = self.topology.source(table).into_iter().flat_map(|source| self.topology.writers_of(source));
-        !writers.any(|(no, destination)| destination.is_held() || late.contains(&self.delivery.lane(no)))
-            && self
-                .topology
-                .upserts_of(table)
-                .iter()
-                .all(|(_, table, _)| self.topology.exclusive_shard(table).is_none())
+        if writers.any(|(no, destination)| destination.is_held() || late.contains(&self.delivery.lane(no))) {
+            return false;
+        }
+
+        let upserts = self.topology.upserts_of(table);
+        upserts.iter().all(|(_, table, _)| self.topology.exclusive_shard(table).is_none())
     }
 
     /// Whether all tables of the pending statement are [ready](Self::is_ready). A table without running targets only
@@ -48,7 +48,9 @@ impl Dispatcher {
     /// Requests a checkpoint that no longer lists the committed loads, if a stuck commit keeps the last one unmarked.
     pub(crate) fn supersede_checkpoint(&mut self) {
         for index in Vec::from_iter(self.delivery.lingering().filter_map(|no| self.find_target(no))) {
-            self.target_mut(index).into_iter().for_each(|target| target.dirty = true);
+            if let Some(target) = self.target_mut(index) {
+                target.dirty = true;
+            }
         }
     }
 

@@ -38,12 +38,14 @@ impl Dispatcher {
             let is_copy = |name: &TableName| belongs_to(&name.table).is_some_and(|(_, role)| role == Role::Copy);
             let is_migrated = statement.renames().into_iter().any(|(from, to)| is_it(to) && is_copy(from));
             let name = renamed(statement, database, now, self.names.case).filter(|new| new != now && !is_migrated);
-            (!before.is_dropped && (is_dropped || name.is_some())).then(|| {
-                let name = name.or(before.name);
-                let statement = text.to_owned();
-                let txn = Some(txn.clone());
-                TableEvent::Departed(table.clone(), Box::new(Departed { name, is_dropped, statement, txn, ..before }))
-            })
+            if before.is_dropped || !is_dropped && name.is_none() {
+                return None;
+            }
+
+            let name = name.or(before.name);
+            let statement = text.to_owned();
+            let txn = Some(txn.clone());
+            Some(TableEvent::Departed(table.clone(), Box::new(Departed { name, is_dropped, statement, txn, ..before })))
         };
         let parked =
             self.parked().map(|(table, _)| table).filter(|table| !self.reads(*table) && !self.is_before_schema(*table));
@@ -58,15 +60,17 @@ impl Dispatcher {
     /// Notes changes that no cursor will deliver: those of a departed table, and those of a new table with its name.
     #[cold]
     pub(in crate::dispatch) fn notice_unread_changes(&mut self, written: (&str, &str)) {
-        let note = |(table, before): (&QualifiedName, &Departed)| {
+        let mut events = Vec::new();
+        for (table, before) in self.earlier_departures() {
             let is_renamed = !before.is_dropped && before.name.as_ref().is_some_and(|name| self.is_same(name, written));
-            let now = (before.has_unread_changes || is_renamed, before.is_name_reused || self.is_same(table, written));
-            (now != (before.has_unread_changes, before.is_name_reused)).then(|| {
-                let departed = Departed { has_unread_changes: now.0, is_name_reused: now.1, ..before.clone() };
-                TableEvent::Departed(table.clone(), Box::new(departed))
-            })
-        };
-        let events = Vec::from_iter(self.earlier_departures().filter_map(note));
+            let has_unread_changes = before.has_unread_changes || is_renamed;
+            let is_name_reused = before.is_name_reused || self.is_same(table, written);
+
+            if has_unread_changes != before.has_unread_changes || is_name_reused != before.is_name_reused {
+                let departed = Departed { has_unread_changes, is_name_reused, ..before.clone() };
+                events.push(TableEvent::Departed(table.clone(), Box::new(departed)));
+            }
+        }
         self.events.extend(events);
     }
 }

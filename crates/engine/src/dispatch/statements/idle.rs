@@ -27,7 +27,8 @@ impl Dispatcher {
             _ => return Vec::new(),
         };
         let mut tables: Vec<ChangedTable> = Vec::new();
-        for (name, gone) in names.into_iter().filter_map(|(name, gone)| Some((name?, gone))) {
+        for (name, gone) in names {
+            let Some(name) = name else { continue };
             match tables.iter_mut().find(|table| table.name == *name) {
                 Some(table) => table.gone = gone,
                 None if gone && self.topology.is_idle(name) => tables.push(ChangedTable {

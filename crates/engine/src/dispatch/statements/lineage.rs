@@ -31,7 +31,8 @@ impl Dispatcher {
 
     pub(super) fn notice_lineage(&mut self, statement: &Statement, database: &str) {
         let Tracer { config: Some(config), lineage, is_unsaved } = &mut self.statements.lineage else { return };
-        let settings @ (_, case) = (&**config, self.names.case);
+        let case = self.names.case;
+        let settings = (&**config, case);
         let inheritance = |lineage: &Lineage, name: &QualifiedName| {
             let source = self.topology.find(name).and_then(|name| self.topology.source(name).ok());
             let notes = source.map(|source| source.renewal.as_ref().map_or(&source.notes, |renewal| &renewal.notes));

@@ -51,8 +51,10 @@ impl Dispatcher {
     pub(crate) fn note_since(&mut self, table: TableIndex, notes: &TableNotes) {
         let since =
             notes.since.as_ref().filter(|since| notes.parked.is_some() || !self.merge.processed().is_superset(since));
-        self.statements.past.since.remove(&table);
-        self.statements.past.since.extend(since.map(|since| (table, since.clone())));
+        match since {
+            Some(since) => self.statements.past.since.insert(table, since.clone()),
+            None => self.statements.past.since.remove(&table),
+        };
     }
 
     /// Records the binlog position at which a table's schema was read from the catalog, if it was. `server` is the

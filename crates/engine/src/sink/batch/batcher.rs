@@ -392,7 +392,9 @@ impl Batcher {
     fn push_pieces(&mut self, pieces: impl IntoIterator<Item = LoadBody>) {
         for piece in pieces {
             let before = core::mem::take(&mut self.lines);
-            self.pieces.extend((!before.is_empty()).then(|| Bytes::from(before).into()));
+            if !before.is_empty() {
+                self.pieces.push_back(Bytes::from(before).into());
+            }
             self.pieces.push_back(piece);
         }
     }
@@ -465,11 +467,8 @@ impl Batcher {
             {
                 let why = t.unfindable();
                 t.partial_updates = true;
-                self.fail(
-                    target,
-                    TargetFailure { why: StopReason::PartialRows, text: why?, cause: FailureScope::Source },
-                    None,
-                );
+                let failure = TargetFailure { why: StopReason::PartialRows, text: why?, cause: FailureScope::Source };
+                self.fail(target, failure, None);
                 Ok(())
             }
             Ok(_) => {

@@ -262,7 +262,9 @@ impl Bulk {
         let full = sizes().filter(|(bytes, lane)| *bytes >= self.size(*lane) || largest == Some((*bytes, *lane)));
         let full = Vec::from_iter(full.map(|(_, lane)| lane));
         for lane in &full {
-            self.tables.entry(*lane).and_modify(|table| table.is_rest_sent = false);
+            if let Some(table) = self.tables.get_mut(lane) {
+                table.is_rest_sent = false;
+            }
         }
         full
     }

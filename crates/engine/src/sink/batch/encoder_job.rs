@@ -307,7 +307,9 @@ impl Job {
             self.transactions.push(Transaction { txn: origin.txn.clone(), gtid, ts_micros: origin.ts_micros });
         }
         self.bytes = self.bytes.saturating_add(data.len());
-        let images = (number(core::mem::replace(&mut self.kept, self.images.len())), number(self.images.len()));
+        let images = (number(self.kept), number(self.images.len()));
+        self.kept = self.images.len();
+
         let last = |length: usize| number(length.wrapping_sub(1));
         let transaction = last(self.transactions.len());
         let file = last(self.files.len());
@@ -317,18 +319,24 @@ impl Job {
     /// Ensures that the job's last buffer contains `data`, and returns its offset there.
     #[inline]
     fn hold(&mut self, buffer: &Bytes, data: &[u8]) -> usize {
-        self.buffers.last().and_then(|last| offset_within(last, data)).unwrap_or_else(|| {
-            let start = offset_within(buffer, data);
-            let buffer = if start.is_some() { buffer.clone() } else { Bytes::copy_from_slice(data) };
-            // The slice keeps the stream's whole read buffer alive. Count all of its bytes, unless the previous slice
-            // ends nearby and so probably shares that buffer.
-            let end = |buffer: &Bytes| buffer.as_ptr_range().end.addr();
-            let distance = self.buffers.last().map_or(usize::MAX, |last| end(&buffer).wrapping_sub(end(last)));
-            let around = if start.is_some() { distance.min(READ_BUFFER) } else { 0 };
-            self.held = self.held.saturating_add(buffer.len().max(around));
-            self.buffers.push(buffer);
-            start.unwrap_or(0)
-        })
+        if let Some(last) = self.buffers.last()
+            && let Some(start) = offset_within(last, data)
+        {
+            return start;
+        }
+
+        let start = offset_within(buffer, data);
+        let buffer = if start.is_some() { buffer.clone() } else { Bytes::copy_from_slice(data) };
+
+        // The slice keeps the stream's whole read buffer alive. Count all of its bytes, unless the previous slice ends
+        // nearby and so probably shares that buffer.
+        let end = |buffer: &Bytes| buffer.as_ptr_range().end.addr();
+        let distance = self.buffers.last().map_or(usize::MAX, |last| end(&buffer).wrapping_sub(end(last)));
+        let around = if start.is_some() { distance.min(READ_BUFFER) } else { 0 };
+        self.held = self.held.saturating_add(buffer.len().max(around));
+
+        self.buffers.push(buffer);
+        start.unwrap_or(0)
     }
 
     const fn has_many_targets(&self) -> bool {
@@ -362,7 +370,9 @@ impl Job {
         if self.has_many_targets() {
             self.sort_targets();
         }
-        self.written.iter_mut().for_each(|to| to.make_room(spare));
+        for written in &mut self.written {
+            written.make_room(spare);
+        }
     }
 
     /// Puts the targets in the order in which their state lies in memory, which saves cache misses in every later step.
@@ -371,7 +381,9 @@ impl Job {
         order.sort_unstable();
         let mut places = vec![0; order.len()];
         for (place, (_, before)) in order.into_iter().enumerate() {
-            places.get_mut(before).into_iter().for_each(|new| *new = number(place));
+            if let Some(new) = places.get_mut(before) {
+                *new = number(place);
+            }
         }
         for task in &mut self.tasks {
             task.written = places.get(index(task.written)).copied().unwrap_or(u32::MAX);

@@ -67,12 +67,14 @@ impl TableLayout {
     #[cold]
     fn new(schema: &Arc<TableSchema>, recent: &mut VecDeque<Arc<RowLayout>>) -> Self {
         let layout = RowLayout::new(schema).map(|layout| {
-            recent.iter().find(|known| ***known == layout).cloned().unwrap_or_else(|| {
-                let layout = Arc::new(layout);
-                recent.truncate(RECENT_LAYOUTS);
-                recent.push_front(Arc::clone(&layout));
-                layout
-            })
+            if let Some(known) = recent.iter().find(|known| ***known == layout) {
+                return Arc::clone(known);
+            }
+
+            let layout = Arc::new(layout);
+            recent.truncate(RECENT_LAYOUTS);
+            recent.push_front(Arc::clone(&layout));
+            layout
         });
         Self { schema: Arc::clone(schema), columns: schema.columns.len(), layout }
     }

@@ -39,8 +39,10 @@ impl Recent {
     /// Returns the minimum time between one target's loads that keeps the database within `limit` loads per minute. It
     /// is 0 below 75 % of that limit.
     fn gap(&self, limit: usize) -> u64 {
-        let near = self.loads.len() >= limit.saturating_sub(limit / 4);
-        let gap = self.targets.len().saturating_mul(60_000).checked_div(limit).filter(|_| near);
+        if self.loads.len() < limit.saturating_sub(limit / 4) {
+            return 0;
+        }
+        let gap = self.targets.len().saturating_mul(60_000).checked_div(limit);
         gap.and_then(|gap| u64::try_from(gap).ok()).unwrap_or(0)
     }
 }
@@ -96,17 +98,16 @@ pub(crate) struct Schedule {
 
 impl Schedule {
     pub(crate) fn new(tick: u64, loads_per_minute: usize) -> Self {
-        let (recent, unpublished, pipelines, turns) = Default::default();
         Self {
-            pipelines,
-            turns,
+            pipelines: BTreeMap::new(),
+            turns: FxHashMap::default(),
             now: 0,
             tick,
             loads_per_minute,
             last_close: 0,
             overflow: false,
-            recent,
-            unpublished,
+            recent: BTreeMap::new(),
+            unpublished: FxHashMap::default(),
             open_loads: OPEN_LOADS.0,
             crowded: false,
         }
@@ -169,7 +170,10 @@ impl Schedule {
     }
 
     pub(crate) fn loaded(&mut self, database: &str, target: TargetNo, now: u64) {
-        self.turns.entry(target).and_modify(|(_, last)| *last = Some(now));
+        if let Some((_, last)) = self.turns.get_mut(&target) {
+            *last = Some(now);
+        }
+
         let recent = self.recent.entry(database.to_owned()).or_default();
         recent.loads.push_back((now, target));
         recent.targets.entry(target).and_modify(|count| *count = count.saturating_add(1)).or_insert(1);

@@ -94,7 +94,9 @@ impl Sharing {
         let bytes = part.body.size();
         // A shard's second batch starts new shared loads, so that no load repeats a key and the batches stay in order.
         if !part.follows && !self.present.insert((lane, part.id.target)) {
-            self.loads.iter_mut().filter(|load| load.first.lane == lane).for_each(|load| load.is_open = false);
+            for load in self.loads.iter_mut().filter(|load| load.first.lane == lane) {
+                load.is_open = false;
+            }
             self.present.retain(|(of, shard)| *of != lane || *shard == part.id.target);
         }
         let columns = part.columns.as_deref().unwrap_or(columns);
@@ -111,8 +113,16 @@ impl Sharing {
         } else {
             let first = part.clone();
             let columns = columns.to_owned();
-            let (parts, bodies) = Default::default();
-            let mut load = Open { first, columns, format, bytes: 0, huge: 0, parts, bodies, is_open: true };
+            let mut load = Open {
+                first,
+                columns,
+                format,
+                bytes: 0,
+                huge: 0,
+                parts: Vec::new(),
+                bodies: Vec::new(),
+                is_open: true,
+            };
             load.push(part, bytes);
             self.loads.push(load);
         }
@@ -158,12 +168,16 @@ pub(crate) fn halves(load: &Upload, wanted: &[LoadId], file: &mut SpillFile) -> 
     let mut placed = Vec::new();
     let mut at = 0_u64;
     for part in &shared.parts {
-        placed.extend(wanted.contains(&part.id).then_some((*part, at)));
+        if wanted.contains(&part.id) {
+            placed.push((*part, at));
+        }
         at = at.saturating_add(part.bytes);
     }
     let half = |placed: &[(Part, u64)]| {
         let mut joined = Joined::default();
-        placed.iter().for_each(|(part, at)| joined.push(&body, *at, part.bytes));
+        for (part, at) in placed {
+            joined.push(&body, *at, part.bytes);
+        }
         let parts = placed.iter().map(|(part, _)| *part).collect();
         with_parts(load, LoadBody::Stored(Arc::new(joined)), Shared { columns: shared.columns.clone(), parts })
     };

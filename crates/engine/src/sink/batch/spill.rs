@@ -137,7 +137,9 @@ pub(crate) struct Pieces {
 impl Pieces {
     fn of(pieces: impl IntoIterator<Item = Piece>) -> Self {
         let mut all = Self::default();
-        pieces.into_iter().for_each(|piece| all.push(piece));
+        for piece in pieces {
+            all.push(piece);
+        }
         all
     }
 
@@ -286,7 +288,9 @@ impl Spilled {
 
     /// As [`Batch::forget_sums`].
     pub(crate) fn forget_sums(&mut self) {
-        self.parts.iter_mut().for_each(|part| part.sums = None);
+        for part in &mut self.parts {
+            part.sums = None;
+        }
     }
 
     /// Returns the number of rows added, including those superseded by a later row with the same key.
@@ -369,8 +373,16 @@ impl SpillFile {
         let mut left = count(spare_bytes.min(SPARE_BYTES));
         self.reuses = left > 0;
         self.files.retain(|(file, bytes)| {
-            Arc::strong_count(file) > 1 && self.reuses
-                || file.is_spare() && left.checked_sub(*bytes).map(|rest| left = rest).is_some()
+            if Arc::strong_count(file) > 1 && self.reuses {
+                return true;
+            }
+            if file.is_spare()
+                && let Some(rest) = left.checked_sub(*bytes)
+            {
+                left = rest;
+                return true;
+            }
+            false
         });
     }
 
@@ -386,9 +398,10 @@ impl SpillFile {
             }
         }
         self.open.retain(|file| file.strong_count() > 0);
-        let spare = self.files.iter().rposition(|(file, _)| file.is_spare());
-        let spare = spare.map(|index| self.files.remove(index).0);
-        let file = spare.map_or_else(|| self.create(), Ok)?;
+        let file = match self.files.iter().rposition(|(file, _)| file.is_spare()) {
+            Some(spare) => self.files.remove(spare).0,
+            None => self.create()?,
+        };
         (self.file, self.end) = (Arc::downgrade(&file), 0);
         Ok(file)
     }
@@ -480,14 +493,14 @@ impl SpillFile {
     /// Append: the checksums of the spilled rows, or `None` if all must be computed from the load.
     pub(crate) fn sums(&mut self, spilled: &Spilled) -> io::Result<Option<Sums>> {
         self.wait_for_writes(0)?;
-        let Some(known) =
-            spilled.parts.iter().filter_map(|part| part.sums).reduce(LoadSums::plus).filter(|sums| sums.rows > 0)
-        else {
-            return Ok(None);
-        };
+        let known = spilled.parts.iter().filter_map(|part| part.sums).reduce(LoadSums::plus);
+        let Some(known) = known.filter(|sums| sums.rows > 0) else { return Ok(None) };
         let rest = Pieces::of(spilled.parts.iter().filter(|part| part.sums.is_none()).map(|part| part.lines.clone()));
-        let rest = (rest.size > 0).then(|| self.as_sent(LoadBody::Stored(Arc::new(rest)), spilled.to_json.as_ref()));
-        Ok(Some(Sums { known, rest: rest.transpose()? }))
+        if rest.size == 0 {
+            return Ok(Some(Sums { known, rest: None }));
+        }
+        let rest = self.as_sent(LoadBody::Stored(Arc::new(rest)), spilled.to_json.as_ref())?;
+        Ok(Some(Sums { known, rest: Some(rest) }))
     }
 
     /// Combines the spilled rows into one load, with the last row of each key; `None` without rows.

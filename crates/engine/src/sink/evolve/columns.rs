@@ -83,10 +83,9 @@ pub(crate) fn changes(
     let mut renames = Vec::new();
     let mut last = Vec::new();
     let copied = evolution.was.iter().enumerate().map(|(at, was)| (new.of(at), was.and_then(|i| old.of(i)), Some(at)));
-    let computed = shaped::computed([old.mapping, new.mapping], &evolution.was).into_iter();
-    for (now, before, ordinal) in
-        copied.chain(computed.map(|(at, was)| (new.at(at), was.and_then(|i| old.at(i)), None)))
-    {
+    let computed = shaped::computed([old.mapping, new.mapping], &evolution.was);
+    let computed = computed.into_iter().map(|(at, was)| (new.at(at), was.and_then(|i| old.at(i)), None));
+    for (now, before, ordinal) in copied.chain(computed) {
         let Some(now) = now else { continue };
         let name = now.name.clone();
         let ty = now.doris_type.to_string();
@@ -116,13 +115,11 @@ pub(crate) fn changes(
             last.push(Step::Modify { name, ty, nullable: now.nullable });
         }
     }
-    for gone in old
-        .table
-        .columns
-        .iter()
-        .filter(|c| matches!(c.source, Source::Column(at) if at != usize::MAX) && !carried.contains(c))
-    {
-        all.lose(gone, upsert && drops == Drops::Follow);
+    for column in &old.table.columns {
+        let is_from_source = matches!(column.source, Source::Column(at) if at != usize::MAX);
+        if is_from_source && !carried.contains(&column) {
+            all.lose(column, upsert && drops == Drops::Follow);
+        }
     }
     // A partition column may have joined or left the key.
     all.needs_rebuild |= old.table.key_columns != new.table.key_columns;
@@ -152,7 +149,9 @@ impl ColumnChanges {
             match step {
                 Step::Rename { name, .. } => {
                     self.needs_refill = true;
-                    self.kept.extend((!name.starts_with(SWAPPED)).then(|| name.clone()));
+                    if !name.starts_with(SWAPPED) {
+                        self.kept.push(name.clone());
+                    }
                 }
                 Step::Add { name, .. } => self.needs_refill |= is_among(name, had) || is_among(name, &self.kept),
                 _ => {}
@@ -161,7 +160,9 @@ impl ColumnChanges {
         self.kept.retain(|name| !new.columns.iter().any(|column| column.name.eq_ignore_ascii_case(name)));
         let grows = !self.steps.is_empty();
         self.steps.retain(|step| upsert && matches!(step, Step::Add { .. }));
-        self.steps.extend(grows.then_some(Step::Adopt));
+        if grows {
+            self.steps.push(Step::Adopt);
+        }
         self
     }
 }

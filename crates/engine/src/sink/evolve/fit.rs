@@ -22,13 +22,18 @@ pub(crate) fn fitted(steps: &[Step], mut columns: Vec<ExistingColumn>, kept: &mu
         match step {
             Step::Describe => continue,
             Step::Drop { name } => columns.retain(|column| column.name.to_lowercase() != name.to_lowercase()),
-            Step::Rename { name, to } => find(&mut columns, name).into_iter().for_each(|c| c.name.clone_from(to)),
+            Step::Rename { name, to } => {
+                if let Some(column) = find(&mut columns, name) {
+                    column.name.clone_from(to);
+                }
+            }
             Step::Modify { name, ty, nullable } => {
                 let has_room =
                     |c: &&mut ExistingColumn| DorisType::parse(ty).is_some_and(|ty| ty.fits_described(&c.type_text));
                 if let Some(there) = find(&mut columns, name).filter(has_room) {
-                    let relax = Step::Modify { name: name.clone(), ty: there.type_text.clone(), nullable: true };
-                    fitted.extend((*nullable && !there.nullable).then_some(relax));
+                    if *nullable && !there.nullable {
+                        fitted.push(Step::Modify { name: name.clone(), ty: there.type_text.clone(), nullable: true });
+                    }
                     continue;
                 }
             }
@@ -78,7 +83,9 @@ pub(crate) fn unfit_rows(old: &ExistingTable, new: &ExistingTable, notes: &Table
     for was in &old.columns {
         let now = new.columns.iter().find(|now| now.name == was.name)?;
         let name = quote_name(&was.name);
-        unfit.extend((was.nullable && !now.nullable).then(|| format!("{name} IS NULL")));
+        if was.nullable && !now.nullable {
+            unfit.push(format!("{name} IS NULL"));
+        }
         if was.type_text == now.type_text {
             continue;
         }
@@ -125,9 +132,8 @@ pub(crate) fn definition_after(
     change: Option<&Step>,
 ) -> Option<TargetTable> {
     let column = |old: &ExistingColumn| {
-        let doris_type = Some(DorisType::Boolean)
-            .filter(|ty| ty.matches_described(&old.type_text))
-            .or_else(|| DorisType::parse(&old.type_text))?;
+        let is_boolean = DorisType::Boolean.matches_described(&old.type_text);
+        let doris_type = if is_boolean { DorisType::Boolean } else { DorisType::parse(&old.type_text)? };
         Some(TargetColumn {
             name: old.name.clone(),
             doris_type,

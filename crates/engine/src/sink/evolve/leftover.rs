@@ -81,7 +81,8 @@ async fn keep(
     if !client.has_any(rows).await? {
         return Ok(false);
     }
-    client.replace_table(database, &rescue.dated, table).await.map(|()| true)
+    client.replace_table(database, &rescue.dated, table).await?;
+    Ok(true)
 }
 
 /// Deletes from a dated table the changes that the new history has too.

@@ -128,11 +128,16 @@ pub(crate) fn unfit_for_shards([old, new]: [&Form; 2], mode: TableMode) -> Optio
     if mode == TableMode::Upsert && keys(old) != keys(new) {
         return Some("get another key".to_owned());
     }
-    new.columns.iter().find_map(|now| {
-        let before = old.columns.iter().find(|before| before.name.to_lowercase() == now.name.to_lowercase())?;
-        (before.ty != now.ty && !is_same_kind(before.ty, now.ty))
-            .then(|| format!("change column `{}` from {} to {}", now.name, before.ty, now.ty))
-    })
+    for now in &new.columns {
+        let before = old.columns.iter().find(|before| before.name.to_lowercase() == now.name.to_lowercase());
+        if let Some(before) = before
+            && before.ty != now.ty
+            && !is_same_kind(before.ty, now.ty)
+        {
+            return Some(format!("change column `{}` from {} to {}", now.name, before.ty, now.ty));
+        }
+    }
+    None
 }
 
 impl Reshape {
@@ -352,8 +357,8 @@ pub(crate) fn plan(forms: [&Form; 2], target: &Situation<'_>) -> Result<Option<R
         ));
     }
     let upsert = target.mode == TableMode::Upsert;
-    if upsert && found.what == [PARTITIONS] && has_same_identity(forms) && !target.is_altering && !target.is_rebuilding
-    {
+    let only_partitions_differ = upsert && found.what == [PARTITIONS] && has_same_identity(forms);
+    if only_partitions_differ && !target.is_altering && !target.is_rebuilding {
         let action = "keeps its rows, which are copied inside Doris".to_owned();
         let changed = PARTITIONS.to_owned();
         return Ok(Some(Reshape {

@@ -172,14 +172,9 @@ impl Work {
             }
             Step::Describe => {
                 let mut kept = self.kept();
-                Outcome::Fitted {
-                    steps: fitted(
-                        self.change.steps.get(self.change.next..).unwrap_or_default(),
-                        self.columns_of(&self.plan.table).await?,
-                        &mut kept,
-                    ),
-                    kept,
-                }
+                let remaining = self.change.steps.get(self.change.next..).unwrap_or_default();
+                let columns = self.columns_of(&self.plan.table).await?;
+                Outcome::Fitted { steps: fitted(remaining, columns, &mut kept), kept }
             }
             Step::Create => self.create().await?,
             Step::Replace => self.replace().await?,
@@ -195,7 +190,8 @@ impl Work {
     /// have a newer load to wait for.
     async fn is_last_load_visible(&self) -> Result<bool, SinkError> {
         let Some(label) = self.last else { return Ok(true) };
-        for _ in 0..if self.destination.shard.is_some() { POLLS.0 } else { 1 } {
+        let polls = if self.destination.shard.is_some() { POLLS.0 } else { 1 };
+        for _ in 0..polls {
             if self.client.label_status(&self.plan.database, label).await? != TxnStatus::Committed {
                 return Ok(true);
             }
@@ -214,8 +210,10 @@ impl Work {
         &self,
         rows: RowSet<'_>,
         columns: &[ExistingColumn],
-        to: (&str, &[(&str, Copied<'_>)]),
+        into: &str,
+        values: &[(&str, Copied<'_>)],
     ) -> Result<Option<Outcome>, SinkError> {
+        let to = (into, values);
         if rows.mode == Mode::Append {
             return Ok(self.client.copy_rows(rows, to, ROWS_PER_COPY).await?.map(Outcome::Carried));
         }
@@ -257,7 +255,8 @@ impl Work {
         }
         let values = Vec::from_iter(columns.iter().filter_map(|column| Some((column.name.clone(), value(column)?))));
         let row = self.rows().after(sequence.checked_sub(1)).up_to(Some(sequence));
-        self.client.append_once(row, &values).await.map(|()| Outcome::Done)
+        self.client.append_once(row, &values).await?;
+        Ok(Outcome::Done)
     }
 
     fn kept(&self) -> Vec<String> {
@@ -287,7 +286,8 @@ impl Work {
         if !self.has_leftover {
             drop_unfinished(&self.client, (self.pipeline, &self.destination.name), &plan.table).await?;
         }
-        if visible.model != if plan.mode == Mode::Upsert { Model::Unique } else { Model::Duplicate } {
+        let model = if plan.mode == Mode::Upsert { Model::Unique } else { Model::Duplicate };
+        if visible.model != model {
             return self.create_plain(plan).await;
         }
         let mut carried = Carried::default();
@@ -303,36 +303,35 @@ impl Work {
 
     async fn create(&self) -> Result<Outcome, SinkError> {
         let Some(visible) = self.client.describe_table(&self.plan.database, &self.destination.name.table).await? else {
-            return self.create_plain(&self.plan).await.map(|()| Outcome::Done);
+            self.create_plain(&self.plan).await?;
+            return Ok(Outcome::Done);
         };
         let extra = ExtraColumns::of(&visible.columns, &self.plan, &self.notes);
         if !extra.own.is_empty() && !self.is_requested() {
             return Ok(Outcome::WouldLose(extra.own));
         }
-        let kept = visible.columns.iter().filter(|column| extra.kept.contains(&column.name));
         let mut plan = self.plan.clone();
-        for column in
-            kept.filter(|kept| !self.plan.columns.iter().any(|planned| planned.name.eq_ignore_ascii_case(&kept.name)))
-        {
-            let name = column.name.clone();
-            let source = Source::Column(usize::MAX);
-            plan.columns.extend(DorisType::parse(&column.type_text).map(|doris_type| TargetColumn {
-                name,
-                doris_type,
-                nullable: true,
-                source,
-            }));
+        for column in visible.columns.iter().filter(|column| extra.kept.contains(&column.name)) {
+            let is_planned = self.plan.columns.iter().any(|planned| planned.name.eq_ignore_ascii_case(&column.name));
+            if !is_planned && let Some(doris_type) = DorisType::parse(&column.type_text) {
+                let source = Source::Column(usize::MAX);
+                plan.columns.push(TargetColumn { name: column.name.clone(), doris_type, nullable: true, source });
+            }
         }
-        self.create_replacement(&visible, &plan, &extra).await.map(|()| Outcome::Done)
+
+        self.create_replacement(&visible, &plan, &extra).await?;
+        Ok(Outcome::Done)
     }
 
     /// Whether an append target holds changes of an earlier source table whose sequence numbers would sort after the
     /// current table's full table scan.
     async fn is_ahead_of_scan(&self) -> Result<bool, SinkError> {
-        let next = self.next_scan_row.filter(|_| self.has_source_key && self.present_rows.is_some());
-        let Some((next, (_, end))) = next.zip(self.notes.history_end).filter(|(next, (_, end))| next < end) else {
+        let Some(next) = self.next_scan_row else { return Ok(false) };
+        let Some((_, end)) = self.notes.history_end else { return Ok(false) };
+        if !self.has_source_key || self.present_rows.is_none() || next >= end {
             return Ok(false);
-        };
+        }
+
         self.client.has_any(self.rows().after(next.checked_sub(1)).up_to(end.checked_sub(1))).await
     }
 

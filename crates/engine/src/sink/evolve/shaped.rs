@@ -65,15 +65,16 @@ fn differs([old, new]: [&Formula; 2], before: &TableSchema, evolution: &Evolutio
 /// Whether the schema change alters an existing computed column's values, even if the source values stay the same.
 pub(super) fn recomputes(mappings: [&RowMapping; 2], before: &TableSchema, evolution: &Evolution) -> bool {
     let [Some(old), Some(new)] = mappings.map(RowMapping::shape) else { return false };
-    computed(mappings, &evolution.was)
-        .into_iter()
-        .filter_map(|(at, was)| old.origins.get(was?).zip(new.origins.get(at)))
-        .any(|(was, now)| match (was, now) {
-            (Origin::Computed { formula: was, .. }, Origin::Computed { formula: now, .. }) => {
-                differs([was, now], before, evolution)
-            }
-            _ => false,
-        })
+    for (at, was) in computed(mappings, &evolution.was) {
+        if let Some(was) = was
+            && let Some(Origin::Computed { formula: was, .. }) = old.origins.get(was)
+            && let Some(Origin::Computed { formula: now, .. }) = new.origins.get(at)
+            && differs([was, now], before, evolution)
+        {
+            return true;
+        }
+    }
+    false
 }
 
 /// Whether the DDL statement can make existing rows fail the filter or change their target key, without row events. A
@@ -86,9 +87,14 @@ pub(super) fn moves_rows(
     evolution: &Evolution,
     values_change: bool,
 ) -> bool {
-    let inputs =
+    let filters = mappings.map(|mapping| mapping.shape()?.filter.as_ref());
+    if let [Some(old), Some(new)] = filters
+        && differs([old, new], before, evolution)
+    {
+        return true;
+    }
+
+    let [old, new] =
         mappings.map(|mapping| mapping.shape().map_or_else(Vec::new, |shape| shape.placing_inputs().collect()));
-    let [old, new] = mappings.map(|mapping| mapping.shape()?.filter.as_ref());
-    old.zip(new).is_some_and(|filters| differs(filters.into(), before, evolution))
-        || !inputs[1].is_empty() && (values_change || !sees_the_same([&inputs[0], &inputs[1]], before, evolution))
+    !new.is_empty() && (values_change || !sees_the_same([&old, &new], before, evolution))
 }

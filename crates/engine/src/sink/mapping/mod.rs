@@ -107,7 +107,9 @@ impl RowMapping {
     }
 
     pub(crate) fn tolerate_faults(&mut self) {
-        self.shape.iter_mut().for_each(|shape| Arc::make_mut(shape).tolerates_faults = true);
+        if let Some(shape) = &mut self.shape {
+            Arc::make_mut(shape).tolerates_faults = true;
+        }
     }
 
     /// The name of the partition column, and the period.

@@ -105,7 +105,9 @@ impl Partitioning {
 /// Makes the partition column NOT NULL, also in an append target.
 pub(crate) fn require_value(mapping: &RowMapping, plan: &mut TargetTable) {
     let Some((at, _)) = mapping.partition else { return };
-    plan.columns.iter_mut().filter(|column| column.source == Source::Column(at)).for_each(|c| c.nullable = false);
+    for column in plan.columns.iter_mut().filter(|column| column.source == Source::Column(at)) {
+        column.nullable = false;
+    }
 }
 
 /// Returns the key columns that an existing table has in addition to those of `plan`. If any of them is unusable,
@@ -123,7 +125,10 @@ fn beyond<'m>(mapping: &'m RowMapping, plan: &TargetTable, found: &FoundTable) -
     let fits = plan.mode == Mode::Upsert
         && found.table.model == Model::Unique
         && planned.iter().all(|name| is_among(name, keys));
-    fits.then(|| keys.iter().filter(|name| !is_among(name, &planned)).map(column).collect())?
+    if !fits {
+        return None;
+    }
+    keys.iter().filter(|name| !is_among(name, &planned)).map(column).collect()
 }
 
 /// Lists how an existing table differs from `plan`.
@@ -139,11 +144,13 @@ pub(crate) fn differences(mapping: &RowMapping, plan: &TargetTable, found: &Foun
     if plan.mode == Mode::Append && found.partitions != Partitions::None {
         let dates = mapping.schema().columns.iter().filter(|column| !column.nullable && is_dated(&column.ty));
         let dates: Vec<String> = dates.map(|column| column.name.clone()).collect();
-        found.table.columns.iter_mut().for_each(|column| column.nullable |= is_among(&column.name, &dates));
+        for column in &mut found.table.columns {
+            column.nullable |= is_among(&column.name, &dates);
+        }
     }
     let mut differences = plan.compare_found(&found);
-    differences.extend(further.into_iter().flatten().filter(|column| column.nullable).map(|Column { name, .. }| {
-        format!("`{name}` allows NULL in the source, so it cannot be a further key column (compute one with coalesce() in \"columns\")")
-    }));
+    for Column { name, .. } in further.into_iter().flatten().filter(|column| column.nullable) {
+        differences.push(format!("`{name}` allows NULL in the source, so it cannot be a further key column (compute one with coalesce() in \"columns\")"));
+    }
     differences
 }

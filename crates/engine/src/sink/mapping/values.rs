@@ -25,7 +25,9 @@ pub(crate) fn rules(
     for (ordinal, original) in source.columns.iter().enumerate() {
         let Some(column) = mapping.ordinal(ordinal).and_then(|at| mapping.schema().columns.get(at)) else { continue };
         let conversion = settings.conversion(&original.name, booleans.contains(&ordinal), column, route);
-        rules.conversions.extend(conversion.map(|to| (column.name.clone(), to)));
+        if let Some(to) = conversion {
+            rules.conversions.push((column.name.clone(), to));
+        }
     }
     rules
 }

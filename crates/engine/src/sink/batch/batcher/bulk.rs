@@ -103,12 +103,20 @@ impl Batcher {
     /// Spills the batches of bulk tables that use more than `memory` bytes, or that gain nothing from growing further.
     pub(crate) fn spill_bulk_batches(&mut self, memory: usize) -> Result<(), RunError> {
         let small = memory.min(CACHED_BYTES);
-        if self.bulk.has_tables() && self.batches > small {
-            let full =
-                self.active().filter(|(index, t)| self.memory_of(*index) > if t.repeats_keys { memory } else { small });
-            for target in Vec::from_iter(full.map(|(index, _)| index).filter(|index| self.is_bulk(*index))) {
-                self.spill_batch(target)?;
+        if !self.bulk.has_tables() || self.batches <= small {
+            return Ok(());
+        }
+
+        let mut full = Vec::new();
+        for (index, t) in self.active() {
+            let limit = if t.repeats_keys { memory } else { small };
+            if self.memory_of(index) > limit && self.is_bulk(index) {
+                full.push(index);
             }
+        }
+
+        for target in full {
+            self.spill_batch(target)?;
         }
         Ok(())
     }

@@ -73,11 +73,8 @@ impl Batcher {
                      during a full table scan. Set binlog_row_image = FULL for every session",
                     t.database, t.table
                 );
-                self.fail(
-                    target,
-                    TargetFailure { why: StopReason::PartialRows, text, cause: FailureScope::Source },
-                    None,
-                );
+                let failure = TargetFailure { why: StopReason::PartialRows, text, cause: FailureScope::Source };
+                self.fail(target, failure, None);
                 Ok(())
             }
             Err(e) => {

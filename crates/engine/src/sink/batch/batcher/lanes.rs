@@ -21,7 +21,10 @@ impl Lanes {
     /// Registers a shard and returns the number that identifies its merged table. Returns `None` for a target that is
     /// not a shard, or that loads into its own staging table.
     pub(super) fn join(&mut self, target: &AttachedTarget) -> Option<TargetNo> {
-        target.shard().filter(|_| target.staging.is_none())?;
+        if target.shard().is_none() || target.staging.is_some() {
+            return None;
+        }
+
         let lane = *self.numbers.entry(target.name()).or_insert(target.no);
         self.throttles.entry(lane).or_insert_with(|| target.throttle.clone());
         Some(lane)

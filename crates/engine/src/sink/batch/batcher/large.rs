@@ -111,14 +111,14 @@ impl Batcher {
         let load = self.load_limit(target);
         let Some(t) = self.targets.get_mut(target) else { return Ok(true) };
         if let Some(line) = event {
-            return t.deferred.lines(meta.op).push_stored(line, &mut self.spill_file).map(|()| true).map_err(lost);
+            t.deferred.lines(meta.op).push_stored(line, &mut self.spill_file).map_err(lost)?;
+            return Ok(true);
         }
-        let Some((row, true)) = row_of(t, meta, images) else {
+        let Some((row, whole)) = row_of(t, meta, images) else { return Ok(false) };
+        if !whole {
             return Ok(false);
-        };
-        let Writer::Doris { encoder, .. } = &mut t.writer else {
-            return Ok(false);
-        };
+        }
+        let Writer::Doris { encoder, .. } = &mut t.writer else { return Ok(false) };
         self.batches = self.batches.saturating_sub(t.deferred.memory());
         t.deferred.spill(&mut self.spill_file, t.mode, load).map_err(lost)?;
         match self.spill_file.write_pieces(|write| encoder.encode_in_pieces(&row, meta, write)).map_err(lost)? {

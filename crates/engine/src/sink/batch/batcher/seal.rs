@@ -148,14 +148,18 @@ impl Batcher {
             sums = self.spill_file.sums(&spilled).map_err(lost)?;
             let load = self.spill_file.load(spilled, sink_mode(t.mode)).map_err(lost)?;
             replaced = load.as_ref().map_or(0, |load| load.replaced);
-            load.map(|load| Cut { body: load.body, rows: load.rows, seq: load.seq, columns: None, huge })
-                .into_iter()
-                .collect()
+            match load {
+                Some(load) => vec![Cut { body: load.body, rows: load.rows, seq: load.seq, columns: None, huge }],
+                None => Vec::new(),
+            }
         };
         let long = core::mem::take(&mut t.long);
-        for cut in bodies.iter_mut().filter(|_| long.size() > 0) {
-            let resolved = self.spill_file.resolved(encoder, &cut.body, &long).map_err(lost)?;
-            (cut.huge, cut.body) = (resolved.len(), resolved.into());
+        if long.size() > 0 {
+            for cut in &mut bodies {
+                let resolved = self.spill_file.resolved(encoder, &cut.body, &long).map_err(lost)?;
+                cut.huge = resolved.len();
+                cut.body = resolved.into();
+            }
         }
         for counter in self.counters.iter_mut().flatten().filter(|counter| counter.target == target) {
             counter.sealed(delivery.filling());

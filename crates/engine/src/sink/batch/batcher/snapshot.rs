@@ -89,7 +89,10 @@ impl Job {
                 pushed = after.or(before).map(|row| push(op, row));
             });
             shaped.map_err(Failed::Shape)?;
-            filtered = filtered.saturating_add(pushed.transpose().map_err(Failed::Encode)?.is_none().into());
+            match pushed {
+                Some(result) => result.map_err(Failed::Encode)?,
+                None => filtered = filtered.saturating_add(1),
+            }
         }
         Ok(filtered)
     }
@@ -110,8 +113,11 @@ fn split(sizes: &[usize]) -> Vec<(Range<usize>, usize)> {
     let mut bytes = 0_usize;
     for (end, size) in (1..).zip(sizes) {
         bytes = bytes.saturating_add(*size);
-        if end == sizes.len() || bytes >= if start == 0 { FIRST_JOB_BYTES } else { JOB_BYTES } {
-            jobs.push((core::mem::replace(&mut start, end)..end, core::mem::take(&mut bytes)));
+        let limit = if start == 0 { FIRST_JOB_BYTES } else { JOB_BYTES };
+        if end == sizes.len() || bytes >= limit {
+            jobs.push((start..end, bytes));
+            start = end;
+            bytes = 0;
         }
     }
     jobs
@@ -133,11 +139,12 @@ impl Batcher {
             self.targets.get(target).filter(|t| is_ordinary && t.gate.takes_rows())
         else {
             let mut values = Vec::new();
-            return rows.sizes().iter().enumerate().try_for_each(|(row, size)| {
+            for (row, size) in rows.sizes().iter().enumerate() {
                 values.clear();
                 rows.decode(row, &mut values);
-                self.emit_sized(target, &meta(at, first_seq, row), *size, || None, || Some(values.iter().copied()))
-            });
+                self.emit_sized(target, &meta(at, first_seq, row), *size, || None, || Some(values.iter().copied()))?;
+            }
+            return Ok(());
         };
         let parts = split(rows.sizes());
         let mut first = None::<(Job, usize)>;

@@ -18,7 +18,9 @@ impl ZeroCopy for Pieces {
     }
 
     fn forbid_overwriting(&self) {
-        self.pieces.iter().for_each(|(_, piece)| piece.file.is_pinned.store(true, Ordering::Relaxed));
+        for (_, piece) in &self.pieces {
+            piece.file.is_pinned.store(true, Ordering::Relaxed);
+        }
     }
 }
 

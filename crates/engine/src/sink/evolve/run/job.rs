@@ -29,9 +29,8 @@ impl Work {
             || matches!(self.change.step(), Some(Step::Modify { .. })) && client.running_job(table).await?.is_none();
         match self.run().await {
             Err(e) if is_own && e.is_job_running() => {
-                let job = client.running_job(table).await?;
-                let reason = chain(&e);
-                job.map(|job| Some(Outcome::JobStarted { job, reason })).ok_or(e)
+                let Some(job) = client.running_job(table).await? else { return Err(e) };
+                Ok(Some(Outcome::JobStarted { job, reason: chain(&e) }))
             }
             result => result,
         }

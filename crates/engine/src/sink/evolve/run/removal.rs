@@ -62,22 +62,22 @@ impl Work {
         archive.is_outdated |= former.is_some();
         let rows = former.unwrap_or(rows);
         if grant(reason, archive).is_none() {
-            let rows = rows
-                .up_to(archive.kept_up_to.filter(|_| !archive.is_history && !archive.has_marks && !archive.is_foreign));
+            let needs_all_rows = archive.is_history || archive.has_marks || archive.is_foreign;
+            let rows = rows.up_to(if needs_all_rows { None } else { archive.kept_up_to });
             match (&self.change.keep_as, self.change.carried) {
                 (None, _) if self.client.has_any(rows).await? => return Ok(Outcome::NeedsDatedTable),
                 (None, _) | (_, Some(COPIED)) => archive = Archive::MIRROR,
                 (Some(dated), copied) => {
-                    return Ok(Outcome::Carried(
-                        set_aside(&self.client, rows.after(copied), dated).await?.unwrap_or(COPIED),
-                    ));
+                    let progress = set_aside(&self.client, rows.after(copied), dated).await?;
+                    return Ok(Outcome::Carried(progress.unwrap_or(COPIED)));
                 }
             }
         }
         let Some(permit) = grant(reason, archive) else { return Ok(Outcome::denied()) };
         match (step, rows.shard) {
             _ if former.is_some() => {
-                return sweep(&self.client, rows, permit).await.map(|_| Outcome::Carried(NOT_COPIED));
+                sweep(&self.client, rows, permit).await?;
+                return Ok(Outcome::Carried(NOT_COPIED));
             }
             (Step::Empty, None) => empty(&self.client, rows.database, rows.table, permit).await?,
             (Step::Reset, None) => return self.reset(permit).await,
@@ -117,7 +117,11 @@ impl Work {
         if !former.is_empty() && client.missing_grant(database, &[Right::Create, Right::Alter]).await?.is_none() {
             differences.push(format!("columns dropped in the source or excluded: {}", former.join(", ")));
         }
-        let Some(full) = permit.full().filter(|_| !differences.is_empty()) else { return self.clear(permit).await };
+        if differences.is_empty() {
+            return self.clear(permit).await;
+        }
+        let Some(full) = permit.full() else { return self.clear(permit).await };
+
         let replacement =
             TargetTable { table: rebuild_name(self.pipeline, table, &mut fastrand::Rng::new()), ..self.plan.clone() };
         self.create_replacement(&found.table, &replacement, &ExtraColumns { own, ..ExtraColumns::default() }).await?;

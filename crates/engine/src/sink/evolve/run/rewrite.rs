@@ -68,13 +68,12 @@ impl Work {
             let pairs = pairs([&old, &new], change);
             let columns = Vec::from_iter(pairs.iter().map(|[was, now]| (&*now.name, Copied::Column(&was.name))));
             let rows = RowSet::new(table, self.plan.mode, None).after(Some(copied).filter(|at| *at != CREATED));
-            if self.change.proof.is_none()
-                && let Some(progress) =
-                    limiting_unknown_errors(is_optional, || self.copy_part(rows, &old, (into, &columns)))
-                        .await
-                        .or_else(|e| give_up(e).map(Some))?
-            {
-                return Ok(progress);
+            if self.change.proof.is_none() {
+                match limiting_unknown_errors(is_optional, || self.copy_part(rows, &old, into, &columns)).await {
+                    Ok(Some(progress)) => return Ok(progress),
+                    Ok(None) => {}
+                    Err(e) => return give_up(e),
+                }
             }
             if is_shared && self.change.keep_as.is_none() {
                 return Ok(Outcome::NeedsDatedTable);

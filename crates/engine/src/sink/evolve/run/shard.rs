@@ -27,7 +27,10 @@ impl Work {
         Ok(match step {
             Step::Add { .. } => Some(self.add_column(step).await?),
             Step::Adopt => Some(self.grow().await?),
-            Step::Reset => Some(self.grow().await?).filter(|outcome| !matches!(outcome, Outcome::Done)),
+            Step::Reset => match self.grow().await? {
+                Outcome::Done => None,
+                outcome => Some(outcome),
+            },
             Step::Describe | Step::Drop { .. } | Step::Modify { .. } | Step::Create | Step::Replace => Some(
                 Outcome::Refused(format!("the state contains a step that a merged table does not allow: {step:?}")),
             ),
@@ -59,12 +62,8 @@ impl Work {
 
     /// Adds a column to a merged table. The shard's existing rows get the column's default, even if another shard added it.
     async fn add_column(&self, step: &Step) -> Result<Outcome, SinkError> {
-        let Step::Add { name, default, .. } = step else {
-            return Ok(Outcome::Done);
-        };
-        let Some(change) = step.of_columns() else {
-            return Ok(Outcome::Done);
-        };
+        let Step::Add { name, default, .. } = step else { return Ok(Outcome::Done) };
+        let Some(change) = step.of_columns() else { return Ok(Outcome::Done) };
         let place = (&*self.plan.database, &*self.plan.table);
         let mut found = self.client.column_default(place, name).await?;
         if found.is_none() {

@@ -109,7 +109,7 @@ impl Work {
             StaleRows::Delete => (rows.up_to(permit.spared()), None),
             _ => (rows.matching(&is_kept), None),
         };
-        self.copy_part(rows, &old.columns, (&self.plan.table, &columns(&old.columns, changed))).await
+        self.copy_part(rows, &old.columns, &self.plan.table, &columns(&old.columns, changed)).await
     }
 
     /// Replaces the old table with the new one. Returns `None` on completion, or else the progress or obstacle.
@@ -155,6 +155,7 @@ impl Work {
             (Some(permit), _) => OldTable::Dropped(permit),
             (None, None) => return Ok(Some(Outcome::denied())),
         };
-        replace(client, (database, visible), &self.plan.table, old).await.map(|()| None)
+        replace(client, (database, visible), &self.plan.table, old).await?;
+        Ok(None)
     }
 }
