@@ -113,7 +113,10 @@ impl Dispatcher {
                     let image = Image::new(&values, row.as_bytes().len(), &held);
                     self.change(table, schema, Op::Create, None, Some(image))?;
                 }
-                RowChange::Delete(row) => self.delete(table, schema, &row, false)?,
+                RowChange::Delete(row) => {
+                    let moved = false;
+                    self.delete(table, schema, &row, moved)?;
+                }
                 RowChange::Update { before, after } => {
                     let Some(after) = self.apply_json_diffs(table, schema, &before, after, &mut completed) else {
                         continue;
@@ -185,7 +188,7 @@ impl Dispatcher {
         let mut image = Image::new(&values, after.as_bytes().len(), &held);
         image.some = (!whole).then_some(!moved);
         if moved {
-            self.delete(table, schema, before, true)?;
+            self.delete(table, schema, before, moved)?;
             self.change(table, schema, Op::Create, None, Some(image))
         } else {
             let held = || BufferedRow::Stream(before.share(&Bytes::new(), schema).into());

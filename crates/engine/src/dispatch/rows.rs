@@ -209,7 +209,8 @@ impl Dispatcher {
                     if same_key(&schema, &before, &after) {
                         self.change(table, &schema, Op::Update, Some(before), Some(after))?;
                     } else {
-                        self.dispatch_change(table, &schema, Op::Delete, true, Some(before), None)?;
+                        let moved = true;
+                        self.dispatch_change(table, &schema, Op::Delete, moved, Some(before), None)?;
                         self.change(table, &schema, Op::Create, None, Some(after))?;
                     }
                 }
@@ -361,7 +362,8 @@ impl Dispatcher {
         before: Option<I>,
         after: Option<I>,
     ) -> Result<(), RunError> {
-        self.dispatch_change(table, schema, op, false, before, after)
+        let moved = false;
+        self.dispatch_change(table, schema, op, moved, before, after)
     }
 
     /// Emits, holds or drops one change. `moved` marks the delete half of an update that changes the key.

@@ -163,11 +163,9 @@ impl Xa {
 
     /// Creates the state of a catch-up cursor. These transactions, which are prepared at its start, have no rows for it.
     pub(super) fn fork(&self, without_rows: BTreeSet<Xid>) -> Self {
-        let book = XaTracker::new(
-            XaCheckpoint { read_from: None, without_rows },
-            millstream_binlog::Position::new("", 0),
-            false,
-        );
+        let checkpoint = XaCheckpoint { read_from: None, without_rows };
+        let lists = false;
+        let book = XaTracker::new(checkpoint, millstream_binlog::Position::new("", 0), lists);
         let (begin, place, decided) = Default::default();
         Self { logged_late: self.logged_late, ..Self::new(book, self.room.fork(), begin, place, decided) }
     }
@@ -504,7 +502,8 @@ impl Dispatcher {
             let Some(raw) = next else { return self.replayed() };
             let event = self.cursor.decoder.decode_inner(&raw).map_err(|e| self.broken(e))?;
             self.inflate_and_apply(&event, &raw)?;
-            self.hold_unweighed(EventRef::whole(&raw, true));
+            let inner = true;
+            self.hold_unweighed(EventRef::whole(&raw, inner));
             if self.is_waiting() || self.outputs.has_uploads() || self.has_events() {
                 break;
             }

@@ -248,6 +248,12 @@ impl Topology {
         self.recover_if_unserved(&name, context)
     }
 
+    /// Lets these targets use the table's stored schema, and starts their snapshots again.
+    pub(super) fn restart_snapshots(&mut self, targets: Vec<(TargetNo, TargetState)>) {
+        let reread = true;
+        self.reconfigure(targets, reread);
+    }
+
     pub(super) fn reconfigure(&mut self, targets: Vec<(TargetNo, TargetState)>, reread: bool) {
         let advance: Vec<_> = targets.iter().map(|(no, _)| TableAction::Advance(*no)).collect();
         if !targets.is_empty() {
@@ -292,16 +298,20 @@ impl Topology {
             ..Altering::default()
         };
         destination.state = DestinationState::Altering(swap);
-        self.advance(no, true)
+        self.store_and_advance(no)
     }
 
-    pub(super) fn advance(&mut self, no: TargetNo, durably: bool) -> Result<(), RunError> {
-        if durably {
-            let update = self.update(self.source_of(no)?, [(no, None)])?;
-            self.commit(update);
-        }
-        self.actions.push(TableAction::Advance(no));
+    /// Stores a target's state, and then lets the target continue from it.
+    pub(super) fn store_and_advance(&mut self, no: TargetNo) -> Result<(), RunError> {
+        let update = self.update(self.source_of(no)?, [(no, None)])?;
+        self.commit(update);
+        self.advance(no);
         Ok(())
+    }
+
+    /// Lets a target continue from its new state, without storing that state.
+    pub(super) fn advance(&mut self, no: TargetNo) {
+        self.actions.push(TableAction::Advance(no));
     }
 
     pub(super) fn step_ended(&mut self, no: TargetNo, outcome: Outcome, context: &Context<'_>) -> Result<(), RunError> {
@@ -317,14 +327,20 @@ impl Topology {
         match outcome {
             Outcome::Damaged(members) => {
                 self.damaged(members, context)?;
-                return if self.gate(no).takes_rows() { self.advance(no, false) } else { Ok(()) };
+                if self.gate(no).takes_rows() {
+                    self.advance(no);
+                }
+                return Ok(());
             }
             Outcome::WentBack => {
                 let members = self.members(&destination.name).map(|(no, _)| no).chain([no]);
                 for member in std::collections::BTreeSet::from_iter(members) {
                     self.went_back(member, context)?;
                 }
-                return if self.gate(no).takes_rows() { self.advance(no, false) } else { Ok(()) };
+                if self.gate(no).takes_rows() {
+                    self.advance(no);
+                }
+                return Ok(());
             }
             Outcome::Refused(why) | Outcome::Shared(why) if self.is_feed(no) => return self.freeze(no, &why, context),
             Outcome::NeedsRewrite if self.is_feed(no) => {
@@ -386,7 +402,11 @@ impl Topology {
         let is_done = change.next >= change.steps.len();
         self.destination_mut(no)?.state =
             if is_done { DestinationState::Open } else { DestinationState::Altering(change) };
-        self.advance(no, is_done || self.policy.rules.hold(Broken::SchemaSteps))
+        if is_done || self.policy.rules.hold(Broken::SchemaSteps) {
+            return self.store_and_advance(no);
+        }
+        self.advance(no);
+        Ok(())
     }
 
     fn swapped(&mut self, no: TargetNo, extra: &[String], old: Option<String>, now: u64) -> Result<(), RunError> {
@@ -419,7 +439,7 @@ impl Topology {
             notes.history_restarted();
         }
         self.note_removal(no, Some(&Step::Replace), old)?;
-        self.advance(no, true)
+        self.store_and_advance(no)
     }
 
     /// Handles a step that Doris has rejected. After a rejected column change, the table is rebuilt instead if that
@@ -460,7 +480,7 @@ impl Topology {
         let state = TargetState { ahead: (context.committed)(no).ahead, ..TargetState::default() };
         let update = self.update(&name, [(no, Some(state.clone()))])?;
         self.commit(TableUpdate { leftovers, ..update });
-        self.reconfigure(vec![(no, state)], true);
+        self.restart_snapshots(vec![(no, state)]);
         Ok(())
     }
 }

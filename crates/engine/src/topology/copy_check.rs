@@ -85,7 +85,7 @@ impl Topology {
         self.source_mut(name)?.notes.unchecked = None;
         let update = self.update(name, rebuilt.iter().map(|(no, state)| (*no, Some(state.clone()))))?;
         self.commit(TableUpdate { leftovers, ..update });
-        self.reconfigure(rebuilt, true);
+        self.restart_snapshots(rebuilt);
         self.recover_if_unserved(name, context)
     }
 }

@@ -191,7 +191,8 @@ impl Topology {
         };
         let text = format!("{} continues its history, because its rebuild failed: {why}", destination.name);
         tracing::error!("{text}");
-        let leftovers = self.abandon(no, true)?;
+        let is_copy = true;
+        let leftovers = self.abandon(no, is_copy)?;
         let rebuilt = self.remove_target(no)?;
         let mut old = self.destination(feed)?.clone();
         let was_draining = old.state == DestinationState::Draining;

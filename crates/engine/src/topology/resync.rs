@@ -107,7 +107,7 @@ impl Topology {
             // The old table must not wait for the new one.
             for no in [feed, no] {
                 self.destination_mut(no)?.state = DestinationState::Open;
-                self.advance(no, false)?;
+                self.advance(no);
             }
             return Ok(());
         }
@@ -229,21 +229,25 @@ impl Topology {
                 tracing::info!(%table, "target released from quarantine");
                 recovered.push((no, TargetState { ahead: sibling.clone(), ..TargetState::default() }));
             } else if rebuilds || sweeps && mode == TableMode::Upsert && cannot_be_swept && !destination.interrupted {
-                let state = restarted(mode, &(context.committed)(no), true);
+                let empty = true;
+                let state = restarted(mode, &(context.committed)(no), empty);
                 let feeding = Feeding { at: state.ahead.clone(), is_exact: rebuilds };
                 let statement = if rebuilds { "resync" } else { "resync --sweep" };
                 leftovers.extend(self.rebuild(no, RebuildCause::requested(statement), Some(feeding), context)?);
                 rescanned.push((no, state));
             } else if core::mem::take(&mut destination.interrupted) {
                 destination.alter(vec![Step::Clear], "an interrupted full table scan");
-                rescanned.push((no, restarted(mode, &(context.committed)(no), true)));
+                let empty = true;
+                rescanned.push((no, restarted(mode, &(context.committed)(no), empty)));
             } else if request.refill && mode == TableMode::Upsert && !whole {
                 if sweeps {
-                    destination.add_sweep(Sweep::before(barrier.sequence.1, false));
+                    let reshaped = false;
+                    destination.add_sweep(Sweep::before(barrier.sequence.1, reshaped));
                 }
                 let steps = if request.layout { vec![Step::Adopt, Step::Layout] } else { vec![Step::Adopt] };
                 destination.alter(steps, "resync");
-                refilled.push((no, restarted(mode, &(context.committed)(no), false)));
+                let empty = false;
+                refilled.push((no, restarted(mode, &(context.committed)(no), empty)));
             } else if request.layout && destination.rebuild.is_none() {
                 destination.alter(vec![Step::Layout], Altering::LAYOUT);
                 copied.push(no);
@@ -274,9 +278,12 @@ impl Topology {
             target.last = target.rebuild.is_none().then(|| barrier.sequence.1.saturating_sub(1));
         }
         self.commit(TableUpdate { leftovers, ..update });
-        self.reconfigure(rescanned, true);
-        self.reconfigure(refilled, true);
+        self.restart_snapshots(rescanned);
+        self.restart_snapshots(refilled);
         self.attach_targets(name, recovered);
-        copied.into_iter().try_for_each(|no| self.advance(no, false))
+        for no in copied {
+            self.advance(no);
+        }
+        Ok(())
     }
 }

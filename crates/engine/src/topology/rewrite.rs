@@ -64,7 +64,7 @@ impl Topology {
                 self.members(&self.destination(no)?.name).filter(|(_, shard)| shard.state == DestinationState::Open);
             for no in Vec::from_iter(open.map(|(no, _)| no)) {
                 self.destination_mut(no)?.alter(vec![Step::Adopt], "a schema change of another shard");
-                self.advance(no, false)?;
+                self.advance(no);
             }
         }
         Ok(())
@@ -74,7 +74,8 @@ impl Topology {
     pub(super) fn begin_rewrite(&mut self, no: TargetNo, mut change: Altering) -> Result<(), RunError> {
         let Destination { name, .. } = self.destination(no)?.clone();
         if self.exclusive_shard(&name).is_some_and(|other| other != no) {
-            return self.advance(no, false);
+            self.advance(no);
+            return Ok(());
         }
         let leftovers = Vec::from_iter(self.destination(no)?.rewritten_table().map(Leftover::expendable));
         let table = rebuild_name(self.pipeline, &name.table, &mut self.rng);
@@ -91,7 +92,8 @@ impl Topology {
         self.destination_mut(no)?.state = DestinationState::Altering(change);
         let update = self.update(self.source_of(no)?, [(no, None)])?;
         self.commit(TableUpdate { leftovers, ..update });
-        self.advance(no, false)
+        self.advance(no);
+        Ok(())
     }
 
     /// Gives up `resync --layout`. The table is unchanged, so the target continues.
@@ -105,7 +107,8 @@ impl Topology {
         self.source_mut(&name)?.notes.last = Some(text);
         let update = self.update(&name, [(no, None)])?;
         self.commit(TableUpdate { leftovers, ..update });
-        self.advance(no, false)
+        self.advance(no);
+        Ok(())
     }
 
     /// The renames of key columns that every shard of a table has made.
@@ -163,7 +166,10 @@ impl Topology {
             updates.push(self.update(&name, [(*no, Some(state.clone()))])?);
         }
         self.persist(TableWrite::Updates(updates));
-        members.into_iter().for_each(|member| self.reconfigure(vec![member], false));
+        let reread = false;
+        for member in members {
+            self.reconfigure(vec![member], reread);
+        }
         Ok(())
     }
 }

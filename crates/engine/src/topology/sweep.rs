@@ -76,13 +76,13 @@ impl Topology {
     /// Starts the sweep, once the refill is committed.
     pub(super) fn begin_sweep(&mut self, no: TargetNo) -> Result<(), RunError> {
         self.destination_mut(no)?.alter(vec![Step::Sweep], STATEMENT);
-        self.advance(no, true)
+        self.store_and_advance(no)
     }
 
     pub(super) fn end_sweep(&mut self, no: TargetNo, now: u64) -> Result<(), RunError> {
         self.end_retry(no, now)?;
         let destination = self.destination_mut(no)?;
         (destination.state, destination.sweep) = (DestinationState::Open, None);
-        self.advance(no, true)
+        self.store_and_advance(no)
     }
 }

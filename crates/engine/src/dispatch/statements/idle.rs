@@ -9,19 +9,22 @@ use crate::schema::ident::QualifiedName;
 impl Dispatcher {
     pub(super) fn idle_tables(&self, statement: &Statement, database: &str, text: &str) -> Vec<ChangedTable> {
         let find = |name: &TableName| self.topology.find(&name.in_database(database));
-        // The affected names in statement order, each with `true` if it is dropped or renamed, and `false` if it is a
-        // new name.
+        let goes = |name: &TableName| (find(name), true);
+        let arrives = |name: &TableName| (find(name), false);
+
+        // The affected names in statement order, each with whether it is gone afterwards.
         let (names, follow): (Vec<(Option<&QualifiedName>, bool)>, _) = match statement {
-            Statement::Drop(names) => (names.iter().map(|name| (find(name), true)).collect(), Follow::Drop),
+            Statement::Drop(names) => (names.iter().map(goes).collect(), Follow::Drop),
             Statement::DropDatabase(dropped) => {
+                let gone = true;
                 let names = self.topology.sources().filter(|(name, _)| self.names.case.same(&name.database, dropped));
-                (names.map(|(name, _)| (Some(name), true)).collect(), Follow::Drop)
+                (names.map(|(name, _)| (Some(name), gone)).collect(), Follow::Drop)
             }
             Statement::Rename(pairs) => {
-                (pairs.iter().flat_map(|(from, to)| [(find(from), true), (find(to), false)]).collect(), Follow::Replace)
+                (pairs.iter().flat_map(|(from, to)| [goes(from), arrives(to)]).collect(), Follow::Replace)
             }
             Statement::Alter(alter) => {
-                let names = alter.renamed().into_iter().flat_map(|to| [(find(&alter.table), true), (find(to), false)]);
+                let names = alter.renamed().into_iter().flat_map(|to| [goes(&alter.table), arrives(to)]);
                 (names.collect(), Follow::Replace)
             }
             _ => return Vec::new(),

@@ -11,6 +11,7 @@ use millstream_binlog::{RowLayout, TableSchema};
 use millstream_doris_sink::{ImageEncoder, RowEncoder};
 
 use crate::sink::batch::encoder_job::{Change, FEW_TARGETS, Job, ShapePlan, Shaping, Written};
+use crate::sink::batch::job_queue::Thread;
 use crate::sink::batch::job_queue::{JobQueue, Work};
 use crate::sink::batch::spare_buffers::SpareBuffers;
 use crate::sink::index::{TableIndex, TargetIndex};
@@ -35,9 +36,9 @@ const SPARE_COPIES: usize = 3;
 const RECENT_LAYOUTS: usize = 64;
 
 impl Work for Job {
-    fn work(&mut self, on_helper: bool) {
+    fn work(&mut self, thread: Thread) {
         let rows = self.run();
-        self.beside = if on_helper { rows } else { 0 };
+        self.beside = if thread == Thread::Helper { rows } else { 0 };
     }
 }
 

@@ -11,8 +11,15 @@ use tokio::runtime::{Handle, RuntimeFlavor};
 /// The main loop cannot keep more helpers busy, and each uses a few MiB.
 const MAX_HELPERS: usize = 8;
 
+/// The thread that runs a job.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Thread {
+    Main,
+    Helper,
+}
+
 pub(super) trait Work: Send + 'static {
-    fn work(&mut self, on_helper: bool);
+    fn work(&mut self, thread: Thread);
 }
 
 #[derive(Debug)]
@@ -49,15 +56,15 @@ impl<J: Work> Shared<J> {
     }
 
     /// Runs the next job. Returns `false` if there is none, which also deregisters a helper.
-    fn run_next(&self, on_helper: bool) -> bool {
+    fn run_next(&self, thread: Thread) -> bool {
         let mut state = self.lock();
         let Some((number, mut job)) = state.waiting.pop_front() else {
-            state.helpers = state.helpers.saturating_sub(usize::from(on_helper));
+            state.helpers = state.helpers.saturating_sub(usize::from(thread == Thread::Helper));
             return false;
         };
         drop(state);
         let _running = Running(self);
-        job.work(on_helper);
+        job.work(thread);
         self.lock().done.insert(number, job);
         true
     }
@@ -119,10 +126,10 @@ impl<J: Work> JobQueue<J> {
         drop(state);
         let shared = Arc::clone(&self.shared);
         if self.has_own_threads {
-            runtime.spawn_blocking(move || while shared.run_next(true) {});
+            runtime.spawn_blocking(move || while shared.run_next(Thread::Helper) {});
         } else {
             runtime.spawn(async move {
-                while shared.run_next(true) {
+                while shared.run_next(Thread::Helper) {
                     // Let the source and sink tasks run between jobs.
                     tokio::task::yield_now().await;
                 }
@@ -147,7 +154,7 @@ impl<J: Work> JobQueue<J> {
                 self.shared.ended.wait(state).unwrap_or_else(PoisonError::into_inner)
             } else {
                 drop(state);
-                self.shared.run_next(false);
+                self.shared.run_next(Thread::Main);
                 self.shared.lock()
             };
         }
@@ -172,9 +179,9 @@ mod tests {
     use super::*;
 
     impl Work for (u32, bool) {
-        fn work(&mut self, on_helper: bool) {
+        fn work(&mut self, thread: Thread) {
             assert_ne!(self.0, u32::MAX);
-            self.1 = on_helper;
+            self.1 = thread == Thread::Helper;
         }
     }
 

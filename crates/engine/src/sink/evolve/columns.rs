@@ -247,9 +247,9 @@ fn encoded(
     let options = EncodeOptions { format: Format::Json, ..*options };
     let mut line = Vec::new();
     let meta = RowMeta { seq: 0, op: Op::Read, gtid: None, file: "", pos: 0, row: 0, ts_micros: None };
-    RowEncoder::with_rules(&schema, &target, &options, rules.clone(), false)
-        .encode([(0, value)], &meta, &mut line)
-        .ok()?;
+    let auto = false;
+    let mut encoder = RowEncoder::with_rules(&schema, &target, &options, rules.clone(), auto);
+    encoder.encode([(0, value)], &meta, &mut line).ok()?;
     let line: serde_json::Value = serde_json::from_slice(&line).ok()?;
     line.get(name).cloned()
 }

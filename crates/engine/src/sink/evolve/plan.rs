@@ -130,7 +130,7 @@ impl Change<'_> {
                 read,
                 fits,
             }),
-            _ => Ok(Plan { done: self.words(upsert, read, &columns, notes), steps: columns.steps, read, fits }),
+            _ => Ok(Plan { done: self.words(target.mode, read, &columns, notes), steps: columns.steps, read, fits }),
         }
     }
 
@@ -197,26 +197,27 @@ impl Change<'_> {
         }
     }
 
-    const fn words(&self, upsert: bool, read: Read, columns: &ColumnChanges, notes: &TableNotes) -> &'static str {
-        match (upsert, self.evolution.rows, read) {
-            (true, Rows::Emptied, _) if notes.keeps_deleted => "is emptied, or has its rows marked with keep_deleted",
-            (true, Rows::Emptied, _) => "is emptied at this binlog position",
-            (true, Rows::Dropped, _) => {
+    const fn words(&self, mode: TableMode, read: Read, columns: &ColumnChanges, notes: &TableNotes) -> &'static str {
+        use TableMode::{Append, Upsert};
+        match (mode, self.evolution.rows, read) {
+            (Upsert, Rows::Emptied, _) if notes.keeps_deleted => "is emptied, or has its rows marked with keep_deleted",
+            (Upsert, Rows::Emptied, _) => "is emptied at this binlog position",
+            (Upsert, Rows::Dropped, _) => {
                 "keeps the rows of the dropped or truncated partition (schema.drops = \"keep\")"
             }
-            (true, Rows::Exchanged, _) => {
+            (Upsert, Rows::Exchanged, _) => {
                 "is resynced, and keeps the rows that were exchanged out of the table (schema.drops = \"keep\")"
             }
-            (true, _, Read::Refill) if !notes.kept_columns.is_empty() => {
+            (Upsert, _, Read::Refill) if !notes.kept_columns.is_empty() => {
                 "gets the new columns and is resynced, which resets the columns that the source no longer has"
             }
-            (true, _, Read::Refill) => "gets the new columns and is resynced",
-            (false, _, Read::Refill) => "restarts its snapshot, because the key changed during the snapshot",
-            (false, Rows::Exchanged, _) => {
+            (Upsert, _, Read::Refill) => "gets the new columns and is resynced",
+            (Append, _, Read::Refill) => "restarts its snapshot, because the key changed during the snapshot",
+            (Append, Rows::Exchanged, _) => {
                 "is missing the rows of the exchanged partition (`millstream resync --rebuild` starts a new history \
-                 that includes them)"
+             that includes them)"
             }
-            (false, Rows::Emptied | Rows::Dropped, _) => "keeps its history",
+            (Append, Rows::Emptied | Rows::Dropped, _) => "keeps its history",
             _ if !columns.kept.is_empty() => "keeps the old columns in addition to the current ones",
             _ if !columns.steps.is_empty() => "gets the same column changes",
             _ => "needs no change",

@@ -380,11 +380,12 @@ pub(crate) fn plan(forms: [&Form; 2], target: &Situation<'_>) -> Result<Option<R
         _ if found.steps.is_empty() || !target.is_table => Vec::new(),
         _ => [vec![Step::Describe], found.steps].concat(),
     };
+    let filter_counts = true;
     let action = match (read, &found.masked) {
         (Read::Rebuild, Some(name)) => {
             format!("is read again into a new table, and readers see `{name}` in clear text until that ends")
         }
-        (Read::Rebuild, None) if keeps_rows && outdates(forms, true) => {
+        (Read::Rebuild, None) if keeps_rows && outdates(forms, filter_counts) => {
             "is read again into a new table, and the rows that only Doris has stay in a dated table".to_owned()
         }
         (Read::Rebuild, None) => "is read again into a new table".to_owned(),

@@ -27,7 +27,8 @@ pub(crate) struct Partitioning {
 
 /// Whether the column is NOT NULL and has a type that Doris accepts in a key.
 fn can_be_key(column: &Column) -> bool {
-    !column.nullable && column.ty != ColumnType::Json && doris_type(column, true).is_ok()
+    let is_key = true;
+    !column.nullable && column.ty != ColumnType::Json && doris_type(column, is_key).is_ok()
 }
 
 pub(crate) const fn is_dated(ty: &ColumnType) -> bool {

@@ -171,14 +171,20 @@ impl Shaper {
         if let (Some(row), Op::Delete, false) = (before, change.op, change.moved)
             && shape.keep_deleted.as_ref().map_or(Ok(false), |condition| step.holds(condition, row))?
         {
-            step.compute(row, true, computed)?;
+            let is_deleted = true;
+            step.compute(row, is_deleted, computed)?;
             return self.finish(shape, [None, Some(row)], |_, marked| write(Op::Update, None, marked));
         }
         let needs_before = after.is_none() || change.both_images || !shape.extra_key.is_empty();
         let ops = (before.is_some(), after.is_some());
         let before = before.filter(|_| needs_before);
-        before.map_or(Ok(()), |row| step.compute(row, false, computed))?;
-        after.map_or(Ok(()), |row| step.compute(row, false, computed))?;
+        let is_deleted = false;
+        if let Some(row) = before {
+            step.compute(row, is_deleted, computed)?;
+        }
+        if let Some(row) = after {
+            step.compute(row, is_deleted, computed)?;
+        }
         self.finish(shape, [before, after], |before, after| match ops {
             (false, false) => {}
             (false, true) => write(if change.op == Op::Read { Op::Read } else { Op::Create }, None, after),

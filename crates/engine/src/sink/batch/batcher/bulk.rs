@@ -39,7 +39,8 @@ impl Batcher {
                 self.bulk.exclude(t.lane());
             }
         } else if self.bulk.count(t.lane(), bytes, is_in_snapshot) {
-            self.start_bulk(target, false);
+            let is_one_of_many = false;
+            self.start_bulk(target, is_one_of_many);
         } else if !is_in_snapshot {
             self.join_shared_backlog(target);
         }
@@ -50,7 +51,8 @@ impl Batcher {
         let bytes = self.batch_bytes(target);
         let others = self.batches.saturating_sub(self.memory_of(target));
         if self.target(target).is_some_and(|t| t.allows_bulk() && self.bulk.is_one_of_many(t.lane(), bytes, others)) {
-            self.start_bulk(target, true);
+            let is_one_of_many = true;
+            self.start_bulk(target, is_one_of_many);
         }
     }
 

@@ -13,6 +13,7 @@ use super::{Batcher, encoder_exited, place};
 use crate::error::RunError;
 use crate::sink::batch::account::count;
 use crate::sink::batch::attached_target::{AttachedTarget, Writer};
+use crate::sink::batch::job_queue::Thread;
 use crate::sink::batch::job_queue::Work;
 use crate::sink::index::TargetIndex;
 use crate::sink::mapping::RowMapping;
@@ -99,7 +100,7 @@ impl Job {
 }
 
 impl Work for Job {
-    fn work(&mut self, _: bool) {
+    fn work(&mut self, _: Thread) {
         if let Some(input) = self.input.take() {
             self.result = self.encode(&input);
         }
@@ -152,7 +153,7 @@ impl Batcher {
         for (input, (rows, bytes)) in core::iter::repeat_n(Some(input), parts.len()).zip(parts) {
             let mut job = Job { input, rows, encoder: encoder.clone(), lines: Lines::default(), result: Ok(0) };
             let Some((sample, sampled)) = &first else {
-                job.work(false);
+                job.work(Thread::Main);
                 first = Some((job, bytes));
                 continue;
             };

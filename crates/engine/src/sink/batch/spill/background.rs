@@ -6,6 +6,7 @@ use millstream_doris_sink::{Batch, Mode};
 
 use super::{BUFFER, Piece, SpillFile, Spilled};
 use crate::sink::batch::account::count;
+use crate::sink::batch::job_queue::Thread;
 use crate::sink::batch::job_queue::Work;
 
 /// The most slices that a system call accepts (`IOV_MAX`).
@@ -45,7 +46,7 @@ impl Job {
 }
 
 impl Work for Job {
-    fn work(&mut self, _: bool) {
+    fn work(&mut self, _: Thread) {
         self.result = self.write();
     }
 }
