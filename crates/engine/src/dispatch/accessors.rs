@@ -56,6 +56,7 @@ impl Dispatcher {
     pub(crate) fn carry(&mut self, carried: Carried) {
         let Carried { report, barrier, damage, rules, writes_lines, plain_doubles, xa_is_logged_late, history } =
             carried;
+
         self.history = history;
         self.statements.writes_lines = writes_lines;
         self.cursor.rollbacks = super::rollback::Rollbacks::after(&report);
@@ -163,6 +164,7 @@ impl Dispatcher {
             parked.push(point.progress.offset());
             parked.extend(point.xa.read_from.clone().map(TargetOffset::boundary));
         }
+
         let standing = self.outputs.active().filter_map(|(_, target)| target.last.ahead.as_ref());
         self.history.checkpoint(record, standing.chain(self.delivery.late_places()).chain(&parked))
     }
@@ -182,6 +184,7 @@ impl Dispatcher {
             self.outputs.close_soon();
             return Ok(false);
         }
+
         if !self.outputs.spill(target)? {
             self.seal_load(target)?;
         }

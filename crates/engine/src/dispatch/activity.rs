@@ -36,6 +36,7 @@ impl Activity {
                 *ordinal = 0;
             }
         }
+
         self.at_end = false;
         if let Some(time) = time {
             self.times.get_or_insert((time, time)).1 = time;
@@ -53,6 +54,7 @@ impl Activity {
         if self.tables.len() < ordinals.len() {
             self.tables.resize(ordinals.len(), TableActivity::default());
         }
+
         for table in &self.touched {
             self.writer.1 = Some(self.writer.0);
             if let (Some(of), Some(changes)) = (self.tables.get_mut(table.slot()), ordinals.get(table.slot())) {

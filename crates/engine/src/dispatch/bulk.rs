@@ -32,6 +32,7 @@ impl Dispatcher {
                 _ => Stage::Accepted,
             })
         };
+
         self.outputs.bulk.update(collected.values().map(|table| table.bytes).sum(), stage, drains);
     }
 
@@ -43,6 +44,7 @@ impl Dispatcher {
             let shards = self.outputs.active().filter(|(_, t)| t.lane() == lane && !t.gate.holds_loads());
             let has_rows = |index: &TargetIndex| self.outputs.is_bulk(*index) && self.outputs.batch_bytes(*index) > 0;
             let targets = Vec::from_iter(shards.map(|(index, _)| index).filter(has_rows));
+
             for target in &targets {
                 self.seal_load(*target)?;
                 self.note_sealed_state(*target);
@@ -59,6 +61,7 @@ impl Dispatcher {
             let ahead = Some(self.merge.place(t.group, self.here(t.source)));
             Box::new(TargetState { ahead, ..self.state_of(t) })
         });
+
         if let Some(t) = self.outputs.target_mut(target).filter(|t| t.loads > 0) {
             t.sealed_state = state;
         }
@@ -76,10 +79,12 @@ impl Dispatcher {
         if !self.outputs.bulk.is_active() {
             return BTreeMap::new();
         }
+
         let collected = self.outputs.collected();
         let reading = BTreeSet::from_iter(
             self.merge.not_live().flat_map(|group| self.targets_in(group)).map(AttachedTarget::lane),
         );
+
         let mut decisions = BTreeMap::new();
         for (lane, mut table) in collected {
             table.is_in_snapshot = reading.contains(&lane);

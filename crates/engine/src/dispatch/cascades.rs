@@ -33,6 +33,7 @@ impl Dispatcher {
         let stops = self.topology.find(table).into_iter().flat_map(|table| self.topology.resumable_of(table));
         let is_upsert =
             |no| self.topology.destination(no).is_ok_and(|destination| destination.mode == TableMode::Upsert);
+
         let missed = stops.filter(|stop| !stop.missed_cascades && is_upsert(stop.target));
         self.events.extend(missed.map(|stop| TableEvent::CascadesMissed(stop.target)));
     }
@@ -68,6 +69,7 @@ impl Dispatcher {
             );
             self.fail_table(index, StopReason::Statement, &text);
         }
+
         !members.is_empty()
     }
 
@@ -80,6 +82,7 @@ impl Dispatcher {
         if target.mapping.shape().is_none_or(|shape| shape.extra_key.is_empty()) {
             return;
         }
+
         if let Ok(name) = self.topology.source_of(no)
             && self.topology.source(name).is_ok_and(|source| source.notes.keeps_rows)
         {
@@ -92,6 +95,7 @@ impl Dispatcher {
     pub(super) fn note_skipped(&mut self, head: &[u8]) -> Result<(), RunError> {
         let Some(table_id) = unwanted::table_id(head).filter(|_| self.cursor.is_main()) else { return Ok(()) };
         self.cascades.count(None);
+
         if self.cascades.is_parent(table_id) {
             // The table has become a foreign key parent, so its rows are needed. After a restart, the reader knows that
             // from the beginning and does not skip them.

@@ -28,10 +28,12 @@ impl Dispatcher {
             start.intersect(&self.here(*table).passed);
             xa.join(&self.restart_point(*table));
         }
+
         let mut read_from = start.clone();
         if let Some(earlier) = &xa.read_from {
             read_from.intersect(earlier);
         }
+
         let mut cursor = Cursor::new(decoder, self.cursor.xa.fork(xa.without_rows), weights);
         let reread = (!read_from.is_superset(&start)).then(|| (read_from.clone(), start.clone()));
         cursor.trail = Some(Box::new(Trail { reread, awaited: None }));
@@ -40,6 +42,7 @@ impl Dispatcher {
         cursor.statements.migrations.rewind(&start);
         self.other =
             Some(Box::new(Inactive { cursor, history: self.history.fork(&start), stream: Stream::new(start) }));
+
         self.on_cursor(CursorId::CatchUp, |this| {
             for table in tables {
                 this.parked.entry(*table).and_modify(|parked| parked.role = Role::CatchingUp);
@@ -96,13 +99,16 @@ impl Dispatcher {
     /// continues, or `None` if the dump has ended too early.
     pub(crate) fn catch_up_again(&mut self, decoder: EventDecoder) -> Option<SourceOffset> {
         let Inactive { cursor, stream, .. } = &mut **self.other.as_mut().filter(|other| !other.cursor.is_inside())?;
+
         // A server that shuts down ends a dump in the same way.
         if let Some((_, start)) = &cursor.trail.as_ref()?.reread
             && start.place().is_none_or(|start| cursor.at.position() < &start.position)
         {
             return None;
         }
+
         (cursor.decoder, cursor.trail.as_mut()?.reread) = (decoder, None);
+
         // The server would search a whole file for a GTID set. A request by position has only 32 bits.
         let is_usable = |at: &Position| cursor.activity.times().is_some() && u32::try_from(at.offset).is_ok();
         let position = stream.position.clone().filter(|at| stream.processed.gtids().is_some() && is_usable(at));
@@ -115,6 +121,7 @@ impl Dispatcher {
             return;
         };
         self.on_cursor(CursorId::CatchUp, |this| this.history.note(&here));
+
         let advanced =
             Vec::from_iter(self.catching_up().filter(|table| !self.closed_offset(*table).is_superset(&here.passed)));
         for table in advanced {
@@ -127,6 +134,7 @@ impl Dispatcher {
         self.on_cursor(CursorId::CatchUp, |this| {
             this.history.note(&TargetOffset::boundary(this.merge.processed().clone()));
             let milestone = this.milestone();
+
             for table in Vec::from_iter(this.catching_up().filter(|table| this.has_reached(*table))) {
                 if let Some(parked) = this.parked.get_mut(&table)
                     && parked.next.is_none()
@@ -140,6 +148,7 @@ impl Dispatcher {
     /// Returns tables to the main cursor if both cursors have processed the same transactions. Returns whether they have.
     pub(crate) fn rejoin(&mut self) -> bool {
         let Some(other) = &self.other else { return false };
+
         let is_between = |cursor: &Cursor| !cursor.is_inside() && cursor.statements.held.is_none();
         let main = self.merge.processed().clone();
         let is_level = other.stream.processed.is_superset(&main)
@@ -147,11 +156,13 @@ impl Dispatcher {
         if !is_level || !is_between(&self.cursor) || !is_between(&other.cursor) || self.is_rereading() {
             return false;
         }
+
         let is_covered = |table: &TableIndex| {
             self.qualified(*table).is_ok_and(|name| self.cursor.xa.covers(&other.cursor.xa, &name))
         };
         for table in Vec::from_iter(self.catching_up().filter(is_covered)) {
             let groups = self.groups_of(table);
+
             self.on_cursor(CursorId::CatchUp, |this| {
                 for group in &groups {
                     this.merge.hand_over(*group);

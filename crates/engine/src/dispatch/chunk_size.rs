@@ -30,10 +30,12 @@ fn measure<'r>(
 ) -> impl FnMut(&'r Row) -> usize {
     let mut shaper = Shaper::default();
     let mut assumed = 0_usize;
+
     move |row| {
         let mut add =
             |row: &[(usize, ColumnValue<'_>)]| sizer.add(&Vec::from_iter(mapping.apply(row.iter().copied())), &meta);
         let values = Vec::from_iter(selected(schema, row));
+
         if row.packet().len() > MAX_MEASURED {
             assumed = assumed.saturating_add(row.packet().len().saturating_mul(2));
         } else if let Some(shape) = mapping.for_shaper() {
@@ -47,6 +49,7 @@ fn measure<'r>(
         } else {
             add(&values);
         }
+
         sizer.bytes().saturating_add(assumed)
     }
 }
@@ -54,6 +57,7 @@ fn measure<'r>(
 /// Estimates the encoded size of `rows` from a sample that is spread evenly over their bytes.
 fn estimate<'r>(rows: &'r [(Key, Row)], mut add: impl FnMut(&'r Row) -> usize) -> usize {
     let step = rows.iter().map(|(_, row)| row.packet().len()).sum::<usize>() / SAMPLES;
+
     let mut total = 0_usize;
     let mut sampled = 0;
     let mut passed = 0_usize;
@@ -82,13 +86,16 @@ impl Dispatcher {
         // The numbers are not known yet, so assume long ones.
         let meta =
             RowMeta { seq: i64::MAX, op: Op::Read, gtid: None, file, pos: 1 << 32, row: 999_999, ts_micros: None };
+
         let fitting = |target: &TargetIndex| {
             let (limit, target) = self.outputs.chunk_limit(*target).zip(self.outputs.target(*target))?;
             let Writer::Doris { encoder, .. } = &target.writer else { return None };
+
             let is_trusted = limit >= TRUSTED_FROM;
             // Leave room for the held changes.
             let limit = limit.saturating_sub(limit / 16);
             let load = || measure(&table.schema, LoadSizer::new(encoder), &target.mapping, meta);
+
             let mut bytes = estimate(rows, load());
             if bytes > limit || !is_trusted && bytes > limit / 2 {
                 let mut add = load();
@@ -101,6 +108,7 @@ impl Dispatcher {
             }
             rows.len().saturating_mul(limit).checked_div(bytes)
         };
+
         group.targets.iter().filter_map(fitting).min().unwrap_or(usize::MAX)
     }
 }

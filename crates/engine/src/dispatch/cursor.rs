@@ -123,6 +123,7 @@ impl Dispatcher {
     pub(crate) fn activate(&mut self, cursor: CursorId) -> CursorId {
         let before = self.cursor.id();
         let Some(other) = self.other.as_mut().filter(|_| cursor != before) else { return before };
+
         core::mem::swap(&mut self.cursor, &mut other.cursor);
         self.cursor.activity.take_counts(&mut other.cursor.activity);
         self.merge.switch(&mut other.stream);

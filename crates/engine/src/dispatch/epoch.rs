@@ -47,6 +47,7 @@ impl Dispatcher {
             return Ok(0);
         }
         self.drain_encoders()?;
+
         let mut entered = 0u64;
         while let Some(table) = self.merge.entry_due().filter(|_| self.outputs.memory() < room) {
             // A load sealed inside a chunk would have no valid end position, so seal before the chunk if needed.
@@ -63,9 +64,11 @@ impl Dispatcher {
                     }
                 }
             }
+
             if self.outputs.wants_close() {
                 break;
             }
+
             let Some(entry) = self.merge.entry() else { break };
             self.emit_chunk(entry, &targets)?;
             entered = entered.saturating_add(1);
@@ -80,25 +83,30 @@ impl Dispatcher {
         self.note_progress(entry.table);
         let of_table = self.table_of.get(&entry.table).and_then(|index| self.tables.get_mut(*index));
         let Some(captured) = of_table else { return Ok(()) };
+
         let rows = u64::try_from(entry.rows.len()).unwrap_or(u64::MAX);
         captured.snapshot_rows = captured.snapshot_rows.saturating_add(rows);
         let schema = Arc::clone(&captured.schema);
         let defaults = Arc::clone(&captured.defaults);
         self.report.chunks = self.report.chunks.saturating_add(1);
+
         let first_seq = self.outputs.next_seqs(u32::try_from(rows).unwrap_or(u32::MAX))?;
         let sizes = entry.rows.iter().map(|(_, row)| row.len()).collect();
         let chunk = Arc::new(Chunk { schema, defaults, rows: entry.rows, sizes });
+
         // Finish one target before starting the next, so that a large row is in only one batch at a time.
         for (target, chunk) in targets.iter().zip(core::iter::repeat_n(chunk, targets.len())) {
             self.outputs.emit_chunk(*target, chunk, self.cursor.at.position(), first_seq)?;
             if let Some(t) = self.outputs.target_mut(*target) {
                 t.dirty = true;
             }
+
             let partial_updates = self.outputs.target(*target).is_some_and(|t| t.partial_updates);
             if !partial_updates && self.outputs.batch_bytes(*target) >= self.outputs.load_limit(*target) {
                 self.seal_load(*target)?;
             }
         }
+
         self.report.snapshot_rows = self.report.snapshot_rows.saturating_add(rows);
         Ok(())
     }
@@ -112,6 +120,7 @@ impl Dispatcher {
         if let Some(parked) = self.parked.get(&source).filter(|parked| parked.role == Role::Waiting) {
             return TargetOffset::boundary(parked.at.clone());
         }
+
         let (cursor, processed) = self.cursor_of(self.cursor_for(source));
         let open = cursor.transaction.as_ref().filter(|t| !t.known).map(|t| &t.origin.txn);
         let inside = open.or_else(|| cursor.again.as_ref().map(|(txn, _)| txn));
@@ -147,12 +156,14 @@ impl Dispatcher {
         if self.outputs.batch_bytes(target) == 0 {
             return Ok(());
         }
+
         let group = t.group;
         let source = t.source;
         let here = self.here(source);
         if self.role(source) != Some(Role::Waiting) {
             self.on_cursor(self.cursor_for(source), |this| this.history.note(&here));
         }
+
         let at = self.merge.place(group, here);
         self.outputs.seal_load(target, &mut self.delivery, at, self.merge.durable_ranges(group))
     }
@@ -161,6 +172,7 @@ impl Dispatcher {
     pub(crate) fn finish_report(&mut self) {
         self.report.position = self.merge.position().map(ToString::to_string);
         self.report.gtids = self.closed_at.passed.gtids().map(ToString::to_string).unwrap_or_default();
+
         let done = self.outputs.take_counts();
         self.report.skip_many("filtered", done.filtered);
         let report = &mut self.report;
@@ -178,10 +190,12 @@ impl Dispatcher {
         if self.has_events() {
             return Ok(false);
         }
+
         self.merge.settle();
         self.note_caught_up();
         let unplaced = self.mark_unplaced();
         self.outputs.retire();
+
         let next = TargetOffset::boundary(self.merge.processed().clone());
         let dirty = self.outputs.active().any(|(_, t)| t.dirty && !t.held);
         let has_news = dirty || self.outputs.has_emitted() || self.delivery.has_loads() || self.delivery.wants_record();
@@ -190,6 +204,7 @@ impl Dispatcher {
             self.outputs.check_accounts()?;
             return Ok(false);
         }
+
         let active: Vec<TargetIndex> = self.outputs.active().map(|(index, _)| index).collect();
         for &target in &active {
             if self.outputs.target(target).is_some_and(|t| !t.held) {
@@ -197,10 +212,12 @@ impl Dispatcher {
             }
         }
         self.outputs.check_accounts()?;
+
         let mut changes = Vec::with_capacity(active.len());
         for target in active {
             let Some(t) = self.outputs.target_mut(target) else { continue };
             let sealed_state = t.sealed_state.take().filter(|_| t.loads > 0);
+
             if t.held {
                 // The target's rows stay in its batch, so the checkpoint keeps its earlier position while the stream advances.
                 t.dirty = true;
@@ -215,6 +232,7 @@ impl Dispatcher {
                 }
                 continue;
             }
+
             if t.filled {
                 t.filled_in = self.delivery.filling();
             }
@@ -222,23 +240,28 @@ impl Dispatcher {
             if !(t.dirty || t.loads > 0) {
                 continue;
             }
+
             let state = self.target(target).map(|t| self.state_of(t));
             let Some((t, mut state)) = self.outputs.target_mut(target).zip(state) else { continue };
+
             // A target with postponed loads stores its own position until it catches up with the stream.
             let behind = self.delivery.is_late(t.no);
             if behind {
                 state.ahead.get_or_insert_with(|| next.clone());
             }
+
             let previous = core::mem::replace(&mut t.last, state.clone());
             changes.push(TargetChange { target: t.no, previous, next: state });
             t.dirty = behind;
             t.loads = 0;
             t.created = false;
         }
+
         let previous = core::mem::replace(&mut self.closed_at, next.clone());
         self.history.close(&next, self.merge.position());
         self.outputs.epoch_closed();
         self.ahead_are_dirty = false;
+
         // A parked table stores its own XA state.
         let own = self
             .outputs
@@ -249,6 +272,7 @@ impl Dispatcher {
             .flatten()
             .map(|place| &place.passed);
         let xa = self.cursor.xa.places.close(&self.cursor.xa.book, &next.passed, elsewhere);
+
         let extra = Extra { output_bytes, xa };
         let closed = self.delivery.close(previous, next, changes, extra);
         self.put_off_bulk_loads();

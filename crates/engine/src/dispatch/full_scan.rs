@@ -17,20 +17,24 @@ impl Dispatcher {
     pub(crate) fn emit_scan_rows(&mut self, id: GroupId, rows: &[Row], hw: &Position) -> Result<(), RunError> {
         self.drain_encoders()?;
         self.note_progress(id);
+
         let targets = self.targets_of(id);
         let Some(captured) = self.table_of.get(&id).and_then(|index| self.tables.get_mut(*index)) else {
             return Ok(());
         };
+
         let schema = Arc::clone(&captured.schema);
         let before = captured.snapshot_rows;
         let count = u64::try_from(rows.len()).unwrap_or(u64::MAX);
         captured.snapshot_rows = before.saturating_add(count);
         self.report.snapshot_rows = self.report.snapshot_rows.saturating_add(count);
+
         for target in &targets {
             if !self.outputs.has_scan_rows(*target) && !self.outputs.keeps_rows(*target) {
                 self.seal_load(*target)?;
             }
         }
+
         for (number, row) in (before..).zip(rows) {
             let meta = RowMeta {
                 seq: self.outputs.next_snapshot_seq()?,
@@ -41,12 +45,14 @@ impl Dispatcher {
                 row: u32::try_from(number).unwrap_or(u32::MAX),
                 ts_micros: None,
             };
+
             for target in &targets {
                 self.outputs.accept(*target, 1);
                 if self.outputs.keeps_rows(*target) {
                     self.outputs.defer(*target, &meta, row.packet().len(), || None, || Some(selected(&schema, row)))?;
                     continue;
                 }
+
                 self.outputs.emit_sized(
                     *target,
                     &meta,
@@ -82,6 +88,7 @@ impl Dispatcher {
                     }
                 }
             }
+
             self.merge.finish_whole(id);
             self.full_scans.remove(&id);
             self.note_progress(id);
@@ -96,6 +103,7 @@ impl Dispatcher {
         // Wait for the XA commits that the scan has seen. Once the table is live, they would be applied twice.
         let is_logged = |id: &GroupId| self.prepared_for(*id, self.merge.seen_whole(*id)).is_none();
         let is_whole = |id: &GroupId| self.group(*id).is_some_and(|(_, _, group)| self.may_fill(group));
+
         self.merge.whole_due().find(|id| is_whole(id) && is_logged(id) && self.targets_of(*id).iter().all(may_follow))
     }
 }

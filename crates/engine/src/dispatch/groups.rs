@@ -39,6 +39,7 @@ impl Dispatcher {
         let name = QualifiedName::of(&version.schema);
         self.cascades.table_added(&version.schema);
         let index = self.tables.insert(Captured { version, groups: SmallVec::new(), snapshot_rows: 0 });
+
         self.names.tables.insert(name, index);
         self.cursor.ordinals.resize(self.tables.capacity(), 0);
         // Clearing the cache is safe, because every transaction repeats its table maps.
@@ -57,6 +58,7 @@ impl Dispatcher {
                 self.delivery.join_lane(target.no, lane);
             }
         }
+
         self.form_groups(table, &targets);
     }
 
@@ -80,6 +82,7 @@ impl Dispatcher {
                 None => groups.push((state.clone(), vec![index])),
             }
         }
+
         for (state, members) in groups {
             self.add_group(table, state, members);
         }
@@ -95,9 +98,11 @@ impl Dispatcher {
         let id = self.next_group;
         let is_main = self.follows_main(table);
         self.next_group = GroupId(id.0.wrapping_add(1));
+
         let is_passed =
             |at: &TargetOffset| at.partial.is_none() && self.cursor_of(CursorId::Main).1.is_superset(&at.passed);
         let is_outdated = !is_main || ahead.as_ref().is_some_and(is_passed);
+
         if is_main {
             self.on_cursor(CursorId::Main, |this| {
                 this.merge.add_table(id, &done, may_hold_more, ahead.filter(|_| !is_outdated))
@@ -109,12 +114,14 @@ impl Dispatcher {
                 self.on_cursor(CursorId::CatchUp, |this| this.merge.join_stream(id));
             }
         }
+
         if done.is_empty()
             && let Some(captured) = self.tables.get(table)
         {
             let name = QualifiedName::of(&captured.schema);
             self.on_cursor(CursorId::Main, |this| this.cursor.xa.fence(id, &name));
         }
+
         let Some(captured) = self.tables.get_mut(table) else { return };
         if captured.access.is_whole() && !self.merge.is_live(id) {
             self.full_scans.insert(id);
@@ -137,6 +144,7 @@ impl Dispatcher {
         }
         let emptied = groups.iter().position(|group| group.targets.is_empty())?;
         groups.remove(emptied);
+
         self.on_cursor(self.cursor_for(source), |this| this.merge.drop_table(id));
         self.on_cursor(CursorId::Main, |this| this.cursor.xa.book.forget(id));
         self.table_of.remove(&id);
@@ -151,6 +159,7 @@ impl Dispatcher {
         let index = self.outputs.index_of(no)?;
         let group = self.leave_group(index);
         let target = self.outputs.remove_target(index)?;
+
         for other in self.of_table(target.source).into_iter().filter_map(|index| self.outputs.target(index)) {
             // A rebuild may continue without its feed.
             if self.topology.destination(other.no).is_ok_and(|it| it.loads_into() == other.table)
@@ -159,6 +168,7 @@ impl Dispatcher {
                 self.merge.keep_emitting(other.group);
             }
         }
+
         let table = Some(target.source).filter(|table| self.tables.get(*table).is_some_and(|t| t.groups.is_empty()));
         if let Some(Captured { version, .. }) = table.and_then(|table| self.tables.try_remove(table)) {
             self.names.tables.remove(&QualifiedName::of(&version.schema));
@@ -167,6 +177,7 @@ impl Dispatcher {
             self.on_cursor(self.cursor_for(target.source), |this| this.cursor.release(target.source, "quarantined"));
             self.parked.remove(&target.source);
         }
+
         Some(Detached { open: self.delivery.drop_target(no).0, target, group, table })
     }
 
@@ -182,6 +193,7 @@ impl Dispatcher {
                 }
             }
         }
+
         // Clearing the cache is safe, because every transaction repeats its table maps.
         if self.reads(table) {
             self.cursor.maps.clear();
@@ -234,6 +246,7 @@ impl Dispatcher {
         let repeats = |t: &AttachedTarget| {
             t.mode == TableMode::Append && self.merge.keeps_emitting(group.id) && self.merge.ahead(group.id).is_some()
         };
+
         group.targets.iter().all(|index| {
             self.target(*index)
                 .is_some_and(|t| self.topology.may_read(t.no) && self.follows_main(t.source) && !repeats(t))
@@ -268,6 +281,7 @@ impl Dispatcher {
         if self.is_live() {
             self.outputs.close_soon();
         }
+
         if self.names.tables.len() <= LOGGED_TABLES {
             tracing::info!(table = self.name_of(id), "table is read; loading its last rows");
         } else {

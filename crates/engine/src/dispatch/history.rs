@@ -119,6 +119,7 @@ impl HistoryTracker {
                 next: None,
             });
         }
+
         if let (Some(position), Some(Seen { id: Id::MariaDb(gtid), .. })) = (open_at(here), self.open) {
             let at = GtidsAt { position: position.clone(), state, next: Some(gtid.to_string()) };
             self.positions.insert(position.clone(), at);
@@ -131,6 +132,7 @@ impl HistoryTracker {
         let mut state = self.state.clone()?;
         let position = end.passed.place()?.position.clone();
         let Id::MariaDb(gtid) = self.open?.id else { return None };
+
         state.insert(gtid);
         let at = GtidsAt { position: position.clone(), state: state.to_string(), next: None };
         self.positions.insert(position.clone(), at.clone());
@@ -143,11 +145,13 @@ impl HistoryTracker {
     pub(crate) fn at(&self, position: Option<&Position>) -> History {
         let Some((file, created)) = &self.file else { return self.now.clone() };
         let Some(position) = position else { return self.now.clone() };
+
         // After a restart, the stream reads part of the binlog again. The fingerprint must not move backward then.
         let is_new = self.now.read.as_ref().is_none_or(|read| read.position < *position);
         if !is_new || *file != position.file {
             return self.now.clone();
         }
+
         let earlier = self.now.read.as_ref().filter(|read| read.position.file == position.file);
         let last_offset = self.latest.map(|seen| seen.offset).or_else(|| earlier?.last_offset);
         History {
@@ -180,6 +184,7 @@ impl HistoryTracker {
         if self.state.is_none() {
             return self.closed.clone();
         }
+
         let targets = record.targets.iter().flat_map(|change| [&change.previous.ahead, &change.next.ahead]).flatten();
         let loads = record.loads.iter().map(|load| &load.end.coordinate);
         let offsets = [&record.previous, &record.next].into_iter().chain(targets).chain(loads).chain(others);
@@ -189,11 +194,13 @@ impl HistoryTracker {
         needed.extend(
             [&record.xa.previous, &record.xa.next].into_iter().filter_map(|xa| position(xa.read_from.as_ref()?)),
         );
+
         let excess = self.positions.len().saturating_sub(POSITIONS);
         let oldest = self.positions.keys().nth(excess).max(needed.first().copied());
         let oldest = oldest.cloned().unwrap_or_else(|| Position::new("", 0));
         self.positions.retain(|at, _| *at >= oldest || needed.contains(at));
         self.pinned.retain(|at| *at >= oldest);
+
         let stored =
             self.positions.values().filter(|at| needed.contains(&at.position) || self.pinned.contains(&at.position));
         self.closed.gtids = stored.cloned().collect();

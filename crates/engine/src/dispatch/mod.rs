@@ -353,9 +353,11 @@ impl Dispatcher {
         self.cursor.weights.forget_wanted();
         self.cursor.statements.connection_lost();
         self.cursor.xa.connection_lost();
+
         if let Some(tap) = &mut self.tap {
             tap.connection_lost();
         }
+
         if self.cursor.transaction.as_ref().is_some_and(|t| t.known) {
             // No change of the open transaction has been processed, so it can simply be forgotten.
             self.cursor.transaction = None;
@@ -402,15 +404,18 @@ impl Dispatcher {
             EventRef { checked: true, .. } => self.cursor.decoder.decode_again(raw.bytes),
             _ => self.cursor.decoder.decode(raw.bytes),
         };
+
         // Borrow the event, because it is too large to move cheaply.
         let event = match decoded {
             Ok(ref event) => event,
             Err(e) => return self.undecoded(raw, e),
         };
+
         // Events inside a compressed transaction have no binlog position of their own.
         if !raw.inner {
             self.cursor.at.follow(event);
         }
+
         if self.cursor.rollbacks.buffers {
             self.buffer_transaction(event);
         }
@@ -419,6 +424,7 @@ impl Dispatcher {
             self.inflate_and_apply(event, raw.buffer)?;
             self.hold_unweighed(raw);
         }
+
         self.advance();
         Ok(self.flow())
     }
@@ -454,6 +460,7 @@ impl Dispatcher {
             }
             return Ok(());
         }
+
         let mut inflater = self.inflater.take().unwrap_or_else(|| Inflater::new(MAX_EVENT));
         let done = match event.inflate(&mut inflater) {
             Ok(event) => self.apply(&event, raw),
@@ -570,6 +577,7 @@ impl Dispatcher {
                             .advising_rebuild("Set gtid_mode=ON again, or"));
                     }
                 };
+
                 let offset = self.cursor.at.position().offset.saturating_sub(u64::from(event.header.length));
                 self.history.begin(history::Id::MySql(gtid.gtid), gtid.original_commit_micros, offset);
                 self.cursor.activity.set_transit(commit, gtid.original_commit_micros);
@@ -579,6 +587,7 @@ impl Dispatcher {
             EventBody::MariaGtid(ref gtid) if self.merge.processed().kind() == SourceKind::Position => {
                 let begins = self.begins(event);
                 self.history.begin(history::Id::MariaDb(gtid.gtid), 0, begins.offset);
+
                 // If this XA transaction is still prepared at a restart, the binlog is read again from here, so record
                 // the GTID state.
                 if gtid.flags & MariaGtidEvent::PREPARED_XA != 0
@@ -587,12 +596,14 @@ impl Dispatcher {
                     self.history.note(&TargetOffset::boundary(self.merge.processed().clone()));
                     self.history.note(&TargetOffset::boundary(begins.clone()));
                 }
+
                 self.begin(TxnId::At(begins), Some(gtid.gtid.to_string().into()), written_at(event))?;
                 if let Some(open) = &mut self.cursor.transaction {
                     // MariaDB logs no BEGIN: the GTID event replaces it.
                     open.begun = !gtid.is_standalone();
                     open.alter = gtid.alter;
                 }
+
                 if gtid.flags & MariaGtidEvent::PREPARED_XA != 0 && !self.cursor.awaits_main() {
                     self.cursor.xa.start();
                 }

@@ -35,6 +35,7 @@ impl Dispatcher {
             // Add one for the load that is sealed when the epoch closes.
             *n = n.saturating_add(t.loads).saturating_add(1);
         }
+
         let mut first_refused = None;
         let close_soon = self.outputs.wants_close();
         let late = self.delivery.late_lanes();
@@ -44,6 +45,7 @@ impl Dispatcher {
             let waits = self.outputs.batch_bytes(i) > 0;
             let Some(t) = self.outputs.target_mut(i) else { continue };
             t.throttle.set_behind(late.contains(&t.lane()));
+
             if let Some(is_due) = bulk.get(&t.lane()) {
                 t.held = match t.loads {
                     0 => t.gate.holds_loads() || !is_due && (waits || t.throttle.is_behind()),
@@ -54,6 +56,7 @@ impl Dispatcher {
                 }
                 continue;
             }
+
             let urgent = close_soon && t.partial_updates;
             t.held = if t.loads > 0 {
                 // A target that already has loads in this epoch cannot be skipped.
@@ -82,6 +85,7 @@ impl Dispatcher {
             if t.held || !waits && t.loads == 0 {
                 continue;
             }
+
             if let Some(no) = t.shared_lane {
                 let lane = lanes.entry(no).or_insert_with(|| Lane { database: t.database.clone(), ..Lane::default() });
                 lane.loads = lane.loads.max(t.loads);
@@ -93,6 +97,7 @@ impl Dispatcher {
                 t.throttle.taken(now);
             }
         }
+
         for (no, lane) in lanes {
             let Some(throttle) = self.outputs.lane_throttle(no) else { continue };
             let must_go = lane.loads > 0 || lane.is_urgent;
@@ -109,6 +114,7 @@ impl Dispatcher {
                     first_refused = lane.shards.first().copied();
                 }
             }
+
             if goes {
                 throttle.taken(now);
             }
@@ -120,6 +126,7 @@ impl Dispatcher {
                 }
             }
         }
+
         self.outputs.next_turn(first_refused);
         first_refused.is_some()
     }
@@ -130,6 +137,7 @@ impl Dispatcher {
         let index = self.outputs.index_of(target)?;
         let all = self.delivery.put_off_lane(target);
         let is_any = !all.is_empty();
+
         for (no, off) in all {
             if self.numbered(no).is_some_and(|target| self.reads(target.source)) {
                 self.cursor.xa.places.stands(&off.stands.passed);
@@ -137,6 +145,7 @@ impl Dispatcher {
             let Some(target) = self.outputs.index_of(no).and_then(|index| self.outputs.target_mut(index)) else {
                 continue;
             };
+
             target.last = off.next;
             target.dirty = true;
             target.throttle.set_behind(true);
@@ -150,6 +159,7 @@ impl Dispatcher {
         if !self.delivery.has_late() {
             return;
         }
+
         let late = self.outputs.active().filter(|(_, t)| self.delivery.is_late(t.no));
         let one_of_each: BTreeMap<TargetNo, TargetNo> =
             late.filter_map(|(_, t)| Some((t.shared_lane?, t.no))).collect();

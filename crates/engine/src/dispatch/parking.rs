@@ -134,6 +134,7 @@ impl Dispatcher {
         };
         let all = self.parked.keys().flat_map(|table| self.of_table(*table));
         let left = BTreeSet::from_iter(all.filter(|index| self.target(*index).is_some_and(is_left)));
+
         for index in &left {
             if let Some(target) = self.target_mut(*index) {
                 target.dirty = true;
@@ -153,6 +154,7 @@ impl Dispatcher {
         if self.role(table) == Some(Role::Waiting) {
             return;
         }
+
         self.on_cursor(self.cursor_for(table), |this| {
             let here = this.merge.processed().clone();
             let groups = this.groups_of(table);
@@ -163,11 +165,13 @@ impl Dispatcher {
             let own = this.cursor.xa.book.place_without_rows(&here).filter(|_| is_unaffected);
             let next = this.milestone().filter(|_| this.has_reached(table));
             let next = next.map(|next| Milestone { xa: own.unwrap_or(next.xa), ..next });
+
             for group in &groups {
                 this.merge.leave_stream(*group, &here);
             }
             let at =
                 earliest(groups.iter().filter_map(|group| Some(&this.merge.ahead(*group)?.passed))).unwrap_or(here);
+
             this.cursor.release(table, "parked");
             if let Some(held) = &mut this.cursor.statements.held {
                 held.tables.retain(|changed| this.names.tables.get(&changed.name) != Some(&table));
@@ -175,6 +179,7 @@ impl Dispatcher {
             if this.cursor.is_main() && this.cursor.statements.questioned.contains(&table) {
                 this.end_question();
             }
+
             let displaced = this.parked.remove(&table).and_then(|parked| parked.displaced);
             this.parked.insert(table, Parked { role: Role::Waiting, at, next, displaced, spent_epoch: None });
         });
@@ -186,10 +191,12 @@ impl Dispatcher {
         if let Some(parked) = self.parked.get(&table) {
             offset.intersect(&parked.at);
         }
+
         // The table may have been quarantined while the catch-up cursor waited at its statement.
         if let Some(held) = self.other.as_mut().and_then(|other| other.cursor.statements.held.as_mut()) {
             held.tables.retain(|changed| self.names.tables.get(&changed.name) != Some(&table));
         }
+
         let spent_epoch = Some(self.delivery.filling());
         let displaced = self.parked.remove(&table).and_then(|parked| parked.displaced);
         self.parked.insert(table, Parked { role: Role::Waiting, at: offset, next: None, displaced, spent_epoch });
@@ -211,6 +218,7 @@ impl Dispatcher {
                 && !self.is_partly_changed(table)
                 && self.groups_of(table).into_iter().all(is_ahead)
         };
+
         let mut tables = BTreeSet::new();
         for (table, parked) in &self.parked {
             if parked.displaced.as_ref().is_some_and(|former| is_past(*table, former)) {
@@ -281,6 +289,7 @@ impl Dispatcher {
                 reached.push((table, milestone.cloned()));
             }
         }
+
         for (table, milestone) in &reached {
             match self.parked.get_mut(table).zip(milestone.as_ref()) {
                 Some((parked, reached)) => {
@@ -337,6 +346,7 @@ impl Dispatcher {
     /// Where the stream can restart from `record` without the `waiting` tables.
     pub(crate) fn floor(&self, record: &EpochRecord, waiting: &BTreeSet<TableIndex>, as_of: u64) -> Floor {
         let counts = |t: &AttachedTarget| !waiting.contains(&t.source) && self.role(t.source).is_none();
+
         let mut offset = record.previous.passed.clone();
         for change in &record.targets {
             if self.numbered(change.target).is_some_and(counts)
@@ -350,6 +360,7 @@ impl Dispatcher {
                 offset.intersect(&at.passed);
             }
         }
+
         Floor {
             end: record.next.passed.clone(),
             xa: self.cursor.xa.places.at(&offset).anchored(&offset),

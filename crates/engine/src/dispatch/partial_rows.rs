@@ -98,6 +98,7 @@ impl Dispatcher {
         let Some((of, row_end)) = self.tables.get(table).map(|t| (Arc::clone(&t.defaults), t.row_end)) else {
             return Ok(());
         };
+
         let mut completed = Vec::new();
         for change in rows.rows(schema) {
             let Some(change) = versioned::current(change.map_err(|e| self.broken(e))?, row_end) else { continue };
@@ -109,6 +110,7 @@ impl Dispatcher {
                         self.fail_table(table, StopReason::PartialRows, &lacking(schema, &what));
                         continue;
                     }
+
                     let held = || BufferedRow::Inserted(row.share(&Bytes::new(), schema).into());
                     let image = Image::new(&values, row.as_bytes().len(), &held);
                     self.change(table, schema, Op::Create, None, Some(image))?;
@@ -139,6 +141,7 @@ impl Dispatcher {
         if !self.has_key(table, schema, &values) {
             return Ok(());
         }
+
         let held = || BufferedRow::Stream(row.share(&Bytes::new(), schema).into());
         let image = Image::new(&values, row.as_bytes().len(), &held);
         self.dispatch_change(table, schema, Op::Delete, moved, Some(image), None)
@@ -169,10 +172,12 @@ impl Dispatcher {
             self.fail_table(table, StopReason::PartialRows, &reason);
             return Ok(());
         }
+
         let was: Values<'_> = before.values().collect();
         if !self.has_key(table, schema, &was) {
             return Ok(());
         }
+
         let values = joined(after.values(), before.values());
         let moved = schema.key.is_empty()
             || schema.key.iter().any(|i| after.value(*i).is_some_and(|now| before.value(*i) != Some(now)));
@@ -180,6 +185,7 @@ impl Dispatcher {
             before: before.share(&Bytes::new(), schema).into(),
             after: after.share(&Bytes::new(), schema).into(),
         };
+
         let is_there = |ordinal: usize| {
             values.binary_search_by_key(&ordinal, |(i, _)| *i).is_ok()
                 || matches!(of.get(ordinal), Some(ColumnDefault::Excluded))
@@ -187,6 +193,7 @@ impl Dispatcher {
         let whole = (0..schema.columns.len()).all(is_there);
         let mut image = Image::new(&values, after.as_bytes().len(), &held);
         image.some = (!whole).then_some(!moved);
+
         if moved {
             self.delete(table, schema, before, moved)?;
             self.change(table, schema, Op::Create, None, Some(image))

@@ -17,6 +17,7 @@ impl Dispatcher {
         if self.cursor.maps.len() <= FEW_TARGETS {
             return;
         }
+
         let mut ids: Vec<u64> = events.iter().filter_map(|event| unwanted::table_id(event.bytes)).collect();
         ids.dedup();
         let captured = |id| match self.cursor.maps.get(id)? {
@@ -24,6 +25,7 @@ impl Dispatcher {
             _ => None,
         };
         let maps: Vec<_> = ids.iter().filter_map(captured).collect();
+
         let mut targets = Vec::with_capacity(maps.len());
         for (table, definition) in maps {
             let ends = definition.iter().step_by(CACHE_LINE).chain(definition.last());
@@ -31,6 +33,7 @@ impl Dispatcher {
             black_box((ends.fold(0, |all, byte| all ^ byte), captured.row_end, self.cursor.activity.of(table).changes));
             targets.extend(captured.groups.iter().flat_map(|group| &group.targets).map(|target| (table, *target)));
         }
+
         for (table, target) in targets {
             self.outputs.prefetch(table, target);
         }

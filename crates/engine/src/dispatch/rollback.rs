@@ -61,6 +61,7 @@ impl Dispatcher {
         if self.progress() == progress {
             return Ok(());
         }
+
         self.report.skip(RULE);
         if self.cursor.xa.undo(progress) {
             return Ok(());
@@ -78,6 +79,7 @@ impl Dispatcher {
             self.cursor.rollbacks.savepoints.insert(name, progress);
             return Ok(());
         }
+
         match self.cursor.rollbacks.savepoints.get(&name) {
             Some(&at) => self.undo(at),
             None if progress == 0 => Ok(()),

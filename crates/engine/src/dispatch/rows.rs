@@ -57,6 +57,7 @@ impl Dispatcher {
         if self.topology.has_departures() {
             self.notice_unread_changes((map.database, map.table));
         }
+
         // Fast path: nearly every TABLE_MAP event equals a cached one. The cache is cleared whenever a name starts to
         // refer to a different table or schema.
         if let Some(Mapped::Captured { definition, .. } | Mapped::Other { definition }) = self.cursor.maps.get(&id)
@@ -64,6 +65,7 @@ impl Dispatcher {
         {
             return Ok(());
         }
+
         let database = map.database;
         let table = map.table;
         let name = QualifiedName::new(database, table);
@@ -75,6 +77,7 @@ impl Dispatcher {
             self.cursor.maps.insert(id, mapped);
             return Ok(());
         }
+
         if let Some(index) = index {
             if self.parked.contains_key(&index) && self.has_passed(index) {
                 self.cursor.maps.insert(id, Mapped::Deferred("parked"));
@@ -84,6 +87,7 @@ impl Dispatcher {
                 self.cursor.maps.insert(id, Mapped::Inactive);
                 return Ok(());
             }
+
             let Some(captured) = self.tables.get(index) else { return Ok(()) };
             let by_primary_key = captured.index.is_none() && !captured.schema.key.is_empty();
             let resolved = if by_primary_key && captured.row_end.is_none() && captured.unseen.is_none() {
@@ -111,16 +115,19 @@ impl Dispatcher {
                     return Ok(());
                 }
             };
+
             let definition = map.definition().into();
             // Reuse the existing `Arc` if the schemas are equal, because the key layout was computed for that instance.
             let schema = if schema == *captured.schema { Arc::clone(&captured.schema) } else { Arc::new(schema) };
             self.cursor.maps.insert(id, Mapped::Captured { table: index, schema, definition });
             return Ok(());
         }
+
         if self.stop_members((database, table)) {
             self.cursor.maps.insert(id, Mapped::Inactive);
             return Ok(());
         }
+
         let known = if self.wanted.wants(database, table) { self.topology.find(&name) } else { None };
         let mapped = match known.map(|name| self.topology.source(name)).transpose()? {
             Some(_) if known.is_some_and(|name| self.topology.resumable_of(name).next().is_some()) => {
@@ -163,15 +170,18 @@ impl Dispatcher {
         if self.cursor.transaction.is_none() {
             return Err(self.stop("a row event is outside any transaction"));
         }
+
         for group in self.tables.get_mut(table).into_iter().flat_map(|captured| &mut captured.groups) {
             group.plain = self.merge.is_plain(group.id);
         }
+
         if !self.plain_doubles && !self.cursor.xa.may_be_overtaken() && self.may_use_encoder_pool(table, rows) {
             // This fast path avoids reading the table's schema, which would cause a CPU cache miss when there are many
             // tables.
             self.cursor.activity.touch(table, &self.cursor.ordinals);
             return self.encode(rows, raw);
         }
+
         let Some(Mapped::Captured { schema, .. }) = self.cursor.maps.get(&rows.table_id) else { return Ok(()) };
         let schema = Arc::clone(schema);
         if self.needs_weights(table) {
@@ -181,8 +191,10 @@ impl Dispatcher {
                 return Ok(());
             }
         }
+
         self.cursor.activity.touch(table, &self.cursor.ordinals);
         self.overtake(table, &schema, rows)?;
+
         let images = if self.plain_doubles { rows.with_plain_doubles(&schema) } else { Ok(None) };
         let images = images.map_err(|e| self.broken(e))?.map(Bytes::from);
         let marked = images.as_ref().map(|images| (rows.with_data(images), images));
@@ -190,11 +202,13 @@ impl Dispatcher {
         if self.may_use_encoder_pool(table, rows) {
             return self.encode(rows, raw);
         }
+
         // Earlier rows must enter the batches first.
         self.drain_encoders()?;
         if !rows.is_full_image() {
             return self.image_rows(table, &schema, rows);
         }
+
         let mut completed = Vec::new();
         let row_end = self.tables.get(table).and_then(|t| t.row_end);
         for change in rows.rows(&schema) {
@@ -231,16 +245,20 @@ impl Dispatcher {
         let Some(&Mapped::Captured { table, ref schema, .. }) = self.cursor.maps.get(&rows.table_id) else {
             return Ok(());
         };
+
         let row_end = self.tables.get(table).and_then(|t| t.row_end);
         let count = self.outputs.read_rows(rows, table, schema, row_end).map_err(|e| self.broken(e))?;
+
         let Some(captured) = self.tables.get(table) else { return Ok(()) };
         let Some(ordinal) = self.cursor.ordinals.get_mut(table.slot()) else { return Ok(()) };
         let Some(open) = &self.cursor.transaction else { return Ok(()) };
+
         if let Some(tap) = &mut self.tap
             && let Some(load) = tap.load_of(table, &self.outputs)
         {
             tap.event(load, rows, schema, row_end);
         }
+
         let at = self.cursor.at.position();
         let targets = || captured.groups.iter().flat_map(|g| &g.targets);
         // A shape may turn an update into two changes.
@@ -254,9 +272,11 @@ impl Dispatcher {
             seq: self.outputs.next_seqs(if may_split { count.saturating_mul(2) } else { count })?,
             row: *ordinal,
         };
+
         *ordinal = ordinal.saturating_add(count);
         self.report.changes_in = self.report.changes_in.saturating_add(u64::from(count));
         self.report.changes_emitted = self.report.changes_emitted.saturating_add(u64::from(count));
+
         targets().for_each(|target| self.outputs.accept(*target, u64::from(count)));
         self.outputs.encode(&change, targets());
         Ok(())
@@ -293,6 +313,7 @@ impl Dispatcher {
             Ok(row) => return Some(row),
             Err(e) => e,
         };
+
         let name = QualifiedName::of(schema);
         let why = crate::error::chain(&e);
         let text = format!(
@@ -319,6 +340,7 @@ impl Dispatcher {
     ) -> Result<(), RunError> {
         let Some(captured) = self.tables.get(table) else { return Ok(()) };
         let access = Arc::clone(&captured.access);
+
         for change in rows.rows(schema) {
             let images = match change.map_err(|e| self.broken(e))? {
                 RowChange::Insert(row) | RowChange::Delete(row) => [Some(row), None],
@@ -345,6 +367,7 @@ impl Dispatcher {
         };
         let Ok(Event { body: EventBody::Rows(rows), .. }) = event else { return };
         let Some(Mapped::Captured { table, schema, .. }) = self.cursor.maps.get(&rows.table_id) else { return };
+
         let table = *table;
         let schema = Arc::clone(schema);
         if self.needs_weights(table) {
@@ -379,9 +402,11 @@ impl Dispatcher {
         let Self { tables, merge, outputs, delivery, report, key, tap, history, .. } = self;
         let Cursor { ordinals, again, transaction, at, weights, .. } = &mut self.cursor;
         let at = at.position();
+
         let Some(captured) = tables.get(table) else { return Ok(()) };
         let Some(ordinal) = ordinals.get_mut(table.slot()) else { return Ok(()) };
         let Some(open) = transaction.as_ref() else { return Ok(()) };
+
         let number = *ordinal;
         *ordinal = number.saturating_add(1);
         // Skip the changes that were processed before the connection was lost.
@@ -390,6 +415,7 @@ impl Dispatcher {
         {
             return Ok(());
         }
+
         report.changes_in = report.changes_in.saturating_add(1);
         let Some(image) = after.as_ref().or(before.as_ref()) else { return Ok(()) };
         if let Some(tap) = tap
@@ -397,6 +423,7 @@ impl Dispatcher {
         {
             tap.change(load, schema, [&before, &after].map(|image| Some(image.as_ref()?.held(schema))));
         }
+
         let mut seq = None;
         let mut dropped = None;
         for group in &captured.groups {
@@ -424,10 +451,12 @@ impl Dispatcher {
                     None => merge.change(group.id, key, number, ChangeKind::Put, held),
                 }
             };
+
             if verdict == Verdict::Emit && image.some().is_some_and(|keeps_key| !keeps_key || whole.is_some()) {
                 fail_partial(outputs, group, schema, whole.is_some());
                 continue;
             }
+
             match verdict {
                 Verdict::Emit => {
                     let seq = match seq {
@@ -443,6 +472,7 @@ impl Dispatcher {
                         row: number,
                         ts_micros: open.origin.ts_micros,
                     };
+
                     for target in &group.targets {
                         outputs.accept(*target, 1);
                         let was = || before.as_ref().map(RowImage::values);
@@ -451,6 +481,7 @@ impl Dispatcher {
                         let also = before.as_ref().filter(|_| outputs.keeps_rows(*target)).map_or(0, RowImage::size);
                         let size = image.size().max(also);
                         let is_shaped = outputs.is_shaped(*target);
+
                         if whole.is_some() {
                             let waits = outputs.target(*target).map_or(DeferPolicy::Nothing, AttachedTarget::waits);
                             if !is_shaped && merge.is_behind_rows(waits, op == Op::Delete) {
@@ -458,6 +489,7 @@ impl Dispatcher {
                                 continue;
                             }
                         }
+
                         if whole.is_some() && outputs.has_scan_rows(*target) {
                             // The load's end position is irrelevant: no key range counts as copied until the full table
                             // scan is complete.
@@ -466,6 +498,7 @@ impl Dispatcher {
                             let at = merge.place(group.id, at);
                             outputs.seal_load(*target, delivery, at, merge.durable_ranges(group.id))?;
                         }
+
                         if is_shaped {
                             // The shape may change the operation, which decides whether the change is deferred until
                             // the full table scan ends.
@@ -481,6 +514,7 @@ impl Dispatcher {
                         } else {
                             outputs.emit_sized(*target, &meta, size, was, now)?;
                         }
+
                         if outputs.batch_bytes(*target) >= outputs.load_limit(*target) {
                             let partial = PartialTxn { txn: open.origin.txn.clone(), rows: number.saturating_add(1) };
                             let at = TargetOffset { passed: merge.processed().clone(), partial: Some(partial) };
@@ -493,6 +527,7 @@ impl Dispatcher {
                 Verdict::Drop(rule) => dropped = Some(rule),
             }
         }
+
         match (seq, dropped) {
             (None, Some(rule)) => report.drop_change(rule.name()),
             _ => report.changes_emitted = report.changes_emitted.saturating_add(1),

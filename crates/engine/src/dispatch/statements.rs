@@ -202,6 +202,7 @@ impl Dispatcher {
         let truncate = self.implicit_truncate(statement, sql);
         let statement = truncate.as_ref().unwrap_or(statement);
         let events = self.events_of(statement, &database, sql);
+
         match self.cursor.statements.proposal.take() {
             Some(Proposal::Followed) => return self.hold_for(Vec::new(), events),
             Some(Proposal::NeedsPause(left) | Proposal::Made(left)) => return self.hold_for(vec![left], events),
@@ -211,6 +212,7 @@ impl Dispatcher {
             self.report.skip(rule);
             return self.statement_done();
         }
+
         let accessed: Option<Vec<String>> = query
             .status
             .databases()
@@ -235,12 +237,14 @@ impl Dispatcher {
                 return Ok(());
             }
         };
+
         let text =
             ddl::excerpt(statement, &context, self.outputs.logs_values() && !self.statements.lineage.hides_values());
         let is_change = matches!(statement, Statement::Dml { .. });
         if !is_change {
             self.cursor.statements.facts = Facts::default();
         }
+
         let is_new = self.cursor.is_main();
         if is_new {
             self.notice_lineage(statement, &database);
@@ -255,6 +259,7 @@ impl Dispatcher {
             );
         }
         self.notice_migration(statement, &database, sql, query.status.sql_mode().unwrap_or(0));
+
         if let Statement::Alter(alter) = statement
             && let Some(table) =
                 self.names.find(alter.table.database.as_deref().unwrap_or(&database), &alter.table.table)
@@ -263,6 +268,7 @@ impl Dispatcher {
             let targets = self.numbers_of(table);
             self.statements.altered.extend(targets);
         }
+
         for QualifiedName { database, table } in &effect.written {
             self.stop_members((database, table));
             if is_change && is_new {
@@ -272,6 +278,7 @@ impl Dispatcher {
         if is_new {
             self.report_effect(&effect, &text);
         }
+
         let mut tables = self.changed_tables(effect, &text, is_change)?;
         if is_new {
             tables.extend(self.idle_tables(statement, &database, &text));
@@ -280,6 +287,7 @@ impl Dispatcher {
             table.renamed =
                 renamed(statement, &database, &table.name, self.names.case).filter(|new| *new != table.name);
         }
+
         // Many schema changes need no work in Doris, and therefore no pause.
         if let [ChangedTable { follow: Follow::Evolve(_), .. }] = tables.as_slice() {
             (self.cursor.statements.proposal, self.cursor.statements.waits) = (tables.pop().map(Proposal::Made), true);
@@ -332,12 +340,14 @@ impl Dispatcher {
             Some(TwoPhaseAlter::Rollback { .. }) => return Some("alter_failed"),
             Some(TwoPhaseAlter::Commit { .. }) | None => {}
         }
+
         let names = &self.names;
         let tables = &self.tables;
         let full = |name: &TableName| {
             let known = tables.get(names.find(name.database.as_deref().unwrap_or(database), &name.table)?)?;
             Some((query.thread_id, QualifiedName::of(&known.schema)))
         };
+
         let named: Vec<&TableName> = match statement {
             Statement::Temporary { tables: named, made } => {
                 let named: Vec<_> = named.iter().filter_map(full).collect();
@@ -364,6 +374,7 @@ impl Dispatcher {
             Statement::Dml { writes, .. } => writes.tables.iter().map(|target| &target.table).collect(),
             _ => return None,
         };
+
         let is_temporary =
             |name: &&TableName| full(name).is_some_and(|name| self.cursor.statements.temporary.contains(&name));
         (!named.is_empty() && named.iter().all(is_temporary)).then_some(SkipRule::TemporaryTable.name())
@@ -391,6 +402,7 @@ impl Dispatcher {
             let Some(table) = self.names.find(database, name).filter(|table| !self.has_passed(*table)) else {
                 continue;
             };
+
             let is_only_copied = matches!(&harm.follow, Follow::Evolve(e)
                 if e.copied && e.rows == Rows::Same && self.tables.get(table).is_some_and(|t| *t.schema == e.schema));
             let stops = !is_change && !is_only_copied && !self.follows_changes(table);
@@ -406,6 +418,7 @@ impl Dispatcher {
                     )
                     .advising_rebuild("Set schema.changes = \"follow\", or"));
             }
+
             let reason = format!("{}: {text:?}", harm.what);
             tables.push(ChangedTable {
                 name: self.qualified(table)?,
@@ -417,6 +430,7 @@ impl Dispatcher {
                 statement: text.to_owned(),
             });
         }
+
         let lost = tables.iter().filter(|t| t.follow == Follow::LeaveOut).filter_map(|t| self.served(&t.name));
         let lost: Vec<TableIndex> = lost.collect();
         if !self.may_continue_without(&lost) {
@@ -460,6 +474,7 @@ impl Dispatcher {
             self.cursor.statements.held = Some(Held { transaction, tables, events });
             return Ok(());
         }
+
         for changed in tables {
             match self.served(&changed.name) {
                 Some(table) if changed.follow == Follow::LeaveOut => {
@@ -470,6 +485,7 @@ impl Dispatcher {
                 None => {}
             }
         }
+
         if untouched {
             self.write_events(&events)?;
         }
@@ -508,6 +524,7 @@ impl Dispatcher {
         let indexes = self.of_table(table);
         let targets = || indexes.iter().filter_map(|index| self.target(*index));
         let can_rebuild = targets().all(|t| t.staging.is_none()) && targets().any(|t| t.mode == TableMode::Upsert);
+
         if self.follows_changes(table) && can_rebuild {
             self.events.push_back(TableEvent::RowsDoNotMatch { table: self.qualified(table)?, what: what.to_owned() });
         } else if self.may_continue_without(&[table]) {

@@ -46,11 +46,13 @@ impl Dispatcher {
             Some(other) if other.cursor.is_main() => &other.cursor,
             _ => &*cursor,
         };
+
         let committed = &|no: TargetNo| {
             let last = || Some(outputs.target(outputs.index_of(no)?)?.last.clone());
             let state = delivery.committed_state(no).or_else(last).unwrap_or_default();
             TargetState { ahead: Some(state.ahead.unwrap_or_else(|| closed_at.clone())), ..state }
         };
+
         let resume_point = &|no: TargetNo| {
             let last = outputs.target(outputs.index_of(no)?)?.last.clone();
             let progress = delivery
@@ -63,6 +65,7 @@ impl Dispatcher {
             state.read_from.take_if(|_| !xa.has_prepared && activity.times().is_some());
             Some(ResumePoint { progress, xa: state, as_of: as_of(no) })
         };
+
         let policy = &|name: &QualifiedName| rules.schema(&name.database, &name.table, names.case);
         topology
             .apply(event, &Context { now, sequence: outputs.sequence().upcoming().1, committed, resume_point, policy })
@@ -76,6 +79,7 @@ impl Dispatcher {
         {
             self.events.push_back(TableEvent::CreatedInSource(name.clone()));
         }
+
         let mut appears = |name: &TableName| {
             self.table_created(name.database.as_deref().unwrap_or(default_database), &name.table);
         };
@@ -121,6 +125,7 @@ impl Dispatcher {
         let name = name.in_database(default_database);
         self.migration_table_gone(&name);
         self.skipped.remove(&name);
+
         // Tables whose targets are all quarantined or detached need no event here: the statement is held and applied to
         // them as to replicated tables.
         if self.wanted.wants(&name.database, &name.table)

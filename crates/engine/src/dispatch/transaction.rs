@@ -31,6 +31,7 @@ impl Names {
         if self.case == NameCase::Sensitive {
             return None;
         }
+
         let same = |it: &QualifiedName| self.case.same(&it.database, database) && self.case.same(&it.table, table);
         self.tables.iter().find(|(name, _)| same(name)).map(|(_, index)| *index)
     }
@@ -52,6 +53,7 @@ impl GtidText {
             self.number_at = self.text.rfind(':').map_or(0, |at| at.saturating_add(1));
             self.last = Some(gtid.tsid);
         }
+
         self.text.truncate(self.number_at);
         self.text.push_str(itoa::Buffer::new().format(gtid.gno));
         self.text.as_str().into()
@@ -69,6 +71,7 @@ impl Dispatcher {
                 self.stop(format_args!("transaction {id} begins before transaction {} has ended", open.origin.txn))
             );
         }
+
         let known = self.merge.processed().contains(&id);
         if let (Some(trail), Some(main)) = (&mut self.cursor.trail, &self.other)
             && !main.stream.processed.contains(&id)
@@ -87,6 +90,7 @@ impl Dispatcher {
         if self.barrier.as_ref() == Some(&id) && (!known || self.cursor.is_main()) {
             return Err(self.stop(format_args!("transaction {id} cannot be replicated")));
         }
+
         // Clearing is safe here, because every transaction repeats its table maps.
         if self.cursor.maps.len() >= TABLE_MAPS {
             self.cursor.maps.clear();
@@ -94,6 +98,7 @@ impl Dispatcher {
         if self.cursor.is_main() {
             self.cascades.trim_maps();
         }
+
         self.cursor.activity.begin(&mut self.cursor.ordinals, ts_micros.filter(|_| !known));
         if !known {
             self.merge.begin(id.clone());
@@ -108,6 +113,7 @@ impl Dispatcher {
         let Some(transaction) = self.cursor.transaction.take() else {
             return Err(self.stop("found the end of a transaction that never began"));
         };
+
         if let Some(trail) = &mut self.cursor.trail {
             trail.reread.take_if(|(read, start)| {
                 read.pass(&transaction.origin.txn, self.cursor.at.position());
@@ -118,6 +124,7 @@ impl Dispatcher {
             self.advance();
             return Ok(());
         }
+
         if let Some((_, processed)) = self.cursor.again.take() {
             for (slot, (before, now)) in processed.iter().zip(&self.cursor.ordinals).enumerate() {
                 if before > now && self.tables.contains(slot.into()) && self.reads(slot.into()) {
@@ -125,12 +132,15 @@ impl Dispatcher {
                 }
             }
         }
+
         self.report.transactions = self.report.transactions.saturating_add(self.cursor.is_main().into());
         self.cursor.activity.commit(&self.cursor.ordinals, transaction.origin.ts_micros);
         self.history.commit();
+
         let was_ahead = self.merge.is_any_ahead();
         self.cursor.xa.book.passed(self.cursor.at.position());
         self.merge.commit_at(self.cursor.at.position());
+
         if was_ahead && self.cursor.is_main() && !self.ahead_are_dirty {
             self.ahead_are_dirty = true;
             let ahead =
@@ -158,6 +168,7 @@ impl Dispatcher {
             t.begun = true;
             return Ok(());
         }
+
         let sql = ddl::statement_text(query);
         let statement = ddl::read(&sql, query.status.sql_mode().unwrap_or(0), self.cursor.statements.is_mariadb());
         match &statement {

@@ -97,6 +97,7 @@ impl Tapped {
         for copy in rows.iter().flatten() {
             self.bytes = self.bytes.saturating_add(size(copy));
         }
+
         match self.runs.last_mut().filter(|run| run.load == load && Arc::ptr_eq(&run.schema, schema)) {
             Some(run) => run.changes.push(rows),
             None => self.runs.push(Run { load, schema: Arc::clone(schema), changes: vec![rows] }),
@@ -262,6 +263,7 @@ impl Dispatcher {
         let tapped = Tapped::default();
         let tap =
             Tap { target, table, access, owner, room, tapped, broken: None, was_lost: false, was_overtaken: false };
+
         *lane.of(&mut self.tap.get_or_insert_default().0) = Some(tap);
         *lane.of(&mut self.outputs.counters) = Some(LoadCounter::new(target, self.delivery.filling()));
         self.check_taps();
@@ -287,6 +289,7 @@ impl Dispatcher {
             if slot.take_if(|tap| tap.owner.strong_count() == 0).is_some() {
                 *lane.of(&mut self.outputs.counters) = None;
             }
+
             let Some(tap) = slot else { continue };
             let is_same = self.table(tap.table).is_some_and(|table| Arc::ptr_eq(&table.access, &tap.access));
             let is_named = self.held_tables().iter().any(|left| self.served(&left.name) == Some(tap.table));
@@ -294,6 +297,7 @@ impl Dispatcher {
                 (tap.tapped, tap.broken) = (Tapped::default(), Some(TapBroken::TableChanged));
             }
         }
+
         self.tap = Some(taps).filter(|taps| taps.0.iter().any(Option::is_some));
     }
 
@@ -312,11 +316,13 @@ impl Dispatcher {
         else {
             return Ok(());
         };
+
         // Test the encoding with a batch, because only a batch falls back to JSON for a row that CSV cannot represent.
         let trial = Batch::new(Mode::Upsert).push(&mut encoder.clone(), mapping.apply(row.iter().copied()), &meta);
         if !matches!(trial, Ok(Pushed::Whole)) {
             return Ok(());
         }
+
         self.outputs.accept(target, 1);
         self.outputs.emit_as_it_is(target, &meta, 0, row)
     }
@@ -332,6 +338,7 @@ impl Dispatcher {
         let seq = self.outputs.next_seq()?;
         let at = self.cursor.at.position();
         let meta = RowMeta { seq, op, gtid: None, file: &at.file, pos: at.offset, row: 0, ts_micros: None };
+
         self.outputs.accept(target, 1);
         self.outputs.emit_as_it_is(target, &meta, bytes, row)
     }

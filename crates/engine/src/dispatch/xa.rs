@@ -244,6 +244,7 @@ impl Xa {
         if let Some(map) = open.maps.remove(&table_id) {
             open.rows.push(map, &mut self.room)?;
         }
+
         let was_spilled = open.rows.is_spilled();
         open.rows.push(event, &mut self.room)?;
         if open.rows.is_spilled() && !was_spilled {
@@ -280,6 +281,7 @@ impl Dispatcher {
         if self.cursor.xa.open.is_none() || self.cursor.xa.is_replaying() {
             return Ok(false);
         }
+
         match &event.body {
             EventBody::TableMap(map) => {
                 if self.cursor.is_main() {
@@ -287,12 +289,14 @@ impl Dispatcher {
                     self.cursor.xa.tables.insert(QualifiedName::new(map.database, map.table).folded());
                 }
                 self.table_map(map)?;
+
                 if self.cursor.is_main() && self.cascades.is_parent(map.table_id) {
                     let bare = self.cursor.xa.bare(raw, inner);
                     if let Some(open) = &mut self.cursor.xa.open {
                         open.maps.insert(map.table_id, bare);
                     }
                 }
+
                 if matches!(self.cursor.maps.get(&map.table_id), Some(Mapped::Captured { .. } | Mapped::Deferred(_))) {
                     let bare = self.cursor.xa.bare(raw, inner);
                     if let Some(open) = &mut self.cursor.xa.open {
@@ -342,12 +346,14 @@ impl Dispatcher {
         if !self.cursor.xa.may_be_overtaken() {
             return Ok(());
         }
+
         let Xa { kept, replay, .. } = &mut self.cursor.xa;
         let own = replay.as_ref().and_then(|replay| replay.xid.as_ref());
         let mut others = kept.iter_mut().filter(|(xid, kept)| Some(*xid) != own && !kept.changed.is_empty()).peekable();
         if others.peek().is_none() {
             return Ok(());
         }
+
         match row_identities(table, schema, rows) {
             Ok(all) => {
                 for (_, kept) in others.filter(|(_, kept)| all.iter().any(|row| kept.changed.contains(row))) {
@@ -368,6 +374,7 @@ impl Dispatcher {
             if !self.reads(table) || !self.merge.started().any(|id| groups.iter().any(|g| g.id == id)) {
                 continue;
             }
+
             let what = format!(
                 "{}: the binlog has changes of one row in the wrong order: XA COMMIT {xid} comes after a later \
                  change. MySQL 5.7 can do this when one session prepares a transaction and another commits it",
@@ -423,6 +430,7 @@ impl Dispatcher {
         self.cursor.xa.has_prepared = true;
         let Open { mut rows, named, changed, .. } = self.cursor.xa.open.take().unwrap_or_default();
         rows.finish().map_err(|e| self.not_kept(e))?;
+
         if let Some(t) = &self.cursor.transaction {
             self.cursor.xa.book.prepared(
                 xid.clone(),
@@ -432,6 +440,7 @@ impl Dispatcher {
                 at,
             );
         }
+
         self.cursor.xa.decided.prepared(&xid);
         self.merge.prepared(&xid, self.cursor.at.position());
         self.cursor.xa.forget(&xid);
@@ -450,6 +459,7 @@ impl Dispatcher {
             self.table_of.get(id).is_some_and(|table| self.reads(*table)) && !self.merge.durable_ranges(*id).is_empty()
         };
         let started = self.merge.started().filter(|id| self.cursor.is_main() || is_read(id));
+
         match self.cursor.xa.book.commit(xid, self.cursor.at.position(), known, started) {
             XaCommit::Judge => {
                 self.report.skip("xa_commit");
@@ -500,6 +510,7 @@ impl Dispatcher {
                 RunError::retryable(format!("{text} ({e}); they will be read from the source again")).with_source(e)
             })?;
             let Some(raw) = next else { return self.replayed() };
+
             let event = self.cursor.decoder.decode_inner(&raw).map_err(|e| self.broken(e))?;
             self.inflate_and_apply(&event, &raw)?;
             let inner = true;

@@ -103,9 +103,11 @@ impl Rows {
             room.used = room.used.saturating_sub(core::mem::take(&mut self.memory));
             self.spilled = Some(spilled);
         }
+
         if let Some(spilled) = &mut self.spilled {
             return spilled.write(event.into());
         }
+
         room.used = room.used.saturating_add(need);
         self.memory = self.memory.saturating_add(need);
         self.events.push(event);
@@ -137,6 +139,7 @@ impl Cursor {
     fn read(&mut self, rows: &Rows) -> io::Result<Option<Bytes>> {
         let number = self.next;
         self.next = number.saturating_add(1);
+
         let Some(spilled) = &rows.spilled else { return Ok(rows.events.get(number).cloned()) };
         let file = match &mut self.file {
             Some(file) => file,

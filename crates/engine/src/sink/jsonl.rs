@@ -43,6 +43,7 @@ impl JsonlSink {
         if matches!(file.try_lock(), Err(std::fs::TryLockError::WouldBlock)) {
             return Err(std::io::Error::other("another millstream process is writing to this file"));
         }
+
         file.set_len(keep)?;
         file.seek(std::io::SeekFrom::End(0))?;
         let name = std::path::absolute(path)?.display().to_string();

@@ -49,9 +49,11 @@ impl Members {
         if self.0.is_empty() {
             return Ok(Vec::new());
         }
+
         let Some(found) = client.describe_table(&table.database, &table.table).await? else {
             return Ok(self.0.iter().map(|(no, _)| (*no, format!("{table} no longer exists in Doris"))).collect());
         };
+
         let lacks = |name: &&str| !found.columns.iter().any(|column| column.name.eq_ignore_ascii_case(name));
         let damaged = self.0.iter().filter_map(|(no, plan)| {
             let name = plan.as_ref()?.columns.iter().map(|column| column.name.as_str()).find(lacks)?;
@@ -68,6 +70,7 @@ pub(crate) async fn has_live_rows(client: &DorisClient, table: (&str, &str), sha
     if !client.has_any(rows).await? {
         return Ok(false);
     }
+
     let found = client.describe_table(table.0, table.1).await?;
     let has_marks = found.is_some_and(|found| found.columns.iter().any(|column| column.name == DELETED_AT));
     Ok(!has_marks || client.has_any(rows.matching(&format!("{DELETED_AT} IS NULL"))).await?)

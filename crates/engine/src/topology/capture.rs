@@ -29,6 +29,7 @@ impl Topology {
         if !self.sources.contains_key(&name) {
             tracing::info!(table = %name, "found a new table that matches source.tables");
         }
+
         if !self.sources.get(&name).is_some_and(SourceTable::is_captured) {
             self.describe(&name);
             if let Some(source) = self.sources.get_mut(&name) {
@@ -60,6 +61,7 @@ impl Topology {
     pub(super) fn vanished(&mut self, name: &QualifiedName, context: &Context<'_>) -> Result<(), RunError> {
         let Some(name) = self.find(name).cloned() else { return Ok(()) };
         let source = self.source(&name)?;
+
         if !source.is_captured() {
             self.persist(TableWrite::Gone(name.clone()));
             self.forget(&name);
@@ -115,6 +117,7 @@ impl Topology {
         if core::mem::take(&mut source.is_retried) && source.refusal.as_ref() == Some(&reason) {
             return Ok(());
         }
+
         tracing::warn!(
             table = %name,
             reason,
@@ -138,17 +141,20 @@ impl Topology {
         if !self.awaits(name, ticket) {
             return Ok(());
         }
+
         let source = self.source_mut(name)?;
         if source.is_captured() {
             return self.reviewed(name, found);
         }
         source.renewal = renewal;
+
         if let Some(reason) = self.lost_changes(name) {
             if matches!(found, Described::Table(_)) && self.may_replace_incomplete(name) {
                 return self.replace_incomplete(name);
             }
             return self.refuse(name, reason);
         }
+
         let source = self.source_mut(name)?;
         match found {
             Described::Table(description) => {
@@ -195,6 +201,7 @@ impl Topology {
                 }
                 continue;
             }
+
             let reason = format!(
                 "the table appears in the binlog, but the source user cannot see it. Exclude it with \"!{name}\" in \
                  source.tables, or run: {}",
@@ -244,6 +251,7 @@ impl Topology {
         };
         let description = description.clone();
         let renewal = renewal.as_deref();
+
         let request = self.request(name);
         let must_ask = (context.policy)(name).reread == Reread::Ask;
         let mut refusal = self.conflict(&description);
@@ -255,6 +263,7 @@ impl Topology {
         if let Some(reason) = refusal {
             return self.refuse(name, reason);
         }
+
         let is_new = |(route, _): &&(QualifiedName, TableMode)| renewal.is_none_or(|renewal| !renewal.owns(route));
         let destinations = description.routes.iter().filter(is_new).cloned().collect();
         self.source_mut(name)?.state = CaptureState::Creating(description.clone());
@@ -281,6 +290,7 @@ impl Topology {
         let Some(SourceTable { state: CaptureState::Creating(description), .. }) = self.sources.get(name) else {
             return Ok(());
         };
+
         match result {
             Ok(keeps_rows) => {
                 self.source_mut(name)?.state = CaptureState::Prepared { description: description.clone(), keeps_rows };
@@ -314,11 +324,13 @@ impl Topology {
         // An altered or stuck target lags behind, so a restart may read the binlog from an earlier position. Record
         // from which position this table's schema is valid.
         notes.since = (self.is_altering() || !self.stuck.is_empty()).then(|| barrier.offset.passed.clone());
+
         let source = self.source_mut(name)?;
         let renewal = source.renewal.take();
         let was_refused = source.refusal.take().is_some();
         source.is_retried = false;
         source.state = CaptureState::Captured { schema: Arc::new(table.schema.clone()), whole: table.whole };
+
         if let Some(renewal) = &renewal {
             let keeps = (context.policy)(name).drops == Drops::Keep;
             notes.reconcile(&renewal.columns, &table.column_names(), keeps && renewal.altered);
@@ -328,14 +340,17 @@ impl Topology {
         if renewal.is_none() && table.schema.key.is_empty() {
             notes.keyless_since = Some(context.now);
         }
+
         let mut lasts = Vec::new();
         let mut kept_modes = Vec::new();
         let mut continued = Vec::new();
+
         for (route, mode) in routes {
             let old = renewal.as_deref().filter(|renewal| renewal.owns(&route));
             let detached = old.and_then(|renewal| renewal.detached(&route));
             let no = detached.map_or_else(|| TargetNo(self.last_target.saturating_add(1)), |target| target.no);
             let mut destination = Destination::new(route, mode, &notes);
+
             if let Some(renewal) = old {
                 let since = detached.map_or(&barrier.offset, |target| &target.at).clone();
                 match Resumption::of(renewal, &destination.name, mode, request) {
@@ -362,6 +377,7 @@ impl Topology {
                         let wants_marker = (context.policy)(name).marks_truncates;
                         let marks = wants_marker && !table.whole;
                         notes.history_lacks_marker = wants_marker && !marks;
+
                         let marker = Marker {
                             sequence: barrier.sequence.1.saturating_sub(1),
                             time: context.now.saturating_mul(1_000_000),
@@ -381,16 +397,19 @@ impl Topology {
                     }
                     Resumption::Wait(why) => destination.state = DestinationState::Quarantined(why.clone()),
                 }
+
                 let is_emptied = destination.altering().is_some_and(|change| change.statement == Altering::TRUNCATE);
                 if !is_emptied {
                     kept_modes.push(mode);
                 }
+
                 // The source no longer has a dropped table's rows under any name. `keep_deleted` marks them instead.
                 let is_another_table = renewal.gone || !renewal.altered && !renewal.is_heir();
                 let is_kept = is_another_table && renewal.notes.renamed_to.is_none() && !notes.keeps_deleted;
                 if is_kept && mode == TableMode::Upsert && (context.policy)(name).drops == Drops::Keep {
                     notes.of_dropped_table.insert(destination.name.clone());
                 }
+
                 if destination.is_quarantined() {
                     notes.froze(renewal.notes.frozen_columns.iter().chain(&renewal.columns).cloned());
                 }
@@ -398,6 +417,7 @@ impl Topology {
                     tracing::info!(table = %destination.name, "target released from quarantine");
                 }
             }
+
             let is_loaded_as_it_is =
                 destination.rebuild.is_none() && !destination.is_reset() && !destination.is_quarantined();
             if is_loaded_as_it_is && notes.replaces.contains(&destination.name) {
@@ -406,12 +426,15 @@ impl Topology {
                 destination.take_shard_over(table.whole, barrier.sequence.1);
                 lasts.push((no, Some(barrier.sequence.1.saturating_sub(1))));
             }
+
             self.add_target(name, no, destination);
         }
+
         if (request.truncate || request.discard) && kept_modes.is_empty() {
             notes.emptied();
         }
         notes.keeps_rows &= !request.discard || kept_modes.contains(&TableMode::Upsert);
+
         if renewal.is_none() && !notes.shaped.origins.is_empty() {
             let from =
                 Vec::from_iter(notes.shaped.origins.iter().map(|(database, table)| format!("{database}.{table}")))
@@ -419,17 +442,20 @@ impl Topology {
             tracing::warn!(table = %name, from, "unless it has inherit = false, the table inherits masks, exclusions and filters");
         }
         self.source_mut(name)?.notes = notes;
+
         let is_preexisting = self.preexisting.remove(name) && renewal.is_none();
         let source = self.source(name)?;
         // A replacement table always gets a snapshot, whatever the snapshot mode.
         let is_filled = |d: &Destination| d.is_replaced() || d.is_reset();
         let live = barrier.skips_snapshot && is_preexisting && !self.targets_of(source).any(|(_, d)| is_filled(d));
+
         // A history that continues also gets the changes of rows that the snapshot has not read yet.
         let state = |no| TargetState {
             done: Vec::from_iter(live.then(KeyRange::default)),
             may_hold_more: continued.contains(&no),
             ahead: None,
         };
+
         let mut update = self.update(name, source.targets.iter().map(|no| (*no, Some(state(*no)))))?;
         for target in &mut update.targets {
             target.last = lasts.iter().find(|(no, _)| *no == target.no).and_then(|(_, last)| *last);
@@ -439,10 +465,12 @@ impl Topology {
         }
         let served = self.targets_of(source).filter(|(_, d)| !d.is_quarantined());
         let targets: Vec<_> = served.map(|(no, _)| (no, state(no))).collect();
+
         self.commit(TableUpdate { table: Some(table), ..update });
         if was_refused {
             self.persist_refusals();
         }
+
         let done = match &renewal {
             None => "table added",
             Some(_) if request.is_any() => "resync started",

@@ -50,6 +50,7 @@ impl Destination {
             // whose sequence numbers are below its limit.
             self.sweep = None;
         }
+
         self.state = if steps.is_empty() {
             DestinationState::Open
         } else {
@@ -98,6 +99,7 @@ impl Topology {
         let keeps_rows = source.notes.keeps_rows;
         let is_open = destination.state == DestinationState::Open;
         let since = visible_up_to(no, &destination, context);
+
         let leftovers = self.abandon(no, destination.feed().is_some())?;
         if destination.shard.is_some() {
             // Before the `Started` event, only changed settings cause a rebuild, so the shard has missed no deletes.
@@ -116,12 +118,14 @@ impl Topology {
                 (None, Some(feeding)) => self.begin_feed(no, feeding, context)?,
                 (None, None) => None,
             };
+
             let rebuild = self.begin_rebuild(&mut destination, since, RebuildCause { requested, ..cause });
             // The new table of a target with kept rows gets every delete, also for keys that are not read yet.
             rebuild.has_gap = feed.is_none() && !(is_open && earlier.is_none() && keeps_rows);
             (rebuild.feed, rebuild.fed_from) = (feed, feed.map(|_| context.sequence));
             rebuild.last_own = earlier.and_then(|earlier| earlier.last_own);
         }
+
         *self.destination_mut(no)? = destination;
         Ok(leftovers)
     }
@@ -131,6 +135,7 @@ impl Topology {
         let CaptureState::Captured { schema: known, whole: was } = &mut self.source_mut(&name)?.state else {
             return Err(impossible(format_args!("{name} has a new schema, and is not captured")));
         };
+
         (*known, *was) = (schema, whole.unwrap_or(*was));
         self.source_mut(&name)?.review = None;
         Ok(())
@@ -166,6 +171,7 @@ impl Topology {
     ) -> Result<(), RunError> {
         let name = QualifiedName::of(&table.schema);
         let (of_feeds, mut plans): (Vec<_>, Vec<_>) = plans.into_iter().partition(|(no, _)| self.is_feed(*no));
+
         // First quarantine the targets that cannot apply the statement. If that stops the run, the new schema is not
         // stored yet, and the next run reads the statement again.
         for (no, why) in plans.iter().filter_map(|(no, plan)| Some((*no, plan.as_ref().err()?))) {
@@ -176,6 +182,7 @@ impl Topology {
                 plans.push((feed, Ok(plan)));
             }
         }
+
         self.report_missed_change(&name)?;
         let source = self.source_mut(&name)?;
         notes.frozen_columns = core::mem::take(&mut source.notes.frozen_columns);
@@ -183,6 +190,7 @@ impl Topology {
         notes.stops = core::mem::take(&mut source.notes.stops);
         notes.parked = source.notes.parked.take();
         notes.forbid_resuming(TableNotes::SCHEMA_CHANGED);
+
         let keeps_more = notes.last_kept != source.notes.last_kept || notes.all_kept() != source.notes.all_kept();
         source.notes = notes;
         for no in source.targets.clone() {
@@ -190,7 +198,9 @@ impl Topology {
                 rebuild.is_mirror &= !keeps_more;
             }
         }
+
         self.set_schema(Arc::new(table.schema.clone()), Some(table.whole))?;
+
         let mut accepted = Vec::new();
         for (no, plan) in plans {
             if let Ok(plan) = plan {
@@ -198,6 +208,7 @@ impl Topology {
             }
         }
         let plans = accepted;
+
         let mut leftovers = Vec::new();
         let is_starting = !self.started;
         for (no, plan) in &plans {
@@ -211,6 +222,7 @@ impl Topology {
                 change.steps.extend(plan.steps.iter().cloned());
                 continue;
             }
+
             // The target must be `Open`, with two exceptions. It may be `Draining`, because a rebuild in the atomic
             // database can have its swap delayed by this change. It may be `Altering` if the plan is a rebuild, which
             // replaces the unfinished steps of an earlier run.
@@ -221,6 +233,7 @@ impl Topology {
                     destination.name, destination.state
                 )));
             }
+
             if plan.steps.first() == Some(&Step::Create) {
                 let feeding = plan.fits.then(|| Feeding { at: plan.state.ahead.clone(), is_exact: false });
                 let requested = plan.gains_key || !self.started && self.request(&name).is_any();
@@ -235,6 +248,7 @@ impl Topology {
                 destination.alter(plan.steps.clone(), statement);
             }
         }
+
         let mut update = self.update(&name, plans.iter().map(|(no, plan)| (*no, Some(plan.state.clone()))))?;
         if !self.policy.rules.hold(Broken::SchemaIntent) {
             for target in &mut update.targets {
@@ -242,6 +256,7 @@ impl Topology {
             }
         }
         self.commit(TableUpdate { table: Some(table), leftovers, ..update });
+
         for (no, TargetPlan { reread, state, .. }) in plans {
             self.reconfigure(vec![(no, state)], reread);
         }
@@ -267,6 +282,7 @@ impl Topology {
         if destination.state != DestinationState::Open || !destination.has_last_step() || destination.interrupted {
             return Err(impossible(format_args!("{} is filled, and is neither rebuilt nor swept", destination.name)));
         }
+
         for no in destination.feed().into_iter().chain([no]) {
             self.destination_mut(no)?.state = DestinationState::Draining;
             self.actions.push(TableAction::Advance(no));
@@ -281,14 +297,17 @@ impl Topology {
         if destination.state != DestinationState::Draining {
             return Err(impossible(format_args!("{} is drained, and was not draining", destination.name)));
         }
+
         if destination.sweep.is_some() {
             return self.begin_sweep(no);
         }
+
         let was_fed = self.end_feed(no, context)?;
         let destination = self.destination_mut(no)?;
         if let Some(rebuild) = &mut destination.rebuild {
             rebuild.has_gap &= !was_fed;
         }
+
         let statement = "the end of its rebuild".to_owned();
         let swap = Altering {
             steps: vec![Step::Replace],
@@ -323,6 +342,7 @@ impl Topology {
                 destination.name
             )));
         };
+
         let is_swap = change.steps.get(change.next) == Some(&Step::Replace);
         match outcome {
             Outcome::Damaged(members) => {
@@ -360,6 +380,7 @@ impl Topology {
                 if change.step() == Some(&Step::Sweep) {
                     return self.end_sweep(no, context.now);
                 }
+
                 change.copied_key = Vec::new();
                 change.proof = None;
                 (change.next, change.carried, change.job) = (change.next.saturating_add(1), None, None);
@@ -399,6 +420,7 @@ impl Topology {
             Outcome::Refused(why) => return self.refused(no, &change, &why, context),
             other => return Err(impossible(format_args!("{other:?} does not end a step of {}", destination.name))),
         }
+
         let is_done = change.next >= change.steps.len();
         self.destination_mut(no)?.state =
             if is_done { DestinationState::Open } else { DestinationState::Altering(change) };
@@ -412,22 +434,26 @@ impl Topology {
     fn swapped(&mut self, no: TargetNo, extra: &[String], old: Option<String>, now: u64) -> Result<(), RunError> {
         self.end_retry(no, now)?;
         let name = self.source_of(no)?.clone();
+
         let destination = self.destination_mut(no)?;
         destination.state = DestinationState::Open;
         let rebuild = destination.rebuild.take().unwrap_or_default();
         let table = destination.name.clone();
         let mode = destination.mode;
         tracing::info!(%table, "rebuild done: the new table has replaced the old one");
+
         if let (TableMode::Append, Some(dated), Some(from)) = (mode, &old, rebuild.fed_from) {
             self.remove_overlap(
                 QualifiedName::new(&table.database, dated),
                 Overlap { history: table.table.to_string(), from },
             );
         }
+
         let is_behind = |d: &Destination| d.mode == mode && (d.is_changing() || d.is_quarantined());
         let is_last = !self.targets_of(self.source(&name)?).any(|(_, destination)| is_behind(destination));
         let is_any_out = self.targets_of(self.source(&name)?).any(|(_, destination)| destination.is_quarantined());
         let is_only_upsert = mode == TableMode::Upsert && self.upserts_of(&name).len() == 1;
+
         let notes = &mut self.source_mut(&name)?.notes;
         notes.rebuild_refused &= is_any_out;
         // After a gap, the kept rows are in the dated table.
@@ -438,6 +464,7 @@ impl Topology {
         } else if is_last {
             notes.history_restarted();
         }
+
         self.note_removal(no, Some(&Step::Replace), old)?;
         self.store_and_advance(no)
     }
@@ -452,6 +479,7 @@ impl Topology {
         // A shard's retry would submit the job again. A rebuild discards the changes that have waited for it.
         let awaits_user = why.contains("user cancelled") && (destination.shard.is_some() || !self.is_mirror(no));
         let may_reread = (context.policy)(&name).reread != Reread::Ask && !awaits_user;
+
         let notes = &mut self.source_mut(&name)?.notes;
         // Any step may have taken effect, even the rejected one. A column that was being renamed to preserve its data
         // may therefore have its old or its new name.
@@ -462,6 +490,7 @@ impl Topology {
                 _ => {}
             }
         }
+
         let only_alters = change.steps.iter().all(|step| step.of_columns().is_some() || step.is_layout());
         if !(is_upsert && may_reread && only_alters) {
             notes.rebuild_refused |= matches!(change.steps.get(change.next), Some(Step::Create | Step::Replace));
@@ -469,6 +498,7 @@ impl Topology {
             self.stop_at(no, &change.statement, &format!("Doris rejected the change: {why}"), cause, context)?;
             return self.recover_if_unserved(&name, context);
         }
+
         tracing::warn!(%table, reason = why, "Doris rejected a schema change; rebuilding the target in a new table");
         self.rebuild_now(no, &change.statement, context)
     }
@@ -477,6 +507,7 @@ impl Topology {
     pub(super) fn rebuild_now(&mut self, no: TargetNo, statement: &str, context: &Context<'_>) -> Result<(), RunError> {
         let name = self.source_of(no)?.clone();
         let leftovers = self.rebuild(no, RebuildCause::automatic(statement), None, context)?;
+
         let state = TargetState { ahead: (context.committed)(no).ahead, ..TargetState::default() };
         let update = self.update(&name, [(no, Some(state.clone()))])?;
         self.commit(TableUpdate { leftovers, ..update });

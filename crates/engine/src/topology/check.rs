@@ -40,6 +40,7 @@ impl Topology {
         if let Some(fault) = fault {
             return Err(impossible(format_args!("the table {name} {fault}")));
         }
+
         for no in &source.targets {
             let destination = self.destination(*no)?;
             let fault = if self.source_of(*no)? != name {

@@ -44,6 +44,7 @@ impl Topology {
         if !self.unchecked().any(|(table, _, wanted)| table == name && wanted == id) {
             return Ok(());
         }
+
         let notes = &mut self.source_mut(name)?.notes;
         match result {
             CheckResult::Equal => {
@@ -66,10 +67,12 @@ impl Topology {
     /// committed.
     pub(super) fn rebuild_differing(&mut self, name: &QualifiedName, context: &Context<'_>) -> Result<(), RunError> {
         let why = self.differing.remove(name).unwrap_or_default();
+
         let source = self.source(name)?;
         let upserts = self.targets_of(source).filter(|(_, d)| d.mode == TableMode::Upsert && !d.is_quarantined());
         let upserts: Vec<_> = upserts.map(|(no, _)| no).collect();
         let must_ask = (context.policy)(name).reread == Reread::Ask;
+
         let mut leftovers = Vec::new();
         let mut rebuilt = Vec::new();
         for no in upserts {
@@ -77,11 +80,13 @@ impl Topology {
                 self.wait_for_resync(no, CAUSE, &format!("{why}; {MUST_ASK}"), context)?;
                 continue;
             }
+
             tracing::warn!(table = %self.destination(no)?.name, reason = why, "rebuilding the target after {CAUSE}");
             let feeding = Feeding { at: (context.committed)(no).ahead, is_exact: false };
             leftovers.extend(self.rebuild(no, RebuildCause::automatic(CAUSE), Some(feeding), context)?);
             rebuilt.push((no, TargetState { ahead: (context.committed)(no).ahead, ..TargetState::default() }));
         }
+
         self.source_mut(name)?.notes.unchecked = None;
         let update = self.update(name, rebuilt.iter().map(|(no, state)| (*no, Some(state.clone()))))?;
         self.commit(TableUpdate { leftovers, ..update });

@@ -69,6 +69,7 @@ impl Topology {
         if !self.started && targets.iter().all(|no| self.is_feed(*no)) {
             return true;
         }
+
         // If one target of an atomic database were quarantined, queries would see partial transactions.
         let is_atomic = targets.iter().any(|no| self.destination(*no).is_ok_and(|d| d.is_atomic(&self.policy)));
         // Quarantine is allowed if a pending resync is about to recover all of these targets.
@@ -81,6 +82,7 @@ impl Topology {
         if self.policy.stops_for_one || is_atomic {
             return false;
         }
+
         let is_spared = |no: &TargetNo| match cause {
             FailureScope::Source => !targets.iter().any(|failed| source(failed) == source(no)),
             _ => !targets.contains(no),
@@ -102,6 +104,7 @@ impl Topology {
         if self.retired.contains(&no) {
             return Ok(());
         }
+
         let name = self.source_of(no)?.clone();
         self.quarantine(no, failure, context)?;
         self.recover_if_unserved(&name, context)
@@ -116,11 +119,13 @@ impl Topology {
         if self.is_feed(no) && !self.keep_failed_history(no, failure)? {
             return self.freeze(no, &failure.text, context);
         }
+
         let name = self.source_of(no)?.clone();
         let is_of_new_table = matches!(failure.cause, FailureScope::Destination | FailureScope::Rejection);
         if self.destination(no)?.is_quarantined() || is_of_new_table && self.keep_history(no, &failure.text)? {
             return Ok(());
         }
+
         // Even the last target need not stop the run if it resumes automatically. Nor may a damaged table stop it: only the
         // quarantine remembers the lost values once someone has added the column or the table again.
         let is_damaged = failure.why == StopReason::TargetChanged && failure.cause == FailureScope::Destination;
@@ -138,16 +143,19 @@ impl Topology {
                 _ => error.with_advice(format!("Fix the cause, or run {resync}")),
             });
         }
+
         let is_copy = self.end_feed(no, context)?;
         let destination = self.destination(no)?;
         let at = visible_up_to(no, destination, context);
         let why = Quarantine { at, reason: failure.why.marked(&failure.text), since: context.now };
         let target = Quarantined::new(name.to_string(), destination.name.to_string(), &why.at, why.reason.clone());
+
         self.note_stop(no, failure, context)?;
         let leftovers = self.abandon(no, is_copy)?;
         let destination = self.destination_mut(no)?;
         (destination.state, destination.interrupted, destination.sweep) =
             (DestinationState::Quarantined(why), false, None);
+
         let source = self.source_mut(&name)?;
         if let CaptureState::Captured { schema, .. } = &source.state {
             source.notes.froze(schema.columns.iter().map(|column| column.name.clone()));
@@ -157,12 +165,15 @@ impl Topology {
         if !self.is_served(self.source(&name)?) {
             self.abandon_parking(&name)?;
         }
+
         let way_out = self.way_out(no, &name, self.source(&name)?, &target.reason);
         let can_resume = self.resumable(no).is_some();
         QuarantinedTarget { way_out, target, as_of: None, can_resume }.log();
+
         // The quarantine must be durable before any checkpoint that omits the target.
         let update = self.update(&name, [(no, Some((context.committed)(no)))])?;
         self.persist(TableWrite::Update(Box::new(TableUpdate { leftovers: leftovers.clone(), ..update })));
+
         // Giving up a rebuild may just have reopened this target.
         self.actions.retain(|action| !matches!(action, TableAction::Advance(other) if *other == no));
         self.actions.push(TableAction::Detach(no));
@@ -210,6 +221,7 @@ impl Topology {
                 renewal.notes.add_gap(history.sink.clone(), GapCause::Unread, context.sequence);
             }
         };
+
         if self.sources.get(name).is_some_and(SourceTable::is_captured) {
             // If all of the table's targets were quarantined, DDL was not applied to it, so its stored schema may be
             // out of date.
@@ -219,6 +231,7 @@ impl Topology {
                 apply(renewal);
             });
         }
+
         // A resync detached the table from its targets while the statement waited for earlier loads to commit.
         if let Some(mut renewal) = self.sources.get(name).and_then(|source| source.renewal.clone()) {
             let was_gone = renewal.gone;
@@ -226,6 +239,7 @@ impl Topology {
             renewal.gone |= was_gone;
             self.renewal_changed(renewal);
         }
+
         if gone {
             self.vanished(name, context)?;
         }
@@ -250,6 +264,7 @@ impl Topology {
             self.appeared(name);
             return Ok(());
         }
+
         let histories = self.targets_of(self.source(name)?).filter(|(_, d)| d.mode == TableMode::Append);
         for no in histories.map(|(no, _)| no).collect::<Vec<_>>() {
             let why = "later changes cannot be decoded, so its history would have a gap";
@@ -258,6 +273,7 @@ impl Topology {
         if !self.is_served(self.source(name)?) {
             return self.recover_if_unserved(name, context);
         }
+
         tracing::warn!(table = %name, reason = what, "reloading the table's schema and rebuilding its targets");
         self.release(name, what, context, |renewal| renewal.altered = true)
     }
@@ -285,6 +301,7 @@ impl Topology {
                 return Ok(());
             }
         }
+
         self.rows_do_not_fit(name, what, context)
     }
 
@@ -302,6 +319,7 @@ impl Topology {
         if !self.source(name)?.is_captured() {
             return if gone { self.vanished(name, context) } else { Ok(()) };
         }
+
         let histories = Vec::from_iter(
             self.targets_of(self.source(name)?).filter(|(_, d)| d.mode == TableMode::Append).map(|(no, _)| no),
         );
@@ -315,6 +333,7 @@ impl Topology {
         } else {
             self.persist(TableWrite::Requests(vec![(name.clone(), Request::REFILL)]));
         }
+
         let statement = if is_automatic { "purged binlogs" } else { "resync --rebuild" };
         self.release(name, statement, context, |renewal| {
             (renewal.altered, renewal.gone, renewal.has_gap) = (true, gone, true);
@@ -359,6 +378,7 @@ impl Topology {
                 copies.push(no);
             }
         }
+
         let source = self.source_mut(name)?;
         let CaptureState::Captured { schema, .. } = &source.state else {
             return Err(impossible(format_args!("{name} is released, and is not captured")));
@@ -366,6 +386,7 @@ impl Topology {
         let columns = schema.columns.iter().map(|column| column.name.clone()).collect();
         source.notes.forbid_resuming("its source table was renamed, replaced or reloaded");
         let mut renewal = DetachedTable::new(name, columns, core::mem::take(&mut source.notes), statement);
+
         let mut leftovers = Vec::new();
         let mut detach = Vec::new();
         let targets = core::mem::take(&mut source.targets);
@@ -377,6 +398,7 @@ impl Topology {
             if quarantine.is_none() && was_attached {
                 detach.push(TableAction::Detach(no));
             }
+
             let is_recovered = destination.rebuild.as_ref().is_some_and(|rebuild| rebuild.requested);
             let is_recovered = is_recovered
                 || destination.mode == TableMode::Append && (destination.sweep.is_some() || destination.is_reset());
@@ -385,12 +407,14 @@ impl Topology {
             } else {
                 is_recovered.then_some(Unfinished::Rebuild)
             };
+
             leftovers.extend(self.abandon(no, copies.contains(&no))?);
             self.remove_target(no)?;
             let sink = destination.name.clone();
             let mode = destination.mode;
             renewal.add(DetachedTarget { no, sink, mode, at, quarantine, unfinished, last: None });
         }
+
         adjust(&mut renewal);
         if renewal.gone {
             renewal.notes.departed = None;
@@ -401,9 +425,11 @@ impl Topology {
         for rescue in leftovers.iter_mut().filter_map(|leftover| leftover.rescue.as_mut()) {
             rescue.is_mirror &= !keeps_table;
         }
+
         self.persist(TableWrite::Released { renewal: Box::new(renewal.clone()), leftovers: leftovers.clone() });
         self.actions.extend(detach);
         self.drop_leftovers(leftovers);
+
         if renewal.gone {
             self.forget(name);
             if was_parked {

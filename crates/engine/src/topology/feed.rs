@@ -91,13 +91,16 @@ impl Topology {
         let name = self.source_of(no)?.clone();
         let old = self.destination(no)?;
         let state = (context.committed)(no);
+
         let is_complete = state.done == [KeyRange::default()];
         let is_in_use = is_complete || state.may_hold_more || old.mode == TableMode::Append && !state.done.is_empty();
         if !is_in_use || old.interrupted || self.request(&name).truncate {
             return Ok(None);
         }
+
         let is_exact = feeding.is_exact && is_complete && old.sweep.is_none();
         let destination = Destination::new(old.name.clone(), old.mode, &self.source(&name)?.notes);
+
         self.last_target = self.last_target.saturating_add(1);
         let target = TargetNo(self.last_target);
         self.add_feed(target, no, name, destination);
@@ -140,12 +143,14 @@ impl Topology {
     pub(super) fn end_feed(&mut self, no: TargetNo, context: &Context<'_>) -> Result<bool, RunError> {
         let Some(rebuild) = &mut self.destination_mut(no)?.rebuild else { return Ok(false) };
         let Some(Feed { target: feed, is_exact }) = rebuild.feed.take() else { return Ok(false) };
+
         let [old, new] = [feed, no].map(|no| (context.committed)(no).ahead.unwrap_or_default());
         let has_all = old == new || new.partial.is_none() && old.passed.is_superset(&new.passed);
         rebuild.has_gap = true;
         if is_exact {
             rebuild.since = Some(old);
         }
+
         let rebuild = Box::new(rebuild.clone());
         self.persist(TableWrite::FeedEnded { target: no, rebuild, feed });
         self.targets.remove(&feed);
@@ -160,6 +165,7 @@ impl Topology {
         self.feeds.remove(&feed);
         self.retired.insert(removed);
         self.lower_format();
+
         // Actions run in the state after the event, which no longer has this target.
         let mut was_attached = true;
         self.actions.retain_mut(|action| match action {
@@ -174,6 +180,7 @@ impl Topology {
         if was_attached {
             self.actions.push(TableAction::Detach(removed));
         }
+
         if let Some(atomic) = destination.filter(|it| it.is_atomic(&self.policy)) {
             let staging = super::names::staging_name(self.pipeline, removed);
             self.drop_leftovers(vec![Leftover::expendable(QualifiedName::new(&atomic.name.database, &staging))]);
@@ -189,8 +196,10 @@ impl Topology {
         else {
             return Ok(false);
         };
+
         let text = format!("{} continues its history, because its rebuild failed: {why}", destination.name);
         tracing::error!("{text}");
+
         let is_copy = true;
         let leftovers = self.abandon(no, is_copy)?;
         let rebuilt = self.remove_target(no)?;
@@ -199,8 +208,10 @@ impl Topology {
         if was_draining {
             old.state = DestinationState::Open;
         }
+
         self.source_mut(&name)?.targets.retain(|other| *other != no);
         self.add_target(&name, feed, old);
+
         self.persist(TableWrite::Forgotten { tables: Vec::new(), targets: vec![no], leftovers: leftovers.clone() });
         self.retire(feed, no, Some(&rebuilt));
         self.actions.push(TableAction::ForgetChecksums(rebuilt.name));

@@ -12,11 +12,13 @@ impl Topology {
         let Ok(destination) = self.destination(no) else { return Ok(()) };
         let name = self.source_of(no)?.clone();
         let table = destination.name.clone();
+
         if destination.rebuild.is_some() {
             let text = format!("the new table of {table} was restored, replaced or truncated in Doris");
             let failure = TargetFailure { why: StopReason::TargetChanged, text, cause: FailureScope::Decision };
             return self.failed(no, &failure, context);
         }
+
         tracing::error!(
             %table,
             source = %name,

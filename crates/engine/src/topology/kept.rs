@@ -14,6 +14,7 @@ impl Topology {
         if (context.policy)(name).drops != Drops::Keep || self.upserts_of(name).is_empty() {
             return Ok(());
         }
+
         // The rows that a renamed shard has passed on include those that were deleted since.
         if let Some(renewal) = &mut self.source_mut(name)?.renewal {
             renewal.altered |= renewal.is_heir();
@@ -61,6 +62,7 @@ impl Topology {
                 });
             }
         }
+
         let name = QualifiedName::new(&renewal.database, &renewal.table);
         self.renewal_changed(renewal.clone());
         self.describe(&name);
@@ -78,12 +80,14 @@ impl Topology {
     ) -> Result<(), RunError> {
         let name = self.source_of(no)?.clone();
         let Destination { name: table, rebuild, mode, .. } = self.destination(no)?.clone();
+
         let is_behind = |(other, d): (TargetNo, &Destination)| {
             other != no && d.mode == TableMode::Upsert && (d.is_changing() || d.is_quarantined())
         };
         let is_old_history = |(other, d): (TargetNo, &Destination)| {
             other != no && d.mode == TableMode::Append && (d.is_changing() || d.is_quarantined())
         };
+
         // A swept or emptied append target restarts from its new snapshot, so changes that it missed earlier no longer
         // matter.
         let closes_gaps = mode == TableMode::Append
@@ -91,18 +95,21 @@ impl Topology {
             && matches!(step, Some(Step::Sweep | Step::Reset))
             && !self.targets_of(self.source(&name)?).any(is_old_history);
         let is_last = rebuild.is_none() && !self.targets_of(self.source(&name)?).any(is_behind);
+
         let read_from = match step {
             Some(Step::Replace | Step::Reset) => Some(i64::MAX),
             Some(Step::Empty) if rebuild.is_none() && self.source(&name)?.notes.is_mirrored(mode) => Some(i64::MAX),
             Some(Step::Sweep) => self.destination(no)?.sweep.map(|sweep| sweep.up_to.saturating_add(1)),
             _ => None,
         };
+
         let notes = &mut self.source_mut(&name)?.notes;
         notes.target_gaps.retain(|gap| gap.target != table || Some(gap.found_at) > read_from);
         if closes_gaps {
             notes.history_restarted();
         }
         notes.keep_old_table(&table.database, dated);
+
         match step {
             Some(Step::Empty) if is_last => notes.keeps_rows = false,
             // During a rebuild, the old table still contains the truncated rows. Mark it as outdated, so that they are

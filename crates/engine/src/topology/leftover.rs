@@ -15,6 +15,7 @@ impl Topology {
         let destination = self.destination_mut(no)?;
         let mut leftovers = Vec::from_iter(destination.rewritten_table().map(Leftover::expendable));
         let Some(rebuild) = destination.rebuild.take() else { return Ok(leftovers) };
+
         let visible = destination.name.clone();
         let rescue = (!self.request(&source).truncate).then(|| Rescue {
             original: (is_copy && rebuild.is_mirror).then(|| (visible.table.to_string(), rebuild.fed_from)),

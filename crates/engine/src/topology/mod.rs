@@ -119,6 +119,7 @@ impl Policy {
         let first_retry = config.retry_quarantined().filter(|_| config.snapshot.mode != SnapshotMode::Never);
         let first_retry = first_retry.map(|wait| wait.as_secs().max(1));
         let tables = config.table_rules.clone();
+
         Self {
             stops_for_one: config.sink.on_poison() == OnPoison::Stop,
             atomic,
@@ -232,6 +233,7 @@ impl Topology {
     pub(crate) fn apply(&mut self, event: TableEvent, context: &Context<'_>) -> Result<Vec<TableAction>, RunError> {
         self.actions.clear();
         (self.now, self.sequence) = (context.now, context.sequence);
+
         match event {
             TableEvent::Unrouted { tables, targets } => self.unrouted(tables, targets, context)?,
             TableEvent::Rewound(rewind) => self.rewound(*rewind)?,
@@ -303,6 +305,7 @@ impl Topology {
             TableEvent::LeftoverDropped(name) => self.leftover_dropped(name),
             TableEvent::LeftoverKept(leftover, name) => self.leftover_kept(leftover, name)?,
         }
+
         while !self.touched.is_empty() {
             for name in core::mem::take(&mut self.touched) {
                 self.review(&name);
@@ -441,6 +444,7 @@ impl Topology {
         self.tables.add(&destination.name.to_string(), destination.shard.as_deref(), no);
         self.destinations.insert(id, destination);
         self.targets.insert(no, Target { source: source.clone(), destination: id });
+
         self.last_target = self.last_target.max(no.0);
         if let Some(table) = self.sources.get_mut(source) {
             table.targets.push(no);
@@ -451,6 +455,7 @@ impl Topology {
     fn remove_target(&mut self, no: TargetNo) -> Result<Destination, RunError> {
         let destination = self.targets.remove(&no).and_then(|target| self.destinations.remove(&target.destination));
         let destination = destination.ok_or_else(|| impossible(format_args!("there is no target {}", no.0)))?;
+
         self.tables.remove(&destination.name.to_string(), destination.shard.as_deref());
         self.changing.remove(&no);
         self.exclusive.remove(&no);
@@ -477,16 +482,19 @@ impl Topology {
         self.reindex_check(name);
         self.reindex_shards(name);
         self.reindex_parking(name);
+
         if self.departure(name).is_some() {
             self.departed.insert(name.clone());
         } else {
             self.departed.remove(name);
         }
+
         if self.is_pending(name) {
             self.pending.insert(name.clone());
         } else {
             self.pending.remove(name);
         }
+
         let writers = self.sources.get(name).into_iter().flat_map(|source| self.writers_of(source));
         for no in &Vec::from_iter(writers.map(|(no, _)| no)) {
             if self.destination(*no).is_ok_and(Destination::is_changing) {
@@ -494,6 +502,7 @@ impl Topology {
             } else {
                 self.changing.remove(no);
             }
+
             match self.next_retry(*no).filter(|_| self.destination(*no).is_ok_and(|d| !d.retry_due)) {
                 Some((due, _)) => self.retry_times.insert(*no, due),
                 None => self.retry_times.remove(no),
@@ -521,6 +530,7 @@ impl Topology {
     /// Makes an update durable, with the feeds that it begins. Then drops the tables of the rebuilds that it abandons.
     fn commit(&mut self, mut update: TableUpdate) {
         self.note_emptied(&mut update);
+
         let name = update.name.clone();
         let feeds = core::mem::take(&mut self.new_feeds);
         for (no, state) in &feeds {
@@ -529,6 +539,7 @@ impl Topology {
                 update.targets.push(TargetUpdate { last, ..feed.stored(*no, Some(state.clone())) });
             }
         }
+
         let leftovers = update.leftovers.clone();
         self.persist(TableWrite::Update(Box::new(update)));
         self.drop_leftovers(leftovers);

@@ -44,6 +44,7 @@ impl Topology {
             self.source_mut(&name)?.notes.parked = parking.map(Box::new);
             updates.push(self.update(&name, [])?);
         }
+
         if !updates.is_empty() {
             self.persist(TableWrite::Updates(updates));
         }

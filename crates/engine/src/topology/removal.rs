@@ -48,6 +48,7 @@ impl Topology {
         if last.is_some_and(|it| (&it.shard, it.cause, &it.heir) == (&removal.shard, removal.cause, &removal.heir)) {
             return;
         }
+
         let id = self.removals.last_key_value().map_or(0, |(id, _)| id.saturating_add(1));
         self.store_removal(id, removal);
     }
@@ -62,6 +63,7 @@ impl Topology {
         if let Some(rest) = rest {
             return self.store_removal(id, *rest);
         }
+
         self.removals.remove(&id);
         self.persist(TableWrite::Removal(id, None));
         self.lower_format();

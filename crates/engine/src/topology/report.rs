@@ -46,6 +46,7 @@ impl Topology {
                 let target = Quarantined::new(name.to_string(), target.to_string(), at, reason.to_owned());
                 all.push(QuarantinedTarget { target, as_of, can_resume, way_out });
             };
+
             for (no, destination) in self.targets_of(source) {
                 let Some(why) = destination.quarantine() else { continue };
                 let as_of = self.stop_of(no).and_then(|stop| stop.point.as_of).unwrap_or(why.since);
@@ -53,6 +54,7 @@ impl Topology {
                 let can_resume = self.resumable(no).is_some();
                 add(&destination.name, &why.at, &why.reason, way_out, Some(as_of), can_resume);
             }
+
             if source.is_refused()
                 && let Some(reason) = &source.refusal
                 && let Some(renewal) = &source.renewal
@@ -62,6 +64,7 @@ impl Topology {
                     "Fix the reported cause. Then run `millstream resync -c FILE {flag}{}` to retry the table.",
                     argument(name)
                 );
+
                 for target in &renewal.targets {
                     let at = renewal.detached(target).map(|detached| detached.at.clone()).unwrap_or_default();
                     let since = renewal.detached(target).and_then(|detached| Some(detached.quarantine.as_ref()?.since));
@@ -85,12 +88,14 @@ impl Topology {
         if self.resumable(no).is_some() {
             return self.way_to_resume(no, name, reason);
         }
+
         let obstacle = self.stop_of(no).and_then(|stop| stop.obstacle.as_deref()).filter(|why| !why.is_empty());
         let manual = format!(
             "{} It cannot resume from the binlog, because {}.",
             self.manual_fix(no, name, source, reason),
             obstacle.unwrap_or("its exact position is not known")
         );
+
         let Some((due, attempts)) = self.next_retry(no) else { return manual };
         format!(
             "millstream rebuilds this target automatically at or after {} (attempt {}). To recover sooner: {manual}",
@@ -106,6 +111,7 @@ impl Topology {
             "Correcting a row in the source does not correct the binlog: after that, run \
              `millstream resync -c FILE {name}`, which reads the table again."
         );
+
         if StopReason::of_marked(reason) == Some(StopReason::ValueRefused) {
             let retry = if self.policy.first_retry.is_some() {
                 String::new()
@@ -120,6 +126,7 @@ impl Topology {
             };
             return format!("{fix} and restart millstream.{retry} The target resumes from the binlog. {reread}");
         }
+
         let automatic = self.next_retry(no).map(|(due, attempts)| {
             format!(
                 " millstream also does this automatically at or after {} (attempt {}).",
@@ -144,6 +151,7 @@ impl Topology {
             Some(StopReason::Statement | StopReason::TargetChanged) => "Run",
             _ => "Fix the cause. Then run",
         };
+
         let name = argument(name);
         let destination = self.destination(no).ok();
         let notes = &source.notes;
@@ -155,6 +163,7 @@ impl Topology {
                 "{first} `millstream resync -c FILE {name}`. This reads the shard again, and then {then}.{gap}"
             );
         }
+
         // Recommend truncation, which needs fewer privileges, only if Doris has rejected a rebuild and no data would be
         // lost.
         if !notes.rebuild_refused
@@ -170,6 +179,7 @@ impl Topology {
                  the old table has values that the new one lacks, it is kept under a dated name.{gap}"
             );
         }
+
         let only = if source.targets.len() > 1 { "--quarantined " } else { "" };
         format!(
             "{first} `millstream resync -c FILE --truncate {only}{name}`. This empties the quarantined target and \
@@ -193,10 +203,12 @@ impl Topology {
                     destination.name
                 ));
             }
+
             if let Some(change) = destination.altering() {
                 let last_failure = last_failure(no).map_or_else(String::new, |why| format!(" ({why})"));
                 return Some(format!("its table in Doris is being changed for {:?}{last_failure}", change.statement));
             }
+
             let table = &destination.name.table;
             destination.rebuild.as_ref().map(|rebuild| {
                 let changes = if rebuild.feed.is_some() { "still gets" } else { "gets no" };

@@ -29,11 +29,13 @@ impl Topology {
         let leftovers = pending.leftovers.clone();
         let mut this = Self { policy, pipeline: state.pipeline, requests, leftovers, rng, ..Self::default() };
         this.last_target = pending.last_target(state);
+
         for table in &state.tables {
             let name = QualifiedName::of(&table.schema);
             let mut source =
                 SourceTable::new(CaptureState::Captured { schema: Arc::new(table.schema.clone()), whole: table.whole });
             source.notes = pending.notes(&name.database, &name.table);
+
             let successors =
                 source.notes.parked.iter_mut().flat_map(|parking| core::mem::take(&mut parking.successors));
             if let [new] = &*Vec::from_iter(successors.filter(|new| belongs_to(&new.table).is_none())) {
@@ -43,6 +45,7 @@ impl Topology {
             }
             this.sources.insert(name, source);
         }
+
         this.overlaps.clone_from(&pending.overlaps);
         this.removals.clone_from(&pending.removals);
         let feeds = pending.feeds();
@@ -51,12 +54,14 @@ impl Topology {
                 this.restore_target(target, pending);
                 continue;
             };
+
             let mut feed = Destination::new((&target.sink).into(), target.mode, &TableNotes::default());
             if let Some(change) = pending.altering.get(&target.target) {
                 feed.state = DestinationState::Altering(change.clone());
             }
             this.add_feed(target.target, *of, (&target.source).into(), feed);
         }
+
         let waiting = || SourceTable::new(CaptureState::Describing { ticket: 0 });
         for refused in &pending.refusals {
             let name = QualifiedName::new(&refused.database, &refused.table);
@@ -67,6 +72,7 @@ impl Topology {
                 this.stale_refusals = true;
             }
         }
+
         for renewal in &pending.renewals {
             let name = QualifiedName::new(&renewal.database, &renewal.table);
             if renewal.asked {
@@ -77,6 +83,7 @@ impl Topology {
                 source.renewal = (!source.is_captured()).then(|| Box::new(renewal.clone()));
             }
         }
+
         this.touched.clear();
         for name in Vec::from_iter(this.sources.keys().cloned()) {
             this.reindex(&name);
@@ -90,11 +97,13 @@ impl Topology {
         let Some(SourceTable { state: CaptureState::Captured { .. }, notes, .. }) = self.sources.get_mut(&name) else {
             return;
         };
+
         let visible = pending.beside.get(&no);
         let mut destination =
             Destination::new(QualifiedName::new(&target.sink.0, visible.unwrap_or(&target.sink.1)), target.mode, notes);
         let stored = || pending.rebuilds.get(&no).cloned().unwrap_or_default();
         destination.rebuild = visible.map(|_| Rebuild { table: target.sink.1.clone(), ..stored() });
+
         // Earlier releases stored an interrupted scan as a truncate request. Unlike a user's request, it left
         // `history_end` set.
         let was_interrupted =
@@ -102,6 +111,7 @@ impl Topology {
         if was_interrupted {
             self.requests.remove(&name);
         }
+
         if let Some(why) = &target.quarantine {
             destination.state = DestinationState::Quarantined(why.clone());
             if destination.rebuild.take().is_some() {
@@ -133,13 +143,16 @@ impl Topology {
     ) -> Result<(), RunError> {
         self.started = true;
         self.resume_removals();
+
         let unserved = self.parked.iter().filter(|name| self.is_idle(name)).map(|name| (name.clone(), None));
         self.set_parking(unserved.collect())?;
+
         // Recompute the indexes for merged tables with a pending key rename or rewrite, now that all of their shards
         // are restored.
         let renaming = self.aliased.iter().flat_map(|table| self.members(table)).map(|(no, _)| no);
         let shards = Vec::from_iter(renaming.chain(self.exclusive.iter().copied()));
         self.touched.extend(shards.iter().filter_map(|no| Some(self.targets.get(no)?.source.clone())));
+
         // Only the recovery of the last checkpoint shows whether a full table scan was complete.
         for (no, _) in states.iter().filter(|(no, state)| state.done.is_empty() && !new.contains(no)) {
             let source = self.source_of(*no).and_then(|name| self.source(name));
@@ -150,6 +163,7 @@ impl Topology {
                 destination.interrupted = !destination.is_quarantined() && !destination.begins_empty();
             }
         }
+
         for no in core::mem::take(&mut self.outdated) {
             let update = self.update(self.source_of(no)?, [(no, None)])?;
             self.commit(TableUpdate { leftovers: self.leftovers.iter().cloned().collect(), ..update });
@@ -157,16 +171,19 @@ impl Topology {
         if core::mem::take(&mut self.stale_refusals) {
             self.persist_refusals();
         }
+
         self.actions.retain(|action| !matches!(action, TableAction::DropLeftover(_)));
         self.actions.extend(self.leftovers.iter().cloned().map(TableAction::DropLeftover));
         for (dated, overlap) in self.overlaps.clone() {
             self.actions.push(TableAction::RemoveOverlap(dated, overlap));
         }
+
         for name in self.sources.keys().cloned().collect::<Vec<_>>() {
             let served = self.writers_of(self.source(&name)?).filter(|(_, destination)| !destination.is_quarantined());
             let targets = served.map(|(no, _)| Some((no, states.remove(&no)?))).collect::<Option<Vec<_>>>();
             let targets = targets.ok_or_else(|| impossible(format_args!("a target of {name} has no position")))?;
             self.attach_targets(&name, targets);
+
             if self.source(&name)?.is_captured() {
                 self.recover_if_unserved(&name, context)?;
                 self.review(&name);
@@ -174,6 +191,7 @@ impl Topology {
                 self.describe(&name);
             }
         }
+
         if self.requests.iter().any(|(name, request)| self.awaits_log_end(name, *request)) {
             self.actions.push(self.sweep_fence.renew());
         }

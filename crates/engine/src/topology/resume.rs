@@ -65,6 +65,7 @@ impl Topology {
     ) -> Result<Option<&'static str>, RunError> {
         let destination = self.destination(no)?;
         let is_scanned = self.source(self.source_of(no)?)?.is_scanned();
+
         Ok(match (point, failure.why) {
             (_, StopReason::TargetChanged) => Some("its table or one of its columns was changed or dropped"),
             (_, StopReason::LogPurged) => Some("the source no longer has those binlogs"),
@@ -105,6 +106,7 @@ impl Topology {
         // A pending comparison with the source will skip this target, so request another one when it resumes.
         let missed_cascades = source.notes.unchecked.is_some();
         let obstacle = self.obstacle(no, failure, point.as_ref())?;
+
         let mut point = point.unwrap_or_default();
         if let Some(parking) = &source.notes.parked {
             point.xa.clone_from(&parking.xa);
@@ -112,12 +114,14 @@ impl Topology {
         let last_sequence = point.progress.loads.iter().map(|load| load.seq.1).max().unwrap_or(0);
         point.progress.loads.truncate(if obstacle.is_some() { 0 } else { MAX_LOADS });
         let is_requested = self.request(&name).is_any();
+
         // After a failed rebuild, users still query the rows of the earlier stop.
         let before = source.notes.stops.iter().find(|stop| stop.target == no);
         let is_stale = self.destination(no)?.rebuild.as_ref().is_some_and(|rebuild| {
             self.is_rebuilding_after_quarantine(no) || rebuild.since == before.map(|stop| stop.point.progress.offset())
         });
         point.as_of = before.filter(|_| is_stale).and_then(|stop| stop.point.as_of).or(point.as_of);
+
         let stops = &mut self.source_mut(&name)?.notes.stops;
         let earlier = stops.extract_if(.., |stop| stop.target == no).last();
         let repeated = earlier.filter(|stop| stop.point.progress.offset() == point.progress.offset());
@@ -140,6 +144,7 @@ impl Topology {
     /// Records which upsert targets an update begins to empty, so that a replay does not take them for emptied in Doris.
     pub(super) fn note_emptied(&mut self, update: &mut TableUpdate) {
         let Some(source) = self.sources.get_mut(&update.name) else { return };
+
         // The rows of a full table scan have lower numbers than earlier changes, so no number shows their absence.
         let is_scanned = source.is_scanned();
         let empties = |step: &Step| *step == Step::Empty || !is_scanned && matches!(step, Step::Create | Step::Reset);
@@ -158,6 +163,7 @@ impl Topology {
         if let Some(stop) = self.source_mut(&name)?.notes.stops.iter_mut().find(|stop| stop.target == no) {
             change(stop);
         }
+
         let update = self.update(&name, [])?;
         self.commit(update);
         Ok(())
@@ -182,9 +188,11 @@ impl Topology {
         let Some(stop) = self.resumable(no).cloned() else {
             return Err(super::impossible(format_args!("target {} cannot resume", no.0)));
         };
+
         let attempts = self.retry_of(no).map_or(0, |retry| retry.attempts).saturating_add(1);
         self.set_retry(no, Some((attempts, RetryPhase::Recovered { since: context.now })))?;
         self.destination_mut(no)?.state = DestinationState::Open;
+
         let name = self.source_of(no)?.clone();
         let is_last = !self.targets_of(self.source(&name)?).any(|(_, destination)| destination.is_quarantined());
         let is_resynced = self.request(&name).is_any();
@@ -199,17 +207,20 @@ impl Topology {
         if is_last {
             notes.frozen_columns.clear();
         }
+
         let cause = "it resumes after a quarantine".to_owned();
         let parking =
             notes.parked.get_or_insert_with(|| Box::new(Parking { as_of: context.now, ..Parking::default() }));
         parking.xa.join(&stop.point.xa.clone().anchored(&stop.point.progress.offset().passed));
         (parking.cause, parking.as_of) = (cause, parking.as_of.min(stop.point.as_of.unwrap_or(context.now)));
+
         if stop.missed_cascades {
             notes.request_check();
         }
         for own in notes.stops.iter_mut().filter(|own| own.target == no) {
             own.obstacle = Some(String::new());
         }
+
         let mut update = self.update(&name, [(no, Some(state.clone()))])?;
         for target in &mut update.targets {
             target.last = Some(stop.last_sequence).filter(|last| *last > 0);

@@ -28,6 +28,7 @@ impl<'r> Resumption<'r> {
         let gains_key =
             mode == TableMode::Upsert && quarantine.is_none() && detached.is_some_and(|target| target.mode != mode);
         let requested = request.is_any() || unfinished.is_some() || gains_key;
+
         match (mode, quarantine) {
             _ if request.truncate || unfinished == Some(Unfinished::Reset) => Self::Reset,
             (_, Some(_)) if request.discard && renewal.notes.is_discarded(mode) => Self::Reset,
@@ -61,6 +62,7 @@ impl Topology {
 
             _ => (must_ask && !request.is_any() && !renewal.is_heir()).then_some((MUST_ASK, "")),
         };
+
         let old = description.routes.iter().filter(|(route, _)| renewal.owns(route));
         let (route, (why, flag)) =
             old.filter_map(|route| Some((&route.0, obstacle(route)?))).max_by_key(|(_, (_, flag))| flag.len())?;

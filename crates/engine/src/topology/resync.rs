@@ -39,6 +39,7 @@ impl Topology {
         if requests.iter().any(|(name, request)| self.awaits_log_end(name, *request)) {
             self.actions.push(self.sweep_fence.renew());
         }
+
         for (name, request) in requests {
             let source = self.source_mut(&name)?;
             if request.truncate {
@@ -46,6 +47,7 @@ impl Topology {
             }
             let is_refused = source.is_refused();
             source.is_retried = false;
+
             self.requests.entry(name.clone()).or_default().join(request);
             if is_refused {
                 self.describe(&name);
@@ -78,6 +80,7 @@ impl Topology {
                 && !d.is_exclusive()
                 && d.altering().is_some_and(|c| !c.steps.contains(&Step::Replace))
         };
+
         let is_due = !self.is_served(source)
             || request.truncate && self.targets_of(source).any(|(_, d)| is_altered(d))
             || request.truncate && source.notes.parked.is_some() && !self.writers_of(source).any(|(_, d)| d.is_held());
@@ -103,6 +106,7 @@ impl Topology {
         if destination.is_atomic(&self.policy) {
             return Ok(());
         }
+
         if let (DestinationState::Draining, Some(feed)) = (&destination.state, destination.feed()) {
             // The old table must not wait for the new one.
             for no in [feed, no] {
@@ -111,6 +115,7 @@ impl Topology {
             }
             return Ok(());
         }
+
         // Changes that no snapshot can supply are kept: their loads either succeed in the end, or quarantine the target.
         if !request.truncate && !self.is_mirror(no) {
             return Ok(());
@@ -174,6 +179,7 @@ impl Topology {
             return self.rename_key(barrier, context);
         };
         let name = name.clone();
+
         match &source.state {
             CaptureState::Prepared { description, keeps_rows } => {
                 let mut description = (**description).clone();
@@ -196,13 +202,16 @@ impl Topology {
         let request = self.requests.remove(name).unwrap_or_default();
         let resumed = core::mem::take(&mut self.source_mut(name)?.notes.resumed_for_resync);
         let retried = self.begin_retries(name, context.now)?;
+
         let source = self.source(name)?;
         let CaptureState::Captured { schema, whole } = source.state.clone() else {
             return Err(super::impossible(format_args!("{name} is read again, and is not captured")));
         };
+
         let before = source.notes.clone();
         let served = self.targets_of(source).find(|(_, destination)| !destination.is_quarantined());
         let sibling = served.and_then(|(no, _)| (context.committed)(no).ahead);
+
         let mut rescanned = Vec::new();
         let mut refilled = Vec::new();
         let mut recovered = Vec::new();
@@ -213,6 +222,7 @@ impl Topology {
             let rebuilds = request.rebuild || resumed.contains(&no);
             let has_gap = before.gap_of(&self.destination(no)?.name).is_some();
             let sweeps = request.sweep || request.refill && (has_gap || barrier.always_swept.contains(&no));
+
             let destination = self.destination_mut(no)?;
             let table = destination.name.clone();
             let mode = destination.mode;
@@ -226,6 +236,7 @@ impl Topology {
                 } else {
                     continue;
                 }
+
                 tracing::info!(%table, "target released from quarantine");
                 recovered.push((no, TargetState { ahead: sibling.clone(), ..TargetState::default() }));
             } else if rebuilds || sweeps && mode == TableMode::Upsert && cannot_be_swept && !destination.interrupted {
@@ -253,6 +264,7 @@ impl Topology {
                 copied.push(no);
             }
         }
+
         if !recovered.is_empty() {
             let source = self.source(name)?;
             let is_last = !self.targets_of(source).any(|(_, destination)| destination.is_quarantined());
@@ -261,12 +273,14 @@ impl Topology {
             };
             let others_keep_rows = self.targets_of(source).any(is_kept);
             let columns: Vec<String> = schema.columns.iter().map(|column| column.name.clone()).collect();
+
             let notes = &mut self.source_mut(name)?.notes;
             let frozen = notes.frozen_columns.clone();
             notes.recovered(&columns, (context.policy)(name).drops == Drops::Keep);
             notes.frozen_columns = if is_last { Vec::new() } else { frozen };
             notes.keeps_rows &= !request.discard || others_keep_rows;
         }
+
         tracing::info!(table = %name, "resync started");
         let restarted =
             rescanned.iter().chain(&refilled).chain(&recovered).map(|(no, state)| (*no, Some(state.clone())));
@@ -277,6 +291,7 @@ impl Topology {
             // quarantined shard that no checkpoint lists.
             target.last = target.rebuild.is_none().then(|| barrier.sequence.1.saturating_sub(1));
         }
+
         self.commit(TableUpdate { leftovers, ..update });
         self.restart_snapshots(rescanned);
         self.restart_snapshots(refilled);

@@ -31,6 +31,7 @@ impl Topology {
         if policy.first_retry.is_none() {
             return false;
         }
+
         destination.mode == TableMode::Upsert
             && !destination.is_atomic(policy)
             && self.source(name).is_ok_and(|source| !source.notes.keeps_rows)
@@ -81,6 +82,7 @@ impl Topology {
             let longest = self.policy.first_retry?.max(MAX_REPLAY_INTERVAL);
             return Some((since.saturating_add(interval.min(longest)), attempts));
         }
+
         let due = since.saturating_add(interval.max(spent.saturating_mul(REST)));
         (self.destination(no).ok()?.is_quarantined() && self.may_retry(no)).then_some((due, attempts))
     }
@@ -99,6 +101,7 @@ impl Topology {
             };
             self.resumable(no).is_some() || self.source_of(no).is_ok_and(is_replayed)
         };
+
         self.retry_times.iter().find(|(no, due)| **due <= now && !waits(**no)).map(|(no, _)| *no)
     }
 
@@ -119,6 +122,7 @@ impl Topology {
             Some((_, RetryPhase::Recovered { since })) if now.saturating_sub(since) >= DAY => (0, 0),
             earlier => (earlier.map_or(0, |(attempts, _)| attempts), 0),
         };
+
         let is_possible = self.destination(no)?.mode == TableMode::Upsert || self.resumable(no).is_some();
         let retry = (attempts, RetryPhase::Waiting { since: now, spent });
         self.set_retry(no, (is_inside_doris && is_possible).then_some(retry))
@@ -130,6 +134,7 @@ impl Topology {
         if self.retry_times.remove(&no).is_none() {
             return Ok(());
         }
+
         let name = self.source_of(no)?.clone();
         self.destination_mut(no)?.retry_due = true;
         self.recover_if_unserved(&name, context)

@@ -44,8 +44,10 @@ impl Topology {
     pub(crate) fn as_detached(&self, name: &QualifiedName) -> Option<DetachedTable> {
         let source = self.sources.get(name)?;
         let CaptureState::Captured { schema, .. } = &source.state else { return None };
+
         let columns = schema.columns.iter().map(|column| column.name.clone()).collect();
         let mut table = DetachedTable::new(name, columns, source.notes.clone(), "resync");
+
         for (no, target) in self.targets_of(source) {
             let sink = target.name.clone();
             let mode = target.mode;

@@ -77,6 +77,7 @@ impl Topology {
             self.advance(no);
             return Ok(());
         }
+
         let leftovers = Vec::from_iter(self.destination(no)?.rewritten_table().map(Leftover::expendable));
         let table = rebuild_name(self.pipeline, &name.table, &mut self.rng);
         let mut rest = change.steps.into_iter().skip(change.next);
@@ -87,9 +88,11 @@ impl Topology {
             Some(step @ (Step::Adopt | Step::Reset)) => vec![Step::Rewrite { table, change: None, attempt: 1 }, step],
             step => vec![Step::Rewrite { table, change: step.map(Box::new), attempt: 1 }],
         };
+
         change.copied_key.clear();
         (change.steps, change.next, change.carried) = (first.into_iter().chain(rest).collect(), 0, None);
         self.destination_mut(no)?.state = DestinationState::Altering(change);
+
         let update = self.update(self.source_of(no)?, [(no, None)])?;
         self.commit(TableUpdate { leftovers, ..update });
         self.advance(no);
@@ -102,9 +105,11 @@ impl Topology {
         let destination = self.destination_mut(no)?;
         let leftovers = Vec::from_iter(destination.rewritten_table().map(Leftover::expendable));
         destination.state = DestinationState::Open;
+
         let text = format!("{} keeps its layout, because `resync --layout` failed: {why}", destination.name);
         tracing::error!("{text}");
         self.source_mut(&name)?.notes.last = Some(text);
+
         let update = self.update(&name, [(no, None)])?;
         self.commit(TableUpdate { leftovers, ..update });
         self.advance(no);
@@ -119,6 +124,7 @@ impl Topology {
                 source.into_iter().flat_map(|source| &source.notes.aliases).filter(|alias| alias.sink == *table);
             Vec::from_iter(aliases.map(|alias| Step::Rename { name: alias.stored.clone(), to: alias.name.clone() }))
         };
+
         let mut all = self.members(table).map(of_shard);
         let Some(first) = all.next() else { return Vec::new() };
         if !first.is_empty() && all.all(|other| other == first) { first } else { Vec::new() }
@@ -156,6 +162,7 @@ impl Topology {
         if barrier.shared.contains(&table) {
             return Ok(());
         }
+
         let mut steps = self.agreed_renames(&table);
         let mut updates = Vec::new();
         let members = Vec::from_iter(self.members(&table).map(|(no, _)| (no, (context.committed)(no))));
@@ -165,6 +172,7 @@ impl Topology {
             self.destination_mut(*no)?.alter(core::mem::replace(&mut steps, vec![Step::Adopt]), RENAME);
             updates.push(self.update(&name, [(*no, Some(state.clone()))])?);
         }
+
         self.persist(TableWrite::Updates(updates));
         let reread = false;
         for member in members {

@@ -75,6 +75,7 @@ impl Topology {
             for member in Vec::from_iter(all.filter(|member| self.resumable(*member).is_some())) {
                 self.cannot_resume(member, "its merged table has lost rows or values in Doris")?;
             }
+
             // The shard may have been detached or resynced in the meantime.
             if self.destination(no).is_ok_and(|shard| !shard.awaits_refill()) {
                 let failure = TargetFailure { why: StopReason::TargetChanged, text, cause: FailureScope::Rejection };
@@ -97,6 +98,7 @@ impl Topology {
             self.wait_for_resync(no, statement, MUST_ASK, context)?;
             return self.recover_if_unserved(&name, context);
         }
+
         tracing::info!(table = %name, statement, "reading this shard again: the merged table has another default for its new column");
         self.rebuild_now(no, statement, context)
     }

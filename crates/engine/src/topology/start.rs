@@ -46,12 +46,14 @@ impl Topology {
             source.targets.retain(|other| other != no);
             source.notes.retries.retain(|retry| retry.target != *no);
             source.notes.stops.retain(|stop| stop.target != *no);
+
             let is_copy = self.end_feed(*no, context)?;
             leftovers.extend(self.abandon(*no, is_copy)?);
             let table = self.remove_target(*no)?.name;
             self.source_mut(&name)?.notes.target_gaps.retain(|gap| gap.target != table);
             self.outdated.remove(no);
         }
+
         self.persist(TableWrite::Forgotten { tables, targets, leftovers: leftovers.clone() });
         self.drop_leftovers(leftovers);
         Ok(())
@@ -65,6 +67,7 @@ impl Topology {
         if let Some(table) = &table {
             source.state = captured(table);
         }
+
         let update = TableUpdate { table, ..self.update(&name, [])? };
         self.persist(TableWrite::Rewound(Box::new(update)));
         Ok(())
@@ -76,6 +79,7 @@ impl Topology {
         if self.started {
             return Err(impossible(format_args!("{name} is planned after the start")));
         }
+
         let known = self.sources.get(&name).filter(|source| source.is_captured()).map(|source| source.targets.clone());
         if known.is_none() && table.schema.key.is_empty() {
             notes.keyless_since = Some(self.now);
@@ -83,11 +87,13 @@ impl Topology {
         if let Some(known) = known.filter(|_| is_reset) {
             self.discard(vec![name.clone()], known, context)?;
         }
+
         self.sources.entry(name.clone()).or_insert_with(|| SourceTable::new(captured(&table)));
         let source = self.source_mut(&name)?;
         if is_new {
             (source.state, source.renewal) = (captured(&table), None);
         }
+
         // Keep the current retry and quarantine records: targets may have been quarantined since the planner copied
         // `notes`.
         notes.retries = core::mem::take(&mut source.notes.retries);
@@ -95,6 +101,7 @@ impl Topology {
         notes.parked = source.notes.parked.take().filter(|_| !is_reset);
         notes.departed = source.notes.departed.take().filter(|_| !is_reset);
         notes.target_gaps = core::mem::take(&mut source.notes.target_gaps);
+
         if is_new || !targets.is_empty() {
             notes.forbid_resuming("the table has got another target or key");
         }
@@ -106,12 +113,15 @@ impl Topology {
         if targets.iter().any(|target| target.origin == Origin::Resynced) {
             notes.emptied();
         }
+
         source.notes = notes;
         self.stale_refusals |= source.refusal.take().is_some();
+
         self.rename_shards(&name)?;
         for target in &targets {
             self.add_planned(&name, target)?;
         }
+
         let update = self.update(&name, targets.into_iter().map(|target| (target.no, Some(target.state))))?;
         self.commit(TableUpdate { table: is_new.then_some(table), ..update });
         Ok(())
@@ -154,6 +164,7 @@ impl Topology {
             }
             Origin::New => {}
         }
+
         self.add_target(name, target.no, destination);
         Ok(())
     }

@@ -69,6 +69,7 @@ impl Topology {
         if plan.sweep.or(self.destination(no)?.sweep).is_none() || !self.cannot_be_swept(no)? {
             return Ok(plan);
         }
+
         let state = TargetState { ahead: plan.state.ahead, ..TargetState::default() };
         Ok(TargetPlan { steps: vec![Step::Create], reread: true, sweep: None, state, ..plan })
     }

@@ -39,6 +39,7 @@ impl Dispatcher {
         if !self.delivery.has_late() || !self.delivery.is_idle() || self.is_inside() {
             return false;
         }
+
         let lanes = self.delivery.late_lanes();
         let is_late = |no: TargetNo| lanes.contains(&self.delivery.lane(no));
         self.delivery.lingering().all(is_late)
@@ -60,6 +61,7 @@ impl Dispatcher {
         if !self.is_held() || self.statements.writes_lines || self.has_events() {
             return false;
         }
+
         let is_live = |index| {
             self.target(index).is_some_and(|t| {
                 !t.dirty
@@ -70,6 +72,7 @@ impl Dispatcher {
                     && self.topology.destination(t.no).is_ok_and(|it| !it.is_changing())
             })
         };
+
         self.held_tables().iter().all(|changed| {
             // Prepared XA transactions and cascades are stored only with checkpoints.
             !self.cursor.xa.has_prepared

@@ -25,6 +25,7 @@ impl Dispatcher {
         let Some(txn) = self.cursor.transaction.as_ref().filter(|open| !open.known).map(|open| &open.origin.txn) else {
             return;
         };
+
         let follow = |table: &QualifiedName, before: Departed| {
             let now = before.name.as_ref().unwrap_or(table);
             let is_it = |name: &TableName| self.is_same(now, name.in_database(database).parts());
@@ -34,6 +35,7 @@ impl Dispatcher {
                 Statement::Create { table, replace: true, .. } => is_it(table),
                 _ => false,
             };
+
             // After an online migration, the copy counts as the same table.
             let is_copy = |name: &TableName| belongs_to(&name.table).is_some_and(|(_, role)| role == Role::Copy);
             let is_migrated = statement.renames().into_iter().any(|(from, to)| is_it(to) && is_copy(from));
@@ -47,6 +49,7 @@ impl Dispatcher {
             let txn = Some(txn.clone());
             Some(TableEvent::Departed(table.clone(), Box::new(Departed { name, is_dropped, statement, txn, ..before })))
         };
+
         let parked =
             self.parked().map(|(table, _)| table).filter(|table| !self.reads(*table) && !self.is_before_schema(*table));
         let present = parked

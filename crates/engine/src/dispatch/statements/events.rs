@@ -43,6 +43,7 @@ impl Dispatcher {
         if !self.rules.has_events() || !self.statements.writes_lines {
             return Events::default();
         }
+
         let named = statement.changed_tables().into_iter().map(|name| name.in_database(database));
         let is_captured = |QualifiedName { database, table }: &QualifiedName| {
             self.wants(database, table) || self.names.find(database, table).is_some()
@@ -59,6 +60,7 @@ impl Dispatcher {
         let Some(origin) = self.cursor.transaction.as_ref().map(|open| &open.origin) else { return Ok(()) };
         let at = self.cursor.at.position();
         let ts_ms = origin.ts_micros.map(|micros| micros / 1000);
+
         for QualifiedName { database: db, table } in tables {
             let source = EventSource { gtid: origin.gtid.as_deref(), file: &at.file, pos: at.offset, ts_ms };
             let event = Event { op: "ddl", db, table, statement, source, seq: self.outputs.next_seq()?.to_string() };

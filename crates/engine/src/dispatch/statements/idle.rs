@@ -29,6 +29,7 @@ impl Dispatcher {
             }
             _ => return Vec::new(),
         };
+
         let mut tables: Vec<ChangedTable> = Vec::new();
         for (name, gone) in names {
             let Some(name) = name else { continue };

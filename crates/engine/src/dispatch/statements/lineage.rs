@@ -38,6 +38,7 @@ impl Dispatcher {
             let notes = source.map(|source| source.renewal.as_ref().map_or(&source.notes, |renewal| &renewal.notes));
             inherited_protection(settings, lineage, name.parts(), notes)
         };
+
         if let Statement::Alter(alter) = statement
             && let renames @ [_, ..] = &*alter.column_renames()
         {
@@ -47,6 +48,7 @@ impl Dispatcher {
             ancestry.rename_columns(renames, &[protection.named(), protection.partition_columns()].concat());
             *is_unsaved |= lineage.add(settings, (&name.database, &name.table), ancestry);
         }
+
         for (from, to) in statement.derivations() {
             let ancestry = inheritance(lineage, &from.in_database(database));
             let to = to.in_database(database);

@@ -42,6 +42,7 @@ impl Dispatcher {
         if self.topology.parked().next().is_none() {
             past.migrations.forget_ended();
         }
+
         // Helper tables that still exist are discovered again at startup.
         past.migrations.left_out.clear();
         past.unsaved = past.migrations != *stored;
@@ -81,6 +82,7 @@ impl Dispatcher {
         let is_copy = |QualifiedName { database, table }: &QualifiedName| {
             belongs_to(table).is_some_and(|(of, role)| role == Role::Copy && self.names.find(database, of).is_some())
         };
+
         match statement {
             Statement::Create { table, .. } if is_copy(&table.in_database(database)) => {
                 migrations.created(table.in_database(database), txn);

@@ -226,6 +226,7 @@ impl AttachedTarget {
                  fit in one load. Increase sink.flush.bytes and memory, or set binlog_row_image = FULL for every session"
             ));
         }
+
         // After the retry, epochs close early enough for partial updates to find their rows.
         Err(RunError::retryable(format!(
             "{name}: the binlog contains partial rows (binlog_row_image is not FULL); retrying with loads that are \

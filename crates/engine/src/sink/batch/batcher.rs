@@ -249,8 +249,10 @@ impl Batcher {
     pub(crate) fn set_gate(&mut self, index: TargetIndex, gate: Gate, table: &str) {
         let has_rows = self.batch_bytes(index) > 0;
         let Some(t) = self.targets.get_mut(index).filter(|t| t.gate.takes_rows()) else { return };
+
         t.gathered |= t.partial_updates && has_rows && t.gate.holds_loads();
         self.close_soon |= t.gathered && !gate.holds_loads();
+
         t.gate = gate;
         table.clone_into(&mut t.table);
         if let Writer::Doris { plan, .. } = &mut t.writer {
@@ -427,6 +429,7 @@ impl Batcher {
         self.join_encoders()?;
         let Some(t) = self.targets.get_mut(target).filter(|t| t.gate.takes_rows()) else { return Ok(()) };
         self.emitted = true;
+
         let mapped = |row| t.mapping.apply(row);
         match &mut t.writer {
             Writer::Doris { encoder, batch, .. } => {
@@ -578,6 +581,7 @@ impl Batcher {
             if let Some((txn, e)) = failed {
                 self.refused_row(target, &e, &format!("a row of transaction {txn}"), Some(txn));
             }
+
             let Some(t) = self.targets.get_mut(target).filter(|t| t.gate.takes_rows()) else { continue };
             let Writer::Doris { batch, .. } = &mut t.writer else { continue };
             let held = batch.memory();
@@ -586,6 +590,7 @@ impl Batcher {
             self.appended.insert(target);
             full |= self.is_full(target);
         }
+
         self.encoding.reuse(written);
         full
     }
@@ -619,6 +624,7 @@ impl Batcher {
             let gate = t.gate;
             let waiting = t.leave();
             self.batches = self.batches.saturating_sub(waiting);
+
             let throttle = core::mem::take(&mut t.throttle);
             let partial_updates = t.partial_updates;
             *t = AttachedTarget {
@@ -653,6 +659,7 @@ impl Batcher {
         if t.gate.holds_loads() || t.gathered {
             return usize::MAX;
         }
+
         // Loads above `flush_bytes` are built in the spill file. Partial updates and full table scan rows cannot be
         // spilled, so their limit never grows.
         let full = if t.partial_updates || t.has_scan_rows {

@@ -198,15 +198,18 @@ impl Bulk {
         if self.bytes == 0 || !(is_in_snapshot || self.has_backlog || unsent > self.flush_bytes / 2) {
             return false;
         }
+
         self.backlog.0 = self.backlog.0.saturating_add(if is_in_snapshot { 0 } else { bytes });
         let now = self.now;
         let threshold = self.threshold();
         let table = self.tables.entry(lane).or_insert_with(|| Table { since: now, ..Table::default() });
+
         // An old event timestamp does not prove a backlog: delayed replicas and `SET timestamp` cause them too. So also
         // require that the rows arrive quickly.
         if !is_in_snapshot && now.saturating_sub(table.since) > MAX_WAIT {
             (table.sealed, table.since) = (0, now);
         }
+
         table.sealed = table.sealed.max(unsent).saturating_add(bytes);
         table.sealed >= threshold && !table.is_excluded
     }
@@ -261,6 +264,7 @@ impl Bulk {
         let largest = sizes().max().filter(|_| sizes().map(|(bytes, _)| bytes).sum::<usize>() >= most);
         let full = sizes().filter(|(bytes, lane)| *bytes >= self.size(*lane) || largest == Some((*bytes, *lane)));
         let full = Vec::from_iter(full.map(|(_, lane)| lane));
+
         for lane in &full {
             if let Some(table) = self.tables.get_mut(lane) {
                 table.is_rest_sent = false;
@@ -277,16 +281,19 @@ impl Bulk {
         let is_late = collected.is_late || self.pending.unsent(Some(lane)) > 0;
         let table = self.tables.get_mut(&lane)?;
         let waited = self.now.saturating_sub(table.since);
+
         // Many small loads that are due at once must be ordinary ones, whose open transactions are limited.
         let ends = waited >= MAX_WAIT || table.is_one_of_many && collected.is_urgent;
         let continues =
             has_space && !table.is_excluded && (collected.is_in_snapshot || self.has_backlog && !(ends && is_small));
+
         // An epoch would wait for the earlier loads together with an ordinary one.
         if !continues && is_small && !is_late {
             (table.is_bulk, table.sealed) = (false, 0);
             self.bulk_tables = self.lanes().count();
             return None;
         }
+
         // The end of a burst uploads beside the earlier loads. The few rows that follow it wait for all of them.
         let is_rest = !continues && waited >= self.burst_wait && !(is_small && table.is_rest_sent);
         let is_due = collected.is_urgent || waited >= MAX_WAIT && !is_late || is_rest;
@@ -303,6 +310,7 @@ impl Bulk {
         self.pending.update(stage, self.now);
         self.queued = self.pending.unsent(None).checked_div(self.pending.concurrency).unwrap_or(0);
         self.pressure = self.pending.pressure(self.has_backlog);
+
         if drains && self.pending.loads().any(|(_, load)| load.is_bulk && load.stage != Stage::Stuck) {
             let is_in_burst = |table: &Table| table.is_bulk && table.streamed >= self.bytes;
             self.pressure.pauses_stream |= self.has_backlog || self.tables.values().any(is_in_burst);

@@ -295,6 +295,7 @@ impl Job {
             let start = self.hold(buffer, data);
             (number(self.buffers.len().wrapping_sub(1)), start)
         };
+
         if self.files.last().is_none_or(|last| !Arc::ptr_eq(last, &at.file)) {
             self.files.push(Arc::clone(&at.file));
         }
@@ -306,6 +307,7 @@ impl Job {
             });
             self.transactions.push(Transaction { txn: origin.txn.clone(), gtid, ts_micros: origin.ts_micros });
         }
+
         self.bytes = self.bytes.saturating_add(data.len());
         let images = (number(self.kept), number(self.images.len()));
         self.kept = self.images.len();
@@ -379,12 +381,14 @@ impl Job {
     fn sort_targets(&mut self) {
         let mut order: Vec<(TargetIndex, usize)> = self.written.iter().map(|to| to.target).zip(0..).collect();
         order.sort_unstable();
+
         let mut places = vec![0; order.len()];
         for (place, (_, before)) in order.into_iter().enumerate() {
             if let Some(new) = places.get_mut(before) {
                 *new = number(place);
             }
         }
+
         for task in &mut self.tasks {
             task.written = places.get(index(task.written)).copied().unwrap_or(u32::MAX);
         }
@@ -403,6 +407,7 @@ impl Job {
             // order.
             self.tasks.sort_by_key(|task| task.written);
         }
+
         let data_of = |task: &Task| {
             &self.buffers.get(index(task.buffer)).map_or(&*self.copies, |buffer| buffer)[index(task.data)..]
         };
@@ -411,6 +416,7 @@ impl Job {
             let bytes = data_of(task).iter().take(end.saturating_add(1)).step_by(128).fold(0, |all, byte| all ^ byte);
             core::hint::black_box((bytes, self.transactions[index(task.transaction)].ts_micros));
         };
+
         let is_scattered = self.has_many_targets();
         for tasks in self.tasks.chunks(if is_scattered { PREFETCHED } else { usize::MAX }) {
             if is_scattered {
@@ -429,6 +435,7 @@ impl Job {
                     row: task.row,
                     ts_micros: of.ts_micros,
                 };
+
                 if to.shaping.is_some() {
                     to.push_shaped(&mut self.shaper, &self.images[task.images()], data, &first, &of.txn);
                     continue;
@@ -441,6 +448,7 @@ impl Job {
                 }
             }
         }
+
         self.buffers.clear();
         u64::try_from(self.kept).unwrap_or(u64::MAX)
     }

@@ -192,6 +192,7 @@ impl Encoding {
             };
             let LastJob { encoder, shape, place, growth } =
                 cached(&mut self.targets, target.slot(), |last| last.encoder.is_of(rows, change.schema), make);
+
             let written = &mut self.filling.written;
             if written.get(*place).is_none_or(|to| to.target != target) {
                 *place = written.len();
@@ -203,9 +204,11 @@ impl Encoding {
             }
             self.filling.assign(&task, *place);
         });
+
         if self.filling.bytes < self.smallest_job && self.filling.held < JOB_HELD {
             return;
         }
+
         let limit = self.filling.written.len().saturating_mul(BYTES_PER_TARGET).min(self.largest_job);
         let holds_much = self.filling.held >= JOB_HELD && self.filling.has_several_buffers();
         if self.filling.bytes >= limit.max(self.smallest_job) || holds_much {
@@ -275,6 +278,7 @@ impl Encoding {
             }
         }
         all.append(&mut job.written);
+
         let mut copies = core::mem::take(&mut job.copies);
         if copies.capacity() > 0 && self.copies.len() < SPARE_COPIES {
             copies.clear();
@@ -289,6 +293,7 @@ impl Encoding {
         let mut last = core::mem::replace(&mut self.filling, next);
         last.allocate(&self.buffers);
         last.run();
+
         let mut all = core::mem::take(&mut self.list);
         while let Some(job) = self.queue.take() {
             self.take(job, &mut all);

@@ -63,6 +63,7 @@ impl<J: Work> Shared<J> {
             return false;
         };
         drop(state);
+
         let _running = Running(self);
         job.work(thread);
         self.lock().done.insert(number, job);
@@ -121,9 +122,11 @@ impl<J: Work> JobQueue<J> {
         let mut state = self.shared.lock();
         state.waiting.push_back((self.submitted, job));
         self.submitted = self.submitted.saturating_add(1);
+
         let Some(runtime) = self.runtime.as_ref().filter(|_| state.helpers < self.max_helpers) else { return };
         state.helpers = state.helpers.saturating_add(1);
         drop(state);
+
         let shared = Arc::clone(&self.shared);
         if self.has_own_threads {
             runtime.spawn_blocking(move || while shared.run_next(Thread::Helper) {});

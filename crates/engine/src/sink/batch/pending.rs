@@ -158,6 +158,7 @@ impl PendingLoads {
             if load.awaits_doris() && !load.is_bulk && matches!(stage, None | Some(Stage::Accepted)) {
                 self.is_doris_slow = now.saturating_sub(load.sealed_at) >= SLOW_LOAD;
             }
+
             let Some(stage) = stage else { return false };
             load.stage = stage;
             load.is_on_disk &= stage != Stage::Accepted || self.are_saved;
@@ -172,6 +173,7 @@ impl PendingLoads {
         let limit = self.limit();
         let used = moving.saturating_add(self.collected);
         let late_limit = limit.max(MIN_STREAM_LIMIT).min(self.allowance);
+
         // Loads that Doris keeps rejecting never pause the stream. They count only partly against the snapshot limit,
         // so that other tables' snapshots can continue.
         let stuck = self.bytes(|load| load.stage == Stage::Stuck).min(limit / 4);

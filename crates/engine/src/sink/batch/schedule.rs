@@ -162,6 +162,7 @@ impl Schedule {
         if close != Close::Overflow {
             self.last_close = now;
         }
+
         let open =
             if core::mem::take(&mut self.crowded) { self.open_loads / 2 } else { self.open_loads.saturating_add(8) };
         self.open_loads = open.clamp(OPEN_LOADS.1, OPEN_LOADS.0);

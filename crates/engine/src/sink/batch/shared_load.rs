@@ -40,6 +40,7 @@ impl Stored for Joined {
             let end = self.pieces.get(next).map_or(self.size, |(start, ..)| *start);
             let piece = next.checked_sub(1).and_then(|i| self.pieces.get(i)).filter(|_| at < end);
             let (start, body, from) = piece.ok_or(io::ErrorKind::UnexpectedEof)?;
+
             let here = usize::try_from(end.saturating_sub(at)).unwrap_or(usize::MAX).min(out.len());
             let (now, later) = out.split_at_mut_checked(here).unwrap_or_default();
             body.read_at(from.saturating_add(at.saturating_sub(*start)), now)?;
@@ -92,6 +93,7 @@ impl Sharing {
         let lane = part.lane;
         let format = part.format()?;
         let bytes = part.body.size();
+
         // A shard's second batch starts new shared loads, so that no load repeats a key and the batches stay in order.
         if !part.follows && !self.present.insert((lane, part.id.target)) {
             for load in self.loads.iter_mut().filter(|load| load.first.lane == lane) {
@@ -99,6 +101,7 @@ impl Sharing {
             }
             self.present.retain(|(of, shard)| *of != lane || *shard == part.id.target);
         }
+
         let columns = part.columns.as_deref().unwrap_or(columns);
         let has_room = |load: &Open| usize::try_from(load.bytes.saturating_add(bytes)).is_ok_and(|sum| sum <= limit);
         let fits = |load: &&mut Open| {
@@ -108,6 +111,7 @@ impl Sharing {
                 && first.columns.is_some() == part.columns.is_some()
                 && has_room(load)
         };
+
         if let Some(load) = self.loads.iter_mut().rev().find(fits) {
             load.push(part, bytes);
         } else {
@@ -150,6 +154,7 @@ fn joined(Open { first, columns, huge, parts, bodies, .. }: Open, file: &mut Spi
         }
         LoadBody::Stored(Arc::new(joined))
     };
+
     Ok(Upload { huge, ..with_parts(&first, body, Shared { columns, parts }) })
 }
 
@@ -164,6 +169,7 @@ fn with_parts(like: &Upload, body: LoadBody, shared: Shared) -> Upload {
 pub(crate) fn halves(load: &Upload, wanted: &[LoadId], file: &mut SpillFile) -> Result<Vec<Upload>, RunError> {
     let Some(shared) = load.shared.as_deref().filter(|shared| shared.parts.len() > 1) else { return Ok(Vec::new()) };
     let body = stored(load.body.clone(), file)?;
+
     let wanted = BTreeSet::from_iter(wanted);
     let mut placed = Vec::new();
     let mut at = 0_u64;
@@ -173,6 +179,7 @@ pub(crate) fn halves(load: &Upload, wanted: &[LoadId], file: &mut SpillFile) -> 
         }
         at = at.saturating_add(part.bytes);
     }
+
     let half = |placed: &[(Part, u64)]| {
         let mut joined = Joined::default();
         for (part, at) in placed {

@@ -174,6 +174,7 @@ impl Stored for Pieces {
             piece.file.read_exact_at(now, piece.at.saturating_add(inside))?;
             at = at.saturating_add(u64::try_from(here).unwrap_or(u64::MAX));
             part = later;
+
             if part.is_empty() {
                 return Ok(());
             }
@@ -397,6 +398,7 @@ impl SpillFile {
                 self.files.push((file, bytes));
             }
         }
+
         self.open.retain(|file| file.strong_count() > 0);
         let file = match self.files.iter().rposition(|(file, _)| file.is_spare()) {
             Some(spare) => self.files.remove(spare).0,
@@ -411,6 +413,7 @@ impl SpillFile {
         let path = self.dir.join(NAME);
         let file = OpenOptions::new().create(true).truncate(true).read(true).write(true).mode(0o600).open(&path)?;
         std::fs::remove_file(&path)?;
+
         let file = SharedFile::new(file);
         self.open.push(Arc::downgrade(&file));
         Ok(file)
@@ -435,6 +438,7 @@ impl SpillFile {
     /// Spills the rows of `batch` and appends them to `spilled`.
     pub(crate) fn put(&mut self, batch: &Batch, mode: Mode, spilled: &mut Spilled) -> io::Result<()> {
         let rows = || batch.live().ok_or_else(|| io::Error::other("a partial row cannot be spilled to disk"));
+
         // Long slices bypass the write buffer, and the kernel needs less time for few large writes.
         let lines = self.write(|out| batch.live_text().try_for_each(|text| out.write_all(text)))?;
         let hashers = self.hashers.clone();
@@ -444,6 +448,7 @@ impl SpillFile {
             }
             _ => Ok(()),
         })?;
+
         for row in rows()? {
             spilled.rows = spilled.rows.saturating_add(1);
             spilled.seq = Some(wider(spilled.seq, row.seq));
@@ -481,6 +486,7 @@ impl SpillFile {
         let length = u32::try_from(lines.length).map_err(io::Error::other)?;
         let key = RowKey { length, ..Self::key_of(&self.hashers, &BatchRow { line: &[], key: &row.key, seq })? };
         let keys = self.write(|out| out.write_all(&key.to_bytes()))?;
+
         spilled.rows = spilled.rows.saturating_add(1);
         spilled.seq = Some(wider(spilled.seq, seq));
         let bytes = usize::try_from(length).unwrap_or(usize::MAX);
@@ -493,8 +499,10 @@ impl SpillFile {
     /// Append: the checksums of the spilled rows, or `None` if all must be computed from the load.
     pub(crate) fn sums(&mut self, spilled: &Spilled) -> io::Result<Option<Sums>> {
         self.wait_for_writes(0)?;
+
         let known = spilled.parts.iter().filter_map(|part| part.sums).reduce(LoadSums::plus);
         let Some(known) = known.filter(|sums| sums.rows > 0) else { return Ok(None) };
+
         let rest = Pieces::of(spilled.parts.iter().filter(|part| part.sums.is_none()).map(|part| part.lines.clone()));
         if rest.size == 0 {
             return Ok(Some(Sums { known, rest: None }));
@@ -514,6 +522,7 @@ impl SpillFile {
     /// Converts the body to JSON, in parts, if CSV cannot represent it.
     pub(crate) fn as_sent(&mut self, body: LoadBody, to_json: Option<&ToJson>) -> io::Result<LoadBody> {
         let Some(to_json) = to_json else { return Ok(body) };
+
         let mut converting = to_json.converting();
         let mut json = Vec::new();
         let piece = self.write(|out| {
@@ -534,6 +543,7 @@ impl SpillFile {
 
     fn collapsed(&mut self, spilled: Spilled, mode: Mode) -> io::Result<Option<Waiting>> {
         let Some(seq) = spilled.seq else { return Ok(None) };
+
         // Keys are already unique within a part.
         if mode == Mode::Append || spilled.parts.len() == 1 || spilled.keeps_duplicates {
             let body = Pieces::of(spilled.parts.into_iter().map(|part| part.lines));
@@ -544,12 +554,14 @@ impl SpillFile {
                 seq,
             }));
         }
+
         let replaced = replaced(&spilled, KEYS_AT_ONCE)?;
         let mut copied: Vec<Piece> = Vec::new();
         let mut pieces: Vec<Piece> = Vec::new();
         let mut rows = 0u64;
         let mut seq = None;
         let mut number = 0u64;
+
         for part in &spilled.parts {
             let mut at = part.lines.at;
             each_key(part, |key| {
@@ -572,11 +584,13 @@ impl SpillFile {
                         }
                     }
                 }
+
                 at = at.saturating_add(length);
                 number = number.saturating_add(1);
                 Ok(())
             })?;
         }
+
         let body = Pieces::of(copied.into_iter().chain(pieces));
         let replaced = spilled.replaced.saturating_add(replaced.len());
         Ok(seq.map(|seq| Waiting { body: LoadBody::Stored(Arc::new(body)), rows, replaced, seq }))
@@ -625,6 +639,7 @@ fn replaced(spilled: &Spilled, at_once: u64) -> io::Result<Numbers> {
     let words = usize::try_from(spilled.rows.div_ceil(64)).map_err(io::Error::other)?;
     let mut replaced = Numbers(vec![0; words]);
     let turns = u128::from(spilled.rows.div_ceil(at_once).max(1));
+
     for turn in 0..turns {
         let mut last: FxHashMap<u128, (i64, u64)> = FxHashMap::default();
         let mut number = 0u64;
@@ -646,6 +661,7 @@ fn replaced(spilled: &Spilled, at_once: u64) -> io::Result<Numbers> {
             })?;
         }
     }
+
     Ok(replaced)
 }
 
@@ -654,6 +670,7 @@ fn each_key(part: &Part, mut each: impl FnMut(RowKey) -> io::Result<()>) -> io::
     let keys = Pieces::of([part.keys.clone()]);
     let mut buffer = vec![0; BUFFER / RowKey::BYTES * RowKey::BYTES];
     let mut at = 0u64;
+
     while at < keys.size {
         let left = usize::try_from(keys.size.saturating_sub(at)).unwrap_or(usize::MAX);
         let some = buffer.get_mut(..left.min(BUFFER / RowKey::BYTES * RowKey::BYTES)).unwrap_or_default();

@@ -112,9 +112,11 @@ impl Throttle {
             let narrower = self.interval.saturating_mul(3) / 4;
             if narrower < FIRST_INTERVAL / 2 { 0 } else { narrower }
         };
+
         // Add jitter, so that tables rejected together do not retry together.
         let half = self.interval / 2;
         self.held_until = now.saturating_add(half).saturating_add(rng.u64(0..=half));
+
         self.clean = self.clean.saturating_add(1);
         if self.clean >= CLEAN_LOADS {
             self.clean = 0;

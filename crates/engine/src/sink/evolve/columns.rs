@@ -82,6 +82,7 @@ pub(crate) fn changes(
     let mut carried = Vec::new();
     let mut renames = Vec::new();
     let mut last = Vec::new();
+
     let copied = evolution.was.iter().enumerate().map(|(at, was)| (new.of(at), was.and_then(|i| old.of(i)), Some(at)));
     let computed = shaped::computed([old.mapping, new.mapping], &evolution.was);
     let computed = computed.into_iter().map(|(at, was)| (new.at(at), was.and_then(|i| old.at(i)), None));
@@ -89,6 +90,7 @@ pub(crate) fn changes(
         let Some(now) = now else { continue };
         let name = now.name.clone();
         let ty = now.doris_type.to_string();
+
         let converts = |before: &TargetColumn| {
             before.doris_type != now.doris_type && !is_same_kind(before.doris_type, now.doris_type)
                 || old.values.conversion(&before.name) != new.values.conversion(&now.name)
@@ -96,6 +98,7 @@ pub(crate) fn changes(
         };
         let keeps_partitions =
             |before: &TargetColumn| !before.nullable && !now.nullable && before.doris_type.fits_described(&ty);
+
         // If the values need a conversion, an append target keeps the old column and adds a new one.
         let Some(before) = before.filter(|before| upsert || !converts(before) || keeps_partitions(before)) else {
             let default = if upsert { in_old_rows(evolution, ordinal, new, now, options) } else { Some(None) };
@@ -103,11 +106,13 @@ pub(crate) fn changes(
             last.push(Step::Add { name, ty, default: default.flatten() });
             continue;
         };
+
         carried.push(before);
         let grows = !now.doris_type.fits_described(&before.doris_type.to_string());
         // Doris cannot alter a distribution column.
         all.needs_rebuild |=
             converts(before) || grows && !new.table.is_merged() && old.table.keys().any(|key| key == before);
+
         if before.name.to_lowercase() != name.to_lowercase() {
             renames.push((before.name.clone(), name.clone()));
         }
@@ -115,12 +120,14 @@ pub(crate) fn changes(
             last.push(Step::Modify { name, ty, nullable: now.nullable });
         }
     }
+
     for column in &old.table.columns {
         let is_from_source = matches!(column.source, Source::Column(at) if at != usize::MAX);
         if is_from_source && !carried.contains(&column) {
             all.lose(column, upsert && drops == Drops::Follow);
         }
     }
+
     // A partition column may have joined or left the key.
     all.needs_rebuild |= old.table.key_columns != new.table.key_columns;
     all.steps.extend(order_renames(renames));
@@ -135,6 +142,7 @@ impl ColumnChanges {
         if drop {
             return self.steps.push(Step::Drop { name });
         }
+
         self.kept.push(name.clone());
         if !column.nullable {
             self.steps.push(Step::Modify { name, ty: column.doris_type.to_string(), nullable: true });
@@ -157,6 +165,7 @@ impl ColumnChanges {
                 _ => {}
             }
         }
+
         self.kept.retain(|name| !new.columns.iter().any(|column| column.name.eq_ignore_ascii_case(name)));
         let grows = !self.steps.is_empty();
         self.steps.retain(|step| upsert && matches!(step, Step::Add { .. }));
@@ -202,6 +211,7 @@ fn in_old_rows(
         }),
         (None, Source::Meta(_)) => None,
     };
+
     let text = match value? {
         serde_json::Value::Null => return Some(None),
         serde_json::Value::String(text) => text,
@@ -209,6 +219,7 @@ fn in_old_rows(
         serde_json::Value::Number(n) if n.is_f64() && n.to_string().len() > 15 => return None,
         other => other.to_string(),
     };
+
     // Doris treats some defaults as keywords, and SHOW CREATE TABLE does not escape a default.
     let word = text.to_ascii_uppercase();
     let is_plain = target.doris_type.takes_default(&text)
@@ -229,6 +240,7 @@ fn encoded(
     if let ColumnValue::DecimalText(text) = value {
         return Some(String::from_utf8_lossy(text).into());
     }
+
     let column = Column { name: name.clone(), nullable: true, ..column.clone() };
     let schema = TableSchema { database: String::new(), table: String::new(), columns: vec![column], key: Vec::new() };
     let target = TargetTable {
@@ -244,6 +256,7 @@ fn encoded(
         key_columns: 0,
         staged: false,
     };
+
     let options = EncodeOptions { format: Format::Json, ..*options };
     let mut line = Vec::new();
     let meta = RowMeta { seq: 0, op: Op::Read, gtid: None, file: "", pos: 0, row: 0, ts_micros: None };

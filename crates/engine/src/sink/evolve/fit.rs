@@ -19,6 +19,7 @@ pub(crate) fn fitted(steps: &[Step], mut columns: Vec<ExistingColumn>, kept: &mu
         if let Step::Add { name, .. } | Step::Rename { to: name, .. } = step {
             fitted.extend(set_aside(&mut columns, name, kept));
         }
+
         match step {
             Step::Describe => continue,
             Step::Drop { name } => columns.retain(|column| column.name.to_lowercase() != name.to_lowercase()),
@@ -39,6 +40,7 @@ pub(crate) fn fitted(steps: &[Step], mut columns: Vec<ExistingColumn>, kept: &mu
             }
             _ => {}
         }
+
         fitted.push(step.clone());
     }
     fitted
@@ -89,6 +91,7 @@ pub(crate) fn unfit_rows(old: &ExistingTable, new: &ExistingTable, notes: &Table
         if was.type_text == now.type_text {
             continue;
         }
+
         let from = DorisType::parse(&was.type_text)?;
         let to = DorisType::parse(&now.type_text);
         let is_text = matches!(from, DorisType::Char(_) | DorisType::VarChar(_) | DorisType::String);
@@ -100,6 +103,7 @@ pub(crate) fn unfit_rows(old: &ExistingTable, new: &ExistingTable, notes: &Table
             _ => return None,
         }
     }
+
     let names = Vec::from_iter(old.columns.iter().map(|column| column.name.clone()));
     let fits = old.keys == new.keys
         && new.columns.iter().all(|now| now.nullable || is_among(&now.name, &names))
@@ -141,6 +145,7 @@ pub(crate) fn definition_after(
             source: Source::Column(usize::MAX),
         })
     };
+
     let changed = |old: &TargetColumn| {
         let mut new = old.clone();
         let is_it = |name: &str| name.eq_ignore_ascii_case(&old.name);
@@ -160,8 +165,10 @@ pub(crate) fn definition_after(
         }
         Some(new)
     };
+
     let old = Vec::from_iter(columns.iter().filter_map(column));
     let key_columns = columns.iter().filter(|c| c.key).count();
+
     if change == Some(&Step::Layout) {
         // The partition column of an upsert table is part of its key.
         let mut columns = old;
@@ -169,6 +176,7 @@ pub(crate) fn definition_after(
         columns.sort_by_key(|column| place(&column.name).unwrap_or(usize::MAX));
         return Some(TargetTable { columns, staged: false, ..plan.clone() });
     }
+
     let columns = Vec::from_iter(old.iter().filter_map(changed));
     (columns != old).then(|| TargetTable { columns, key_columns, staged: false, ..plan.clone() })
 }
@@ -190,6 +198,7 @@ impl ExtraColumns {
         let planned: Vec<String> = plan.columns.iter().map(|column| column.name.clone()).collect();
         let kept = if plan.mode == Mode::Upsert { notes.kept_columns.clone() } else { notes.all_kept() };
         let mut extra = Self::default();
+
         for name in columns.iter().map(|column| column.name.clone()) {
             if is_among(&name, &kept) {
                 extra.kept.push(name);

@@ -34,6 +34,7 @@ pub(crate) async fn dispose(
             }
         }
     }
+
     while let Err(e) = client.drop_table(&table.database, &table.table).await {
         if !e.is_retryable() {
             tracing::warn!(%table, reason = chain(&e), "cannot drop the table of an abandoned rebuild; drop it manually");
@@ -55,6 +56,7 @@ async fn keep(
     let Some(found) = client.describe_table(database, table).await? else {
         return Ok(client.describe_table(database, &rescue.dated).await?.is_some());
     };
+
     let has = |name: &str| found.columns.iter().any(|column| column.name == name);
     let all = RowSet::new((database, table), if has(APPEND_SEQ) { Mode::Append } else { Mode::Upsert }, None);
     let is_marked = format!("{DELETED_AT} IS NOT NULL");
@@ -64,6 +66,7 @@ async fn keep(
         Mode::Upsert if has(DELETED_AT) => all.matching(&is_marked),
         Mode::Upsert => return Ok(false),
     };
+
     if let Some((original, fed_from)) = &rescue.original
         && client.describe_table(database, original).await?.is_some()
     {
@@ -73,6 +76,7 @@ async fn keep(
             return Ok(false);
         }
     }
+
     for label in unseen {
         while client.label_status(database, *label).await? == TxnStatus::Committed {
             tokio::time::sleep(PAUSE).await;

@@ -89,11 +89,13 @@ impl Change<'_> {
         let drops = if merged.is_some() { Drops::Keep } else { self.policy.drops };
         let of_shapes = |shapes| changes(shapes, self.evolution, drops, &self.options);
         let mut columns = target.shapes.map(of_shapes).unwrap_or_default();
+
         if let Some(table) = merged {
             let kept = notes.kept_mut(target.mode);
             columns = columns.for_shard(table, kept);
             kept.retain(|name| !table.columns.iter().any(|column| column.name.eq_ignore_ascii_case(name)));
         }
+
         let upsert = target.mode == TableMode::Upsert;
         let read = if upsert { self.read_of_upsert(target, &columns) } else { self.read_of_append(target) };
         if upsert && self.evolution.rows == Rows::Emptied {
@@ -104,6 +106,7 @@ impl Change<'_> {
         if !upsert && self.evolution.rows == Rows::Emptied && target.shapes.is_some() && self.policy.marks_truncates {
             columns.steps.push(Step::Mark(self.marker.clone()));
         }
+
         self.note(target, &columns, read, notes);
         if read != Read::No && self.policy.reread == Reread::Ask {
             return Err(MUST_ASK.to_owned());
@@ -111,6 +114,7 @@ impl Change<'_> {
         if self.evolution.copied && upsert && target.shapes.is_some() && read != Read::Rebuild {
             notes.request_check();
         }
+
         let keeps_keys = !self.evolution.reordered
             && self.evolution.rows != Rows::Other
             && (read != Read::Rebuild
@@ -119,6 +123,7 @@ impl Change<'_> {
                 || self.evolution.rows == Rows::Exchanged);
         let fits =
             target.shapes.is_some() && columns.steps.is_empty() && !columns.needs_rebuild && (keeps_keys || !upsert);
+
         match read {
             Read::Rebuild if merged.is_some() => {
                 Ok(Plan { done: "gets the rows of this shard again", ..Plan::rebuild() })
@@ -136,20 +141,24 @@ impl Change<'_> {
 
     fn read_of_upsert(&self, target: &Standing<'_>, columns: &ColumnChanges) -> Read {
         let rows = self.evolution.rows;
+
         // After a partition is dropped or exchanged, only a new snapshot shows which rows to remove or mark as deleted.
         let marks =
             target.shapes.and_then(|[_, new]| new.mapping.shape()).is_some_and(|shape| shape.keep_deleted.is_some());
         let drops_rows =
             matches!(rows, Rows::Dropped | Rows::Exchanged) && (self.policy.drops == Drops::Follow || marks);
+
         // A chunk that was read after the DDL statement may have values under the wrong column names, or make the
         // stream drop changes that the chunk contains only in part.
         let read_too_late = self.skips_backfill && self.evolution.reuses_a_name(self.before)
             || target.has_watermarks && (rows == Rows::Emptied || !columns.steps.is_empty());
+
         let mappings = target.shapes.map(|shapes| shapes.map(|shape| shape.mapping));
         let values_change = matches!(rows, Rows::Changed | Rows::Exchanged);
         if mappings.is_some_and(|mappings| shaped::moves_rows(mappings, self.before, self.evolution, values_change)) {
             return Read::Rebuild;
         }
+
         let refill = values_change
             || mappings.is_some_and(|mappings| shaped::recomputes(mappings, self.before, self.evolution))
             || columns.needs_refill
@@ -181,10 +190,12 @@ impl Change<'_> {
         let kept = notes.kept_mut(target.mode);
         kept.retain(|name| !columns.kept.contains(name));
         kept.extend_from_slice(&columns.kept);
+
         if target.mode == TableMode::Append {
             notes.history_lacks_rows |= self.evolution.rows == Rows::Exchanged;
             return;
         }
+
         // Column changes also lead to a rebuild if Doris rejects them.
         let may_rebuild = read == Read::Rebuild || !columns.steps.is_empty();
         if let Some([old, _]) = target.shapes.filter(|_| may_rebuild && !target.rebuilding) {
@@ -192,6 +203,7 @@ impl Change<'_> {
             notes.superseded.sort_unstable();
             notes.superseded.dedup();
         }
+
         if !target.rebuilding {
             notes.superseded.retain(|name| !notes.kept_columns.contains(name));
         }

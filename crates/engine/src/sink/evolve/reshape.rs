@@ -128,6 +128,7 @@ pub(crate) fn unfit_for_shards([old, new]: [&Form; 2], mode: TableMode) -> Optio
     if mode == TableMode::Upsert && keys(old) != keys(new) {
         return Some("get another key".to_owned());
     }
+
     for now in &new.columns {
         let before = old.columns.iter().find(|before| before.name.to_lowercase() == now.name.to_lowercase());
         if let Some(before) = before
@@ -146,12 +147,14 @@ impl Reshape {
         if self.steps.is_empty() || target.mode == TableMode::Append && self.read == Read::Rebuild {
             return Ok(self);
         }
+
         if target.mode == TableMode::Append {
             let drops = self.steps.iter().any(|step| matches!(step, Step::Drop { .. }));
             let old =
                 if drops { ". Earlier rows keep their values, because a merged table loses no column" } else { "" };
             return Ok(Self { steps: vec![Step::Adopt], action: format!("{}{old}", self.action), ..self });
         }
+
         if target.policy.reread == Reread::Ask {
             return Err(MUST_ASK.to_owned());
         }
@@ -183,6 +186,7 @@ impl Differences {
     fn between([old, new]: [&Form; 2], target: &Situation<'_>) -> Self {
         let upsert = target.mode == TableMode::Upsert;
         let mut all = Self { kept: target.kept.to_vec(), ..Self::default() };
+
         for gone in old.columns.iter().filter(|before| !new.columns.iter().any(|now| now.is(before))) {
             if gone.source.as_ref().is_some_and(|source| new.excluded.contains(source)) {
                 all.excluded(gone);
@@ -190,6 +194,7 @@ impl Differences {
                 all.removed(gone, upsert && target.policy.drops == Drops::Follow);
             }
         }
+
         let drops = core::mem::take(&mut all.steps);
         for now in &new.columns {
             match old.columns.iter().find(|before| before.is(now)) {
@@ -198,6 +203,7 @@ impl Differences {
             }
         }
         all.steps = [drops, order_renames(all.renames.clone()), all.steps].concat();
+
         if old.filter != new.filter {
             all.filter = true;
             all.what.push("the filter".to_owned());
@@ -238,6 +244,7 @@ impl Differences {
         self.what.push(format!("column `{name}` added"));
         self.needs_rebuild |= column.is_key;
         self.values |= !column.is_mark();
+
         if column.is_copy() {
             self.unmasked = Some(name.clone());
         }
@@ -251,6 +258,7 @@ impl Differences {
         let name = now.name.clone();
         let ty = now.ty.to_string();
         let converts = before.conversion != now.conversion || before.ty != now.ty && !is_same_kind(before.ty, now.ty);
+
         if before.name.to_lowercase() != name.to_lowercase() {
             self.what.push(format!("column `{}` renamed to `{name}`", before.name));
             if upsert || !converts {
@@ -259,10 +267,12 @@ impl Differences {
                 self.kept.push(before.name.clone());
             }
         }
+
         self.needs_rebuild |= before.is_key != now.is_key;
         if before.recipe == now.recipe && !converts && before.ty == now.ty {
             return;
         }
+
         self.what.push(format!("the values of `{name}`"));
         match (before.is_copy(), now.is_copy()) {
             (true, false) => self.masked = Some(name.clone()),
@@ -272,6 +282,7 @@ impl Differences {
         self.values = true;
         self.settings |= before.recipe != now.recipe && before.recipe.expression == now.recipe.expression;
         self.needs_rebuild |= converts || now.is_key;
+
         if converts {
             // `fit::fitted` later renames the old column to free its name.
             self.steps.push(Step::Add { name, ty, default: None });
@@ -349,6 +360,7 @@ pub(crate) fn plan(forms: [&Form; 2], target: &Situation<'_>) -> Result<Option<R
     if found.what.is_empty() && !found.needs_rebuild {
         return Ok(None);
     }
+
     // Never unmask a column automatically: the configuration file may be an outdated copy.
     if let Some(name) = &found.unmasked {
         return Err(format!(
@@ -356,6 +368,7 @@ pub(crate) fn plan(forms: [&Form; 2], target: &Situation<'_>) -> Result<Option<R
              mistake, restore the setting and restart first"
         ));
     }
+
     let upsert = target.mode == TableMode::Upsert;
     let only_partitions_differ = upsert && found.what == [PARTITIONS] && has_same_identity(forms);
     if only_partitions_differ && !target.is_altering && !target.is_rebuilding {
@@ -370,16 +383,19 @@ pub(crate) fn plan(forms: [&Form; 2], target: &Situation<'_>) -> Result<Option<R
             changed,
         }));
     }
+
     let keeps_rows = upsert && (target.keeps_rows || forms[0].has_marks());
     let read = if upsert { found.read_of_upsert(target, keeps_rows) } else { found.read_of_append(target)? };
     if read != Read::No && target.policy.reread == Reread::Ask && !target.is_rebuilding {
         return Err(MUST_ASK.to_owned());
     }
+
     let steps = match read {
         Read::Rebuild => vec![Step::Create],
         _ if found.steps.is_empty() || !target.is_table => Vec::new(),
         _ => [vec![Step::Describe], found.steps].concat(),
     };
+
     let filter_counts = true;
     let action = match (read, &found.masked) {
         (Read::Rebuild, Some(name)) => {
@@ -394,6 +410,7 @@ pub(crate) fn plan(forms: [&Form; 2], target: &Situation<'_>) -> Result<Option<R
         (Read::No, _) if upsert => "keeps its rows".to_owned(),
         (Read::No, _) => "keeps its history, and later rows have the new shape".to_owned(),
     };
+
     if found.what.len() > 5 {
         found.what.splice(4.., ["more".to_owned()]);
     }

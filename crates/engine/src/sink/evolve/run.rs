@@ -95,6 +95,7 @@ impl Work {
     pub(crate) async fn take(&self, hooks: &Hooks) -> StepResult {
         let here = Subject::Target { database: &self.plan.database, table: &self.plan.table };
         hooks.at(Point::BeforeStep, here).await.map_err(|e| e.to_string())?;
+
         match Box::pin(self.run_with_job()).await {
             Ok(Some(outcome)) => {
                 let baseline = self.baseline(&outcome).await;
@@ -118,6 +119,7 @@ impl Work {
             _ => false,
         };
         let is_last = next.saturating_add(1) == steps.len() && self.versions.before.is_none();
+
         let table = match outcome {
             Outcome::Swapped { .. } => &self.destination.name,
             Outcome::Done if is_last && steps.iter().any(replaces) => &self.versions.table,
@@ -154,6 +156,7 @@ impl Work {
     /// Executes the step. Returns `None` if it must wait for the target's last load to become visible.
     async fn run(&self) -> Result<Option<Outcome>, SinkError> {
         let Some(step) = self.change.step() else { return Ok(Some(Outcome::Done)) };
+
         let only_alters = matches!(step, Step::Describe | Step::Create | Step::Adopt) || step.of_columns().is_some();
         let swaps_in_empty_table = *step == Step::Empty
             && self.destination.shard.is_none()
@@ -163,9 +166,11 @@ impl Work {
         if !(only_alters || swaps_in_empty_table || self.is_last_load_visible().await?) {
             return Ok(None);
         }
+
         if let Some(outcome) = self.run_for_shard(step).await? {
             return Ok(Some(outcome));
         }
+
         Ok(Some(match step {
             Step::Add { .. } | Step::Drop { .. } | Step::Rename { .. } | Step::Modify { .. } => {
                 self.alter(step).await?
@@ -217,6 +222,7 @@ impl Work {
         if rows.mode == Mode::Append {
             return Ok(self.client.copy_rows(rows, to, ROWS_PER_COPY).await?.map(Outcome::Carried));
         }
+
         let range = self.client.key_range(rows, columns, &self.change.copied_key, ROWS_PER_COPY).await?;
         self.client.copy_all(rows.within(range.condition.as_deref()), to).await?;
         Ok(range.end.map(Outcome::CopiedRange))
@@ -228,6 +234,7 @@ impl Work {
                 "the state contains a schema change step that cannot be executed: {step:?}"
             )));
         };
+
         let comment = if let Step::Add { name, .. } = step { self.layout.comments.of_column(name) } else { None };
         let table = (&*self.plan.database, &*self.plan.table);
         match self.client.alter_table_commented(table, &change, comment.unwrap_or_default(), JOB_WAIT).await {
@@ -238,6 +245,7 @@ impl Work {
 
     async fn mark_truncation(&self, sequence: i64) -> Result<Outcome, SinkError> {
         let time = self.marker_time.as_deref().unwrap_or_default();
+
         let value = |column: &ExistingColumn| match (&*column.name, DorisType::parse(&column.type_text)) {
             (APPEND_SEQ, _) => Some(sequence.to_string()),
             ("_ms_op", _) => Some("t".to_owned()),
@@ -249,10 +257,12 @@ impl Work {
             }
             _ => None,
         };
+
         let columns = self.columns_of(&self.plan.table).await?;
         if columns.is_empty() {
             return Ok(Outcome::Done);
         }
+
         let values = Vec::from_iter(columns.iter().filter_map(|column| Some((column.name.clone(), value(column)?))));
         let row = self.rows().after(sequence.checked_sub(1)).up_to(Some(sequence));
         self.client.append_once(row, &values).await?;
@@ -290,6 +300,7 @@ impl Work {
         if visible.model != model {
             return self.create_plain(plan).await;
         }
+
         let mut carried = Carried::default();
         (carried.own, carried.kept, carried.renames) =
             (extra.carried(), extra.kept.clone(), self.notes.renames.clone());
@@ -306,10 +317,12 @@ impl Work {
             self.create_plain(&self.plan).await?;
             return Ok(Outcome::Done);
         };
+
         let extra = ExtraColumns::of(&visible.columns, &self.plan, &self.notes);
         if !extra.own.is_empty() && !self.is_requested() {
             return Ok(Outcome::WouldLose(extra.own));
         }
+
         let mut plan = self.plan.clone();
         for column in visible.columns.iter().filter(|column| extra.kept.contains(&column.name)) {
             let is_planned = self.plan.columns.iter().any(|planned| planned.name.eq_ignore_ascii_case(&column.name));

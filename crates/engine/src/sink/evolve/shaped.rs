@@ -17,6 +17,7 @@ pub(super) fn computed([old, new]: [&RowMapping; 2], was: &[Option<usize>]) -> V
         (a, b) => matches!((a, b), (Origin::DeletedAt, Origin::DeletedAt)),
     };
     let computed = new.iter().enumerate().filter(|(_, origin)| !matches!(origin, Origin::Source(..)));
+
     // Match by source column first: one setting can mask two columns after a migration has reused a column name.
     let replaced =
         |origin: &Origin| if let Origin::Computed { replaces: Some((at, _)), .. } = origin { Some(*at) } else { None };
@@ -26,6 +27,7 @@ pub(super) fn computed([old, new]: [&RowMapping; 2], was: &[Option<usize>]) -> V
         let same_column = old.iter().position(|before| column.is_some() && replaced(before) == column);
         same_column.or_else(|| old.iter().position(|before| is_same(before, origin) && is_gone(before)))
     };
+
     computed.map(|(at, origin)| (at, earlier(origin))).collect()
 }
 
@@ -40,6 +42,7 @@ pub(super) fn in_old_rows<T>(
     let columns = evolution.schema.columns.iter().zip(&evolution.was).zip(&evolution.defaults);
     let row: Vec<_> =
         columns.map(|((column, was), default)| default.as_ref().filter(|_| was.is_none())?.value(column)).collect();
+
     let mut text = Vec::new();
     let mut context = Context { row: &row, change_time: now(), settings: &shape.settings, text: &mut text };
     read(formula.program.compute(&mut context).ok()?.value(&row, &text)?)

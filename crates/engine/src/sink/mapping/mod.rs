@@ -44,6 +44,7 @@ impl RowMapping {
         if excluded.is_empty() {
             return Self::of(schema.clone(), None);
         }
+
         let mut next = 0..;
         let shown = |i: &usize| excluded.binary_search(i).is_err();
         let ordinals: Arc<[Option<usize>]> =
@@ -66,6 +67,7 @@ impl RowMapping {
                 ordinals.push(Some(shown));
             }
         }
+
         let needs_shaper = shape.formulas().next().is_some() || !shape.extra_key.is_empty();
         Self {
             schema: shape.schema.clone(),
@@ -86,6 +88,7 @@ impl RowMapping {
         if names.is_empty() {
             return Ok(self);
         }
+
         let mut shape = self.to_shape();
         for name in names {
             let at = shape.schema.columns.iter().position(|column| column.name.to_lowercase() == name.to_lowercase());
@@ -96,9 +99,11 @@ impl RowMapping {
             if shape.origins.get(at).is_some_and(Origin::is_volatile) {
                 return Err(format!("column \"{name}\" depends on the time of the change, so it cannot be in the key"));
             }
+
             shape.schema.key.push(at);
             shape.extra_key.push(at);
         }
+
         Ok(if shape.extra_key.is_empty() { self } else { Self::shaped(shape) })
     }
 

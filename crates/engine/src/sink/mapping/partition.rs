@@ -69,6 +69,7 @@ impl Partitioning {
         let adopted = self.adopted.iter().filter_map(|name| self.find(&mapping, name)).map(|(_, column)| column);
         let mut keys: Vec<String> =
             adopted.filter(|column| can_be_key(column)).map(|column| column.name.clone()).collect();
+
         let setting = self
             .settings
             .iter()
@@ -94,9 +95,11 @@ impl Partitioning {
                      columns.day = \"coalesce(date({name}), '9999-01-01')\" and partition by \"day\""
                 ));
             }
+
             keys.push(name.clone());
             partition = Some((at, *every));
         }
+
         let keys = if self.is_upsert { &keys[..] } else { &[] };
         let key = setting.map_or("the key of its Doris table", |(setting, _)| &setting.key);
         Ok(mapping.with_extra_key(keys).map_err(|why| format!("{table}, {key}: {why}"))?.partitioned(partition))
@@ -142,6 +145,7 @@ pub(crate) fn differences(mapping: &RowMapping, plan: &TargetTable, found: &Foun
     if mapping.shape().is_some_and(|shape| !shape.extra_key.is_empty()) && further.as_ref().is_some_and(Vec::is_empty) {
         found.table.keys = plan.keys().map(|column| column.name.clone()).collect();
     }
+
     if plan.mode == Mode::Append && found.partitions != Partitions::None {
         let dates = mapping.schema().columns.iter().filter(|column| !column.nullable && is_dated(&column.ty));
         let dates: Vec<String> = dates.map(|column| column.name.clone()).collect();
@@ -149,6 +153,7 @@ pub(crate) fn differences(mapping: &RowMapping, plan: &TargetTable, found: &Foun
             column.nullable |= is_among(&column.name, &dates);
         }
     }
+
     let mut differences = plan.compare_found(&found);
     for Column { name, .. } in further.into_iter().flatten().filter(|column| column.nullable) {
         differences.push(format!("`{name}` allows NULL in the source, so it cannot be a further key column (compute one with coalesce() in \"columns\")"));

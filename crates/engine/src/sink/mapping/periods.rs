@@ -79,15 +79,18 @@ impl WideLoads {
         if batch.live_rows() <= MANY_PARTITIONS || self.0.get(&no).is_some_and(|last| last.elapsed() < QUIET) {
             return;
         }
+
         let Some(place) = encoder.csv_fields(plan).iter().position(|name| *name == column) else { return };
         let label = format!("{}:\"", serde_json::Value::from(column));
         let period_of = |line: &[u8]| match Format::of(line) {
             Format::Csv => number(line.split(|byte| *byte == 1).nth(place)?, period),
             _ => number(line.get(memchr::memmem::find(line, label.as_bytes())?.saturating_add(label.len())..)?, period),
         };
+
         // An odd step avoids aliasing with dates that alternate between rows.
         let sample = batch.live().into_iter().flatten().step_by((batch.live_rows() / SAMPLE) | 1);
         let partitions = sample.filter_map(|row| period_of(row.line)).collect::<BTreeSet<_>>().len();
+
         if partitions > MANY_PARTITIONS {
             self.0.insert(no, Instant::now());
             tracing::warn!(

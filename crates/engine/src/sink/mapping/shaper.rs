@@ -135,8 +135,10 @@ impl Shaper {
         let mut values: Vec<Option<ColumnValue<'v>>> = recycled(core::mem::take(&mut self.source));
         let before = before.map(|image| append(&mut values, image));
         let after = after.map(|image| append(&mut values, image));
+
         let row = |range: Option<Range<usize>>| values.get(range?);
         let result = self.apply(shape, change, [row(before), row(after)], write);
+
         self.source = recycled(values);
         self.computed.clear();
         self.text.clear();
@@ -168,6 +170,7 @@ impl Shaper {
         let mut step = Evaluation { shape, time: change.time, text };
         let before = step.inside(before)?;
         let after = step.inside(after)?;
+
         if let (Some(row), Op::Delete, false) = (before, change.op, change.moved)
             && shape.keep_deleted.as_ref().map_or(Ok(false), |condition| step.holds(condition, row))?
         {
@@ -175,6 +178,7 @@ impl Shaper {
             step.compute(row, is_deleted, computed)?;
             return self.finish(shape, [None, Some(row)], |_, marked| write(Op::Update, None, marked));
         }
+
         let needs_before = after.is_none() || change.both_images || !shape.extra_key.is_empty();
         let ops = (before.is_some(), after.is_some());
         let before = before.filter(|_| needs_before);
@@ -185,6 +189,7 @@ impl Shaper {
         if let Some(row) = after {
             step.compute(row, is_deleted, computed)?;
         }
+
         self.finish(shape, [before, after], |before, after| match ops {
             (false, false) => {}
             (false, true) => write(if change.op == Op::Read { Op::Read } else { Op::Create }, None, after),

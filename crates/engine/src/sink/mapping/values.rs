@@ -22,6 +22,7 @@ pub(crate) fn rules(
     let mut rules = ValueRules::default();
     rules.zero_dates = settings.zero_dates.then(Arc::default);
     rules.zone = settings.zone.clone();
+
     for (ordinal, original) in source.columns.iter().enumerate() {
         let Some(column) = mapping.ordinal(ordinal).and_then(|at| mapping.schema().columns.get(at)) else { continue };
         let conversion = settings.conversion(&original.name, booleans.contains(&ordinal), column, route);
@@ -42,6 +43,7 @@ pub(crate) fn plan(
     let schema = mapping.schema();
     let mut plan = TargetTable::plan(schema, database, table, mode)?;
     rules.retype(schema, &mut plan);
+
     let columns = if mode == Mode::Upsert { ambiguous_keys(mapping, &rules.zone) } else { Vec::new() };
     if columns.is_empty() {
         return Ok(plan);
@@ -68,6 +70,7 @@ fn ambiguous_keys(mapping: &RowMapping, zone: &Zone) -> Vec<RefusedColumn> {
             hint: "or set \"key\" to another unique key",
         })
     };
+
     // The source's key identifies a row without the extra key columns.
     let key =
         mapping.schema().key.iter().filter(|at| mapping.shape().is_none_or(|shape| !shape.extra_key.contains(at)));

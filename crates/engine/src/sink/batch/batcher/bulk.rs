@@ -34,6 +34,7 @@ impl Batcher {
     pub(super) fn count_for_bulk(&mut self, target: TargetIndex, is_in_snapshot: bool) {
         let bytes = self.batch_bytes(target);
         let Some(t) = self.targets.get(target) else { return };
+
         if !t.allows_bulk() {
             if t.shared_lane.is_some() || self.bulk.has(t.no) {
                 self.bulk.exclude(t.lane());
@@ -59,14 +60,17 @@ impl Batcher {
     fn start_bulk(&mut self, target: TargetIndex, is_one_of_many: bool) {
         self.measure_disk();
         let Some(t) = self.targets.get(target) else { return };
+
         let has_space = self.bulk.has_space();
         let is_in_memory = self.spill_file.is_in_memory();
         if has_space && !is_in_memory {
             self.bulk.start(t.lane(), is_one_of_many);
         }
+
         if !self.bulk.is_news(t.lane(), is_one_of_many) {
             return;
         }
+
         if is_in_memory {
             tracing::warn!(
                 table = t.name(),
@@ -94,6 +98,7 @@ impl Batcher {
         } else if let Some(free) = file.free_bytes().and_then(|free| usize::try_from(free).ok()) {
             pending.set_free_space(free, self.room.saturating_add(RESERVED_BYTES));
         }
+
         file.set_sizes(pending.on_disk(), pending.allowance());
     }
 
@@ -128,6 +133,7 @@ impl Batcher {
         if !self.bulk.has_tables() {
             return BTreeMap::new();
         }
+
         let mut all = BTreeMap::from_iter(self.bulk.lanes().map(|lane| (lane, Collected::default())));
         for (index, t) in self.active().filter(|(_, t)| !t.gate.holds_loads()) {
             let Some(table) = all.get_mut(&t.lane()) else { continue };

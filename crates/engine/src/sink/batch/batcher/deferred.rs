@@ -40,10 +40,12 @@ impl Batcher {
                 return Ok(());
             }
         }
+
         let load = self.load_limit(target);
         let Self { targets, spill_file, batches, .. } = self;
         let Some(t) = targets.get_mut(target).filter(|t| t.gate.takes_rows()) else { return Ok(()) };
         let held = t.deferred.memory();
+
         let pushed = match &mut t.writer {
             Writer::Doris { encoder, .. } => {
                 let image = if meta.op == Op::Delete { before().or_else(after) } else { after() };
@@ -61,10 +63,12 @@ impl Batcher {
                 encoded.map(|()| Pushed::Whole)
             }
         };
+
         if t.deferred.batch.as_ref().is_some_and(|batch| batch.bytes() >= MEMORY_LIMIT) {
             t.deferred.spill(spill_file, t.mode, load).map_err(lost)?;
         }
         *batches = batches.saturating_sub(held).saturating_add(t.deferred.memory());
+
         match pushed {
             Ok(Pushed::Whole) => Ok(()),
             Ok(_) => {
@@ -104,14 +108,17 @@ impl Batcher {
             self.batches = self.batches.saturating_sub(t.deferred.memory());
             t.deferred.spill(&mut self.spill_file, t.mode, load).map_err(lost)?;
         }
+
         if let Some(spilled) = t.deferred.loads.pop_front() {
             t.spilled = spilled;
             return Ok(true);
         }
+
         if let (Writer::Doris { batch, .. }, Some(last)) = (&mut t.writer, t.deferred.batch.take()) {
             *batch = last;
             return Ok(true);
         }
+
         let lines = t.deferred.count();
         let pieces: Vec<LoadBody> = t.deferred.rows.take().chain(t.deferred.changes.take()).collect();
         self.push_pieces(pieces);

@@ -55,6 +55,7 @@ impl Batcher {
                 return Ok(());
             }
         }
+
         if bytes >= LARGE_ROW {
             self.make_room(target, bytes);
         }
@@ -81,14 +82,17 @@ impl Batcher {
     ) -> Result<bool, RunError> {
         self.join_encoders()?;
         let Some(t) = self.targets.get(target).filter(|t| t.gate.takes_rows()) else { return Ok(true) };
+
         let row = row_of(t, meta, images);
         let partial_updates = t.partial_updates;
         self.emitted = true;
+
         if let Some(line) = self.event_in_pieces(target, meta, images)? {
             self.push_pieces([line]);
             self.queued(target, 1);
             return Ok(true);
         }
+
         let Some((row, whole)) = row else { return Ok(true) };
         match (whole, meta.op) {
             (true, _) if !partial_updates => self.spill_full_row(target, meta, &row)?,
@@ -110,15 +114,18 @@ impl Batcher {
         let event = self.event_in_pieces(target, meta, images)?;
         let load = self.load_limit(target);
         let Some(t) = self.targets.get_mut(target) else { return Ok(true) };
+
         if let Some(line) = event {
             t.deferred.lines(meta.op).push_stored(line, &mut self.spill_file).map_err(lost)?;
             return Ok(true);
         }
+
         let Some((row, whole)) = row_of(t, meta, images) else { return Ok(false) };
         if !whole {
             return Ok(false);
         }
         let Writer::Doris { encoder, .. } = &mut t.writer else { return Ok(false) };
+
         self.batches = self.batches.saturating_sub(t.deferred.memory());
         t.deferred.spill(&mut self.spill_file, t.mode, load).map_err(lost)?;
         match self.spill_file.write_pieces(|write| encoder.encode_in_pieces(&row, meta, write)).map_err(lost)? {
@@ -142,6 +149,7 @@ impl Batcher {
         let Some(t @ AttachedTarget { writer: Writer::Jsonl { encoder }, .. }) = self.targets.get(target) else {
             return Ok(None);
         };
+
         let [before, after] = images.map(|image| Some(shown_of(t, image?).into_iter()));
         let written = self.spill_file.write_pieces(|write| encoder.encode_in_pieces(before, after, meta, write));
         let refused = |e| StopReason::ValueRefused.stopped(self.refusal(&e, &place(meta)));
@@ -157,6 +165,7 @@ impl Batcher {
         else {
             return Ok(());
         };
+
         *created |= matches!(meta.op, Op::Create | Op::Read);
         match self.spill_file.write_pieces(|write| encoder.encode_in_pieces(row, meta, write)).map_err(lost)? {
             Ok((line, told)) => self.spill_file.put_pieces(line, told, meta.seq, spilled).map_err(lost),
@@ -179,11 +188,13 @@ impl Batcher {
         else {
             return Ok(());
         };
+
         let held = batch.memory();
         let before = long.size();
         let written =
             self.spill_file.write_pieces(|write| batch.push_with_references(encoder, row, meta, before, write));
         self.batches = self.batches.saturating_sub(held).saturating_add(batch.memory());
+
         let pushed = written.map_err(lost)?.map(|(values, pushed)| {
             long.push(values);
             pushed

@@ -43,11 +43,13 @@ impl Batcher {
         let stays = |t: &AttachedTarget| t.gate.holds_loads() && (t.partial_updates || t.has_scan_rows);
         let movable =
             |this: &Self, i: TargetIndex| this.target(i).is_some_and(|t| !stays(t)) && this.bytes_in_memory(i) > 0;
+
         while let Some(next) = self.fullest.pop() {
             if movable(self, next) {
                 return Some(next);
             }
         }
+
         let mut all: Vec<TargetIndex> = self.active().map(|(i, _)| i).filter(|i| movable(self, *i)).collect();
         all.sort_unstable_by_key(|i| self.bytes_in_memory(*i));
         self.fullest = all.split_off(all.len().saturating_sub(all.len().div_ceil(64)));
@@ -62,10 +64,12 @@ impl Batcher {
         if self.is_bulk(target) {
             return self.spill_batch(target);
         }
+
         let limit = self.load_limit(target);
         // A load larger than the memory limit can only be collected in the spill file.
         let limit = if limit > self.flush_bytes { limit } else { limit / 2 };
         let small = self.batch_bytes(target) < limit;
+
         // Also spill if the target's loads are delayed or paused, since Doris would not accept a new load soon.
         let behind = self.targets.get(target).is_some_and(|t| t.throttle.is_behind() || t.gate.holds_loads());
         let may = |t: &&AttachedTarget| {
@@ -74,12 +78,14 @@ impl Batcher {
                 && !t.has_scan_rows
                 && (t.spilled.rows() < MOST_ROWS || t.gate.holds_loads())
         };
+
         // Each active target may need a load at the epoch's end.
         let is_shared = self.targets.get(target).is_some_and(|t| t.shared_lane.is_some());
         let few_loads = self.loads.max(if is_shared { 0 } else { self.targets.count_active() }) < SMALL_LOADS;
         if self.targets.get(target).filter(may).is_none() || few_loads && !behind {
             return Ok(false);
         }
+
         self.spill_batch(target)
     }
 
@@ -92,6 +98,7 @@ impl Batcher {
         if batch.is_empty() {
             return Ok(false);
         }
+
         let full = core::mem::replace(batch, Batch::new(sink_mode(t.mode)));
         self.batches = self.batches.saturating_sub(full.memory());
         t.created |= full.creates();
@@ -112,22 +119,26 @@ impl Batcher {
         self.join_encoders()?;
         let is_bulk = self.is_bulk(target);
         let is_in_snapshot = done != [KeyRange::default()];
+
         if is_bulk {
             self.spill_batch(target)?;
         } else {
             self.count_for_bulk(target, is_in_snapshot);
         }
+
         let Some(t) = self.targets.get_mut(target).filter(|t| t.gate.takes_rows()) else { return Ok(()) };
         let Writer::Doris { batch, plan, encoder } = &mut t.writer else { return Ok(()) };
         let full = core::mem::replace(batch, Batch::new(sink_mode(t.mode)));
         self.batches = self.batches.saturating_sub(full.memory());
         self.wide_loads.note(t.no, &t.mapping, encoder, plan, &full);
+
         let mut replaced = replaced_in(&full);
         t.repeats_keys = repeats_keys(&full).unwrap_or(t.repeats_keys);
         t.created |= full.creates();
         if core::mem::take(&mut t.has_scan_rows) {
             t.deferred.rows_in = Some(delivery.filling());
         }
+
         let mut sums = full.sums().map(|known| Sums { known, rest: None });
         let mut is_flexible = false;
         let mut bodies: Vec<Cut> = if t.spilled.is_empty() && !grows_when_sealed(&full) {
@@ -153,6 +164,7 @@ impl Batcher {
                 None => Vec::new(),
             }
         };
+
         let long = core::mem::take(&mut t.long);
         if long.size() > 0 {
             for cut in &mut bodies {
@@ -161,9 +173,11 @@ impl Batcher {
                 cut.body = resolved.into();
             }
         }
+
         for counter in self.counters.iter_mut().flatten().filter(|counter| counter.target == target) {
             counter.sealed(delivery.filling());
         }
+
         let last = bodies.len().saturating_sub(1);
         let ends = core::iter::repeat_n(LoadEnd { coordinate, done }, bodies.len());
         let mut kept = 0_u64;
@@ -176,6 +190,7 @@ impl Batcher {
             })?;
             let label = Label::new(self.pipeline, t.no.0, self.era, id.epoch, id.part)
                 .map_err(|e| StopReason::Fault.stopped(e.to_string()))?;
+
             let sealed = Sealed {
                 mode: t.mode,
                 seq: body.seq,
@@ -186,12 +201,15 @@ impl Batcher {
             };
             // A shard's load has no label yet: `Delivery::share` later assigns that of the combined load.
             delivery.seal(id, if t.shared_lane.is_some() { String::new() } else { label.to_string() }, sealed);
+
             (t.loads, t.sealed_state) = (t.loads.saturating_add(1), None);
             self.loads = self.loads.saturating_add(t.shared_lane.is_none().into());
             kept = kept.saturating_add(body.rows);
+
             let columns = body.columns.map(|columns| {
                 if is_flexible { flexible::columns_header(plan) } else { plan.some_columns_header(&columns) }
             });
+
             // One large row can produce a load for each of many targets.
             let waiting = self.uploads_memory;
             let lane = t.shared_lane.unwrap_or(t.no);
@@ -203,11 +221,13 @@ impl Batcher {
                     && bulk.pending.should_spill(memory, self.flush_bytes, self.room)
                     && !self.spill_file.is_in_memory();
             let body_of = if spills { self.spill_file.spill(body.body).map_err(lost)? } else { body.body };
+
             let sums = sums.take();
             let huge = if is_bulk || t.throttle.is_behind() { 0 } else { body.huge };
             let load = bulk.load(lane, usize::try_from(body_of.size()).unwrap_or(usize::MAX));
             bulk.sealed(id, Load { is_bulk, is_on_disk: body_of.memory() == 0, ..load }, is_in_snapshot || t.filled);
             self.uploads_memory = waiting.saturating_add(body_of.memory());
+
             let follows = index > 0;
             let rows = body.rows;
             self.uploads.push(Upload {
@@ -226,6 +246,7 @@ impl Batcher {
                 huge,
             });
         }
+
         self.rows_sent = self.rows_sent.saturating_add(kept);
         self.rows_collapsed = self.rows_collapsed.saturating_add(replaced);
         t.account.seal(kept, replaced);

@@ -86,6 +86,7 @@ impl Batcher {
         let Some(shape) = t.mapping.for_shaper().map(Arc::clone) else { return Ok(()) };
         let is_jsonl = matches!(t.writer, Writer::Jsonl { .. });
         let change = SourceChange { moved, both_images: is_jsonl, ..SourceChange::of(meta) };
+
         let mut shaper = core::mem::take(&mut self.shaper);
         let mut rows = 0_u8;
         let mut written = Ok(());
@@ -96,6 +97,7 @@ impl Batcher {
             }
         });
         self.shaper = shaper;
+
         match shaped {
             Ok(()) if rows == 0 => self.count_filtered(target, 1),
             Ok(()) => {}
@@ -121,6 +123,7 @@ impl Batcher {
             meta.seq = self.next_seq()?;
             self.accept(target, 1);
         }
+
         let before = || before.map(|row| row.iter().copied());
         let after = || after.map(|row| row.iter().copied());
         if waits {

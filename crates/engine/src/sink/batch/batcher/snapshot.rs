@@ -73,10 +73,12 @@ impl Job {
         let mut values = Vec::new();
         let mut shaper = Shaper::default();
         let mut filtered = 0_u64;
+
         for row in self.rows.clone() {
             let meta = meta(at, *first_seq, row);
             values.clear();
             rows.decode(row, &mut values);
+
             let mut push = |op, values: &[(usize, ColumnValue<'_>)]| {
                 self.lines.push(&mut self.encoder, mapping.apply(values.iter().copied()), &RowMeta { op, ..meta })
             };
@@ -84,6 +86,7 @@ impl Job {
                 push(Op::Read, &values).map_err(Failed::Encode)?;
                 continue;
             };
+
             let images = [None, Some(values.iter().copied())];
             let mut pushed = None;
             let shaped = shaper.change(shape, SourceChange::of(&meta), images, &mut |op, before, after| {
@@ -112,6 +115,7 @@ fn split(sizes: &[usize]) -> Vec<(Range<usize>, usize)> {
     let mut jobs = Vec::new();
     let mut start = 0;
     let mut bytes = 0_usize;
+
     for (end, size) in (1..).zip(sizes) {
         bytes = bytes.saturating_add(*size);
         let limit = if start == 0 { FIRST_JOB_BYTES } else { JOB_BYTES };
@@ -135,6 +139,7 @@ impl Batcher {
     ) -> Result<(), RunError> {
         self.join_encoders()?;
         self.accept(target, count(rows.sizes().len()));
+
         let is_ordinary = self.takes_lines(target) && rows.sizes().iter().max().is_some_and(|size| *size < LARGE_ROW);
         let Some(AttachedTarget { writer: Writer::Doris { encoder, .. }, mapping, .. }) =
             self.targets.get(target).filter(|t| is_ordinary && t.gate.takes_rows())
@@ -147,6 +152,7 @@ impl Batcher {
             }
             return Ok(());
         };
+
         let parts = split(rows.sizes());
         let mut first = None::<(Job, usize)>;
         let input = Arc::new(Input { rows, mapping: mapping.clone(), at: at.clone(), first_seq });
@@ -157,11 +163,13 @@ impl Batcher {
                 first = Some((job, bytes));
                 continue;
             };
+
             // Allocate here, for the reason given at `encoder_job::Job::allocate`.
             let expected = bytes.saturating_mul(sample.lines.bytes()).checked_div(*sampled).unwrap_or(0);
             self.spill_file.spare.reserve(&mut job.lines, job.rows.len(), expected.saturating_add(expected / 8));
             self.snapshot_jobs.submit(job);
         }
+
         while let Some(job) = first.take().map(|(job, _)| job).or_else(|| self.snapshot_jobs.take()) {
             match job.result {
                 Ok(filtered) => self.append_snapshot_rows(target, job.lines, filtered),
@@ -179,6 +187,7 @@ impl Batcher {
         else {
             return;
         };
+
         self.emitted |= lines.bytes() > 0;
         let held = batch.memory();
         batch.append_snapshot(lines);

@@ -39,6 +39,7 @@ impl ShapePlan {
         let computed = kept.len();
         kept.extend(whole.schema.key.iter().copied().filter(is_copy));
         let shape = whole.with_columns(&kept);
+
         let inputs = shape.formulas().flat_map(|formula| formula.program.inputs());
         let inputs: BTreeSet<usize> = inputs.chain(shape.origins.iter().flat_map(Origin::inputs)).copied().collect();
         let picker = ColumnPicker::new(source, &Vec::from_iter(inputs));
@@ -46,6 +47,7 @@ impl ShapePlan {
             [at] if computed == 0 && shape.filter.is_none() => ColumnPicker::new(source, &[at]),
             _ => None,
         };
+
         let replaces = encoder.mode() == Mode::Upsert && shape.filter.is_some() && shape.extra_key.is_empty();
         Arc::new(Self { shape, computed, source: Arc::clone(source), picker, copied_key, replaces })
     }
@@ -113,11 +115,13 @@ impl Written {
         if failed.is_some() || unshaped.is_some() {
             return;
         }
+
         if plan.passes(images, data) {
             let pushed = lines.push_images(encoder, images.iter().map(|image| image.of(data)), first);
             *failed = pushed.err().map(|e| (txn.clone(), e));
             return;
         }
+
         let change = SourceChange::of(first);
         let mut meta = *first;
         for (row, image) in (first.row..).zip(images) {
@@ -137,11 +141,13 @@ impl Written {
                 meta.seq = meta.seq.saturating_add(1);
                 count.set(count.get().saturating_add(1));
             };
+
             let skips_before = plan.replaces && image.op == Op::Update;
             let mut shaped = plan.change(shaper, change, [before.filter(|_| !skips_before), after], write);
             if skips_before && shaped.is_ok() && count.get() == 0 {
                 shaped = plan.change(shaper, change, [before, None], write);
             }
+
             let count = count.get();
             if let Err(e) = shaped {
                 *unshaped = Some((txn.clone(), e));

@@ -37,6 +37,7 @@ impl Job {
                 end = end.saturating_add(count(written));
             }
         }
+
         if end.checked_sub(self.place.at) == Some(self.place.length) {
             Ok(())
         } else {
@@ -59,11 +60,14 @@ impl SpillFile {
         else {
             return self.put(&batch, mode, spilled);
         };
+
         let place = Piece { file: self.file()?, at: self.end, length: count(batch.live_bytes()) };
         self.end = self.end.saturating_add(place.length);
+
         spilled.rows = spilled.rows.saturating_add(rows);
         spilled.seq = Some(super::wider(Some(super::wider(spilled.seq, least)), greatest));
         spilled.add(&batch, place.clone(), Piece { length: 0, ..place.clone() });
+
         self.unwritten = self.unwritten.saturating_add(batch.memory());
         self.writes.submit(Job { batch, place, result: Ok(()) });
         Ok(())
@@ -88,6 +92,7 @@ impl SpillFile {
                 self.spare.add(job.batch.into_buffers());
             }
         }
+
         self.waited = self.waited.saturating_add(began.map(|at| at.elapsed()).unwrap_or_default());
         if self.unwritten > memory { Err(io::Error::other("the thread that writes them has exited")) } else { Ok(()) }
     }

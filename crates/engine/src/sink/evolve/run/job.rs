@@ -11,6 +11,7 @@ impl Work {
     pub(super) async fn run_with_job(&self) -> Result<Option<Outcome>, SinkError> {
         let client = &self.client;
         let table = (&*self.plan.database, &*self.plan.table);
+
         if let Some(job) = &self.change.job {
             if self.is_superseded && client.running_job(table).await?.as_ref() == Some(job) {
                 tracing::info!(table = %self.destination.name, job, "cancelling a schema change, because a rebuild is requested");
@@ -18,12 +19,14 @@ impl Work {
                     tracing::warn!(%reason, "cannot cancel the schema change; the rebuild waits for it");
                 }
             }
+
             match client.await_job(table, job, JOB_WAIT).await {
                 // Doris itself has given up, for a cause that may have passed.
                 Err(e) if e.is_job_interrupted() => {}
                 result => result?,
             }
         }
+
         // All shards wait for the same job. In another table, a job that is already running may be a user's.
         let is_own = self.destination.shard.is_some()
             || matches!(self.change.step(), Some(Step::Modify { .. })) && client.running_job(table).await?.is_none();

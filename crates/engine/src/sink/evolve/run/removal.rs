@@ -52,15 +52,18 @@ impl Work {
             (Step::Sweep, None) => return Ok(Outcome::Done),
             _ => Reason::ReadAgain,
         };
+
         let rows = self.rows().up_to(self.destination.sweep.filter(|_| *step == Step::Sweep).map(|sweep| sweep.up_to));
         let mut archive = match step {
             // These rows come from an interrupted full table scan, so none needs to be preserved.
             Step::Clear => Archive::MIRROR,
             _ => self.archive(&self.columns_of(&self.plan.table).await?),
         };
+
         let former = if matches!(step, Step::Sweep | Step::Reset) { self.former_shard().await? } else { None };
         archive.is_outdated |= former.is_some();
         let rows = former.unwrap_or(rows);
+
         if grant(reason, archive).is_none() {
             let needs_all_rows = archive.is_history || archive.has_marks || archive.is_foreign;
             let rows = rows.up_to(if needs_all_rows { None } else { archive.kept_up_to });
@@ -73,6 +76,7 @@ impl Work {
                 }
             }
         }
+
         let Some(permit) = grant(reason, archive) else { return Ok(Outcome::denied()) };
         match (step, rows.shard) {
             _ if former.is_some() => {
@@ -111,12 +115,14 @@ impl Work {
             tracing::info!(table = %self.destination.name, "created");
             return Ok(Outcome::Done);
         };
+
         let ExtraColumns { kept, superseded, own } = ExtraColumns::of(&found.table.columns, &self.plan, &self.notes);
         let mut differences = self.plan.compare_found(&found);
         let former = [kept, superseded].concat();
         if !former.is_empty() && client.missing_grant(database, &[Right::Create, Right::Alter]).await?.is_none() {
             differences.push(format!("columns dropped in the source or excluded: {}", former.join(", ")));
         }
+
         if differences.is_empty() {
             return self.clear(permit).await;
         }
@@ -133,6 +139,7 @@ impl Work {
     async fn clear(&self, permit: Permit<'_>) -> Result<Outcome, SinkError> {
         let client = &self.client;
         let rows @ RowSet { database, table, mode, shard, .. } = self.rows();
+
         if let Some(ranges) = &self.present_rows {
             for (first, last) in ranges {
                 sweep(client, rows.after(first.checked_sub(1)).up_to(Some(*last)), permit).await?;
@@ -143,6 +150,7 @@ impl Work {
             );
             return Ok(Outcome::Done);
         }
+
         if let Some(name) = shard {
             let last = client.max_shard_sequence(Shard::new((database, table), name), mode).await?;
             // A sweep up to this sequence number would also hide or remove the rows of the coming full table scan.

@@ -45,14 +45,17 @@ impl Work {
         let table = (&*self.plan.database, &*self.plan.table);
         let old = self.columns_of(table.1).await?;
         let new = self.columns_of(into).await?;
+
         let is_optional = self.change.statement == Altering::LAYOUT;
         let give_up =
             |e: SinkError| if is_optional && self.is_overdue { Ok(Outcome::Refused(chain(&e))) } else { Err(e) };
+
         let Some(copied) = self.change.carried else {
             return limiting_unknown_errors(is_optional, || self.create_rewritten(&old, into, change))
                 .await
                 .or_else(give_up);
         };
+
         let is_shared = self.claims.as_ref().is_some_and(|claims| claims.is_shared(&self.destination.name));
         // The table may be missing only in the middle of a swap that archives the old table.
         if old.is_empty() && self.change.keep_as.is_none() {
@@ -63,11 +66,13 @@ impl Work {
             let why = "the copy was dropped in Doris";
             return Ok(if attempt < ATTEMPTS { Outcome::NeedsRewrite } else { Outcome::Refused(why.to_owned()) });
         }
+
         // Copy rows while both tables exist. If one is missing, the swap has already begun.
         if !old.is_empty() && !new.is_empty() {
             let pairs = pairs([&old, &new], change);
             let columns = Vec::from_iter(pairs.iter().map(|[was, now]| (&*now.name, Copied::Column(&was.name))));
             let rows = RowSet::new(table, self.plan.mode, None).after(Some(copied).filter(|at| *at != CREATED));
+
             if self.change.proof.is_none() {
                 match limiting_unknown_errors(is_optional, || self.copy_part(rows, &old, into, &columns)).await {
                     Ok(Some(progress)) => return Ok(progress),
@@ -75,6 +80,7 @@ impl Work {
                     Err(e) => return give_up(e),
                 }
             }
+
             if is_shared && self.change.keep_as.is_none() {
                 return Ok(Outcome::NeedsDatedTable);
             }
@@ -86,11 +92,13 @@ impl Work {
                 return Ok(if attempt < ATTEMPTS { Outcome::NeedsRewrite } else { Outcome::Refused(why.to_owned()) });
             }
         }
+
         let old = match (&self.change.keep_as, grant(Reason::ReadAgain, Archive::MIRROR).and_then(Permit::full)) {
             (Some(dated), _) => OldTable::KeptAs(dated),
             (None, Some(permit)) => OldTable::Dropped(permit),
             (None, None) => return Ok(Outcome::denied()),
         };
+
         if !new.is_empty() {
             // The first notice keeps the other owners from calling their shards complete after the swap. The second one
             // covers a refill that has begun in between.
@@ -120,6 +128,7 @@ impl Work {
             BTreeSet::from_iter(columns.iter().filter(|column| column.key).map(|column| column.name.to_lowercase()));
         let has_other_key =
             self.plan.mode == Mode::Upsert && key != self.plan.keys().map(|key| key.name.to_lowercase()).collect();
+
         if self.client.has_other_layout((&self.plan.database, &self.plan.table), &self.layout).await? || has_other_key {
             return Ok(Outcome::NeedsRewrite);
         }
@@ -141,12 +150,14 @@ impl Work {
         change: Option<&Step>,
     ) -> Result<Outcome, SinkError> {
         let Some(table) = definition_after(old, &self.plan, change) else { return Ok(Outcome::Done) };
+
         let mut carried = Carried::default();
         carried.layout = (change == Some(&Step::Layout)).then(|| self.layout.clone());
         carried.own.extend(old.iter().filter(|c| DorisType::parse(&c.type_text).is_none()).map(|c| c.name.clone()));
         if let Some(Step::Rename { name, to }) = change {
             carried.renames.push((name.clone(), to.clone()));
         }
+
         self.client
             .create_rebuilt(&self.plan.table, &TargetTable { table: into.to_owned(), ..table }, &carried)
             .await?;
@@ -164,6 +175,7 @@ impl Work {
                 return Ok(false);
             }
         }
+
         Ok(self.client.count_all(old).await? == self.client.count_all(new).await?)
     }
 }

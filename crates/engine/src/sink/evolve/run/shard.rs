@@ -24,6 +24,7 @@ impl Work {
                 return Ok(Some(Outcome::Damaged(damaged)));
             }
         }
+
         Ok(match step {
             Step::Add { .. } => Some(self.add_column(step).await?),
             Step::Adopt => Some(self.grow().await?),
@@ -50,11 +51,13 @@ impl Work {
             self.create_plain(&self.plan).await?;
             tracing::info!(table = %self.destination.name, "created");
         }
+
         let differences = match self.client.grow_table(&self.plan, JOB_WAIT).await {
             Ok(differences) if differences.is_empty() => return Ok(Outcome::Done),
             Err(e) if !e.is_retryable() && is_about_layout(&e) => vec![chain(&e)],
             other => other?,
         };
+
         let widened = definition_after(&self.columns_of(&self.plan.table).await?, &self.plan, None);
         let helps = widened.is_some_and(|table| self.plan.growth(&table.as_created()).is_ok());
         Ok(if helps { Outcome::NeedsRewrite } else { Outcome::Refused(does_not_fit(&self.plan, &differences)) })
@@ -64,6 +67,7 @@ impl Work {
     async fn add_column(&self, step: &Step) -> Result<Outcome, SinkError> {
         let Step::Add { name, default, .. } = step else { return Ok(Outcome::Done) };
         let Some(change) = step.of_columns() else { return Ok(Outcome::Done) };
+
         let place = (&*self.plan.database, &*self.plan.table);
         let mut found = self.client.column_default(place, name).await?;
         if found.is_none() {

@@ -55,9 +55,11 @@ impl Work {
         {
             return Ok(unfinished);
         }
+
         if !is_swapped(client, &self.destination.name, &self.change).await? {
             return Ok(Outcome::NewTableLost(kept_table(client, database, &self.change).await?));
         }
+
         let names = self.columns_of(&self.destination.name.table).await?.into_iter().map(|column| column.name);
         let extra = names
             .filter(|name| !self.plan.columns.iter().any(|planned| planned.name.eq_ignore_ascii_case(name)))
@@ -79,6 +81,7 @@ impl Work {
         if self.notes.replaces.contains(&self.destination.name) || is_kept || old.sequence_type.is_none() {
             return self.client.has_any(rows).await;
         }
+
         let last = self.destination.rebuild.as_ref().and_then(|rebuild| rebuild.last_own);
         Ok(last.is_some() && self.client.has_any(rows.after(last)).await?)
     }
@@ -97,11 +100,13 @@ impl Work {
     async fn carry(&self, old: &ExistingTable, permit: Permit<'_>) -> Result<Option<Outcome>, SinkError> {
         let rows = RowSet::new((&self.plan.database, &self.destination.name.table), self.plan.mode, None)
             .after(self.change.carried);
+
         let is_kept = format!("{DELETED_AT} IS NOT NULL OR {SEQUENCE_COL} <= {}", permit.spared().unwrap_or(-1));
         let fed_from = self.destination.rebuild.as_ref().and_then(|rebuild| rebuild.fed_from);
         // The new table has all later changes. Copies of those would tie with them, and mark rows that still exist. But a
         // TRUNCATE has marked only the rows that the new table had by then.
         let is_missing = fed_from.map(|first| format!("{SEQUENCE_COL} < {first} OR {DELETED_AT} IS NOT NULL"));
+
         let (rows, changed) = match permit.rows() {
             StaleRows::Mark { column, value } => {
                 (is_missing.as_ref().map_or(rows, |it| rows.matching(it)), Some((column, Copied::OrElse(value))))
@@ -117,9 +122,11 @@ impl Work {
         let client = &self.client;
         let database = &*self.plan.database;
         let visible = &*self.destination.name.table;
+
         if self.change.proof == Some(SwapProof::NotBegun) {
             return self.identify(visible, &self.plan.table).await.map(Some);
         }
+
         let mut archive = Archive::MIRROR;
         let mut has_own_values = false;
         if let Some(old) = client.describe_table(database, visible).await? {
@@ -130,9 +137,11 @@ impl Work {
             if !added.is_empty() && !self.is_requested() {
                 return Ok(Some(Outcome::WouldLose(added)));
             }
+
             archive = self.archive(&old.columns);
             archive.has_gap |= self.destination.rebuild.as_ref().is_none_or(|rebuild| rebuild.has_gap);
             archive.is_foreign = !archive.is_history && self.has_foreign_rows(&old).await?;
+
             let mut carried = extra.carried();
             carried.retain(|name| name != DELETED_AT);
             let reuses_name = self.plan.columns.iter().any(|column| is_among(&column.name, &carried));
@@ -147,8 +156,10 @@ impl Work {
                     Err(e) => tracing::warn!(reason = chain(&e), "cannot copy the kept rows into the rebuilt table"),
                 }
             }
+
             has_own_values = !archive.is_history && client.has_values(database, visible, &carried).await?;
         }
+
         let old = match (grant(Reason::ReadAgain, archive).and_then(Permit::full), &self.change.keep_as) {
             (None, Some(dated)) => OldTable::KeptAs(dated),
             (_, Some(dated)) if has_own_values => OldTable::KeptAs(dated),
