@@ -77,8 +77,8 @@ impl Locator {
         self.state_dir.is_relative() && !has_state(&self.state_dir)
     }
 
-    /// Returns the configuration file's directory if a relative `state.dir` contains a state when it is resolved from
-    /// there, but none when it is resolved from the working directory.
+    /// Detects a command that is run in the wrong working directory. If `state.dir` is relative and has no state here,
+    /// looks for it next to the configuration file, and returns that file's directory if the state is there.
     fn directory_with_state(&self) -> Option<PathBuf> {
         let dir = absolute(&self.file).parent()?.to_owned();
         (self.is_missing_here() && has_state(&state_dir::working_folder(&dir.join(&self.state_dir)))).then_some(dir)

@@ -111,9 +111,11 @@ pub(crate) enum Origin {
 #[derive(Clone, Debug)]
 pub(crate) enum Described {
     Table(Box<Description>),
-    /// The catalog did not list the table when the binlog ended at this position. A privilege may be missing.
+    /// The catalog did not list the table when the binlog ended at this position. The table may exist nevertheless, if
+    /// the source user lacks the privilege to see it.
     Missing(Position),
-    /// The same, and the source has confirmed that there is no such table.
+    /// The table did not exist when the binlog ended at this position. Unlike with `Missing`, the source has confirmed
+    /// this, so a missing privilege is not the cause.
     Absent(Position),
     /// A view or a sequence.
     NoTable,
