@@ -85,7 +85,9 @@ impl Work {
     }
 
     fn make_whole(&mut self) {
-        (self.whole, self.values, self.bytes) = (true, Vec::new(), 0);
+        self.whole = true;
+        self.values = Vec::new();
+        self.bytes = 0;
     }
 
     fn join(&mut self, other: Self) {

@@ -243,7 +243,8 @@ impl Config {
 
     /// Makes expressions evaluate as they did in the last run, by restoring its legacy mode and hash version.
     pub(crate) const fn with_semantics(mut self, is_legacy: bool, hash_version: u8) -> Self {
-        (self.routes.added.shapes.is_legacy, self.routes.added.shapes.hash_version) = (is_legacy, Some(hash_version));
+        self.routes.added.shapes.is_legacy = is_legacy;
+        self.routes.added.shapes.hash_version = Some(hash_version);
         self
     }
 

@@ -151,7 +151,9 @@ impl Config {
         rules.extend(tables.into_iter().filter(|rule| rule.exclude.is_some()));
         let added = &mut config.routes.added;
         let zero_dates = added.values.zero_dates;
-        (added.values, added.shapes, added.shaping) = (read.values, read.shapes, shaping.clone());
+        added.values = read.values;
+        added.shapes = read.shapes;
+        added.shaping = shaping.clone();
         added.values.zero_dates = zero_dates;
         added.layouts = read.layouts;
         Ok(config)

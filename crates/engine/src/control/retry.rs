@@ -25,8 +25,8 @@ pub(crate) fn add_request(store: &mut DynStore<'_>, mut request: ResumeRequest) 
     }
     let stored: ResumeRequest = store.metadata(MetadataKey::Resume)?.unwrap_or_default();
     request.targets.extend(stored.targets);
-    (request.max_delay, request.is_manual) =
-        (request.max_delay.max(stored.max_delay), request.is_manual || stored.is_manual);
+    request.max_delay = request.max_delay.max(stored.max_delay);
+    request.is_manual = request.is_manual || stored.is_manual;
     store.set_metadata(MetadataKey::Resume, &request).and_then(|()| store.flush()).map(|()| true)
 }
 

@@ -57,7 +57,8 @@ impl Table {
             if let (None, Some(encoder)) = (&self.images, &mut self.encoder) {
                 self.batch.push(encoder, Row::of_image(image, &self.schema).values(), meta)?;
             }
-            (meta.seq, meta.row) = (meta.seq.saturating_add(1), meta.row.saturating_add(1));
+            meta.seq = meta.seq.saturating_add(1);
+            meta.row = meta.row.saturating_add(1);
         }
         Ok(())
     }

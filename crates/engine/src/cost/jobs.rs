@@ -148,7 +148,8 @@ impl Jobs {
                 let change = Change { data, buffer, schema, origin, at, seq: self.seq, row };
                 self.encoding.push(&change, [(0.into(), &self.encoder, &self.mapping)].into_iter());
             }
-            (row, self.seq) = (row.saturating_add(count), self.seq.saturating_add(count.into()));
+            row = row.saturating_add(count);
+            self.seq = self.seq.saturating_add(count.into());
         }
         Ok(row)
     }

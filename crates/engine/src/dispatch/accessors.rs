@@ -61,7 +61,10 @@ impl Dispatcher {
         self.statements.writes_lines = writes_lines;
         self.cursor.rollbacks = super::rollback::Rollbacks::after(&report);
         self.damage = damage;
-        (self.report, self.barrier, self.rules, self.plain_doubles) = (report, barrier, rules, plain_doubles);
+        self.report = report;
+        self.barrier = barrier;
+        self.rules = rules;
+        self.plain_doubles = plain_doubles;
         self.cursor.xa.logged_late = xa_is_logged_late;
     }
 

@@ -37,7 +37,8 @@ impl Dispatcher {
         let mut cursor = Cursor::new(decoder, self.cursor.xa.fork(xa.without_rows), weights);
         let reread = (!read_from.is_superset(&start)).then(|| (read_from.clone(), start.clone()));
         cursor.trail = Some(Box::new(Trail { reread, awaited: None }));
-        (cursor.ordinals, cursor.rollbacks) = (vec![0; self.tables.capacity()], Rollbacks::after(&self.report));
+        cursor.ordinals = vec![0; self.tables.capacity()];
+        cursor.rollbacks = Rollbacks::after(&self.report);
         cursor.statements.migrations.clone_from(self.migrations());
         cursor.statements.migrations.rewind(&start);
         self.other =

@@ -236,7 +236,8 @@ impl Dispatcher {
             if t.filled {
                 t.filled_in = self.delivery.filling();
             }
-            (t.gathered, t.filled) = (false, false);
+            t.gathered = false;
+            t.filled = false;
             if !(t.dirty || t.loads > 0) {
                 continue;
             }

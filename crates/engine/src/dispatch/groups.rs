@@ -128,7 +128,8 @@ impl Dispatcher {
         }
         for index in &members {
             if let Some(target) = self.outputs.target_mut(*index) {
-                (target.group, target.dirty) = (id, target.dirty || is_outdated);
+                target.group = id;
+                target.dirty = target.dirty || is_outdated;
             }
         }
         self.table_of.insert(id, table);
@@ -275,7 +276,8 @@ impl Dispatcher {
     pub(super) fn became_live(&mut self, id: GroupId) {
         for index in self.targets_of(id) {
             if let Some(target) = self.outputs.target_mut(index) {
-                (target.filled, target.dirty) = (true, true);
+                target.filled = true;
+                target.dirty = true;
             }
         }
         if self.is_live() {

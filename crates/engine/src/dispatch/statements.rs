@@ -97,8 +97,11 @@ impl Statements {
     }
 
     pub(crate) fn connection_lost(&mut self) {
-        (self.asked, self.waits, self.held) = (None, false, None);
-        (self.proposal, self.questioned) = (None, Vec::new());
+        self.asked = None;
+        self.waits = false;
+        self.held = None;
+        self.proposal = None;
+        self.questioned = Vec::new();
         self.temporary.clear();
     }
 }
@@ -233,7 +236,8 @@ impl Dispatcher {
                 let named = question.definitions.union(&question.tables);
                 let named = named.filter_map(|QualifiedName { database, table }| self.names.find(database, table));
                 self.cursor.statements.questioned = named.filter(|table| self.reads(*table)).collect();
-                (self.cursor.statements.asked, self.cursor.statements.waits) = (Some(question), true);
+                self.cursor.statements.asked = Some(question);
+                self.cursor.statements.waits = true;
                 return Ok(());
             }
         };
@@ -290,7 +294,8 @@ impl Dispatcher {
 
         // Many schema changes need no work in Doris, and therefore no pause.
         if let [ChangedTable { follow: Follow::Evolve(_), .. }] = tables.as_slice() {
-            (self.cursor.statements.proposal, self.cursor.statements.waits) = (tables.pop().map(Proposal::Made), true);
+            self.cursor.statements.proposal = tables.pop().map(Proposal::Made);
+            self.cursor.statements.waits = true;
             return Ok(());
         }
         self.hold_for(tables, events)
@@ -576,7 +581,9 @@ impl Dispatcher {
     /// Stops waiting for the catalog. The statement asks again for what it still needs.
     pub(super) fn end_question(&mut self) {
         let statements = &mut self.cursor.statements;
-        (statements.waits, statements.asked, statements.questioned) = (false, None, Vec::new());
+        statements.waits = false;
+        statements.asked = None;
+        statements.questioned = Vec::new();
     }
 
     pub(crate) const fn awaits_catalog(&self) -> bool {

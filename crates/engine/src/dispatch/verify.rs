@@ -214,7 +214,8 @@ impl Tap {
     fn load_of(&mut self, table: TableIndex, counter: &LoadCounter) -> Option<u64> {
         let room = self.room.filter(|_| self.table == table && self.broken.is_none())?;
         if self.tapped.bytes > room {
-            (self.tapped, self.broken) = (Tapped::default(), Some(TapBroken::Overflow));
+            self.tapped = Tapped::default();
+            self.broken = Some(TapBroken::Overflow);
             return None;
         }
         Some(counter.cut.saturating_add(1))
@@ -294,7 +295,8 @@ impl Dispatcher {
             let is_same = self.table(tap.table).is_some_and(|table| Arc::ptr_eq(&table.access, &tap.access));
             let is_named = self.held_tables().iter().any(|left| self.served(&left.name) == Some(tap.table));
             if is_named || !is_same || !self.target(tap.target).is_some_and(|target| self.is_steady(target)) {
-                (tap.tapped, tap.broken) = (Tapped::default(), Some(TapBroken::TableChanged));
+                tap.tapped = Tapped::default();
+                tap.broken = Some(TapBroken::TableChanged);
             }
         }
 

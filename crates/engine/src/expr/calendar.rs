@@ -103,7 +103,8 @@ pub(super) fn parse_relaxed(text: &[u8]) -> Option<i64> {
         if number.is_empty() {
             break;
         }
-        (*field, rest) = (number.iter().fold(0, push), tail);
+        *field = number.iter().fold(0, push);
+        rest = tail;
     }
     let [year, others @ ..] = fields;
     let century = match (year_width, year) {

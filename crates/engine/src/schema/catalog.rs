@@ -713,7 +713,8 @@ fn keys(schema: &TableSchema, parts: &[IndexPart<'_>]) -> Keys {
         let columns: Vec<usize> = index.iter().filter_map(ordinal).collect();
         let prefix_column = index.iter().rev().find(|p| !p.whole).and_then(|p| p.column).map(str::to_owned);
         if name == "PRIMARY" {
-            (keys.key, keys.prefix_column) = (columns, prefix_column);
+            keys.key = columns;
+            keys.prefix_column = prefix_column;
             continue;
         }
         let not_null = columns.iter().all(|i| schema.columns.get(*i).is_some_and(|c| !c.nullable));
@@ -779,7 +780,9 @@ fn trust_key(mut table: CatalogTable, columns: &[String]) -> Result<CatalogTable
         Err(format!("table: {}.{}: key column \"{name}\" {why}", schema.database, schema.table))
     };
     table.schema.key = columns.iter().map(ordinal).collect::<Result<_, _>>()?;
-    (table.index, table.prefix_column, table.whole) = (Some(NO_INDEX.to_owned()), None, true);
+    table.index = Some(NO_INDEX.to_owned());
+    table.prefix_column = None;
+    table.whole = true;
     Ok(table)
 }
 

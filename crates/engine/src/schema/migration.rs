@@ -65,7 +65,8 @@ impl Migrations {
             .iter_mut()
             .filter(|c| c.ended.is_none() && c.name.database == *database && concerns(&c.name.table))
         {
-            (copy.ended, any) = (Some(txn.clone()), true);
+            copy.ended = Some(txn.clone());
+            any = true;
         }
         any
     }

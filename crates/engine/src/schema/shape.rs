@@ -107,7 +107,8 @@ impl Shape {
         let mut shape = self.clone();
         shape.schema.columns = ordinals.iter().filter_map(|at| self.schema.columns.get(*at).cloned()).collect();
         shape.origins = ordinals.iter().filter_map(|at| self.origins.get(*at).cloned()).collect();
-        (shape.schema.key, shape.extra_key) = (moved(&self.schema.key), moved(&self.extra_key));
+        shape.schema.key = moved(&self.schema.key);
+        shape.extra_key = moved(&self.extra_key);
         shape
     }
 

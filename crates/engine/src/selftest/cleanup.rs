@@ -122,7 +122,8 @@ impl<'s> Cleaner<'s> {
                 if !(failed && table == heartbeat)
                     && let Err(error) = self.remove_table(&table).await
                 {
-                    (failed, reason) = (true, chain(&error));
+                    failed = true;
+                    reason = chain(&error);
                 }
             }
         }

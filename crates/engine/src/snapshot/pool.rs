@@ -320,7 +320,8 @@ impl Reader {
                         // The byte limit left a descending index too few rows to cover a range.
                         Ok((.., read)) if read.rows.is_empty() && read.abandon_connection => {
                             drop(connection);
-                            (connection, rows) = (self.sessions.take().await?, Some(1));
+                            connection = self.sessions.take().await?;
+                            rows = Some(1);
                         }
                         Ok(attempt) => break attempt,
                         Err(e) if e.is_locked() && tries > 1 => tries = tries.saturating_sub(1),

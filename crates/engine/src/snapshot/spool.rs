@@ -128,7 +128,8 @@ impl<'s> Spool<'s> {
 
     async fn read(&mut self, rows: &mut Rows<'_>, limit_rows: u64, limit_bytes: usize) -> Result<Batch, JobError> {
         let batch = table_lock::next_rows(rows, self.schema, limit_rows, limit_bytes).await.map_err(JobError::Read)?;
-        (self.period.1, self.is_read) = (self.period.1.saturating_add(batch.1), batch.2);
+        self.period.1 = self.period.1.saturating_add(batch.1);
+        self.is_read = batch.2;
         if self.period.1 >= LEAST.0 {
             self.period = (Instant::now(), 0);
         }

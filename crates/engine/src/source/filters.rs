@@ -64,7 +64,9 @@ fn like(mut pattern: &[char], mut text: &[char]) -> bool {
             ([a, rest @ ..], [b, tail @ ..]) if *a == '_' || a == b && *a != '\\' => (pattern, text) = (rest, tail),
             _ => {
                 let Some((rest, [_, tail @ ..])) = retry else { return false };
-                (pattern, text, retry) = (rest, tail, Some((rest, tail)));
+                pattern = rest;
+                text = tail;
+                retry = Some((rest, tail));
             }
         }
     }

@@ -88,7 +88,8 @@ async fn scan(
         at.follow(&event);
         let gtid = match event.body {
             EventBody::FormatDescription(_) => {
-                (has_gtid, file_has_anonymous) = (false, offset > FILE_START && at.position().file == first.file);
+                has_gtid = false;
+                file_has_anonymous = offset > FILE_START && at.position().file == first.file;
                 continue;
             }
             EventBody::PreviousGtids(previous) => {

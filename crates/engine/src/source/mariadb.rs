@@ -152,7 +152,8 @@ impl Search<'_> {
                     position.offset = position.offset.saturating_sub(event.header.length.into());
                     self.reach(&state, Some(begin.gtid), &BinlogOffset { position, created }, &mut found);
                     state.insert(begin.gtid);
-                    (open, is_timed) = (Some(begin.gtid), false);
+                    open = Some(begin.gtid);
+                    is_timed = false;
                     false
                 }
                 EventBody::TableMap(map) => {

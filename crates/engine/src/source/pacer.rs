@@ -69,7 +69,10 @@ mod tests {
             let arrived = u32::try_from(now.as_nanos() / gap.as_nanos()).unwrap();
             pacer.received(usize::try_from(arrived - read).unwrap() * 400);
             let sleep = pacer.caught_up(start + now, limit).unwrap_or_default();
-            (now, read, reads, longest) = (now + sleep, arrived, reads + 1, longest.max(sleep));
+            now += sleep;
+            read = arrived;
+            reads += 1;
+            longest = longest.max(sleep);
         }
         (reads, longest)
     }

@@ -229,7 +229,8 @@ impl BatchSender {
         // Positions that MariaDB omits are computed from event lengths, so every event must be sent.
         dump.annotate_rows = true;
         if plan.server_id == 0 {
-            (dump.non_blocking, dump.register) = (true, false);
+            dump.non_blocking = true;
+            dump.register = false;
         }
         let Some(Dump { first, mut stream }) = Box::pin(Dump::open(connection, dump)).await.map_err(StreamEnd::Wire)?
         else {

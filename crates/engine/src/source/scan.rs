@@ -83,7 +83,9 @@ impl Statements {
 pub(crate) fn short_dump(start: DumpStart) -> BinlogDump {
     let uuid = format!("{:08x}-0000-4000-8000-{:012x}", fastrand::u32(..), fastrand::u64(..1 << 48));
     let mut dump = BinlogDump::new(start, 0, uuid);
-    (dump.non_blocking, dump.register, dump.annotate_rows) = (true, false, true);
+    dump.non_blocking = true;
+    dump.register = false;
+    dump.annotate_rows = true;
     dump
 }
 
@@ -167,7 +169,8 @@ pub(super) async fn gtids_before(server: SourceServer<'_>, at: &Position) -> Res
                 if let (Some(set), Some(done)) = (&mut set, open.take()) {
                     let _: bool = set.insert(done);
                 }
-                (open, began) = (gtid.gtid, offset);
+                open = gtid.gtid;
+                began = offset;
             }
             _ => {}
         }

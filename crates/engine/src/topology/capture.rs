@@ -67,7 +67,8 @@ impl Topology {
             self.forget(&name);
         } else if !self.is_served(source) {
             self.release(&name, "DROP or RENAME of a quarantined table", context, |renewal| {
-                (renewal.gone, renewal.altered) = (true, true);
+                renewal.gone = true;
+                renewal.altered = true;
             })?;
         }
         Ok(())

@@ -136,7 +136,8 @@ impl Topology {
             return Err(impossible(format_args!("{name} has a new schema, and is not captured")));
         };
 
-        (*known, *was) = (schema, whole.unwrap_or(*was));
+        *known = schema;
+        *was = whole.unwrap_or(*was);
         self.source_mut(&name)?.review = None;
         Ok(())
     }
@@ -383,12 +384,15 @@ impl Topology {
 
                 change.copied_key = Vec::new();
                 change.proof = None;
-                (change.next, change.carried, change.job) = (change.next.saturating_add(1), None, None);
+                change.next = change.next.saturating_add(1);
+                change.carried = None;
+                change.job = None;
             }
             Outcome::Fitted { steps, kept } if !is_swap => {
                 let mode = destination.mode;
                 *self.source_mut(&name)?.notes.kept_mut(mode) = kept;
-                (change.steps, change.next) = (steps, 0);
+                change.steps = steps;
+                change.next = 0;
             }
             Outcome::JobStarted { job, .. } => change.job = Some(job),
             Outcome::Identified(proof) => change.proof = Some(proof),

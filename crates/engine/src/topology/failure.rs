@@ -153,8 +153,9 @@ impl Topology {
         self.note_stop(no, failure, context)?;
         let leftovers = self.abandon(no, is_copy)?;
         let destination = self.destination_mut(no)?;
-        (destination.state, destination.interrupted, destination.sweep) =
-            (DestinationState::Quarantined(why), false, None);
+        destination.state = DestinationState::Quarantined(why);
+        destination.interrupted = false;
+        destination.sweep = None;
 
         let source = self.source_mut(&name)?;
         if let CaptureState::Captured { schema, .. } = &source.state {
@@ -214,7 +215,8 @@ impl Topology {
     ) -> Result<(), RunError> {
         let departed = self.departure(name).cloned();
         let apply = |renewal: &mut DetachedTable| {
-            (renewal.gone, renewal.notes.departed) = (gone, None);
+            renewal.gone = gone;
+            renewal.notes.departed = None;
             renewal.notes.keeps_rows &= !emptied;
             let is_reused = departed.as_ref().is_some_and(|it| it.is_name_reused);
             for history in renewal.detached.iter().filter(|it| is_reused && it.mode == TableMode::Append) {
@@ -336,7 +338,9 @@ impl Topology {
 
         let statement = if is_automatic { "purged binlogs" } else { "resync --rebuild" };
         self.release(name, statement, context, |renewal| {
-            (renewal.altered, renewal.gone, renewal.has_gap) = (true, gone, true);
+            renewal.altered = true;
+            renewal.gone = gone;
+            renewal.has_gap = true;
             renewal.notes.keeps_rows &= !emptied;
             if renewal.notes.keeps_rows {
                 // The skipped part of the binlog may have dropped more partitions, so any row loaded so far may have to

@@ -232,7 +232,8 @@ impl Topology {
     /// The run must stop: a target failed that may not be quarantined, or the event is impossible in this state.
     pub(crate) fn apply(&mut self, event: TableEvent, context: &Context<'_>) -> Result<Vec<TableAction>, RunError> {
         self.actions.clear();
-        (self.now, self.sequence) = (context.now, context.sequence);
+        self.now = context.now;
+        self.sequence = context.sequence;
 
         match event {
             TableEvent::Unrouted { tables, targets } => self.unrouted(tables, targets, context)?,

@@ -212,7 +212,8 @@ impl Topology {
         let parking =
             notes.parked.get_or_insert_with(|| Box::new(Parking { as_of: context.now, ..Parking::default() }));
         parking.xa.join(&stop.point.xa.clone().anchored(&stop.point.progress.offset().passed));
-        (parking.cause, parking.as_of) = (cause, parking.as_of.min(stop.point.as_of.unwrap_or(context.now)));
+        parking.cause = cause;
+        parking.as_of = parking.as_of.min(stop.point.as_of.unwrap_or(context.now));
 
         if stop.missed_cascades {
             notes.request_check();

@@ -63,7 +63,8 @@ fn only_a_finished_rebuild_changes_the_age_of_the_data() {
     for (is_finished, as_of) in [(false, Some(7)), (true, None)] {
         bench.retry();
         let point = &mut bench.topology.source_mut(&t()).unwrap().notes.stops[0].point;
-        (point.as_of, point.progress.state.ahead) = (Some(7), Some(offset(3)));
+        point.as_of = Some(7);
+        point.progress.state.ahead = Some(offset(3));
         if is_finished {
             bench.finish_rebuild();
         }

@@ -90,7 +90,9 @@ impl Topology {
         };
 
         change.copied_key.clear();
-        (change.steps, change.next, change.carried) = (first.into_iter().chain(rest).collect(), 0, None);
+        change.steps = first.into_iter().chain(rest).collect();
+        change.next = 0;
+        change.carried = None;
         self.destination_mut(no)?.state = DestinationState::Altering(change);
 
         let update = self.update(self.source_of(no)?, [(no, None)])?;

@@ -91,7 +91,8 @@ impl Topology {
         self.sources.entry(name.clone()).or_insert_with(|| SourceTable::new(captured(&table)));
         let source = self.source_mut(&name)?;
         if is_new {
-            (source.state, source.renewal) = (captured(&table), None);
+            source.state = captured(&table);
+            source.renewal = None;
         }
 
         // Keep the current retry and quarantine records: targets may have been quarantined since the planner copied
@@ -105,10 +106,12 @@ impl Topology {
         if is_new || !targets.is_empty() {
             notes.forbid_resuming("the table has got another target or key");
         }
-        (notes.since, notes.frozen_columns) =
-            (source.notes.since.take(), core::mem::take(&mut source.notes.frozen_columns));
+        notes.since = source.notes.since.take();
+        notes.frozen_columns = core::mem::take(&mut source.notes.frozen_columns);
         if is_reset {
-            (notes.since, notes.from_catalog, notes.frozen_columns) = (None, None, Vec::new());
+            notes.since = None;
+            notes.from_catalog = None;
+            notes.frozen_columns = Vec::new();
         }
         if targets.iter().any(|target| target.origin == Origin::Resynced) {
             notes.emptied();

@@ -83,7 +83,8 @@ impl Topology {
     pub(super) fn end_sweep(&mut self, no: TargetNo, now: u64) -> Result<(), RunError> {
         self.end_retry(no, now)?;
         let destination = self.destination_mut(no)?;
-        (destination.state, destination.sweep) = (DestinationState::Open, None);
+        destination.state = DestinationState::Open;
+        destination.sweep = None;
         self.store_and_advance(no)
     }
 }

@@ -121,7 +121,8 @@ impl Verifier {
         let options = Options::default();
         let begun = state.running().filter(|sweep| sweep.options.is_same_work(&options)).cloned();
         let sweep = begun.unwrap_or_else(|| Sweep::new(options.clone(), subject::list(dispatcher, setup, &[]).0));
-        (state.once, state.task) = (Some(Sweep { id, options, ..sweep }), state.task.wrapping_add(1));
+        state.once = Some(Sweep { id, options, ..sweep });
+        state.task = state.task.wrapping_add(1);
         drop(state);
         self.shared.save();
         self.restart();

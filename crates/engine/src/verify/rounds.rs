@@ -152,7 +152,9 @@ impl Rounds {
             Ok(rows) => {
                 let duration = now.duration_since(round.began);
                 tracing::debug!(%table, ?duration, rows, "a cascade round has ended");
-                (pace.failures, pace.refused_since, pace.retrying) = (0, None, None);
+                pace.failures = 0;
+                pace.refused_since = None;
+                pace.retrying = None;
                 if let Some(rows) = rows {
                     pace.compare = now.checked_add(rest_after_comparing(duration, rows));
                     if !round.is_whole {

@@ -186,7 +186,9 @@ impl State {
         };
         let Some(sweep) = sweep else { return };
         let Some(TargetReport { table, target, mode, outcome }) = sweep.targets.get_mut(sweep.at) else { return };
-        (sweep.at, sweep.cursor, sweep.waiting) = (sweep.at.saturating_add(1), Cursor::default(), None);
+        sweep.at = sweep.at.saturating_add(1);
+        sweep.cursor = Cursor::default();
+        sweep.waiting = None;
         if outcome.stage != Stage::Open {
             return;
         }
@@ -199,12 +201,14 @@ impl State {
         let repaired = outcome.findings.iter().filter(|finding| finding.repaired);
         summary.repairs = repaired.fold(summary.repairs, |n, _| n.saturating_add(1));
         if outcome.stage == Stage::Done && sweep.options.sample.is_none() {
-            (summary.proved_since, summary.rows) = (outcome.from.as_ref().map(|from| from.time), outcome.rows());
+            summary.proved_since = outcome.from.as_ref().map(|from| from.time);
+            summary.rows = outcome.rows();
             summary.differing = 0;
         }
         if outcome.schema_differs {
             // Count a schema mismatch as at least one differing key, so that the monitoring alert fires.
-            (summary.proved_since, summary.differing) = (None, summary.differing.max(1));
+            summary.proved_since = None;
+            summary.differing = summary.differing.max(1);
         }
         summary.differing = summary.differing.max(outcome.unrepaired());
     }

@@ -140,7 +140,8 @@ async fn sweep_with_retries(context: &mut Context, journal: &mut JournalReader, 
         // A rebuild may take hours, so reset the retry limits. Only continuous verification times out here, because it
         // returns to the table later.
         if matches!(halt, Halt::Changed(_)) && context.progress.slot != Slot::Continuous {
-            (stuck, refusals) = (None, 0);
+            stuck = None;
+            refusals = 0;
         }
         let (_, since) = *stuck.get_or_insert_with(|| (cells, Instant::now()));
         match halt {

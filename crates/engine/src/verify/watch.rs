@@ -206,7 +206,8 @@ impl Watch {
                 labels.pop();
                 self.unpublished = None;
             }
-            (self.visible, self.idle) = (*load, None);
+            self.visible = *load;
+            self.idle = None;
             self.publishing.pop_front();
         }
         Ok(self.visible)

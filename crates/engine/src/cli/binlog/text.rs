@@ -277,7 +277,8 @@ impl RowLines {
                 out.extend_from_slice(if was.is_none() { b"? -> " } else { b" -> " });
                 out.extend_from_slice(&new_text);
             }
-            (self.old, self.new) = (old_text, new_text);
+            self.old = old_text;
+            self.new = new_text;
         }
     }
 

@@ -102,7 +102,8 @@ impl<'o, W: Write> Walk<'o, W> {
         self.next_file = None;
         self.close();
         let mut options = ReaderOptions::default();
-        (options.decoder, options.allow_gaps) = (decoder, true);
+        options.decoder = decoder;
+        options.allow_gaps = true;
         BinlogReader::with_options(Position::new("", 4), options)
     }
 

@@ -38,7 +38,8 @@ impl Meter {
     pub(super) fn running(&mut self, Running { name, done, targets, read, expected, differ, waiting }: &Running) {
         let here = (Instant::now(), *read);
         if self.target.replace(*done) != Some(*done) || *read < self.moved.1 || self.first.1 == 0 && *read > 0 {
-            (self.first, self.moved) = (here, here);
+            self.first = here;
+            self.moved = here;
         } else if *read > self.moved.1 {
             self.moved = here;
         }
@@ -61,7 +62,8 @@ impl Meter {
         if !self.bar.is_hidden() {
             self.bar.set_message(one_line(line).into_owned());
         } else if self.printed.elapsed() >= self.pause {
-            (self.printed, self.pause) = (Instant::now(), self.pause.saturating_mul(2).min(PAUSES.1));
+            self.printed = Instant::now();
+            self.pause = self.pause.saturating_mul(2).min(PAUSES.1);
             writeln!(io::stderr(), "{}", one_line(line)).ok();
         }
     }

@@ -115,7 +115,10 @@ fn type_name(c: &mut Cursor<'_>, d: &mut Definition) -> Option<()> {
             "mediumtext"
         }
         "serial" => {
-            (d.unsigned, d.nullable, d.numbered, d.unique) = (true, Some(false), true, true);
+            d.unsigned = true;
+            d.nullable = Some(false);
+            d.numbered = true;
+            d.unique = true;
             "bigint"
         }
         other => other,
@@ -134,7 +137,8 @@ fn attribute(c: &mut Cursor<'_>, d: &mut Definition) -> Option<bool> {
     } else if c.take_all(&["NOT", "NULL"]) {
         d.nullable = Some(false);
     } else if c.take("AUTO_INCREMENT") {
-        (d.nullable, d.numbered) = (Some(false), true);
+        d.nullable = Some(false);
+        d.numbered = true;
     } else if c.take("DEFAULT") {
         d.default = literal(c)?;
     } else if c.take_all(&["ON", "UPDATE"]) {
@@ -165,7 +169,8 @@ fn attribute(c: &mut Cursor<'_>, d: &mut Definition) -> Option<bool> {
 /// Like [`attribute`], for constraints.
 fn constraint(c: &mut Cursor<'_>, d: &mut Definition) -> Option<bool> {
     if c.take_all(&["PRIMARY", "KEY"]) || c.take("KEY") {
-        (d.nullable, d.primary) = (Some(false), true);
+        d.nullable = Some(false);
+        d.primary = true;
         return Some(true);
     }
     if c.take("UNIQUE") {

@@ -432,6 +432,7 @@ fn convert(column: &mut Column, id: u16) -> Option<()> {
         ColumnType::Text { length_bytes } if after > before => *length_bytes = length_bytes.saturating_add(1).min(4),
         _ => {}
     }
-    (column.charset, column.collation) = (now, id);
+    column.charset = now;
+    column.collation = id;
     Some(())
 }

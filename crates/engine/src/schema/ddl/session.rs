@@ -60,7 +60,8 @@ impl<'a> Session<'a> {
             match var {
                 StatusVar::SqlMode(bits) => session.sql_mode = bits,
                 StatusVar::Charset { client, connection, .. } => {
-                    (session.client, session.connection) = (charset(client), charset(connection));
+                    session.client = charset(client);
+                    session.connection = charset(connection);
                 }
                 StatusVar::ExplicitDefaults(explicit) => session.implicit_timestamps = Some(!explicit),
                 StatusVar::Flags(bits) if writer.flags_timestamp_mode() => {

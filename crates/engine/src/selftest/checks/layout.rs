@@ -36,7 +36,8 @@ async fn settings(cx: &Context<'_>) -> Verdict {
     let table =
         Table::plan(cx, Mode::Upsert, vec![0, 1], vec![column("id", INT), column("n", INT), column("v", SHORT_TEXT)])?;
     let mut layout = cx.setup.layout(None);
-    (layout.estimated_bytes, layout.distribute) = (Some(0), vec!["id".to_owned()]);
+    layout.estimated_bytes = Some(0);
+    layout.distribute = vec!["id".to_owned()];
     layout.indexes = vec!["INDEX by_v (v) USING INVERTED".to_owned()];
     layout.properties = vec![("compression".to_owned(), "snappy".to_owned())];
     cx.client.create_table_with(&table.plan, &layout).await?;

@@ -61,8 +61,12 @@ async fn claims(cx: &Context<'_>) -> Verdict {
     let table = cx.client.claims(cx.database).named(&name);
     let claim = |target: &str, shard: &str, pipeline, state, version| {
         let mut claim = Claim::default();
-        (claim.target, claim.shard, claim.pipeline) = (target.to_owned(), shard.to_owned(), pipeline);
-        (claim.state, claim.era, claim.version) = (state, 7, version);
+        claim.target = target.to_owned();
+        claim.shard = shard.to_owned();
+        claim.pipeline = pipeline;
+        claim.state = state;
+        claim.era = 7;
+        claim.version = version;
         claim.source = "订单's \\ ?".to_owned();
         claim
     };

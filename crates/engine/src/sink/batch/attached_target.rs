@@ -193,7 +193,8 @@ impl AttachedTarget {
     pub(crate) fn leave(&mut self) -> usize {
         self.gate = Gate::CLOSED;
         self.dirty = false;
-        (self.loads, self.sealed_state) = (0, None);
+        self.loads = 0;
+        self.sealed_state = None;
         (self.spilled, self.long) = Default::default();
         match &mut self.writer {
             Writer::Doris { batch, .. } => core::mem::replace(batch, Batch::new(sink_mode(self.mode))).memory(),

@@ -311,7 +311,9 @@ impl Batcher {
 
     /// Resets the per-epoch state.
     pub(crate) const fn epoch_closed(&mut self) {
-        (self.emitted, self.loads, self.close_soon) = (false, 0, false);
+        self.emitted = false;
+        self.loads = 0;
+        self.close_soon = false;
     }
 
     /// The active targets, in the order in which the next epoch considers them for loading.
@@ -646,11 +648,13 @@ impl Batcher {
             (Writer::Doris { encoder, plan, batch }, Writer::Doris { encoder: now, plan: planned, .. }) => {
                 batch.forget_sums();
                 t.spilled.forget_sums();
-                (*encoder, *plan) = (now, planned);
+                *encoder = now;
+                *plan = planned;
             }
             (writer, now) => *writer = now,
         }
-        (t.mapping, t.columns) = (fresh.mapping, fresh.columns);
+        t.mapping = fresh.mapping;
+        t.columns = fresh.columns;
     }
 
     /// The size at which a target's batch becomes a load.

@@ -207,7 +207,8 @@ impl Bulk {
         // An old event timestamp does not prove a backlog: delayed replicas and `SET timestamp` cause them too. So also
         // require that the rows arrive quickly.
         if !is_in_snapshot && now.saturating_sub(table.since) > MAX_WAIT {
-            (table.sealed, table.since) = (0, now);
+            table.sealed = 0;
+            table.since = now;
         }
 
         table.sealed = table.sealed.max(unsent).saturating_add(bytes);
@@ -251,7 +252,8 @@ impl Bulk {
 
     pub(super) fn sealed(&mut self, id: LoadId, load: Load, has_snapshot_rows: bool) {
         if let Some(table) = self.tables.get_mut(&load.lane).filter(|_| load.is_bulk) {
-            (table.sealed, table.since) = (table.sealed.saturating_add(load.bytes), self.now);
+            table.sealed = table.sealed.saturating_add(load.bytes);
+            table.since = self.now;
             table.streamed = table.streamed.saturating_add(if has_snapshot_rows { 0 } else { load.bytes });
         }
         self.pending.add(id, load);
@@ -289,7 +291,8 @@ impl Bulk {
 
         // An epoch would wait for the earlier loads together with an ordinary one.
         if !continues && is_small && !is_late {
-            (table.is_bulk, table.sealed) = (false, 0);
+            table.is_bulk = false;
+            table.sealed = 0;
             self.bulk_tables = self.lanes().count();
             return None;
         }
@@ -298,7 +301,8 @@ impl Bulk {
         let is_rest = !continues && waited >= self.burst_wait && !(is_small && table.is_rest_sent);
         let is_due = collected.is_urgent || waited >= MAX_WAIT && !is_late || is_rest;
         if is_due {
-            (table.since, table.is_rest_sent) = (self.now, is_small);
+            table.since = self.now;
+            table.is_rest_sent = is_small;
         }
         Some(is_due)
     }

@@ -155,7 +155,8 @@ impl Encoding {
     /// Makes each event a job, so that a few rows reach the helpers.
     #[cfg(test)]
     pub(crate) const fn submit_each_event(&mut self) {
-        (self.smallest_job, self.largest_job) = (0, 0);
+        self.smallest_job = 0;
+        self.largest_job = 0;
     }
 
     /// Reads an event with full row images, and returns the number of changes. Call [`push`](Self::push) next. For a system-versioned

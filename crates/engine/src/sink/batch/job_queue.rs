@@ -109,7 +109,8 @@ impl<J: Work> JobQueue<J> {
     /// Uses up to this many threads, if that is more than the runtime has workers. They start when there is work.
     pub(super) fn use_threads(&mut self, threads: usize) {
         if self.runtime.as_ref().is_some_and(|runtime| threads > runtime.metrics().num_workers()) {
-            (self.max_helpers, self.has_own_threads) = (threads.saturating_sub(1).min(MAX_HELPERS), true);
+            self.max_helpers = threads.saturating_sub(1).min(MAX_HELPERS);
+            self.has_own_threads = true;
         }
     }
 

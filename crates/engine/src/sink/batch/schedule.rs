@@ -133,7 +133,8 @@ impl Schedule {
 
     /// Records Doris' publishing delays before an epoch closes.
     pub(crate) fn observe(&mut self, now: u64, unpublished: FxHashMap<TargetNo, u64>) {
-        (self.now, self.unpublished) = (now, unpublished);
+        self.now = now;
+        self.unpublished = unpublished;
         self.recent.retain(|_, recent| {
             recent.expire(now);
             !recent.loads.is_empty()
@@ -252,7 +253,9 @@ mod tests {
                     throttle.taken(now);
                     schedule.loaded("d", no, now);
                     longest = longest.max(if *last > 0 { now - *last } else { 0 });
-                    (room, loads, *last) = (room - 1, loads + 1, now);
+                    room -= 1;
+                    loads += 1;
+                    *last = now;
                 }
             }
             schedule.closed(close, now, overflow);

@@ -44,7 +44,8 @@ impl Stored for Joined {
             let here = usize::try_from(end.saturating_sub(at)).unwrap_or(usize::MAX).min(out.len());
             let (now, later) = out.split_at_mut_checked(here).unwrap_or_default();
             body.read_at(from.saturating_add(at.saturating_sub(*start)), now)?;
-            (at, out) = (end, later);
+            at = end;
+            out = later;
         }
         Ok(())
     }
@@ -72,7 +73,8 @@ struct Open {
 
 impl Open {
     fn push(&mut self, part: Upload, bytes: u64) {
-        (self.bytes, self.huge) = (self.bytes.saturating_add(bytes), self.huge.saturating_add(part.huge));
+        self.bytes = self.bytes.saturating_add(bytes);
+        self.huge = self.huge.saturating_add(part.huge);
         self.parts.push(Part { id: part.id, label: part.label, bytes, rows: part.rows });
         self.bodies.push(part.body);
     }

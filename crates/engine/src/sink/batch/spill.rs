@@ -404,7 +404,8 @@ impl SpillFile {
             Some(spare) => self.files.remove(spare).0,
             None => self.create()?,
         };
-        (self.file, self.end) = (Arc::downgrade(&file), 0);
+        self.file = Arc::downgrade(&file);
+        self.end = 0;
         Ok(file)
     }
 

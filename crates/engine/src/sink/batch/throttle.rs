@@ -97,7 +97,10 @@ impl Throttle {
 
     /// Records that an epoch has flushed the target's rows.
     pub(crate) const fn taken(&mut self, now: u64) {
-        (self.deadline, self.overdue, self.taken, self.partial_loads) = (None, false, Some(now), 0);
+        self.deadline = None;
+        self.overdue = false;
+        self.taken = Some(now);
+        self.partial_loads = 0;
     }
 
     pub(crate) const fn count_partial_load(&mut self) {

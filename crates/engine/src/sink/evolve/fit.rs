@@ -153,8 +153,8 @@ pub(crate) fn definition_after(
             Some(Step::Drop { name }) if is_it(name) => return None,
             Some(Step::Rename { name, to }) if is_it(name) => new.name.clone_from(to),
             Some(Step::Modify { name, ty, nullable }) if is_it(name) => {
-                (new.doris_type, new.nullable) =
-                    (DorisType::parse(ty).unwrap_or(old.doris_type), old.nullable || *nullable);
+                new.doris_type = DorisType::parse(ty).unwrap_or(old.doris_type);
+                new.nullable = old.nullable || *nullable;
             }
             Some(_) => {}
             None => {

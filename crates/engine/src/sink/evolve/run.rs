@@ -302,8 +302,9 @@ impl Work {
         }
 
         let mut carried = Carried::default();
-        (carried.own, carried.kept, carried.renames) =
-            (extra.carried(), extra.kept.clone(), self.notes.renames.clone());
+        carried.own = extra.carried();
+        carried.kept = extra.kept.clone();
+        carried.renames = self.notes.renames.clone();
         carried.layout = Some(self.layout.clone());
         self.client.create_rebuilt(name, plan, &carried).await
     }

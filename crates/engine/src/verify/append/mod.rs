@@ -238,7 +238,8 @@ impl AppendSweep<'_> {
         self.watch.next(None).await?;
         let found = core::mem::take(&mut self.found);
         let findings = self.context.progress.with(|outcome, cursor| {
-            (cursor.seq, cursor.read) = (Some(up_to), cursor.read.saturating_add(rows));
+            cursor.seq = Some(up_to);
+            cursor.read = cursor.read.saturating_add(rows);
             outcome.tally.add(found.tally);
             outcome.only_counted = outcome.only_counted.saturating_add(found.only_counted);
             outcome.not_compared = outcome.not_compared.saturating_add(found.not_compared);

@@ -65,7 +65,8 @@ fn length_of(row: &[u8], mut fields: usize) -> usize {
     for block in row.as_chunks::<16>().0 {
         let ends = block.iter().fold(0_u8, |ends, b| ends.wrapping_add((*b == CSV_FIELD).into()));
         let Some(left @ 1..) = fields.checked_sub(ends.into()) else { break };
-        (fields, at) = (left, at.saturating_add(16));
+        fields = left;
+        at = at.saturating_add(16);
     }
     let mut ends = row.iter().enumerate().skip(at).filter(|(_, b)| **b == CSV_FIELD);
     ends.nth(fields.saturating_sub(1)).map_or(row.len(), |(end, _)| end.saturating_add(1))

@@ -131,7 +131,8 @@ impl<V: Value> RowLedger<V> {
             if self.wants(&key, None) {
                 let history = self.keys.entry(key).or_default();
                 history.shared = history.read != State::Absent;
-                (history.read, history.optional) = (State::Row(value), optional);
+                history.read = State::Row(value);
+                history.optional = optional;
             }
         }
     }

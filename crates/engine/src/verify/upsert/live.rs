@@ -225,7 +225,8 @@ impl Sides for Live<'_> {
 
     async fn look_up(&mut self, keys: &[SinkKey]) -> Result<Vec<SourceRow<RowText>>, Halt> {
         let (rows, hw) = self.select(keys).await?;
-        (self.hw, self.decisive) = (Some(hw), true);
+        self.hw = Some(hw);
+        self.decisive = true;
         let rows = self.rows.selected(&rows, RowText::clone);
         self.shared_keys.clear();
         for row in &rows {

@@ -111,7 +111,9 @@ impl World {
 
         let tracker = XaTracker::new(xa.clone(), self.source.end.clone(), false);
         self.note("started", format!("at {begin}, reading from {}", tracker.read_from(&begin)));
-        (self.main, self.pass, self.recording) = (Dump::new(tracker.read_from(&begin)), None, None);
+        self.main = Dump::new(tracker.read_from(&begin));
+        self.pass = None;
+        self.recording = None;
         let buffer = XaBuffer::new(&self.spill_dir, 1 << 20)?;
         let flush_bytes = self.random.usize(100..1500);
         self.dispatcher = Dispatcher::new(

@@ -202,7 +202,8 @@ impl Batcher {
             // A shard's load has no label yet: `Delivery::share` later assigns that of the combined load.
             delivery.seal(id, if t.shared_lane.is_some() { String::new() } else { label.to_string() }, sealed);
 
-            (t.loads, t.sealed_state) = (t.loads.saturating_add(1), None);
+            t.loads = t.loads.saturating_add(1);
+            t.sealed_state = None;
             self.loads = self.loads.saturating_add(t.shared_lane.is_none().into());
             kept = kept.saturating_add(body.rows);
 

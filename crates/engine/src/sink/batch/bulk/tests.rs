@@ -94,7 +94,8 @@ fn replay(total: usize, speed: usize, disk: usize) -> Outcome {
         bulk.pending.set_free_space(disk - used, 0);
         outcome.peak_disk = outcome.peak_disk.max(used);
         let read = if bulk.pressure.pauses_stream { 0 } else { unread.min(2 * MIB) };
-        (unread, collected) = (unread - read, collected + read);
+        unread -= read;
+        collected += read;
         let is_full =
             bulk.take_full(&[(LANE, Collected { bytes: collected, ..Collected::default() })].into()) == [LANE];
         if is_full || unread == 0 && collected > 0 {

@@ -132,7 +132,8 @@ impl Written {
                 // With `keep_deleted`, a delete becomes an update that is built from the before image.
                 let image = if op == Op::Delete { before } else { after.or(before) };
                 let computed = new.or(old).and_then(|row| row.get(..plan.computed)).unwrap_or_default();
-                (meta.op, meta.row) = (op, row);
+                meta.op = op;
+                meta.row = row;
                 if failed.is_none()
                     && let Err(e) = lines.push_computed(encoder, image.unwrap_or_default(), computed, &meta)
                 {
