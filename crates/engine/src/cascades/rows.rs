@@ -52,7 +52,7 @@ fn image<'v>(row: &Row<'v, '_>, ordinals: &[usize]) -> Image<'v> {
 }
 
 /// Both images of an update, unless it leaves these columns unchanged. An after image may omit unchanged columns.
-fn changed<'v>(before: &Row<'v, '_>, after: &Row<'v, '_>, ordinals: &[usize]) -> Option<[Image<'v>; 2]> {
+fn images_if_changed<'v>(before: &Row<'v, '_>, after: &Row<'v, '_>, ordinals: &[usize]) -> Option<[Image<'v>; 2]> {
     let is_same = |at: &usize| after.value(*at).is_none_or(|now| before.value(*at) == Some(now));
     (!ordinals.iter().all(is_same)).then(|| {
         [image(before, ordinals), ordinals.iter().map(|at| after.value(*at).or_else(|| before.value(*at))).collect()]
@@ -76,7 +76,9 @@ impl ParentEvent<'_> {
         for change in self.rows.rows(schema) {
             let new = match versioned::current(change?, row_end) {
                 Some(RowChange::Insert(row)) => Some(image(&row, &schema.key)),
-                Some(RowChange::Update { before, after }) => changed(&before, &after, &schema.key).map(|[_, new]| new),
+                Some(RowChange::Update { before, after }) => {
+                    images_if_changed(&before, &after, &schema.key).map(|[_, new]| new)
+                }
                 _ => None,
             };
             if let Some(new) = new {
@@ -142,8 +144,8 @@ impl ParentEvent<'_> {
                 Some(RowChange::Delete(row)) if acts(key.on_delete) => (vec![image(&row, ordinals)], None),
                 Some(RowChange::Insert(row)) if may_overwrite => (Vec::new(), Some(image(&row, ordinals))),
                 Some(RowChange::Update { before, after }) => {
-                    let images = if acts(key.on_update) { changed(&before, &after, ordinals) } else { None };
-                    let moves = may_overwrite && changed(&before, &after, &schema.key).is_some();
+                    let images = if acts(key.on_update) { images_if_changed(&before, &after, ordinals) } else { None };
+                    let moves = may_overwrite && images_if_changed(&before, &after, &schema.key).is_some();
                     let value = |at: &usize| after.value(*at).or_else(|| before.value(*at));
                     (images.map(Vec::from).unwrap_or_default(), moves.then(|| ordinals.iter().map(value).collect()))
                 }

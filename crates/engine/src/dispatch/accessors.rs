@@ -245,16 +245,16 @@ impl Dispatcher {
 
     /// Prepared XA transactions.
     pub(crate) const fn xa_tracker(&self) -> &XaTracker {
-        &self.cursor.xa.book
+        &self.cursor.xa.tracker
     }
 
     /// Reports the answer to XA RECOVER, or `None` if it was denied. Returns what must be stored before a chunk is opened.
     pub(crate) fn xa_listed(&mut self, answer: Option<(BTreeSet<Xid>, Position)>) -> Option<AwaitedXa> {
         match answer {
-            Some((xids, end)) => self.cursor.xa.book.listed(xids, end),
-            None => self.cursor.xa.book.not_listed(),
+            Some((xids, end)) => self.cursor.xa.tracker.listed(xids, end),
+            None => self.cursor.xa.tracker.not_listed(),
         }
-        self.cursor.xa.book.update_awaited(self.merge.processed())
+        self.cursor.xa.tracker.update_awaited(self.merge.processed())
     }
 
     pub(crate) fn recent_xa_decisions(&self) -> Arc<BTreeSet<Xid>> {

@@ -51,7 +51,7 @@ impl Dispatcher {
             }
             _ => None,
         };
-        self.cascades.parent_rows(rows, captured).map_err(|e| self.broken(e))
+        self.cascades.parent_rows(rows, captured).map_err(|e| self.decode_error(e))
     }
 
     /// Fails the captured tables that underlie a MERGE table, after a write to it. Returns whether the table is a MERGE

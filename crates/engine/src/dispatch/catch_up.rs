@@ -5,7 +5,7 @@
 
 use millstream_binlog::{EventDecoder, Position};
 
-use super::cursor::{Cursor, Inactive, Trail};
+use super::cursor::{CatchUpState, Cursor, Inactive};
 use super::rollback::Rollbacks;
 use super::{Dispatcher, Role};
 use crate::delivery::{SourceOffset, TargetOffset};
@@ -36,7 +36,7 @@ impl Dispatcher {
 
         let mut cursor = Cursor::new(decoder, self.cursor.xa.fork(xa.without_rows), weights);
         let reread = (!read_from.is_superset(&start)).then(|| (read_from.clone(), start.clone()));
-        cursor.trail = Some(Box::new(Trail { reread, awaited: None }));
+        cursor.catch_up = Some(Box::new(CatchUpState { reread, awaited: None }));
         cursor.ordinals = vec![0; self.tables.capacity()];
         cursor.rollbacks = Rollbacks::after(&self.report);
         cursor.statements.migrations.clone_from(self.migrations());
@@ -73,7 +73,7 @@ impl Dispatcher {
 
     /// Whether the cursor is still before its tables, to find their prepared XA transactions.
     pub(crate) fn is_rereading(&self) -> bool {
-        self.cursor_of(CursorId::CatchUp).0.trail.as_ref().is_some_and(|trail| trail.reread.is_some())
+        self.cursor_of(CursorId::CatchUp).0.catch_up.as_ref().is_some_and(|catch_up| catch_up.reread.is_some())
     }
 
     /// Whether both cursors are between transactions, apart from a statement for which this one waits for the catalog.
@@ -91,9 +91,9 @@ impl Dispatcher {
 
     /// Lets the cursor continue if the main one has advanced. Returns whether it was waiting for that.
     pub(crate) fn follow_main(&mut self) -> bool {
-        let Some(trail) = self.other.as_mut().and_then(|other| other.cursor.trail.as_mut()) else { return false };
-        let is_released = trail.awaited.take_if(|txn| self.merge.processed().contains(txn)).is_some();
-        is_released || trail.awaited.is_some()
+        let Some(catch_up) = self.other.as_mut().and_then(|other| other.cursor.catch_up.as_mut()) else { return false };
+        let is_released = catch_up.awaited.take_if(|txn| self.merge.processed().contains(txn)).is_some();
+        is_released || catch_up.awaited.is_some()
     }
 
     /// Prepares the cursor for a new connection, after it has read to the end of the binlog. Returns where that
@@ -102,13 +102,13 @@ impl Dispatcher {
         let Inactive { cursor, stream, .. } = &mut **self.other.as_mut().filter(|other| !other.cursor.is_inside())?;
 
         // A server that shuts down ends a dump in the same way.
-        if let Some((_, start)) = &cursor.trail.as_ref()?.reread
+        if let Some((_, start)) = &cursor.catch_up.as_ref()?.reread
             && start.place().is_none_or(|start| cursor.at.position() < &start.position)
         {
             return None;
         }
 
-        (cursor.decoder, cursor.trail.as_mut()?.reread) = (decoder, None);
+        (cursor.decoder, cursor.catch_up.as_mut()?.reread) = (decoder, None);
 
         // The server would search a whole file for a GTID set. A request by position has only 32 bits.
         let is_usable = |at: &Position| cursor.activity.times().is_some() && u32::try_from(at.offset).is_ok();

@@ -30,20 +30,20 @@ pub(super) struct Cursor {
     pub(super) ordinals: Vec<u32>,
     pub(super) activity: Activity,
     /// After a lost connection: the transaction that was open, and how many changes of each table were processed.
-    pub(super) again: Option<(TxnId, Vec<u32>)>,
+    pub(super) interrupted: Option<(TxnId, Vec<u32>)>,
     /// Prepared XA transactions, and their rows.
     pub(super) xa: Xa,
     pub(super) rollbacks: Rollbacks,
     /// Collation weights of text keys.
     pub(super) weights: Weights,
-    pub(super) unweighed: Option<PendingEvent>,
+    pub(super) pending_event: Option<PendingEvent>,
     pub(super) statements: Statements,
     /// `None` in the main cursor.
-    pub(super) trail: Option<Box<Trail>>,
+    pub(super) catch_up: Option<Box<CatchUpState>>,
 }
 
 /// The state that only the catch-up cursor has.
-pub(super) struct Trail {
+pub(super) struct CatchUpState {
     /// What has been read again for its XA state, while that is less than the start position, which follows.
     pub(super) reread: Option<(SourceOffset, SourceOffset)>,
     /// The next transaction, if the main cursor has not processed it yet.
@@ -66,13 +66,13 @@ impl Cursor {
             transaction: None,
             ordinals: Vec::new(),
             activity: Activity::default(),
-            again: None,
+            interrupted: None,
             xa,
             rollbacks: Rollbacks::default(),
             weights,
-            unweighed: None,
+            pending_event: None,
             statements: Statements::default(),
-            trail: None,
+            catch_up: None,
         }
     }
 
@@ -81,20 +81,20 @@ impl Cursor {
     }
 
     pub(super) const fn is_main(&self) -> bool {
-        self.trail.is_none()
+        self.catch_up.is_none()
     }
 
     /// Whether a transaction is open, or was open when the connection was lost.
     pub(super) const fn is_inside(&self) -> bool {
-        self.transaction.is_some() || self.again.is_some()
+        self.transaction.is_some() || self.interrupted.is_some()
     }
 
     pub(super) const fn awaits_main(&self) -> bool {
-        matches!(&self.trail, Some(trail) if trail.awaited.is_some())
+        matches!(&self.catch_up, Some(catch_up) if catch_up.awaited.is_some())
     }
 
     pub(super) const fn is_paused(&self) -> bool {
-        self.unweighed.is_some() || self.xa.is_replaying()
+        self.pending_event.is_some() || self.xa.is_replaying()
     }
 
     pub(super) const fn is_waiting(&self) -> bool {
@@ -103,7 +103,7 @@ impl Cursor {
 
     /// How many of the open transaction's changes to a table were processed.
     pub(super) fn processed(&self, table: TableIndex) -> u32 {
-        let before = self.again.as_ref().and_then(|(_, processed)| processed.get(table.slot()));
+        let before = self.interrupted.as_ref().and_then(|(_, processed)| processed.get(table.slot()));
         let now = if self.is_inside() { self.ordinals.get(table.slot()) } else { None };
         now.max(before).copied().unwrap_or(0)
     }

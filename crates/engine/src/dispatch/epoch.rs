@@ -122,8 +122,8 @@ impl Dispatcher {
         }
 
         let (cursor, processed) = self.cursor_of(self.cursor_for(source));
-        let open = cursor.transaction.as_ref().filter(|t| !t.known).map(|t| &t.origin.txn);
-        let inside = open.or_else(|| cursor.again.as_ref().map(|(txn, _)| txn));
+        let open = cursor.transaction.as_ref().filter(|t| !t.is_reread).map(|t| &t.origin.txn);
+        let inside = open.or_else(|| cursor.interrupted.as_ref().map(|(txn, _)| txn));
         let partial = inside.map(|txn| PartialTxn { txn: txn.clone(), rows: cursor.processed(source) });
         TargetOffset {
             passed: processed.clone(),
@@ -178,7 +178,7 @@ impl Dispatcher {
         let report = &mut self.report;
         report.rows_sent = report.rows_sent.saturating_add(done.sent);
         report.rows_collapsed = report.rows_collapsed.saturating_add(done.collapsed);
-        report.changes_encoded_beside = report.changes_encoded_beside.saturating_add(done.beside);
+        report.changes_encoded_beside = report.changes_encoded_beside.saturating_add(done.encoded_on_helpers);
     }
 
     /// Closes the current epoch, between transactions. Returns `false` if the epoch is empty or cannot be closed yet.
@@ -272,7 +272,7 @@ impl Dispatcher {
             .flat_map(|(_, t)| [t.last.ahead.as_ref(), self.delivery.late_place(t.no)])
             .flatten()
             .map(|place| &place.passed);
-        let xa = self.cursor.xa.places.close(&self.cursor.xa.book, &next.passed, elsewhere);
+        let xa = self.cursor.xa.places.close(&self.cursor.xa.tracker, &next.passed, elsewhere);
 
         let extra = Extra { output_bytes, xa };
         let closed = self.delivery.close(previous, next, changes, extra);

@@ -73,7 +73,7 @@ impl Dispatcher {
     /// first, in the same epoch. Returns whether any table became live.
     pub(crate) fn finish_whole(&mut self) -> Result<bool, RunError> {
         let mut any = false;
-        while let Some(id) = self.next_finished() {
+        while let Some(id) = self.next_finished_scan() {
             for target in self.targets_of(id) {
                 // Seal the scan's last load before the table's key range is marked `Done`.
                 self.seal_load(target)?;
@@ -98,7 +98,7 @@ impl Dispatcher {
         Ok(any)
     }
 
-    fn next_finished(&self) -> Option<GroupId> {
+    fn next_finished_scan(&self) -> Option<GroupId> {
         let may_follow = |target: &TargetIndex| self.outputs.may_follow(*target, &self.delivery);
         // Wait for the XA commits that the scan has seen. Once the table is live, they would be applied twice.
         let is_logged = |id: &GroupId| self.prepared_for(*id, self.merge.seen_whole(*id)).is_none();

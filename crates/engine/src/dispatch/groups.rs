@@ -133,7 +133,7 @@ impl Dispatcher {
             }
         }
         self.table_of.insert(id, table);
-        captured.groups.push(Group { id, targets: members.into(), plain: false });
+        captured.groups.push(Group { id, targets: members.into(), emits_all: false });
     }
 
     /// Removes a target from its group. If the group becomes empty, removes it too and returns its ID.
@@ -147,7 +147,7 @@ impl Dispatcher {
         groups.remove(emptied);
 
         self.on_cursor(self.cursor_for(source), |this| this.merge.drop_table(id));
-        self.on_cursor(CursorId::Main, |this| this.cursor.xa.book.forget(id));
+        self.on_cursor(CursorId::Main, |this| this.cursor.xa.tracker.forget(id));
         self.table_of.remove(&id);
         self.full_scans.remove(&id);
         self.progressed.insert(source);
@@ -267,7 +267,7 @@ impl Dispatcher {
             let is_ready = table.access.is_whole() == whole
                 && self.may_fill(group)
                 && self.merge.may_open(id)
-                && self.cursor.xa.book.may_open(id);
+                && self.cursor.xa.tracker.may_open(id);
             is_ready.then_some((table, id))
         })
     }

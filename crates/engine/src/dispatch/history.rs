@@ -11,7 +11,7 @@ use crate::offset::history::{Fingerprint, GtidsAt, History, ReadPosition, table_
 
 /// The maximum number of positions whose MariaDB GTID states are kept in memory. Many are needed only while an XA
 /// transaction stays prepared for a long time.
-const POSITIONS: usize = 20_000;
+const MAX_POSITIONS: usize = 20_000;
 
 #[derive(Clone, Copy)]
 pub(super) enum Id {
@@ -195,7 +195,7 @@ impl HistoryTracker {
             [&record.xa.previous, &record.xa.next].into_iter().filter_map(|xa| position(xa.read_from.as_ref()?)),
         );
 
-        let excess = self.positions.len().saturating_sub(POSITIONS);
+        let excess = self.positions.len().saturating_sub(MAX_POSITIONS);
         let oldest = self.positions.keys().nth(excess).max(needed.first().copied());
         let oldest = oldest.cloned().unwrap_or_else(|| Position::new("", 0));
         self.positions.retain(|at, _| *at >= oldest || needed.contains(at));

@@ -68,7 +68,7 @@ use crate::source::unwanted;
 use crate::topology::{TableEvent, Topology};
 
 /// The maximum number of cached table maps.
-const TABLE_MAPS: usize = 10_000;
+const MAX_TABLE_MAPS: usize = 10_000;
 
 /// A row that waits until its snapshot chunk is emitted. It comes from the chunk's SELECT or from the binlog.
 #[derive(Clone, Debug)]
@@ -94,7 +94,7 @@ pub(crate) struct Group {
     pub(crate) targets: SmallVec<[TargetIndex; 2]>,
     /// Whether all changes in the current event can be emitted without looking up their keys in the snapshot's key
     /// ranges.
-    plain: bool,
+    emits_all: bool,
 }
 
 /// One schema version of a captured table: how its rows are decoded, completed and read. Its targets' encoders are built from the same
@@ -155,7 +155,7 @@ struct Transaction {
     /// its first statement.
     begun: bool,
     /// Whether the transaction was processed before a restart, and is read again only to restore the XA state.
-    known: bool,
+    is_reread: bool,
     /// Its phase in a MariaDB two-phase ALTER TABLE.
     alter: Option<TwoPhaseAlter>,
 }
@@ -349,7 +349,7 @@ impl Dispatcher {
         self.cursor.decoder = decoder;
         self.cursor.activity.set_at_end(false);
         self.cursor.maps.clear();
-        self.cursor.unweighed = None;
+        self.cursor.pending_event = None;
         self.cursor.weights.forget_wanted();
         self.cursor.statements.connection_lost();
         self.cursor.xa.connection_lost();
@@ -358,13 +358,13 @@ impl Dispatcher {
             tap.connection_lost();
         }
 
-        if self.cursor.transaction.as_ref().is_some_and(|t| t.known) {
+        if self.cursor.transaction.as_ref().is_some_and(|t| t.is_reread) {
             // No change of the open transaction has been processed, so it can simply be forgotten.
             self.cursor.transaction = None;
         }
         if let Some(t) = self.cursor.transaction.take() {
             let mut processed = core::mem::take(&mut self.cursor.ordinals);
-            if let Some((lost, before)) = &self.cursor.again
+            if let Some((lost, before)) = &self.cursor.interrupted
                 && *lost == t.origin.txn
             {
                 // The connection was lost again before the previous position was reached.
@@ -372,7 +372,7 @@ impl Dispatcher {
                     *now = (*now).max(*before);
                 }
             }
-            self.cursor.again = Some((t.origin.txn, processed));
+            self.cursor.interrupted = Some((t.origin.txn, processed));
             self.cursor.ordinals = vec![0; self.tables.capacity()];
         }
     }
@@ -380,7 +380,7 @@ impl Dispatcher {
     /// After an unsupported event, rewinds to the start of its transaction if none of its rows was processed. Returns whether the stream is
     /// now between transactions.
     pub(crate) fn discard_open_txn(&mut self) -> bool {
-        if self.cursor.again.is_none() && self.cursor.ordinals.iter().all(|n| *n == 0) {
+        if self.cursor.interrupted.is_none() && self.cursor.ordinals.iter().all(|n| *n == 0) {
             self.cursor.transaction = None;
             self.cursor.xa.drop_open();
         }
@@ -398,7 +398,7 @@ impl Dispatcher {
         &mut self,
         raw: Result<EventRef<'_>, millstream_binlog::Error>,
     ) -> Result<Flow, RunError> {
-        let raw = raw.map_err(|e| self.broken(e))?;
+        let raw = raw.map_err(|e| self.decode_error(e))?;
         let decoded = match raw {
             EventRef { inner: true, .. } => self.cursor.decoder.decode_inner(raw.bytes),
             EventRef { checked: true, .. } => self.cursor.decoder.decode_again(raw.bytes),
@@ -408,7 +408,7 @@ impl Dispatcher {
         // Borrow the event, because it is too large to move cheaply.
         let event = match decoded {
             Ok(ref event) => event,
-            Err(e) => return self.undecoded(raw, e),
+            Err(e) => return self.handle_undecodable(raw, e),
         };
 
         // Events inside a compressed transaction have no binlog position of their own.
@@ -422,35 +422,35 @@ impl Dispatcher {
         let is_buffered = self.cursor.xa.is_open() && self.buffer_xa_event(&raw.share(), event, raw.inner)?;
         if !is_buffered {
             self.inflate_and_apply(event, raw.buffer)?;
-            self.hold_unweighed(raw);
+            self.keep_if_waiting(raw);
         }
 
         self.advance();
-        Ok(self.flow())
+        Ok(self.transaction_state())
     }
 
     /// Handles a decoding error. The event is corrupt, unless the reader has deliberately kept only its start.
     #[cold]
-    fn undecoded(&mut self, raw: EventRef<'_>, e: millstream_binlog::Error) -> Result<Flow, RunError> {
-        let header = unwanted::skipped(raw.bytes).ok_or_else(|| self.broken(e))?;
+    fn handle_undecodable(&mut self, raw: EventRef<'_>, e: millstream_binlog::Error) -> Result<Flow, RunError> {
+        let header = unwanted::skipped(raw.bytes).ok_or_else(|| self.decode_error(e))?;
         self.note_skipped(raw.bytes)?;
         if !raw.inner {
             self.cursor.at.follow(&Event { header, body: EventBody::Ignored { rule: "unwanted" } });
         }
         self.count(|report| &mut report.filtered_events);
-        Ok(self.flow())
+        Ok(self.transaction_state())
     }
 
     /// Applies an event that borrows from `raw`, decompressing its body if needed.
     #[inline]
     fn inflate_and_apply(&mut self, event: &Event<'_>, raw: &Bytes) -> Result<(), RunError> {
         match event.body {
-            EventBody::CompressedQuery(_) | EventBody::CompressedRows(_) => self.apply_packed(event, raw),
+            EventBody::CompressedQuery(_) | EventBody::CompressedRows(_) => self.apply_compressed(event, raw),
             _ => self.apply(event, raw),
         }
     }
 
-    fn apply_packed(&mut self, event: &Event<'_>, raw: &Bytes) -> Result<(), RunError> {
+    fn apply_compressed(&mut self, event: &Event<'_>, raw: &Bytes) -> Result<(), RunError> {
         if let EventBody::CompressedRows(rows) = event.body
             && !self.cascades.is_parent(rows.table_id())
             && self.is_ignored(rows.table_id())
@@ -464,13 +464,13 @@ impl Dispatcher {
         let mut inflater = self.inflater.take().unwrap_or_else(|| Inflater::new(MAX_EVENT));
         let done = match event.inflate(&mut inflater) {
             Ok(event) => self.apply(&event, raw),
-            Err(e) => Err(self.broken(e)),
+            Err(e) => Err(self.decode_error(e)),
         };
         self.inflater = Some(inflater);
         done
     }
 
-    const fn flow(&self) -> Flow {
+    const fn transaction_state(&self) -> Flow {
         if self.cursor.is_inside() { Flow::Inside } else { Flow::Boundary }
     }
 
@@ -484,27 +484,27 @@ impl Dispatcher {
         self.cursor.is_waiting()
     }
 
-    fn hold_unweighed(&mut self, raw: EventRef<'_>) {
+    fn keep_if_waiting(&mut self, raw: EventRef<'_>) {
         if self.is_waiting() {
-            self.cursor.unweighed = Some(PendingEvent { raw: raw.share(), inner: raw.inner });
+            self.cursor.pending_event = Some(PendingEvent { raw: raw.share(), inner: raw.inner });
         }
     }
 
     /// Processes the pending event, or the next buffered rows.
     pub(crate) fn resume(&mut self) -> Result<Flow, RunError> {
-        if let Some(PendingEvent { raw, inner }) = self.cursor.unweighed.take() {
+        if let Some(PendingEvent { raw, inner }) = self.cursor.pending_event.take() {
             let event =
                 if inner { self.cursor.decoder.decode_inner(&raw) } else { self.cursor.decoder.decode_again(&raw) };
-            let event = event.map_err(|e| self.broken(e))?;
+            let event = event.map_err(|e| self.decode_error(e))?;
             self.inflate_and_apply(&event, &raw)?;
-            self.hold_unweighed(EventRef::whole(&raw, inner));
+            self.keep_if_waiting(EventRef::whole(&raw, inner));
         } else if self.cursor.xa.is_replaying() {
             self.replay()?;
         }
-        Ok(self.flow())
+        Ok(self.transaction_state())
     }
 
-    fn broken(&self, e: millstream_binlog::Error) -> RunError {
+    fn decode_error(&self, e: millstream_binlog::Error) -> RunError {
         let text = format!("cannot read the binlog after {}: {e}", self.cursor.at.position());
         let is_retried = e.is_checksum() && self.damage.as_ref() != Some(&text);
         if is_retried { RunError::retryable(text) } else { StopReason::UnreadableLog.stopped(text) }.with_source(e)
@@ -521,7 +521,7 @@ impl Dispatcher {
     }
 
     /// The binlog position at which an event starts.
-    fn begins(&self, event: &Event<'_>) -> Position {
+    fn event_start(&self, event: &Event<'_>) -> Position {
         let mut at = self.position();
         at.offset = at.offset.saturating_sub(u64::from(event.header.length));
         at
@@ -540,7 +540,7 @@ impl Dispatcher {
 
     fn apply(&mut self, event: &Event<'_>, raw: &Bytes) -> Result<(), RunError> {
         match event.body {
-            EventBody::Rows(_) if self.cursor.transaction.as_ref().is_some_and(|t| t.known) => {
+            EventBody::Rows(_) if self.cursor.transaction.as_ref().is_some_and(|t| t.is_reread) => {
                 self.report.skip("judged_before");
                 Ok(())
             }
@@ -564,7 +564,7 @@ impl Dispatcher {
                 let commit = gtid.immediate_commit_micros;
                 let ts_micros = if commit > 0 { Some(commit) } else { written_at(event) };
                 let id = match (self.merge.processed().kind(), gtid.gtid) {
-                    (SourceKind::Position, _) => TxnId::At(self.begins(event)),
+                    (SourceKind::Position, _) => TxnId::At(self.event_start(event)),
                     (SourceKind::Gtid, Some(gtid)) => gtid.into(),
                     (SourceKind::Gtid, None) => {
                         return Err(self
@@ -585,7 +585,7 @@ impl Dispatcher {
                 self.begin(id, text, ts_micros)
             }
             EventBody::MariaGtid(ref gtid) if self.merge.processed().kind() == SourceKind::Position => {
-                let begins = self.begins(event);
+                let begins = self.event_start(event);
                 self.history.begin(history::Id::MariaDb(gtid.gtid), 0, begins.offset);
 
                 // If this XA transaction is still prepared at a restart, the binlog is read again from here, so record
@@ -614,7 +614,7 @@ impl Dispatcher {
                 // If the server logs no GTID events, not even anonymous ones, the first statement begins the
                 // transaction.
                 if self.cursor.transaction.is_none() && self.merge.processed().kind() == SourceKind::Position {
-                    self.begin(TxnId::At(self.begins(event)), None, written_at(event))?;
+                    self.begin(TxnId::At(self.event_start(event)), None, written_at(event))?;
                     if self.cursor.awaits_main() {
                         return Ok(());
                     }

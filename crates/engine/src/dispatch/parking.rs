@@ -162,7 +162,7 @@ impl Dispatcher {
 
             let is_unaffected =
                 this.cursor.is_main() && this.qualified(table).is_ok_and(|name| !this.cursor.xa.has_changed(&name));
-            let own = this.cursor.xa.book.place_without_rows(&here).filter(|_| is_unaffected);
+            let own = this.cursor.xa.tracker.place_without_rows(&here).filter(|_| is_unaffected);
             let next = this.milestone().filter(|_| this.has_reached(table));
             let next = next.map(|next| Milestone { xa: own.unwrap_or(next.xa), ..next });
 
@@ -264,14 +264,14 @@ impl Dispatcher {
 
     /// The active cursor's position. `None` while it does not know its prepared XA transactions.
     pub(super) fn milestone(&self) -> Option<Milestone> {
-        if self.cursor.trail.as_ref().is_some_and(|trail| trail.reread.is_some()) {
+        if self.cursor.catch_up.as_ref().is_some_and(|catch_up| catch_up.reread.is_some()) {
             return None;
         }
 
         let offset = self.merge.processed();
         Some(Milestone {
             offset: offset.clone(),
-            xa: self.cursor.xa.book.place(offset).anchored(offset),
+            xa: self.cursor.xa.tracker.place(offset).anchored(offset),
             time: self.cursor.activity.times().map(|(_, latest)| latest),
         })
     }

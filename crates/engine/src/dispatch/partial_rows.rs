@@ -10,7 +10,7 @@ use millstream_binlog::{ColumnValue, Row, RowChange, TableSchema};
 use millstream_doris_sink::Op;
 
 use crate::dispatch::epoch::selected;
-use crate::dispatch::rows::{Image, lacking};
+use crate::dispatch::rows::{Image, partial_row_message};
 use crate::dispatch::{BufferedRow, Dispatcher};
 use crate::error::RunError;
 use crate::reason::StopReason;
@@ -23,7 +23,7 @@ use crate::text::advice::argument;
 type Values<'v> = Vec<(usize, ColumnValue<'v>)>;
 
 /// Merges two partial rows, preferring the values of `first`.
-fn joined<'v>(
+fn merge_values<'v>(
     first: impl Iterator<Item = (usize, ColumnValue<'v>)>,
     second: impl Iterator<Item = (usize, ColumnValue<'v>)>,
 ) -> Values<'v> {
@@ -47,11 +47,11 @@ impl BufferedRow {
         match self {
             Self::Select(row) => selected(schema, row).collect(),
             Self::Stream(row) => row.row().values().collect(),
-            Self::Inserted(row) => joined(row.row().values(), defaults(schema, of)),
-            Self::Updated { before, after } => joined(after.row().values(), before.row().values()),
+            Self::Inserted(row) => merge_values(row.row().values(), defaults(schema, of)),
+            Self::Updated { before, after } => merge_values(after.row().values(), before.row().values()),
             Self::Patched { base, by } => {
                 let by = by.values(schema, of);
-                joined(by.into_iter(), base.values(schema, of).into_iter())
+                merge_values(by.into_iter(), base.values(schema, of).into_iter())
             }
         }
     }
@@ -101,13 +101,13 @@ impl Dispatcher {
 
         let mut completed = Vec::new();
         for change in rows.rows(schema) {
-            let Some(change) = versioned::current(change.map_err(|e| self.broken(e))?, row_end) else { continue };
+            let Some(change) = versioned::current(change.map_err(|e| self.decode_error(e))?, row_end) else { continue };
             match change {
                 RowChange::Insert(row) => {
-                    let values = joined(row.values(), defaults(schema, &of));
-                    if let Some(column) = missing(schema, 0..schema.columns.len(), &values) {
+                    let values = merge_values(row.values(), defaults(schema, &of));
+                    if let Some(column) = first_missing_column(schema, 0..schema.columns.len(), &values) {
                         let what = format!("an inserted row lacks the column {column}, and its default is unknown");
-                        self.fail_table(table, StopReason::PartialRows, &lacking(schema, &what));
+                        self.fail_table(table, StopReason::PartialRows, &partial_row_message(schema, &what));
                         continue;
                     }
 
@@ -178,7 +178,7 @@ impl Dispatcher {
             return Ok(());
         }
 
-        let values = joined(after.values(), before.values());
+        let values = merge_values(after.values(), before.values());
         let moved = schema.key.is_empty()
             || schema.key.iter().any(|i| after.value(*i).is_some_and(|now| before.value(*i) != Some(now)));
         let held = || BufferedRow::Updated {
@@ -192,7 +192,7 @@ impl Dispatcher {
         };
         let whole = (0..schema.columns.len()).all(is_there);
         let mut image = Image::new(&values, after.as_bytes().len(), &held);
-        image.some = (!whole).then_some(!moved);
+        image.partial_keeps_key = (!whole).then_some(!moved);
 
         if moved {
             self.delete(table, schema, before, moved)?;
@@ -206,15 +206,15 @@ impl Dispatcher {
 
     /// Whether `values` contains all key columns. If not, fails the table's targets.
     fn has_key(&mut self, table: TableIndex, schema: &TableSchema, values: &Values<'_>) -> bool {
-        let Some(column) = missing(schema, schema.key.iter().copied(), values) else { return true };
+        let Some(column) = first_missing_column(schema, schema.key.iter().copied(), values) else { return true };
         let what = format!("a before image lacks the key column {column}");
-        self.fail_table(table, StopReason::PartialRows, &lacking(schema, &what));
+        self.fail_table(table, StopReason::PartialRows, &partial_row_message(schema, &what));
         false
     }
 }
 
 /// The first of these columns that has no value.
-fn missing<'s>(
+fn first_missing_column<'s>(
     schema: &'s TableSchema,
     mut ordinals: impl Iterator<Item = usize>,
     values: &Values<'_>,

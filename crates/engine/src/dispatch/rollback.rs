@@ -44,7 +44,7 @@ impl Dispatcher {
     /// Starts to buffer the open transaction at its first TABLE_MAP event. Earlier statements are processed without
     /// buffering.
     pub(super) fn buffer_transaction(&mut self, event: &Event<'_>) {
-        let is_new = self.cursor.transaction.as_ref().is_some_and(|t| t.begun && !t.known);
+        let is_new = self.cursor.transaction.as_ref().is_some_and(|t| t.begun && !t.is_reread);
         if matches!(event.body, EventBody::TableMap(_)) && is_new && !self.cursor.xa.is_open() {
             self.cursor.xa.start();
         }

@@ -29,7 +29,7 @@ use crate::text::advice::argument;
 use crate::topology::{FailureScope, TargetFailure};
 
 /// The error message for a partial row image that cannot be completed.
-pub(super) fn lacking(schema: &TableSchema, what: &str) -> String {
+pub(super) fn partial_row_message(schema: &TableSchema, what: &str) -> String {
     let name = QualifiedName::of(schema);
     format!(
         "{name}: {what}; set binlog_row_image = FULL for every session, then run `millstream resync -c FILE {}`",
@@ -45,8 +45,11 @@ fn fail_partial(outputs: &mut Batcher, group: &Group, schema: &TableSchema, is_s
         "an UPDATE changed a row's key, and the binlog lacks the row's other columns"
     };
     for target in &group.targets {
-        let failure =
-            TargetFailure { why: StopReason::PartialRows, text: lacking(schema, what), cause: FailureScope::Source };
+        let failure = TargetFailure {
+            why: StopReason::PartialRows,
+            text: partial_row_message(schema, what),
+            cause: FailureScope::Source,
+        };
         outputs.fail(*target, failure, None);
     }
 }
@@ -172,7 +175,7 @@ impl Dispatcher {
         }
 
         for group in self.tables.get_mut(table).into_iter().flat_map(|captured| &mut captured.groups) {
-            group.plain = self.merge.is_plain(group.id);
+            group.emits_all = self.merge.is_plain(group.id);
         }
 
         if !self.plain_doubles && !self.cursor.xa.may_be_overtaken() && self.may_use_encoder_pool(table, rows) {
@@ -196,7 +199,7 @@ impl Dispatcher {
         self.overtake(table, &schema, rows)?;
 
         let images = if self.plain_doubles { rows.with_plain_doubles(&schema) } else { Ok(None) };
-        let images = images.map_err(|e| self.broken(e))?.map(Bytes::from);
+        let images = images.map_err(|e| self.decode_error(e))?.map(Bytes::from);
         let marked = images.as_ref().map(|images| (rows.with_data(images), images));
         let (rows, raw) = marked.as_ref().map_or((rows, raw), |(rows, images)| (rows, *images));
         if self.may_use_encoder_pool(table, rows) {
@@ -212,7 +215,7 @@ impl Dispatcher {
         let mut completed = Vec::new();
         let row_end = self.tables.get(table).and_then(|t| t.row_end);
         for change in rows.rows(&schema) {
-            let Some(change) = versioned::current(change.map_err(|e| self.broken(e))?, row_end) else { continue };
+            let Some(change) = versioned::current(change.map_err(|e| self.decode_error(e))?, row_end) else { continue };
             match change {
                 RowChange::Insert(row) => self.change(table, &schema, Op::Create, None, Some(row))?,
                 RowChange::Delete(row) => self.change(table, &schema, Op::Delete, Some(row), None)?,
@@ -236,8 +239,8 @@ impl Dispatcher {
     /// Whether the rows can go to the encoder pool: their table is live, and no load will be sealed between them.
     fn may_use_encoder_pool(&self, table: TableIndex, rows: &RowsEvent<'_>) -> bool {
         let small = rows.data().len() <= LARGE_EVENT && rows.is_full_image() && !rows.is_partial();
-        let takes = |group: &Group| group.plain && group.targets.iter().all(|t| self.outputs.takes_lines(*t));
-        small && self.cursor.again.is_none() && self.tables.get(table).is_some_and(|t| t.groups.iter().all(takes))
+        let takes = |group: &Group| group.emits_all && group.targets.iter().all(|t| self.outputs.takes_lines(*t));
+        small && self.cursor.interrupted.is_none() && self.tables.get(table).is_some_and(|t| t.groups.iter().all(takes))
     }
 
     /// Counts the rows of a captured table's event, and submits them for encoding.
@@ -247,7 +250,7 @@ impl Dispatcher {
         };
 
         let row_end = self.tables.get(table).and_then(|t| t.row_end);
-        let count = self.outputs.read_rows(rows, table, schema, row_end).map_err(|e| self.broken(e))?;
+        let count = self.outputs.read_rows(rows, table, schema, row_end).map_err(|e| self.decode_error(e))?;
 
         let Some(captured) = self.tables.get(table) else { return Ok(()) };
         let Some(ordinal) = self.cursor.ordinals.get_mut(table.slot()) else { return Ok(()) };
@@ -327,7 +330,7 @@ impl Dispatcher {
     /// Whether collation weights are needed to find the snapshot key range that each change of this table falls into.
     fn needs_weights(&self, table: TableIndex) -> bool {
         self.tables.get(table).is_some_and(|captured| {
-            captured.groups.iter().any(|g| !g.plain && self.merge.needs_key(g.id))
+            captured.groups.iter().any(|g| !g.emits_all && self.merge.needs_key(g.id))
                 && captured.access.codec.weighed().next().is_some()
         })
     }
@@ -342,7 +345,7 @@ impl Dispatcher {
         let access = Arc::clone(&captured.access);
 
         for change in rows.rows(schema) {
-            let images = match change.map_err(|e| self.broken(e))? {
+            let images = match change.map_err(|e| self.decode_error(e))? {
                 RowChange::Insert(row) | RowChange::Delete(row) => [Some(row), None],
                 RowChange::Update { before, after } => [Some(before), Some(after)],
             };
@@ -400,7 +403,7 @@ impl Dispatcher {
         after: Option<I>,
     ) -> Result<(), RunError> {
         let Self { tables, merge, outputs, delivery, report, key, tap, history, .. } = self;
-        let Cursor { ordinals, again, transaction, at, weights, .. } = &mut self.cursor;
+        let Cursor { ordinals, interrupted, transaction, at, weights, .. } = &mut self.cursor;
         let at = at.position();
 
         let Some(captured) = tables.get(table) else { return Ok(()) };
@@ -410,7 +413,7 @@ impl Dispatcher {
         let number = *ordinal;
         *ordinal = number.saturating_add(1);
         // Skip the changes that were processed before the connection was lost.
-        if let Some((_, processed)) = again
+        if let Some((_, processed)) = interrupted
             && processed.get(table.slot()).is_some_and(|processed| number < *processed)
         {
             return Ok(());
@@ -427,8 +430,8 @@ impl Dispatcher {
         let mut seq = None;
         let mut dropped = None;
         for group in &captured.groups {
-            let whole = if group.plain { None } else { merge.judge_whole(group.id, at) };
-            let verdict = if group.plain {
+            let whole = if group.emits_all { None } else { merge.judge_whole(group.id, at) };
+            let verdict = if group.emits_all {
                 Verdict::Emit
             } else if let Some(verdict) = whole {
                 verdict
@@ -445,14 +448,16 @@ impl Dispatcher {
                     let size = row.len();
                     (row, size)
                 };
-                match image.some() {
+                match image.partial_keeps_key() {
                     Some(based) => merge.patch(group.id, key, number, based, held, BufferedRow::onto),
                     None if op == Op::Delete => merge.change(group.id, key, number, ChangeKind::Delete, held),
                     None => merge.change(group.id, key, number, ChangeKind::Put, held),
                 }
             };
 
-            if verdict == Verdict::Emit && image.some().is_some_and(|keeps_key| !keeps_key || whole.is_some()) {
+            if verdict == Verdict::Emit
+                && image.partial_keeps_key().is_some_and(|keeps_key| !keeps_key || whole.is_some())
+            {
                 fail_partial(outputs, group, schema, whole.is_some());
                 continue;
             }
@@ -540,7 +545,7 @@ impl Dispatcher {
 pub(crate) trait RowImage {
     /// `None` for a complete row. For a partial row, whether it updates an existing row with the same key, whose other
     /// columns stay unchanged.
-    fn some(&self) -> Option<bool>;
+    fn partial_keeps_key(&self) -> Option<bool>;
     fn values(&self) -> impl Iterator<Item = (usize, ColumnValue<'_>)> + Clone;
     /// Appends the row's encoded key to `out`.
     fn encode_key<'v, 'w>(
@@ -556,7 +561,7 @@ pub(crate) trait RowImage {
 }
 
 impl RowImage for Row<'_, '_> {
-    fn some(&self) -> Option<bool> {
+    fn partial_keeps_key(&self) -> Option<bool> {
         None
     }
 
@@ -584,7 +589,7 @@ impl RowImage for Row<'_, '_> {
 
 /// A row from a partial image.
 pub(crate) struct Image<'v> {
-    pub(crate) some: Option<bool>,
+    pub(crate) partial_keeps_key: Option<bool>,
     values: &'v [(usize, ColumnValue<'v>)],
     /// The size of the images that the values come from.
     bytes: usize,
@@ -597,13 +602,13 @@ impl<'v> Image<'v> {
         bytes: usize,
         held: &'v dyn Fn() -> BufferedRow,
     ) -> Self {
-        Self { some: None, values, bytes, held }
+        Self { partial_keeps_key: None, values, bytes, held }
     }
 }
 
 impl RowImage for Image<'_> {
-    fn some(&self) -> Option<bool> {
-        self.some
+    fn partial_keeps_key(&self) -> Option<bool> {
+        self.partial_keeps_key
     }
 
     fn values(&self) -> impl Iterator<Item = (usize, ColumnValue<'_>)> + Clone {

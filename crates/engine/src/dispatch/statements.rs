@@ -33,10 +33,10 @@ use crate::schema::migration::Migrations;
 use crate::sink::index::TableIndex;
 use crate::snapshot::sql::quoted;
 use crate::topology::{FailureScope, TableEvent, TargetFailure};
-use past::Past;
+use past::SchemaOrigins;
 
 /// The most tables that one message lists.
-const NAMED: usize = 20;
+const MAX_LISTED: usize = 20;
 
 /// A cursor's state of statement processing.
 #[derive(Default)]
@@ -67,9 +67,9 @@ pub(crate) struct StatementNotes {
     /// Targets whose source tables were altered, perhaps only in their comments.
     altered: BTreeSet<TargetNo>,
     /// The names that a warning was already logged for.
-    told: BTreeSet<QualifiedName>,
-    pub(super) past: Past,
-    lineage: lineage::Tracer,
+    warned: BTreeSet<QualifiedName>,
+    pub(super) past: SchemaOrigins,
+    lineage: lineage::LineageTracker,
 }
 
 /// A statement that the driver is asked to apply without pausing the stream.
@@ -308,7 +308,7 @@ impl Dispatcher {
         let name = &writes.tables.first()?.table;
         let may_be_in_memory =
             self.rules.capture().allows_read_lock(name.database.as_deref()?, &name.table, self.names.case);
-        (may_be_in_memory && sql == emptied(name)).then(|| Statement::Truncate(name.clone()))
+        (may_be_in_memory && sql == memory_table_delete(name)).then(|| Statement::Truncate(name.clone()))
     }
 
     fn report_effect(&mut self, effect: &Effect, text: &str) {
@@ -369,7 +369,10 @@ impl Dispatcher {
             // inside a transaction.
             Statement::Dml { writes, .. }
                 if self.cursor.transaction.as_ref().is_some_and(|t| !t.begun)
-                    && writes.tables.iter().all(|t| full(&t.table).is_none() && sql == emptied(&t.table)) =>
+                    && writes
+                        .tables
+                        .iter()
+                        .all(|t| full(&t.table).is_none() && sql == memory_table_delete(&t.table)) =>
             {
                 return Some("memory_table");
             }
@@ -386,13 +389,13 @@ impl Dispatcher {
     }
 
     fn warn_of(&mut self, Unseen { of: of @ QualifiedName { database, table }, may }: &Unseen, text: &str) {
-        if self.statements.told.insert(of.clone()) {
+        if self.statements.warned.insert(of.clone()) {
             tracing::warn!(
                 statement = text,
                 "a change was logged as a statement, and the source user cannot see the triggers or view definition \
                  of {database}.{table}. Any changes they make to captured tables are not replicated (possibly \
                  affected: {}). To let millstream check this: {}",
-                listed(may.iter().map(ToString::to_string)),
+                abbreviated_list(may.iter().map(ToString::to_string)),
                 self.topology().account().grant("TRIGGER, SHOW VIEW", Object::Database(database))
             );
         }
@@ -439,7 +442,7 @@ impl Dispatcher {
         let lost = tables.iter().filter(|t| t.follow == Follow::LeaveOut).filter_map(|t| self.served(&t.name));
         let lost: Vec<TableIndex> = lost.collect();
         if !self.may_continue_without(&lost) {
-            let what = listed(tables.into_iter().map(|table| table.what));
+            let what = abbreviated_list(tables.into_iter().map(|table| table.what));
             return Err(self
                 .stop_for(
                     StopReason::Statement,
@@ -469,13 +472,13 @@ impl Dispatcher {
 
     /// Holds the statement until everything before it is committed. If `tables` is empty, continues at once.
     fn hold_for(&mut self, tables: Vec<ChangedTable>, events: events::Events) -> Result<(), RunError> {
-        let before_loss = self.cursor.again.iter().flat_map(|(_, processed)| processed);
+        let before_loss = self.cursor.interrupted.iter().flat_map(|(_, processed)| processed);
         let untouched = self.cursor.ordinals.iter().chain(before_loss).all(|n| *n == 0) && !self.cursor.xa.is_open();
         if !tables.is_empty()
             && untouched
             && let Some(transaction) = self.cursor.transaction.take()
         {
-            self.cursor.again = None;
+            self.cursor.interrupted = None;
             self.cursor.statements.held = Some(Held { transaction, tables, events });
             return Ok(());
         }
@@ -654,13 +657,13 @@ fn renamed(statement: &Statement, database: &str, table: &QualifiedName, case: N
 }
 
 /// The statement that a server logs for a MEMORY table emptied by a restart.
-fn emptied(TableName { database, table }: &TableName) -> Vec<u8> {
+fn memory_table_delete(TableName { database, table }: &TableName) -> Vec<u8> {
     format!("DELETE FROM {}.{}", quoted(database.as_deref().unwrap_or_default()), quoted(table)).into_bytes()
 }
 
 /// Formats the first few items and the number of remaining ones.
-fn listed(all: impl ExactSizeIterator<Item = String>) -> String {
-    let more = all.len().saturating_sub(NAMED);
-    let some = all.take(NAMED).collect::<Vec<_>>().join(", ");
+fn abbreviated_list(all: impl ExactSizeIterator<Item = String>) -> String {
+    let more = all.len().saturating_sub(MAX_LISTED);
+    let some = all.take(MAX_LISTED).collect::<Vec<_>>().join(", ");
     if more > 0 { format!("{some} and {more} more") } else { some }
 }

@@ -89,7 +89,7 @@ impl Dispatcher {
             }
             Statement::Alter(alter) => match alter.renamed() {
                 Some(name) => {
-                    self.vanish(&alter.table, default_database);
+                    self.table_vanished(&alter.table, default_database);
                     self.table_created(name.database.as_deref().unwrap_or(default_database), &name.table);
                 }
                 None => {
@@ -107,13 +107,13 @@ impl Dispatcher {
             },
             Statement::Rename(pairs) => {
                 for (from, to) in pairs {
-                    self.vanish(from, default_database);
+                    self.table_vanished(from, default_database);
                     self.table_created(to.database.as_deref().unwrap_or(default_database), &to.table);
                 }
             }
             Statement::Drop(names) => {
                 for name in names {
-                    self.vanish(name, default_database);
+                    self.table_vanished(name, default_database);
                 }
             }
             Statement::DropDatabase(database) => self.events.push_back(TableEvent::DatabaseDropped(database.clone())),
@@ -121,7 +121,7 @@ impl Dispatcher {
         }
     }
 
-    fn vanish(&mut self, name: &TableName, default_database: &str) {
+    fn table_vanished(&mut self, name: &TableName, default_database: &str) {
         let name = name.in_database(default_database);
         self.migration_table_gone(&name);
         self.skipped.remove(&name);
@@ -169,12 +169,12 @@ impl Dispatcher {
     /// Whether a table may be added now, which requires a transaction boundary. A table without a snapshot (`live`) must also wait for
     /// prepared XA transactions whose rows were skipped. Other tables wait for these before their snapshot.
     pub(crate) fn may_add_table(&self, live: bool) -> bool {
-        !self.is_inside() && (!live || self.cursor.xa.book.undecided().next().is_none())
+        !self.is_inside() && (!live || self.cursor.xa.tracker.undecided().next().is_none())
     }
 
     /// XA transactions that are prepared and not yet committed or rolled back.
     pub(crate) fn undecided(&self) -> Vec<String> {
-        self.cursor.xa.book.undecided().map(ToString::to_string).collect()
+        self.cursor.xa.tracker.undecided().map(ToString::to_string).collect()
     }
 
     /// Whether all targets of a table already contain the open transaction, which is being read again after a restart.
@@ -182,7 +182,7 @@ impl Dispatcher {
     pub(crate) fn has_passed(&self, table: TableIndex) -> bool {
         let Some(open) = &self.cursor.transaction else { return false };
         let passed = |group: &Group| self.merge.ahead(group.id).is_some_and(|at| at.passed.contains(&open.origin.txn));
-        open.known
+        open.is_reread
             || !self.reads(table)
             || self.is_before_schema(table)
             || self.tables.get(table).is_some_and(|t| t.groups.iter().all(passed))

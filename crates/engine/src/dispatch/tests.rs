@@ -106,7 +106,7 @@ fn table_maps_do_not_pile_up() {
         dispatcher.event(&event(16, 0, 400, &[0; 8])).unwrap();
         most = most.max(dispatcher.cursor.maps.len());
     }
-    assert_eq!(most, TABLE_MAPS);
+    assert_eq!(most, MAX_TABLE_MAPS);
     dispatcher.event(&rotate("binlog.000002")).unwrap();
     assert!(dispatcher.cursor.maps.is_empty());
 }

@@ -7,7 +7,7 @@ use millstream_binlog::{Gtid, Tsid};
 
 use crate::config::NameCase;
 use crate::delivery::TxnId;
-use crate::dispatch::{Dispatcher, TABLE_MAPS, Transaction};
+use crate::dispatch::{Dispatcher, MAX_TABLE_MAPS, Transaction};
 use crate::error::RunError;
 use crate::schema::ident::QualifiedName;
 use crate::sink::index::TableIndex;
@@ -72,40 +72,40 @@ impl Dispatcher {
             );
         }
 
-        let known = self.merge.processed().contains(&id);
-        if let (Some(trail), Some(main)) = (&mut self.cursor.trail, &self.other)
+        let is_reread = self.merge.processed().contains(&id);
+        if let (Some(catch_up), Some(main)) = (&mut self.cursor.catch_up, &self.other)
             && !main.stream.processed.contains(&id)
         {
-            trail.awaited = Some(id);
+            catch_up.awaited = Some(id);
             return Ok(());
         }
-        if let Some((lost, _)) = &self.cursor.again
+        if let Some((lost, _)) = &self.cursor.interrupted
             && *lost != id
-            && !known
+            && !is_reread
         {
             return Err(RunError::retryable(format!(
                 "the connection was lost during transaction {lost}, and the source did not resend it"
             )));
         }
-        if self.barrier.as_ref() == Some(&id) && (!known || self.cursor.is_main()) {
+        if self.barrier.as_ref() == Some(&id) && (!is_reread || self.cursor.is_main()) {
             return Err(self.stop(format_args!("transaction {id} cannot be replicated")));
         }
 
         // Clearing is safe here, because every transaction repeats its table maps.
-        if self.cursor.maps.len() >= TABLE_MAPS {
+        if self.cursor.maps.len() >= MAX_TABLE_MAPS {
             self.cursor.maps.clear();
         }
         if self.cursor.is_main() {
             self.cascades.trim_maps();
         }
 
-        self.cursor.activity.begin(&mut self.cursor.ordinals, ts_micros.filter(|_| !known));
-        if !known {
+        self.cursor.activity.begin(&mut self.cursor.ordinals, ts_micros.filter(|_| !is_reread));
+        if !is_reread {
             self.merge.begin(id.clone());
         }
         self.cursor.rollbacks.begin();
         let origin = Origin { txn: id, gtid, ts_micros };
-        self.cursor.transaction = Some(Transaction { origin, begun: false, known, alter: None });
+        self.cursor.transaction = Some(Transaction { origin, begun: false, is_reread, alter: None });
         Ok(())
     }
 
@@ -114,18 +114,18 @@ impl Dispatcher {
             return Err(self.stop("found the end of a transaction that never began"));
         };
 
-        if let Some(trail) = &mut self.cursor.trail {
-            trail.reread.take_if(|(read, start)| {
+        if let Some(catch_up) = &mut self.cursor.catch_up {
+            catch_up.reread.take_if(|(read, start)| {
                 read.pass(&transaction.origin.txn, self.cursor.at.position());
                 read.is_superset(start)
             });
         }
-        if transaction.known {
+        if transaction.is_reread {
             self.advance();
             return Ok(());
         }
 
-        if let Some((_, processed)) = self.cursor.again.take() {
+        if let Some((_, processed)) = self.cursor.interrupted.take() {
             for (slot, (before, now)) in processed.iter().zip(&self.cursor.ordinals).enumerate() {
                 if before > now && self.tables.contains(slot.into()) && self.reads(slot.into()) {
                     return Err(RunError::retryable("the source resent a transaction with fewer rows than before"));
@@ -138,7 +138,7 @@ impl Dispatcher {
         self.history.commit();
 
         let was_ahead = self.merge.is_any_ahead();
-        self.cursor.xa.book.passed(self.cursor.at.position());
+        self.cursor.xa.tracker.passed(self.cursor.at.position());
         self.merge.commit_at(self.cursor.at.position());
 
         if was_ahead && self.cursor.is_main() && !self.ahead_are_dirty {
@@ -157,7 +157,7 @@ impl Dispatcher {
     #[inline]
     pub(crate) fn advance(&mut self) {
         if self.cursor.transaction.is_none() && !self.is_held() && !self.cursor.awaits_main() {
-            self.cursor.xa.book.passed(self.cursor.at.position());
+            self.cursor.xa.tracker.passed(self.cursor.at.position());
             self.merge.advance_to(self.cursor.at.position());
         }
     }
@@ -198,7 +198,7 @@ impl Dispatcher {
                     None => Ok(()),
                 }
             }
-            _ if self.cursor.transaction.as_ref().is_some_and(|t| t.known) => {
+            _ if self.cursor.transaction.as_ref().is_some_and(|t| t.is_reread) => {
                 self.report.skip("judged_before");
                 match &self.cursor.transaction {
                     Some(t) if !t.begun => self.commit(),
@@ -219,9 +219,11 @@ mod tests {
     #[test]
     fn gtid_text_does_not_depend_on_the_previous_gtid() {
         let mut text = GtidText::default();
-        let plain = Tag::default();
+        let emits_all = Tag::default();
         let tagged = Tag::new(b"blue").unwrap();
-        for (uuid, tag, gno) in [(1, plain, 9), (1, plain, 10), (1, tagged, 10), (2, tagged, 1), (1, plain, u64::MAX)] {
+        for (uuid, tag, gno) in
+            [(1, emits_all, 9), (1, emits_all, 10), (1, tagged, 10), (2, tagged, 1), (1, emits_all, u64::MAX)]
+        {
             let gtid = Gtid { tsid: Tsid { uuid: Uuid([uuid; 16]), tag }, gno };
             assert_eq!(*text.of(gtid), *gtid.to_string());
         }

@@ -31,9 +31,9 @@ pub(crate) struct Xa {
     pub(super) has_prepared: bool,
     /// The folded names of the tables that XA transactions have changed since then.
     tables: HashSet<String>,
-    pub(crate) book: XaTracker,
-    room: XaBuffer,
-    kept: BTreeMap<Xid, Kept>,
+    pub(crate) tracker: XaTracker,
+    buffer: XaBuffer,
+    kept: BTreeMap<Xid, PreparedChanges>,
     /// The open XA transaction.
     open: Option<Open>,
     replay: Option<Replay>,
@@ -48,9 +48,9 @@ pub(crate) struct Xa {
 
 /// What a prepared transaction has changed.
 #[derive(Default)]
-struct Kept {
+struct PreparedChanges {
     rows: Rows,
-    named: Named,
+    named: TouchedTables,
     /// Hashes of the changed rows, collected only if the server may log XA COMMIT late. `overtaken` lists the tables in
     /// which a later change to such a row was logged first.
     changed: HashSet<u64>,
@@ -59,7 +59,7 @@ struct Kept {
 
 /// The tables that a transaction has changed, by name, since table indexes are reused.
 #[derive(Default)]
-struct Named {
+struct TouchedTables {
     captured: BTreeSet<QualifiedName>,
     others: bool,
 }
@@ -101,7 +101,7 @@ fn row_identities(
 #[derive(Default)]
 struct Open {
     rows: Rows,
-    named: Named,
+    named: TouchedTables,
     changed: HashSet<u64>,
     /// TABLE_MAP events that are not buffered yet. Each is added to the buffer with the first row event that refers to
     /// it.
@@ -124,15 +124,15 @@ impl Xa {
 
     /// Creates the XA state for a stream that starts at `begin`.
     pub(crate) fn new(
-        book: XaTracker,
-        room: XaBuffer,
+        tracker: XaTracker,
+        buffer: XaBuffer,
         begin: SourceOffset,
         place: XaCheckpoint,
         decided: RecentXaDecisions,
     ) -> Self {
         Self {
-            book,
-            room,
+            tracker,
+            buffer,
             kept: BTreeMap::new(),
             has_prepared: false,
             tables: HashSet::new(),
@@ -147,8 +147,9 @@ impl Xa {
 
     /// Delays a group's snapshot until the prepared transactions that may have changed `table` commit or roll back.
     pub(crate) fn fence(&mut self, group: GroupId, table: &QualifiedName) {
-        let is_elsewhere = |Kept { named, .. }: &Kept| !named.others && !named.captured.contains(table);
-        self.book.fence_for(group, |xid| !self.kept.get(xid).is_some_and(is_elsewhere));
+        let is_elsewhere =
+            |PreparedChanges { named, .. }: &PreparedChanges| !named.others && !named.captured.contains(table);
+        self.tracker.fence_for(group, |xid| !self.kept.get(xid).is_some_and(is_elsewhere));
     }
 
     pub(super) fn has_changed(&self, table: &QualifiedName) -> bool {
@@ -165,9 +166,9 @@ impl Xa {
     pub(super) fn fork(&self, without_rows: BTreeSet<Xid>) -> Self {
         let checkpoint = XaCheckpoint { read_from: None, without_rows };
         let lists = false;
-        let book = XaTracker::new(checkpoint, millstream_binlog::Position::new("", 0), lists);
+        let tracker = XaTracker::new(checkpoint, millstream_binlog::Position::new("", 0), lists);
         let (begin, place, decided) = Default::default();
-        Self { logged_late: self.logged_late, ..Self::new(book, self.room.fork(), begin, place, decided) }
+        Self { logged_late: self.logged_late, ..Self::new(tracker, self.buffer.fork(), begin, place, decided) }
     }
 
     /// Whether this cursor has every prepared change of `table` that `other` has.
@@ -213,21 +214,21 @@ impl Xa {
     pub(crate) fn drop_open(&mut self) {
         self.replay = None;
         if let Some(open) = self.open.take() {
-            self.room.release(open.rows);
+            self.buffer.release(open.rows);
         }
     }
 
     pub(crate) fn connection_lost(&mut self) {
         self.drop_open();
-        if self.book.connection_lost() {
+        if self.tracker.connection_lost() {
             for kept in core::mem::take(&mut self.kept).into_values() {
-                self.room.release(kept.rows);
+                self.buffer.release(kept.rows);
             }
         }
     }
 
     /// Copies an event without its checksum, as it would appear in a compressed transaction.
-    fn bare(&self, raw: &Bytes, inner: bool) -> Bytes {
+    fn without_checksum(&self, raw: &Bytes, inner: bool) -> Bytes {
         let crc = if self.checksum && !inner { CHECKSUM } else { 0 };
         let mut bare = raw.get(..raw.len().saturating_sub(crc)).unwrap_or_default().to_vec();
         let length = u32::try_from(bare.len()).unwrap_or(u32::MAX).to_le_bytes();
@@ -238,15 +239,15 @@ impl Xa {
     }
 
     fn push(&mut self, table_id: u64, raw: &Bytes, inner: bool) -> io::Result<()> {
-        let event = self.bare(raw, inner);
+        let event = self.without_checksum(raw, inner);
         let Some(open) = &mut self.open else { return Ok(()) };
 
         if let Some(map) = open.maps.remove(&table_id) {
-            open.rows.push(map, &mut self.room)?;
+            open.rows.push(map, &mut self.buffer)?;
         }
 
         let was_spilled = open.rows.is_spilled();
-        open.rows.push(event, &mut self.room)?;
+        open.rows.push(event, &mut self.buffer)?;
         if open.rows.is_spilled() && !was_spilled {
             tracing::info!("buffering a large XA transaction in a file in the state directory");
         }
@@ -265,7 +266,7 @@ impl Xa {
     /// Drops the rows of a transaction that has committed or rolled back.
     fn forget(&mut self, xid: &Xid) {
         if let Some(kept) = self.kept.remove(xid) {
-            self.room.release(kept.rows);
+            self.buffer.release(kept.rows);
         }
     }
 
@@ -291,14 +292,14 @@ impl Dispatcher {
                 self.table_map(map)?;
 
                 if self.cursor.is_main() && self.cascades.is_parent(map.table_id) {
-                    let bare = self.cursor.xa.bare(raw, inner);
+                    let bare = self.cursor.xa.without_checksum(raw, inner);
                     if let Some(open) = &mut self.cursor.xa.open {
                         open.maps.insert(map.table_id, bare);
                     }
                 }
 
                 if matches!(self.cursor.maps.get(&map.table_id), Some(Mapped::Captured { .. } | Mapped::Deferred(_))) {
-                    let bare = self.cursor.xa.bare(raw, inner);
+                    let bare = self.cursor.xa.without_checksum(raw, inner);
                     if let Some(open) = &mut self.cursor.xa.open {
                         open.maps.insert(map.table_id, bare);
                         open.named.captured.insert(QualifiedName::new(map.database, map.table));
@@ -312,7 +313,7 @@ impl Dispatcher {
                 if self.cursor.xa.logged_late
                     && let Some(Mapped::Captured { table, schema, .. }) = self.cursor.maps.get(&rows.table_id)
                 {
-                    let changed = row_identities(*table, schema, rows).map_err(|e| self.broken(e))?;
+                    let changed = row_identities(*table, schema, rows).map_err(|e| self.decode_error(e))?;
                     if let Some(open) = &mut self.cursor.xa.open {
                         open.changed.extend(&changed);
                     }
@@ -331,7 +332,7 @@ impl Dispatcher {
             _ if self.cursor.is_main() && self.cascades.is_parent(table_id) => {}
             _ => return Ok(false),
         }
-        self.cursor.xa.push(table_id, raw, inner).map_err(|e| self.not_kept(e))?;
+        self.cursor.xa.push(table_id, raw, inner).map_err(|e| self.buffer_error(e))?;
         Ok(true)
     }
 
@@ -361,7 +362,7 @@ impl Dispatcher {
                 }
                 Ok(())
             }
-            Err(e) => Err(self.broken(e)),
+            Err(e) => Err(self.decode_error(e)),
         }
     }
 
@@ -391,7 +392,7 @@ impl Dispatcher {
         self.cursor.xa.prepared_for(table, xids)
     }
 
-    fn not_kept(&self, e: io::Error) -> RunError {
+    fn buffer_error(&self, e: io::Error) -> RunError {
         self.stop_for(
             StopReason::PreparedXa,
             format_args!(
@@ -409,11 +410,11 @@ impl Dispatcher {
 
     /// Commits the open transaction, after processing any buffered rows.
     pub(crate) fn end(&mut self) -> Result<(), RunError> {
-        let known = self.cursor.transaction.as_ref().is_none_or(|t| t.known);
+        let is_reread = self.cursor.transaction.as_ref().is_none_or(|t| t.is_reread);
         match &mut self.cursor.xa.open {
-            Some(open) if open.rows.count() > 0 && !known => {
+            Some(open) if open.rows.count() > 0 && !is_reread => {
                 let finished = open.rows.finish();
-                finished.map_err(|e| self.not_kept(e))?;
+                finished.map_err(|e| self.buffer_error(e))?;
                 self.cursor.xa.replay = Some(Replay { xid: None, cursor: Cursor::default() });
                 Ok(())
             }
@@ -429,10 +430,10 @@ impl Dispatcher {
         self.report.skip("xa_prepare");
         self.cursor.xa.has_prepared = true;
         let Open { mut rows, named, changed, .. } = self.cursor.xa.open.take().unwrap_or_default();
-        rows.finish().map_err(|e| self.not_kept(e))?;
+        rows.finish().map_err(|e| self.buffer_error(e))?;
 
         if let Some(t) = &self.cursor.transaction {
-            self.cursor.xa.book.prepared(
+            self.cursor.xa.tracker.prepared(
                 xid.clone(),
                 t.origin.txn.clone(),
                 self.merge.processed(),
@@ -445,14 +446,14 @@ impl Dispatcher {
         self.merge.prepared(&xid, self.cursor.at.position());
         self.cursor.xa.forget(&xid);
         if rows.count() > 0 {
-            self.cursor.xa.kept.insert(xid, Kept { rows, named, changed, overtaken: BTreeSet::new() });
+            self.cursor.xa.kept.insert(xid, PreparedChanges { rows, named, changed, overtaken: BTreeSet::new() });
         }
         self.commit()
     }
 
     /// Handles the XA COMMIT of a prepared transaction.
     pub(crate) fn xa_commit(&mut self, xid: &Xid) -> Result<(), RunError> {
-        let known = self.cursor.transaction.as_ref().is_none_or(|t| t.known);
+        let is_reread = self.cursor.transaction.as_ref().is_none_or(|t| t.is_reread);
         // The main cursor has checked the commit for all tables. The catch-up cursor has no list of older transactions,
         // so it omits the tables whose snapshot waits for those.
         let is_read = |id: &GroupId| {
@@ -460,7 +461,7 @@ impl Dispatcher {
         };
         let started = self.merge.started().filter(|id| self.cursor.is_main() || is_read(id));
 
-        match self.cursor.xa.book.commit(xid, self.cursor.at.position(), known, started) {
+        match self.cursor.xa.tracker.commit(xid, self.cursor.at.position(), is_reread, started) {
             XaCommit::Judge => {
                 self.report.skip("xa_commit");
                 self.quarantine_overtaken(xid)?;
@@ -468,7 +469,7 @@ impl Dispatcher {
                 self.cursor.xa.replay = Some(Replay { xid: Some(xid.clone()), cursor: Cursor::default() });
                 return Ok(());
             }
-            XaCommit::Nothing if known => {}
+            XaCommit::Nothing if is_reread => {}
             XaCommit::Nothing => self.report.skip("xa_commit"),
             XaCommit::Seen => self.report.skip("xa_commit_unseen"),
             XaCommit::Missing(table) => {
@@ -486,7 +487,7 @@ impl Dispatcher {
 
     /// Handles XA ROLLBACK by discarding the buffered rows.
     pub(crate) fn xa_rollback(&mut self, xid: &Xid) -> Result<(), RunError> {
-        let seen = self.cursor.xa.book.decision(xid) != Decision::Unseen;
+        let seen = self.cursor.xa.tracker.decision(xid) != Decision::Unseen;
         self.report.skip(if seen { "xa_rollback" } else { "xa_rollback_unseen" });
         let vanish = self.cursor.xa.kept.get(xid).map_or(0, |kept| kept.rows.count());
         self.report.skip_many("xa_rolled_back_rows", vanish);
@@ -497,7 +498,7 @@ impl Dispatcher {
         self.cursor.xa.drop_open();
         self.commit()?;
         self.cursor.xa.forget(xid);
-        self.cursor.xa.book.decided(xid);
+        self.cursor.xa.tracker.decided(xid);
         self.cursor.xa.decided.decided(xid);
         Ok(())
     }
@@ -509,12 +510,12 @@ impl Dispatcher {
                 let text = "cannot read the buffered rows of a prepared XA transaction";
                 RunError::retryable(format!("{text} ({e}); they will be read from the source again")).with_source(e)
             })?;
-            let Some(raw) = next else { return self.replayed() };
+            let Some(raw) = next else { return self.finish_replay() };
 
-            let event = self.cursor.decoder.decode_inner(&raw).map_err(|e| self.broken(e))?;
+            let event = self.cursor.decoder.decode_inner(&raw).map_err(|e| self.decode_error(e))?;
             self.inflate_and_apply(&event, &raw)?;
             let inner = true;
-            self.hold_unweighed(EventRef::whole(&raw, inner));
+            self.keep_if_waiting(EventRef::whole(&raw, inner));
             if self.is_waiting() || self.outputs.has_uploads() || self.has_events() {
                 break;
             }
@@ -522,13 +523,13 @@ impl Dispatcher {
         Ok(())
     }
 
-    fn replayed(&mut self) -> Result<(), RunError> {
+    fn finish_replay(&mut self) -> Result<(), RunError> {
         let replay = self.cursor.xa.replay.take();
         self.cursor.xa.drop_open();
         self.commit()?;
         if let Some(xid) = replay.and_then(|replay| replay.xid) {
             self.cursor.xa.forget(&xid);
-            self.cursor.xa.book.decided(&xid);
+            self.cursor.xa.tracker.decided(&xid);
             self.cursor.xa.decided.decided(&xid);
         }
         Ok(())
@@ -536,7 +537,7 @@ impl Dispatcher {
 
     /// Warns of transactions that have been prepared for longer than `limit` seconds at `now` (seconds since 1970).
     pub(crate) fn report_undecided(&mut self, now: u64, limit: u64) {
-        for (xid, age) in self.cursor.xa.book.overdue(now, limit) {
+        for (xid, age) in self.cursor.xa.tracker.overdue(now, limit) {
             self.report.xa_overdue = self.report.xa_overdue.saturating_add(1);
             tracing::warn!(
                 xid = %xid,

@@ -91,16 +91,16 @@ impl Rows {
         self.spilled.is_some()
     }
 
-    pub(crate) fn push(&mut self, event: Bytes, room: &mut XaBuffer) -> io::Result<()> {
+    pub(crate) fn push(&mut self, event: Bytes, buffer: &mut XaBuffer) -> io::Result<()> {
         self.count = self.count.saturating_add(1);
         let need = event.len().saturating_add(EVENT_OVERHEAD);
-        if self.spilled.is_none() && room.used.saturating_add(need) > room.limit {
-            room.files = room.files.saturating_add(1);
-            let mut spilled = RowFile::create(room.dir.join(format!("xa-{}.rows", room.files)))?;
+        if self.spilled.is_none() && buffer.used.saturating_add(need) > buffer.limit {
+            buffer.files = buffer.files.saturating_add(1);
+            let mut spilled = RowFile::create(buffer.dir.join(format!("xa-{}.rows", buffer.files)))?;
             for event in core::mem::take(&mut self.events) {
                 spilled.write(event.into())?;
             }
-            room.used = room.used.saturating_sub(core::mem::take(&mut self.memory));
+            buffer.used = buffer.used.saturating_sub(core::mem::take(&mut self.memory));
             self.spilled = Some(spilled);
         }
 
@@ -108,7 +108,7 @@ impl Rows {
             return spilled.write(event.into());
         }
 
-        room.used = room.used.saturating_add(need);
+        buffer.used = buffer.used.saturating_add(need);
         self.memory = self.memory.saturating_add(need);
         self.events.push(event);
         Ok(())
@@ -168,24 +168,24 @@ mod tests {
     #[test]
     fn events_over_the_memory_limit_are_spilled_and_read_in_order() {
         let dir = tempfile::tempdir().unwrap();
-        let mut room = XaBuffer::new(dir.path(), 1_000).unwrap();
+        let mut buffer = XaBuffer::new(dir.path(), 1_000).unwrap();
         let events: Vec<Bytes> = (0..40u8).map(|n| vec![n; usize::from(n)].into()).collect();
         let mut small = Rows::default();
-        small.push(events[3].clone(), &mut room).unwrap();
+        small.push(events[3].clone(), &mut buffer).unwrap();
         let mut large = Rows::default();
         for event in &events {
-            large.push(event.clone(), &mut room).unwrap();
+            large.push(event.clone(), &mut buffer).unwrap();
         }
         large.finish().unwrap();
         small.finish().unwrap();
         assert!(large.is_spilled() && !small.is_spilled() && large.count() == 40);
-        assert_eq!((room.used(), files(dir.path())), (3 + EVENT_OVERHEAD, 1));
+        assert_eq!((buffer.used(), files(dir.path())), (3 + EVENT_OVERHEAD, 1));
         assert_eq!(read(&large), events);
         assert_eq!(read(&large), events, "as often as it is needed");
         assert_eq!(read(&small), [events[3].clone()]);
-        room.release(large);
-        room.release(small);
-        assert_eq!((room.used(), files(dir.path())), (0, 0));
+        buffer.release(large);
+        buffer.release(small);
+        assert_eq!((buffer.used(), files(dir.path())), (0, 0));
     }
 
     #[test]
@@ -202,9 +202,9 @@ mod tests {
     #[test]
     fn a_file_shows_no_value_and_cannot_be_modified() {
         let dir = tempfile::tempdir().unwrap();
-        let mut room = XaBuffer::new(dir.path(), 0).unwrap();
+        let mut buffer = XaBuffer::new(dir.path(), 0).unwrap();
         let mut rows = Rows::default();
-        rows.push(Bytes::from_static(b"a secret value"), &mut room).unwrap();
+        rows.push(Bytes::from_static(b"a secret value"), &mut buffer).unwrap();
         rows.finish().unwrap();
         let path = dir.path().join("xa-1.rows");
         let mut stored = fs::read(&path).unwrap();
@@ -217,9 +217,9 @@ mod tests {
     #[test]
     fn a_truncated_file_is_an_error() {
         let dir = tempfile::tempdir().unwrap();
-        let mut room = XaBuffer::new(dir.path(), 0).unwrap();
+        let mut buffer = XaBuffer::new(dir.path(), 0).unwrap();
         let mut rows = Rows::default();
-        rows.push(vec![1; 100].into(), &mut room).unwrap();
+        rows.push(vec![1; 100].into(), &mut buffer).unwrap();
         rows.finish().unwrap();
         let path = dir.path().join("xa-1.rows");
         let whole = fs::read(&path).unwrap();

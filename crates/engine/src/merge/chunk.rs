@@ -19,7 +19,7 @@ pub enum ChangeKind {
 
 /// The last change of a key that the chunk's SELECT may not have seen.
 #[derive(Clone, Debug)]
-struct Held<R> {
+struct HeldChange<R> {
     txn: TxnId,
     /// Whether this transaction's presence in the low watermark proves that the chunk's SELECT saw it.
     by_lw: bool,
@@ -56,7 +56,7 @@ pub(crate) struct Chunk<R> {
     pub(crate) held_back: bool,
     // The last change of each key. If it is in LW, the SELECT also saw all earlier ones; otherwise it determines the
     // row.
-    held: BTreeMap<Key, Held<R>>,
+    held: BTreeMap<Key, HeldChange<R>>,
     pub(crate) held_bytes: usize,
 }
 
@@ -113,7 +113,8 @@ impl<R> Chunk<R> {
         let (row, size) = row().map_or((None, 0), |(row, size)| (Some(row), size));
         let bytes = size.saturating_add(key.len()).saturating_add(128);
         self.held_bytes = self.held_bytes.saturating_add(bytes);
-        if let Some(old) = self.held.insert(key.into(), Held { txn: txn.clone(), by_lw, row, onto: None, bytes }) {
+        if let Some(old) = self.held.insert(key.into(), HeldChange { txn: txn.clone(), by_lw, row, onto: None, bytes })
+        {
             self.held_bytes = self.held_bytes.saturating_sub(old.bytes);
         }
         Judged::Held
@@ -141,16 +142,16 @@ impl<R> Chunk<R> {
         let (row, size) = row();
         let bytes = size.saturating_add(key.len()).saturating_add(128);
         let held = match self.held.remove(key) {
-            None => Held { txn: txn.clone(), by_lw, row: Some(row), onto: Some(onto), bytes },
+            None => HeldChange { txn: txn.clone(), by_lw, row: Some(row), onto: Some(onto), bytes },
             // A partial update cannot apply to a deleted row.
-            Some(Held { row: None, bytes, .. }) => {
+            Some(HeldChange { row: None, bytes, .. }) => {
                 self.held_bytes = self.held_bytes.saturating_sub(bytes);
                 return Judged::Unknown;
             }
-            Some(Held { row: Some(old), onto: still, bytes: before, .. }) => {
+            Some(HeldChange { row: Some(old), onto: still, bytes: before, .. }) => {
                 self.held_bytes = self.held_bytes.saturating_sub(before);
                 let bytes = bytes.saturating_add(before);
-                Held { txn: txn.clone(), by_lw, row: Some(onto(old, row)), onto: still, bytes }
+                HeldChange { txn: txn.clone(), by_lw, row: Some(onto(old, row)), onto: still, bytes }
             }
         };
         self.held_bytes = self.held_bytes.saturating_add(held.bytes);
@@ -171,7 +172,7 @@ impl<R> Chunk<R> {
         }
     }
 
-    fn retain_held(&mut self, keep: impl Fn(&Key, &Held<R>) -> bool) {
+    fn retain_held(&mut self, keep: impl Fn(&Key, &HeldChange<R>) -> bool) {
         let mut bytes = 0usize;
         self.held.retain(|key, held| {
             let keep = keep(key, held);

@@ -17,7 +17,7 @@ use crate::reason::StopReason;
 use crate::schema::ident::QualifiedName;
 use crate::schema::shape::{Formula, Origin};
 use crate::sink::evolve::plan::Read;
-use crate::sink::evolve::reshape::{self, Form, FormColumn, Recipe, Reshape, Situation};
+use crate::sink::evolve::reshape::{self, ColumnDefinition, Form, Recipe, Reshape, Situation};
 use crate::sink::mapping::values::is_timestamp;
 
 /// A target whose shape has changed.
@@ -124,7 +124,7 @@ fn form(config: &Config, table: &TableSpec, sink: (&str, &str), mode: TableMode)
             Origin::Computed { formula, replaces } => (replaces.as_ref().map(|(_, name)| name), computed(formula)),
             Origin::DeletedAt => (None, zoned(true)),
         };
-        form.columns.push(FormColumn {
+        form.columns.push(ColumnDefinition {
             name: column.name.clone(),
             source: source.cloned(),
             recipe,

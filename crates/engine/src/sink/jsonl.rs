@@ -52,7 +52,7 @@ impl JsonlSink {
 
     /// Writes lines, which are not durable before [`Self::flush`].
     pub(crate) fn write(&mut self, lines: &[u8]) -> Result<(), RunError> {
-        self.out.write_all(lines).and_then(|()| self.out.flush()).map_err(|e| unwritten(&self.name, e))?;
+        self.out.write_all(lines).and_then(|()| self.out.flush()).map_err(|e| write_error(&self.name, e))?;
         self.written = self.written.saturating_add(u64::try_from(lines.len()).unwrap_or(u64::MAX));
         self.lines = self.lines.saturating_add(count(memchr::memchr_iter(b'\n', lines).count()));
         self.unsynced |= !lines.is_empty();
@@ -66,7 +66,7 @@ impl JsonlSink {
         // Release the capacity that a large row has added.
         lines.shrink_to(LINES);
         if core::mem::take(&mut self.unsynced) {
-            self.file.as_ref().map_or(Ok(()), std::fs::File::sync_data).map_err(|e| unwritten(&self.name, e))?;
+            self.file.as_ref().map_or(Ok(()), std::fs::File::sync_data).map_err(|e| write_error(&self.name, e))?;
         }
         Ok(())
     }
@@ -81,7 +81,7 @@ impl JsonlSink {
     }
 }
 
-fn unwritten(name: &str, e: std::io::Error) -> RunError {
+fn write_error(name: &str, e: std::io::Error) -> RunError {
     if e.kind() == std::io::ErrorKind::BrokenPipe {
         StopReason::OutputFile.stopped("could not write the output: the reader closed the pipe").with_source(e)
     } else {

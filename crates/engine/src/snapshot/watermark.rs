@@ -247,20 +247,20 @@ pub async fn dialect_facts(connection: &mut Connection, kind: SourceKind) -> Res
     let version = connection.version();
     let mut facts = DialectFacts { version, kind, log_status: false, binlog_snapshot: false, xa_recover: false };
     if kind == SourceKind::Position || !version.is_at_least(Flavor::MySql, (8, 0, 30)) {
-        facts.xa_recover = answers(prepared_xa(connection).await)?;
+        facts.xa_recover = has_succeeded(prepared_xa(connection).await)?;
     }
     if kind == SourceKind::Position {
         if version.is_mariadb() {
-            facts.binlog_snapshot = answers(snapshot_position(connection).await)?;
+            facts.binlog_snapshot = has_succeeded(snapshot_position(connection).await)?;
         } else if version.is_at_least(Flavor::MySql, (8, 0, 11)) {
-            facts.log_status = answers(log_status(connection).await)?;
+            facts.log_status = has_succeeded(log_status(connection).await)?;
         }
     }
     Ok(facts)
 }
 
 /// Whether a query succeeded. Only a connection failure is returned as an error.
-fn answers<T>(answer: Result<T, ReadError>) -> Result<bool, ReadError> {
+fn has_succeeded<T>(answer: Result<T, ReadError>) -> Result<bool, ReadError> {
     match answer {
         Ok(_) => Ok(true),
         Err(e) if e.connection().is_none_or(|e| e.server_error().is_some()) => Ok(false),

@@ -96,14 +96,14 @@ impl Asker {
     async fn work(mut self, mut asked: mpsc::Receiver<(Vec<Question>, Collations)>, answered: mpsc::Sender<Answers>) {
         while let Some((questions, learned)) = asked.recv().await {
             self.collations.extend(learned);
-            if answered.send(self.answers(questions).await).await.is_err() {
+            if answered.send(self.fetch_weights(questions).await).await.is_err() {
                 return;
             }
         }
     }
 
     /// Fetches the weights. Retries while the server is unreachable, because the stream cannot continue without them.
-    async fn answers(&self, questions: Vec<Question>) -> Answers {
+    async fn fetch_weights(&self, questions: Vec<Question>) -> Answers {
         let mut answers: Vec<Box<[u8]>> = Vec::with_capacity(questions.len());
         let mut backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(10));
         let mut failing_since = None;

@@ -66,7 +66,7 @@ impl Topology {
             self.persist(TableWrite::Gone(name.clone()));
             self.forget(&name);
         } else if !self.is_served(source) {
-            self.release(&name, "DROP or RENAME of a quarantined table", context, |renewal| {
+            self.release_table(&name, "DROP or RENAME of a quarantined table", context, |renewal| {
                 renewal.gone = true;
                 renewal.altered = true;
             })?;
@@ -255,7 +255,7 @@ impl Topology {
 
         let request = self.request(name);
         let must_ask = (context.policy)(name).reread == Reread::Ask;
-        let mut refusal = self.conflict(&description);
+        let mut refusal = self.route_conflict(&description);
         if refusal.is_none()
             && let Some(renewal) = renewal
         {
@@ -272,7 +272,7 @@ impl Topology {
         Ok(())
     }
 
-    fn conflict(&self, description: &Description) -> Option<String> {
+    fn route_conflict(&self, description: &Description) -> Option<String> {
         let mut own = std::collections::BTreeSet::new();
         for (route, _) in &description.routes {
             let shard = description.notes.shard((&route.database, &route.table));
@@ -457,7 +457,7 @@ impl Topology {
             ahead: None,
         };
 
-        let mut update = self.update(name, source.targets.iter().map(|no| (*no, Some(state(*no)))))?;
+        let mut update = self.build_update(name, source.targets.iter().map(|no| (*no, Some(state(*no)))))?;
         for target in &mut update.targets {
             target.last = lasts.iter().find(|(no, _)| *no == target.no).and_then(|(_, last)| *last);
             if request.truncate && !self.policy.rules.hold(Broken::TruncateIntent) {
@@ -467,7 +467,7 @@ impl Topology {
         let served = self.targets_of(source).filter(|(_, d)| !d.is_quarantined());
         let targets: Vec<_> = served.map(|(no, _)| (no, state(no))).collect();
 
-        self.commit(TableUpdate { table: Some(table), ..update });
+        self.store_update(TableUpdate { table: Some(table), ..update });
         if was_refused {
             self.persist_refusals();
         }

@@ -100,7 +100,7 @@ impl Topology {
         let is_open = destination.state == DestinationState::Open;
         let since = visible_up_to(no, &destination, context);
 
-        let leftovers = self.abandon(no, destination.feed().is_some())?;
+        let leftovers = self.abandon_rebuild(no, destination.feed().is_some())?;
         if destination.shard.is_some() {
             // Before the `Started` event, only changed settings cause a rebuild, so the shard has missed no deletes.
             let refill = ShardRefill {
@@ -162,7 +162,7 @@ impl Topology {
     }
 
     /// One write stores the new schema, each target's position after the statement, and the steps that are left to do.
-    pub(super) fn changed(
+    pub(super) fn apply_schema_change(
         &mut self,
         table: StoredTable,
         mut notes: TableNotes,
@@ -250,13 +250,13 @@ impl Topology {
             }
         }
 
-        let mut update = self.update(&name, plans.iter().map(|(no, plan)| (*no, Some(plan.state.clone()))))?;
+        let mut update = self.build_update(&name, plans.iter().map(|(no, plan)| (*no, Some(plan.state.clone()))))?;
         if !self.policy.rules.hold(Broken::SchemaIntent) {
             for target in &mut update.targets {
                 target.altering = None;
             }
         }
-        self.commit(TableUpdate { table: Some(table), leftovers, ..update });
+        self.store_update(TableUpdate { table: Some(table), leftovers, ..update });
 
         for (no, TargetPlan { reread, state, .. }) in plans {
             self.reconfigure(vec![(no, state)], reread);
@@ -323,8 +323,8 @@ impl Topology {
 
     /// Stores a target's state, and then lets the target continue from it.
     pub(super) fn store_and_advance(&mut self, no: TargetNo) -> Result<(), RunError> {
-        let update = self.update(self.source_of(no)?, [(no, None)])?;
-        self.commit(update);
+        let update = self.build_update(self.source_of(no)?, [(no, None)])?;
+        self.store_update(update);
         self.advance(no);
         Ok(())
     }
@@ -363,9 +363,11 @@ impl Topology {
                 }
                 return Ok(());
             }
-            Outcome::Refused(why) | Outcome::Shared(why) if self.is_feed(no) => return self.freeze(no, &why, context),
+            Outcome::Refused(why) | Outcome::Shared(why) if self.is_feed(no) => {
+                return self.freeze_old_table(no, &why, context);
+            }
             Outcome::NeedsRewrite if self.is_feed(no) => {
-                return self.freeze(no, "Doris cannot alter it in place", context);
+                return self.freeze_old_table(no, "Doris cannot alter it in place", context);
             }
             Outcome::Refused(why) | Outcome::Shared(why) if change.statement == Altering::LAYOUT => {
                 return self.keep_layout(no, &why);
@@ -421,7 +423,7 @@ impl Topology {
                 self.stop_at(no, &change.statement, &why, cause, context)?;
                 return self.recover_if_unserved(&name, context);
             }
-            Outcome::Refused(why) => return self.refused(no, &change, &why, context),
+            Outcome::Refused(why) => return self.step_refused(no, &change, &why, context),
             other => return Err(impossible(format_args!("{other:?} does not end a step of {}", destination.name))),
         }
 
@@ -475,7 +477,13 @@ impl Topology {
 
     /// Handles a step that Doris has rejected. After a rejected column change, the table is rebuilt instead if that
     /// loses no data.
-    fn refused(&mut self, no: TargetNo, change: &Altering, why: &str, context: &Context<'_>) -> Result<(), RunError> {
+    fn step_refused(
+        &mut self,
+        no: TargetNo,
+        change: &Altering,
+        why: &str,
+        context: &Context<'_>,
+    ) -> Result<(), RunError> {
         let name = self.source_of(no)?.clone();
         let destination = self.destination(no)?;
         let table = destination.name.clone();
@@ -513,8 +521,8 @@ impl Topology {
         let leftovers = self.rebuild(no, RebuildCause::automatic(statement), None, context)?;
 
         let state = TargetState { ahead: (context.committed)(no).ahead, ..TargetState::default() };
-        let update = self.update(&name, [(no, Some(state.clone()))])?;
-        self.commit(TableUpdate { leftovers, ..update });
+        let update = self.build_update(&name, [(no, Some(state.clone()))])?;
+        self.store_update(TableUpdate { leftovers, ..update });
         self.restart_snapshots(vec![(no, state)]);
         Ok(())
     }

@@ -6,7 +6,7 @@ use crate::checkpoint::Step;
 use crate::error::RunError;
 use crate::schema::ident::QualifiedName;
 
-fn broken(destination: &Destination) -> Option<&'static str> {
+fn violated_invariant(destination: &Destination) -> Option<&'static str> {
     let is_rebuilt = destination.rebuild.is_some();
     match &destination.state {
         DestinationState::Quarantined(_) if destination.has_last_step() || destination.interrupted => {
@@ -45,7 +45,7 @@ impl Topology {
             let destination = self.destination(*no)?;
             let fault = if self.source_of(*no)? != name {
                 Some("belongs to two tables")
-            } else if let Some(fault) = broken(destination) {
+            } else if let Some(fault) = violated_invariant(destination) {
                 Some(fault)
             } else if destination.feed().is_some_and(|feed| self.feeds.get(&feed) != Some(no)) {
                 Some("has lost its feed")

@@ -49,8 +49,8 @@ impl Topology {
         match result {
             CheckResult::Equal => {
                 notes.unchecked = None;
-                let update = self.update(name, [])?;
-                self.commit(update);
+                let update = self.build_update(name, [])?;
+                self.store_update(update);
             }
             // Keep the stored comparison request until the rebuild starts, so that a restart before then repeats the
             // comparison.
@@ -88,8 +88,8 @@ impl Topology {
         }
 
         self.source_mut(name)?.notes.unchecked = None;
-        let update = self.update(name, rebuilt.iter().map(|(no, state)| (*no, Some(state.clone()))))?;
-        self.commit(TableUpdate { leftovers, ..update });
+        let update = self.build_update(name, rebuilt.iter().map(|(no, state)| (*no, Some(state.clone()))))?;
+        self.store_update(TableUpdate { leftovers, ..update });
         self.restart_snapshots(rebuilt);
         self.recover_if_unserved(name, context)
     }

@@ -117,7 +117,7 @@ impl Topology {
         context: &Context<'_>,
     ) -> Result<(), RunError> {
         if self.is_feed(no) && !self.keep_failed_history(no, failure)? {
-            return self.freeze(no, &failure.text, context);
+            return self.freeze_old_table(no, &failure.text, context);
         }
 
         let name = self.source_of(no)?.clone();
@@ -151,7 +151,7 @@ impl Topology {
         let target = Quarantined::new(name.to_string(), destination.name.to_string(), &why.at, why.reason.clone());
 
         self.note_stop(no, failure, context)?;
-        let leftovers = self.abandon(no, is_copy)?;
+        let leftovers = self.abandon_rebuild(no, is_copy)?;
         let destination = self.destination_mut(no)?;
         destination.state = DestinationState::Quarantined(why);
         destination.interrupted = false;
@@ -167,12 +167,12 @@ impl Topology {
             self.abandon_parking(&name)?;
         }
 
-        let way_out = self.way_out(no, &name, self.source(&name)?, &target.reason);
+        let way_out = self.recovery_advice(no, &name, self.source(&name)?, &target.reason);
         let can_resume = self.resumable(no).is_some();
         QuarantinedTarget { way_out, target, as_of: None, can_resume }.log();
 
         // The quarantine must be durable before any checkpoint that omits the target.
-        let update = self.update(&name, [(no, Some((context.committed)(no)))])?;
+        let update = self.build_update(&name, [(no, Some((context.committed)(no)))])?;
         self.persist(TableWrite::Update(Box::new(TableUpdate { leftovers: leftovers.clone(), ..update })));
 
         // Giving up a rebuild may just have reopened this target.
@@ -228,7 +228,7 @@ impl Topology {
             // If all of the table's targets were quarantined, DDL was not applied to it, so its stored schema may be
             // out of date.
             let was_idle = self.is_idle(name);
-            return self.release(name, statement, context, |renewal| {
+            return self.release_table(name, statement, context, |renewal| {
                 renewal.altered = was_idle;
                 apply(renewal);
             });
@@ -277,7 +277,7 @@ impl Topology {
         }
 
         tracing::warn!(table = %name, reason = what, "reloading the table's schema and rebuilding its targets");
-        self.release(name, what, context, |renewal| renewal.altered = true)
+        self.release_table(name, what, context, |renewal| renewal.altered = true)
     }
 
     /// Like `rows_do_not_fit`, but quarantines the targets if the same mismatch recurs after a schema reload. Otherwise
@@ -337,7 +337,7 @@ impl Topology {
         }
 
         let statement = if is_automatic { "purged binlogs" } else { "resync --rebuild" };
-        self.release(name, statement, context, |renewal| {
+        self.release_table(name, statement, context, |renewal| {
             renewal.altered = true;
             renewal.gone = gone;
             renewal.has_gap = true;
@@ -355,7 +355,7 @@ impl Topology {
 
     /// Cancels this event's actions for targets that it now removes, since actions run in the state after the event. Returns whether the
     /// targets were attached before the event.
-    fn withdraw(&mut self, name: &QualifiedName, targets: &[TargetNo]) -> bool {
+    fn cancel_actions_for(&mut self, name: &QualifiedName, targets: &[TargetNo]) -> bool {
         let attaches = |action: &TableAction| matches!(action, TableAction::Attach { table, .. } if table == name);
         let was_attached = !self.actions.iter().any(attaches);
         self.actions.retain(|action| match action {
@@ -368,7 +368,7 @@ impl Topology {
 
     /// Ends the capture of a table. A `DetachedTable` remembers its targets until a table with this name is added
     /// again.
-    pub(super) fn release(
+    pub(super) fn release_table(
         &mut self,
         name: &QualifiedName,
         statement: &str,
@@ -394,7 +394,7 @@ impl Topology {
         let mut leftovers = Vec::new();
         let mut detach = Vec::new();
         let targets = core::mem::take(&mut source.targets);
-        let was_attached = self.withdraw(name, &targets);
+        let was_attached = self.cancel_actions_for(name, &targets);
         for no in targets {
             let destination = self.destination(no)?.clone();
             let at = visible_up_to(no, &destination, context);
@@ -412,7 +412,7 @@ impl Topology {
                 is_recovered.then_some(Unfinished::Rebuild)
             };
 
-            leftovers.extend(self.abandon(no, copies.contains(&no))?);
+            leftovers.extend(self.abandon_rebuild(no, copies.contains(&no))?);
             self.remove_target(no)?;
             let sink = destination.name.clone();
             let mode = destination.mode;

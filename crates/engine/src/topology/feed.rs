@@ -28,7 +28,7 @@ pub(super) struct Feeding {
     pub(super) is_exact: bool,
 }
 
-fn live(ahead: Option<TargetOffset>) -> TargetState {
+fn live_state(ahead: Option<TargetOffset>) -> TargetState {
     TargetState { ahead, done: vec![KeyRange::default()], may_hold_more: false }
 }
 
@@ -81,7 +81,7 @@ impl Topology {
         self.feeds.insert(feed, of);
     }
 
-    /// Creates the feed of an open target whose rebuild begins. The next `commit` stores and attaches it.
+    /// Creates the feed of an open target whose rebuild begins. The next `store_update` stores and attaches it.
     pub(super) fn begin_feed(
         &mut self,
         no: TargetNo,
@@ -104,7 +104,7 @@ impl Topology {
         self.last_target = self.last_target.saturating_add(1);
         let target = TargetNo(self.last_target);
         self.add_feed(target, no, name, destination);
-        self.new_feeds.push((target, live(feeding.at)));
+        self.new_feeds.push((target, live_state(feeding.at)));
         Ok(Some(Feed { target, is_exact }))
     }
 
@@ -122,17 +122,22 @@ impl Topology {
                 if let Some(feed) = self.destination_mut(of)?.rebuild.as_mut().and_then(|it| it.feed.as_mut()) {
                     feed.is_exact = false;
                 }
-                Ok(Some(TargetPlan { state: live(plan.state.ahead), ..TargetPlan::default() }))
+                Ok(Some(TargetPlan { state: live_state(plan.state.ahead), ..TargetPlan::default() }))
             }
             _ => {
-                self.freeze(feed, "it cannot hold the rows of the new schema", context)?;
+                self.freeze_old_table(feed, "it cannot hold the rows of the new schema", context)?;
                 Ok(None)
             }
         }
     }
 
     /// Removes a feed before its rebuild is complete.
-    pub(super) fn freeze(&mut self, feed: TargetNo, reason: &str, context: &Context<'_>) -> Result<(), RunError> {
+    pub(super) fn freeze_old_table(
+        &mut self,
+        feed: TargetNo,
+        reason: &str,
+        context: &Context<'_>,
+    ) -> Result<(), RunError> {
         let Some(&of) = self.feeds.get(&feed) else { return Ok(()) };
         tracing::warn!(table = %self.destination(of)?.name, reason, "the old table gets no more changes until its rebuild is complete");
         self.end_feed(of, context).map(drop)
@@ -156,12 +161,12 @@ impl Topology {
         self.targets.remove(&feed);
         let destination = self.destinations.remove(&DestinationId::of(feed));
         self.changing.remove(&feed);
-        self.retire(feed, feed, destination.as_ref());
+        self.end_feed_role(feed, feed, destination.as_ref());
         Ok(has_all && destination.is_some_and(|it| it.altering().is_none()))
     }
 
     /// Ends the role of `feed`, and detaches `removed`, which is either the feed or its target.
-    fn retire(&mut self, feed: TargetNo, removed: TargetNo, destination: Option<&Destination>) {
+    fn end_feed_role(&mut self, feed: TargetNo, removed: TargetNo, destination: Option<&Destination>) {
         self.feeds.remove(&feed);
         self.retired.insert(removed);
         self.lower_format();
@@ -201,7 +206,7 @@ impl Topology {
         tracing::error!("{text}");
 
         let is_copy = true;
-        let leftovers = self.abandon(no, is_copy)?;
+        let leftovers = self.abandon_rebuild(no, is_copy)?;
         let rebuilt = self.remove_target(no)?;
         let mut old = self.destination(feed)?.clone();
         let was_draining = old.state == DestinationState::Draining;
@@ -213,7 +218,7 @@ impl Topology {
         self.add_target(&name, feed, old);
 
         self.persist(TableWrite::Forgotten { tables: Vec::new(), targets: vec![no], leftovers: leftovers.clone() });
-        self.retire(feed, no, Some(&rebuilt));
+        self.end_feed_role(feed, no, Some(&rebuilt));
         self.actions.push(TableAction::ForgetChecksums(rebuilt.name));
         if was_draining {
             self.actions.push(TableAction::Advance(feed));

@@ -35,7 +35,7 @@ impl Topology {
             self.describe(name);
         } else if source.is_captured() {
             change(&mut source.notes);
-            self.commit(self.update(name, [])?);
+            self.store_update(self.build_update(name, [])?);
         }
         Ok(())
     }

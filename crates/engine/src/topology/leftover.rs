@@ -10,7 +10,7 @@ use crate::schema::ident::QualifiedName;
 impl Topology {
     /// Cancels a target's rebuild or rewrite, if any, and returns their temporary tables. `is_copy` says that the old table
     /// has or gets every change that the new one has.
-    pub(super) fn abandon(&mut self, no: TargetNo, is_copy: bool) -> Result<Vec<Leftover>, RunError> {
+    pub(super) fn abandon_rebuild(&mut self, no: TargetNo, is_copy: bool) -> Result<Vec<Leftover>, RunError> {
         let source = self.source_of(no)?.clone();
         let destination = self.destination_mut(no)?;
         let mut leftovers = Vec::from_iter(destination.rewritten_table().map(Leftover::expendable));

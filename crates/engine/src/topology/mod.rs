@@ -258,7 +258,7 @@ impl Topology {
             TableEvent::RetryRefused(table) => self.retry_refused(&table)?,
             TableEvent::Created { table, result } => self.created(&table, result)?,
             TableEvent::Changed { table, notes, statement, plans, .. } => {
-                self.changed(*table, *notes, &statement, plans, context)?;
+                self.apply_schema_change(*table, *notes, &statement, plans, context)?;
             }
             TableEvent::ChangedInPlace { schema, notes } => self.changed_in_place(schema, *notes)?,
             TableEvent::Replaced { table, statement, gone, emptied, .. } => {
@@ -516,7 +516,7 @@ impl Topology {
     }
 
     /// Builds the state update for a captured table and these targets, each with its new position if that changes.
-    fn update(
+    fn build_update(
         &self,
         name: &QualifiedName,
         targets: impl IntoIterator<Item = (TargetNo, Option<TargetState>)>,
@@ -529,7 +529,7 @@ impl Topology {
     }
 
     /// Makes an update durable, with the feeds that it begins. Then drops the tables of the rebuilds that it abandons.
-    fn commit(&mut self, mut update: TableUpdate) {
+    fn store_update(&mut self, mut update: TableUpdate) {
         self.note_emptied(&mut update);
 
         let name = update.name.clone();

@@ -42,7 +42,7 @@ impl Topology {
                 self.source_mut(&name)?.notes.departed = None;
             }
             self.source_mut(&name)?.notes.parked = parking.map(Box::new);
-            updates.push(self.update(&name, [])?);
+            updates.push(self.build_update(&name, [])?);
         }
 
         if !updates.is_empty() {

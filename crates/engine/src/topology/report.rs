@@ -50,7 +50,7 @@ impl Topology {
             for (no, destination) in self.targets_of(source) {
                 let Some(why) = destination.quarantine() else { continue };
                 let as_of = self.stop_of(no).and_then(|stop| stop.point.as_of).unwrap_or(why.since);
-                let way_out = self.way_out(no, name, source, &why.reason);
+                let way_out = self.recovery_advice(no, name, source, &why.reason);
                 let can_resume = self.resumable(no).is_some();
                 add(&destination.name, &why.at, &why.reason, way_out, Some(as_of), can_resume);
             }
@@ -84,9 +84,15 @@ impl Topology {
         destinations.find(|it| it.is_quarantined() && it.is_atomic(&self.policy))
     }
 
-    pub(super) fn way_out(&self, no: TargetNo, name: &QualifiedName, source: &SourceTable, reason: &str) -> String {
+    pub(super) fn recovery_advice(
+        &self,
+        no: TargetNo,
+        name: &QualifiedName,
+        source: &SourceTable,
+        reason: &str,
+    ) -> String {
         if self.resumable(no).is_some() {
-            return self.way_to_resume(no, name, reason);
+            return self.resume_advice(no, name, reason);
         }
 
         let obstacle = self.stop_of(no).and_then(|stop| stop.obstacle.as_deref()).filter(|why| !why.is_empty());
@@ -104,7 +110,7 @@ impl Topology {
         )
     }
 
-    fn way_to_resume(&self, no: TargetNo, name: &QualifiedName, reason: &str) -> String {
+    fn resume_advice(&self, no: TargetNo, name: &QualifiedName, reason: &str) -> String {
         let name = argument(name);
 
         let reread = format!(

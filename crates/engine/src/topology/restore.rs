@@ -165,8 +165,8 @@ impl Topology {
         }
 
         for no in core::mem::take(&mut self.outdated) {
-            let update = self.update(self.source_of(no)?, [(no, None)])?;
-            self.commit(TableUpdate { leftovers: self.leftovers.iter().cloned().collect(), ..update });
+            let update = self.build_update(self.source_of(no)?, [(no, None)])?;
+            self.store_update(TableUpdate { leftovers: self.leftovers.iter().cloned().collect(), ..update });
         }
         if core::mem::take(&mut self.stale_refusals) {
             self.persist_refusals();

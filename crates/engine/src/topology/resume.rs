@@ -57,7 +57,7 @@ impl Topology {
     }
 
     /// Why a target that fails now could not resume from the binlog.
-    fn obstacle(
+    fn resume_obstacle(
         &self,
         no: TargetNo,
         failure: &TargetFailure,
@@ -90,7 +90,7 @@ impl Topology {
     ) -> Result<bool, RunError> {
         Ok(failure.why == StopReason::LoadRefused
             && self.policy.first_retry.is_some()
-            && self.obstacle(no, failure, (context.resume_point)(no).as_ref())?.is_none())
+            && self.resume_obstacle(no, failure, (context.resume_point)(no).as_ref())?.is_none())
     }
 
     /// Records the resume point of a target that is about to be quarantined.
@@ -105,7 +105,7 @@ impl Topology {
         let source = self.source(&name)?;
         // A pending comparison with the source will skip this target, so request another one when it resumes.
         let missed_cascades = source.notes.unchecked.is_some();
-        let obstacle = self.obstacle(no, failure, point.as_ref())?;
+        let obstacle = self.resume_obstacle(no, failure, point.as_ref())?;
 
         let mut point = point.unwrap_or_default();
         if let Some(parking) = &source.notes.parked {
@@ -164,8 +164,8 @@ impl Topology {
             change(stop);
         }
 
-        let update = self.update(&name, [])?;
-        self.commit(update);
+        let update = self.build_update(&name, [])?;
+        self.store_update(update);
         Ok(())
     }
 
@@ -222,11 +222,11 @@ impl Topology {
             own.obstacle = Some(String::new());
         }
 
-        let mut update = self.update(&name, [(no, Some(state.clone()))])?;
+        let mut update = self.build_update(&name, [(no, Some(state.clone()))])?;
         for target in &mut update.targets {
             target.last = Some(stop.last_sequence).filter(|last| *last > 0);
         }
-        self.commit(update);
+        self.store_update(update);
         self.attach_targets(&name, vec![(no, state)]);
         Ok(())
     }

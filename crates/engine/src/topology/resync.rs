@@ -94,7 +94,7 @@ impl Topology {
 
     fn release_for_resync(&mut self, name: &QualifiedName, context: &Context<'_>) -> Result<(), RunError> {
         self.begin_retries(name, context.now)?;
-        self.release(name, "resync", context, |renewal| renewal.altered = true)
+        self.release_table(name, "resync", context, |renewal| renewal.altered = true)
     }
 
     /// Discards the loads that Doris does not accept if a pending resync will replace the table's rows anyway.
@@ -285,14 +285,14 @@ impl Topology {
         let restarted =
             rescanned.iter().chain(&refilled).chain(&recovered).map(|(no, state)| (*no, Some(state.clone())));
         let unmoved = copied.iter().map(|no| (*no, None));
-        let mut update = self.update(name, restarted.chain(unmoved))?;
+        let mut update = self.build_update(name, restarted.chain(unmoved))?;
         for target in update.targets.iter_mut().filter(|t| self.destination(t.no).is_ok_and(Destination::is_replaced)) {
             // Account for all sequence numbers used so far. A load shared with other shards may have written rows of a
             // quarantined shard that no checkpoint lists.
             target.last = target.rebuild.is_none().then(|| barrier.sequence.1.saturating_sub(1));
         }
 
-        self.commit(TableUpdate { leftovers, ..update });
+        self.store_update(TableUpdate { leftovers, ..update });
         self.restart_snapshots(rescanned);
         self.restart_snapshots(refilled);
         self.attach_targets(name, recovered);

@@ -20,7 +20,7 @@ const DAY: u64 = 86_400;
 /// be purged.
 const MAX_REPLAY_INTERVAL: u64 = 1800;
 /// The wait after a failed attempt is at least this multiple of its duration.
-const REST: u64 = 4;
+const WAIT_FACTOR: u64 = 4;
 
 impl Topology {
     /// Whether a rebuild would recover a target exactly, and the configuration allows one without a request.
@@ -83,7 +83,7 @@ impl Topology {
             return Some((since.saturating_add(interval.min(longest)), attempts));
         }
 
-        let due = since.saturating_add(interval.max(spent.saturating_mul(REST)));
+        let due = since.saturating_add(interval.max(spent.saturating_mul(WAIT_FACTOR)));
         (self.destination(no).ok()?.is_quarantined() && self.may_retry(no)).then_some((due, attempts))
     }
 

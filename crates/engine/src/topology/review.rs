@@ -25,7 +25,7 @@ impl Topology {
     pub(super) fn reviewed(&mut self, name: &QualifiedName, found: Described) -> Result<(), RunError> {
         let (fence, agrees) = match found {
             Described::Table(description) => {
-                (Some(description.fence.clone()), self.agrees(self.source(name)?, &description))
+                (Some(description.fence.clone()), self.matches_catalog(self.source(name)?, &description))
             }
             Described::Missing(until) | Described::Absent(until) => (Some(until), false),
             Described::NoTable | Described::Refused(_) => (None, false),
@@ -34,7 +34,7 @@ impl Topology {
         Ok(())
     }
 
-    fn agrees(&self, source: &SourceTable, Description { table, notes, routes, .. }: &Description) -> bool {
+    fn matches_catalog(&self, source: &SourceTable, Description { table, notes, routes, .. }: &Description) -> bool {
         matches!(&source.state, CaptureState::Captured { schema, whole } if **schema == table.schema && *whole == table.whole)
             && (&notes.shards, &notes.adopted_keys) == (&source.notes.shards, &source.notes.adopted_keys)
             && self.targets_of(source).all(|(_, target)| routes.contains(&(target.name.clone(), target.mode)))

@@ -95,8 +95,8 @@ impl Topology {
         change.carried = None;
         self.destination_mut(no)?.state = DestinationState::Altering(change);
 
-        let update = self.update(self.source_of(no)?, [(no, None)])?;
-        self.commit(TableUpdate { leftovers, ..update });
+        let update = self.build_update(self.source_of(no)?, [(no, None)])?;
+        self.store_update(TableUpdate { leftovers, ..update });
         self.advance(no);
         Ok(())
     }
@@ -112,8 +112,8 @@ impl Topology {
         tracing::error!("{text}");
         self.source_mut(&name)?.notes.last = Some(text);
 
-        let update = self.update(&name, [(no, None)])?;
-        self.commit(TableUpdate { leftovers, ..update });
+        let update = self.build_update(&name, [(no, None)])?;
+        self.store_update(TableUpdate { leftovers, ..update });
         self.advance(no);
         Ok(())
     }
@@ -172,7 +172,7 @@ impl Topology {
             let name = self.source_of(*no)?.clone();
             self.source_mut(&name)?.notes.aliases.retain(|alias| alias.sink != table);
             self.destination_mut(*no)?.alter(core::mem::replace(&mut steps, vec![Step::Adopt]), RENAME);
-            updates.push(self.update(&name, [(*no, Some(state.clone()))])?);
+            updates.push(self.build_update(&name, [(*no, Some(state.clone()))])?);
         }
 
         self.persist(TableWrite::Updates(updates));

@@ -24,7 +24,7 @@ impl Topology {
         targets: Vec<TargetNo>,
         context: &Context<'_>,
     ) -> Result<(), RunError> {
-        self.discard(tables.clone(), targets, context)?;
+        self.forget_targets(tables.clone(), targets, context)?;
         for name in &tables {
             self.requests.remove(name);
             self.forget(name);
@@ -33,7 +33,7 @@ impl Topology {
     }
 
     /// Removes `targets` from the topology, and both `targets` and `tables` from the stored state.
-    fn discard(
+    fn forget_targets(
         &mut self,
         tables: Vec<QualifiedName>,
         targets: Vec<TargetNo>,
@@ -48,7 +48,7 @@ impl Topology {
             source.notes.stops.retain(|stop| stop.target != *no);
 
             let is_copy = self.end_feed(*no, context)?;
-            leftovers.extend(self.abandon(*no, is_copy)?);
+            leftovers.extend(self.abandon_rebuild(*no, is_copy)?);
             let table = self.remove_target(*no)?.name;
             self.source_mut(&name)?.notes.target_gaps.retain(|gap| gap.target != table);
             self.outdated.remove(no);
@@ -68,7 +68,7 @@ impl Topology {
             source.state = captured(table);
         }
 
-        let update = TableUpdate { table, ..self.update(&name, [])? };
+        let update = TableUpdate { table, ..self.build_update(&name, [])? };
         self.persist(TableWrite::Rewound(Box::new(update)));
         Ok(())
     }
@@ -85,7 +85,7 @@ impl Topology {
             notes.keyless_since = Some(self.now);
         }
         if let Some(known) = known.filter(|_| is_reset) {
-            self.discard(vec![name.clone()], known, context)?;
+            self.forget_targets(vec![name.clone()], known, context)?;
         }
 
         self.sources.entry(name.clone()).or_insert_with(|| SourceTable::new(captured(&table)));
@@ -125,8 +125,8 @@ impl Topology {
             self.add_planned(&name, target)?;
         }
 
-        let update = self.update(&name, targets.into_iter().map(|target| (target.no, Some(target.state))))?;
-        self.commit(TableUpdate { table: is_new.then_some(table), ..update });
+        let update = self.build_update(&name, targets.into_iter().map(|target| (target.no, Some(target.state))))?;
+        self.store_update(TableUpdate { table: is_new.then_some(table), ..update });
         Ok(())
     }
 

@@ -44,7 +44,7 @@ struct Group {
 
 /// Output that is buffered until the filter selects or rejects it.
 #[derive(Default)]
-struct Held {
+struct PendingOutput {
     bytes: Vec<u8>,
     events: Vec<(EventType, u64, bool)>,
 }
@@ -68,8 +68,8 @@ pub(crate) struct Walk<'o, W> {
     /// The file that the current file's last ROTATE event names.
     pub(crate) next_file: Option<String>,
     group: Option<Group>,
-    head: Held,
-    context: Held,
+    head: PendingOutput,
+    context: PendingOutput,
     /// The last file whose name was printed.
     named: Option<String>,
     line: Vec<u8>,
@@ -87,8 +87,8 @@ impl<'o, W: Write> Walk<'o, W> {
             live,
             next_file: None,
             group: None,
-            head: Held::default(),
-            context: Held::default(),
+            head: PendingOutput::default(),
+            context: PendingOutput::default(),
             named: None,
             line: Vec::new(),
             row_lines: text::RowLines::default(),
@@ -403,7 +403,7 @@ impl<'o, W: Write> Walk<'o, W> {
     }
 }
 
-impl Held {
+impl PendingOutput {
     fn clear(&mut self) {
         self.bytes.clear();
         self.events.clear();

@@ -15,14 +15,15 @@ impl Dispatcher {
 
     /// The departures that precede the open transaction. A restart reads earlier transactions again.
     fn earlier_departures(&self) -> impl Iterator<Item = (&QualifiedName, &Departed)> {
-        let is_new = self.cursor.is_main() && self.cursor.transaction.as_ref().is_some_and(|open| !open.known);
+        let is_new = self.cursor.is_main() && self.cursor.transaction.as_ref().is_some_and(|open| !open.is_reread);
         self.topology
             .departures()
             .filter(move |(_, it)| is_new && it.txn.as_ref().is_none_or(|txn| self.merge.processed().contains(txn)))
     }
 
     pub(super) fn notice_departures(&mut self, statement: &Statement, database: &str, text: &str) {
-        let Some(txn) = self.cursor.transaction.as_ref().filter(|open| !open.known).map(|open| &open.origin.txn) else {
+        let Some(txn) = self.cursor.transaction.as_ref().filter(|open| !open.is_reread).map(|open| &open.origin.txn)
+        else {
             return;
         };
 

@@ -9,13 +9,13 @@ use crate::schema::ident::QualifiedName;
 use crate::schema::lineage::{Ancestry, Lineage};
 
 #[derive(Default)]
-pub(super) struct Tracer {
+pub(super) struct LineageTracker {
     config: Option<Box<Config>>,
     lineage: Lineage,
     is_unsaved: bool,
 }
 
-impl Tracer {
+impl LineageTracker {
     /// Whether a statement's text may have values that must not be logged.
     pub(super) fn hides_values(&self) -> bool {
         self.config.as_ref().is_some_and(|config| config.protects_any())
@@ -25,12 +25,15 @@ impl Tracer {
 impl Dispatcher {
     /// Restores the stored record of table renames and copies. Call this before the first event.
     pub(crate) fn trace_lineage(&mut self, config: &Config, stored: &PendingChanges) {
-        self.statements.lineage =
-            Tracer { config: Some(Box::new(config.clone())), lineage: stored.lineage.clone(), is_unsaved: false };
+        self.statements.lineage = LineageTracker {
+            config: Some(Box::new(config.clone())),
+            lineage: stored.lineage.clone(),
+            is_unsaved: false,
+        };
     }
 
     pub(super) fn notice_lineage(&mut self, statement: &Statement, database: &str) {
-        let Tracer { config: Some(config), lineage, is_unsaved } = &mut self.statements.lineage else { return };
+        let LineageTracker { config: Some(config), lineage, is_unsaved } = &mut self.statements.lineage else { return };
         let case = self.names.case;
         let settings = (&**config, case);
         let inheritance = |lineage: &Lineage, name: &QualifiedName| {

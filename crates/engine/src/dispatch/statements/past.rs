@@ -14,14 +14,14 @@ use crate::schema::migration::{Migrations, Role, belongs_to};
 use crate::sink::index::TableIndex;
 
 #[derive(Default)]
-pub(crate) struct Past {
+pub(crate) struct SchemaOrigins {
     /// Tables whose schema is valid only after this position, which is later than the stream's start.
     since: BTreeMap<TableIndex, SourceOffset>,
     /// Tables whose schema was read from the catalog at this position. `None`: the position is in another server's binlog.
     from_catalog: BTreeMap<TableIndex, Option<Position>>,
 }
 
-impl Past {
+impl SchemaOrigins {
     pub(crate) fn forget(&mut self, table: TableIndex) {
         self.since.remove(&table);
         self.from_catalog.remove(&table);

@@ -219,7 +219,7 @@ impl AttachedTarget {
     ///
     /// Returns why the target cannot continue, or an error that makes the run retry and close its epochs earlier.
     #[cold]
-    pub(crate) fn unfindable(&self) -> Result<String, RunError> {
+    pub(crate) fn partial_update_obstacle(&self) -> Result<String, RunError> {
         let name = self.name();
         if self.partial_updates && !self.gathered {
             return Ok(format!(

@@ -60,7 +60,7 @@ fn load_size(full: usize, loads: usize) -> usize {
 }
 
 /// Describes a row's origin (snapshot or binlog position) for an error message.
-fn place(meta: &RowMeta<'_>) -> String {
+fn describe_origin(meta: &RowMeta<'_>) -> String {
     if meta.op == Op::Read {
         "a snapshot row".to_owned()
     } else {
@@ -84,7 +84,7 @@ pub(crate) struct Batcher {
     /// Whether a table, by database and name, accepts flexible updates.
     pub(crate) accepts_flexible: Box<TablePredicate>,
     /// A cache for `largest`: the targets that had the largest batches when it last sorted them, in ascending order.
-    fullest: Vec<TargetIndex>,
+    largest_batches: Vec<TargetIndex>,
     sequence: Sequence,
     /// A batch of this size becomes a load.
     flush_bytes: usize,
@@ -138,7 +138,7 @@ pub(crate) struct Counts {
     /// Rows and changes that a filter kept out of a target.
     pub(crate) filtered: u64,
     /// Changes encoded by helper threads.
-    pub(crate) beside: u64,
+    pub(crate) encoded_on_helpers: u64,
 }
 
 impl Batcher {
@@ -152,7 +152,7 @@ impl Batcher {
             lanes: lanes::Lanes::default(),
             bulk: Bulk::new(0, flush_bytes, crate::config::Delivery::ExactlyOnce),
             accepts_flexible: Box::new(|_, _| false),
-            fullest: Vec::new(),
+            largest_batches: Vec::new(),
             sequence: Sequence::new(era),
             flush_bytes,
             log_values: false,
@@ -214,7 +214,7 @@ impl Batcher {
     /// Removes idle targets from the active set.
     pub(crate) fn retire(&mut self) {
         self.targets.retire();
-        self.fullest.clear();
+        self.largest_batches.clear();
     }
 
     pub(crate) fn index_of(&self, no: TargetNo) -> Option<TargetIndex> {
@@ -345,7 +345,7 @@ impl Batcher {
             sent: core::mem::take(&mut self.rows_sent),
             collapsed: core::mem::take(&mut self.rows_collapsed),
             filtered: core::mem::take(&mut self.rows_filtered),
-            beside: self.encoding.take_helper_count(),
+            encoded_on_helpers: self.encoding.take_helper_count(),
         }
     }
 
@@ -440,21 +440,22 @@ impl Batcher {
                 let held = batch.memory();
                 let pushed = batch.push(encoder, mapped(image), meta);
                 self.batches = self.batches.saturating_sub(held).saturating_add(batch.memory());
-                self.pushed(target, meta, pushed)
+                self.handle_push_result(target, meta, pushed)
             }
             Writer::Jsonl { encoder } => {
                 let before = before().map(mapped);
                 let after = after().map(mapped);
                 let encoded = encoder.encode(before, after, meta, &mut self.lines);
-                encoded.map_err(|e| StopReason::ValueRefused.stopped(self.refusal(&e, &place(meta))))?;
-                self.queued(target, 1);
+                encoded
+                    .map_err(|e| StopReason::ValueRefused.stopped(self.refusal_message(&e, &describe_origin(meta))))?;
+                self.count_queued_lines(target, 1);
                 Ok(())
             }
         }
     }
 
     /// Handles the result of adding a row to a target's batch.
-    fn pushed(
+    fn handle_push_result(
         &mut self,
         target: TargetIndex,
         meta: &RowMeta<'_>,
@@ -470,7 +471,7 @@ impl Batcher {
                     || how != Pushed::Whole
                         && (!t.spilled.is_empty() || !t.partial_updates && self.bulk.has(t.lane())) =>
             {
-                let why = t.unfindable();
+                let why = t.partial_update_obstacle();
                 t.partial_updates = true;
                 let failure = TargetFailure { why: StopReason::PartialRows, text: why?, cause: FailureScope::Source };
                 self.fail(target, failure, None);
@@ -485,13 +486,13 @@ impl Batcher {
                 Ok(())
             }
             Err(e) => {
-                self.refused_row(target, &e, &place(meta), None);
+                self.fail_for_refused_row(target, &e, &describe_origin(meta), None);
                 Ok(())
             }
         }
     }
 
-    fn refusal(&self, e: &EncodeError, place: &str) -> String {
+    fn refusal_message(&self, e: &EncodeError, place: &str) -> String {
         if self.logs_values() {
             e.to_string()
         } else {
@@ -500,9 +501,13 @@ impl Batcher {
     }
 
     /// Fails a target because a row cannot be represented in Doris.
-    fn refused_row(&mut self, target: TargetIndex, e: &EncodeError, place: &str, txn: Option<TxnId>) {
+    fn fail_for_refused_row(&mut self, target: TargetIndex, e: &EncodeError, place: &str, txn: Option<TxnId>) {
         let why = if e.is_partial_image() { StopReason::PartialRows } else { StopReason::ValueRefused };
-        self.fail(target, TargetFailure { why, text: self.refusal(e, place), cause: FailureScope::Source }, txn);
+        self.fail(
+            target,
+            TargetFailure { why, text: self.refusal_message(e, place), cause: FailureScope::Source },
+            txn,
+        );
     }
 
     /// Whether full rows of a target may be encoded in the encoder pool ([`encode`](Self::encode)). A load can then
@@ -581,7 +586,7 @@ impl Batcher {
                 self.shaped_in_job(target, *shaping);
             }
             if let Some((txn, e)) = failed {
-                self.refused_row(target, &e, &format!("a row of transaction {txn}"), Some(txn));
+                self.fail_for_refused_row(target, &e, &format!("a row of transaction {txn}"), Some(txn));
             }
 
             let Some(t) = self.targets.get_mut(target).filter(|t| t.gate.takes_rows()) else { continue };

@@ -226,7 +226,7 @@ impl Bulk {
     }
 
     /// Whether to log a switch to bulk loads: once for each backlog of many tables, or once a minute for a table.
-    pub(super) fn is_news(&mut self, lane: TargetNo, is_one_of_many: bool) -> bool {
+    pub(super) fn should_log_switch(&mut self, lane: TargetNo, is_one_of_many: bool) -> bool {
         if is_one_of_many {
             return !core::mem::replace(&mut self.is_backlog_logged, true);
         }

@@ -194,7 +194,7 @@ pub(super) struct Job {
     pub(super) bytes: usize,
     pub(super) held: usize,
     /// Changes encoded by helper threads.
-    pub(super) beside: u64,
+    pub(super) encoded_on_helpers: u64,
     shaper: Shaper,
 }
 
@@ -461,6 +461,6 @@ impl Job {
         self.gtids.clear();
         self.files.clear();
         self.written.clear();
-        Self { kept: 0, bytes: 0, held: 0, beside: 0, ..self }
+        Self { kept: 0, bytes: 0, held: 0, encoded_on_helpers: 0, ..self }
     }
 }

@@ -38,7 +38,7 @@ const RECENT_LAYOUTS: usize = 64;
 impl Work for Job {
     fn work(&mut self, thread: Thread) {
         let rows = self.run();
-        self.beside = if thread == Thread::Helper { rows } else { 0 };
+        self.encoded_on_helpers = if thread == Thread::Helper { rows } else { 0 };
     }
 }
 
@@ -114,7 +114,7 @@ pub(crate) struct Encoding {
     largest_job: usize,
     pending: usize,
     /// Row changes that other threads encoded.
-    beside: u64,
+    encoded_on_helpers: u64,
 }
 
 impl Encoding {
@@ -133,7 +133,7 @@ impl Encoding {
             smallest_job: JOB_BYTES,
             largest_job: JOB_BYTES,
             pending: 0,
-            beside: 0,
+            encoded_on_helpers: 0,
         }
     }
 
@@ -251,7 +251,7 @@ impl Encoding {
 
     /// How many row changes other threads have encoded since the last call.
     pub(crate) const fn take_helper_count(&mut self) -> u64 {
-        core::mem::replace(&mut self.beside, 0)
+        core::mem::replace(&mut self.encoded_on_helpers, 0)
     }
 
     /// Takes the results of finished jobs in order. Waits for further ones only while the backlog is too large.
@@ -270,7 +270,7 @@ impl Encoding {
     }
 
     fn take(&mut self, mut job: Job, all: &mut Vec<Written>) {
-        self.beside = self.beside.saturating_add(job.beside);
+        self.encoded_on_helpers = self.encoded_on_helpers.saturating_add(job.encoded_on_helpers);
         self.pending = self.pending.saturating_sub(job.bytes);
 
         for written in &job.written {

@@ -59,7 +59,7 @@ fn stored(body: LoadBody, file: &mut SpillFile) -> Result<Arc<dyn Stored>, RunEr
 }
 
 /// The parts of one shared load so far.
-struct Open {
+struct OpenLoad {
     first: Upload,
     columns: String,
     format: Format,
@@ -71,7 +71,7 @@ struct Open {
     is_open: bool,
 }
 
-impl Open {
+impl OpenLoad {
     fn push(&mut self, part: Upload, bytes: u64) {
         self.bytes = self.bytes.saturating_add(bytes);
         self.huge = self.huge.saturating_add(part.huge);
@@ -83,7 +83,7 @@ impl Open {
 /// Combines newly sealed loads into shared loads.
 #[derive(Default)]
 pub(crate) struct Sharing {
-    loads: Vec<Open>,
+    loads: Vec<OpenLoad>,
     /// The shards that already have rows in a shared load that still accepts parts, as (merged table, shard).
     present: FxHashSet<(TargetNo, TargetNo)>,
 }
@@ -105,8 +105,9 @@ impl Sharing {
         }
 
         let columns = part.columns.as_deref().unwrap_or(columns);
-        let has_room = |load: &Open| usize::try_from(load.bytes.saturating_add(bytes)).is_ok_and(|sum| sum <= limit);
-        let fits = |load: &&mut Open| {
+        let has_room =
+            |load: &OpenLoad| usize::try_from(load.bytes.saturating_add(bytes)).is_ok_and(|sum| sum <= limit);
+        let fits = |load: &&mut OpenLoad| {
             let first = &load.first;
             load.is_open
                 && (first.lane, first.id.epoch, load.format, &*load.columns) == (lane, part.id.epoch, format, columns)
@@ -119,7 +120,7 @@ impl Sharing {
         } else {
             let first = part.clone();
             let columns = columns.to_owned();
-            let mut load = Open {
+            let mut load = OpenLoad {
                 first,
                 columns,
                 format,
@@ -141,7 +142,10 @@ impl Sharing {
     }
 }
 
-fn joined(Open { first, columns, huge, parts, bodies, .. }: Open, file: &mut SpillFile) -> Result<Upload, RunError> {
+fn joined(
+    OpenLoad { first, columns, huge, parts, bodies, .. }: OpenLoad,
+    file: &mut SpillFile,
+) -> Result<Upload, RunError> {
     let body = if bodies.iter().all(|body| matches!(body, LoadBody::Memory(_))) {
         let chunks = bodies.iter().flat_map(|body| match body {
             LoadBody::Memory(chunks) => &**chunks,

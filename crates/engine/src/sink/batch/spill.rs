@@ -330,7 +330,7 @@ pub(crate) fn replaced_in(batch: &Batch) -> u64 {
     count(batch.rows().saturating_sub(batch.live_rows()))
 }
 
-fn wider(range: Option<(i64, i64)>, seq: i64) -> (i64, i64) {
+fn extend_range(range: Option<(i64, i64)>, seq: i64) -> (i64, i64) {
     range.map_or((seq, seq), |(least, greatest)| (least.min(seq), greatest.max(seq)))
 }
 
@@ -452,7 +452,7 @@ impl SpillFile {
 
         for row in rows()? {
             spilled.rows = spilled.rows.saturating_add(1);
-            spilled.seq = Some(wider(spilled.seq, row.seq));
+            spilled.seq = Some(extend_range(spilled.seq, row.seq));
         }
         spilled.add(batch, lines, keys);
         Ok(())
@@ -489,7 +489,7 @@ impl SpillFile {
         let keys = self.write(|out| out.write_all(&key.to_bytes()))?;
 
         spilled.rows = spilled.rows.saturating_add(1);
-        spilled.seq = Some(wider(spilled.seq, seq));
+        spilled.seq = Some(extend_range(spilled.seq, seq));
         let bytes = usize::try_from(length).unwrap_or(usize::MAX);
         (spilled.bytes, spilled.huge) = (spilled.bytes.saturating_add(bytes), spilled.huge.saturating_add(bytes));
         spilled.to_json = spilled.to_json.take().or(row.to_json);
@@ -569,7 +569,7 @@ impl SpillFile {
                 let length = u64::from(key.length);
                 if !replaced.has(number) {
                     rows = rows.saturating_add(1);
-                    seq = Some(wider(seq, key.seq));
+                    seq = Some(extend_range(seq, key.seq));
                     match pieces.last_mut() {
                         Some(last)
                             if Arc::ptr_eq(&last.file, &part.lines.file)
@@ -611,9 +611,9 @@ impl SpillFile {
 }
 
 /// A set of row indexes.
-struct Numbers(Vec<u64>);
+struct RowIndexes(Vec<u64>);
 
-impl Numbers {
+impl RowIndexes {
     fn place(number: u64) -> (usize, u64) {
         (usize::try_from(number / 64).unwrap_or(usize::MAX), 1 << (number % 64))
     }
@@ -636,9 +636,9 @@ impl Numbers {
 }
 
 /// The indexes, across all parts, of the rows that a later row with the same key replaces.
-fn replaced(spilled: &Spilled, at_once: u64) -> io::Result<Numbers> {
+fn replaced(spilled: &Spilled, at_once: u64) -> io::Result<RowIndexes> {
     let words = usize::try_from(spilled.rows.div_ceil(64)).map_err(io::Error::other)?;
-    let mut replaced = Numbers(vec![0; words]);
+    let mut replaced = RowIndexes(vec![0; words]);
     let turns = u128::from(spilled.rows.div_ceil(at_once).max(1));
 
     for turn in 0..turns {

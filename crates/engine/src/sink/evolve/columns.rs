@@ -124,7 +124,7 @@ pub(crate) fn changes(
     for column in &old.table.columns {
         let is_from_source = matches!(column.source, Source::Column(at) if at != usize::MAX);
         if is_from_source && !carried.contains(&column) {
-            all.lose(column, upsert && drops == Drops::Follow);
+            all.column_dropped(column, upsert && drops == Drops::Follow);
         }
     }
 
@@ -137,7 +137,7 @@ pub(crate) fn changes(
 
 impl ColumnChanges {
     /// Handles a column that the source has dropped.
-    fn lose(&mut self, column: &TargetColumn, drop: bool) {
+    fn column_dropped(&mut self, column: &TargetColumn, drop: bool) {
         let name = column.name.clone();
         if drop {
             return self.steps.push(Step::Drop { name });

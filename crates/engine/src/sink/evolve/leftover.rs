@@ -24,7 +24,7 @@ pub(crate) async fn dispose(
     unseen: &[Label],
 ) -> Option<String> {
     while let Some(rescue) = rescue {
-        match keep(client, table, rescue, unseen).await {
+        match keep_as_dated(client, table, rescue, unseen).await {
             Ok(true) => return Some(rescue.dated.clone()),
             Ok(false) => break,
             Err(e) if e.is_retryable() => tokio::time::sleep(PAUSE).await,
@@ -47,7 +47,7 @@ pub(crate) async fn dispose(
 
 /// Renames the table unless it only mirrors the source. Returns whether the dated table exists. Safe to repeat.
 #[allow(clippy::disallowed_methods, reason = "no table has the dated name, so none is replaced")]
-async fn keep(
+async fn keep_as_dated(
     client: &DorisClient,
     QualifiedName { database, table }: &QualifiedName,
     rescue: &Rescue,

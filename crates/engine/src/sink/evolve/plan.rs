@@ -135,7 +135,12 @@ impl Change<'_> {
                 read,
                 fits,
             }),
-            _ => Ok(Plan { done: self.words(target.mode, read, &columns, notes), steps: columns.steps, read, fits }),
+            _ => Ok(Plan {
+                done: self.describe_outcome(target.mode, read, &columns, notes),
+                steps: columns.steps,
+                read,
+                fits,
+            }),
         }
     }
 
@@ -209,7 +214,13 @@ impl Change<'_> {
         }
     }
 
-    const fn words(&self, mode: TableMode, read: Read, columns: &ColumnChanges, notes: &TableNotes) -> &'static str {
+    const fn describe_outcome(
+        &self,
+        mode: TableMode,
+        read: Read,
+        columns: &ColumnChanges,
+        notes: &TableNotes,
+    ) -> &'static str {
         use TableMode::{Append, Upsert};
         match (mode, self.evolution.rows, read) {
             (Upsert, Rows::Emptied, _) if notes.keeps_deleted => "is emptied, or has its rows marked with keep_deleted",

@@ -33,7 +33,7 @@ pub(crate) struct Recipe {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct FormColumn {
+pub(crate) struct ColumnDefinition {
     pub(crate) name: String,
     /// The source column that this column copies or masks.
     pub(crate) source: Option<String>,
@@ -43,7 +43,7 @@ pub(crate) struct FormColumn {
     pub(crate) is_key: bool,
 }
 
-impl FormColumn {
+impl ColumnDefinition {
     fn is(&self, other: &Self) -> bool {
         self.source == other.source && (self.source.is_some() || self.name.to_lowercase() == other.name.to_lowercase())
     }
@@ -63,7 +63,7 @@ impl FormColumn {
 pub(crate) struct Form {
     /// The ordinals of the key by which the source table is read.
     pub(crate) source_key: Vec<usize>,
-    pub(crate) columns: Vec<FormColumn>,
+    pub(crate) columns: Vec<ColumnDefinition>,
     /// The source columns that are excluded from the target.
     pub(crate) excluded: Vec<String>,
     pub(crate) filter: Recipe,
@@ -82,7 +82,7 @@ impl Form {
 
     /// Whether the target keeps deleted rows (`keep_deleted`).
     pub(crate) fn has_marks(&self) -> bool {
-        self.columns.iter().any(FormColumn::is_mark)
+        self.columns.iter().any(ColumnDefinition::is_mark)
     }
 }
 
@@ -219,13 +219,13 @@ impl Differences {
         all
     }
 
-    fn excluded(&mut self, column: &FormColumn) {
+    fn excluded(&mut self, column: &ColumnDefinition) {
         self.what.push(format!("column `{}` excluded", column.name));
         self.needs_rebuild |= column.is_key;
         self.steps.push(Step::Drop { name: column.name.clone() });
     }
 
-    fn removed(&mut self, column: &FormColumn, drop: bool) {
+    fn removed(&mut self, column: &ColumnDefinition, drop: bool) {
         let name = column.name.clone();
         self.what.push(format!("column `{name}` removed"));
         self.needs_rebuild |= column.is_key;
@@ -239,7 +239,7 @@ impl Differences {
         }
     }
 
-    fn added(&mut self, column: &FormColumn) {
+    fn added(&mut self, column: &ColumnDefinition) {
         let name = column.name.clone();
         self.what.push(format!("column `{name}` added"));
         self.needs_rebuild |= column.is_key;
@@ -254,7 +254,7 @@ impl Differences {
         }
     }
 
-    fn carried(&mut self, before: &FormColumn, now: &FormColumn, upsert: bool) {
+    fn carried(&mut self, before: &ColumnDefinition, now: &ColumnDefinition, upsert: bool) {
         let name = now.name.clone();
         let ty = now.ty.to_string();
         let converts = before.conversion != now.conversion || before.ty != now.ty && !is_same_kind(before.ty, now.ty);
@@ -323,7 +323,7 @@ impl Differences {
 /// Whether rows written under `old` must not be mixed with rows written under `new`: a column's values changed, a
 /// column is now masked or excluded, or (with `filter_counts`) the filter changed.
 pub(crate) fn outdates([old, new]: [&Form; 2], filter_counts: bool) -> bool {
-    let is_outdated = |before: &FormColumn| match new.columns.iter().find(|now| now.is(before)) {
+    let is_outdated = |before: &ColumnDefinition| match new.columns.iter().find(|now| now.is(before)) {
         Some(now) => (&before.recipe, before.conversion) != (&now.recipe, now.conversion),
         None => before.source.is_some(),
     };
@@ -333,7 +333,7 @@ pub(crate) fn outdates([old, new]: [&Form; 2], filter_counts: bool) -> bool {
 /// Returns the columns that `old` copies unchanged and `new` masks or excludes.
 pub(crate) fn newly_hidden([old, new]: [&Form; 2]) -> Vec<String> {
     let is_hidden =
-        |before: &&FormColumn| before.is_copy() && !new.columns.iter().any(|now| now.is(before) && now.is_copy());
+        |before: &&ColumnDefinition| before.is_copy() && !new.columns.iter().any(|now| now.is(before) && now.is_copy());
     old.columns.iter().filter(is_hidden).map(|column| column.name.clone()).collect()
 }
 

@@ -117,12 +117,13 @@ pub(crate) fn require_value(mapping: &RowMapping, plan: &mut TargetTable) {
 /// Returns the key columns that an existing table has in addition to those of `plan`. If any of them is unusable,
 /// returns an empty list, and [`differences`] reports why.
 pub(crate) fn further_keys(mapping: &RowMapping, plan: &TargetTable, found: &FoundTable) -> Vec<String> {
-    let further = beyond(mapping, plan, found).filter(|columns| columns.iter().all(|column| can_be_key(column)));
+    let further =
+        extra_key_columns(mapping, plan, found).filter(|columns| columns.iter().all(|column| can_be_key(column)));
     further.into_iter().flatten().map(|column| column.name.clone()).collect()
 }
 
 /// Returns the table's extra key columns, or `None` unless its key is that of `plan` plus columns of `mapping`.
-fn beyond<'m>(mapping: &'m RowMapping, plan: &TargetTable, found: &FoundTable) -> Option<Vec<&'m Column>> {
+fn extra_key_columns<'m>(mapping: &'m RowMapping, plan: &TargetTable, found: &FoundTable) -> Option<Vec<&'m Column>> {
     let planned: Vec<String> = plan.keys().map(|column| column.name.clone()).collect();
     let keys = &found.table.keys;
     let column = |name| mapping.schema().columns.iter().find(|c| is_among(&c.name, core::slice::from_ref(name)));
@@ -140,7 +141,7 @@ fn beyond<'m>(mapping: &'m RowMapping, plan: &TargetTable, found: &FoundTable) -
 /// With extra key columns, any key order is accepted. In a partitioned append target, date columns may be NOT NULL if
 /// they are NOT NULL in the source.
 pub(crate) fn differences(mapping: &RowMapping, plan: &TargetTable, found: &FoundTable) -> Vec<String> {
-    let further = beyond(mapping, plan, found);
+    let further = extra_key_columns(mapping, plan, found);
     let mut found = found.clone();
     if mapping.shape().is_some_and(|shape| !shape.extra_key.is_empty()) && further.as_ref().is_some_and(Vec::is_empty) {
         found.table.keys = plan.keys().map(|column| column.name.clone()).collect();

@@ -20,7 +20,7 @@ const QUIET: Duration = Duration::from_secs(600);
 const SAMPLE: usize = 1000;
 
 /// The number of the period that contains a date, which `text` starts with. Consecutive periods have consecutive numbers.
-fn number(text: &[u8], period: Period) -> Option<i64> {
+fn period_number(text: &[u8], period: Period) -> Option<i64> {
     let field = |range| str::from_utf8(text.get(range)?).ok()?.parse::<i64>().ok();
     match period {
         Period::Year => field(0..4),
@@ -57,7 +57,7 @@ impl Retention {
         let latest = Timestamp { seconds: (now / 1_000_000).saturating_add(14 * 3600), micros: 0 };
         let mut today = Vec::new();
         latest.to_utc().date.write_to(&mut today);
-        let periods = number(value.as_bytes(), self.period).zip(number(&today, self.period));
+        let periods = period_number(value.as_bytes(), self.period).zip(period_number(&today, self.period));
         periods.is_some_and(|(own, current)| current.saturating_sub(own) > self.count)
     }
 }
@@ -83,8 +83,11 @@ impl WideLoads {
         let Some(place) = encoder.csv_fields(plan).iter().position(|name| *name == column) else { return };
         let label = format!("{}:\"", serde_json::Value::from(column));
         let period_of = |line: &[u8]| match Format::of(line) {
-            Format::Csv => number(line.split(|byte| *byte == 1).nth(place)?, period),
-            _ => number(line.get(memchr::memmem::find(line, label.as_bytes())?.saturating_add(label.len())..)?, period),
+            Format::Csv => period_number(line.split(|byte| *byte == 1).nth(place)?, period),
+            _ => period_number(
+                line.get(memchr::memmem::find(line, label.as_bytes())?.saturating_add(label.len())..)?,
+                period,
+            ),
         };
 
         // An odd step avoids aliasing with dates that alternate between rows.

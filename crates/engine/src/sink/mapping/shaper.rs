@@ -168,8 +168,8 @@ impl Shaper {
     ) -> Shaped<()> {
         let Self { computed, text, .. } = self;
         let mut step = Evaluation { shape, time: change.time, text };
-        let before = step.inside(before)?;
-        let after = step.inside(after)?;
+        let before = step.if_matches_filter(before)?;
+        let after = step.if_matches_filter(after)?;
 
         if let (Some(row), Op::Delete, false) = (before, change.op, change.moved)
             && shape.keep_deleted.as_ref().map_or(Ok(false), |condition| step.holds(condition, row))?
@@ -273,7 +273,7 @@ impl Evaluation<'_> {
     }
 
     /// The row, unless the filter rejects it.
-    fn inside<'r, 'v>(&mut self, row: Option<&'r SourceRow<'v>>) -> Shaped<Option<&'r SourceRow<'v>>> {
+    fn if_matches_filter<'r, 'v>(&mut self, row: Option<&'r SourceRow<'v>>) -> Shaped<Option<&'r SourceRow<'v>>> {
         match (row, &self.shape.filter) {
             (Some(row), Some(filter)) => Ok(self.holds(filter, row)?.then_some(row)),
             _ => Ok(row),

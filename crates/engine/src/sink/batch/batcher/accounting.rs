@@ -28,7 +28,7 @@ impl Batcher {
     }
 
     /// jsonl: counts lines of a target that are now in the output.
-    pub(super) fn queued(&mut self, target: TargetIndex, lines: u64) {
+    pub(super) fn count_queued_lines(&mut self, target: TargetIndex, lines: u64) {
         self.lines_queued = self.lines_queued.saturating_add(lines);
         if let Some(t) = self.targets.get_mut(target) {
             t.account.seal(lines, 0);

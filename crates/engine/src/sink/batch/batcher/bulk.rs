@@ -67,7 +67,7 @@ impl Batcher {
             self.bulk.start(t.lane(), is_one_of_many);
         }
 
-        if !self.bulk.is_news(t.lane(), is_one_of_many) {
+        if !self.bulk.should_log_switch(t.lane(), is_one_of_many) {
             return;
         }
 

@@ -4,7 +4,7 @@ use millstream_binlog::ColumnValue;
 use millstream_doris_sink::client::LoadBody;
 use millstream_doris_sink::{Batch, Op, Pushed, RowMeta};
 
-use super::{Batcher, large, place};
+use super::{Batcher, describe_origin, large};
 use crate::delivery::{Delivery, sink_mode};
 use crate::error::RunError;
 use crate::reason::StopReason;
@@ -82,7 +82,7 @@ impl Batcher {
                 Ok(())
             }
             Err(e) => {
-                self.refused_row(target, &e, &place(meta), None);
+                self.fail_for_refused_row(target, &e, &describe_origin(meta), None);
                 Ok(())
             }
         }
@@ -122,7 +122,7 @@ impl Batcher {
         let lines = t.deferred.count();
         let pieces: Vec<LoadBody> = t.deferred.rows.take().chain(t.deferred.changes.take()).collect();
         self.push_pieces(pieces);
-        self.queued(target, lines);
+        self.count_queued_lines(target, lines);
         Ok(false)
     }
 

@@ -5,7 +5,7 @@ use millstream_binlog::ColumnValue;
 use millstream_doris_sink::client::{LoadBody, Stored as _};
 use millstream_doris_sink::{Op, RowMeta};
 
-use super::{Batcher, place};
+use super::{Batcher, describe_origin};
 use crate::error::RunError;
 use crate::reason::StopReason;
 use crate::sink::batch::attached_target::{AttachedTarget, Writer};
@@ -20,17 +20,17 @@ pub(super) const HUGE_ROW: usize = 4 << 20;
 
 type Values<'a> = [(usize, ColumnValue<'a>)];
 
-fn shown_of<'a>(target: &AttachedTarget, image: &Values<'a>) -> Vec<(usize, ColumnValue<'a>)> {
+fn mapped_row<'a>(target: &AttachedTarget, image: &Values<'a>) -> Vec<(usize, ColumnValue<'a>)> {
     target.mapping.apply(image.iter().copied()).collect()
 }
 
 /// The row to load for a change, and whether it has every column.
-fn row_of<'a>(
+fn row_to_load<'a>(
     target: &AttachedTarget,
     meta: &RowMeta<'_>,
     [before, after]: [Option<&Values<'a>>; 2],
 ) -> Option<(Vec<(usize, ColumnValue<'a>)>, bool)> {
-    let row = shown_of(target, if meta.op == Op::Delete { before.or(after) } else { after }?);
+    let row = mapped_row(target, if meta.op == Op::Delete { before.or(after) } else { after }?);
     let whole = row.len() == target.mapping.schema().columns.len();
     Some((row, whole))
 }
@@ -83,13 +83,13 @@ impl Batcher {
         self.join_encoders()?;
         let Some(t) = self.targets.get(target).filter(|t| t.gate.takes_rows()) else { return Ok(true) };
 
-        let row = row_of(t, meta, images);
+        let row = row_to_load(t, meta, images);
         let partial_updates = t.partial_updates;
         self.emitted = true;
 
         if let Some(line) = self.event_in_pieces(target, meta, images)? {
             self.push_pieces([line]);
-            self.queued(target, 1);
+            self.count_queued_lines(target, 1);
             return Ok(true);
         }
 
@@ -120,7 +120,7 @@ impl Batcher {
             return Ok(true);
         }
 
-        let Some((row, whole)) = row_of(t, meta, images) else { return Ok(false) };
+        let Some((row, whole)) = row_to_load(t, meta, images) else { return Ok(false) };
         if !whole {
             return Ok(false);
         }
@@ -134,7 +134,7 @@ impl Batcher {
                     .push_load(load, |last| self.spill_file.put_pieces(line, told, meta.seq, last))
                     .map_err(lost)?;
             }
-            Err(e) => self.refused_row(target, &e, &place(meta), None),
+            Err(e) => self.fail_for_refused_row(target, &e, &describe_origin(meta), None),
         }
         Ok(true)
     }
@@ -150,9 +150,9 @@ impl Batcher {
             return Ok(None);
         };
 
-        let [before, after] = images.map(|image| Some(shown_of(t, image?).into_iter()));
+        let [before, after] = images.map(|image| Some(mapped_row(t, image?).into_iter()));
         let written = self.spill_file.write_pieces(|write| encoder.encode_in_pieces(before, after, meta, write));
-        let refused = |e| StopReason::ValueRefused.stopped(self.refusal(&e, &place(meta)));
+        let refused = |e| StopReason::ValueRefused.stopped(self.refusal_message(&e, &describe_origin(meta)));
         let (line, ()) = written.map_err(lost)?.map_err(refused)?;
         Ok(Some(line.into()))
     }
@@ -170,7 +170,7 @@ impl Batcher {
         match self.spill_file.write_pieces(|write| encoder.encode_in_pieces(row, meta, write)).map_err(lost)? {
             Ok((line, told)) => self.spill_file.put_pieces(line, told, meta.seq, spilled).map_err(lost),
             Err(e) => {
-                self.refused_row(target, &e, &place(meta), None);
+                self.fail_for_refused_row(target, &e, &describe_origin(meta), None);
                 Ok(())
             }
         }
@@ -199,6 +199,6 @@ impl Batcher {
             long.push(values);
             pushed
         });
-        self.pushed(target, meta, pushed)
+        self.handle_push_result(target, meta, pushed)
     }
 }

@@ -15,7 +15,7 @@ use crate::sink::batch::spill::{MOST_ROWS, Sums, grows_when_sealed, lost, replac
 use crate::sink::index::TargetIndex;
 
 /// A load sealed from a batch.
-struct Cut {
+struct SealedBody {
     body: LoadBody,
     rows: u64,
     seq: (i64, i64),
@@ -24,7 +24,7 @@ struct Cut {
     huge: usize,
 }
 
-impl From<Body> for Cut {
+impl From<Body> for SealedBody {
     fn from(body: Body) -> Self {
         Self { body: body.parts.into(), rows: body.rows, seq: body.seq_range, columns: body.columns, huge: 0 }
     }
@@ -44,7 +44,7 @@ impl Batcher {
         let movable =
             |this: &Self, i: TargetIndex| this.target(i).is_some_and(|t| !stays(t)) && this.bytes_in_memory(i) > 0;
 
-        while let Some(next) = self.fullest.pop() {
+        while let Some(next) = self.largest_batches.pop() {
             if movable(self, next) {
                 return Some(next);
             }
@@ -52,8 +52,8 @@ impl Batcher {
 
         let mut all: Vec<TargetIndex> = self.active().map(|(i, _)| i).filter(|i| movable(self, *i)).collect();
         all.sort_unstable_by_key(|i| self.bytes_in_memory(*i));
-        self.fullest = all.split_off(all.len().saturating_sub(all.len().div_ceil(64)));
-        self.fullest.pop()
+        self.largest_batches = all.split_off(all.len().saturating_sub(all.len().div_ceil(64)));
+        self.largest_batches.pop()
     }
 
     /// Spills a target's batch if it would be a small load in an epoch that has many. Returns `false` if the batch should be sealed
@@ -141,7 +141,7 @@ impl Batcher {
 
         let mut sums = full.sums().map(|known| Sums { known, rest: None });
         let mut is_flexible = false;
-        let mut bodies: Vec<Cut> = if t.spilled.is_empty() && !grows_when_sealed(&full) {
+        let mut bodies: Vec<SealedBody> = if t.spilled.is_empty() && !grows_when_sealed(&full) {
             let mut bodies = full.bodies();
             // Shards can share a load only if their `columns` headers match. A shard therefore uses Doris' flexible
             // partial update even if all its rows update the same columns.
@@ -150,7 +150,7 @@ impl Batcher {
             if is_flexible {
                 flexible::join(&mut bodies);
             }
-            bodies.into_iter().map(Cut::from).collect()
+            bodies.into_iter().map(SealedBody::from).collect()
         } else {
             self.spill_file.put(&full, sink_mode(t.mode), &mut t.spilled).map_err(lost)?;
             drop(full);
@@ -160,7 +160,7 @@ impl Batcher {
             let load = self.spill_file.load(spilled, sink_mode(t.mode)).map_err(lost)?;
             replaced = load.as_ref().map_or(0, |load| load.replaced);
             match load {
-                Some(load) => vec![Cut { body: load.body, rows: load.rows, seq: load.seq, columns: None, huge }],
+                Some(load) => vec![SealedBody { body: load.body, rows: load.rows, seq: load.seq, columns: None, huge }],
                 None => Vec::new(),
             }
         };

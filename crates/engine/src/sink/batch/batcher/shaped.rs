@@ -5,7 +5,7 @@ use std::sync::Arc;
 use millstream_binlog::ColumnValue;
 use millstream_doris_sink::{Op, RowMeta};
 
-use super::{Batcher, place};
+use super::{Batcher, describe_origin};
 use crate::delivery::TxnId;
 use crate::error::RunError;
 use crate::expr::Fault;
@@ -101,8 +101,8 @@ impl Batcher {
         match shaped {
             Ok(()) if rows == 0 => self.count_filtered(target, 1),
             Ok(()) => {}
-            Err(e) if is_jsonl => return Err(reason(&e).stopped(e.describe(self.log_values, &place(meta)))),
-            Err(e) => self.unshaped(target, &e, &place(meta), None),
+            Err(e) if is_jsonl => return Err(reason(&e).stopped(e.describe(self.log_values, &describe_origin(meta)))),
+            Err(e) => self.fail_for_shape_error(target, &e, &describe_origin(meta), None),
         }
         written
     }
@@ -149,7 +149,7 @@ impl Batcher {
         self.accept(target, added);
         self.count_filtered(target, filtered);
         if let Some((txn, e)) = failed {
-            self.unshaped(target, &e, &format!("a row of transaction {txn}"), Some(txn));
+            self.fail_for_shape_error(target, &e, &format!("a row of transaction {txn}"), Some(txn));
         }
     }
 
@@ -160,7 +160,13 @@ impl Batcher {
         }
     }
 
-    pub(super) fn unshaped(&mut self, target: TargetIndex, e: &ShapeError, place: &str, txn: Option<TxnId>) {
+    pub(super) fn fail_for_shape_error(
+        &mut self,
+        target: TargetIndex,
+        e: &ShapeError,
+        place: &str,
+        txn: Option<TxnId>,
+    ) {
         let failure =
             TargetFailure { why: reason(e), text: e.describe(self.log_values, place), cause: FailureScope::Source };
         self.fail(target, failure, txn);

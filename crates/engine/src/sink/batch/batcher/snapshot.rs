@@ -9,7 +9,7 @@ use millstream_binlog::{ColumnValue, Position};
 use millstream_doris_sink::{EncodeError, Lines, Op, RowEncoder, RowMeta};
 
 use super::large::LARGE_ROW;
-use super::{Batcher, encoder_exited, place};
+use super::{Batcher, describe_origin, encoder_exited};
 use crate::error::RunError;
 use crate::sink::batch::account::count;
 use crate::sink::batch::attached_target::{AttachedTarget, Writer};
@@ -173,8 +173,12 @@ impl Batcher {
         while let Some(job) = first.take().map(|(job, _)| job).or_else(|| self.snapshot_jobs.take()) {
             match job.result {
                 Ok(filtered) => self.append_snapshot_rows(target, job.lines, filtered),
-                Err(Failed::Shape(e)) => self.unshaped(target, &e, &place(&meta(at, first_seq, 0)), None),
-                Err(Failed::Encode(e)) => self.refused_row(target, &e, &place(&meta(at, first_seq, 0)), None),
+                Err(Failed::Shape(e)) => {
+                    self.fail_for_shape_error(target, &e, &describe_origin(&meta(at, first_seq, 0)), None)
+                }
+                Err(Failed::Encode(e)) => {
+                    self.fail_for_refused_row(target, &e, &describe_origin(&meta(at, first_seq, 0)), None)
+                }
             }
         }
         if self.snapshot_jobs.pending() == 0 { Ok(()) } else { Err(encoder_exited()) }

@@ -65,7 +65,7 @@ impl SpillFile {
         self.end = self.end.saturating_add(place.length);
 
         spilled.rows = spilled.rows.saturating_add(rows);
-        spilled.seq = Some(super::wider(Some(super::wider(spilled.seq, least)), greatest));
+        spilled.seq = Some(super::extend_range(Some(super::extend_range(spilled.seq, least)), greatest));
         spilled.add(&batch, place.clone(), Piece { length: 0, ..place.clone() });
 
         self.unwritten = self.unwritten.saturating_add(batch.memory());

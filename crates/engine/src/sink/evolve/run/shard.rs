@@ -27,8 +27,8 @@ impl Work {
 
         Ok(match step {
             Step::Add { .. } => Some(self.add_column(step).await?),
-            Step::Adopt => Some(self.grow().await?),
-            Step::Reset => match self.grow().await? {
+            Step::Adopt => Some(self.grow_merged_table().await?),
+            Step::Reset => match self.grow_merged_table().await? {
                 Outcome::Done => None,
                 outcome => Some(outcome),
             },
@@ -45,7 +45,7 @@ impl Work {
         claims.notify_owners(&self.destination.name).await
     }
 
-    async fn grow(&self) -> Result<Outcome, SinkError> {
+    async fn grow_merged_table(&self) -> Result<Outcome, SinkError> {
         if self.columns_of(&self.plan.table).await?.is_empty() {
             self.notify_owners().await?;
             self.create_plain(&self.plan).await?;

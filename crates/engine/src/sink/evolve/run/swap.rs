@@ -35,15 +35,15 @@ pub(crate) async fn is_swapped(
 
 impl Work {
     /// The ID of the partition that a retention drops last.
-    async fn identity(&self, table: &str) -> Result<Option<u64>, SinkError> {
+    async fn last_partition_id(&self, table: &str) -> Result<Option<u64>, SinkError> {
         let partitions = self.client.partition_versions(&self.plan.database, table).await?.unwrap_or_default();
         Ok(partitions.iter().max_by_key(|partition| &partition.name).map(|partition| partition.id))
     }
 
     pub(super) async fn identify(&self, old: &str, new: &str) -> Result<Outcome, SinkError> {
         Ok(Outcome::Identified(SwapProof::Partitions {
-            old: self.identity(old).await?,
-            new: self.identity(new).await?,
+            old: self.last_partition_id(old).await?,
+            new: self.last_partition_id(new).await?,
         }))
     }
 
@@ -86,7 +86,7 @@ impl Work {
         Ok(last.is_some() && self.client.has_any(rows.after(last)).await?)
     }
 
-    async fn can_carry(&self, old: &ExistingTable, new: &ExistingTable) -> Result<bool, SinkError> {
+    async fn can_copy_kept_rows(&self, old: &ExistingTable, new: &ExistingTable) -> Result<bool, SinkError> {
         let Some(unfit) = unfit_rows(old, new, &self.notes) else { return Ok(false) };
         let rows = RowSet::new((&self.plan.database, &self.destination.name.table), self.plan.mode, None);
         Ok(unfit.is_empty()
@@ -97,7 +97,7 @@ impl Work {
 
     /// Copies the next batch of rows that `permit` preserves into the new table. Rows from the new snapshot have higher
     /// sequence numbers, so they are not overwritten.
-    async fn carry(&self, old: &ExistingTable, permit: Permit<'_>) -> Result<Option<Outcome>, SinkError> {
+    async fn copy_kept_rows(&self, old: &ExistingTable, permit: Permit<'_>) -> Result<Option<Outcome>, SinkError> {
         let rows = RowSet::new((&self.plan.database, &self.destination.name.table), self.plan.mode, None)
             .after(self.change.carried);
 
@@ -147,9 +147,9 @@ impl Work {
             let reuses_name = self.plan.columns.iter().any(|column| is_among(&column.name, &carried));
             if let Some(permit) = grant(Reason::ReadAgain, archive).filter(|permit| permit.full().is_none())
                 && !reuses_name
-                && self.can_carry(&old, new).await?
+                && self.can_copy_kept_rows(&old, new).await?
             {
-                match self.carry(&old, permit).await {
+                match self.copy_kept_rows(&old, permit).await {
                     Ok(Some(progress)) => return Ok(Some(progress)),
                     Ok(None) => archive = Archive::MIRROR,
                     Err(e) if e.is_retryable() => return Err(e),
