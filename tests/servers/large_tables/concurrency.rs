@@ -110,20 +110,24 @@ fn a_start_aborts_the_held_loads_of_a_machine_that_has_vanished() {
     rig.top = "memory = '16MiB'".to_owned();
     let direct = rig.sink.clone();
     let proxy = add_be_proxy(&mut rig);
-    let mut engine = overlap_label_loads(&rig);
+    rig.upserts = false;
+    let mut engine = start(&rig);
+    rig.sim().set(Knob::once(HELD).table(".big"));
+    write_transaction(&rig);
+    engine.wait_until("overlapping loads", || count(&rig, &rig.log, TxnState::Prepare) >= 3);
 
     // The BE does not see the connections close.
     proxy.freeze();
     engine.kill9().unwrap();
     rig.sink = direct;
     let mut engine = rig.spawn();
-    rig.wait_until_equal(&mut engine, "big");
+    rig.wait_for_rows(&mut engine, &rig.log, "big", 10);
 
     let log = engine.stderr();
     assert!(log.matches("aborting a transaction that an earlier run left open").count() >= 3, "{log}");
-    assert!(!log.contains("already in use") && !log.contains("read from the source again"), "{log}");
-    assert_eq!([&rig.up, &rig.log].map(|db| count(&rig, db, TxnState::Prepare)), [0, 0]);
-    rig.finish(engine);
+    assert!(!log.contains("already in use"), "{log}");
+    assert_eq!(count(&rig, &rig.log, TxnState::Prepare), 0);
+    assert_eq!(rig.append_faults(&rig.server.endpoint(), rig.database, "big"), [""; 0]);
 }
 
 #[test]

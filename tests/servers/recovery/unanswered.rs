@@ -19,10 +19,10 @@ fn pipeline(delivery: &str) -> Option<Rig> {
     Some(rig)
 }
 
-/// Withholds a load of `a` and all its repetitions. The source then deletes its row.
+/// Withholds a load of `a`, and its first repetition. The source then deletes its row.
 fn withhold_load(rig: &Rig) {
     let fired = rig.sim().knobs_fired();
-    rig.fault("up_$db.a", Fault::LateBegin { ms: HOLD_MS });
+    rig.sim().set(Knob::once(Fault::LateBegin { ms: HOLD_MS }).times(2).table(&format!("{}.a", rig.up)));
     rig.source_sql("INSERT INTO a (id, n) VALUES (9, 0)");
     rig.until("the withheld load", || rig.sim().knobs_fired() > fired);
     rig.source_sql("DELETE FROM a WHERE id = 9");
@@ -70,7 +70,6 @@ fn a_sweep_waits_for_a_load_that_a_stopped_run_has_sent() {
     rig.launch();
 
     // The rows are read again under new labels.
-    rig.clear_faults();
     rig.catch_up(&["a"]);
     rig.expect("resync --sweep $db.a", 0, "");
     deliver_load(&rig);
@@ -84,7 +83,6 @@ fn a_load_that_never_arrives_delays_its_table_only_for_its_lifetime() {
     rig.home.set_env("MILLSTREAM_REQUEST_LIFETIME", "15");
     rig.launch();
 
-    rig.clear_faults();
     rig.source_sql("TRUNCATE a");
     rig.write(&["a"]);
     rig.assert_exact_after_wait(&["a"]);
