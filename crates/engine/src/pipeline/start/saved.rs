@@ -79,8 +79,7 @@ fn tables_of<'r>(
     pending: &PendingChanges,
 ) -> Result<BTreeMap<&'r str, (Label, QualifiedName)>, RunError> {
     let detached = pending.renewals.iter().flat_map(|renewal| &renewal.detached).map(|it| (it.no, it.sink.clone()));
-    // A rebuild may have begun since the checkpoint. Its new table has a name that is used only once.
-    let stored = state.targets.iter().map(|target| (target.target, pending.visible(target)));
+    let stored = state.targets.iter().map(|target| (target.target, target.sink_name()));
     let targets = BTreeMap::from_iter(detached.chain(stored));
 
     let mut tables = BTreeMap::new();
