@@ -45,6 +45,9 @@ impl<'a> ImageShape<'a> {
 }
 
 /// An iterator over the row changes of one event. It stops after the first error.
+///
+/// With minimal images, an insert of only constant defaults has no columns and no bytes. It is exactly one row: MySQL
+/// rejects a statement with a second one, and MariaDB logs every column of a table without a key.
 #[derive(Debug)]
 pub struct Rows<'a, 't> {
     kind: RowsKind,
@@ -56,6 +59,8 @@ pub struct Rows<'a, 't> {
     columns: usize,
     /// PARTIAL_UPDATE_ROWS: the size in bytes of the bitmap of JSON columns.
     json_bytes: Option<usize>,
+    /// Whether the event is an insert without columns, which has not been yielded yet.
+    has_empty_insert: bool,
 }
 
 /// One row change.
@@ -85,7 +90,18 @@ impl<'a, 't> Rows<'a, 't> {
         schema: &'t TableSchema,
         place: Place,
     ) -> Self {
-        Self { kind, before, after, rest: Reader::new(data), schema, place, columns, json_bytes: None }
+        let has_empty_insert = data.is_empty() && kind == RowsKind::Write && before.null_bytes == 0;
+        Self {
+            kind,
+            before,
+            after,
+            rest: Reader::new(data),
+            schema,
+            place,
+            columns,
+            json_bytes: None,
+            has_empty_insert,
+        }
     }
 
     /// Allows JSON diffs instead of documents in the after images.
@@ -159,8 +175,8 @@ impl<'a, 't> Rows<'a, 't> {
                 },
             },
         };
-        if self.rest.left() == left {
-            // A row without columns consumes no bytes, so iteration would never end.
+        if self.rest.left() == left && left > 0 {
+            // A row without columns consumes no bytes, so iteration would never reach the end of the data.
             return Err(self.rest.error("row without columns", ParseErrorKind::BadLength));
         }
         Ok(change)
@@ -172,7 +188,7 @@ impl<'a, 't> Iterator for Rows<'a, 't> {
 
     #[inline]
     fn next(&mut self) -> Option<Self::Item> {
-        if self.rest.is_empty() {
+        if self.rest.is_empty() && !core::mem::take(&mut self.has_empty_insert) {
             return None;
         }
         Some(self.change().map_err(|e| {
@@ -338,7 +354,7 @@ impl SharedRow {
         self.bytes.len()
     }
 
-    /// Whether the image is empty (it never is for a row out of an event).
+    /// Whether the image is empty (only an insert without columns is).
     #[must_use]
     pub const fn is_empty(&self) -> bool {
         self.bytes.is_empty()

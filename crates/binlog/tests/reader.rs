@@ -221,6 +221,18 @@ fn a_catalog_that_does_not_fit_is_refused_and_the_facts_stay_missing() {
 }
 
 #[test]
+fn an_insert_without_columns_is_one_row() {
+    let read = |ty, data: &[u8]| {
+        let rows = event_of(ty, &[&[1, 0, 0, 0, 0, 0, 1, 0, 1, 0], data].concat());
+        lines(&mut primed(), &[table_map(1), rows])
+    };
+    assert_eq!(read(23, &[]).unwrap(), ["row insert d.t: "]);
+    // A delete needs columns to find its row, and a row without columns has no bytes.
+    assert!(read(25, &[]).unwrap().is_empty());
+    assert!(read(23, &[0]).unwrap_err().is_malformed());
+}
+
+#[test]
 fn the_first_event_of_a_stream_is_read_with_and_without_a_checksum() {
     let mut summed = event_of(4, b"\x04\0\0\0\0\0\0\0b.7....");
     let (head, crc) = summed.split_last_chunk_mut().unwrap();

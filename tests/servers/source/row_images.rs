@@ -261,3 +261,20 @@ fn hidden_hash_columns_of_long_unique_keys_are_ignored() {
         rig.assert_exact(&server.endpoint(), "hashed", &["t"]);
     }
 }
+
+/// The row event of such an insert has no columns and no bytes.
+#[test]
+fn an_insert_of_only_defaults_arrives() {
+    for flavor in [server::mysql(), Flavor::Mariadb1011] {
+        let Some(server) = server::lease_of(flavor) else { continue };
+        server.sql("CREATE DATABASE ri_empty; CREATE TABLE ri_empty.t (id INT PRIMARY KEY DEFAULT 1, v INT DEFAULT 5)");
+        let rig = Rig::new(server, &["ri_empty.*"]);
+        let config = upsert(&rig);
+        run_well(&rig, &config);
+
+        server.sql("SET SESSION binlog_row_image = 'MINIMAL'; INSERT INTO ri_empty.t VALUES ()");
+        run_well(&rig, &config);
+        assert_eq!(rig.rows("up_ri_empty", "t").len(), 1);
+        rig.assert_upsert_equal(&server.endpoint(), "ri_empty", &["t"]);
+    }
+}
