@@ -38,6 +38,7 @@ fn print(event: &Event<'_>, item: Item<'_>, out: &mut impl Write) -> Result<(), 
         (_, EventBody::Query(query)) => writeln!(out, " {}", String::from_utf8_lossy(query.sql))?,
         (Item::Begin { gtid: Some(gtid), .. }, _) => writeln!(out, " {gtid}")?,
         (Item::Table(table), _) => writeln!(out, " {table}")?,
+        (Item::Incident { message, .. }, _) => writeln!(out, " lost changes: {}", String::from_utf8_lossy(message))?,
         (Item::Rows(rows), _) => {
             writeln!(out)?;
             let mut changes = rows.changes()?;

@@ -188,6 +188,15 @@ fn whatever_could_lose_rows_is_an_error() {
 }
 
 #[test]
+fn an_entry_reports_lost_changes() {
+    let mut reader = primed();
+    let incident = event_of(26, b"\x01\0\x04lost");
+    let mut items = reader.read(&incident).unwrap();
+    let item = items.next_entry().unwrap().unwrap().item;
+    assert!(matches!(item, Item::Incident { message: b"lost", .. }), "{item:?}");
+}
+
+#[test]
 fn tables_are_evicted_unless_their_statement_is_open() {
     let mut reader = primed();
     for id in (0..30_000).step_by(3) {

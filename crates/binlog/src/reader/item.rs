@@ -44,6 +44,13 @@ pub enum Item<'a> {
         /// The new resume point.
         resume: &'a ResumePoint,
     },
+    /// The server reports that changes are missing from the binlog, so its data must be copied again. Only
+    /// [`next_entry`](super::Items::next_entry) returns this item. [`next`](super::Items::next) returns an error.
+    #[non_exhaustive]
+    Incident {
+        /// The server's explanation.
+        message: &'a [u8],
+    },
     /// An event that needs no action.
     Other,
 }

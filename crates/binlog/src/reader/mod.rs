@@ -174,8 +174,8 @@ impl Items<'_> {
     #[allow(clippy::should_implement_trait, reason = "lends buffers, which Iterator cannot")]
     pub fn next(&mut self) -> Result<Option<Item<'_>>, Error> {
         match self.next_entry()? {
-            Some(Entry { event: Some(Event { header, body: EventBody::Incident { message, .. } }), .. }) => {
-                Err(Error::incident(header.log_pos, message))
+            Some(Entry { item: Item::Incident { message }, event: Some(event), .. }) => {
+                Err(Error::incident(event.header.log_pos, message))
             }
             entry => Ok(entry.map(|entry| entry.item)),
         }
@@ -183,8 +183,10 @@ impl Items<'_> {
 
     /// Like [`next`](Self::next), but also returns the event, for its timestamp and other details.
     ///
+    /// **Handle [`Item::Incident`].** Lost changes are not an error here, so that a tool can show the event.
+    ///
     /// # Errors
-    /// Same as `next`, except that an incident is returned as an event.
+    /// Same as `next`, except for an incident.
     pub fn next_entry(&mut self) -> Result<Option<Entry<'_>>, Error> {
         let reader = &mut *self.reader;
         let stage = core::mem::replace(&mut self.stage, Stage::Failed);

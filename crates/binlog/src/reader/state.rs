@@ -80,9 +80,9 @@ impl State {
             }
             EventBody::XaPrepare(xa) if !xa.one_phase => self.end(Outcome::XaPrepare(xa.xid.into())),
             EventBody::Xid(_) | EventBody::XaPrepare(_) => self.end(Outcome::Commit),
-            EventBody::Incident { .. } => {
+            EventBody::Incident { message, .. } => {
                 self.implied_end = self.open.is_some_and(|open| open.is_standalone).then_some(Outcome::Commit);
-                Ok(Item::Other)
+                Ok(Item::Incident { message })
             }
             EventBody::FormatDescription(_) => {
                 // A restarted server uses the same ids for other tables.
