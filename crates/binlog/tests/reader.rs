@@ -1,5 +1,7 @@
 //! The reader: transactions, resume points, limits and missing facts.
 
+mod catalog;
+
 use millstream_binlog::reader::Missing;
 use millstream_binlog::{BinlogFile, BinlogReader, Date, Error, Item, Position, ResumePoint, Timestamp};
 

@@ -104,7 +104,7 @@ impl State {
     pub(super) fn end(&mut self, outcome: Outcome) -> Result<Item<'_>, Error> {
         let is_empty = self.open.is_some_and(|open| !open.has_changes);
         let gtid = self.open.take().and_then(|open| open.gtid);
-        self.tables.end_statement();
+        self.tables.end_transaction();
         self.progress.end(&outcome, gtid, is_empty)?;
         Ok(Item::End { outcome, gtid, position: self.progress.position(), resume: self.progress.resume_point() })
     }

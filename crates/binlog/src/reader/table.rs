@@ -15,6 +15,8 @@ const CACHED_TABLES: usize = 10_000;
 const CACHED_BYTES: usize = 8 << 20;
 /// The limit on the TABLE_MAP events of one statement.
 const MAX_BYTES: usize = 256 << 20;
+/// The longest interval between two failed catalog lookups, in transactions that change the table.
+const MAX_RETRY_INTERVAL: u32 = 1024;
 
 /// One version of a table. The reader replaces it when the server reopens the table, as it does for ALTER TABLE, and
 /// in each new binlog file. The columns are parsed on first use, so a table that you ignore cannot cause an error.
@@ -24,12 +26,37 @@ pub struct Table {
     pub tag: Option<usize>,
     map: OwnedTableMap,
     described: OnceLock<Described>,
-    has_tried_catalog: bool,
+    lookup: Lookup,
     /// The last statement that used it.
     statement: u64,
+    /// The last transaction that used it.
+    transaction: u64,
+}
+
+/// The state of a table's catalog lookup.
+#[derive(Debug)]
+enum Lookup {
+    Untried,
+    /// It is due again after `left` more transactions of the table, out of `interval`.
+    Failed {
+        left: u32,
+        interval: u32,
+    },
+    Done,
 }
 
 impl Table {
+    fn new(map: &TableMap<'_>) -> Self {
+        Self {
+            tag: None,
+            map: OwnedTableMap::new(map),
+            described: OnceLock::new(),
+            lookup: Lookup::Untried,
+            statement: 0,
+            transaction: 0,
+        }
+    }
+
     /// The name of the database.
     #[must_use]
     pub fn database(&self) -> &str {
@@ -42,11 +69,15 @@ impl Table {
         self.map.get().table
     }
 
-    /// Whether the binlog lacks facts about the columns, and you have not yet tried to supply them.
+    /// Whether the binlog lacks facts about the columns, and you should look them up now.
+    ///
+    /// After a failed lookup, this is true again in the table's next transaction, and then at doubling intervals of up
+    /// to 1,024 transactions. A new table can be in the binlog before it is in the catalog.
     #[must_use]
     pub fn needs_catalog(&self) -> bool {
         let is_complete = |table: &Described| table.has_names && table.missing.iter().all(Option::is_none);
-        !self.has_tried_catalog && !self.described().is_ok_and(is_complete)
+        matches!(self.lookup, Lookup::Untried | Lookup::Failed { left: 0, .. })
+            && !self.described().is_ok_and(is_complete)
     }
 
     /// The query whose result [`set_catalog`](Self::set_catalog) takes. Run it on a second connection.
@@ -59,10 +90,10 @@ impl Table {
     ///
     /// # Errors
     /// Fails if the table has since been dropped or visibly altered ([`Error::schema_mismatch`]), or has an unsupported
-    /// type. You can continue: the facts then stay missing.
+    /// type. You can continue: the facts stay missing until a later lookup succeeds.
     pub fn set_catalog<V: AsRef<[u8]>>(&mut self, rows: &[Vec<Option<V>>]) -> Result<(), Error> {
-        self.has_tried_catalog = true;
-        self.set_schema(&catalog::schema(self.database(), self.name(), rows)?)
+        let schema = catalog::schema(self.database(), self.name(), rows).inspect_err(|_| self.postpone_lookup())?;
+        self.set_schema(&schema)
     }
 
     /// Like [`set_catalog`](Self::set_catalog), for a schema that you have stored or built yourself.
@@ -70,9 +101,18 @@ impl Table {
     /// # Errors
     /// Fails if the binlog has no column names and contradicts the schema ([`Error::schema_mismatch`]).
     pub fn set_schema(&mut self, schema: &TableSchema) -> Result<(), Error> {
-        self.has_tried_catalog = true;
-        self.described = self.map.get().describe(Some(schema))?.into();
+        self.described = self.map.get().describe(Some(schema)).inspect_err(|_| self.postpone_lookup())?.into();
+        self.lookup = Lookup::Done;
         Ok(())
+    }
+
+    fn postpone_lookup(&mut self) {
+        let interval = match self.lookup {
+            Lookup::Untried => 1,
+            Lookup::Failed { interval, .. } => interval.saturating_mul(2).min(MAX_RETRY_INTERVAL),
+            Lookup::Done => return,
+        };
+        self.lookup = Lookup::Failed { left: interval, interval };
     }
 
     /// The columns and the key. Missing facts have the placeholders of [`TableMap::schema`].
@@ -109,6 +149,7 @@ pub(super) struct Tables {
     by_id: BTreeMap<u64, Table>,
     bytes: usize,
     statement: u64,
+    transaction: u64,
 }
 
 impl Tables {
@@ -118,6 +159,11 @@ impl Tables {
 
     pub(super) const fn end_statement(&mut self) {
         self.statement = self.statement.wrapping_add(1);
+    }
+
+    pub(super) const fn end_transaction(&mut self) {
+        self.end_statement();
+        self.transaction = self.transaction.wrapping_add(1);
     }
 
     /// Removes the tables that the current statement does not use.
@@ -134,11 +180,17 @@ impl Tables {
             Entry::Occupied(known) => known.into_mut(),
             Entry::Vacant(slot) => {
                 self.bytes = self.bytes.saturating_add(map.definition().len());
-                let (map, described) = (OwnedTableMap::new(map), OnceLock::new());
-                slot.insert(Table { tag: None, map, described, has_tried_catalog: false, statement: 0 })
+                slot.insert(Table::new(map))
             }
         };
+
+        if let Lookup::Failed { left, .. } = &mut table.lookup
+            && table.transaction != self.transaction
+        {
+            *left = left.saturating_sub(1);
+        }
         table.statement = self.statement;
+        table.transaction = self.transaction;
         Ok(table)
     }
 
