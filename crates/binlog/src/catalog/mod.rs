@@ -13,7 +13,8 @@
 //! INT columns have since changed places, older rows get their names swapped. The same goes for renamed columns,
 //! reordered labels, and a changed signedness or character set.
 //!
-//! Set `binlog_row_metadata=FULL` if tables can be altered while your reader is stopped or behind.
+//! Set `binlog_row_metadata=FULL` if tables can be altered while your reader is stopped or behind. Without it,
+//! [stored descriptions](crate::reader#table-descriptions) protect the tables that the reader has already seen.
 //!
 //! The catalog also shows `?` for each 4-byte character of a label, so a label that may contain one is
 //! [`Missing`](crate::reader::Missing). It omits the columns on which the account has no privilege.

@@ -97,6 +97,11 @@ impl<'a> TableMap<'a> {
         hints(&definition).map_err(|e| self.place.malformed(e))
     }
 
+    /// The [definition](Self::definition) without its flags, which can depend on the statement.
+    pub(crate) fn layout(&self) -> &'a [u8] {
+        self.definition.get(2..).unwrap_or_default()
+    }
+
     pub(crate) fn describe(&self, catalog: Option<&TableSchema>) -> Result<Described, Error> {
         let definition =
             Definition::parse(Reader::new(self.columns), self.dialect).map_err(|e| self.place.malformed(e))?;

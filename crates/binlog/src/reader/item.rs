@@ -1,5 +1,6 @@
 use super::changes::TableRows;
 use super::control::Outcome;
+use super::history::Descriptions;
 use super::resume::ResumePoint;
 use super::table::Table;
 use crate::event::{Event, Query};
@@ -37,12 +38,16 @@ pub enum Item<'a> {
         position: &'a Position,
         /// Store this after you have processed the transaction.
         resume: &'a ResumePoint,
+        /// The tables at `resume`, unless they are the same as the last time. Store them with it, or before it.
+        descriptions: Option<Descriptions<'a>>,
     },
     /// The resume point has advanced between transactions. Store it, or an idle server may purge the stored one's file.
     #[non_exhaustive]
     Progress {
         /// The new resume point.
         resume: &'a ResumePoint,
+        /// The tables at `resume`, unless they are the same as the last time. Store them with it, or before it.
+        descriptions: Option<Descriptions<'a>>,
     },
     /// The server reports that changes are missing from the binlog, so its data must be copied again. Only
     /// [`next_entry`](super::Items::next_entry) returns this item. [`next`](super::Items::next) returns an error.

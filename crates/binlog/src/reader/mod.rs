@@ -22,14 +22,30 @@
 //! An XA transaction that is decided with `sql_log_bin=0` stays undecided for the reader. To get past it, start a new
 //! reader from a later point, at which `XA RECOVER` was empty.
 //!
+//! # Table descriptions
+//!
+//! The reader keeps what you pass to [`Table::set_catalog`], also across binlog files, until the table's logged
+//! definition differs, or until it reads an ALTER, CREATE, DROP or RENAME statement that contains the table's name.
+//!
+//! To keep it across a restart, store the [`Descriptions`] that come with a resume point, and pass them to
+//! [`BinlogReader::restore_descriptions`]. A backlog then keeps its column names although its table has been altered
+//! since. Store both atomically if you can, and otherwise the descriptions first. Discard them if you resume elsewhere.
+//!
+//! * Only tables whose rows the reader has seen since their last change are described.
+//! * A change with `sql_log_bin=0` goes unnoticed if the logged definition stays the same, as it does for a renamed
+//!   column. After one, start a new reader without the stored descriptions.
+//!
 //! # Memory
 //!
-//! The reader holds one decompressed event, up to 10,000 tables, and a resume point for each of up to 65,536 undecided
-//! XA transactions.
+//! The reader holds one decompressed event, up to 10,000 tables with their descriptions, and a resume point for each of
+//! up to 65,536 undecided XA transactions.
 
 mod changes;
 mod control;
+mod ddl;
+mod description;
 mod field;
+mod history;
 mod item;
 mod progress;
 mod resume;
@@ -39,11 +55,14 @@ mod table;
 pub use changes::{Change, Changes, TableRows};
 pub use control::{Outcome, Xid};
 pub use field::{Field, Image};
+pub use history::Descriptions;
 pub use item::{Entry, Item};
 pub use resume::ResumePoint;
 pub use table::Table;
 
 pub use crate::table::Missing;
+
+use std::sync::Arc;
 
 use bytes::Bytes;
 
@@ -51,6 +70,7 @@ use crate::decoder::{DecoderOptions, EventDecoder};
 use crate::error::Error;
 use crate::event::{Event, EventBody, Inflater, PayloadPlace, PayloadReader};
 use crate::header::{EventHeader, EventType};
+use description::Description;
 use state::State;
 
 /// Options for a [`BinlogReader`]. Start with the default, then change fields as needed.
@@ -99,6 +119,24 @@ impl BinlogReader {
         }
     }
 
+    /// Adds the [`Descriptions`] that were stored with this reader's start. Their tables then need no catalog lookup.
+    ///
+    /// # Errors
+    /// Fails if the text is malformed, or if the reader has already begun a binlog file. Nothing is added then.
+    pub fn restore_descriptions(&mut self, text: &str) -> Result<(), Error> {
+        if self.has_format {
+            return Err(Error::other("restore the table descriptions before you read the first event".into()));
+        }
+        let Some(descriptions) = text.lines().map(Description::parse).collect::<Option<Vec<_>>>() else {
+            return Err(Error::other("the stored table descriptions are malformed; delete them".into()));
+        };
+
+        for description in descriptions {
+            self.state.tables.history.insert(&Arc::new(description), self.state.progress.version());
+        }
+        Ok(())
+    }
+
     /// From where to continue after the items that were returned so far.
     #[must_use]
     pub fn resume_point(&self) -> &ResumePoint {
@@ -116,6 +154,7 @@ impl BinlogReader {
                 return Err(self.unfinished());
             }
             self.state.progress.freeze();
+            self.state.outdate_descriptions();
         }
         if !self.has_format && EventHeader::of(raw).is_some_and(|header| needs_format(&header)) {
             return Err(Error::invalid(
@@ -189,6 +228,8 @@ impl Items<'_> {
     /// Same as `next`, except for an incident.
     pub fn next_entry(&mut self) -> Result<Option<Entry<'_>>, Error> {
         let reader = &mut *self.reader;
+        reader.state.tables.record_description(reader.state.progress.version());
+
         let stage = core::mem::replace(&mut self.stage, Stage::Failed);
         if let Some(outcome) = reader.state.implied_end.take() {
             let item = reader.state.end(outcome)?;

@@ -12,13 +12,23 @@ use crate::position::{Position, PositionTracker};
 /// The limit on XA transactions that are prepared at the same time.
 const MAX_PREPARED: usize = 65_536;
 
+/// A place between two transactions.
+#[derive(Clone, Debug)]
+struct Boundary {
+    point: ResumePoint,
+    /// The [version](super::history) of the tables there.
+    version: u64,
+}
+
 #[derive(Debug)]
 pub(super) struct Progress {
     tracker: PositionTracker,
     /// The last boundary between transactions.
-    boundary: ResumePoint,
+    boundary: Boundary,
+    /// The [version](super::history) of the tables at the current position.
+    version: u64,
     /// The undecided XA transactions in binlog order, each with the boundary before it.
-    prepared: VecDeque<(Xid, ResumePoint)>,
+    prepared: VecDeque<(Xid, Boundary)>,
     /// Whether events were skipped. They may have prepared an XA transaction, so no later point is safe.
     is_frozen: bool,
     /// Whether the format description of the current file has been read.
@@ -31,15 +41,34 @@ impl Progress {
             if let ResumePoint::Position(position) = &start { position.clone() } else { Position::new("", 4) };
         Self {
             tracker: PositionTracker::new(position),
-            boundary: start,
+            boundary: Boundary { point: start, version: 0 },
+            version: 0,
             prepared: VecDeque::new(),
             is_frozen: false,
             is_in_file: false,
         }
     }
 
-    pub(super) fn resume_point(&self) -> &ResumePoint {
+    fn resume_boundary(&self) -> &Boundary {
         self.prepared.front().map_or(&self.boundary, |(_, before)| before)
+    }
+
+    pub(super) fn resume_point(&self) -> &ResumePoint {
+        &self.resume_boundary().point
+    }
+
+    pub(super) fn resume_version(&self) -> u64 {
+        self.resume_boundary().version
+    }
+
+    pub(super) const fn version(&self) -> u64 {
+        self.version
+    }
+
+    /// Records that tables may have changed here, and returns their new version.
+    pub(super) const fn next_version(&mut self) -> u64 {
+        self.version = self.version.saturating_add(1);
+        self.version
     }
 
     pub(super) const fn position(&self) -> &Position {
@@ -69,7 +98,7 @@ impl Progress {
 
     /// Records a boundary `back` bytes before the current position. Returns whether the resume point has changed.
     pub(super) fn mark_boundary(&mut self, back: u32) -> bool {
-        let ResumePoint::Position(boundary) = &mut self.boundary else { return false };
+        let ResumePoint::Position(boundary) = &mut self.boundary.point else { return false };
         let Position { file, offset } = self.tracker.position();
         let offset = offset.saturating_sub(back.into());
         // A dump cannot start beyond 4 GiB. The next file follows right after such a transaction.
@@ -78,6 +107,7 @@ impl Progress {
             return false;
         }
         *boundary = Position::new(file.clone(), offset);
+        self.boundary.version = self.version;
         self.prepared.is_empty()
     }
 
@@ -94,8 +124,11 @@ impl Progress {
             Outcome::XaCommit(xid) | Outcome::XaRollback(xid) => self.prepared.retain(|(other, _)| other != xid),
             Outcome::Commit | Outcome::Rollback => {}
         }
-        match (&mut self.boundary, gtid) {
-            (ResumePoint::Position(_), _) => _ = self.mark_boundary(0),
+        match (&mut self.boundary.point, gtid) {
+            (ResumePoint::Position(_), _) => {
+                self.mark_boundary(0);
+                return Ok(());
+            }
             (ResumePoint::Gtids(set), Some(AnyGtid::MySql(gtid))) => _ = set.insert(gtid),
             (ResumePoint::MariaGtids(gtids), Some(AnyGtid::Maria(gtid))) => _ = gtids.advance(gtid),
             _ => {
@@ -105,6 +138,7 @@ impl Progress {
                 )));
             }
         }
+        self.boundary.version = self.version;
         Ok(())
     }
 }

@@ -2,6 +2,7 @@
 
 use super::changes::{Encoded, TableRows};
 use super::control::{Control, Outcome};
+use super::ddl::Ddl;
 use super::item::Item;
 use super::progress::Progress;
 use super::resume::ResumePoint;
@@ -27,7 +28,7 @@ pub(super) struct State {
     /// The end of a transaction that has no event of its own, and is reported next.
     pub(super) implied_end: Option<Outcome>,
     open: Option<Transaction>,
-    tables: Tables,
+    pub(super) tables: Tables,
 }
 
 impl State {
@@ -81,6 +82,7 @@ impl State {
             EventBody::XaPrepare(xa) if !xa.one_phase => self.end(Outcome::XaPrepare(xa.xid.into())),
             EventBody::Xid(_) | EventBody::XaPrepare(_) => self.end(Outcome::Commit),
             EventBody::Incident { message, .. } => {
+                self.outdate_descriptions();
                 self.implied_end = self.open.is_some_and(|open| open.is_standalone).then_some(Outcome::Commit);
                 Ok(Item::Incident { message })
             }
@@ -90,10 +92,16 @@ impl State {
                 Ok(Item::Other)
             }
             EventBody::Rotate(_) | EventBody::Heartbeat(_) if self.open.is_none() && self.progress.mark_boundary(0) => {
-                Ok(Item::Progress { resume: self.progress.resume_point() })
+                let descriptions = self.tables.history.report(self.progress.resume_version());
+                Ok(Item::Progress { resume: self.progress.resume_point(), descriptions })
             }
             _ => Ok(Item::Other),
         }
+    }
+
+    /// Call this where statements may be missing from what the reader sees.
+    pub(super) fn outdate_descriptions(&mut self) {
+        self.tables.history.outdate(self.progress.next_version(), |_| true);
     }
 
     fn begin<'a>(&mut self, transaction: Transaction) -> Item<'a> {
@@ -106,7 +114,13 @@ impl State {
         let gtid = self.open.take().and_then(|open| open.gtid);
         self.tables.end_transaction();
         self.progress.end(&outcome, gtid, is_empty)?;
-        Ok(Item::End { outcome, gtid, position: self.progress.position(), resume: self.progress.resume_point() })
+        Ok(Item::End {
+            outcome,
+            gtid,
+            position: self.progress.position(),
+            resume: self.progress.resume_point(),
+            descriptions: self.tables.history.report(self.progress.resume_version()),
+        })
     }
 
     fn rows<'a>(&'a mut self, table_id: u64, is_last: bool, encoded: Encoded<'a>) -> Result<Item<'a>, Error> {
@@ -137,7 +151,15 @@ impl State {
                     open.has_changes = true;
                 }
                 self.implied_end = open.is_none_or(|open| open.is_standalone).then_some(Outcome::Commit);
-                if open.is_some_and(|open| open.has_no_effect) { Item::Other } else { Item::Statement(query) }
+                if open.is_some_and(|open| open.has_no_effect) {
+                    return Ok(Item::Other);
+                }
+
+                if let Some(ddl) = Ddl::of(&query) {
+                    let version = self.progress.next_version();
+                    self.tables.history.outdate(version, |schema| ddl.may_change(&schema.database, &schema.table));
+                }
+                Item::Statement(query)
             }
         })
     }

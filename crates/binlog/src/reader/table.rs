@@ -2,8 +2,10 @@
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 
+use super::description::Description;
+use super::history::History;
 use crate::catalog;
 use crate::error::Error;
 use crate::event::{OwnedTableMap, TableMap};
@@ -19,7 +21,9 @@ const MAX_BYTES: usize = 256 << 20;
 const MAX_RETRY_INTERVAL: u32 = 1024;
 
 /// One version of a table. The reader replaces it when the server reopens the table, as it does for ALTER TABLE, and
-/// in each new binlog file. The columns are parsed on first use, so a table that you ignore cannot cause an error.
+/// in each new binlog file. The new version [keeps what you have supplied](super#table-descriptions), unless a
+/// statement can have changed the table. The columns are parsed on first use, so a table that you ignore cannot cause
+/// an error.
 #[derive(Debug)]
 pub struct Table {
     /// For your own use, for example to remember the result of a filter. It is `None` in a new version.
@@ -42,7 +46,7 @@ enum Lookup {
         left: u32,
         interval: u32,
     },
-    Done,
+    Done(Arc<Description>),
 }
 
 impl Table {
@@ -92,17 +96,26 @@ impl Table {
     /// Fails if the table has since been dropped or visibly altered ([`Error::schema_mismatch`]), or has an unsupported
     /// type. You can continue: the facts stay missing until a later lookup succeeds.
     pub fn set_catalog<V: AsRef<[u8]>>(&mut self, rows: &[Vec<Option<V>>]) -> Result<(), Error> {
-        let schema = catalog::schema(self.database(), self.name(), rows).inspect_err(|_| self.postpone_lookup())?;
-        self.set_schema(&schema)
+        Description::from_catalog(self.map.get().layout(), self.database(), self.name(), rows)
+            .and_then(|description| self.describe(Arc::new(description)))
+            .inspect_err(|_| self.postpone_lookup())
     }
 
-    /// Like [`set_catalog`](Self::set_catalog), for a schema that you have stored or built yourself.
+    /// Like [`set_catalog`](Self::set_catalog), for a schema that you have stored or built yourself. It does not
+    /// become part of the reader's [`Descriptions`](super::Descriptions).
     ///
     /// # Errors
     /// Fails if the binlog has no column names and contradicts the schema ([`Error::schema_mismatch`]).
     pub fn set_schema(&mut self, schema: &TableSchema) -> Result<(), Error> {
-        self.described = self.map.get().describe(Some(schema)).inspect_err(|_| self.postpone_lookup())?.into();
-        self.lookup = Lookup::Done;
+        // The schema may be that of another table, such as a shard. Statements are matched against this table's name.
+        let schema = TableSchema { database: self.database().into(), table: self.name().into(), ..schema.clone() };
+        let description = Description { layout: self.map.get().layout().into(), schema, line: None };
+        self.describe(Arc::new(description)).inspect_err(|_| self.postpone_lookup())
+    }
+
+    fn describe(&mut self, description: Arc<Description>) -> Result<(), Error> {
+        self.described = self.map.get().describe(Some(&description.schema))?.into();
+        self.lookup = Lookup::Done(description);
         Ok(())
     }
 
@@ -110,7 +123,7 @@ impl Table {
         let interval = match self.lookup {
             Lookup::Untried => 1,
             Lookup::Failed { interval, .. } => interval.saturating_mul(2).min(MAX_RETRY_INTERVAL),
-            Lookup::Done => return,
+            Lookup::Done(_) => return,
         };
         self.lookup = Lookup::Failed { left: interval, interval };
     }
@@ -147,6 +160,10 @@ impl core::fmt::Display for Table {
 #[derive(Debug, Default)]
 pub(super) struct Tables {
     by_id: BTreeMap<u64, Table>,
+    /// The descriptions, which outlive the ids.
+    pub(super) history: History,
+    /// The id of the table that the caller has just been given, and may have described.
+    lent: Option<u64>,
     bytes: usize,
     statement: u64,
     transaction: u64,
@@ -180,7 +197,12 @@ impl Tables {
             Entry::Occupied(known) => known.into_mut(),
             Entry::Vacant(slot) => {
                 self.bytes = self.bytes.saturating_add(map.definition().len());
-                slot.insert(Table::new(map))
+                let table = slot.insert(Table::new(map));
+                if let Some(description) = self.history.get(map.layout()) {
+                    // A restored description that does not fit leaves the table to be looked up.
+                    table.describe(Arc::clone(description)).ok();
+                }
+                table
             }
         };
 
@@ -191,7 +213,18 @@ impl Tables {
         }
         table.statement = self.statement;
         table.transaction = self.transaction;
+        self.lent = Some(map.table_id);
         Ok(table)
+    }
+
+    /// Adds the description of the table that was last defined to the history. This also brings back one that a
+    /// statement has outdated: if the server still uses the table's id, it has not changed the table.
+    pub(super) fn record_description(&mut self, version: u64) {
+        if let Some(id) = self.lent.take()
+            && let Some(Table { lookup: Lookup::Done(description), .. }) = self.by_id.get(&id)
+        {
+            self.history.insert(description, version);
+        }
     }
 
     fn make_room(&mut self, map: &TableMap<'_>) -> Result<(), Error> {

@@ -2,7 +2,8 @@
 
 use millstream_binlog::{BinlogReader, Item};
 
-use super::{ending_at, insert, primed, query, table_map};
+use super::{ending_at, insert, prepare, primed, query, reader, table_map};
+use crate::fuzz::{event_of, format_description};
 
 /// A program that answers the reader's lookups.
 struct Follower {
@@ -11,12 +12,24 @@ struct Follower {
     column: Option<&'static str>,
     lookups: usize,
     rows: Vec<String>,
+    /// The descriptions that were last reported, and how many reports there were.
+    stored: String,
+    reports: usize,
     offset: u32,
 }
 
 impl Follower {
     fn new(column: Option<&'static str>) -> Self {
-        Self { reader: primed(), column, lookups: 0, rows: Vec::new(), offset: 4 }
+        Self { reader: primed(), column, lookups: 0, rows: Vec::new(), stored: String::new(), reports: 0, offset: 4 }
+    }
+
+    /// Another program, which starts from what this one has stored.
+    fn restarted(&self, column: &'static str) -> Self {
+        let mut follower = Self::new(Some(column));
+        follower.reader = reader(&self.reader.resume_point().to_string());
+        follower.reader.restore_descriptions(&self.stored).unwrap();
+        follower.read(&[format_description("8.4.0")]);
+        follower
     }
 
     fn read(&mut self, events: &[Vec<u8>]) {
@@ -34,6 +47,11 @@ impl Follower {
                     Item::Rows(rows) => {
                         let mut changes = rows.changes().unwrap();
                         self.rows.push(changes.next().unwrap().unwrap().after.unwrap().to_string());
+                    }
+                    Item::End { descriptions: Some(descriptions), .. }
+                    | Item::Progress { descriptions: Some(descriptions), .. } => {
+                        self.stored = descriptions.to_string();
+                        self.reports += 1;
                     }
                     _ => {}
                 }
@@ -76,4 +94,118 @@ fn a_table_that_reaches_the_catalog_late_gets_its_names() {
         assert_eq!(follower.insert(1), "a=7");
     }
     assert_eq!(follower.lookups, 2);
+}
+
+fn rotation() -> [Vec<u8>; 2] {
+    [event_of(4, b"\x04\0\0\0\0\0\0\0b.2"), format_description("8.4.0")]
+}
+
+/// A follower that has seen the column `old`, which the catalog now calls `new`.
+fn behind() -> Follower {
+    let mut follower = Follower::new(Some("old"));
+    assert_eq!(follower.insert(1), "old=7");
+    follower.column = Some("new");
+    follower
+}
+
+#[test]
+fn a_description_outlives_the_table_id_and_the_file() {
+    let mut follower = behind();
+    assert_eq!(follower.insert(2), "old=7");
+    follower.read(&rotation());
+    assert_eq!(follower.insert(2), "old=7");
+    assert_eq!((follower.lookups, follower.reports), (1, 1));
+}
+
+#[test]
+fn only_a_statement_that_can_change_the_table_outdates_its_description() {
+    let outdates = |table: &str, database: &str, sql: &[u8]| {
+        let names = [b"\x01d\0", &[table.len() as u8][..], table.as_bytes()].concat();
+        let map = |id: u64| event_of(19, &[&id.to_le_bytes(), &names[..], b"\0\x01\x01\0\0"].concat());
+        let header = [&[0; 8][..], &[database.len() as u8, 0, 0, 0, 0]].concat();
+        let statement = event_of(2, &[&header, database.as_bytes(), b"\0", sql].concat());
+        let mut follower = Follower::new(Some("a"));
+        follower.read(&[map(1), insert(1, 7), statement, map(2)]);
+        follower.lookups == 2
+    };
+
+    for (table, database, sql, expected) in [
+        ("t", "d", &b"ALTER TABLE t RENAME COLUMN a TO b"[..], true),
+        ("t", "", b"/* tool */ alter table `D`.`T` change a b tinyint", true),
+        ("t", "d", b"/*!50100ALTER TABLE*/ /*!50100t*/ FORCE", true),
+        ("t", "d", b"RENAME TABLE x TO y, u TO t", true),
+        ("t", "d", b"CREATE OR REPLACE TABLE t (b TINYINT)", true),
+        ("t", "e", b"DROP TABLE d.t", true),
+        ("a`b-1", "d", b"DROP TABLE `a``b-1`", true),
+        ("2024", "d", b"DROP TABLE `2024`", true),
+        ("zoë", "d", b"DROP TABLE zo\xeb", true),
+        ("zoë", "d", b"DROP TABLE u", false),
+        ("t", "d", b"ALTER TABLE t_2 ADD tt INT", false),
+        ("t", "e", b"ALTER TABLE t ADD b INT", false),
+        ("t", "d", b"TRUNCATE TABLE t", false),
+        ("t", "d", b"ANALYZE TABLE t", false),
+    ] {
+        assert_eq!(outdates(table, database, sql), expected, "{}", sql.escape_ascii());
+    }
+}
+
+#[test]
+fn a_table_that_keeps_its_id_after_a_statement_keeps_its_description() {
+    let mut follower = behind();
+    follower.read(&[query("CREATE TABLE d.copy LIKE d.t")]);
+    assert_eq!(follower.insert(1), "old=7");
+    follower.read(&rotation());
+    assert_eq!(follower.insert(2), "old=7");
+}
+
+#[test]
+fn another_logged_definition_is_looked_up() {
+    let mut follower = behind();
+    let with_signedness = event_of(19, &[&table_map(2)[19..], b"\x01\x01\0"].concat());
+    follower.read(&[with_signedness, insert(2, 7)]);
+    assert_eq!(follower.rows[1], "new=7");
+}
+
+#[test]
+fn lost_changes_outdate_every_description() {
+    let mut follower = behind();
+    let incident = event_of(26, b"\x01\0\x04lost");
+    let mut items = follower.reader.read(&incident).unwrap();
+    while items.next_entry().unwrap().is_some() {}
+    assert_eq!(follower.insert(2), "new=7");
+}
+
+#[test]
+fn a_backlog_keeps_its_names_after_a_restart() {
+    let mut follower = behind().restarted("new");
+    assert_eq!(follower.insert(5), "old=7");
+    assert_eq!(follower.restarted("new").insert(5), "old=7");
+
+    follower.read(&[query("ALTER TABLE d.t RENAME COLUMN old TO new")]);
+    assert_eq!(follower.restarted("new").insert(6), "new=7");
+    assert_eq!(follower.insert(6), "new=7");
+}
+
+#[test]
+fn the_stored_descriptions_stay_with_a_resume_point_that_xa_holds() {
+    let mut follower = behind();
+    follower.read(&[query("XA START X'01',X'',1"), table_map(1), insert(1, 7), prepare(1)]);
+    follower.read(&[query("ALTER TABLE d.t RENAME COLUMN old TO new")]);
+    assert_eq!(follower.insert(2), "new=7");
+    assert_eq!(follower.restarted("later").insert(1), "old=7");
+
+    follower.read(&[query("XA COMMIT X'01',X'',1")]);
+    assert_eq!(follower.restarted("later").insert(2), "new=7");
+}
+
+#[test]
+fn the_stored_form_stays_readable_and_is_checked() {
+    let stored = "AWQAAXQAAQEAAA== ZA== dA== b2xk,Tk8=,dGlueWludA==,dGlueWludA==,-,-,-,-,-,-,MA==,MA==\n";
+    assert_eq!(behind().stored, stored);
+
+    for length in 1..stored.len() - 5 {
+        let error = reader("b.1:4").restore_descriptions(&stored[..length]).unwrap_err();
+        assert!(error.to_string().contains("malformed"), "{length}");
+    }
+    assert!(primed().restore_descriptions(stored).unwrap_err().to_string().contains("before you read"));
 }
