@@ -4,19 +4,26 @@
 //! cargo run -p millstream-binlog --example follow -- mysql://repl:secret@127.0.0.1:3306 STATE_FILE
 //! ```
 //!
-//! Set `binlog_row_metadata=FULL` if you can. Otherwise, rows from before an ALTER TABLE may get today's column names.
+//! STATE_FILE.tables describes the tables at that point. Delete it if you edit STATE_FILE.
+//!
+//! Set `binlog_row_metadata=FULL` if you can. Otherwise, a table that is altered before this program first sees it may
+//! give its older rows today's column names.
 
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "an example prints")]
 
 use std::{error::Error, fs, io, time::Duration};
 
-use millstream_binlog::{BinlogReader, Item, ResumePoint};
+use millstream_binlog::{BinlogReader, Item, Outcome, ResumePoint};
 use millstream_wire::{BinlogDump, ConnectOptions, Connection};
 
 #[tokio::main(flavor = "current_thread")]
 pub(crate) async fn main() -> Result<(), Box<dyn Error>> {
     let (url, state) = std::env::args().nth(1).zip(std::env::args().nth(2)).ok_or("usage: follow URL STATE_FILE")?;
-    while let Err(error) = follow(&url.parse()?, &state).await {
+    let mut in_transaction = false;
+    while let Err(error) = follow(&url.parse()?, &state, &mut in_transaction).await {
+        if std::mem::take(&mut in_transaction) {
+            println!("{}", Outcome::Interrupted); // The rows above will come again.
+        }
         if !error.downcast_ref().is_some_and(millstream_wire::Error::is_retryable) {
             return Err(error.to_string().into());
         }
@@ -26,20 +33,28 @@ pub(crate) async fn main() -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
-async fn follow(server: &ConnectOptions, state: &str) -> Result<(), Box<dyn Error>> {
+async fn follow(server: &ConnectOptions, state: &str, in_transaction: &mut bool) -> Result<(), Box<dyn Error>> {
     let mut sql = Connection::connect(server).await?;
+    let tables = &format!("{state}.tables");
     if !fs::exists(state)? {
+        store(tables, &"")?;
         store(state, &sql.binlog_position().await?)?;
     }
     let start: ResumePoint = fs::read_to_string(state)?.parse()?;
+
     // The server id and the UUID must be unique among the server's replicas.
     let dump = BinlogDump::new(start.clone().into(), 4711, "7e51f3a0-0b5c-4bd1-9f5e-0d8f6f0f3a11");
     let mut events = Connection::connect(server).await?.dump(dump).await?;
     let mut reader = BinlogReader::new(start);
+    if fs::exists(tables)? {
+        reader.restore_descriptions(&fs::read_to_string(tables)?)?;
+    }
+
     while let Some(event) = events.next().await? {
         let mut items = reader.read(&event)?;
         while let Some(item) = items.next()? {
             match item {
+                Item::Begin { .. } => *in_transaction = true,
                 Item::Table(table) if table.needs_catalog() => {
                     let columns = sql.query_all(&table.catalog_query()).await?;
                     table.set_catalog(columns.rows()).unwrap_or_else(|error| eprintln!("{error}"));
@@ -53,11 +68,16 @@ async fn follow(server: &ConnectOptions, state: &str) -> Result<(), Box<dyn Erro
                 Item::Statement(query) => println!("{}", String::from_utf8_lossy(query.sql)),
                 Item::Savepoint(name) => println!("SAVEPOINT {name}"),
                 Item::RollbackTo(name) => println!("ROLLBACK TO {name}"),
-                Item::End { outcome, resume, .. } => {
+                Item::End { outcome, resume, descriptions, .. } => {
+                    *in_transaction = false;
                     println!("{outcome}"); // The rows above count only if they are committed.
+                    descriptions.map_or(Ok(()), |it| store(tables, &it))?;
                     store(state, resume)?;
                 }
-                Item::Progress { resume, .. } => store(state, resume)?,
+                Item::Progress { resume, descriptions, .. } => {
+                    descriptions.map_or(Ok(()), |it| store(tables, &it))?;
+                    store(state, resume)?;
+                }
                 _ => {}
             }
         }
@@ -65,8 +85,8 @@ async fn follow(server: &ConnectOptions, state: &str) -> Result<(), Box<dyn Erro
     Ok(())
 }
 
-/// Replaces the file atomically, so that a kill cannot leave half a position.
-fn store(state: &str, point: &impl ToString) -> io::Result<()> {
-    fs::write(format!("{state}.new"), point.to_string())?;
-    fs::rename(format!("{state}.new"), state)
+/// Replaces the file atomically, so that a kill cannot leave half of it.
+fn store(path: &str, content: &impl ToString) -> io::Result<()> {
+    fs::write(format!("{path}.new"), content.to_string())?;
+    fs::rename(format!("{path}.new"), path)
 }

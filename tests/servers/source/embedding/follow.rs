@@ -65,11 +65,10 @@ fn survives_kills(server: &Server, by_gtid: bool) {
     // Otherwise nothing repeats.
     await_stored();
     process.kill().unwrap();
-    sql("DELETE FROM n WHERE a = 3");
+    // The backlog keeps its column names, although the catalog no longer has them.
+    sql("DELETE FROM n WHERE a = 3; ALTER TABLE n RENAME COLUMN a TO b; UPDATE n SET b = 4");
     let _process = start();
-    expect("delete $db.n: a=3|COMMIT|");
-    sql("ALTER TABLE n RENAME COLUMN a TO b; UPDATE n SET b = 4");
-    expect("ALTER TABLE n RENAME COLUMN a TO b|COMMIT|update $db.n: b=2 -> b=4|COMMIT|");
+    expect("delete $db.n: a=3|COMMIT|ALTER TABLE n RENAME COLUMN a TO b|COMMIT|update $db.n: b=2 -> b=4|COMMIT|");
 
     if is_mariadb {
         sql("CREATE TABLE m (c INT) ENGINE = MyISAM; BEGIN; INSERT INTO n VALUES (5); SAVEPOINT `s 1`; INSERT INTO n VALUES (6);
@@ -84,6 +83,16 @@ fn survives_kills(server: &Server, by_gtid: bool) {
     sql("INSERT INTO n VALUES (8)");
     expect("insert $db.n: b=8|COMMIT|");
     assert!(fs::read_to_string(&err).unwrap().contains("reconnecting"));
+
+    // The catalog connection is lost while it is idle, and is next needed inside a transaction.
+    sql("CREATE TABLE late (d INT)");
+    expect("CREATE TABLE late (d INT)|COMMIT|");
+    for row in server.sql("SELECT ID FROM information_schema.PROCESSLIST WHERE USER = 'repl' AND COMMAND = 'Sleep'") {
+        // Only fails if the session has already ended.
+        server.try_sql(&format!("KILL {}", row[0])).ok();
+    }
+    sql("BEGIN; INSERT INTO n VALUES (9); INSERT INTO late VALUES (10); COMMIT");
+    expect("insert $db.n: b=9|INTERRUPTED|insert $db.n: b=9|insert $db.late: d=10|COMMIT|");
 }
 
 #[test]
