@@ -1,5 +1,6 @@
 //! Bodies of the fuzz targets over this crate. The targets and the test `generated` run the same code.
 
+mod choices;
 pub(crate) mod event;
 pub(crate) mod file;
 pub(crate) mod gtid_encoding;
@@ -9,6 +10,7 @@ pub(crate) mod json_diff;
 mod json_text;
 pub(crate) mod mariadb;
 pub(crate) mod payload;
+mod primitives;
 mod reader;
 pub(crate) mod round_trip;
 pub(crate) mod rows;

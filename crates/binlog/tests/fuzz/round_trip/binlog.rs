@@ -1,9 +1,9 @@
 //! Generates a table and a transaction on it, and writes them as events.
 
-use super::super::{event_of, format_description};
-use super::choices::Choices;
 use super::column::Column;
-use super::encode::{bitmap, counted, lenenc, little, zlib, zstd};
+use crate::fuzz::choices::Choices;
+use crate::fuzz::primitives::{bitmap, counted, lenenc, little, zlib, zstd};
+use crate::fuzz::{event_of, format_description};
 
 /// `binlog_row_metadata`.
 #[derive(Clone, Copy, PartialEq, PartialOrd)]

@@ -1,8 +1,9 @@
 //! Generates columns: their description in the binlog and in the catalog, and their values.
 
-use super::choices::Choices;
-use super::encode::{self, Sample, big, hex, little};
+use super::encode::{self, Sample};
 use super::json;
+use crate::fuzz::choices::Choices;
+use crate::fuzz::primitives::{big, hex, little, zlib};
 
 #[derive(Clone, Copy)]
 pub(super) struct Charset {
@@ -180,7 +181,7 @@ fn string(c: &mut Choices<'_>, is_mariadb: bool) -> Column {
         }),
         2 if is_mariadb => column(long, 140, &[2], move |c| {
             let (bytes, text) = characters(c, charset, size);
-            prefixed(2, (if c.flag() { encode::zlib(&bytes) } else { [vec![0], bytes].concat() }, text))
+            prefixed(2, (if c.flag() { zlib(&bytes) } else { [vec![0], bytes].concat() }, text))
         }),
         _ => {
             let (ty, prefix) = c.pick(&[("tiny", 1), ("", 2), ("medium", 3), ("long", 4)]);

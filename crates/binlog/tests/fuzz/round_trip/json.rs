@@ -1,7 +1,8 @@
 //! Generates documents in MySQL's binary JSON format.
 
-use super::choices::Choices;
-use super::encode::{Clock, Sample, date, decimal, integer, little, packed_date};
+use super::encode::{Clock, Sample, date, decimal, integer, packed_date};
+use crate::fuzz::choices::Choices;
+use crate::fuzz::primitives::little;
 
 /// A value that starts with its type byte.
 pub(super) fn value(c: &mut Choices<'_>, depth: usize) -> Sample {

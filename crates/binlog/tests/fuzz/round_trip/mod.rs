@@ -2,7 +2,6 @@
 //! submodules, which encode the values and compute their text, share no code with it.
 
 mod binlog;
-mod choices;
 mod column;
 mod encode;
 mod json;
@@ -10,8 +9,8 @@ mod json;
 use millstream_binlog::reader::{Field, Image};
 use millstream_binlog::{BinlogReader, ColumnPicker, ColumnValue, Item, Outcome, Position, Row, RowLayout};
 
+use super::choices::Choices;
 use binlog::{Binlog, Metadata, name};
-use choices::Choices;
 
 /// Input: any bytes. They choose the server, its settings, the columns and the values.
 pub(crate) fn run(data: &[u8]) {
