@@ -5,8 +5,10 @@ use millstream_wire::flags::ColumnFlags;
 use millstream_wire::response::Values;
 use millstream_wire::{ColumnDefinition, ColumnType, RowFormat, Value};
 
-/// `u8 columns, (u8 type, u8 unsigned)…, packet`.
+/// `u8 columns, (u8 type, u8 unsigned)…, packet`. The same bytes also choose the values of a valid row.
 pub(crate) fn run(data: &[u8]) {
+    super::generated_rows::run(data, RowFormat::Binary);
+
     let Some((&count, mut rest)) = data.split_first() else { return };
     let mut columns = Vec::new();
     for _ in 0..count % 64 {

@@ -2,8 +2,11 @@
 
 pub(crate) mod auth;
 pub(crate) mod binary_row;
+mod choices;
 pub(crate) mod compressed;
 pub(crate) mod dump;
+mod generated_packets;
+mod generated_rows;
 pub(crate) mod handshake;
 pub(crate) mod packet;
 pub(crate) mod prepare;

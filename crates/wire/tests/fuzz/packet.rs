@@ -3,8 +3,10 @@
 use bytes::{Bytes, BytesMut};
 use millstream_wire::packet::{MAX_FRAME, MAX_PACKET, PacketCodec};
 
-/// `u8 flags, u8 size of the pieces, the server's stream`.
+/// `u8 flags, u8 size of the pieces, the server's stream`. The same bytes also choose valid packets.
 pub(crate) fn run(data: &[u8]) {
+    super::generated_packets::run(data);
+
     let Some((&[flags, cut], stream)) = data.split_first_chunk::<2>() else { return };
     let limit = if flags & 1 == 0 { MAX_PACKET } else { 100 };
     let commanded = flags & 2 != 0;

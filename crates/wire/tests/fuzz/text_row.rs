@@ -5,8 +5,10 @@ use millstream_wire::response::Values;
 use millstream_wire::response::encode_text_row;
 use millstream_wire::{ColumnDefinition, RowFormat, Value};
 
-/// `u8 columns, packet`.
+/// `u8 columns, packet`. The same bytes also choose the values of a valid row.
 pub(crate) fn run(data: &[u8]) {
+    super::generated_rows::run(data, RowFormat::Text);
+
     let Some((&count, packet)) = data.split_first() else { return };
     let columns = vec![ColumnDefinition::text("c"); usize::from(count % 64)];
     let values = || Values::new(packet, &columns, RowFormat::Text);
