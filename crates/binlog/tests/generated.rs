@@ -7,7 +7,8 @@ use proptest::prelude::*;
 
 type Body = fn(&[u8]);
 
-const TARGETS: [(&str, Body); 12] = [
+const TARGETS: [(&str, Body); 13] = [
+    ("resume", crate::fuzz::resume::run),
     ("round_trip", crate::fuzz::round_trip::run),
     ("event", event::run),
     ("rows", rows::run),
@@ -47,6 +48,16 @@ fn generated_values_come_back() {
     for _ in 0..5000 {
         rng.fill(&mut choices);
         crate::fuzz::round_trip::run(&choices);
+    }
+}
+
+#[test]
+fn generated_histories_can_be_resumed_at_every_point() {
+    let mut rng = fastrand::Rng::with_seed(1);
+    let mut choices = [0; 300];
+    for _ in 0..300 {
+        rng.fill(&mut choices);
+        crate::fuzz::resume::run(&choices);
     }
 }
 

@@ -12,6 +12,7 @@ pub(crate) mod mariadb;
 pub(crate) mod payload;
 mod primitives;
 mod reader;
+pub(crate) mod resume;
 pub(crate) mod round_trip;
 pub(crate) mod rows;
 pub(crate) mod table_map;
