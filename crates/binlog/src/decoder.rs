@@ -134,8 +134,8 @@ impl EventDecoder {
     /// without those four bytes.
     #[inline(always)]
     fn checked_body<'a>(&self, raw: &'a [u8], tail: &'a [u8], prefix: &[u8], place: Place) -> Result<&'a [u8], Error> {
-        let (Some((summed, crc)), true) = (tail.split_last_chunk::<CRC_LEN>(), raw.len() >= EventHeader::LEN + CRC_LEN)
-        else {
+        let has_room = raw.len() >= EventHeader::LEN + CRC_LEN;
+        let Some((summed, crc)) = tail.split_last_chunk::<CRC_LEN>().filter(|_| has_room) else {
             return Err(place.malformed(ParseError::new("checksum", ParseErrorKind::BadLength, 0)));
         };
         let mut hasher = self.crc.clone();
@@ -143,7 +143,8 @@ impl EventDecoder {
             hasher.update(prefix);
         }
         hasher.update(summed);
-        let (stated, computed) = (u32::from_le_bytes(*crc), hasher.finalize());
+        let stated = u32::from_le_bytes(*crc);
+        let computed = hasher.finalize();
         if stated != computed {
             return Err(place.checksum(stated, computed));
         }

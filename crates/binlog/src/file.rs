@@ -66,7 +66,8 @@ impl<R: Read> BinlogFile<R> {
             },
         };
         self.encrypted = event == EventType::START_ENCRYPTION;
-        let (from, offset) = (self.start, self.offset);
+        let from = self.start;
+        let offset = self.offset;
         self.advance(length);
         let bytes = self.buffer.get(from..self.start).unwrap_or_default();
         Ok(Some(RawEvent { offset, bytes }))
@@ -163,7 +164,8 @@ mod tests {
 
     impl Read for Slow<'_> {
         fn read(&mut self, buf: &mut [u8]) -> std::io::Result<usize> {
-            let (Some((first, rest)), Some(slot)) = (self.0.split_first(), buf.first_mut()) else { return Ok(0) };
+            let Some((first, rest)) = self.0.split_first() else { return Ok(0) };
+            let Some(slot) = buf.first_mut() else { return Ok(0) };
             *slot = *first;
             self.0 = rest;
             Ok(1)

@@ -66,7 +66,8 @@ pub(crate) enum InflateError {
 /// Appends the decompressed `input`, which must be `size` bytes. `out` grows with the output, never by the declared
 /// size.
 pub(crate) fn inflate(zlib: &mut Decompress, input: &[u8], size: usize, out: &mut Vec<u8>) -> Result<(), InflateError> {
-    let (begin, mut rest) = (out.len(), input);
+    let begin = out.len();
+    let mut rest = input;
     loop {
         let start = out.len();
         let done = start.saturating_sub(begin);
@@ -78,7 +79,8 @@ pub(crate) fn inflate(zlib: &mut Decompress, input: &[u8], size: usize, out: &mu
         let before = (zlib.total_in(), zlib.total_out());
         let status = zlib.decompress(rest, out.get_mut(start..).unwrap_or_default(), FlushDecompress::None);
         let moved = |now: u64, before: u64| usize::try_from(now.saturating_sub(before)).unwrap_or(usize::MAX);
-        let (read, written) = (moved(zlib.total_in(), before.0), moved(zlib.total_out(), before.1));
+        let read = moved(zlib.total_in(), before.0);
+        let written = moved(zlib.total_out(), before.1);
         rest = rest.get(read..).unwrap_or_default();
         out.truncate(start.saturating_add(written));
         let done = done.saturating_add(written);

@@ -145,7 +145,8 @@ impl<'a, 't> Rows<'a, 't> {
             return Ok(r);
         }
         // Visit only present columns, so that a one-byte row does not cost a scan of thousands of columns.
-        let (mut at, mut from) = (0usize, 0usize);
+        let mut at = 0usize;
+        let mut from = 0usize;
         while let Some(i) = shape.present.next_set(from) {
             let Some(column) = self.schema.columns.get(i) else { break };
             if !nulls.is_set(at) {

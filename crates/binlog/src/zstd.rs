@@ -45,7 +45,8 @@ impl Context {
     }
 
     pub(crate) fn step(&mut self, input: &[u8], output: &mut [u8]) -> io::Result<Step> {
-        let (mut input, mut output) = (InBuffer::around(input), OutBuffer::around(output));
+        let mut input = InBuffer::around(input);
+        let mut output = OutBuffer::around(output);
         // 0: the frame is complete and flushed.
         let remaining = self.0.decompress_stream(&mut output, &mut input).map_err(failed)?;
         Ok(Step { read: input.pos(), written: output.pos(), frame_open: remaining != 0 })

@@ -194,7 +194,10 @@ impl PacketCodec {
             if !ordinary || !take(buf.len().wrapping_sub(behind.len()), packet) {
                 break;
             }
-            (self.sequence, self.fresh, self.any_order, rest) = (sequence.wrapping_add(1), false, false, next);
+            self.sequence = sequence.wrapping_add(1);
+            self.fresh = false;
+            self.any_order = false;
+            rest = next;
         }
         buf.split_to(buf.len().wrapping_sub(rest.len())).freeze()
     }
@@ -288,7 +291,9 @@ mod tests {
     fn a_large_packet_has_a_buffer_of_its_own_size() {
         for len in [MAX_IN_PLACE + 1, 3 * INITIAL_CAPACITY, MAX_FRAME, 3 * MAX_FRAME + 5_000_000] {
             let bytes = frames(&vec![7; len]);
-            let (mut codec, mut buf, mut largest) = (PacketCodec::new(MAX_PACKET), BytesMut::new(), 0);
+            let mut codec = PacketCodec::new(MAX_PACKET);
+            let mut buf = BytesMut::new();
+            let mut largest = 0;
             let mut packet = None;
             for (i, part) in bytes.chunks(100_000).enumerate() {
                 buf.extend_from_slice(part);
@@ -356,10 +361,14 @@ mod tests {
             payloads in prop::collection::vec(prop::collection::vec(any::<u8>(), 0..300), 0..20),
             cuts in prop::collection::vec(1usize..64, 1..40),
         ) {
-            let (mut bytes, mut writer) = (Vec::new(), PacketCodec::new(MAX_PACKET));
+            let mut bytes = Vec::new();
+            let mut writer = PacketCodec::new(MAX_PACKET);
             for p in &payloads { writer.encode(p, &mut bytes); }
-            let (mut codec, mut buf, mut got) = (PacketCodec::new(MAX_PACKET), BytesMut::new(), Vec::new());
-            let (mut rest, mut cuts) = (&bytes[..], cuts.iter().cycle());
+            let mut codec = PacketCodec::new(MAX_PACKET);
+            let mut buf = BytesMut::new();
+            let mut got = Vec::new();
+            let mut rest = &bytes[..];
+            let mut cuts = cuts.iter().cycle();
             while !rest.is_empty() {
                 let (head, tail) = rest.split_at((*cuts.next().unwrap()).min(rest.len()));
                 buf.extend_from_slice(head);

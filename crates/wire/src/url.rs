@@ -104,11 +104,13 @@ fn parse_address(address: &str) -> Result<(&str, u16), Error> {
 }
 
 fn apply_parameters(options: &mut ConnectOptions, query: &str) -> Result<(), Error> {
-    let (mut certificate, mut key) = (None, None);
+    let mut certificate = None;
+    let mut key = None;
     let mut seen = Vec::new();
     for parameter in query.split('&').filter(|parameter| !parameter.is_empty()) {
         let (name, value) = split(parameter, "=");
-        let (name, value) = (normalize(name), decode_text(value)?);
+        let name = normalize(name);
+        let value = decode_text(value)?;
         if value.is_empty() || seen.contains(&name) {
             return Err(Error::usage("each URL parameter must appear once, as name=value"));
         }

@@ -29,10 +29,15 @@ use crate::table::{Charset, Column, ColumnType, TableSchema};
 /// Returns the query whose result [`schema`] reads. It runs on MySQL 5.6 and later, and on MariaDB, in any SQL mode.
 #[must_use]
 pub fn query(database: &str, table: &str) -> String {
-    let [database, table] = [database, table].map(|name| String::from_iter(name.bytes().map(|b| format!("{b:02x}"))));
+    let hex = |name: &str| String::from_iter(name.bytes().map(|b| format!("{b:02x}")));
+    let database = hex(database);
+    let table = hex(table);
     let of_table = format!("TABLE_SCHEMA = _utf8 X'{database}' AND TABLE_NAME = _utf8 X'{table}'");
-    let [columns, indexes, tables] =
-        ["COLUMNS c", "STATISTICS s", "TABLES"].map(|view| format!("FROM information_schema.{view} WHERE {of_table}"));
+    let from = |view: &str| format!("FROM information_schema.{view} WHERE {of_table}");
+    let columns = from("COLUMNS c");
+    let indexes = from("STATISTICS s");
+    let tables = from("TABLES");
+
     // The last two numbers describe the hidden columns of MariaDB, which alone runs the comments.
     format!(
         "SELECT COLUMN_NAME, IS_NULLABLE, DATA_TYPE, COLUMN_TYPE, CHARACTER_OCTET_LENGTH, NUMERIC_PRECISION, \
@@ -58,7 +63,9 @@ pub fn schema<V: AsRef<[u8]>>(database: &str, table: &str, rows: &[Vec<Option<V>
     if rows.is_empty() {
         return Err(failed("the table no longer exists, or the account lacks the SELECT privilege on it"));
     }
-    let (mut columns, mut key, mut hidden) = (Vec::new(), Vec::new(), (false, 0));
+    let mut columns = Vec::new();
+    let mut key = Vec::new();
+    let mut hidden = (false, 0);
     for row in rows {
         let texts = row.iter().map(|value| value.as_ref().map(|value| text(value.as_ref())));
         let texts = Vec::from_iter(texts);
@@ -80,22 +87,21 @@ pub fn schema<V: AsRef<[u8]>>(database: &str, table: &str, rows: &[Vec<Option<V>
         else {
             return Err(failed("the rows are not the result of `catalog::query`"));
         };
-        let [octets, precision, scale, fsp, key_part] =
-            [octets, precision, scale, fsp, key_part].map(|number| number?.parse().ok());
+        let number = |text: Option<&str>| text?.parse::<u64>().ok();
         let nullable = nullable == Some("YES");
         let row = ColumnRow {
             name,
             nullable,
             data_type,
             column_type,
-            octets,
-            precision,
-            scale,
-            fsp,
+            octets: number(octets),
+            precision: number(precision),
+            scale: number(scale),
+            fsp: number(fsp),
             charset,
             ..ColumnRow::default()
         };
-        key.extend(key_part.map(|part| (part, columns.len())));
+        key.extend(number(key_part).map(|part| (part, columns.len())));
         columns.push(column::column_with(&row, Some("?")).map_err(|why| failed(&why))?);
         hidden = (versioned == Some("1"), hashes.and_then(|count| count.parse::<u8>().ok()).unwrap_or(0));
     }

@@ -88,7 +88,8 @@ impl<'a> CompressedRows<'a> {
 
 impl fmt::Debug for CompressedRows<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (kind, id) = (self.packed.kind, self.packed.table_id);
+        let kind = self.packed.kind;
+        let id = self.packed.table_id;
         write!(f, "CompressedRows({kind:?} in table {id}, {} bytes)", self.compressed_len())
     }
 }

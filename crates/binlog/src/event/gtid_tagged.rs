@@ -61,7 +61,9 @@ impl GtidEvent {
         }
         let must_know = varint(&mut r, "gtid last non-ignorable field")?;
 
-        let (mut uuid, mut tag, mut gno) = ([0; 16], Tag::default(), 0i64);
+        let mut uuid = [0; 16];
+        let mut tag = Tag::default();
+        let mut gno = 0i64;
         let mut event = Self {
             gtid: None,
             flags: 0,

@@ -27,7 +27,8 @@ impl<'a> Heartbeat<'a> {
     /// Parses `(u8 type, lenenc length, value)` fields until type 0. Type 1 is the file name, and type 2 is the
     /// position as a length-encoded integer.
     pub(crate) fn parse_v2(mut r: Reader<'a>) -> Result<Self, ParseError> {
-        let (mut file, mut position) = (None, None);
+        let mut file = None;
+        let mut position = None;
         while !r.is_empty() {
             let ty = r.u8("heartbeat field type")?;
             if ty == 0 {

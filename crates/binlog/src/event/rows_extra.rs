@@ -29,7 +29,8 @@ impl<'a> RowsEvent<'a> {
     /// Yields an error and stops at a truncated part, or at an unknown part from a newer server. This does not affect
     /// reading the rows.
     pub fn extra_parts(&self) -> impl Iterator<Item = Result<RowsExtra<'a>, ParseError>> + use<'a> {
-        let (mut r, kind) = (Reader::new(self.extra), self.kind);
+        let mut r = Reader::new(self.extra);
+        let kind = self.kind;
         core::iter::from_fn(move || {
             if r.is_empty() {
                 return None;

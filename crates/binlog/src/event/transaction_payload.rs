@@ -42,7 +42,9 @@ impl fmt::Debug for TransactionPayload<'_> {
 
 impl<'a> TransactionPayload<'a> {
     pub(crate) fn parse(mut r: Reader<'a>, place: Place) -> Result<Self, ParseError> {
-        let (mut size, mut compression, mut uncompressed_size) = (None, None, None);
+        let mut size = None;
+        let mut compression = None;
+        let mut uncompressed_size = None;
         loop {
             let tag = r.lenenc("payload header tag")?;
             if tag == 0 {
@@ -109,7 +111,8 @@ impl PayloadReader {
     /// than `max_payload` bytes.
     #[must_use]
     pub fn new(max_event: usize, max_payload: u64) -> Self {
-        let (buffer, shared) = (Vec::new(), Bytes::new());
+        let buffer = Vec::new();
+        let shared = Bytes::new();
         Self { zstd: None, buffer, start: 0, end: 0, shared, max_event, max_payload }
     }
 
@@ -119,13 +122,15 @@ impl PayloadReader {
     /// Fails if the payload uses zstd and the `zstd` feature is disabled ([`Error::is_unsupported`]), or if the
     /// decompression context cannot be allocated.
     pub fn open<'r, 'a>(&'r mut self, payload: &TransactionPayload<'a>) -> Result<PayloadEvents<'r, 'a>, Error> {
-        (self.start, self.end) = (0, 0);
+        self.start = 0;
+        self.end = 0;
         self.shared.clear();
         if self.buffer.len() > KEEP {
             self.buffer.truncate(KEEP);
             self.buffer.shrink_to_fit();
         }
-        let (mut input, mut opened) = (payload.payload, 0);
+        let mut input = payload.payload;
+        let mut opened = 0;
         if payload.compression == Compression::Zstd {
             if cfg!(not(feature = "zstd")) {
                 return Err(payload
@@ -137,7 +142,9 @@ impl PayloadReader {
                 self.zstd = Some(Context::create().map_err(failed)?);
             }
             if let Some(size) = self.decompress_all(payload) {
-                (self.end, input, opened) = (size, &[], size as u64);
+                self.end = size;
+                input = &[];
+                opened = size as u64;
             } else if let Some(zstd) = &mut self.zstd {
                 zstd.begin().map_err(failed)?;
             }
@@ -207,7 +214,9 @@ impl PayloadReader {
         self.take(n);
         let rest = self.unread().to_vec();
         let taken = from..self.start;
-        (self.start, self.end, self.shared) = (0, rest.len(), Bytes::new());
+        self.start = 0;
+        self.end = rest.len();
+        self.shared = Bytes::new();
         Bytes::from(core::mem::replace(&mut self.buffer, rest)).slice(taken)
     }
 }

@@ -57,7 +57,8 @@ impl GtidSet {
             }
             let tsid = Tsid { uuid, tag };
             for _ in 0..intervals {
-                let (start, end) = (r.u64_le("gtid_set interval start")?, r.u64_le("gtid_set interval end")?);
+                let start = r.u64_le("gtid_set interval start")?;
+                let end = r.u64_le("gtid_set interval end")?;
                 if start == 0 || start >= end || end > GNO_END {
                     return Err(r.error("gtid_set interval", ParseErrorKind::BadLength));
                 }

@@ -50,7 +50,8 @@ impl Intervals {
 
     /// Adds `[start, end)`, clamped to the valid transaction numbers. Returns whether the set changed.
     pub(super) fn insert(&mut self, start: u64, end: u64) -> bool {
-        let (mut start, mut end) = (start.max(1), end.min(GNO_END));
+        let mut start = start.max(1);
+        let mut end = end.min(GNO_END);
         if start >= end {
             return false;
         }

@@ -292,7 +292,10 @@ mod tests {
         /// Bug: 91
         #[test]
         fn agrees_with_a_set_of_numbers(a in parts(), b in parts()) {
-            let (sa, sb, ma, mb) = (of(&a), of(&b), numbers(&a), numbers(&b));
+            let sa = of(&a);
+            let sb = of(&b);
+            let ma = numbers(&a);
+            let mb = numbers(&b);
             check(&sa, &ma)?;
             let mut union = sa.clone();
             union.union(&sb);

@@ -43,7 +43,8 @@ impl<'a> TableRows<'a> {
     /// # Errors
     /// Same as [`Table::schema`] and [`into_event`](Self::into_event).
     pub fn changes(self) -> Result<Changes<'a>, Error> {
-        let (table, described) = (self.table, self.table.described()?);
+        let table = self.table;
+        let described = table.described()?;
         Ok(Changes { table, described, rows: self.into_event()?.rows(&described.schema), completed: Vec::new() })
     }
 

@@ -257,7 +257,8 @@ impl Items<'_> {
             (Stage::Inner(_), _) => None,
         };
         let Some((mut event, place)) = next else {
-            (self.stage, reader.is_unfinished) = (stage, false);
+            self.stage = stage;
+            reader.is_unfinished = false;
             return Ok(None);
         };
         let item = reader.state.item(&mut event, &mut reader.inflater)?;

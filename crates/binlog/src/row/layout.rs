@@ -25,7 +25,8 @@ impl RowLayout {
         schema.columns.first()?;
         let columns = schema.columns.iter().map(|column| Step::over(&column.ty)).collect::<Option<_>>()?;
         let key_columns = schema.key.iter().max().map_or(0, |last| last.saturating_add(1));
-        let (whole, key) = (Gap::over(&schema.columns)?, Gap::over(schema.columns.get(..key_columns)?)?);
+        let whole = Gap::over(&schema.columns)?;
+        let key = Gap::over(schema.columns.get(..key_columns)?)?;
         Some(Self { columns, whole, key_columns, key })
     }
 
@@ -56,7 +57,8 @@ impl RowLayout {
         let values =
             |image| self.nulls(image).filter(|(nulls, _)| nulls.is_clear(self.key_columns)).map(|(_, values)| values);
         let alike = || {
-            let (one, other) = (values(one)?, values(other)?);
+            let one = values(one)?;
+            let other = values(other)?;
             Some(other.starts_with(one.get(..one.len().wrapping_sub(self.key.pass(one)?.len()))?))
         };
         self.key_columns > 0 && alike() == Some(true)

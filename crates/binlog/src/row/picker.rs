@@ -69,7 +69,8 @@ impl ColumnPicker {
     #[inline]
     pub fn find<'a>(&self, image: &'a [u8]) -> impl Iterator<Item = (usize, Option<&'a [u8]>)> {
         let (nulls, mut rest) = image.split_at_checked(self.null_bytes).unwrap_or_default();
-        let (nulls, mut from) = (Bitmap::new(nulls), 0);
+        let nulls = Bitmap::new(nulls);
+        let mut from = 0;
         let has_no_null = nulls.is_clear(self.steps.len());
         self.picks.iter().map_while(move |(at, gap)| {
             rest = if has_no_null { gap.pass(rest)? } else { self.pass(nulls, from..*at, rest)? };

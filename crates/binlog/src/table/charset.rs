@@ -396,7 +396,8 @@ fn user_defined(code: &[u8]) -> Option<u32> {
         [0x8f, row, column] => (0xe3ac, row, column),
         _ => return None,
     };
-    let (row, column) = (row.checked_sub(0xf5)?, column.checked_sub(0xa1)?);
+    let row = row.checked_sub(0xf5)?;
+    let column = column.checked_sub(0xa1)?;
     (row < 10 && column < 94).then_some(())?;
     u32::from(row).checked_mul(94)?.checked_add(u32::from(column))?.checked_add(base)
 }

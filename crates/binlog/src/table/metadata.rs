@@ -188,7 +188,11 @@ impl<'a> Definition<'a> {
 
     /// Builds the columns. Metadata that the binlog lacks comes from `catalog`, or else from defaults.
     fn columns(&self, catalog: Lookup<'_, '_>) -> Result<Vec<Column>, ParseError> {
-        let (mut numeric, mut character, mut enums, mut set_at, mut enum_at) = (0usize, 0usize, 0usize, 0usize, 0usize);
+        let mut numeric = 0usize;
+        let mut character = 0usize;
+        let mut enums = 0usize;
+        let mut set_at = 0usize;
+        let mut enum_at = 0usize;
         let mut out = Vec::new();
         for (i, p) in self.physical.iter().enumerate() {
             let hint = catalog(i);
@@ -285,7 +289,8 @@ impl<'a> Definition<'a> {
             catalog: other,
         };
         if self.physical.len() != catalog.columns.len() && !self.has_hidden_hashes(catalog.columns.len()) {
-            let (log, other) = (self.physical.len().to_string(), catalog.columns.len().to_string());
+            let log = self.physical.len().to_string();
+            let other = catalog.columns.len().to_string();
             return Ok(Err(differ(None, "the number of columns", log, other)));
         }
         let columns = self.columns(&|at| catalog.columns.get(at))?;
@@ -303,7 +308,8 @@ impl<'a> Definition<'a> {
                 return Ok(Err(differ(at, "nullability", word(ours.nullable), word(theirs.nullable))));
             }
             if theirs.collation != 0 && ours.charset != Charset::Binary && ours.collation != theirs.collation {
-                let (log, other) = (ours.collation.to_string(), theirs.collation.to_string());
+                let log = ours.collation.to_string();
+                let other = theirs.collation.to_string();
                 return Ok(Err(differ(at, "the collation id", log, other)));
             }
         }

@@ -24,7 +24,8 @@ pub fn write_inet4(address: [u8; 4], out: &mut Vec<u8>) {
 pub fn write_inet6(address: [u8; 16], out: &mut Vec<u8>) {
     let (pairs, _) = address.as_chunks::<2>();
     // The (start, length) of the zero run that `::` replaces, and of the current run.
-    let (mut gap, mut run) = ((0usize, 0usize), (0usize, 0usize));
+    let mut gap = (0usize, 0usize);
+    let mut run = (0usize, 0usize);
     for (i, pair) in pairs.iter().enumerate() {
         run = match (*pair == [0, 0], run.1) {
             (false, _) => (0, 0),

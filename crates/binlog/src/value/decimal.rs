@@ -62,7 +62,8 @@ pub(crate) fn packed_len(precision: u8, scale: u8) -> usize {
 #[inline(always)]
 fn for_sizes(precision: u8, scale: u8, mut f: impl FnMut(u8) -> bool) -> bool {
     let whole = precision.saturating_sub(scale);
-    let (first, last) = (whole % 9, scale % 9);
+    let first = whole % 9;
+    let last = scale % 9;
     let full = (whole / 9).wrapping_add(scale / 9);
     let groups = full.wrapping_add(u8::from(first > 0)).wrapping_add(u8::from(last > 0));
     // A single call site lets the compiler keep the state of `f` in registers.
@@ -120,8 +121,11 @@ pub(crate) const fn is_valid_size(precision: u8, scale: u8) -> bool {
 /// Whether all digit groups are in range.
 #[inline(always)]
 pub(crate) fn is_valid(bytes: &[u8], precision: u8, scale: u8) -> bool {
-    let (mut groups, whole) = (Groups::of(bytes), precision.saturating_sub(scale));
-    let (first, full, last) = (whole % 9, (whole / 9).wrapping_add(scale / 9), scale % 9);
+    let mut groups = Groups::of(bytes);
+    let whole = precision.saturating_sub(scale);
+    let first = whole % 9;
+    let full = (whole / 9).wrapping_add(scale / 9);
+    let last = scale % 9;
     (first == 0 || groups.next(first).is_some())
         && (0..full).all(|_| groups.next(9).is_some())
         && (last == 0 || groups.next(last).is_some())
@@ -176,8 +180,11 @@ impl<'a> Decimal<'a> {
     /// Appends the digits and the decimal point. Returns whether any digit is nonzero, or `None` for an invalid group.
     #[inline(always)]
     fn write_digits(&self, out: &mut Vec<u8>) -> Option<bool> {
-        let (mut groups, whole) = (Groups::of(self.bytes), self.precision.saturating_sub(self.scale));
-        let (first, mut full, last) = (whole % 9, 0..whole / 9, self.scale % 9);
+        let mut groups = Groups::of(self.bytes);
+        let whole = self.precision.saturating_sub(self.scale);
+        let first = whole % 9;
+        let mut full = 0..whole / 9;
+        let last = self.scale % 9;
         let mut any = if first > 0 { groups.next(first)? } else { 0 };
         while any == 0 && full.next().is_some() {
             any = groups.next(9)?;
@@ -211,7 +218,8 @@ impl<'a> Decimal<'a> {
             rest => (false, rest),
         };
         let mut parts = digits.splitn(2, |b| *b == b'.');
-        let (whole, fraction) = (parts.next().unwrap_or_default(), parts.next().unwrap_or_default());
+        let whole = parts.next().unwrap_or_default();
+        let fraction = parts.next().unwrap_or_default();
         let zeros = whole.iter().take_while(|b| **b == b'0').count();
         let whole_digits = whole.get(zeros..).unwrap_or_default();
         let room = usize::from(precision.saturating_sub(scale));

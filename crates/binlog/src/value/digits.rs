@@ -8,7 +8,8 @@ const ZEROS: u64 = 0x3030_3030_3030_3030;
 /// digit is the lowest byte.
 #[inline(always)]
 const fn eight_digits(value: u32) -> u64 {
-    let (low, high) = (value % 10_000, value / 10_000);
+    let low = value % 10_000;
+    let high = value / 10_000;
     let halves = (high as u64) | ((low as u64) << 32);
     // Divide by 100 and by 10 with a multiply and a shift. This is exact below 10^4 and 100, respectively.
     let hundreds = (halves.wrapping_mul(10_486) >> 20) & 0x7f_0000_007f;

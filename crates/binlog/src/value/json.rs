@@ -342,7 +342,8 @@ fn write_opaque<const NESTED: bool>(field_type: u8, mut r: Reader<'_>, out: &mut
             let packed = r.u64_le("json temporal")?.cast_signed();
             let bad = || Reader::new(&[]).error("json temporal", ParseErrorKind::BadLength);
             let size = packed.unsigned_abs();
-            let (clock, micros) = (size >> 24, u32::try_from(size & 0xff_ffff).unwrap_or(u32::MAX));
+            let clock = size >> 24;
+            let micros = u32::try_from(size & 0xff_ffff).unwrap_or(u32::MAX);
             push_quote::<NESTED>(out);
             if field_type == opaque::TIME {
                 Time::from_packed(packed < 0, clock, micros).ok_or_else(bad)?.write_to(6, out);

@@ -104,7 +104,8 @@ impl<'a> Members<'a> {
 
     /// The index of a key, or the index at which to insert it.
     fn search(&self, name: &[u8]) -> Option<Result<usize, usize>> {
-        let (mut from, mut to) = (0, self.order.len());
+        let mut from = 0;
+        let mut to = self.order.len();
         while from < to {
             let middle = from.midpoint(to);
             match order(self.key(self.order.id_at(middle)?).ok()?, name) {
@@ -337,13 +338,14 @@ impl Writer<'_> {
     }
 
     fn container(&mut self, members: &Members<'_>, large: bool, depth: usize) -> Result<(), WriteError> {
-        let (start, count) = (self.out.len(), members.order.len());
+        let start = self.out.len();
+        let count = members.order.len();
         let layout = Container { bytes: &[], is_object: members.stored.is_object, large, count };
         self.number(count, large, None)?;
         let size_at = self.out.len();
         self.number(0, large, None)?;
-        let (key_entries, value_entries) =
-            (count.saturating_mul(layout.key_entry()), count.saturating_mul(layout.value_entry()));
+        let key_entries = count.saturating_mul(layout.key_entry());
+        let value_entries = count.saturating_mul(layout.value_entry());
         let mut key_at = layout.head().saturating_add(key_entries).saturating_add(value_entries);
         for key in members.keys() {
             let key = key.map_err(WriteError::Error)?;

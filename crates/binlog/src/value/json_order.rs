@@ -62,8 +62,10 @@ impl Order {
 
     /// Inserts a member at `index`, which is at most the length. Returns its id.
     pub(super) fn insert(&mut self, index: usize) -> usize {
-        let (at, id) = (self.cut(index), self.next);
-        (self.len, self.next) = (self.len.saturating_add(1), id.saturating_add(1));
+        let at = self.cut(index);
+        let id = self.next;
+        self.len = self.len.saturating_add(1);
+        self.next = id.saturating_add(1);
         self.runs.iter_mut().skip(at).for_each(|run| run.index = run.index.saturating_add(1));
         self.runs.insert(at, Run { index, ids: id..self.next });
         id
@@ -72,7 +74,8 @@ impl Order {
     /// Removes the member at `index`, and returns its id.
     pub(super) fn remove(&mut self, index: usize) -> Option<usize> {
         let id = self.id_at(index)?;
-        let (at, end) = (self.cut(index), self.cut(index.saturating_add(1)));
+        let at = self.cut(index);
+        let end = self.cut(index.saturating_add(1));
         self.runs.drain(at..end);
         self.runs.iter_mut().skip(at).for_each(|run| run.index = run.index.saturating_sub(1));
         self.len = self.len.saturating_sub(1);
@@ -88,7 +91,8 @@ mod tests {
     fn inserts_and_removals_match_a_vec_model() {
         let mut rng = fastrand::Rng::with_seed(21);
         for len in (0..12).cycle().take(600) {
-            let (mut order, mut plain) = (Order::new(len), Vec::from_iter(0..len));
+            let mut order = Order::new(len);
+            let mut plain = Vec::from_iter(0..len);
             for _ in 0..30 {
                 let index = rng.usize(..=plain.len());
                 if rng.bool() {

@@ -43,7 +43,9 @@ pub(super) fn read_old_time(fsp: u8, r: &mut Reader<'_>) -> Result<Time, ParseEr
     let (negative, seconds, micros) = if fsp == 0 {
         let value = (r.u24_le("old-format TIME")? << 8).cast_signed() >> 8;
         let size = value.unsigned_abs();
-        let (hours, minutes, seconds) = (size / 10_000, size / 100 % 100, size % 100);
+        let hours = size / 10_000;
+        let minutes = size / 100 % 100;
+        let seconds = size % 100;
         if minutes > 59 || seconds > 59 {
             return Err(bad(r));
         }
@@ -72,7 +74,8 @@ pub(super) fn read_old_time(fsp: u8, r: &mut Reader<'_>) -> Result<Time, ParseEr
 pub(super) fn read_old_datetime(fsp: u8, r: &mut Reader<'_>) -> Result<DateTime, ParseError> {
     let (year, month, day, clock, micros) = if fsp == 0 {
         let v = r.u64_le("old-format DATETIME")?;
-        let (date, clock) = (v / 1_000_000, v % 1_000_000);
+        let date = v / 1_000_000;
+        let clock = v % 1_000_000;
         let clock = [clock / 10_000, clock / 100 % 100, clock % 100];
         (date / 10_000, date / 100 % 100, date % 100, clock, 0)
     } else {

@@ -158,8 +158,10 @@ impl Timestamp {
         // Convert days to a calendar date using 400-year cycles that begin on March 1. 253402300800 is the Unix time of
         // 10000-01-01.
         let seconds = self.seconds % 253_402_300_800;
-        let (days, clock) = (seconds / 86_400 + 719_468, seconds % 86_400);
-        let (era, day_of_era) = (days / 146_097, days % 146_097);
+        let days = seconds / 86_400 + 719_468;
+        let clock = seconds % 86_400;
+        let era = days / 146_097;
+        let day_of_era = days % 146_097;
         let year_of_era = (day_of_era - day_of_era / 1460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
         let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
         let shifted_month = (5 * day_of_year + 2) / 153;
@@ -205,7 +207,9 @@ fn bad(r: &Reader<'_>) -> ParseError {
 #[inline(always)]
 pub(crate) fn read_date(r: &mut Reader<'_>) -> Result<Date, ParseError> {
     let v = r.u24_le("DATE")?;
-    let (day, month, year) = ((v & 31) as u8, ((v >> 5) & 15) as u8, (v >> 9) as u16);
+    let day = (v & 31) as u8;
+    let month = ((v >> 5) & 15) as u8;
+    let year = (v >> 9) as u16;
     if month > 12 || year > 9999 { Err(bad(r)) } else { Ok(Date { year, month, day }) }
 }
 
@@ -255,7 +259,8 @@ impl DateTime {
 #[inline(always)]
 pub(crate) fn datetime_from_packed(v: u64, micros: u32) -> Option<DateTime> {
     let months = v >> 22;
-    let (year, month) = (months / 13, months % 13);
+    let year = months / 13;
+    let month = months % 13;
     let value = DateTime {
         date: Date { year: year as u16, month: month as u8, day: ((v >> 17) & 31) as u8 },
         hour: ((v >> 12) & 31) as u8,

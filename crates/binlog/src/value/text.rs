@@ -41,11 +41,11 @@ pub fn is_plain_json(text: &[u8]) -> bool {
 #[inline]
 pub fn push_short(out: &mut Vec<u8>, text: &[u8]) {
     fn halves<const N: usize>(out: &mut Vec<u8>, text: &[u8]) -> bool {
-        let (true, Some(first), Some(last)) =
-            (text.len() <= N.wrapping_mul(2), text.first_chunk::<N>(), text.last_chunk::<N>())
-        else {
+        if text.len() > N.wrapping_mul(2) {
             return false;
-        };
+        }
+        let Some(first) = text.first_chunk::<N>() else { return false };
+        let Some(last) = text.last_chunk::<N>() else { return false };
         let second = out.len().wrapping_add(text.len()).wrapping_sub(N);
         out.extend_from_slice(first);
         out.truncate(second);

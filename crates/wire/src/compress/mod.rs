@@ -154,7 +154,8 @@ impl CompressedFrames {
 
     fn inflate(&mut self, body: &[u8], len: usize, out: &mut BytesMut) -> Result<(), ParseErrorKind> {
         let start = out.len();
-        let (mut rest, mut done) = (body, 0usize);
+        let mut rest = body;
+        let mut done = 0usize;
         self.algorithm.begin()?;
         loop {
             let room = INITIAL_CAPACITY.max(body.len().saturating_mul(8)).max(done.saturating_mul(2)).min(len);

@@ -14,7 +14,8 @@ fn frames_of(compression: Compression, bytes: &[u8]) -> Vec<u8> {
 }
 
 fn inflated(compression: Compression, bytes: &[u8]) -> Result<Vec<u8>, Error> {
-    let (mut frames, mut out) = (BytesMut::from(bytes), BytesMut::new());
+    let mut frames = BytesMut::from(bytes);
+    let mut out = BytesMut::new();
     let mut codec = CompressedFrames::new(compression).unwrap();
     while codec.decode(&mut frames, &mut out)? {}
     Ok(out.to_vec())
@@ -27,7 +28,8 @@ fn noise(len: usize) -> Vec<u8> {
 }
 
 fn header(body: usize, sequence: u8, inflated: usize) -> [u8; 7] {
-    let ([a, b, c, ..], [d, e, f, ..]) = (body.to_le_bytes(), inflated.to_le_bytes());
+    let [a, b, c, ..] = body.to_le_bytes();
+    let [d, e, f, ..] = inflated.to_le_bytes();
     [a, b, c, sequence, d, e, f]
 }
 
@@ -79,7 +81,9 @@ fn packets_and_frames_are_not_aligned() {
         let mut receiver = CompressedFrames::new(compression).unwrap();
         let mut reader = PacketCodec::new(MAX_PACKET);
         reader.ignore_order();
-        let (mut buffer, mut plain, mut got) = (BytesMut::new(), BytesMut::new(), Vec::new());
+        let mut buffer = BytesMut::new();
+        let mut plain = BytesMut::new();
+        let mut got = Vec::new();
         for bytes in wire.chunks(10_007) {
             buffer.extend_from_slice(bytes);
             while receiver.decode(&mut buffer, &mut plain).unwrap() {
@@ -122,7 +126,8 @@ fn the_buffer_grows_with_output_and_not_the_declared_size() {
         // The header declares 16 MiB, but the body decompresses to only 5000 bytes.
         let body = frames_of(compression, &[7; 5000]).split_off(7);
         let frame = [&header(body.len(), 0, MAX_FRAME)[..], &body].concat();
-        let (mut frames, mut out) = (BytesMut::from(&frame[..]), BytesMut::new());
+        let mut frames = BytesMut::from(&frame[..]);
+        let mut out = BytesMut::new();
         assert!(CompressedFrames::new(compression).unwrap().decode(&mut frames, &mut out).is_err());
         assert!(out.capacity() <= 2 * INITIAL_CAPACITY, "{compression:?} {}", out.capacity());
     }
@@ -176,7 +181,8 @@ proptest! {
                 frame[at] = byte;
             }
         }
-        let (mut frames, mut out) = (BytesMut::from(&frame[..]), BytesMut::new());
+        let mut frames = BytesMut::from(&frame[..]);
+        let mut out = BytesMut::new();
         let mut codec = CompressedFrames::new(compression).unwrap();
         while let Ok(true) = codec.decode(&mut frames, &mut out) {}
         prop_assert!(out.len() <= 64 * 1024 + 40_000 * 1032);

@@ -128,7 +128,8 @@ mod tests {
     /// Bug: 96
     #[test]
     fn the_semi_sync_prefix_is_detected_per_packet() {
-        let (mut asked, mut unasked) = (DumpReader::new(true, false), DumpReader::new(false, false));
+        let mut asked = DumpReader::new(true, false);
+        let mut unasked = DumpReader::new(false, false);
         // An event whose timestamp looks like the semi-sync prefix, ef 01.
         let mut like = event(8);
         like[..2].copy_from_slice(&[0xef, 1]);

@@ -90,7 +90,8 @@ impl BinlogStream {
             if self.reader.is_ended() {
                 return Ok(None);
             }
-            let (codec, keep) = (self.channel.codec(), self.prefix.saturating_add(Self::HEAD));
+            let codec = self.channel.codec();
+            let keep = self.prefix.saturating_add(Self::HEAD);
             if let Some(head) =
                 codec.gathered().get(self.prefix..keep).filter(|_| codec.gathered().len() >= LARGE_EVENT)
             {

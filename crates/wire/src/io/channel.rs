@@ -448,7 +448,8 @@ mod tests {
             channel.set_limit(MAX_PACKET);
             channel.large = Some(large.clone());
             tokio::spawn(async move {
-                let (mut codec, mut out) = (PacketCodec::new(MAX_PACKET), Vec::new());
+                let mut codec = PacketCodec::new(MAX_PACKET);
+                let mut out = Vec::new();
                 for size in [1000, 20 * MIB, MIB, 2 * MIB] {
                     codec.encode(&vec![7; size], &mut out);
                 }
@@ -457,7 +458,8 @@ mod tests {
             });
             channel
         };
-        let (mut one, mut other) = (connected(), connected());
+        let mut one = connected();
+        let mut other = connected();
         for channel in [&mut one, &mut other] {
             assert_eq!(channel.receive("test").await.unwrap().len(), 1000);
         }

@@ -131,7 +131,9 @@ mod tests {
 
     #[test]
     fn a_denial_holds_for_one_password_on_one_server() {
-        let (guard, old, new) = (LoginGuard::default(), Password::from("old"), Password::from("new"));
+        let guard = LoginGuard::default();
+        let old = Password::from("old");
+        let new = Password::from("new");
         guard.server("a".into()).denied(&old, "denied".into());
         let is_held =
             |server: &str, password| guard.server(server.into()).recent_denial(password, guard.policy()).is_some();

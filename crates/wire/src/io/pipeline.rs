@@ -76,7 +76,8 @@ impl Connection {
         self.drain().await?;
         let capabilities = self.session.capabilities;
         let results = |format| Answer::Results(ResultReader::new(capabilities, format));
-        let (mut commands, mut room) = (Vec::new(), MAX_FRAME);
+        let mut commands = Vec::new();
+        let mut room = MAX_FRAME;
         for request in requests.iter().take_while(|_| self.is_pipelining) {
             let (payload, answer) = match *request {
                 Request::Query(sql) => (command::query(sql.as_bytes()), results(RowFormat::Text)),

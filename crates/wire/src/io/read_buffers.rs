@@ -71,7 +71,8 @@ mod tests {
 
     #[test]
     fn a_buffer_is_reused_only_after_its_packets_are_dropped() {
-        let (mut buffers, mut input) = (ReadBuffers::default(), BytesMut::with_capacity(READ_CAPACITY));
+        let mut buffers = ReadBuffers::default();
+        let mut input = BytesMut::with_capacity(READ_CAPACITY);
         buffers.enable_reuse();
         // Each read leaves one byte of an incomplete packet.
         let mut read = |byte| {

@@ -93,7 +93,8 @@ mod tests {
     /// Conformance: W10
     #[test]
     fn classification_needs_more_than_the_first_byte() {
-        let (new, old) = (CapabilityFlags::DEPRECATE_EOF, CapabilityFlags::empty());
+        let new = CapabilityFlags::DEPRECATE_EOF;
+        let old = CapabilityFlags::empty();
         let long = vec![0xfe; 9];
         let huge = vec![0xfe; MAX_FRAME];
         for (payload, caps, phase, want) in [

@@ -64,8 +64,11 @@ impl ColumnDefinition {
         let mut r = Reader::new(payload);
         let mut name = |field| r.lenenc_bytes(field).map(|b| escape(b, 1024));
         name("catalog")?;
-        let (schema, table, org_table) = (name("schema")?, name("table")?, name("org table")?);
-        let (column, org_name) = (name("name")?, name("org name")?);
+        let schema = name("schema")?;
+        let table = name("table")?;
+        let org_table = name("org table")?;
+        let column = name("name")?;
+        let org_name = name("org name")?;
         let n = r.lenenc_len("fixed length")?;
         let mut fixed = r.sub(n, "fixed part")?;
         Ok(Self {

@@ -50,7 +50,8 @@ impl Row {
 
 #[cold]
 fn conversion_error<T>(value: Value<'_>, column: &ColumnDefinition) -> Error {
-    let (name, target) = (&column.name, core::any::type_name::<T>());
+    let name = &column.name;
+    let target = core::any::type_name::<T>();
     Error::new(Kind::Column(match value {
         Value::Null => format!("column {name:?} is NULL: read it as Option<{target}>"),
         _ => format!("the value of column {name:?} ({:?}) cannot be represented as {target}", column.column_type),

@@ -119,7 +119,8 @@ impl<'a> Values<'a> {
     #[must_use]
     pub fn new(packet: &'a [u8], columns: &'a [ColumnDefinition], format: RowFormat) -> Self {
         let mut rest = Reader::new(packet);
-        let (mut nulls, mut failed) = (Bitmap::new(&[]), None);
+        let mut nulls = Bitmap::new(&[]);
+        let mut failed = None;
         if format == RowFormat::Binary {
             let bits = columns.len().saturating_add(2);
             match rest.skip(1, "header").and_then(|()| rest.bytes(Bitmap::byte_len(bits), "null bitmap")) {
@@ -212,7 +213,8 @@ mod tests {
     /// Bug: 16, 108
     #[test]
     fn binary_values_by_type() {
-        let (signed, unsigned) = (ColumnFlags::empty(), ColumnFlags::UNSIGNED);
+        let signed = ColumnFlags::empty();
+        let unsigned = ColumnFlags::UNSIGNED;
         let dt = |year, month, day, hour, minute, second, micros| Value::DateTime {
             year,
             month,

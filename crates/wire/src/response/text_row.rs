@@ -113,7 +113,8 @@ fn time<'a>(text: &[u8]) -> Option<Value<'a>> {
         None => (false, text),
     };
     let (hours, minutes, seconds, micros) = clock(text)?;
-    let (days, hours) = (hours.checked_div(24)?, u8::try_from(hours.checked_rem(24)?).ok()?);
+    let days = hours.checked_div(24)?;
+    let hours = u8::try_from(hours.checked_rem(24)?).ok()?;
     Some(Value::Time { negative, days, hours, minutes, seconds, micros })
 }
 
@@ -142,7 +143,8 @@ mod tests {
     /// Bug: 1, 5, 9, 10, 17
     #[test]
     fn text_is_parsed_by_column_type() {
-        let (signed, unsigned) = (ColumnFlags::empty(), ColumnFlags::UNSIGNED);
+        let signed = ColumnFlags::empty();
+        let unsigned = ColumnFlags::UNSIGNED;
         let zerofill = ColumnFlags::UNSIGNED | ColumnFlags::ZEROFILL;
         let at = |year, month, day, hour, minute, second, micros| Value::DateTime {
             year,
@@ -191,7 +193,8 @@ mod tests {
 
     #[test]
     fn text_of_another_type_is_refused() {
-        let (signed, unsigned) = (ColumnFlags::empty(), ColumnFlags::UNSIGNED);
+        let signed = ColumnFlags::empty();
+        let unsigned = ColumnFlags::UNSIGNED;
         for (column_type, flags, texts) in [
             (ColumnType::LONGLONG, signed, &["", "-", "1x", "9223372036854775808", "+1", " 1"][..]),
             (ColumnType::LONGLONG, unsigned, &["-1", "18446744073709551616", "1.0"]),
