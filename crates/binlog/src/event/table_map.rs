@@ -105,7 +105,7 @@ impl<'a> TableMap<'a> {
     pub(crate) fn describe(&self, catalog: Option<&TableSchema>) -> Result<Described, Error> {
         let definition =
             Definition::parse(Reader::new(self.columns), self.dialect).map_err(|e| self.place.malformed(e))?;
-        Ok(definition.describe((self.database, self.table), catalog).map_err(|e| self.error(e, &definition))??)
+        Ok(definition.describe(self.database, self.table, catalog).map_err(|e| self.error(e, &definition))??)
     }
 
     #[cold]

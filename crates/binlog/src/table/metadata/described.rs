@@ -19,7 +19,8 @@ pub(crate) struct Described {
 impl Definition<'_> {
     pub(crate) fn describe(
         &self,
-        (database, table): (&str, &str),
+        database: &str,
+        table: &str,
         catalog: Option<&TableSchema>,
     ) -> Result<Result<Described, SchemaMismatch>, ParseError> {
         let listed = |name: &str| catalog?.columns.iter().find(|column| column.name == name);
