@@ -7,6 +7,7 @@
 
 mod atomic;
 mod epoch;
+mod mode;
 mod record;
 mod recovery;
 mod resume;
@@ -16,6 +17,7 @@ mod shared;
 pub use crate::offset::{BinlogOffset, PartialTxn, SourceKind, SourceOffset, TargetOffset, TxnId};
 pub use atomic::{PublishStep, Waiting, next_move};
 pub use epoch::{Delivery, Extra, PrecommitAge, PutOff, Sealed, Step};
+pub(crate) use mode::ModeQuestions;
 pub(crate) use record::sink_mode;
 pub use record::{
     CommitPermit, EpochRecord, LoadEnd, LoadId, LoadRecord, TableMode, TargetChange, TargetNo, TargetState, XaChange,

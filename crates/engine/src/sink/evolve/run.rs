@@ -19,10 +19,11 @@ use millstream_doris_sink::merged::SHARD;
 use millstream_doris_sink::table::APPEND_SEQ;
 use millstream_doris_sink::table::{ExistingColumn, ExistingTable, Model, Source, TargetColumn};
 use millstream_doris_sink::txn::TxnStatus;
-use millstream_doris_sink::{DorisType, Label, Mode, SinkError, TargetTable};
+use millstream_doris_sink::{DorisType, Label, SinkError, TargetTable};
 
 use crate::checkpoint::versions::Versions;
 use crate::checkpoint::{Altering, Step, TableNotes};
+use crate::delivery::ModeQuestions;
 use crate::error::chain;
 use crate::failpoint::{Hooks, Point, Subject};
 use crate::schema::ident::QualifiedName;
@@ -219,7 +220,7 @@ impl Work {
         values: &[(&str, Copied<'_>)],
     ) -> Result<Option<Outcome>, SinkError> {
         let to = (into, values);
-        if rows.mode == Mode::Append {
+        if rows.mode.is_history() {
             return Ok(self.client.copy_rows(rows, to, ROWS_PER_COPY).await?.map(Outcome::Carried));
         }
 
@@ -296,7 +297,7 @@ impl Work {
         if !self.has_leftover {
             drop_unfinished(&self.client, (self.pipeline, &self.destination.name), &plan.table).await?;
         }
-        let model = if plan.mode == Mode::Upsert { Model::Unique } else { Model::Duplicate };
+        let model = if plan.mode.mirrors_source() { Model::Unique } else { Model::Duplicate };
         if visible.model != model {
             return self.create_plain(plan).await;
         }
@@ -363,7 +364,7 @@ impl Work {
             }
         } else if self.is_ahead_of_scan().await? {
             return Ok(Outcome::NeedsRestart);
-        } else if self.plan.mode != Mode::Upsert {
+        } else if self.plan.mode.is_history() {
             let mut kept = self.kept();
             return Ok(Outcome::Fitted { steps: for_another_table(&self.plan, columns, &mut kept), kept });
         }
