@@ -70,15 +70,15 @@ impl Scope {
     fn refusal(&self, name: &QualifiedName) -> Option<Reason> {
         let Sink::Doris(_) = &self.config.sink else { return Some(Reason::Lines) };
         match self.config.table_rules.cascades(&name.database, &name.table, self.case) {
-            _ if !self.has_target(name, TableMode::Upsert) => Some(Reason::Append),
+            _ if !self.has_target(name, TableMode::mirrors_source) => Some(Reason::Append),
             Some(false) => Some(Reason::Ignored),
             None if !self.by_default => Some(Reason::OlderPipeline),
             _ => None,
         }
     }
 
-    fn has_target(&self, name: &QualifiedName, mode: TableMode) -> bool {
-        self.config.routes.targets(&name.database, &name.table, self.case).iter().any(|target| target.mode == mode)
+    fn has_target(&self, name: &QualifiedName, is_wanted: fn(TableMode) -> bool) -> bool {
+        self.config.routes.targets(&name.database, &name.table, self.case).iter().any(|target| is_wanted(target.mode))
     }
 
     /// Whether cascades are replicated to the table's upsert targets.
@@ -96,7 +96,8 @@ impl Scope {
                 Some(reason) => has_keys.then_some(reason).into_iter().collect(),
                 None => {
                     let hidden = graph.with_ancestors(name).into_iter().filter(is_hidden).cloned().map(Reason::Hidden);
-                    let appends = has_keys && (self.lacks_key(name, table) || self.has_target(name, TableMode::Append));
+                    let appends =
+                        has_keys && (self.lacks_key(name, table) || self.has_target(name, TableMode::is_history));
                     hidden.chain(appends.then_some(Reason::Append)).collect()
                 }
             };

@@ -317,7 +317,7 @@ impl<B: Backend + ?Sized> Store<B> {
 
     /// Whether the pipeline has run with the default `sink.delivery` of two-phase commit, and can do so on every cluster.
     pub(crate) fn keeps_two_phase(&self, state: &StoredState) -> Result<bool, StoreError> {
-        let only_appends = state.targets.iter().all(|target| target.mode == crate::delivery::TableMode::Append);
+        let only_appends = state.targets.iter().all(|target| target.mode.is_history());
         Ok(state.source.is_some() && only_appends && self.metadata(MetadataKey::ChoseLabels)? != Some(true))
     }
 

@@ -59,7 +59,7 @@ pub(crate) fn resolve(path: &Path, mut typed: RawConfig, mut problems: Problems)
         typed.added.warnings.extend(login::check_doris(p, doris));
     }
     if snapshot.backfill == Backfill::Skip && snapshot.mode != SnapshotMode::Never && !snapshot.allow_duplicates {
-        let append = |mode: Option<TableMode>| mode == Some(TableMode::Append);
+        let append = |mode: Option<TableMode>| mode.is_some_and(|mode| !mode.replaces_by_key());
         let place = if is_jsonl {
             Some("the jsonl sink".to_owned())
         } else if append(Some(default_mode)) {
@@ -80,7 +80,8 @@ pub(crate) fn resolve(path: &Path, mut typed: RawConfig, mut problems: Problems)
             );
         }
     }
-    let appends = default_mode == TableMode::Append || typed.routes.iter().any(|r| r.mode == Some(TableMode::Append));
+    let appends = !default_mode.may_replay_loads()
+        || typed.routes.iter().filter_map(|route| route.mode).any(|mode| !mode.may_replay_loads());
     if matches!(&sink, Some(Sink::Doris(doris)) if doris.delivery == Delivery::AtLeastOnce) && appends && !allows {
         p.push(
             "sink.delivery",

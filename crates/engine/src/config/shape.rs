@@ -6,7 +6,7 @@ use zeroize::Zeroizing;
 
 use super::section::{Reading, Section};
 use super::values::{self, Types};
-use super::{Config, NameCase, OnInvalidDate, Pattern, Route, Sink, TableMode, Target, text_file};
+use super::{Config, NameCase, OnInvalidDate, Pattern, Route, Sink, Target, text_file};
 use crate::expr::{self, Expr, HashKey, Settings};
 
 /// An expression and the setting that it came from.
@@ -154,7 +154,8 @@ impl ShapeRules {
         {
             r.problems.push(key, mistake.explain(text));
         }
-        if keep_deleted.is_some() && (self.is_jsonl || route.is_some_and(|route| route.mode == Some(TableMode::Append)))
+        if keep_deleted.is_some()
+            && (self.is_jsonl || route.is_some_and(|route| route.mode.is_some_and(|mode| !mode.replaces_by_key())))
         {
             let message = "is only valid for upsert targets in Doris; a history keeps deleted rows anyway";
             r.problems.push(s.key("keep_deleted"), message);
@@ -252,7 +253,7 @@ impl Config {
     pub(crate) fn keeps_deleted(&self, (database, table): (&str, &str), case: NameCase) -> bool {
         let keeps = |target: &Target| {
             let sections = self.shapes().of_target((database, table), (&target.database, &target.table), case);
-            target.mode == TableMode::Upsert && sections.iter().any(|section| section.keep_deleted.is_some())
+            target.mode.replaces_by_key() && sections.iter().any(|section| section.keep_deleted.is_some())
         };
         !self.shapes().sections.is_empty() && self.routes.targets(database, table, case).iter().any(keeps)
     }

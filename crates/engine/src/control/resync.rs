@@ -6,7 +6,6 @@ use crate::checkpoint::{DetachedTable, RebuildWhen, Request};
 use crate::config::NameCase;
 use crate::config::selection::{Selected, select};
 use crate::control::protocol::Resync;
-use crate::delivery::TableMode;
 use crate::schema::ident::QualifiedName;
 use crate::topology::{CaptureState, SourceTable, Topology};
 
@@ -61,10 +60,10 @@ impl Known {
         let now = std::time::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs();
         for (no, destination) in topology.targets_of(source) {
             known.is_recovering |= topology.is_recovering(no, now);
-            known.has_upsert |= destination.mode == TableMode::Upsert;
+            known.has_upsert |= destination.mode.mirrors_source();
             if destination.is_quarantined() {
                 known.quarantined.push(destination.name.to_string());
-            } else if destination.mode == TableMode::Append {
+            } else if destination.mode.is_history() {
                 known.append.push(destination.name.to_string());
             }
         }

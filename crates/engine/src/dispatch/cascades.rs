@@ -3,7 +3,6 @@
 use millstream_binlog::event::RowsEvent;
 
 use crate::cascades::Cascades;
-use crate::delivery::TableMode;
 use crate::delivery::TargetNo;
 use crate::dispatch::{Dispatcher, Mapped};
 use crate::error::RunError;
@@ -31,8 +30,7 @@ impl Dispatcher {
     /// changes are not in the binlog, so resuming cannot restore them.
     pub(crate) fn note_cascade_round(&mut self, table: &QualifiedName) {
         let stops = self.topology.find(table).into_iter().flat_map(|table| self.topology.resumable_of(table));
-        let is_upsert =
-            |no| self.topology.destination(no).is_ok_and(|destination| destination.mode == TableMode::Upsert);
+        let is_upsert = |no| self.topology.destination(no).is_ok_and(|destination| destination.mode.mirrors_source());
 
         let missed = stops.filter(|stop| !stop.missed_cascades && is_upsert(stop.target));
         self.events.extend(missed.map(|stop| TableEvent::CascadesMissed(stop.target)));

@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 
 use smallvec::SmallVec;
 
-use crate::delivery::TableMode;
 use crate::delivery::{TargetNo, TargetOffset, TargetState};
 use crate::dispatch::cursor::CursorId;
 use crate::dispatch::{Captured, Dispatcher, Group, Role, TableVersion};
@@ -245,7 +244,7 @@ impl Dispatcher {
     pub(super) fn may_fill(&self, group: &Group) -> bool {
         // While a chunk is open, a history that gets the changes of unread keys would get delivered ones again.
         let repeats = |t: &AttachedTarget| {
-            t.mode == TableMode::Append && self.merge.keeps_emitting(group.id) && self.merge.ahead(group.id).is_some()
+            !t.mode.replaces_by_key() && self.merge.keeps_emitting(group.id) && self.merge.ahead(group.id).is_some()
         };
 
         group.targets.iter().all(|index| {

@@ -18,7 +18,7 @@ use millstream_binlog::event::{FormatDescription, Query, TwoPhaseAlter};
 use crate::checkpoint::parking::Departed;
 use crate::config::{Changes, NameCase};
 use crate::delivery::TargetNo;
-use crate::delivery::{TableMode, TargetOffset, TxnId};
+use crate::delivery::{TargetOffset, TxnId};
 use crate::dispatch::{Dispatcher, Transaction};
 use crate::error::RunError;
 use crate::key::Collations;
@@ -531,7 +531,7 @@ impl Dispatcher {
     pub(crate) fn handle_schema_mismatch(&mut self, table: TableIndex, what: &str) -> Result<(), RunError> {
         let indexes = self.of_table(table);
         let targets = || indexes.iter().filter_map(|index| self.target(*index));
-        let can_rebuild = targets().all(|t| t.staging.is_none()) && targets().any(|t| t.mode == TableMode::Upsert);
+        let can_rebuild = targets().all(|t| t.staging.is_none()) && targets().any(|t| t.mode.mirrors_source());
 
         if self.follows_changes(table) && can_rebuild {
             self.events.push_back(TableEvent::RowsDoNotMatch { table: self.qualified(table)?, what: what.to_owned() });

@@ -113,7 +113,7 @@ fn form(config: &Config, table: &TableSpec, sink: (&str, &str), mode: TableMode)
     };
     let filter = shape.filter.as_ref().map(computed).unwrap_or_default();
     let partition = mapping.partition.map(|(at, period)| (at, period.name().to_owned()));
-    let mut form = Form { filter, partition, commit_zone: zoned(mode == TableMode::Append).zone, ..Form::default() };
+    let mut form = Form { filter, partition, commit_zone: zoned(mode.is_history()).zone, ..Form::default() };
     form.source_key.clone_from(&table.schema.key);
     form.excluded = [table.excluded_names(), shape.omitted.clone()].concat();
     for (at, (column, origin)) in shape.schema.columns.iter().zip(&shape.origins).enumerate() {
@@ -227,7 +227,7 @@ fn plan_target(
     }
     let outdates = |filter_counts| {
         let forms = old.as_ref().ok().zip(new.as_ref().ok());
-        mode == TableMode::Upsert
+        mode.mirrors_source()
             && !is_emptied
             && forms.is_none_or(|(old, new)| reshape::outdates([old, new], filter_counts))
     };
@@ -240,20 +240,23 @@ fn plan_target(
         policy: rules.schema(database, name, case),
         is_table: matches!(configs[1].sink, Sink::Doris(_)),
         keeps_rows: notes.keeps_rows,
-        kept: if mode == TableMode::Upsert { &notes.kept_columns } else { &notes.kept_in_history },
+        kept: if mode.mirrors_source() { &notes.kept_columns } else { &notes.kept_in_history },
         can_refill: !table.is_whole() && rules.filter(database, name, case).is_none(),
         // A history's new steps can follow changes of its columns.
         is_altering: steps.iter().any(|step| {
             let is_of_columns = step.of_columns().is_some()
                 || *step == Step::Describe
                 || *step == Step::Adopt && pending.shard(target).is_some();
-            mode == TableMode::Upsert || !is_of_columns
+            mode.mirrors_source() || !is_of_columns
         }),
         is_rebuilding: pending.beside.contains_key(&no),
     };
     let is_shard = pending.shard(target).is_some();
     if is_emptied || target.quarantine.is_some() {
-        if let (Ok(old), Ok(new), TableMode::Upsert, false) = (&old, &new, mode, reshaped.is_unmasked) {
+        if let (Ok(old), Ok(new)) = (&old, &new)
+            && mode.mirrors_source()
+            && !reshaped.is_unmasked
+        {
             let fits = |plan: Reshape| {
                 !is_shard || reshape::unfit_for_shards([old, new], mode).is_none() && plan.for_shard(&situation).is_ok()
             };
@@ -278,12 +281,12 @@ fn plan_target(
     // The key ranges that a partial snapshot has completed are valid only for the old key.
     let is_partly_read = target.state.done != [KeyRange::default()];
     reshaped.plan = match old {
-        _ if tables.is_rekeyed && mode == TableMode::Append && is_partly_read => {
+        _ if tables.is_rekeyed && mode.is_history() && is_partly_read => {
             Some(Err("its key has changed during its snapshot".to_owned()))
         }
         Ok(old) => match reshape::plan([&old, &new], &situation) {
             // The resync that this history needs is requested already. A quarantine would skip the changes until then.
-            Err(_) if mode == TableMode::Append && request.is_any() && !request.discard => {
+            Err(_) if mode.is_history() && request.is_any() && !request.discard => {
                 reshaped.fits = false;
                 reshape::plan([&old, &new], &Situation { is_rebuilding: true, ..situation }).transpose()
             }

@@ -51,14 +51,13 @@ impl Routing {
         for TableSpec { schema: table, .. } in tables {
             let source = QualifiedName::of(table);
             let stored = |sink: &QualifiedName| known.get(&(source.clone(), sink.clone())).copied();
-            let is_history =
-                |sink: &_| past != StartMode::Dropped && stored(sink).is_some_and(|t| t.mode == TableMode::Append);
+            let is_history = |sink: &_| past != StartMode::Dropped && stored(sink).is_some_and(|t| t.mode.is_history());
             let request = pending.requests.get(&source);
             let empties = past == StartMode::Dropped || request.is_some_and(|request| request.starts_over());
             let targets = targets_of(config, table, case, is_history);
             let has_late_key = targets
                 .iter()
-                .any(|(sink, mode)| *mode == TableMode::Append && prefers_upsert((config, case), table, sink.parts()));
+                .any(|(sink, mode)| !mode.replaces_by_key() && prefers_upsert((config, case), table, sink.parts()));
             if has_late_key || pending.notes.contains_key(&source) {
                 pending.notes.entry(source.clone()).or_default().has_late_key = has_late_key;
             }

@@ -79,7 +79,7 @@ impl TableSpec {
         let targets =
             if is_partitioned { config.routes.targets(&schema.database, &schema.table, case) } else { Vec::new() };
         let partitioning = |config::Target { database, table, mode }| {
-            let is_upsert = mode == TableMode::Upsert && !schema.key.is_empty();
+            let is_upsert = mode.replaces_by_key() && !schema.key.is_empty();
             let partitioning = Partitioning::of(config, case, name(&schema), (&database, &table), is_upsert, notes);
             (QualifiedName::new(&database, &table), partitioning)
         };
@@ -300,5 +300,5 @@ pub(crate) fn prefers_upsert((config, case): (&Config, NameCase), schema: &Table
     config.routes.shard_of(name(schema), sink, case).is_none()
         && targets_of(config, schema, case, |_| false)
             .iter()
-            .any(|(name, mode)| name.parts() == sink && *mode == TableMode::Upsert)
+            .any(|(name, mode)| name.parts() == sink && mode.replaces_by_key())
 }

@@ -13,7 +13,6 @@ use super::spec::{TableSpec, follow_configuration, name};
 use super::upgrade;
 use crate::checkpoint::{PendingChanges, StoredState, StoredTable, TableNotes};
 use crate::config::{Changes, Config, NameCase};
-use crate::delivery::TableMode;
 use crate::error::RunError;
 use crate::reason::StopReason;
 use crate::schema::catalog::{Catalog, CatalogTable};
@@ -160,7 +159,7 @@ impl StartPlan {
         if start.former.is_some() && now.is_some_and(|now| upgrade::add_formats(&mut table, now)) {
             self.unstored.insert(key.clone());
         }
-        let has_upserts = || start.state.targets.iter().any(|t| t.mode == TableMode::Upsert && t.is_of(&key));
+        let has_upserts = || start.state.targets.iter().any(|t| t.mode.mirrors_source() && t.is_of(&key));
         if start.empties_silently && now.is_some_and(|now| now.engine.eq_ignore_ascii_case("MEMORY")) && has_upserts() {
             notes.request_check();
         }

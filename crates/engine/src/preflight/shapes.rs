@@ -1,12 +1,13 @@
 //! Checks `filter`, `rename`, `columns` and `keep_deleted` against the source's tables, and lists each shaped target's
 //! columns.
 
+use millstream_doris_sink::TargetTable;
 use millstream_doris_sink::table::Source;
-use millstream_doris_sink::{Mode, TargetTable};
 
 use super::effects::Effects;
 use super::{Findings, Plan};
-use crate::config::{Config, NameCase, ShapeSection, TableMode, Target};
+use crate::config::{Config, NameCase, ShapeSection, Target};
+use crate::delivery::sink_mode;
 use crate::schema::catalog::{Catalog, CatalogTable};
 use crate::schema::hidden::{self, is_among};
 use crate::schema::ident::QualifiedName;
@@ -94,7 +95,7 @@ pub(super) fn check(config: &Config, catalog: &Catalog, plans: &[Plan], found: &
             let settings = config.values().of(database, name, catalog.case);
             let mapping = RowMapping::shaped(shape.clone());
             let rules = values::rules(&settings, &table.schema, &table.defaults, &mapping);
-            let mode = if target.mode == TableMode::Upsert { Mode::Upsert } else { Mode::Append };
+            let mode = sink_mode(target.mode);
             let plan = values::plan(&mapping, &rules, (&target.database, &target.table), mode).ok();
             describe(&shape, target, plan.as_ref(), &mut found.lines);
         }

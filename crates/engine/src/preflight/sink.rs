@@ -6,11 +6,12 @@ use std::path::Path;
 use millstream_doris_sink::classify::FatalCause;
 use millstream_doris_sink::client::Right;
 use millstream_doris_sink::table::quote_name;
-use millstream_doris_sink::{Cluster, DorisClient, Mode, SinkError, TargetTable};
+use millstream_doris_sink::{Cluster, DorisClient, SinkError, TargetTable};
 
 use super::planned::Planned;
 use super::{partitions, replicas};
 use crate::config::{Config, Delivery, Doris, Jsonl, REMOTE_LABELS};
+use crate::delivery::ModeQuestions;
 use crate::planner::merged::MergedTable;
 use crate::preflight::atomic::atomic;
 use crate::preflight::{Findings, Plan, chain, login};
@@ -197,7 +198,7 @@ async fn check_cluster(
     let backends = if alive == 1 { "BE" } else { "BEs" };
     found.lines.push(format!("sink     {version} at {}, {alive} live {backends}", sql.join(", ")));
     if cluster.is_cloud() && delivery == Delivery::ExactlyOnce {
-        let upserts = targets.iter().filter(|t| t.target.mode == Mode::Upsert);
+        let upserts = targets.iter().filter(|t| t.target.mode.mirrors_source());
         let upserts: Vec<String> = upserts.map(|t| format!("{}.{}", t.target.database, t.target.table)).collect();
         if !upserts.is_empty() {
             found.problems.push(format!(

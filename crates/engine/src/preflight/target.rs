@@ -3,11 +3,12 @@
 use millstream_doris_sink::client::Right;
 use millstream_doris_sink::flexible;
 use millstream_doris_sink::table::{FoundTable, Partitions, Source};
-use millstream_doris_sink::{DorisClient, Mode, SinkError};
+use millstream_doris_sink::{DorisClient, SinkError};
 
 use super::planned::Planned;
 use super::{Findings, Stored, partitions};
 use crate::config::Config;
+use crate::delivery::ModeQuestions;
 use crate::planner::prediction::Action;
 use crate::planner::{Decision, Rows, Target};
 use crate::schema::ident::QualifiedName;
@@ -135,7 +136,7 @@ async fn warn_of_definition(
         ));
     }
     if there.clustered
-        && target.mode == Mode::Upsert
+        && target.mode.replaces_by_key()
         && found.row_image.as_deref().is_some_and(|i| !matches!(i, "" | "FULL"))
     {
         found.partial_problem(format!(

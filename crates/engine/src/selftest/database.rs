@@ -3,7 +3,7 @@
 use millstream_doris_sink::DorisClient;
 use millstream_doris_sink::client::Right;
 
-use crate::config::{Config, Doris, NameCase, TableMode, Target};
+use crate::config::{Config, Doris, NameCase, Target};
 use crate::preflight::login;
 
 /// The targets of the configuration's patterns. Their names may contain the patterns' wildcards.
@@ -18,7 +18,7 @@ fn targets(config: &Config) -> impl Iterator<Item = Target> {
 
 pub(super) fn has_upsert_targets(config: &Config) -> bool {
     let by_rule = config.routes.modes.iter().map(|(_, mode)| *mode);
-    targets(config).map(|target| target.mode).chain(by_rule).any(|mode| mode == TableMode::Upsert)
+    targets(config).map(|target| target.mode).chain(by_rule).any(|mode| mode.mirrors_source())
 }
 
 /// `wanted`, or else the first target database in which the user has the documented privileges.

@@ -85,7 +85,7 @@ impl Gap {
                 }
                 None => continue,
             };
-            if targets.any(|(_, it)| it.mode == TableMode::Append && !it.is_quarantined() && it.rebuild.is_none()) {
+            if targets.any(|(_, it)| it.mode.is_history() && !it.is_quarantined() && it.rebuild.is_none()) {
                 gaps.push(Self {
                     reason: format!("the history of {name} lacks {lacks}"),
                     way_out: format!(

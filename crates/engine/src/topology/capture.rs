@@ -407,7 +407,7 @@ impl Topology {
                 // The source no longer has a dropped table's rows under any name. `keep_deleted` marks them instead.
                 let is_another_table = renewal.gone || !renewal.altered && !renewal.is_heir();
                 let is_kept = is_another_table && renewal.notes.renamed_to.is_none() && !notes.keeps_deleted;
-                if is_kept && mode == TableMode::Upsert && (context.policy)(name).drops == Drops::Keep {
+                if is_kept && mode.mirrors_source() && (context.policy)(name).drops == Drops::Keep {
                     notes.of_dropped_table.insert(destination.name.clone());
                 }
 
@@ -434,7 +434,7 @@ impl Topology {
         if (request.truncate || request.discard) && kept_modes.is_empty() {
             notes.emptied();
         }
-        notes.keeps_rows &= !request.discard || kept_modes.contains(&TableMode::Upsert);
+        notes.keeps_rows &= !request.discard || kept_modes.iter().any(|mode| mode.mirrors_source());
 
         if renewal.is_none() && !notes.shaped.origins.is_empty() {
             let from =

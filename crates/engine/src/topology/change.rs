@@ -215,7 +215,7 @@ impl Topology {
         for (no, plan) in &plans {
             let destination = self.destination_mut(*no)?;
             if let DestinationState::Altering(change) = &mut destination.state
-                && destination.mode == TableMode::Append
+                && destination.mode.is_history()
                 && !plan.reread
                 && is_starting
             {
@@ -448,7 +448,9 @@ impl Topology {
         let mode = destination.mode;
         tracing::info!(%table, "rebuild done: the new table has replaced the old one");
 
-        if let (TableMode::Append, Some(dated), Some(from)) = (mode, &old, rebuild.fed_from) {
+        if mode.is_history()
+            && let (Some(dated), Some(from)) = (&old, rebuild.fed_from)
+        {
             self.remove_overlap(
                 QualifiedName::new(&table.database, dated),
                 Overlap { history: table.table.to_string(), from },
@@ -458,14 +460,14 @@ impl Topology {
         let is_behind = |d: &Destination| d.mode == mode && (d.is_changing() || d.is_quarantined());
         let is_last = !self.targets_of(self.source(&name)?).any(|(_, destination)| is_behind(destination));
         let is_any_out = self.targets_of(self.source(&name)?).any(|(_, destination)| destination.is_quarantined());
-        let is_only_upsert = mode == TableMode::Upsert && self.upserts_of(&name).len() == 1;
+        let is_only_upsert = mode.mirrors_source() && self.upserts_of(&name).len() == 1;
 
         let notes = &mut self.source_mut(&name)?.notes;
         notes.rebuild_refused &= is_any_out;
         // After a gap, the kept rows are in the dated table.
         notes.keeps_rows &= !(is_only_upsert && rebuild.has_gap && rebuild.is_mirror && old.is_some());
         notes.replaces.retain(|name| *name != table);
-        if is_last && mode == TableMode::Upsert {
+        if is_last && mode.mirrors_source() {
             notes.kept_columns.retain(|kept| is_among(kept, extra));
         } else if is_last {
             notes.history_restarted();
@@ -487,7 +489,7 @@ impl Topology {
         let name = self.source_of(no)?.clone();
         let destination = self.destination(no)?;
         let table = destination.name.clone();
-        let is_upsert = destination.mode == TableMode::Upsert;
+        let is_upsert = destination.mode.mirrors_source();
         // A shard's retry would submit the job again. A rebuild discards the changes that have waited for it.
         let awaits_user = why.contains("user cancelled") && (destination.shard.is_some() || !self.is_mirror(no));
         let may_reread = (context.policy)(&name).reread != Reread::Ask && !awaits_user;

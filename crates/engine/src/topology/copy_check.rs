@@ -8,7 +8,7 @@ use super::state::SourceTable;
 use super::{MUST_ASK, Topology};
 use crate::checkpoint::TableUpdate;
 use crate::config::Reread;
-use crate::delivery::{TableMode, TargetState};
+use crate::delivery::TargetState;
 use crate::error::RunError;
 use crate::schema::ident::QualifiedName;
 
@@ -69,7 +69,7 @@ impl Topology {
         let why = self.differing.remove(name).unwrap_or_default();
 
         let source = self.source(name)?;
-        let upserts = self.targets_of(source).filter(|(_, d)| d.mode == TableMode::Upsert && !d.is_quarantined());
+        let upserts = self.targets_of(source).filter(|(_, d)| d.mode.mirrors_source() && !d.is_quarantined());
         let upserts: Vec<_> = upserts.map(|(no, _)| no).collect();
         let must_ask = (context.policy)(name).reread == Reread::Ask;
 

@@ -45,8 +45,8 @@ impl Topology {
         let Some(source) = self.sources.get(name) else { return Vec::new() };
 
         let mut upserts = Vec::new();
-        let mut add = |no, table: &QualifiedName, mode, notes: &crate::checkpoint::TableNotes| {
-            if mode == TableMode::Upsert {
+        let mut add = |no, table: &QualifiedName, mode: TableMode, notes: &crate::checkpoint::TableNotes| {
+            if mode.mirrors_source() {
                 let shard = notes.shard((&table.database, &table.table)).map(str::to_owned);
                 upserts.push((no, table.clone(), shard));
             }
@@ -219,7 +219,7 @@ impl Topology {
             renewal.notes.departed = None;
             renewal.notes.keeps_rows &= !emptied;
             let is_reused = departed.as_ref().is_some_and(|it| it.is_name_reused);
-            for history in renewal.detached.iter().filter(|it| is_reused && it.mode == TableMode::Append) {
+            for history in renewal.detached.iter().filter(|it| is_reused && it.mode.is_history()) {
                 renewal.notes.add_gap(history.sink.clone(), GapCause::Unread, context.sequence);
             }
         };
@@ -267,7 +267,7 @@ impl Topology {
             return Ok(());
         }
 
-        let histories = self.targets_of(self.source(name)?).filter(|(_, d)| d.mode == TableMode::Append);
+        let histories = self.targets_of(self.source(name)?).filter(|(_, d)| d.mode.is_history());
         for no in histories.map(|(no, _)| no).collect::<Vec<_>>() {
             let why = "later changes cannot be decoded, so its history would have a gap";
             self.wait_for_resync(no, what, why, context)?;
@@ -322,9 +322,8 @@ impl Topology {
             return if gone { self.vanished(name, context) } else { Ok(()) };
         }
 
-        let histories = Vec::from_iter(
-            self.targets_of(self.source(name)?).filter(|(_, d)| d.mode == TableMode::Append).map(|(no, _)| no),
-        );
+        let histories =
+            Vec::from_iter(self.targets_of(self.source(name)?).filter(|(_, d)| d.mode.is_history()).map(|(no, _)| no));
         let has_history = !histories.is_empty();
         if is_automatic {
             let text = "the source has purged binlogs, so this history would have a gap".to_owned();
@@ -405,7 +404,7 @@ impl Topology {
 
             let is_recovered = destination.rebuild.as_ref().is_some_and(|rebuild| rebuild.requested);
             let is_recovered = is_recovered
-                || destination.mode == TableMode::Append && (destination.sweep.is_some() || destination.is_reset());
+                || destination.mode.is_history() && (destination.sweep.is_some() || destination.is_reset());
             let unfinished = if destination.altering().is_some_and(|change| change.statement == Altering::TRUNCATE) {
                 Some(Unfinished::Reset)
             } else {

@@ -15,7 +15,7 @@
 use super::state::{DestinationId, Target};
 use super::{Context, Destination, DestinationState, SourceTable, TableAction, TargetFailure, TargetPlan, Topology};
 use crate::checkpoint::{Feed, Leftover, Overlap, TableWrite};
-use crate::delivery::{TableMode, TargetNo, TargetState};
+use crate::delivery::{TargetNo, TargetState};
 use crate::error::RunError;
 use crate::key::KeyRange;
 use crate::offset::TargetOffset;
@@ -93,7 +93,7 @@ impl Topology {
         let state = (context.committed)(no);
 
         let is_complete = state.done == [KeyRange::default()];
-        let is_in_use = is_complete || state.may_hold_more || old.mode == TableMode::Append && !state.done.is_empty();
+        let is_in_use = is_complete || state.may_hold_more || old.mode.is_history() && !state.done.is_empty();
         if !is_in_use || old.interrupted || self.request(&name).truncate {
             return Ok(None);
         }
@@ -197,8 +197,7 @@ impl Topology {
     pub(super) fn keep_history(&mut self, no: TargetNo, why: &str) -> Result<bool, RunError> {
         let name = self.source_of(no)?.clone();
         let destination = self.destination(no)?;
-        let Some(feed) = destination.exact_feed().filter(|_| self.started && destination.mode == TableMode::Append)
-        else {
+        let Some(feed) = destination.exact_feed().filter(|_| self.started && destination.mode.is_history()) else {
             return Ok(false);
         };
 

@@ -82,15 +82,15 @@ impl Topology {
         let Destination { name: table, rebuild, mode, .. } = self.destination(no)?.clone();
 
         let is_behind = |(other, d): (TargetNo, &Destination)| {
-            other != no && d.mode == TableMode::Upsert && (d.is_changing() || d.is_quarantined())
+            other != no && d.mode.mirrors_source() && (d.is_changing() || d.is_quarantined())
         };
         let is_old_history = |(other, d): (TargetNo, &Destination)| {
-            other != no && d.mode == TableMode::Append && (d.is_changing() || d.is_quarantined())
+            other != no && d.mode.is_history() && (d.is_changing() || d.is_quarantined())
         };
 
         // A swept or emptied append target restarts from its new snapshot, so changes that it missed earlier no longer
         // matter.
-        let closes_gaps = mode == TableMode::Append
+        let closes_gaps = mode.is_history()
             && rebuild.is_none()
             && matches!(step, Some(Step::Sweep | Step::Reset))
             && !self.targets_of(self.source(&name)?).any(is_old_history);
@@ -115,7 +115,7 @@ impl Topology {
             // During a rebuild, the old table still contains the truncated rows. Mark it as outdated, so that they are
             // not copied into the new table.
             Some(Step::Empty) if rebuild.is_some() && notes.keeps_rows => drop(notes.outdated.insert(table.clone())),
-            Some(Step::Mark(_)) if mode == TableMode::Append => notes.history_lacks_marker = false,
+            Some(Step::Mark(_)) if mode.is_history() => notes.history_lacks_marker = false,
             Some(Step::Adopt) => drop(notes.unprepared.remove(&table)),
             Some(Step::Sweep | Step::Replace | Step::Reset) => {
                 notes.unprepared.remove(&table);

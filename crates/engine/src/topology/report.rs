@@ -161,7 +161,7 @@ impl Topology {
         let name = argument(name);
         let destination = self.destination(no).ok();
         let notes = &source.notes;
-        let is_history = destination.is_some_and(|it| it.mode == crate::delivery::TableMode::Append);
+        let is_history = destination.is_some_and(|it| it.mode.is_history());
         let gap = if is_history { " No table gets the single changes since the quarantine." } else { "" };
         if destination.is_some_and(|it| it.shard.is_some()) {
             let then = if is_history { "moves its earlier history to a dated table" } else { "removes its stale rows" };

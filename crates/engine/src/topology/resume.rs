@@ -5,7 +5,6 @@ use crate::checkpoint::RetryPhase;
 use crate::checkpoint::parking::Parking;
 use crate::checkpoint::resume::{ResumePoint, Stop};
 use crate::checkpoint::{Step, TableUpdate};
-use crate::delivery::TableMode;
 use crate::delivery::{TargetNo, TargetState};
 use crate::error::RunError;
 use crate::reason::StopReason;
@@ -148,8 +147,7 @@ impl Topology {
         // The rows of a full table scan have lower numbers than earlier changes, so no number shows their absence.
         let is_scanned = source.is_scanned();
         let empties = |step: &Step| *step == Step::Empty || !is_scanned && matches!(step, Step::Create | Step::Reset);
-        for target in update.targets.iter().filter(|target| target.mode == TableMode::Upsert && target.state.is_some())
-        {
+        for target in update.targets.iter().filter(|target| target.mode.mirrors_source() && target.state.is_some()) {
             if target.altering.iter().flat_map(|change| &change.steps).any(empties) {
                 source.notes.emptied_at.retain(|(no, _)| *no != target.no && source.targets.contains(no));
                 source.notes.emptied_at.push((target.no, self.sequence));

@@ -26,16 +26,14 @@ impl<'r> Resumption<'r> {
         let quarantine = detached.and_then(|target| target.quarantine.as_ref());
         let unfinished = detached.and_then(|target| target.unfinished);
         let gains_key =
-            mode == TableMode::Upsert && quarantine.is_none() && detached.is_some_and(|target| target.mode != mode);
+            mode.replaces_by_key() && quarantine.is_none() && detached.is_some_and(|target| target.mode != mode);
         let requested = request.is_any() || unfinished.is_some() || gains_key;
 
-        match (mode, quarantine) {
+        match quarantine {
             _ if request.truncate || unfinished == Some(Unfinished::Reset) => Self::Reset,
-            (_, Some(_)) if request.discard && renewal.notes.is_discarded(mode) => Self::Reset,
-            (_, Some(why)) if !requested && (mode == TableMode::Append || renewal.notes.unmasked.contains(route)) => {
-                Self::Wait(why)
-            }
-            (TableMode::Append, None) if unfinished.is_none() && !request.rebuild => Self::Continue,
+            Some(_) if request.discard && renewal.notes.is_discarded(mode) => Self::Reset,
+            Some(why) if !requested && (mode.is_history() || renewal.notes.unmasked.contains(route)) => Self::Wait(why),
+            None if mode.is_history() && unfinished.is_none() && !request.rebuild => Self::Continue,
             _ => Self::Rebuild { requested },
         }
     }
@@ -54,7 +52,7 @@ impl Topology {
         let obstacle = |(route, mode): &(QualifiedName, TableMode)| match Resumption::of(renewal, route, *mode, request)
         {
             Resumption::Reset => None,
-            _ if !(request.rebuild || *mode == TableMode::Upsert && renewal.notes.expects_key(now))
+            _ if !(request.rebuild || mode.replaces_by_key() && renewal.notes.expects_key(now))
                 && renewal.detached(route).is_some_and(|target| target.mode != *mode) =>
             {
                 Some(("it was loaded in a different mode before", "--rebuild "))

@@ -24,7 +24,7 @@ use crate::checkpoint::Altering;
 use crate::checkpoint::{Request, Step, TableWrite, restarted};
 use crate::checkpoint::{Sweep, TableUpdate};
 use crate::config::Drops;
-use crate::delivery::{TableMode, TargetNo, TargetState};
+use crate::delivery::{TargetNo, TargetState};
 use crate::error::RunError;
 use crate::reason::StopReason;
 use crate::schema::ident::QualifiedName;
@@ -100,7 +100,7 @@ impl Topology {
     /// Discards the loads that Doris does not accept if a pending resync will replace the table's rows anyway.
     pub(super) fn blocked(&mut self, no: TargetNo, context: &Context<'_>) -> Result<(), RunError> {
         let name = self.source_of(no)?.clone();
-        let has_history = self.targets_of(self.source(&name)?).any(|(_, it)| it.mode == TableMode::Append);
+        let has_history = self.targets_of(self.source(&name)?).any(|(_, it)| it.mode.is_history());
         let request = self.request(&name);
         let destination = self.destination(no)?;
         if destination.is_atomic(&self.policy) {
@@ -239,7 +239,7 @@ impl Topology {
 
                 tracing::info!(%table, "target released from quarantine");
                 recovered.push((no, TargetState { ahead: sibling.clone(), ..TargetState::default() }));
-            } else if rebuilds || sweeps && mode == TableMode::Upsert && cannot_be_swept && !destination.interrupted {
+            } else if rebuilds || sweeps && mode.mirrors_source() && cannot_be_swept && !destination.interrupted {
                 let empty = true;
                 let state = restarted(mode, &(context.committed)(no), empty);
                 let feeding = Feeding { at: state.ahead.clone(), is_exact: rebuilds };
@@ -250,7 +250,7 @@ impl Topology {
                 destination.alter(vec![Step::Clear], "an interrupted full table scan");
                 let empty = true;
                 rescanned.push((no, restarted(mode, &(context.committed)(no), empty)));
-            } else if request.refill && mode == TableMode::Upsert && !whole {
+            } else if request.refill && mode.replaces_by_key() && !whole {
                 if sweeps {
                     let reshaped = false;
                     destination.add_sweep(Sweep::before(barrier.sequence.1, reshaped));
@@ -268,9 +268,8 @@ impl Topology {
         if !recovered.is_empty() {
             let source = self.source(name)?;
             let is_last = !self.targets_of(source).any(|(_, destination)| destination.is_quarantined());
-            let is_kept = |(no, d): (TargetNo, &Destination)| {
-                d.mode == TableMode::Upsert && recovered.iter().all(|(r, _)| *r != no)
-            };
+            let is_kept =
+                |(no, d): (TargetNo, &Destination)| d.mode.mirrors_source() && recovered.iter().all(|(r, _)| *r != no);
             let others_keep_rows = self.targets_of(source).any(is_kept);
             let columns: Vec<String> = schema.columns.iter().map(|column| column.name.clone()).collect();
 

@@ -10,7 +10,7 @@ use super::Topology;
 use super::event::Context;
 use crate::checkpoint::{Retry, RetryPhase};
 use crate::config::Reread;
-use crate::delivery::{TableMode, TargetNo};
+use crate::delivery::TargetNo;
 use crate::error::RunError;
 use crate::schema::ident::QualifiedName;
 
@@ -32,7 +32,7 @@ impl Topology {
             return false;
         }
 
-        destination.mode == TableMode::Upsert
+        destination.mode.mirrors_source()
             && !destination.is_atomic(policy)
             && self.source(name).is_ok_and(|source| !source.notes.keeps_rows)
             && !self.must_ask(name)
@@ -123,7 +123,7 @@ impl Topology {
             earlier => (earlier.map_or(0, |(attempts, _)| attempts), 0),
         };
 
-        let is_possible = self.destination(no)?.mode == TableMode::Upsert || self.resumable(no).is_some();
+        let is_possible = self.destination(no)?.mode.mirrors_source() || self.resumable(no).is_some();
         let retry = (attempts, RetryPhase::Waiting { since: now, spent });
         self.set_retry(no, (is_inside_doris && is_possible).then_some(retry))
     }

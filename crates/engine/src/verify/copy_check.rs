@@ -1,7 +1,6 @@
 //! Compares and repairs tables in the background, one at a time. A table is compared when it is flagged as unchecked,
 //! for example after an online migration.
 
-use crate::delivery::TableMode;
 use crate::dispatch::Dispatcher;
 use crate::schema::ident::QualifiedName;
 use crate::topology::{CheckResult, SourceTable, TableEvent};
@@ -69,7 +68,7 @@ impl Verifier {
         source: &SourceTable,
     ) -> Option<Vec<TargetReport>> {
         let mut reports = Vec::new();
-        for (no, destination) in dispatcher.topology().targets_of(source).filter(|(_, d)| d.mode == TableMode::Upsert) {
+        for (no, destination) in dispatcher.topology().targets_of(source).filter(|(_, d)| d.mode.mirrors_source()) {
             let Some(target) = dispatcher.numbered(no) else { continue };
             let Some(setup) = &self.setup else { continue };
             if destination.is_changing() || subject::is_being_read(dispatcher, target) {

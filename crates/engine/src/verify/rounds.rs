@@ -210,7 +210,7 @@ fn upsert_targets<'d>(dispatcher: &'d Dispatcher, table: &QualifiedName) -> Vec<
         .map(|table| dispatcher.of_table(table))
         .unwrap_or_default();
     let all = all.into_iter().filter_map(|index| Some((index, dispatcher.target(index)?)));
-    all.filter(|(_, target)| target.mode == TableMode::Upsert).collect()
+    all.filter(|(_, target)| target.mode.replaces_by_key()).collect()
 }
 
 fn is_in_snapshot(dispatcher: &Dispatcher, target: &AttachedTarget) -> bool {

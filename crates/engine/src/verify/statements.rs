@@ -3,7 +3,6 @@
 
 use millstream_binlog::TableSchema;
 
-use crate::delivery::TableMode;
 use crate::dispatch::Dispatcher;
 use crate::schema::ddl::Follow;
 use crate::verify::Verifier;
@@ -46,7 +45,7 @@ impl Verifier {
             let Some(index) = dispatcher.served(&left.name) else { continue };
             let Some(schema) = dispatcher.table(index).map(|table| &table.schema) else { continue };
             for target in dispatcher.of_table(index).into_iter().filter_map(|index| dispatcher.target(index)) {
-                if target.mode == TableMode::Append && moves_columns(&left.follow, schema) {
+                if target.mode.is_history() && moves_columns(&left.follow, schema) {
                     self.journal(|journal| journal.altered(target));
                 }
             }

@@ -41,11 +41,11 @@ fn drops_partitions(setup: &Setup, target: &AttachedTarget) -> bool {
 /// Why a target cannot be verified now.
 pub(super) fn refusal(dispatcher: &Dispatcher, setup: &Setup, target: &AttachedTarget) -> Option<&'static str> {
     match &setup.config.sink {
-        Sink::Doris(doris) if doris.delivery == Delivery::AtLeastOnce && target.mode == TableMode::Append => Some(
+        Sink::Doris(doris) if doris.delivery == Delivery::AtLeastOnce && !target.mode.may_replay_loads() => Some(
             "with delivery = \"at-least-once\", a history can contain duplicates; verify only the upsert \
              targets",
         ),
-        _ if target.mode == TableMode::Append && drops_partitions(setup, target) => {
+        _ if target.mode.is_history() && drops_partitions(setup, target) => {
             Some("with partition.retention_count, Doris drops old rows of a history; verify only the upsert targets")
         }
         _ => is_being_read(dispatcher, target).then_some(BEING_READ),

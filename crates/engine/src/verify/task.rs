@@ -104,8 +104,7 @@ async fn stopped_at_end(link: &Link, progress: &Progress) -> Vec<TargetReport> {
 
 fn log(progress: &Progress, report: &TargetReport, stage: &Stage) {
     let table: &str = &report.target;
-    let result =
-        if report.mode == TableMode::Append { "history intact; not compared with the source" } else { "equal" };
+    let result = if report.mode.is_history() { "history intact; not compared with the source" } else { "equal" };
     let (rows, differ) = progress.with(|outcome, _| (outcome.rows(), outcome.findings.len()));
     match stage {
         // The main loop logs the result of a background comparison when it handles that result.

@@ -67,7 +67,7 @@ fn equal_shards(sweep: &Sweep, columns: usize) -> (Vec<String>, BTreeSet<&str>) 
         let from = shards.first().and_then(|outcome| outcome.from.as_ref());
         let from = from.map(|from| format!(", each verified at or after {}", from.position)).unwrap_or_default();
         let shard_count = plural(report::count(shards.len()), "shard");
-        let result = if sweep.targets.iter().any(|report| report.target == *table && report.mode == TableMode::Append) {
+        let result = if sweep.targets.iter().any(|report| report.target == *table && report.mode.is_history()) {
             format!("history intact in {shard_count}: {}", as_sent(all))
         } else {
             format!("equal in {shard_count}: {}{from}", rows(all))
@@ -91,12 +91,12 @@ fn as_sent(changes: u64) -> String {
 fn verdict(TargetReport { mode, outcome, .. }: &TargetReport) -> String {
     let all = rows(outcome.rows());
     let differ = report::count(outcome.findings.len());
-    let what = if *mode == TableMode::Upsert { "key" } else { "range" };
+    let what = if mode.replaces_by_key() { "key" } else { "range" };
     let is_finished = !matches!(outcome.stage, Stage::Unfinished(_));
     let found = match (differ, outcome.from.as_ref().zip(outcome.to.as_ref())) {
         (0, _) if outcome.rows() == 0 && outcome.not_compared > 0 => "nothing verified".to_owned(),
         (0, None) => "nothing verified".to_owned(),
-        (0, _) if *mode == TableMode::Append => {
+        (0, _) if mode.is_history() => {
             format!("{}{}", if is_finished { "history intact: " } else { "" }, as_sent(outcome.rows()))
         }
         (0, Some((from, to))) => {
@@ -147,16 +147,16 @@ fn changed(found: &Finding, show_values: bool) -> String {
 fn difference(mode: TableMode, found: &Finding, show_values: bool) -> String {
     let key: Vec<String> =
         found.key.iter().map(|(column, text)| format!("{column}={}", value(text.as_deref()))).collect();
-    let how = match (mode, found.kind) {
-        (TableMode::Append, Kind::Changed) => format!("values differ from the {} loaded", rows(found.rows_expected)),
-        (TableMode::Append, _) => {
+    let how = match found.kind {
+        Kind::Changed if mode.is_history() => format!("values differ from the {} loaded", rows(found.rows_expected)),
+        _ if mode.is_history() => {
             format!("{} loaded, Doris has {}", rows(found.rows_expected), count(found.rows_found))
         }
-        (_, Kind::Missing) if found.rows_expected > 1 => format!("{} source rows become this key", found.rows_expected),
-        (_, Kind::Missing) => "missing in Doris".to_owned(),
-        (_, Kind::Extra) => "exists only in Doris".to_owned(),
-        (_, Kind::Doubled) => format!("Doris has this key {} times", found.rows_found),
-        (_, Kind::Changed) => changed(found, show_values),
+        Kind::Missing if found.rows_expected > 1 => format!("{} source rows become this key", found.rows_expected),
+        Kind::Missing => "missing in Doris".to_owned(),
+        Kind::Extra => "exists only in Doris".to_owned(),
+        Kind::Doubled => format!("Doris has this key {} times", found.rows_found),
+        Kind::Changed => changed(found, show_values),
     };
     let by = if found.foreign { "written by another client with " } else { "" };
     let sequence = found.sequence.map(|seq| format!(", {by}sequence {seq}")).unwrap_or_default();
@@ -196,7 +196,7 @@ fn advice(TargetReport { table, mode, outcome, .. }: &TargetReport, repairs: boo
     let mut lines = Vec::from_iter(
         (repaired > 0).then(|| format!("{} repaired; old and new rows are in {}", count(repaired), kept.display())),
     );
-    if outcome.findings.iter().any(|found| *mode == TableMode::Upsert && found.rows_expected > 1) {
+    if outcome.findings.iter().any(|found| mode.replaces_by_key() && found.rows_expected > 1) {
         lines.push(
             "different source keys become one key in Doris, which keeps only one of their rows. Correct those keys in \
              the source, or use a history"
@@ -210,7 +210,7 @@ fn advice(TargetReport { table, mode, outcome, .. }: &TargetReport, repairs: boo
         _ if outcome.schema_differs => Some("a schema change was not replicated"),
         _ if left == 0 => return lines,
         Some(reason) => Some(reason.as_str()),
-        _ if *mode == TableMode::Append => Some("a history cannot be rewritten"),
+        _ if mode.is_history() => Some("a history cannot be rewritten"),
         _ if outcome.findings.len() > MAX_FINDINGS => Some("too many keys differ"),
         _ if outcome.findings.iter().all(|found| found.repaired || found.foreign) => {
             Some("the rows in Doris have higher sequence numbers than a repair would have")

@@ -10,6 +10,7 @@ use millstream_doris_sink::table::quote_name;
 use millstream_doris_sink::types::doris_type;
 use millstream_doris_sink::{DorisType, Mode, Op, SinkError};
 
+use crate::delivery::ModeQuestions;
 use crate::selftest::check::Check;
 use crate::selftest::context::Context;
 use crate::selftest::table::{Change, INT, SHORT_TEXT, Table, column, text};
@@ -104,7 +105,7 @@ async fn drop_column(cx: &Context<'_>) -> Verdict {
 async fn rename(cx: &Context<'_>, mode: Mode) -> Verdict {
     let table = Table::simple(cx, mode).await?;
     table.load(&[Change::simple(Op::Create, 1, 1, "a")]).await?;
-    let has_known_bug = mode == Mode::Upsert && cx.setup.cluster.is_before(3, 1);
+    let has_known_bug = mode.mirrors_source() && cx.setup.cluster.is_before(3, 1);
     match apply(&table, SchemaStep::Rename { name: "v".to_owned(), to: "w".to_owned() }).await {
         Err(error) if has_known_bug && error.doris_says("unexpected exception") => {
             let reason = "builds from before January 2025 cannot rename columns of tables with a sequence column";

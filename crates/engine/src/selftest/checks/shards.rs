@@ -7,6 +7,7 @@ use millstream_doris_sink::client::{Claim, ClaimState, Shard, StaleRows};
 use millstream_doris_sink::{Mode, Op};
 use tokio::time::{Instant, sleep};
 
+use crate::delivery::ModeQuestions;
 use crate::selftest::check::Check;
 use crate::selftest::context::{Context, PUBLISH_LIMIT};
 use crate::selftest::table::{Change, INT, SHORT_TEXT, Table, column, text};
@@ -47,7 +48,7 @@ async fn merged(cx: &Context<'_>, mode: Mode) -> Verdict {
 
     let shard = Shard::new((cx.database, table.name()), first);
     expect("the highest sequence number of a shard", cx.client.max_shard_sequence(shard, mode).await?, Some(3))?;
-    if mode == Mode::Upsert {
+    if mode.mirrors_source() {
         cx.client.sweep_shard(shard, 2, StaleRows::Delete).await?;
     } else {
         cx.client.delete_shard_history(shard, (0, 2)).await?;

@@ -23,6 +23,7 @@ use millstream_doris_sink::verify::LoadSums;
 use millstream_doris_sink::{Batch, BatchRow, EncodeError, Mode, RowEncoder};
 use rustc_hash::FxHashMap;
 
+use crate::delivery::ModeQuestions;
 use crate::error::RunError;
 use crate::reason::StopReason;
 use crate::sink::batch::account::count;
@@ -443,11 +444,11 @@ impl SpillFile {
         // Long slices bypass the write buffer, and the kernel needs less time for few large writes.
         let lines = self.write(|out| batch.live_text().try_for_each(|text| out.write_all(text)))?;
         let hashers = self.hashers.clone();
-        let keys = self.write(|out| match mode {
-            Mode::Upsert if !spilled.keeps_duplicates => {
-                rows()?.try_for_each(|row| out.write_all(&Self::key_of(&hashers, &row)?.to_bytes()))
+        let keys = self.write(|out| {
+            if !mode.replaces_by_key() || spilled.keeps_duplicates {
+                return Ok(());
             }
-            _ => Ok(()),
+            rows()?.try_for_each(|row| out.write_all(&Self::key_of(&hashers, &row)?.to_bytes()))
         })?;
 
         for row in rows()? {
@@ -546,7 +547,7 @@ impl SpillFile {
         let Some(seq) = spilled.seq else { return Ok(None) };
 
         // Keys are already unique within a part.
-        if mode == Mode::Append || spilled.parts.len() == 1 || spilled.keeps_duplicates {
+        if !mode.replaces_by_key() || spilled.parts.len() == 1 || spilled.keeps_duplicates {
             let body = Pieces::of(spilled.parts.into_iter().map(|part| part.lines));
             return Ok(Some(Waiting {
                 body: LoadBody::Stored(Arc::new(body)),

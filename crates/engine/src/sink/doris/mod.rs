@@ -46,7 +46,7 @@ use tokio::time::Instant;
 use crate::checkpoint::DynStore;
 use crate::checkpoint::remote::Lease;
 use crate::config::{self, Config};
-use crate::delivery::{CommitPermit, LoadId, TableMode, TargetNo};
+use crate::delivery::{CommitPermit, LoadId, TargetNo};
 use crate::error::RunError;
 use crate::failpoint::{Hooks, Point, Subject};
 use crate::reason::StopReason;
@@ -247,7 +247,7 @@ impl DorisSink {
         let flights = self.flights.clone();
         let lane = target.lane();
         let is_bulk = self.loads.get(id).is_some_and(|load| load.kind == Kind::Bulk);
-        let predecessor = self.last_label(lane).filter(|_| is_bulk && target.mode == TableMode::Upsert);
+        let predecessor = self.last_label(lane).filter(|_| is_bulk && target.mode.replaces_by_key());
 
         let task = self.tasks.spawn(supervised(async move {
             if let Some(predecessor) = predecessor {

@@ -19,7 +19,7 @@ use super::load_log::LoadLog;
 use super::open_loads::{OpenLoad, Stage};
 use super::txn::visible;
 use super::{CommitStrategy, DorisSink};
-use crate::delivery::{Delivery, LoadId, TableMode, TargetNo};
+use crate::delivery::{Delivery, LoadId, TargetNo};
 use crate::failpoint::{Point, Subject};
 use crate::reason::StopReason;
 use crate::sink::batch::attached_target::AttachedTarget;
@@ -39,7 +39,7 @@ impl LoadTargets<'_> {
     /// The rows that show whether a history has a load. If shards share the load, any one of them will do.
     fn loaded_rows(&self, id: LoadId) -> Option<LoadedRows> {
         self.delivery.parts(id).find_map(|part| {
-            let history = (self.target)(part.target).filter(|target| target.mode == TableMode::Append)?;
+            let history = (self.target)(part.target).filter(|target| !target.mode.may_replay_loads())?;
             Some(LoadedRows::new(history.shard().map(str::to_owned), self.delivery.sequence_of(part)?))
         })
     }

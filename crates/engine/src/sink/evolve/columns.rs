@@ -10,6 +10,7 @@ use millstream_doris_sink::{DorisType, EncodeOptions, Format, Mode, Op, RowEncod
 use super::shaped;
 use crate::checkpoint::Step;
 use crate::config::Drops;
+use crate::delivery::ModeQuestions;
 use crate::schema::ddl::Evolution;
 use crate::schema::hidden::is_among;
 use crate::sink::mapping::RowMapping;
@@ -77,7 +78,7 @@ pub(crate) fn changes(
     drops: Drops,
     options: &EncodeOptions,
 ) -> ColumnChanges {
-    let upsert = new.table.mode == Mode::Upsert;
+    let upsert = new.table.mode.mirrors_source();
     let mut all = ColumnChanges::default();
     let mut carried = Vec::new();
     let mut renames = Vec::new();
@@ -152,7 +153,7 @@ impl ColumnChanges {
     /// Adapts the changes to a merged table, whose columns are only added or widened. `new` is the definition that this
     /// shard needs, and `had` lists the columns that the shard dropped earlier.
     pub(super) fn for_shard(mut self, new: &TargetTable, had: &[String]) -> Self {
-        let upsert = new.mode == Mode::Upsert;
+        let upsert = new.mode.mirrors_source();
         for step in &self.steps {
             match step {
                 Step::Rename { name, .. } => {

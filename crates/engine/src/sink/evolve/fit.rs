@@ -2,9 +2,10 @@
 //! kept, or columns that a user added. Does no I/O.
 
 use millstream_doris_sink::table::{ExistingColumn, ExistingTable, Source, TargetColumn, quote_name};
-use millstream_doris_sink::{DorisType, Mode, TargetTable};
+use millstream_doris_sink::{DorisType, TargetTable};
 
 use crate::checkpoint::{Step, TableNotes};
+use crate::delivery::ModeQuestions;
 use crate::schema::hidden::is_among;
 use crate::sink::evolve::columns::{SWAPPED, is_same_kind};
 
@@ -196,7 +197,7 @@ impl ExtraColumns {
     /// Classifies the `columns` that `plan` does not have.
     pub(crate) fn of(columns: &[ExistingColumn], plan: &TargetTable, notes: &TableNotes) -> Self {
         let planned: Vec<String> = plan.columns.iter().map(|column| column.name.clone()).collect();
-        let kept = if plan.mode == Mode::Upsert { notes.kept_columns.clone() } else { notes.all_kept() };
+        let kept = if plan.mode.mirrors_source() { notes.kept_columns.clone() } else { notes.all_kept() };
         let mut extra = Self::default();
 
         for name in columns.iter().map(|column| column.name.clone()) {

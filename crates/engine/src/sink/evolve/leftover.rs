@@ -8,6 +8,7 @@ use millstream_doris_sink::txn::TxnStatus;
 use millstream_doris_sink::{DorisClient, Label, Mode, SinkError};
 
 use crate::checkpoint::{Leftover, Overlap, Rescue};
+use crate::delivery::ModeQuestions;
 use crate::error::chain;
 use crate::schema::ident::QualifiedName;
 use crate::schema::shape::DELETED_AT;
@@ -71,7 +72,7 @@ async fn keep_as_dated(
         && client.describe_table(database, original).await?.is_some()
     {
         // A history that was emptied or created again has none of its earlier rows.
-        let earlier = fed_from.filter(|_| all.mode == Mode::Append).map(|first| first.saturating_sub(1));
+        let earlier = fed_from.filter(|_| all.mode.is_history()).map(|first| first.saturating_sub(1));
         if client.has_any(RowSet::new((database, original), all.mode, None).up_to(earlier)).await? {
             return Ok(false);
         }

@@ -122,10 +122,10 @@ pub(crate) struct Reshape {
 pub(crate) fn unfit_for_shards([old, new]: [&Form; 2], mode: TableMode) -> Option<String> {
     let keys =
         |form: &Form| -> Vec<_> { form.columns.iter().filter(|c| c.is_key).map(|c| c.name.to_lowercase()).collect() };
-    if mode == TableMode::Upsert && old.partitions() != new.partitions() {
+    if mode.mirrors_source() && old.partitions() != new.partitions() {
         return Some("get other partitions".to_owned());
     }
-    if mode == TableMode::Upsert && keys(old) != keys(new) {
+    if mode.replaces_by_key() && keys(old) != keys(new) {
         return Some("get another key".to_owned());
     }
 
@@ -144,11 +144,11 @@ pub(crate) fn unfit_for_shards([old, new]: [&Form; 2], mode: TableMode) -> Optio
 impl Reshape {
     /// Adapts the plan to a merged table, whose columns are never renamed or dropped.
     pub(crate) fn for_shard(self, target: &Situation<'_>) -> Result<Self, String> {
-        if self.steps.is_empty() || target.mode == TableMode::Append && self.read == Read::Rebuild {
+        if self.steps.is_empty() || target.mode.is_history() && self.read == Read::Rebuild {
             return Ok(self);
         }
 
-        if target.mode == TableMode::Append {
+        if target.mode.is_history() {
             let drops = self.steps.iter().any(|step| matches!(step, Step::Drop { .. }));
             let old =
                 if drops { ". Earlier rows keep their values, because a merged table loses no column" } else { "" };
@@ -184,7 +184,7 @@ struct Differences {
 
 impl Differences {
     fn between([old, new]: [&Form; 2], target: &Situation<'_>) -> Self {
-        let upsert = target.mode == TableMode::Upsert;
+        let upsert = target.mode.mirrors_source();
         let mut all = Self { kept: target.kept.to_vec(), ..Self::default() };
 
         for gone in old.columns.iter().filter(|before| !new.columns.iter().any(|now| now.is(before))) {
@@ -369,7 +369,7 @@ pub(crate) fn plan(forms: [&Form; 2], target: &Situation<'_>) -> Result<Option<R
         ));
     }
 
-    let upsert = target.mode == TableMode::Upsert;
+    let upsert = target.mode.mirrors_source();
     let only_partitions_differ = upsert && found.what == [PARTITIONS] && has_same_identity(forms);
     if only_partitions_differ && !target.is_altering && !target.is_rebuilding {
         let action = "keeps its rows, which are copied inside Doris".to_owned();

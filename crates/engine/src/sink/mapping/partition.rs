@@ -4,13 +4,14 @@
 //! row whenever that column changes, so the target keeps one row for each source key.
 
 use millstream_binlog::{Column, ColumnType};
+use millstream_doris_sink::TargetTable;
 use millstream_doris_sink::table::{FoundTable, Model, Partitions, Source};
 use millstream_doris_sink::types::doris_type;
-use millstream_doris_sink::{Mode, TargetTable};
 
 use super::RowMapping;
 use crate::checkpoint::TableNotes;
 use crate::config::{Config, NameCase, Partition};
+use crate::delivery::ModeQuestions;
 use crate::schema::hidden::is_among;
 
 /// What decides the partitions and the extra key columns of one target.
@@ -127,7 +128,7 @@ fn extra_key_columns<'m>(mapping: &'m RowMapping, plan: &TargetTable, found: &Fo
     let planned: Vec<String> = plan.keys().map(|column| column.name.clone()).collect();
     let keys = &found.table.keys;
     let column = |name| mapping.schema().columns.iter().find(|c| is_among(&c.name, core::slice::from_ref(name)));
-    let fits = plan.mode == Mode::Upsert
+    let fits = plan.mode.replaces_by_key()
         && found.table.model == Model::Unique
         && planned.iter().all(|name| is_among(name, keys));
     if !fits {
@@ -147,7 +148,7 @@ pub(crate) fn differences(mapping: &RowMapping, plan: &TargetTable, found: &Foun
         found.table.keys = plan.keys().map(|column| column.name.clone()).collect();
     }
 
-    if plan.mode == Mode::Append && found.partitions != Partitions::None {
+    if plan.mode.is_history() && found.partitions != Partitions::None {
         let dates = mapping.schema().columns.iter().filter(|column| !column.nullable && is_dated(&column.ty));
         let dates: Vec<String> = dates.map(|column| column.name.clone()).collect();
         for column in &mut found.table.columns {

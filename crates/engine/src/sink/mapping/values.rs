@@ -7,6 +7,7 @@ use millstream_doris_sink::types::RefusedColumn;
 use millstream_doris_sink::{Mode, Refused, TargetTable, ValueRules, Zone};
 
 use crate::config::TableValues;
+use crate::delivery::ModeQuestions;
 use crate::schema::default::{ColumnDefault, booleans};
 use crate::sink::mapping::RowMapping;
 
@@ -44,7 +45,7 @@ pub(crate) fn plan(
     let mut plan = TargetTable::plan(schema, database, table, mode)?;
     rules.retype(schema, &mut plan);
 
-    let columns = if mode == Mode::Upsert { ambiguous_keys(mapping, &rules.zone) } else { Vec::new() };
+    let columns = if mode.replaces_by_key() { ambiguous_keys(mapping, &rules.zone) } else { Vec::new() };
     if columns.is_empty() {
         return Ok(plan);
     }

@@ -12,7 +12,7 @@ use millstream_doris_sink::verify::{LoadSums, is_hashed};
 use millstream_doris_sink::{DorisType, RowEncoder, TargetTable};
 use tokio::task::JoinHandle;
 
-use crate::delivery::{EpochRecord, LoadId, TableMode, TargetNo};
+use crate::delivery::{EpochRecord, LoadId, TargetNo};
 use crate::dispatch::Dispatcher;
 use crate::sink::batch::attached_target::{AttachedTarget, Upload, Writer};
 use crate::sink::batch::spill::Sums;
@@ -81,7 +81,9 @@ impl JournalWriter {
     /// Registers a sealed load. Unless its rows were hashed during encoding, it is checksummed concurrently with its
     /// upload.
     pub(crate) fn sealed(&mut self, target: &AttachedTarget, upload: &Upload) {
-        let TableMode::Append = target.mode else { return };
+        if !target.mode.is_history() {
+            return;
+        }
         let Writer::Doris { plan, encoder, .. } = &target.writer else { return };
         let columns = columns(plan, encoder);
         let id = files::fingerprint(&(target.rows_name(), &columns));
@@ -113,7 +115,7 @@ impl JournalWriter {
     }
 
     fn begin_fill(&mut self, target: &AttachedTarget) {
-        if target.mode == TableMode::Append && self.filling.insert(target.no) {
+        if target.mode.is_history() && self.filling.insert(target.no) {
             self.push(&Line::Fill(target.rows_name()));
         }
     }

@@ -8,10 +8,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use millstream_binlog::{ColumnPicker, ColumnValue, Row, TableSchema};
-use millstream_doris_sink::{Mode, Op, RowEncoder, RowMeta};
+use millstream_doris_sink::{Op, RowEncoder, RowMeta};
 
 use super::{Image, Written};
-use crate::delivery::TxnId;
+use crate::delivery::{ModeQuestions, TxnId};
 use crate::schema::shape::{Origin, Shape};
 use crate::sink::mapping::shaper::{ShapeError, Shaped, Shaper, SourceChange, Write};
 
@@ -48,7 +48,7 @@ impl ShapePlan {
             _ => None,
         };
 
-        let replaces = encoder.mode() == Mode::Upsert && shape.filter.is_some() && shape.extra_key.is_empty();
+        let replaces = encoder.mode().replaces_by_key() && shape.filter.is_some() && shape.extra_key.is_empty();
         Arc::new(Self { shape, computed, source: Arc::clone(source), picker, copied_key, replaces })
     }
 

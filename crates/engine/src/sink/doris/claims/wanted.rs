@@ -71,7 +71,7 @@ impl Claimant {
         let zone = config.values().zone.as_ref().filter(|zone| !zone.is_utc());
         let hash_key = config.shaping().hash_key.as_ref().filter(|_| columns().any(|(_, rule)| rule.expr.uses_hash()));
         let parts = [
-            Some(format!("mode {}", if mode == TableMode::Upsert { "upsert" } else { "append" })),
+            Some(format!("mode {mode}")),
             Some(format!("time_zone {}", zone.map_or_else(|| "UTC".to_owned(), ToString::to_string))),
             hash_key.map(|fingerprint| format!("hash_key {fingerprint}")),
             (!names.is_empty()).then(|| format!("columns {}", Vec::from_iter(names).join(", "))),

@@ -117,7 +117,7 @@ impl Marks {
         let known = |target: &StoredTarget| reached.get(&target.target).map_or(i64::MAX, |reach| reach.number);
         // Without a marker table, only the rows show which eras were used.
         let asked = |target: &&&StoredTarget| {
-            target.mode == TableMode::Append || search.live_too || !is_live(target) || self.mark_of(target).is_none()
+            target.mode.is_history() || search.live_too || !is_live(target) || self.mark_of(target).is_none()
         };
         // Without a current marker table, only the rows show which era is free.
         let is_optional = |target: &&StoredTarget| {
@@ -131,7 +131,7 @@ impl Marks {
             answers.extend(Box::pin(self.greatest_in_time(search, batch, &known)).await?);
         }
         for target in optional.into_iter().filter(|target| search.patience.has_failed(&(&target.sink).into())) {
-            let may_be_shared = target.mode == TableMode::Append && search.pending.shard(target).is_none();
+            let may_be_shared = target.mode.is_history() && search.pending.shard(target).is_none();
             let servers = if may_be_shared { search.servers.clone() } else { Vec::new() };
             look.found
                 .postponed

@@ -4,10 +4,11 @@
 use millstream_doris_sink::client::{Right, RowSet, Shard};
 use millstream_doris_sink::table::APPEND_SEQ;
 use millstream_doris_sink::table::ExistingColumn;
-use millstream_doris_sink::{Mode, SinkError, TargetTable};
+use millstream_doris_sink::{SinkError, TargetTable};
 
 use super::Work;
 use crate::checkpoint::{Altering, Step, Sweep};
+use crate::delivery::ModeQuestions;
 use crate::schema::shape::DELETED_AT;
 use crate::sink::doris::copy::set_aside;
 use crate::sink::doris::empty::{OldTable, empty, empty_for_snapshot, replace, sweep};
@@ -26,7 +27,7 @@ impl Work {
     pub(super) fn archive(&self, columns: &[ExistingColumn]) -> Archive<'_> {
         let has_marks = columns.iter().any(|column| column.name == DELETED_AT);
         Archive {
-            is_history: columns.iter().any(|column| column.name == APPEND_SEQ) || self.plan.mode == Mode::Append,
+            is_history: columns.iter().any(|column| column.name == APPEND_SEQ) || self.plan.mode.is_history(),
             has_marks,
             mark: self.mark.as_deref().filter(|_| has_marks),
             kept_up_to: self.notes.kept_up_to(),

@@ -3,13 +3,13 @@
 
 use std::collections::BTreeSet;
 
-use millstream_doris_sink::Mode;
 use millstream_doris_sink::client::{Carried, Copied, RowSet, limiting_unknown_errors};
 use millstream_doris_sink::table::{ExistingColumn, quote_name};
 use millstream_doris_sink::{DorisType, SinkError, TargetTable};
 
 use super::Work;
 use crate::checkpoint::{Altering, Step};
+use crate::delivery::ModeQuestions;
 use crate::error::chain;
 use crate::sink::doris::empty::{OldTable, replace};
 use crate::sink::doris::versions::{self, Answer, Verdict};
@@ -127,7 +127,7 @@ impl Work {
         let key =
             BTreeSet::from_iter(columns.iter().filter(|column| column.key).map(|column| column.name.to_lowercase()));
         let has_other_key =
-            self.plan.mode == Mode::Upsert && key != self.plan.keys().map(|key| key.name.to_lowercase()).collect();
+            self.plan.mode.replaces_by_key() && key != self.plan.keys().map(|key| key.name.to_lowercase()).collect();
 
         if self.client.has_other_layout((&self.plan.database, &self.plan.table), &self.layout).await? || has_other_key {
             return Ok(Outcome::NeedsRewrite);
