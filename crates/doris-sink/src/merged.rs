@@ -4,9 +4,7 @@
 //! run in any order, and a delayed or repeated statement does no harm.
 
 use crate::schema_step::SchemaStep;
-use crate::table::{
-    ExistingColumn, ExistingTable, FoundTable, Mode, Model, Partitions, Source, TargetColumn, TargetTable,
-};
+use crate::table::{ExistingColumn, ExistingTable, FoundTable, Model, Partitions, Source, TargetColumn, TargetTable};
 use crate::types::{DorisType, VARCHAR_MAX};
 
 /// The first key column of a merged table. It has the name of the row's shard.
@@ -74,7 +72,7 @@ impl TargetTable {
     /// Converts this definition to that of a merged table, with [`SHARD`] as the first key column.
     #[must_use]
     pub fn merged(mut self) -> Self {
-        if self.mode == Mode::Upsert {
+        if self.mode.replaces_by_key() {
             self.columns.iter_mut().take(self.key_columns).for_each(|key| key.doris_type = as_key(key.doris_type));
         }
 
@@ -93,7 +91,7 @@ impl TargetTable {
     #[doc(hidden)]
     #[must_use]
     pub fn as_created(&self) -> FoundTable {
-        let is_upsert = self.mode == Mode::Upsert;
+        let is_upsert = self.mode.mirrors_source();
         let column = |(at, column): (usize, &TargetColumn)| ExistingColumn {
             name: column.name.clone(),
             type_text: column.doris_type.to_string(),

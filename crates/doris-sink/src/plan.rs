@@ -26,7 +26,7 @@ impl TargetTable {
     pub fn plan(schema: &TableSchema, database: &str, table: &str, mode: Mode) -> Result<Self, Refused> {
         let mut refused = Vec::new();
         refused.extend(Cluster::default().invalid_qualified_name(database, table));
-        if mode == Mode::Upsert && schema.key.is_empty() {
+        if mode.replaces_by_key() && schema.key.is_empty() {
             refused.push(RefusedColumn {
                 column: schema.table.clone(),
                 reason: "the table has no primary key, so rows cannot be matched".into(),
@@ -35,20 +35,20 @@ impl TargetTable {
         }
         let mut columns = Vec::new();
         let mut key_columns = 0_usize;
-        if mode == Mode::Append {
+        if mode.is_history() {
             columns.extend(Meta::ALL.map(|meta| {
                 let (name, doris_type) = meta.name_and_type();
                 TargetColumn { name: name.into(), doris_type, nullable: meta != Meta::Seq, source: Source::Meta(meta) }
             }));
             key_columns = 1;
         }
-        let key = if mode == Mode::Upsert { schema.key.as_slice() } else { &[] };
+        let key = if mode.replaces_by_key() { schema.key.as_slice() } else { &[] };
         let rest = (0..schema.columns.len()).filter(|ordinal| !key.contains(ordinal));
         for ordinal in key.iter().copied().chain(rest) {
             let Some(column) = schema.columns.get(ordinal) else { continue };
             refused.extend(Cluster::default().refused_column(&column.name, false));
             let is_key = key.contains(&ordinal);
-            let nullable = !is_key && (mode == Mode::Append || column.nullable || is_dated(&column.ty));
+            let nullable = !is_key && (mode.is_history() || column.nullable || is_dated(&column.ty));
             match doris_type(column, is_key) {
                 Ok(doris_type) => {
                     key_columns = if is_key { key_columns.saturating_add(1) } else { key_columns };

@@ -23,6 +23,35 @@ pub enum Mode {
     Append,
 }
 
+/// Code asks the question that it depends on instead of comparing modes. A mirror of a table without a key would
+/// mirror its source, but not replace rows by key.
+impl Mode {
+    /// Whether the table holds the source's current rows. It is then a merge-on-write table with Doris' hidden sequence
+    /// and delete columns.
+    #[inline]
+    pub(crate) const fn mirrors_source(self) -> bool {
+        match self {
+            Self::Upsert => true,
+            Self::Append => false,
+        }
+    }
+
+    /// Whether the table keeps every change as a row, with the [`Meta`] columns.
+    #[inline]
+    pub(crate) const fn is_history(self) -> bool {
+        !self.mirrors_source()
+    }
+
+    /// Whether the table has the source's key, so that a change replaces the row with the same key.
+    #[inline]
+    pub(crate) const fn replaces_by_key(self) -> bool {
+        match self {
+            Self::Upsert => true,
+            Self::Append => false,
+        }
+    }
+}
+
 impl fmt::Display for Mode {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
@@ -246,7 +275,7 @@ impl TargetTable {
             Mode::Append => Vec::new(),
         };
         columns.extend(self.columns.iter().cloned());
-        if self.mode == Mode::Append && self.is_merged() {
+        if self.mode.is_history() && self.is_merged() {
             columns.swap(0, 1);
         }
         Self {
@@ -277,7 +306,7 @@ impl TargetTable {
     #[must_use]
     pub fn columns_header(&self) -> String {
         let mut names: Vec<String> = self.columns.iter().map(|column| quote_name(&column.name)).collect();
-        if self.mode == Mode::Upsert {
+        if self.mode.mirrors_source() {
             names.extend(self.hidden_names().map(quote_name));
         }
         names.join(",")
@@ -319,7 +348,7 @@ impl TargetTable {
         if existing.model != wanted {
             out.push(format!("the table is {}, but {} mode requires {wanted}", existing.model, self.mode));
         }
-        if self.mode == Mode::Upsert {
+        if self.mode.mirrors_source() {
             match (&existing.sequence_type, &existing.sequence_col) {
                 (Some(ty), _) if ty.eq_ignore_ascii_case("bigint") => {}
                 (Some(ty), _) => out.push(format!("function_column.sequence_type is {ty}, but must be bigint")),

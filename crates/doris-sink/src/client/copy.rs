@@ -67,7 +67,7 @@ impl<'a> RowSet<'a> {
     }
 
     fn sequence(self) -> String {
-        quote_name(if self.mode == Mode::Upsert { SEQUENCE_COL } else { APPEND_SEQ })
+        quote_name(if self.mode.mirrors_source() { SEQUENCE_COL } else { APPEND_SEQ })
     }
 
     /// The SQL condition that selects these rows, without the `up_to` bound on sequence numbers.
@@ -87,8 +87,8 @@ impl<'a> RowSet<'a> {
     pub fn sql(self) -> String {
         let (table, sequence) = (name(self.database, self.table), self.sequence());
         // Rows that were written before the pipeline existed may have a NULL sequence number.
-        let up_to = self.up_to.map(|up_to| match (self.after, self.mode) {
-            (None, Mode::Upsert) => format!("({sequence} <= {up_to} OR {sequence} IS NULL)"),
+        let up_to = self.up_to.map(|up_to| match self.after {
+            None if self.mode.mirrors_source() => format!("({sequence} <= {up_to} OR {sequence} IS NULL)"),
             _ => format!("{sequence} <= {up_to}"),
         });
         let terms = Vec::from_iter(self.filter().into_iter().chain(up_to));
@@ -160,7 +160,7 @@ impl DorisClient {
             Copied::OrElse(text) => format!("COALESCE({}, {})", quote_name(column), literal(text)),
             Copied::Text(text) => literal(text),
         };
-        let hidden = (rows.mode == Mode::Upsert).then_some(sequence);
+        let hidden = (rows.mode.mirrors_source()).then_some(sequence);
         let names =
             Vec::from_iter(columns.iter().map(|(column, _)| quote_name(column)).chain(hidden.clone())).join(", ");
         let values = Vec::from_iter(columns.iter().map(value).chain(hidden)).join(", ");
@@ -184,7 +184,7 @@ impl DorisClient {
         from: Option<&str>,
     ) -> Result<(), SinkError> {
         let (database, mut into) = (rows.database, name(rows.database, rows.table));
-        if rows.mode == Mode::Append {
+        if rows.mode.is_history() {
             let label = self.next_label(what, database, &rows.sql()).await?;
             if self.has_any(rows).await? {
                 return Ok(());

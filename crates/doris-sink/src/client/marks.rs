@@ -44,7 +44,7 @@ pub struct Numbers<'t> {
 impl Numbers<'_> {
     /// A query for the highest sequence number in the range, tagged with `no`. Zone maps let Doris skip most data.
     fn select(&self, no: usize, shard: Option<&str>) -> String {
-        let column = quote_name(if self.mode == Mode::Append { APPEND_SEQ } else { SEQUENCE_COL });
+        let column = quote_name(if self.mode.is_history() { APPEND_SEQ } else { SEQUENCE_COL });
         let mut sql = format!(
             "SELECT {no} AS n, MAX({column}) AS m FROM {} WHERE {column} > {}",
             name(self.database, self.table),

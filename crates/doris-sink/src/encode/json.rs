@@ -293,7 +293,7 @@ impl RowEncoder {
         out: &mut Vec<u8>,
     ) -> Result<(KeySpan, Extent), EncodeError> {
         let values = values.into_iter();
-        if self.plan.mode == Mode::Append {
+        if !self.plan.mode.replaces_by_key() {
             return self.encode(values, meta, out).map(|span| (span, Extent::Whole));
         }
         let start = out.len();
@@ -326,8 +326,8 @@ impl RowEncoder {
         // This can fail only for CSV.
         self.begin_line(meta, out).ok();
         let (plan, start) = (&*self.plan, out.len());
-        let key = if plan.mode == Mode::Upsert { plan.key.as_slice() } else { &[] };
-        let (mut span, mut follows) = (KeySpan { start, end: start }, plan.mode == Mode::Append);
+        let key = if plan.mode.replaces_by_key() { plan.key.as_slice() } else { &[] };
+        let (mut span, mut follows) = (KeySpan { start, end: start }, plan.mode.is_history());
         for (ordinal, column, field) in fields.filter_map(|(at, field)| Some((at, plan.columns.get(at)?, field))) {
             if key.first() == Some(&ordinal) {
                 span.start = out.len().wrapping_add(follows.into());
@@ -368,7 +368,7 @@ impl RowEncoder {
 
 impl RowPlan {
     fn new(schema: &TableSchema, target: &TargetTable, options: &EncodeOptions, rules: ValueRules) -> Self {
-        let upsert = target.mode == Mode::Upsert;
+        let upsert = target.mode.replaces_by_key();
         let key_is_prefix = schema.key.iter().copied().eq(0..schema.key.len());
         let key_prefix = (upsert && key_is_prefix).then_some(schema.key.len());
         let columns = schema.columns.iter().enumerate().map(|(ordinal, column)| {
@@ -427,7 +427,7 @@ impl RowPlan {
         let labels = self.columns.iter().map(|column| column.label.len()).chain(own);
         let labels = labels.chain([self.delete_label.len(), self.sequence_label.len()]).fold(0, usize::saturating_add);
         let values = self.columns.len().saturating_mul(TEXT_OVERHEAD).saturating_add(self.shard_field.len());
-        values.saturating_add(if self.csv { 0 } else { labels }).saturating_add(if self.mode == Mode::Append {
+        values.saturating_add(if self.csv { 0 } else { labels }).saturating_add(if self.mode.is_history() {
             METADATA_BYTES
         } else {
             0
@@ -464,7 +464,7 @@ impl RowPlan {
                 continue;
             };
             let key = key.get_or_insert_with(|| self.key_text(values.iter().copied()));
-            let is_stored = self.mode == Mode::Append || meta.op != Op::Delete;
+            let is_stored = !self.mode.replaces_by_key() || meta.op != Op::Delete;
             if is_stored
                 && !recorder.record(BadValue { column, key, reason, meta, digest: super::bad_value::digest(*value) })
             {
@@ -774,9 +774,9 @@ fn shard_field(shard: &str, mode: Mode, format: Format) -> Box<[u8]> {
         return [&[csv::COLUMN], shard.as_bytes()].concat().into();
     }
     let mut field = Vec::new();
-    Label::new(SHARD).push_separated(&mut field, mode == Mode::Append);
+    Label::new(SHARD).push_separated(&mut field, mode.is_history());
     push_json_string(&mut field, shard);
-    field.extend((mode == Mode::Upsert).then_some(b','));
+    field.extend((mode.mirrors_source()).then_some(b','));
     field.into()
 }
 

@@ -9,7 +9,6 @@ use super::json::{ColumnPlan, RowPlan, write_meta_csv};
 use super::reference::{LONG, push_reference};
 use super::value_pieces::Piece;
 use super::{EncodeError, Extent, Fault, KeySpan, Op, PIECE, RowEncoder, RowMeta, ToJson, csv};
-use crate::table::Mode;
 use crate::verify::{LineHasher, LoadSums, plain_decimal};
 
 /// The metadata that a [`Batch`](crate::Batch) would keep, for a row that was [encoded in
@@ -190,13 +189,13 @@ impl RowEncoder {
         let (mut line, mut to_json, mut key) = (Vec::new(), None, Vec::new());
         self.buffered(&mut to_json, |encoder| encoder.begin_line(meta, &mut line))?;
         let plan = &*self.plan;
-        let hasher = (plan.mode == Mode::Append).then(LineHasher::new);
+        let hasher = (plan.mode.is_history()).then(LineHasher::new);
         let (mut out, mut key_end) = (Writer { plan, write, streamed, line, hasher, to_json }, 0);
         out.hash(&hashed_head(plan, meta));
-        let (mut follows, mut present, mut lacks) = (plan.mode == Mode::Append, Vec::new(), false);
-        let may_lack = streamed != Streamed::Line && plan.mode == Mode::Upsert && meta.op != Op::Delete;
+        let (mut follows, mut present, mut lacks) = (plan.mode.is_history(), Vec::new(), false);
+        let may_lack = streamed != Streamed::Line && plan.mode.replaces_by_key() && meta.op != Op::Delete;
         for (ordinal, column) in plan.csv_order().filter_map(|ordinal| Some((ordinal, plan.columns.get(ordinal)?))) {
-            let is_key = plan.mode == Mode::Upsert && plan.key.contains(&ordinal);
+            let is_key = plan.mode.replaces_by_key() && plan.key.contains(&ordinal);
             let found = values.binary_search_by_key(&ordinal, |(at, _)| *at).ok().and_then(|at| values.get(at));
             let Some((_, value)) = found else {
                 let left_out = if may_lack && !is_key { out.absent() } else { Err(Fault::Absent) };

@@ -12,7 +12,7 @@ use super::{number, temporal};
 use crate::encode::csv::{self, COLUMN, LINE};
 use crate::encode::json::RowPlan;
 use crate::encode::{KeySpan, Op, RowMeta};
-use crate::table::{Meta, Mode};
+use crate::table::Meta;
 use crate::verify::LineSums;
 
 /// The per-thread buffers for encoding a line.
@@ -140,7 +140,7 @@ impl LinePlan {
         let sent = framed(parts(&mut rows.csv_order())?);
         let hashed =
             framed(parts(&mut rows.csv_order().filter(|n| rows.columns.get(*n).is_some_and(|plan| plan.hashed)))?);
-        let key_parts = parts(&mut rows.key.iter().copied().filter(|_| rows.mode == Mode::Upsert))?;
+        let key_parts = parts(&mut rows.key.iter().copied().filter(|_| rows.mode.replaces_by_key()))?;
         let position = |part: Option<&usize>| sent.iter().position(|other| Some(other) == part);
         let key = position(key_parts.first()).zip(position(key_parts.last()));
         let key = key.map_or(0..0, |(first, last)| first..last + 1);
@@ -162,7 +162,7 @@ impl LinePlan {
             at = out.put(at, [COLUMN]);
             at = out.put_slice(at, shard.as_bytes())?;
         }
-        if self.rows.mode == Mode::Upsert {
+        if self.rows.mode.mirrors_source() {
             return Some(at);
         }
         for (which, _) in &self.rows.origin_labels {
@@ -200,7 +200,7 @@ impl LinePlan {
         }
         let Buffers { image, line: out, starts, value, scratch } = buffers;
         image.put_slice(0, bytes)?;
-        if self.rows.mode == Mode::Upsert {
+        if self.rows.mode.mirrors_source() {
             out.put(0, [b'0' + u8::from(meta.op == Op::Delete)]);
         } else {
             out.put(0, [meta.op.letter() as u8]);

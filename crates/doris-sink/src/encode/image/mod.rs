@@ -25,7 +25,6 @@ use fearless_simd::{Level, dispatch};
 use millstream_binlog::{ColumnValue, Row, TableSchema};
 
 use super::{EncodeError, Fault, KeySpan, Op, RowEncoder, RowMeta, ToJson};
-use crate::table::Mode;
 use crate::verify::LineSums;
 use line::{Buffers, LinePlan};
 
@@ -155,7 +154,7 @@ fn write(line: &LinePlan, buffers: &mut Buffers, at: usize, image: &[u8], meta: 
 /// Appends the buffered line to `out`.
 #[inline(always)]
 fn send(line: &LinePlan, rows: &mut RowEncoder, buffers: &Buffers, meta: &RowMeta<'_>, out: &mut Encoded) -> KeySpan {
-    if rows.plan.mode == Mode::Append {
+    if rows.plan.mode.is_history() {
         line.hash(buffers, &mut out.sums);
     }
     if rows.plan.csv {
