@@ -402,7 +402,8 @@ impl Batch {
         self.creates |= rows.creates;
         self.sums = self.sums.plus(rows.encoded.sums.finish());
         self.to_json = self.to_json.take().or(rows.encoded.to_json);
-        let (mut buf, mut lines) = (rows.encoded.text, rows.lines);
+        let mut buf = rows.encoded.text;
+        let mut lines = rows.lines;
         let is_tight = buf.capacity() <= buf.len().saturating_add(buf.len() / 4);
         let (page, offset) = if buf.len() >= SMALL || is_tight && buf.len() >= MIN_MOVED {
             if !is_tight {
@@ -602,7 +603,8 @@ impl Batch {
     /// The lines of [`live`](Self::live), with adjacent ones joined into one slice.
     #[doc(hidden)]
     pub fn live_text(&self) -> impl Iterator<Item = &[u8]> {
-        let (mut pages, mut live) = (self.pages.iter(), self.lines.iter().filter(|line| line.live).peekable());
+        let mut pages = self.pages.iter();
+        let mut live = self.lines.iter().filter(|line| line.live).peekable();
         core::iter::from_fn(move || {
             if self.dead == 0 {
                 return pages.find(|page| !page.is_empty()).map(Vec::as_slice);

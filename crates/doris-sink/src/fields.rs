@@ -5,10 +5,11 @@
 pub(crate) fn merged(old: &[u8], key_at: usize, new: &[u8], out: &mut Vec<u8>) -> usize {
     let start = out.len();
     let mut key_now = key_at;
-    let (old, new) = (Fields::of(old), Fields::of(new));
+    let old = Fields::of(old);
+    let new = Fields::of(new);
     let hidden = 2;
-    let (old_hidden, new_hidden) =
-        (old.clone().count().saturating_sub(hidden), new.clone().count().saturating_sub(hidden));
+    let old_hidden = old.clone().count().saturating_sub(hidden);
+    let new_hidden = new.clone().count().saturating_sub(hidden);
     out.push(b'{');
     let mut first = true;
     let mut push = |field: &Field<'_>, out: &mut Vec<u8>| {
@@ -67,8 +68,11 @@ impl<'a> Iterator for Fields<'a> {
         if self.rest.is_empty() {
             return None;
         }
-        let (mut quoted, mut escaped, mut depth) = (false, false, 0_u32);
-        let (mut colon, mut end) = (None, self.rest.len());
+        let mut quoted = false;
+        let mut escaped = false;
+        let mut depth = 0_u32;
+        let mut colon = None;
+        let mut end = self.rest.len();
         for (at, byte) in self.rest.iter().enumerate() {
             match byte {
                 _ if escaped => escaped = false,
@@ -85,7 +89,8 @@ impl<'a> Iterator for Fields<'a> {
                 _ => {}
             }
         }
-        let (at, next) = (self.at, end.saturating_add(1));
+        let at = self.at;
+        let next = end.saturating_add(1);
         let whole = self.rest.get(..end)?;
         self.rest = self.rest.get(next..).unwrap_or_default();
         self.at = at.saturating_add(next);

@@ -90,7 +90,8 @@ impl EventEncoder {
     where
         R: Iterator<Item = (usize, ColumnValue<'a>)> + Clone,
     {
-        let (start, mut scratch) = (out.len(), core::mem::take(&mut self.scratch));
+        let start = out.len();
+        let mut scratch = core::mem::take(&mut self.scratch);
         let written = self.event(before, after, meta, out, |plan, out, value| plan.write(out, &mut scratch, value));
         self.scratch = scratch;
         written.inspect_err(|_| out.truncate(start))
@@ -244,7 +245,8 @@ mod tests {
     #[test]
     fn an_update_carries_both_images() {
         let mut out = Vec::new();
-        let (before, after) = (row(1, 29), row(2, 30));
+        let before = row(1, 29);
+        let after = row(2, 30);
         encoder(InvalidDate::Fail)
             .encode(Some(before.into_iter().enumerate()), Some(after.into_iter().enumerate()), &META, &mut out)
             .unwrap();

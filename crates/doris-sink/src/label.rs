@@ -143,11 +143,17 @@ fn hex_field(text: &str, width: usize) -> Option<u64> {
 fn parse(text: &str) -> Option<Label> {
     let mut fields = text.strip_prefix("ms1_")?.split('_');
     let mut next = |width| fields.next().and_then(|field| hex_field(field, width));
-    let (pipeline, target, era, epoch, part) = (next(16)?, next(8)?, next(5)?, next(12)?, next(4)?);
+    let pipeline = next(16)?;
+    let target = next(8)?;
+    let era = next(5)?;
+    let epoch = next(12)?;
+    let part = next(4)?;
     if fields.next().is_some() {
         return None;
     }
-    let (target, era, part) = (u32::try_from(target).ok()?, u32::try_from(era).ok()?, u16::try_from(part).ok()?);
+    let target = u32::try_from(target).ok()?;
+    let era = u32::try_from(era).ok()?;
+    let part = u16::try_from(part).ok()?;
     Label::new(pipeline, target, era, epoch, part).ok()
 }
 

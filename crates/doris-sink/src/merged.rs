@@ -76,7 +76,8 @@ impl TargetTable {
             self.columns.iter_mut().take(self.key_columns).for_each(|key| key.doris_type = as_key(key.doris_type));
         }
 
-        let (doris_type, source) = (DorisType::VarChar(NAME_MAX), Source::Column(NO_ORDINAL));
+        let doris_type = DorisType::VarChar(NAME_MAX);
+        let source = Source::Column(NO_ORDINAL);
         self.columns.insert(0, TargetColumn { name: SHARD.to_owned(), doris_type, nullable: false, source });
         Self { key_columns: self.key_columns.saturating_add(1), ..self }
     }
@@ -114,7 +115,8 @@ impl TargetTable {
     /// # Errors
     /// No steps can make it fit. The error has one sentence for each difference.
     pub fn growth(&self, found: &FoundTable) -> Result<Vec<SchemaStep>, Vec<String>> {
-        let (mut steps, mut grown) = (Vec::new(), found.clone());
+        let mut steps = Vec::new();
+        let mut grown = found.clone();
         let is_key = |key: &TargetColumn| found.table.keys.iter().any(|name| name.eq_ignore_ascii_case(&key.name));
         if found.table.keys.len() == self.key_columns && self.keys().all(is_key) {
             // Accept the key columns in any order, which the user may have chosen.

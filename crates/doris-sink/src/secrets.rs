@@ -59,7 +59,8 @@ impl Secrets {
 
     /// Redacts the password from `text`, whether plain or escaped, and also the credentials in any URL.
     pub(crate) fn hide(&self, text: &str) -> String {
-        let (mut out, mut rest) = (String::with_capacity(text.len()), text);
+        let mut out = String::with_capacity(text.len());
+        let mut rest = text;
         let texts = self.texts.read().unwrap_or_else(PoisonError::into_inner);
         while let Some(first) = rest.chars().next() {
             let behind = texts.iter().find_map(|(secret, is_word)| {

@@ -383,7 +383,9 @@ impl TargetTable {
                 continue;
             };
             if !column.doris_type.fits_described(&found.type_text) {
-                let (name, ty, wanted) = (&column.name, &found.type_text, column.doris_type);
+                let name = &column.name;
+                let ty = &found.type_text;
+                let wanted = column.doris_type;
                 out.push(format!("column `{name}` is {ty}, but must be {wanted}"));
             }
             if column.nullable && !found.nullable {

@@ -82,7 +82,8 @@ impl OwnWords {
 /// The text after the first whole-word match of `words`.
 fn behind<'t>(text: &'t str, words: &str) -> Option<&'t str> {
     text.match_indices(words).find_map(|(at, _)| {
-        let (before, after) = (text.get(..at)?, text.get(at.checked_add(words.len())?..)?);
+        let before = text.get(..at)?;
+        let after = text.get(at.checked_add(words.len())?..)?;
         let is_joined = words.starts_with(is_word_char) && before.ends_with(is_word_char)
             || words.ends_with(is_word_char) && after.starts_with(is_word_char);
         (!is_joined).then_some(after)

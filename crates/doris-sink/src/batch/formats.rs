@@ -14,7 +14,8 @@ const TEXTS: [&str; 9] = ["", "a", "\\N", "\\Nx", "\u{1}", "é\u{2}\"", "\u{feff
 type Row = BTreeMap<String, Option<String>>;
 
 fn schema(key: Vec<usize>) -> TableSchema {
-    let (text, labels) = (ColumnType::VarChar { max_bytes: 400 }, || TEXTS.map(str::to_owned).into());
+    let text = ColumnType::VarChar { max_bytes: 400 };
+    let labels = || TEXTS.map(str::to_owned).into();
     let types = [
         text.clone(),
         text.clone(),
@@ -69,13 +70,17 @@ proptest! {
             1..12,
         ),
     ) {
-        let (schema, options) = (schema(key), EncodeOptions::default());
+        let schema = schema(key);
+        let options = EncodeOptions::default();
         let target = TargetTable::plan(&schema, "d", "t", mode).unwrap();
         let [json, auto] = [RowEncoder::new, RowEncoder::auto].map(|make| {
-            let (mut encoder, mut batch, mut pushed) = (make(&schema, &target, &options), Batch::new(mode), Vec::new());
+            let mut encoder = make(&schema, &target, &options);
+            let mut batch = Batch::new(mode);
+            let mut pushed = Vec::new();
             for (seq, (choices, present, kind)) in (0..).zip(&changes) {
                 let values = (0..5).filter(|i| present >> i & 1 == 1).map(|i| (i, value(i, choices[i])));
-                let (op, file) = (if *kind == 0 { Op::Delete } else { Op::Update }, TEXTS[usize::from(choices[5])]);
+                let op = if *kind == 0 { Op::Delete } else { Op::Update };
+                let file = TEXTS[usize::from(choices[5])];
                 let meta = RowMeta { seq, op, gtid: None, file, pos: 4, row: 0, ts_micros: (*kind > 2).then_some(7) };
                 if *kind == 1 && *present == 31 {
                     let mut lines = Lines::default();

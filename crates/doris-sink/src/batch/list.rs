@@ -42,7 +42,8 @@ impl LineList {
             self.blocks.push(lines);
             return first..self.end();
         }
-        let (first, mut rest) = (self.end(), &*lines);
+        let first = self.end();
+        let mut rest = &*lines;
         while !rest.is_empty() {
             let Some(block) = self.room_for(rest.len()) else { break };
             let fitting;
@@ -145,7 +146,8 @@ mod tests {
 
         let sizes = [0, 1, MIN_MOVED - 1, MIN_MOVED, 35, BLOCK, BLOCK + 1, 3 * BLOCK];
         for pair in sizes.into_iter().flat_map(|first| sizes.map(|second| [first, second])) {
-            let (mut list, mut indexes) = (LineList::default(), Vec::new());
+            let mut list = LineList::default();
+            let mut indexes = Vec::new();
             for size in pair.repeat(3) {
                 let numbers = indexes.len()..indexes.len() + size;
                 indexes.extend(list.extend(numbers.map(|n| line(i64::try_from(n).unwrap())).collect()));

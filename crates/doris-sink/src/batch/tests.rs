@@ -39,7 +39,8 @@ fn rows(body: &Body) -> Vec<serde_json::Value> {
 #[test]
 fn ascending_keys_need_no_index_until_one_repeats() {
     for repeated in ["0", "150", "299"] {
-        let (mut encoder, mut batch) = (encoder(Mode::Upsert), Batch::new(Mode::Upsert));
+        let mut encoder = encoder(Mode::Upsert);
+        let mut batch = Batch::new(Mode::Upsert);
         (0..300).for_each(|n| push(&mut batch, &mut encoder, &n.to_string(), 0, n, Op::Read));
         assert_eq!(batch.by_key.capacity(), 0);
         for (key, seq) in [(repeated, 300), ("300", 301), ("300", 302)] {
@@ -65,7 +66,8 @@ fn appended_images_need_an_index_only_if_their_keys_do_not_ascend() {
             batch.append(lines);
         }
         assert_eq!(batch.by_key.is_empty(), jobs == "abc de f");
-        let (text, body) = (Vec::from_iter(batch.live_text()).concat(), batch.seal().unwrap());
+        let text = Vec::from_iter(batch.live_text()).concat();
+        let body = batch.seal().unwrap();
         let keys = std::collections::BTreeSet::from_iter(jobs.matches(char::is_alphabetic));
         assert_eq!((rows(&body).len(), text), (keys.len(), body.parts.concat()), "{jobs}");
     }
@@ -73,7 +75,8 @@ fn appended_images_need_an_index_only_if_their_keys_do_not_ascend() {
 
 #[test]
 fn snapshot_rows_need_no_index_until_a_change_follows() {
-    let (mut encoder, mut batch) = (encoder(Mode::Upsert), Batch::new(Mode::Upsert));
+    let mut encoder = encoder(Mode::Upsert);
+    let mut batch = Batch::new(Mode::Upsert);
     for (seq, key) in [(1, b"b"), (2, b"a")] {
         let row = [(0, ColumnValue::Text { bytes: key, charset: Charset::Utf8mb4 }), (1, ColumnValue::Int(0))];
         let meta = RowMeta { seq, op: Op::Read, gtid: None, file: "b.1", pos: 4, row: 0, ts_micros: None };
@@ -130,7 +133,8 @@ fn the_buffer_is_at_most_a_quarter_larger_than_its_rows() {
 
 #[test]
 fn a_batch_of_one_small_row_uses_little_memory() {
-    let (mut encoder, mut batch) = (encoder(Mode::Upsert), Batch::new(Mode::Upsert));
+    let mut encoder = encoder(Mode::Upsert);
+    let mut batch = Batch::new(Mode::Upsert);
     push(&mut batch, &mut encoder, "a", 1, 1, Op::Create);
     assert!(batch.memory() < 1024, "{}", batch.memory());
 }
@@ -205,7 +209,8 @@ fn partial_rows_are_merged_or_sent_in_separate_loads() {
         .iter()
         .map(|b| (rows(b), b.columns.as_deref().map(|c| target.some_columns_header(c)), b.seq_range))
         .collect();
-    let (sign, sequence) = ("__DORIS_DELETE_SIGN__", "_ms_seq");
+    let sign = "__DORIS_DELETE_SIGN__";
+    let sequence = "_ms_seq";
     let hidden = format!("`{sign}`,`{sequence}`");
     assert_eq!(
         found,

@@ -128,7 +128,8 @@ impl SchemaStep {
         let column = quote_name(self.name());
         match self {
             Self::Add { name: column, doris_type, default } => {
-                let (ty, default) = (doris_type.to_string(), default.clone().map(DefaultValue::Text));
+                let ty = doris_type.to_string();
+                let default = default.clone().map(DefaultValue::Text);
                 let new = Column { name: column.clone(), ty, nullable: true, default, ..old };
                 format!("ALTER TABLE {name} ADD COLUMN {new}")
             }
@@ -248,7 +249,8 @@ impl DorisClient {
         let what = format!("changing column {} of {database}.{table}", change.name());
         let refused = |cause, text: String| SinkError::new(Kind::Refused { what: what.clone(), cause, text });
         let deadline = Instant::now().checked_add(patience);
-        let (mut how, mut sent) = (Altered::Before, false);
+        let mut how = Altered::Before;
+        let mut sent = false;
         // This call caches the table's name in the letter case that Doris stores, which is needed to find its schema
         // change jobs.
         self.describe_table(database, table).await?;
@@ -373,7 +375,8 @@ impl DorisClient {
                 }
                 Some(now) if now.state.eq_ignore_ascii_case("CANCELLED") => {
                     let text = format!("schema change job {} was cancelled: {}", now.id, now.message);
-                    let (what, cause) = (what.to_owned(), FatalCause::Unknown);
+                    let what = what.to_owned();
+                    let cause = FatalCause::Unknown;
                     // Doris also cancels a job when a BE dies or runs out of memory.
                     return Err(SinkError::new(match SqlFailure::of(&now.message) {
                         SqlFailure::Rejected => Kind::Refused { what, cause, text },

@@ -189,7 +189,8 @@ impl Iterator for Parts {
         }
         let part = match &self.body {
             LoadBody::Memory(parts) => {
-                let (rest, mut bytes) = (parts.get(self.next..).unwrap_or_default(), 0_usize);
+                let rest = parts.get(self.next..).unwrap_or_default();
+                let mut bytes = 0_usize;
                 let joins = |part: &&Bytes| {
                     bytes = bytes.saturating_add(part.len());
                     part.len() < SMALL_PART && bytes <= JOINED_PART
@@ -304,7 +305,8 @@ mod tests {
             let line = |n: usize| format!("{{\"a\":\"\\\"__DORIS_SEQUENCE_COL__\\\":\",{key}:{n}}}\n");
             (0..9_000).map(line).collect::<String>().into_bytes()
         };
-        let (was, is) = (lines("\"__DORIS_SEQUENCE_COL__\""), lines("\"_ms_seq\"               "));
+        let was = lines("\"__DORIS_SEQUENCE_COL__\"");
+        let is = lines("\"_ms_seq\"               ");
         let stored = LoadBody::Stored(Arc::new(Text(was.clone()))).renamed();
         assert!(stored.parts().count() > 1 && stored.parts().map(Result::unwrap).collect::<Vec<_>>().concat() == is);
         let memory = LoadBody::from(was.chunks(1000).map(Bytes::copy_from_slice).collect::<Vec<_>>()).renamed();

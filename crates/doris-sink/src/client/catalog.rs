@@ -158,7 +158,8 @@ impl DorisClient {
     /// # Errors
     /// Same as [`create_table`](Self::create_table). Also fails if the layout has [problems](TableLayout::problems).
     pub async fn create_table_with(&self, target: &TargetTable, layout: &TableLayout) -> Result<(), SinkError> {
-        let (what, cluster) = (format!("creating {}.{}", target.database, target.table), self.cluster().await?);
+        let what = format!("creating {}.{}", target.database, target.table);
+        let cluster = self.cluster().await?;
         let refused = cluster.refused_names(target).into_iter().map(|name| name.to_string());
         let refused: Vec<String> = refused.chain(layout.problems(target)).collect();
         if !refused.is_empty() {
@@ -265,7 +266,8 @@ impl DorisClient {
         low: i64,
         high: i64,
     ) -> Result<bool, SinkError> {
-        let (name, seq) = (name(database, table), quote_name(APPEND_SEQ));
+        let name = name(database, table);
+        let seq = quote_name(APPEND_SEQ);
         self.exists("checking for the rows of a load", &format!("{name} WHERE {seq} >= {low} AND {seq} <= {high}"))
             .await
     }

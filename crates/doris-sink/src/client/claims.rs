@@ -227,7 +227,8 @@ impl<'a> ClaimTable<'a> {
     }
 
     async fn insert(self, columns: &str, claims: &[Claim], more_values: &str) -> Result<(), SinkError> {
-        let (what, table) = (format!("writing {}.{}", self.database, self.table), name(self.database, self.table));
+        let what = format!("writing {}.{}", self.database, self.table);
+        let table = name(self.database, self.table);
         let mut session = self.client.sql.session(&what, TIMEOUT).await?;
         // Set these explicitly, because their global values may have been changed.
         let settings =

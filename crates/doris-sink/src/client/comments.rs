@@ -50,7 +50,8 @@ impl DorisClient {
         of_table: Option<&str>,
         of_columns: &[(String, String)],
     ) -> Result<(), SinkError> {
-        let (what, cluster) = (format!("changing the comments of {database}.{table}"), self.cluster().await?);
+        let what = format!("changing the comments of {database}.{table}");
+        let cluster = self.cluster().await?;
         let column = |(column, text): &(String, String)| {
             format!("MODIFY COLUMN {} COMMENT {}", quote_name(column), cluster.comment_literal(text))
         };
@@ -81,7 +82,8 @@ mod tests {
 
     #[test]
     fn a_comment_never_ends_its_string_early() {
-        let (old, new) = (Cluster::of("doris-3.0.6"), Cluster::of("doris-4.0.1"));
+        let old = Cluster::of("doris-3.0.6");
+        let new = Cluster::of("doris-4.0.1");
         for (comment, before, since) in [
             (r"a\b", r#""a\\b""#, r"'a\b'"),
             ("it's", "\"it's\"", "\"it's\""),

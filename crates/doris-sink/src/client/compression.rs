@@ -246,10 +246,12 @@ mod tests {
         for compression in [Compression::None, Compression::Lz4, Compression::Gzip] {
             for (size, wait) in [(1, 60), (5, 60), (300_000, 600), (300_000, 86_400)] {
                 let mut rng = fastrand::Rng::with_seed(1);
-                let (rows, began) = (Bytes::from_iter((0..size).map(|_| rng.u8(..))), Instant::now());
+                let rows = Bytes::from_iter((0..size).map(|_| rng.u8(..)));
+                let began = Instant::now();
                 let release: Wait<'_> = Box::pin(sleep(Duration::from_secs(wait)));
                 let mut body = RequestBody::new(&rows.clone().into(), compression).ending_after(Some(release));
-                let (mut sent, mut seconds) = (Vec::new(), Vec::new());
+                let mut sent = Vec::new();
+                let mut seconds = Vec::new();
                 while !body.is_end_stream() {
                     sent.extend(body.frame().await.unwrap().unwrap().into_data().unwrap());
                     seconds.push(began.elapsed().as_secs());

@@ -85,7 +85,8 @@ impl<'a> RowSet<'a> {
     /// The table name and `WHERE` clause that select these rows, for use after `FROM`.
     #[must_use]
     pub fn sql(self) -> String {
-        let (table, sequence) = (name(self.database, self.table), self.sequence());
+        let table = name(self.database, self.table);
+        let sequence = self.sequence();
         // Rows that were written before the pipeline existed may have a NULL sequence number.
         let up_to = self.up_to.map(|up_to| match self.after {
             None if self.mode.mirrors_source() => format!("({sequence} <= {up_to} OR {sequence} IS NULL)"),
@@ -133,7 +134,8 @@ impl DorisClient {
         (to, columns): (&str, &[(&str, Copied<'_>)]),
         limit: u64,
     ) -> Result<Option<i64>, SinkError> {
-        let (what, sequence) = (format!("copying rows of {}.{}", rows.database, rows.table), rows.sequence());
+        let what = format!("copying rows of {}.{}", rows.database, rows.table);
+        let sequence = rows.sequence();
         let first = format!("SELECT {sequence} AS n FROM {} ORDER BY {sequence} LIMIT {limit}", rows.sql());
         let found =
             self.sql.read(&what, Rows::Live, &format!("SELECT MAX(n) AS m, COUNT(*) AS c FROM ({first}) t")).await?;
@@ -152,7 +154,8 @@ impl DorisClient {
         rows: RowSet<'_>,
         (to, columns): (&str, &[(&str, Copied<'_>)]),
     ) -> Result<(), SinkError> {
-        let (what, sequence) = (format!("copying rows of {}.{}", rows.database, rows.table), rows.sequence());
+        let what = format!("copying rows of {}.{}", rows.database, rows.table);
+        let sequence = rows.sequence();
         let keeps_names = columns.iter().all(|(name, value)| !matches!(value, Copied::Column(from) if from != name));
         let copies = RowSet { table: to, condition: None, range: rows.range.filter(|_| keeps_names), ..rows };
         let value = |(column, value): &(&str, Copied<'_>)| match value {
@@ -183,7 +186,8 @@ impl DorisClient {
         (names, values): (&str, &str),
         from: Option<&str>,
     ) -> Result<(), SinkError> {
-        let (database, mut into) = (rows.database, name(rows.database, rows.table));
+        let database = rows.database;
+        let mut into = name(rows.database, rows.table);
         if rows.mode.is_history() {
             let label = self.next_label(what, database, &rows.sql()).await?;
             if self.has_any(rows).await? {
@@ -199,7 +203,8 @@ impl DorisClient {
             }
             None => (format!("VALUES ({values})"), Affects::Exactly(1)),
         };
-        let (sql, wait) = (&format!("INSERT INTO {into} ({names}) {source}"), Some(self.options.give_up));
+        let sql = &format!("INSERT INTO {into} ({names}) {source}");
+        let wait = Some(self.options.give_up);
         self.fence_holds().await?;
         self.write_rows(&mut session, Write { what, database, sql, affects, wait }).await?;
         session.close().await;

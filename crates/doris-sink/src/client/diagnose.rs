@@ -29,7 +29,8 @@ pub(super) async fn with_diagnosis<T>(
     work: impl Future<Output = Result<T, SinkError>>,
     diagnosis: impl Future<Output = Option<String>>,
 ) -> Result<T, SinkError> {
-    let (mut work, mut diagnosis) = (Box::pin(work), Box::pin(diagnosis));
+    let mut work = Box::pin(work);
+    let mut diagnosis = Box::pin(diagnosis);
     let result = tokio::select! {
         result = &mut work => result,
         found = async { sleep(PROBE_DELAY).await; (&mut diagnosis).await } => match found {

@@ -42,7 +42,8 @@ impl DorisClient {
         let (loaded, group) = self.run_load(load, style, self.compression, pacing).await?;
         let Some(group) = group else { return Ok(loaded) };
         pacing.accepted();
-        let (started, mut rng) = (Instant::now(), self.rng());
+        let started = Instant::now();
+        let mut rng = self.rng();
         let mut backoff = Backoff::new(Duration::from_millis(20), Duration::from_secs(1));
         loop {
             let (problem, is_lost) = match self.status_of(load.database, &group).await {

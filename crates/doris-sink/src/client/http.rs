@@ -214,7 +214,8 @@ impl Transport {
         timeout: Duration,
     ) -> Result<Reply, SendError> {
         loop {
-            let (connected, began) = (self.connect(endpoint).await?, tokio::time::Instant::now());
+            let connected = self.connect(endpoint).await?;
+            let began = tokio::time::Instant::now();
             let may_repeat = connected.reused && method == Method::GET;
             match connected.exchange(method.clone(), path, headers.clone(), RequestBody::empty(), timeout).await {
                 // The server may have just closed the pooled connection.

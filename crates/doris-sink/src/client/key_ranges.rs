@@ -68,11 +68,13 @@ fn upper_bounds(type_text: &str, after: &str, span: u64) -> Vec<String> {
 /// Doris stops a sorted scan early only up to `topn_opt_limit_threshold` (1,024) rows, so a search without a bound may
 /// read all remaining keys. The conditions do not affect which key is found.
 fn windows(key: &[&ExistingColumn], after: &[String], limit: u64) -> Vec<String> {
-    let (mut all, mut prefix) = (Vec::new(), String::new());
+    let mut all = Vec::new();
+    let mut prefix = String::new();
     for (position, (column, value)) in (1..).zip(key.iter().zip(after)) {
         // One value of a leading column, such as a tenant ID, can have any number of rows.
         let span = if position == key.len() { limit.saturating_mul(2) } else { 1 };
-        let (name, ends) = (quote_name(&column.name), upper_bounds(&column.type_text, value, span));
+        let name = quote_name(&column.name);
+        let ends = upper_bounds(&column.type_text, value, span);
         all.splice(..0, ends.iter().map(|end| format!("{prefix}{name} <= {end}")));
         prefix = format!("{prefix}{name} = {value} AND ");
     }
@@ -97,12 +99,14 @@ impl DorisClient {
         }
         let names = Vec::from_iter(key.iter().map(|column| quote_name(&column.name)));
         let above = compare(&names, after, (">", ">"));
-        let (list, what) = (names.join(", "), format!("finding a key range of {}.{}", rows.database, rows.table));
+        let list = names.join(", ");
+        let what = format!("finding a key range of {}.{}", rows.database, rows.table);
         let key_of = |found: &ResultSet| -> Option<Vec<String>> {
             key.iter().map(|column| literal(column, found.text(0, &column.name)?)).collect()
         };
         let all = RowSet::new((rows.database, rows.table), rows.mode, rows.shard);
-        let (mut start, mut end) = (after.to_vec(), None);
+        let mut start = after.to_vec();
+        let mut end = None;
         if start.is_empty() {
             let first = format!("SELECT {list} FROM {} ORDER BY {list} LIMIT 1", all.sql());
             start = key_of(&self.sql.read(&what, Rows::Live, &first).await?).unwrap_or_default();

@@ -222,8 +222,10 @@ impl DorisClient {
             running_wait: self.options.running_wait,
         };
         let mut machine = LoadMachine::new(load.two_phase, limits, self.rng());
-        let (mut started, mut replies) = (Instant::now(), Replies::default());
-        let (mut wait, mut step) = (Duration::ZERO, Step::Send);
+        let mut started = Instant::now();
+        let mut replies = Replies::default();
+        let mut wait = Duration::ZERO;
+        let mut step = Step::Send;
         loop {
             if wait > Duration::ZERO {
                 if started.elapsed().saturating_add(wait) > self.options.give_up {
@@ -400,7 +402,8 @@ impl DorisClient {
             let text = "a column name cannot be sent in an HTTP header".to_owned();
             SinkError::new(Kind::Refused { what, cause: FatalCause::ColumnNames, text })
         };
-        let (path, frontend) = (request.path(), self.frontend()?);
+        let path = request.path();
+        let frontend = self.frontend()?;
         let mut route = match pick(&self.backends, self.load_backend.fetch_add(1, Ordering::Relaxed)) {
             Some(backend) => Route::To(backend.clone(), path.clone()),
             None => {
@@ -544,7 +547,8 @@ impl DorisClient {
     ///
     /// A proxy may follow the redirect itself. The load then goes to that proxy, and this request must not use up its label.
     async fn route(&self, frontend: &Endpoint, path: &str, headers: &HeaderMap) -> Route {
-        let (mut endpoint, mut target) = (frontend.clone(), path.to_owned());
+        let mut endpoint = frontend.clone();
+        let mut target = path.to_owned();
         let headers = disarmed(headers.clone());
         for _ in 0..MAX_HOPS {
             let asked =

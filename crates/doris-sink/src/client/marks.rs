@@ -123,7 +123,9 @@ impl DorisClient {
     /// # Errors
     /// Fails if the SQL port is unreachable.
     pub async fn came_from(&self, range: &Numbers<'_>, servers: &[String]) -> Result<Option<bool>, SinkError> {
-        let (name, seq, gtid) = (name(range.database, range.table), quote_name(APPEND_SEQ), quote_name("_ms_gtid"));
+        let name = name(range.database, range.table);
+        let seq = quote_name(APPEND_SEQ);
+        let gtid = quote_name("_ms_gtid");
         let within = format!("{seq} > {} AND {seq} <= {}", range.above, range.up_to);
         let what = "checking which source server the rows came from";
         for server in servers {
@@ -171,7 +173,9 @@ impl DorisClient {
     /// Fails if the SQL statement fails, for example because the mark is no longer `seen`. Use [`DorisClient::mark`] to
     /// read the current mark.
     pub async fn replace_mark(&self, database: &str, table: &str, seen: &str, mark: &str) -> Result<(), SinkError> {
-        let (name, seen, mark) = (name(database, table), quote_name(seen), quote_name(mark));
+        let name = name(database, table);
+        let seen = quote_name(seen);
+        let mark = quote_name(mark);
         let what = format!("updating the marker table {database}.{table}");
         self.sql.query(&what, &format!("ALTER TABLE {name} RENAME COLUMN {seen} {mark}")).await.map(drop)
     }
@@ -206,7 +210,8 @@ impl DorisClient {
             let answer = match session.query_all(&some.join("\nUNION ALL\n")).await {
                 Ok(answer) => answer,
                 Err(error) => {
-                    let (is_missing, error) = (super::sql::is_missing(&error), self.sql.error(what, error));
+                    let is_missing = super::sql::is_missing(&error);
+                    let error = self.sql.error(what, error);
                     if error.is_retryable() {
                         return Err(error);
                     }

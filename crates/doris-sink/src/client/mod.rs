@@ -350,7 +350,8 @@ mod tests {
     #[test]
     fn redirects_require_tls_and_an_allowed_host() {
         let at = |tls, host: &str| Endpoint { tls, host: host.into(), port: 8040 };
-        let (plain, secret) = (at(false, "fe"), at(true, "fe"));
+        let plain = at(false, "fe");
+        let secret = at(true, "fe");
         let strict = client(|_| {});
         assert!(strict.allows(&plain, &at(false, "be")).is_ok());
         assert!(strict.allows(&plain, &at(true, "be")).is_ok());

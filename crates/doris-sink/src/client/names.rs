@@ -161,7 +161,8 @@ mod tests {
     fn names_are_hashed_as_doris_does() {
         // The example from Doris' manual, and a reference value for another input length.
         assert_eq!(line_hash(b"hello"), 1_321_743_225);
-        let (ab, ba) = (NameSum::of(["a", "größe"]), NameSum::of(["größe", "a"]));
+        let ab = NameSum::of(["a", "größe"]);
+        let ba = NameSum::of(["größe", "a"]);
         assert_eq!(ab, ba);
         for other in [&["a"][..], &["a", "grösse"], &["a", "größe", "b"], &["A", "größe"], &[]] {
             assert_ne!(NameSum::of(other.iter().copied()), ab, "{other:?}");

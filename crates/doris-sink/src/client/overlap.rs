@@ -31,7 +31,8 @@ fn near(rows: &ResultSet) -> Option<String> {
         let numbers = || values(rows, column).filter_map(|text| text.parse::<i64>().ok());
         Some(format!("`{column}` BETWEEN {} AND {}", numbers().min()?, numbers().max()?))
     };
-    let (first, last) = (literal(values(rows, "_ms_ts").min()?), literal(values(rows, "_ms_ts").max()?));
+    let first = literal(values(rows, "_ms_ts").min()?);
+    let last = literal(values(rows, "_ms_ts").max()?);
     Some(format!(" OR (`_ms_ts` BETWEEN {first} AND {last} AND {} AND {})", between("_ms_pos")?, between("_ms_row")?))
 }
 
@@ -46,7 +47,8 @@ impl DorisClient {
         from: i64,
     ) -> Result<Option<i64>, SinkError> {
         let what = format!("removing repeated changes from {database}.{old}");
-        let (old, new) = (name(database, old), name(database, new));
+        let old = name(database, old);
+        let new = name(database, new);
         let sql = format!(
             "SELECT {COLUMNS} FROM {old} WHERE `_ms_seq` >= {from} AND `_ms_op` <> 'r' ORDER BY `_ms_seq` LIMIT {PAGE}"
         );

@@ -63,7 +63,8 @@ impl DorisClient {
         let Some(old) = self.definition(&what, database, like).await? else {
             return Err(SinkError::config(format!("{what} failed: its SHOW CREATE TABLE output has an unknown form")));
         };
-        let (cluster, partition) = (self.cluster().await?, rebuilt.and_then(|(_, carried)| carried.partition.as_ref()));
+        let cluster = self.cluster().await?;
+        let partition = rebuilt.and_then(|(_, carried)| carried.partition.as_ref());
         let layout = rebuilt.and_then(|(target, carried)| Some((target, carried.layout.as_ref()?)));
         let buckets = match layout {
             Some((_, layout)) => old.wanted_buckets(layout, &self.partition_sizes(database, like).await?),
@@ -164,7 +165,8 @@ impl DorisClient {
         let sql = if self.describe_table(database, table).await?.is_none() {
             format!("ALTER TABLE {} RENAME {}", name(database, by), quote_name(table))
         } else {
-            let (table, by) = (name(database, table), quote_name(by));
+            let table = name(database, table);
+            let by = quote_name(by);
             format!("ALTER TABLE {table} REPLACE WITH TABLE {by} PROPERTIES(\"swap\" = \"false\")")
         };
         let statement = TableStatement { table: format!("{database}.{table}"), sql, scope };

@@ -38,7 +38,8 @@ impl DorisClient {
         }
         let hosts: BTreeSet<String> = self.registered_backends().await?.into_iter().map(|be| be.host).collect();
         if hosts.is_empty() {
-            let (what, text) = ("choosing the number of replicas".to_owned(), "the FE lists no BE".to_owned());
+            let what = "choosing the number of replicas".to_owned();
+            let text = "the FE lists no BE".to_owned();
             return Err(SinkError::new(Kind::GaveUp { what, text }));
         }
         Ok(u16::try_from(hosts.len()).unwrap_or(u16::MAX).min(DEFAULT_REPLICAS).into())

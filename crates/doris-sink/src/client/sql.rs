@@ -305,7 +305,8 @@ pub(crate) fn read_create_table(sql: &str, described: Vec<(ExistingColumn, bool)
     let options = sql.rfind("\n) ENGINE").and_then(|at| sql.get(at..)).unwrap_or(sql);
     let mut lines = options.lines().map(str::trim_start);
     let mut model = Model::Other;
-    let (mut clustered, mut partitions) = (false, Partitions::None);
+    let mut clustered = false;
+    let mut partitions = Partitions::None;
     for line in lines.by_ref() {
         let begins = |words: &str| line.get(..words.len()).is_some_and(|head| head.eq_ignore_ascii_case(words));
         match line {

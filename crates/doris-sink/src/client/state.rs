@@ -167,7 +167,8 @@ impl DorisClient {
 
     /// Sends a GET request to an FE, which may redirect it to the master.
     async fn ask_frontend(&self, frontend: &Endpoint, path: &str) -> Result<(u16, bytes::Bytes), SinkError> {
-        let (mut endpoint, mut target) = (frontend.clone(), path.to_owned());
+        let mut endpoint = frontend.clone();
+        let mut target = path.to_owned();
         for _ in 0..MAX_HOPS {
             let headers = self.credentials.headers();
             let asked = self.transport.request(&endpoint, Method::GET, &target, headers, self.options.reply_timeout);
@@ -223,7 +224,8 @@ impl DorisClient {
                 .filter_map(|row| row.label.parse().ok())
                 .collect());
         }
-        let (mut open, mut runs) = (Vec::new(), runs.to_vec());
+        let mut open = Vec::new();
+        let mut runs = runs.to_vec();
         if runs.len() > MANY_RUNS {
             runs = self.begun(database, &runs).await?;
         }

@@ -110,15 +110,17 @@ impl DorisClient {
 
     async fn swept_table(&self, (database, table): (&str, &str)) -> Result<FoundTable, SinkError> {
         self.find_table(database, table).await?.ok_or_else(|| {
-            let (what, text) =
-                (format!("removing stale rows from {database}.{table}"), "the table does not exist".to_owned());
+            let what = format!("removing stale rows from {database}.{table}");
+            let text = "the table does not exist".to_owned();
             SinkError::new(Kind::Refused { what, cause: FatalCause::UnknownTable, text })
         })
     }
 
     async fn sweep_ranges(&self, rows: RowSet<'_>, up_to: i64, stale: StaleRows<'_>) -> Result<u64, SinkError> {
         let table = (rows.database, rows.table);
-        let (found, mut after, mut total) = (self.swept_table(table).await?, Vec::new(), 0_u64);
+        let found = self.swept_table(table).await?;
+        let mut after = Vec::new();
+        let mut total = 0_u64;
         let mut failures = 0_u8;
         loop {
             let next = async {
@@ -155,7 +157,8 @@ impl DorisClient {
         let [selected, insert] = statements(&name(database, table), found, rows, stale, &hint);
         let count = format!("SELECT COUNT(*) FROM {selected}");
         let failed = |error| self.sql.refused(&count, &what, error);
-        let (mut first, mut before) = (None, None);
+        let mut first = None;
+        let mut before = None;
         loop {
             let left = Self::row_count(&what, &session.query_all(&count).await.map_err(failed)?)?;
             let total = *first.get_or_insert(left);
@@ -169,7 +172,8 @@ impl DorisClient {
             }
             for _ in 0..left.div_ceil(ROWS_PER_STATEMENT) {
                 self.fence_holds().await?;
-                let (affects, wait) = (Affects::Selected(&selected), Some(self.options.give_up));
+                let affects = Affects::Selected(&selected);
+                let wait = Some(self.options.give_up);
                 self.write_rows(&mut session, Write { what: &what, database, sql: &insert, affects, wait }).await?;
             }
             session.execute("SYNC").await.map_err(failed)?;

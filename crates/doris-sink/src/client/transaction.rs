@@ -254,7 +254,8 @@ impl SqlTransaction {
         let describe = format!("DESC {}", name(&self.database, &rows.staging));
         let Some(staging) = client.sql.query_if_exists(&what, &describe).await? else { return Ok(0) };
         let columns: Vec<String> = described(&staging).into_iter().map(|(column, _)| column.name).collect();
-        let (database, sql) = (&self.database, &insert(&self.database, rows, &columns));
+        let database = &self.database;
+        let sql = &insert(&self.database, rows, &columns);
         let selected = format!("{} WHERE {}", name(database, &rows.staging), range(rows.seq));
         let write = Write { what: &what, database, sql, affects: Affects::Selected(&selected), wait: None };
         Ok(client.write_rows(&mut self.session, write).await?.rows)

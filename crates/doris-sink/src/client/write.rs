@@ -64,7 +64,8 @@ impl DorisClient {
     pub(super) async fn write_rows(&self, session: &mut Connection, write: Write<'_>) -> Result<Written, SinkError> {
         let Write { what, database, sql, affects, wait } = write;
         let ok = session.execute(sql).await.map_err(|error| self.statement_failed(what, sql, error))?;
-        let (rows, info) = (ok.affected_rows, TxnInfo::parse(&ok.info));
+        let rows = ok.affected_rows;
+        let info = TxnInfo::parse(&ok.info);
         let unconfirmed = |text: &str| {
             Err(SinkError::new(Kind::GaveUp { what: what.to_owned(), text: format!("Doris answered OK, but {text}") }))
         };
@@ -91,7 +92,8 @@ impl DorisClient {
 
     /// Waits until a committed transaction is visible.
     async fn await_publish(&self, what: &str, database: &str, label: &str, wait: Duration) -> Result<(), SinkError> {
-        let (started, mut rng) = (Instant::now(), self.rng());
+        let started = Instant::now();
+        let mut rng = self.rng();
         let mut backoff = Backoff::new(Duration::from_millis(20), Duration::from_secs(1));
         tracing::info!(label, "{what} is committed; waiting until Doris shows the rows");
         while started.elapsed() < wait {
@@ -153,7 +155,8 @@ impl DorisClient {
         // fails the next statement.
         session.execute("SET delete_without_partition = true").await.ok();
         self.fence_holds().await?;
-        let (sql, wait) = (&format!("DELETE FROM {selected}"), Some(self.options.give_up));
+        let sql = &format!("DELETE FROM {selected}");
+        let wait = Some(self.options.give_up);
         self.write_rows(&mut session, Write { what, database, sql, affects: Affects::Selected(selected), wait })
             .await?;
         session.close().await;

@@ -201,7 +201,8 @@ mod tests {
 
     #[tokio::test]
     async fn bodies_arrive_unchanged_and_only_an_unconfirmed_one_pins_its_files() {
-        let (listener, limit) = (TcpListener::bind("127.0.0.1:0").await.unwrap(), core::time::Duration::from_secs(60));
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let limit = core::time::Duration::from_secs(60);
         let endpoint = Endpoint::parse(&format!("http://{}", listener.local_addr().unwrap()), 0).unwrap();
         let transport =
             Transport::new(Default::default(), limit, None, Arc::new(Secrets::new("user", "secret"))).unwrap();
@@ -223,7 +224,8 @@ mod tests {
                 None => accepted.insert(BufReader::new(listener.accept().await.unwrap().0)),
             };
             let serve = async {
-                let (mut head, mut received) = (String::new(), vec![0; size]);
+                let mut head = String::new();
+                let mut received = vec![0; size];
                 while server.read_line(&mut head).await.unwrap() > 2 {}
                 server.read_exact(&mut received[..size - 1024]).await.unwrap();
                 release.send(()).unwrap();

@@ -160,9 +160,11 @@ impl Draft {
     }
 
     fn replace_columns(&mut self, target: &TargetTable, carried: &Carried) {
-        let (old_keys, mut columns) = (self.keys(), Vec::new());
+        let old_keys = self.keys();
+        let mut columns = Vec::new();
         for (i, planned) in target.columns.iter().enumerate() {
-            let (name, now) = (planned.name.clone(), planned.doris_type);
+            let name = planned.name.clone();
+            let now = planned.doris_type;
             let old = self.table.column(&name).cloned();
             let mut column = old.clone().unwrap_or_else(|| Column { nullable: true, ..Column::default() });
             if carried.kept.iter().any(|kept| same_name(kept, &name)) {

@@ -20,7 +20,8 @@ impl Definition {
         {
             return layout.buckets;
         }
-        let (source, planned) = (layout.estimated_bytes.unwrap_or(0), || sizes.iter().map(|size| size.planned_bytes()));
+        let source = layout.estimated_bytes.unwrap_or(0);
+        let planned = || sizes.iter().map(|size| size.planned_bytes());
         if let Some((column, period)) = &layout.partition
             && !self.partitioning.as_ref().is_some_and(|present| present.is_by(column, *period))
         {

@@ -61,7 +61,9 @@ impl<'t> Cursor<'t> {
 
     /// Reads a column's type, which may contain an expression with NULL in it.
     fn column_type(&mut self) -> Option<&'t str> {
-        let (mut depth, mut quote, mut escaped) = (0_usize, None, false);
+        let mut depth = 0_usize;
+        let mut quote = None;
+        let mut escaped = false;
         for (at, c) in self.0.char_indices() {
             let ends = |rest: &str| rest.starts_with(" NULL") || rest.starts_with(" NOT NULL");
             match (quote, c) {
@@ -147,7 +149,8 @@ fn partition(text: &str) -> Option<Partition> {
     let name_ends = text.find(" VALUES ").or_else(|| text.find("(\"storage_policy\"")).unwrap_or(text.len());
     let mut cursor = Cursor(text);
     let name = cursor.take(name_ends)?.trim_matches('`').to_owned();
-    let (mut values, mut open) = (String::new(), 0_usize);
+    let mut values = String::new();
+    let mut open = 0_usize;
     while !cursor.0.is_empty() {
         if let Some(quote) = ["\"", "'"].into_iter().find(|quote| cursor.eat(quote)) {
             let is_end = |rest: &str| {
@@ -193,12 +196,14 @@ impl Definition {
     /// `described` lists the table's columns, or is empty. Returns `None` if the text has an unknown form or other
     /// columns.
     pub(crate) fn parse(shown: &str, described: &[Described<'_>]) -> Option<Self> {
-        let (mut cursor, mut table) = (Cursor(shown), Self::default());
+        let mut cursor = Cursor(shown);
+        let mut table = Self::default();
         cursor.expect("CREATE TABLE `")?;
         cursor.until("` (\n  `", |_| true)?;
         let mut left = described.iter();
         loop {
-            let (this, next) = (left.next(), left.as_slice().first());
+            let this = left.next();
+            let next = left.as_slice().first();
             let ends = |rest: &str| match (next, rest.strip_prefix(NEXT_COLUMN)) {
                 (Some(next), column) => column.is_some_and(|column| column.starts_with(next.name)),
                 (None, Some(_)) => described.is_empty(),

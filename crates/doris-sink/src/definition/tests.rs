@@ -108,7 +108,8 @@ fn rebuilt(columns: &str, key_columns: usize, renames: &[(&str, &str)], caution:
         TargetColumn { name: name.into(), doris_type, nullable: !ty.ends_with('!'), source: Source::Column(0) }
     };
     let columns = columns.split(", ").map(column).collect();
-    let (database, table) = (String::new(), String::new());
+    let database = String::new();
+    let table = String::new();
     let target = TargetTable { database, table, mode: Mode::Upsert, columns, key_columns, staged: false };
     let renames = renames.iter().map(|(from, to)| ((*from).to_owned(), (*to).to_owned())).collect();
     let carried = Carried { renames, ..Carried::default() };
@@ -158,8 +159,9 @@ fn a_rebuild_keeps_the_typed_paths_of_a_variant() {
         nullable: true,
         source: Source::Column(0),
     };
-    let (columns, database, table) =
-        (vec![column("id", DorisType::Int), column("j", DorisType::Variant)], String::new(), String::new());
+    let columns = vec![column("id", DorisType::Int), column("j", DorisType::Variant)];
+    let database = String::new();
+    let table = String::new();
     let target = TargetTable { database, table, mode: Mode::Upsert, columns, key_columns: 1, staged: false };
     let rebuilt =
         |caution| Definition::parse(&text, &[]).unwrap().adapted(Some((&target, &Carried::default())), caution);

@@ -40,7 +40,8 @@ pub(crate) fn has_placeholders(line: &[u8]) -> bool {
 /// Appends the line `new`, taking its missing fields from `old`. Returns the offset in `out` of the separator that is
 /// at `key_at` in `old`.
 pub(crate) fn merged(old: &[u8], key_at: usize, new: &[u8], out: &mut Vec<u8>) -> usize {
-    let (mut at, mut key_now) = (0_usize, key_at);
+    let mut at = 0_usize;
+    let mut key_now = key_at;
     for (old, new) in old.split(|b| *b == COLUMN).zip(new.split(|b| *b == COLUMN)) {
         out.extend_from_slice(if new == [ABSENT] { old } else { new });
         at = at.saturating_add(old.len());

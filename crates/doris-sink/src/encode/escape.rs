@@ -11,7 +11,8 @@ const fn nibble(n: u8) -> u8 {
 /// Each byte in hex.
 #[allow(clippy::indexing_slicing, reason = "the compiler would see a wrong one")]
 static HEX_PAIRS: [[u8; 2]; 256] = {
-    let (mut pairs, mut b) = ([*b"00"; 256], u8::MAX);
+    let mut pairs = [*b"00"; 256];
+    let mut b = u8::MAX;
     while b > 0 {
         pairs[b as usize] = [nibble(b >> 4), nibble(b)];
         b -= 1;

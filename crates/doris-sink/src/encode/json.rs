@@ -325,9 +325,11 @@ impl RowEncoder {
     ) -> KeySpan {
         // This can fail only for CSV.
         self.begin_line(meta, out).ok();
-        let (plan, start) = (&*self.plan, out.len());
+        let plan = &*self.plan;
+        let start = out.len();
         let key = if plan.mode.replaces_by_key() { plan.key.as_slice() } else { &[] };
-        let (mut span, mut follows) = (KeySpan { start, end: start }, plan.mode.is_history());
+        let mut span = KeySpan { start, end: start };
+        let mut follows = plan.mode.is_history();
         for (ordinal, column, field) in fields.filter_map(|(at, field)| Some((at, plan.columns.get(at)?, field))) {
             if key.first() == Some(&ordinal) {
                 span.start = out.len().wrapping_add(follows.into());
@@ -458,7 +460,8 @@ impl RowPlan {
         meta: &RowMeta<'_>,
     ) -> Result<Option<Values<'a>>, EncodeError> {
         let Some(recorder) = &self.rules.bad_values else { return Ok(None) };
-        let (mut row, mut key) = (values.to_vec(), None);
+        let mut row = values.to_vec();
+        let mut key = None;
         for (ordinal, value) in &mut row {
             let Some((reason, column)) = self.bad_value(*ordinal, *value).zip(self.names.get(*ordinal)) else {
                 continue;
@@ -534,7 +537,8 @@ impl RowPlan {
     ) -> Result<(KeySpan, Extent), (usize, Fault)> {
         let delete = meta.op == Op::Delete;
         self.begin_upserted(meta, out);
-        let (mut span, mut columns) = (KeySpan { start: 0, end: 0 }, Vec::new());
+        let mut span = KeySpan { start: 0, end: 0 };
+        let mut columns = Vec::new();
         for (ordinal, plan) in self.csv_order().filter_map(|ordinal| Some((ordinal, self.columns.get(ordinal)?))) {
             let is_key = self.key.contains(&ordinal);
             if self.key.first() == Some(&ordinal) {
@@ -682,7 +686,8 @@ impl RowPlan {
         values: &(impl Iterator<Item = (usize, ColumnValue<'a>)> + Clone),
         mut write: impl FnMut(&ColumnPlan, ColumnValue<'a>) -> Result<(), Fault>,
     ) -> Result<(), (usize, Fault)> {
-        let (mut plans, mut failed) = (self.columns.iter(), None);
+        let mut plans = self.columns.iter();
+        let mut failed = None;
         // `fold` iterates over a row twice as fast as a `for` loop, and inlining the closures makes encoding a number a
         // third cheaper. After an error, no ordinal matches `next`, so no further column is written.
         let count = values.clone().fold(
@@ -750,11 +755,9 @@ impl RowPlan {
                 [delete].into_iter().chain(shard).chain(columns).chain([sequence]).collect()
             }
             Mode::Append => {
-                let (op, row, seq) = (
-                    of_meta(|meta| meta == Meta::Op),
-                    of_meta(|meta| meta == Meta::Row),
-                    of_meta(|meta| meta == Meta::Seq),
-                );
+                let op = of_meta(|meta| meta == Meta::Op);
+                let row = of_meta(|meta| meta == Meta::Row);
+                let seq = of_meta(|meta| meta == Meta::Seq);
                 op.chain(shard).chain(of_meta(is_origin)).chain(row).chain(columns).chain(seq).collect()
             }
         }

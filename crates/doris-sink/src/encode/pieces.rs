@@ -60,8 +60,10 @@ impl Writer<'_> {
 
     /// Appends a value. It is flushed in chunks unless `whole` is set.
     fn column(&mut self, column: &ColumnPlan, value: ColumnValue<'_>, whole: bool) -> Result<(), Fault> {
-        let (mut quote, mut needs_json) = (&b""[..], false);
-        let (mut start, before) = (self.line.len(), self.streamed);
+        let mut quote = &b""[..];
+        let mut needs_json = false;
+        let mut start = self.line.len();
+        let before = self.streamed;
         self.hash(if column.hashed { &[csv::COLUMN] } else { &[] });
         // Hash the value in the form that Doris stores.
         let value = match value {
@@ -186,13 +188,18 @@ impl RowEncoder {
         meta: &RowMeta<'_>,
         write: &mut dyn FnMut(&[u8]),
     ) -> Result<Rest, (usize, Fault)> {
-        let (mut line, mut to_json, mut key) = (Vec::new(), None, Vec::new());
+        let mut line = Vec::new();
+        let mut to_json = None;
+        let mut key = Vec::new();
         self.buffered(&mut to_json, |encoder| encoder.begin_line(meta, &mut line))?;
         let plan = &*self.plan;
         let hasher = (plan.mode.is_history()).then(LineHasher::new);
-        let (mut out, mut key_end) = (Writer { plan, write, streamed, line, hasher, to_json }, 0);
+        let mut out = Writer { plan, write, streamed, line, hasher, to_json };
+        let mut key_end = 0;
         out.hash(&hashed_head(plan, meta));
-        let (mut follows, mut present, mut lacks) = (plan.mode.is_history(), Vec::new(), false);
+        let mut follows = plan.mode.is_history();
+        let mut present = Vec::new();
+        let mut lacks = false;
         let may_lack = streamed != Streamed::Line && plan.mode.replaces_by_key() && meta.op != Op::Delete;
         for (ordinal, column) in plan.csv_order().filter_map(|ordinal| Some((ordinal, plan.columns.get(ordinal)?))) {
             let is_key = plan.mode.replaces_by_key() && plan.key.contains(&ordinal);

@@ -32,7 +32,8 @@ fn place(reference: &[u8]) -> Option<Range<u64>> {
 
 /// Copies a long value to `out`. `converted` means that it is stored as CSV, but its line was converted to JSON.
 fn copy(values: &dyn Stored, place: Range<u64>, converted: bool, out: &mut dyn Write) -> io::Result<()> {
-    let (mut text, mut json) = (Vec::new(), Vec::new());
+    let mut text = Vec::new();
+    let mut json = Vec::new();
     for at in place.clone().step_by(BUFFER) {
         text.resize(usize::try_from(place.end.saturating_sub(at)).map_or(BUFFER, |left| left.min(BUFFER)), 0);
         values.read_at(at, &mut text)?;
@@ -54,7 +55,8 @@ impl RowEncoder {
     #[doc(hidden)]
     pub fn resolve(&self, load: &LoadBody, values: &dyn Stored, out: &mut dyn Write) -> io::Result<()> {
         // A reference to a long value may span two chunks of the load's body.
-        let (mut format, mut reference) = (None, None::<Vec<u8>>);
+        let mut format = None;
+        let mut reference = None::<Vec<u8>>;
         for part in load.parts() {
             let part = part?;
             let converted = self.plan.csv && *format.get_or_insert_with(|| Format::of(&part)) == Format::Json;

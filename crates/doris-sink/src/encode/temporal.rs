@@ -15,7 +15,8 @@ const fn digit(n: u32) -> u8 {
 /// The last two decimal digits of each number from 0 to 255.
 #[allow(clippy::indexing_slicing, reason = "the compiler would see a wrong one")]
 static PAIRS: [[u8; 2]; 256] = {
-    let (mut pairs, mut n) = ([[0; 2]; 256], 0);
+    let mut pairs = [[0; 2]; 256];
+    let mut n = 0;
     while n < 256 {
         pairs[n as usize] = [digit(n / 10), digit(n)];
         n += 1;
@@ -34,20 +35,26 @@ fn push_fraction(out: &mut Vec<u8>, micros: u32, fsp: u8) {
     if fsp == 0 {
         return;
     }
-    let ([a, b], [c, d], [e, f]) = (two(micros / 10_000), two(micros / 100 % 100), two(micros % 100));
+    let [a, b] = two(micros / 10_000);
+    let [c, d] = two(micros / 100 % 100);
+    let [e, f] = two(micros % 100);
     out.extend_from_slice(&[b'.', a, b, c, d, e, f]);
     out.truncate(out.len().saturating_sub(usize::from(6_u8.saturating_sub(fsp))));
 }
 
 fn date_text(date: Date) -> [u8; 10] {
     let year = u32::from(date.year);
-    let ([a, b], [c, d]) = (two(year / 100), two(year % 100));
-    let ([e, f], [g, h]) = (two(u32::from(date.month)), two(u32::from(date.day)));
+    let [a, b] = two(year / 100);
+    let [c, d] = two(year % 100);
+    let [e, f] = two(u32::from(date.month));
+    let [g, h] = two(u32::from(date.day));
     [a, b, c, d, b'-', e, f, b'-', g, h]
 }
 
 fn clock_text(hour: u32, minute: u32, second: u32) -> [u8; 8] {
-    let ([a, b], [c, d], [e, f]) = (two(hour), two(minute), two(second));
+    let [a, b] = two(hour);
+    let [c, d] = two(minute);
+    let [e, f] = two(second);
     [a, b, b':', c, d, b':', e, f]
 }
 

@@ -485,7 +485,8 @@ impl ValuePlan {
         if self.fits(text.len()).is_ok() {
             return Ok(());
         }
-        let (mut length, mut bytes) = (0_usize, text.iter());
+        let mut length = 0_usize;
+        let mut bytes = text.iter();
         while let Some(b) = bytes.next() {
             length = length.saturating_add(1);
             if *b == b'\\' {
@@ -673,7 +674,9 @@ fn write_enum<const CSV: bool>(out: &mut Vec<u8>, labels: &[Member], n: u16) -> 
 fn write_set<const CSV: bool>(out: &mut Vec<u8>, labels: &[Member], bits: u64) -> Result<(), Fault> {
     quote::<CSV>(out);
     let mut rest = bits;
-    let (start, mut first, mut special) = (out.len(), true, false);
+    let start = out.len();
+    let mut first = true;
+    let mut special = false;
     while rest != 0 {
         let bit = rest.trailing_zeros();
         let label = usize::try_from(bit).ok().and_then(|i| labels.get(i)).ok_or(Fault::UnknownLabel(bits))?;

@@ -81,7 +81,9 @@ impl ValuePlan {
                 written.map_err(|_| Fault::Malformed).and(taken)?;
             }
             _ => {
-                let (mut next, mut text, mut scratch) = (Some(value), Vec::new(), Vec::new());
+                let mut next = Some(value);
+                let mut text = Vec::new();
+                let mut scratch = Vec::new();
                 while let Some(value) = next {
                     let piece;
                     (piece, next) = self.split(value, &mut scratch).map_or((value, None), |[a, b]| (a, Some(b)));
@@ -163,7 +165,9 @@ mod tests {
             let plan = ValuePlan::new(&column, None, true, Quoting::Wide, &EncodeOptions::default());
             let mut bytes = [ascii.repeat(shift), letters.repeat(10_000)].concat();
             let value = ColumnValue::Text { bytes: &bytes, charset };
-            let (mut whole, mut rest, mut pieces) = (Vec::new(), Vec::new(), Vec::new());
+            let mut whole = Vec::new();
+            let mut rest = Vec::new();
+            let mut pieces = Vec::new();
             plan.write(&mut whole, &mut Vec::new(), value).unwrap();
             plan.write_in_pieces(&mut rest, value, &mut |piece| pieces.push(piece.to_vec())).unwrap();
             assert!([pieces.concat(), rest].concat() == whole, "{charset} {shift}");

@@ -69,7 +69,8 @@ impl FromStr for Zone {
             None => TimeZoneDatabase::bundled().get(text).ok().filter(|zone| !zone.is_unknown()),
         };
         let zone = zone.ok_or_else(|| UnknownZone(text.to_owned()))?;
-        let (mut spans, mut offset) = (Vec::new(), zone.to_offset(jiff::Timestamp::UNIX_EPOCH).seconds());
+        let mut spans = Vec::new();
+        let mut offset = zone.to_offset(jiff::Timestamp::UNIX_EPOCH).seconds();
         for next in zone.following(jiff::Timestamp::UNIX_EPOCH).take_while(|next| next.timestamp().as_second() < END) {
             if next.offset().seconds() != offset {
                 spans.push((next.timestamp().as_second(), core::mem::replace(&mut offset, next.offset().seconds())));
@@ -80,7 +81,8 @@ impl FromStr for Zone {
             return Ok(Self(None));
         }
         let index = (0..END >> INDEX_SHIFT).map(|part| spans.partition_point(|(end, _)| *end <= part << INDEX_SHIFT));
-        let (index, name) = (index.collect(), zone.iana_name().map_or_else(|| offset_text(offset), str::to_owned));
+        let index = index.collect();
+        let name = zone.iana_name().map_or_else(|| offset_text(offset), str::to_owned);
         Ok(Self(Some(Arc::new(Rules { name, zone, spans, index }))))
     }
 }

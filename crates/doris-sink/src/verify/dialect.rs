@@ -30,8 +30,10 @@ impl Digits {
         let scientific = if self == Self::Shortest { shortest(n) } else { format!("{n:.15e}") };
         let Some((mantissa, exponent)) = scientific.split_once('e') else { return scientific };
         let (head, tail) = mantissa.split_once('.').unwrap_or((mantissa, ""));
-        let (tail, exponent) = (tail.trim_end_matches('0'), exponent.parse::<isize>().unwrap_or(0));
-        let (shift, point) = (exponent.unsigned_abs(), |fraction: &str| if fraction.is_empty() { "" } else { "." });
+        let tail = tail.trim_end_matches('0');
+        let exponent = exponent.parse::<isize>().unwrap_or(0);
+        let shift = exponent.unsigned_abs();
+        let point = |fraction: &str| if fraction.is_empty() { "" } else { "." };
         match exponent {
             0..16 => {
                 let (whole, fraction) = tail.split_at_checked(shift).unwrap_or((tail, ""));

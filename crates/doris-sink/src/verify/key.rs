@@ -110,7 +110,8 @@ impl SinkRange {
     /// The bounds in the form that ordered maps accept.
     #[must_use]
     pub fn bounds(&self) -> (Bound<&SinkKey>, Bound<&SinkKey>) {
-        let (lo, hi) = (self.lo.as_ref(), self.hi.as_ref());
+        let lo = self.lo.as_ref();
+        let hi = self.hi.as_ref();
         (lo.map_or(Bound::Unbounded, Bound::Excluded), hi.map_or(Bound::Unbounded, Bound::Included))
     }
 }

@@ -95,7 +95,8 @@ impl Layout {
         options: &EncodeOptions,
         dialect: &Dialect,
     ) -> Result<Self, LeftOut> {
-        let (mut columns, mut left_out) = (Vec::new(), Vec::new());
+        let mut columns = Vec::new();
+        let mut left_out = Vec::new();
         let same = |a: &str, b: &str| a.to_lowercase() == b.to_lowercase();
         for (ordinal, column) in source.columns.iter().enumerate() {
             let because = |reason: String| LeftOut { column: column.name.clone(), reason };
@@ -119,7 +120,8 @@ impl Layout {
                 left_out.push(unknown);
                 continue;
             };
-            let (base64, epoch) = (options.binary == Binary::Base64, options.invalid_date == InvalidDate::Epoch);
+            let base64 = options.binary == Binary::Base64;
+            let epoch = options.invalid_date == InvalidDate::Epoch;
             let printer = Printer {
                 source: column.ty.clone(),
                 stored,
@@ -268,7 +270,8 @@ impl Layout {
 
     /// Parses a key from Doris' output.
     pub(super) fn read_key(&self, text: &[u8]) -> Option<SinkKey> {
-        let (text, mut key) = (RowText(text.to_vec()), SinkKey::default());
+        let text = RowText(text.to_vec());
+        let mut key = SinkKey::default();
         let mut fields = text.fields();
         for column in &self.key {
             key.push(if let Field::Text(text) = fields.next()? { Some(text) } else { None }, column.is_number());

@@ -140,7 +140,8 @@ fn hash_in_parallel<S: Simd>(simd: S, lines: &[&[u8]; 8]) -> ([u32; 8], usize) {
     let [a, b, c, d, e, f, g, h] = *lines;
     let mut hash = u32x8::splat(simd, SEED);
     for at in 0..blocks {
-        let (low, high) = (transpose(simd, [a, b, c, d], at), transpose(simd, [e, f, g, h], at));
+        let low = transpose(simd, [a, b, c, d], at);
+        let high = transpose(simd, [e, f, g, h], at);
         for (low, high) in low.into_iter().zip(high) {
             let word = low.combine(high) * FACTORS[0];
             hash ^= (word << 15 | word >> 17) * FACTORS[1];
@@ -158,9 +159,10 @@ fn transpose<S: Simd>(simd: S, [a, b, c, d]: [&[u8]; 4], at: usize) -> [u32x4<S>
     fn block<S: Simd>(simd: S, line: &[u8], at: usize) -> u32x4<S> {
         u8x16::load_array_ref(simd, line.as_chunks().0.get(at).unwrap_or(&[0; 16])).bitcast()
     }
-    let (ac, bd) =
-        (block(simd, a, at).interleave(block(simd, c, at)), block(simd, b, at).interleave(block(simd, d, at)));
-    let ((first, second), (third, fourth)) = (ac.0.interleave(bd.0), ac.1.interleave(bd.1));
+    let ac = block(simd, a, at).interleave(block(simd, c, at));
+    let bd = block(simd, b, at).interleave(block(simd, d, at));
+    let (first, second) = ac.0.interleave(bd.0);
+    let (third, fourth) = ac.1.interleave(bd.1);
     [first, second, third, fourth]
 }
 
@@ -178,7 +180,8 @@ mod tests {
     fn simd_and_incremental_hashes_match_the_scalar_hash() {
         let mut rng = fastrand::Rng::with_seed(8);
         for count in 0..100 {
-            let (mut sums, mut hashes) = (LineSums::default(), 0);
+            let mut sums = LineSums::default();
+            let mut hashes = 0;
             for _ in 0..count {
                 let line: Vec<u8> = (0..rng.u64(count / 2..120)).map(|_| rng.u8(..)).collect();
                 let mut hasher = LineHasher::new();

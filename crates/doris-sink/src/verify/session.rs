@@ -155,7 +155,9 @@ impl Session {
     /// Computes the row count and hash sums of a key range.
     pub async fn sums(&mut self, layout: &Layout, range: &SinkRange) -> Result<Sums, SinkError> {
         let [high, low] = [1, 17].map(|at| format!("SUM(CAST(CONV(SUBSTR(h,{at},15),16,10) AS LARGEINT))"));
-        let (row, table, range) = (layout.row_expression(), &layout.table, layout.in_range(range));
+        let row = layout.row_expression();
+        let table = &layout.table;
+        let range = layout.in_range(range);
         let sql = format!("SELECT COUNT(*), {high}, {low} FROM (SELECT MD5({row}) h FROM {table} WHERE {range}) x");
         let read = |row: &[Option<&[u8]>]| match *row {
             [rows, high, low] => Some(Sums([number(rows)?, number(high)?, number(low)?])),
@@ -248,7 +250,9 @@ impl Session {
         let fields = columns.iter().map(field).collect::<Vec<_>>().join(", ");
         let hash =
             if columns.is_empty() { "0".to_owned() } else { format!("murmur_hash3_32(CONCAT_WS('\x01', {fields}))") };
-        let (database, table, seq) = (quote_name(&target.database), quote_name(&target.table), quote_name(APPEND_SEQ));
+        let database = quote_name(&target.database);
+        let table = quote_name(&target.table);
+        let seq = quote_name(APPEND_SEQ);
         let sql = format!(
             "SELECT COUNT(*), SUM(CAST({hash} AS LARGEINT)), MIN({seq}), MAX({seq}) FROM {database}.{table} \
              WHERE {seq} >= {first} AND {seq} <= {last}{shard} AND (`_ms_op` IS NULL OR `_ms_op` <> 't')"

@@ -350,7 +350,8 @@ pub(super) fn written(
     table: &StoredTable,
     notes: &TableNotes,
 ) -> Result<(Vec<(String, String)>, Vec<String>), StoreError> {
-    let (database, name) = (&table.schema.database, &table.schema.table);
+    let database = &table.schema.database;
+    let name = &table.schema.table;
     let mut batch = vec![encode(&state::table_key(database, name), &schema::to_stored(table))?];
     let key = named(NOTES, database, name);
     if *notes == TableNotes::default() {

@@ -179,7 +179,8 @@ mod tests {
 
     #[test]
     fn pending_truncation_survives_a_plain_resync_request() {
-        let (orders, log) = (target(1, "orders", TableMode::Upsert), target(2, "log", TableMode::Append));
+        let orders = target(1, "orders", TableMode::Upsert);
+        let log = target(2, "log", TableMode::Append);
         let begun = StoredTarget { emptying: true, ..orders.clone() };
         let why = Quarantine { at: TargetOffset::default(), reason: String::new(), since: 0 };
         let out = StoredTarget { quarantine: Some(why), ..target(3, "orders", TableMode::Upsert) };

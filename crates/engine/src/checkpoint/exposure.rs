@@ -59,8 +59,8 @@ impl Exposure {
             [*name, stem].iter().any(|name| name.eq_ignore_ascii_case(&self.column))
                 || is_among(stem, &self.earlier_names) && (is_old || !is_among(name, &self.present))
         };
-        let (named, is_identified) =
-            (Vec::from_iter(columns.iter().copied().filter(is_named)), is_among(table, &self.identified));
+        let named = Vec::from_iter(columns.iter().copied().filter(is_named));
+        let is_identified = is_among(table, &self.identified);
         if !named.is_empty() || is_identified || !is_old || self.present.is_empty() {
             self.identified.extend((!named.is_empty() && !is_identified).then(|| table.to_owned()));
             return named;

@@ -69,7 +69,8 @@ impl FileBackend {
     /// Opens the state for a run. Checks its owner, restricts its permissions, and backs it up if another version wrote
     /// it.
     pub(crate) fn open_to_run(config: &Config) -> Result<Self, StoreError> {
-        let (dir, lists_loads) = (&config.state_dir, matches!(config.sink, Sink::Doris(_)));
+        let dir = &config.state_dir;
+        let lists_loads = matches!(config.sink, Sink::Doris(_));
         Self::check_owner(dir)?;
         let is_new = !Self::exists(dir);
         let mut backend = Self { detects_removal: true, ..Self::open(dir)? };

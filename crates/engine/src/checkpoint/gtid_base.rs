@@ -141,7 +141,8 @@ pub(super) fn expand(state: &mut StoredState, values: &BTreeMap<String, String>)
     if !may_have_bases(values) {
         return Ok(());
     }
-    let (bases, ours) = (Bases::read(values)?, reference(1)?.tsid);
+    let bases = Bases::read(values)?;
+    let ours = reference(1)?.tsid;
     let targets = state.targets.iter_mut().filter_map(|target| target.state.ahead.as_mut());
     // Equal GTID sets share their memory.
     let mut known: Vec<(GtidSet, GtidSet)> = Vec::new();
@@ -192,12 +193,14 @@ mod tests {
         let mut store = Store::new(MemoryBackend::default());
         store.create(&state).unwrap();
         for epoch in 1..20 {
-            let (previous, next) = (with_gaps(3000 + epoch * 20), with_gaps(3020 + epoch * 20));
+            let previous = with_gaps(3000 + epoch * 20);
+            let next = with_gaps(3020 + epoch * 20);
             let behind = TargetState { ahead: Some(previous.clone()), ..TargetState::default() };
             // The first target's position advances only in the first epoch.
             let change = |no| TargetChange { target: TargetNo(no), previous: behind.clone(), next: behind.clone() };
-            let (targets, loads, xa) =
-                ((u32::from(epoch > 1)..100).map(change).collect(), Vec::new(), XaChange::default());
+            let targets = (u32::from(epoch > 1)..100).map(change).collect();
+            let loads = Vec::new();
+            let xa = XaChange::default();
             let record =
                 EpochRecord { epoch, era: 0, committed: true, previous, next, targets, loads, output_bytes: None, xa };
             store.write_record(0, &record).unwrap();

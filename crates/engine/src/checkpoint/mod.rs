@@ -565,7 +565,9 @@ impl<B: Backend + ?Sized> Store<B> {
         let mut batch = vec![encode(state::STREAM, stream)?, encode(state::XA, &XaCheckpoint::default())?];
         if let Some(text) = self.backend.value(RECORD)? {
             let record: EpochRecord = decode(RECORD, &text)?;
-            let (previous, next, xa) = (stream.clone(), stream.clone(), XaChange::default());
+            let previous = stream.clone();
+            let next = stream.clone();
+            let xa = XaChange::default();
             batch.push(encode(RECORD, &EpochRecord { committed: true, previous, next, xa, ..record })?);
         }
         self.backend.apply(&batch, &[MetadataKey::AwaitedXa.key().to_owned()])

@@ -84,7 +84,8 @@ mod tests {
     fn interrupted_move_leaves_at_most_one_state_and_can_be_resumed() {
         let state = StoredState::new(1, "uuid".to_owned(), "shop".to_owned());
         let opens = |backend: &MemoryBackend| Store::new(backend.clone()).read().ok().flatten();
-        let (mut a, mut b) = (MemoryBackend::default(), MemoryBackend::default());
+        let mut a = MemoryBackend::default();
+        let mut b = MemoryBackend::default();
         a.write(&state::write(&state).unwrap()).unwrap();
         assert!(matches!(carry(&mut a.clone(), (&mut a, "a"), "0", || Ok(())), Err(MoveError::Taken)));
         for writes in (0..3).map(AtomicI32::new) {

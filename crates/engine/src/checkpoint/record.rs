@@ -76,7 +76,8 @@ impl<B: Backend + ?Sized> Store<B> {
         ];
         self.stage_record(era, record, remarks)?;
         let lease = self.lease().filter(|_| !record.loads.is_empty() || !postponed.is_empty());
-        let (written, epoch) = (lease.map(remote::Lease::renew), record.epoch);
+        let written = lease.map(remote::Lease::renew);
+        let epoch = record.epoch;
         Ok(Box::pin(async move {
             if let Some(written) = written {
                 written.await?;
@@ -93,7 +94,8 @@ impl<B: Backend + ?Sized> Store<B> {
     ) -> Result<(), StoreError> {
         self.own(era)?;
         let brought = record.loads.iter().map(|load| (load.id.target, load.seq.1)).collect();
-        let ((mut record, repeats), mut bases) = (self.compact(record)?, core::mem::take(&mut self.bases));
+        let (mut record, repeats) = self.compact(record)?;
+        let mut bases = core::mem::take(&mut self.bases);
         let gtid_base::Changes { mut batch, remove } = bases.shrink(&self.backend, gtid_base::places(&mut record))?;
         batch.extend([
             encode(RECORD, &record)?,
@@ -121,14 +123,17 @@ impl<B: Backend + ?Sized> Store<B> {
         }
         let earlier = self.backend.value(SHARDS_LAST)?;
         let mut postponed = shards_last(earlier.as_ref())?;
-        let (mut batch, mut postpone) = (Vec::new(), Vec::new());
+        let mut batch = Vec::new();
+        let mut postpone = Vec::new();
         for (at, change) in changes.iter().enumerate() {
             let targets = [&[change.target], repeats.targets_like(at)].concat();
             let keys: Vec<String> = targets.iter().copied().map(state::target_key).collect();
-            let (texts, (_, state)) = (self.backend.values(&keys)?, encode(RECORD, &change.next)?);
+            let texts = self.backend.values(&keys)?;
+            let (_, state) = encode(RECORD, &change.next)?;
             let are_shards = targets.len() > 1;
             for ((target, key), text) in targets.into_iter().zip(keys).zip(texts) {
-                let (stored, before) = (text.as_deref().and_then(split_last), postponed.remove(&target));
+                let stored = text.as_deref().and_then(split_last);
+                let before = postponed.remove(&target);
                 let last = brought.get(&target).copied().max(stored.and(before));
                 match (stored.filter(|(head, _)| has_state(head, &state)), last) {
                     (Some(_), Some(last)) if are_shards => postpone.push((target, last)),

@@ -79,7 +79,8 @@ impl<B: Backend + ?Sized> Store<B> {
             encode(MetadataKey::History.key(), &to.history)?,
         ];
         if let Some(record) = self.decoded::<EpochRecord>(RECORD)? {
-            let (previous, next) = (to.stream.clone(), to.stream.clone());
+            let previous = to.stream.clone();
+            let next = to.stream.clone();
             let xa = XaChange { previous: to.xa.clone(), next: to.xa.clone() };
             batch.push(encode(RECORD, &EpochRecord { committed: true, previous, next, xa, ..record })?);
         }

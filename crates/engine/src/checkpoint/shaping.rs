@@ -49,7 +49,8 @@ impl<B: Backend + ?Sized> Store<B> {
         (settings, hash_version): (&Shaping, Option<u8>),
         writes: &[TableWrite],
     ) -> Result<(), StoreError> {
-        let (stored, mut values) = (self.decoded::<StoredShaping>(SHAPING)?.unwrap_or_default(), Vec::new());
+        let stored = self.decoded::<StoredShaping>(SHAPING)?.unwrap_or_default();
+        let mut values = Vec::new();
         if stored.settings != *settings {
             let new = StoredShaping { version: stored.version.saturating_add(1), settings: settings.clone() };
             values = self.keeping_format(vec![encode(SHAPING, &new)?, encode(FORMAT, &WITH_SHAPES)?])?;

@@ -52,7 +52,8 @@ impl Repeats {
     }
 
     fn take_loads(&mut self, loads: &[LoadRecord]) -> Vec<LoadRecord> {
-        let (mut kept, mut last_of) = (Vec::new(), BTreeMap::<&str, usize>::new());
+        let mut kept = Vec::new();
+        let mut last_of = BTreeMap::<&str, usize>::new();
         for load in loads {
             let is_same = |at: &usize| kept.get(*at).is_some_and(|kept| is_repeat(load, kept));
             if let Some(at) = last_of.get(&*load.label).copied().filter(is_same) {
@@ -109,7 +110,9 @@ impl<B: Backend + ?Sized> Store<B> {
         let mut repeats = Repeats { replaces: self.backend.value(REPEATS)?.is_some(), ..Repeats::default() };
         let loads = repeats.take_loads(&record.loads);
         let targets = if repeats.is_stored() { repeats.take_targets(&record.targets) } else { record.targets.clone() };
-        let (previous, next, xa) = (record.previous.clone(), record.next.clone(), record.xa.clone());
+        let previous = record.previous.clone();
+        let next = record.next.clone();
+        let xa = record.xa.clone();
         Ok((EpochRecord { previous, next, targets, loads, xa, ..*record }, repeats))
     }
 }
@@ -174,7 +177,9 @@ mod tests {
             staged: false,
         };
         let (targets, loads) = ((0..targets).map(change).collect(), (0..targets).map(load).collect());
-        let (previous, next, xa) = (at(epoch), at(epoch + 1), XaChange::default());
+        let previous = at(epoch);
+        let next = at(epoch + 1);
+        let xa = XaChange::default();
         EpochRecord { epoch, era: 0, committed: false, previous, next, targets, loads, output_bytes: None, xa }
     }
 
@@ -197,7 +202,8 @@ mod tests {
 
     #[test]
     fn busy_shards_share_a_write_and_keep_sequence_numbers_when_idle() {
-        let (mut store, mut expected) = (store(60), BTreeMap::new());
+        let mut store = store(60);
+        let mut expected = BTreeMap::new();
         let mut write = |store: &mut Store<MemoryBackend>, record: EpochRecord| {
             let before = store.backend.read().unwrap();
             store.write_record(0, &record).unwrap();
@@ -232,11 +238,13 @@ mod tests {
     #[test]
     fn a_detached_shard_keeps_its_sequence_number_however_often_it_is_stored() {
         use crate::checkpoint::{DetachedTable, DetachedTarget, TableNotes, TableWrite};
-        let (mut store, no) = (store(60), TargetNo(9));
+        let mut store = store(60);
+        let no = TargetNo(9);
         for epoch in [1, 2] {
             store.write_record(0, &record(epoch, 60, 1)).unwrap();
         }
-        let (last, target) = (store.reached().unwrap()[&no].number, store.target(no).unwrap().0);
+        let last = store.reached().unwrap()[&no].number;
+        let target = store.target(no).unwrap().0;
         let mut table = DetachedTable::new(&(&target.source).into(), Vec::new(), TableNotes::default(), "RENAME TABLE");
         table.add(DetachedTarget {
             no,

@@ -28,7 +28,8 @@ impl<B: Backend + ?Sized> Store<B> {
 
     /// Replaces or removes entries, in one write.
     pub(crate) fn set_versions(&mut self, tables: &[(QualifiedName, Option<Versions>)]) -> Result<(), StoreError> {
-        let (mut values, mut removed) = (Vec::new(), Vec::new());
+        let mut values = Vec::new();
+        let mut removed = Vec::new();
         for (table, versions) in tables {
             match versions {
                 Some(versions) => values.push(encode(&key(table), versions)?),

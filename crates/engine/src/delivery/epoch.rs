@@ -270,7 +270,8 @@ impl Delivery {
         let mut before =
             self.late.remove(&target).and_then(|mut late| late.pop_front()).map(|late| late.change.previous);
         if let Some(closed) = &mut self.closed {
-            let (previous, next) = (&closed.previous, &closed.next);
+            let previous = &closed.previous;
+            let next = &closed.next;
             closed.targets.retain(|change| {
                 let ours = change.target == target;
                 if ours {

@@ -11,7 +11,8 @@ use super::recovery::{Inconsistent, LoadAction, LoadFate, RecoveryPlan, plan};
 /// # Errors
 /// As for [`plan`].
 pub(crate) fn plan_shared(record: &EpochRecord, fates: &BTreeMap<u64, LoadFate>) -> Result<RecoveryPlan, Inconsistent> {
-    let (mut fates, mut aborted) = (fates.clone(), BTreeSet::new());
+    let mut fates = fates.clone();
+    let mut aborted = BTreeSet::new();
     loop {
         let mut found = plan(record, &fates)?;
         let with = |wanted: LoadAction| -> BTreeSet<u64> {
@@ -38,7 +39,8 @@ pub(crate) fn in_order(plan: &RecoveryPlan) -> Vec<(TargetNo, u64, LoadAction)> 
 
 /// Lists the loads of a checkpoint that are in the load log, in an order that respects each target's load order.
 pub(crate) fn saved_in_order(record: &EpochRecord) -> Vec<&LoadRecord> {
-    let (mut queues, mut parts) = (BTreeMap::<_, VecDeque<_>>::new(), BTreeMap::<_, Vec<_>>::new());
+    let mut queues = BTreeMap::<_, VecDeque<_>>::new();
+    let mut parts = BTreeMap::<_, Vec<_>>::new();
     for load in record.loads.iter().filter(|load| load.txn == LoadRecord::AHEAD && !load.staged) {
         queues.entry(load.id.target).or_default().push_back((&load.label, ()));
         parts.entry(&load.label).or_default().push(load);
@@ -52,7 +54,8 @@ pub(crate) fn saved_in_order(record: &EpochRecord) -> Vec<&LoadRecord> {
 
 /// Merges each target's queue of transactions, which `K` identifies.
 fn interleaved<K: Copy + Ord, A: Copy>(mut queues: Vec<(TargetNo, VecDeque<(K, A)>)>) -> Vec<(TargetNo, K, A)> {
-    let (mut ordered, mut done) = (Vec::new(), BTreeSet::new());
+    let mut ordered = Vec::new();
+    let mut done = BTreeSet::new();
     loop {
         let waiting: BTreeSet<K> =
             queues.iter().flat_map(|(_, queue)| queue.iter().skip(1)).map(|(txn, _)| *txn).collect();

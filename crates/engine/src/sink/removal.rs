@@ -104,8 +104,8 @@ mod tests {
     #[test]
     fn only_a_request_removes_what_the_source_cannot_supply() {
         let plain = Archive::MIRROR;
-        let (marked, kept) =
-            (Archive { has_marks: true, mark: Some("now"), ..plain }, Archive { kept_up_to: Some(7), ..plain });
+        let marked = Archive { has_marks: true, mark: Some("now"), ..plain };
+        let kept = Archive { kept_up_to: Some(7), ..plain };
         for (archive, expected) in [
             (plain, ["all", "all", "all", "all"]),
             (Archive { is_outdated: true, ..plain }, ["all", "all", "all", "all"]),

@@ -56,9 +56,11 @@ pub(crate) struct Member {
 
 impl Member {
     pub(crate) fn new(config: &Config, head: Head, seat: DirectoryLock, board: Board) -> Self {
-        let ((reached, reach), (offer, offered), (listed, standbys)) =
-            (watch::channel(Reach::default()), watch::channel(None), watch::channel(Vec::new()));
-        let (probes, mut services) = (Arc::new(AtomicBool::new(true)), JoinSet::new());
+        let (reached, reach) = watch::channel(Reach::default());
+        let (offer, offered) = watch::channel(None);
+        let (listed, standbys) = watch::channel(Vec::new());
+        let probes = Arc::new(AtomicBool::new(true));
+        let mut services = JoinSet::new();
         services.spawn(supervised(reach::serve(config.clone(), head.heartbeat(), Arc::clone(&probes), reached)));
         services.spawn(supervised(keep_roster(head.clone(), seat.engine.clone(), offered, listed)));
         Self {

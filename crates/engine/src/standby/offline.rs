@@ -13,7 +13,8 @@ pub(crate) fn fits(
     head: &Head,
     seen: Option<&Seen>,
 ) -> Result<(Store<MemoryBackend>, Option<StoredState>), StoreError> {
-    let (store, dir) = (head.copy(seen)?, &config.state_dir);
+    let store = head.copy(seen)?;
+    let dir = &config.state_dir;
     let reason = match store.read()? {
         Some(state) if state.name != config.name => {
             format!(
@@ -41,7 +42,8 @@ pub(crate) fn check(head: &Head) -> Result<Option<String>, StoreError> {
 /// Holds the lease while `work` runs. Fails if a live process owns it; waits for the lease of a dead one to expire.
 pub(crate) fn borrow<T>(head: &Head, work: impl FnOnce(Lease) -> Result<T, String>) -> Result<T, String> {
     let read = |known| head.read(known).map_err(|e| e.to_string());
-    let (seen, began) = (read(None)?, Instant::now());
+    let seen = read(None)?;
+    let began = Instant::now();
     while let Some(Seen { header, .. }) =
         seen.as_ref().filter(|seen| !seen.header.free && began.elapsed() < seen.header.lease())
     {

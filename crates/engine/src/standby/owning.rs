@@ -56,7 +56,8 @@ impl Member {
     }
 
     fn show_owner(&self, lease: &Lease, before: &Overview) {
-        let ((silent, took), standbys) = (lease.last_write(), self.standby_names());
+        let (silent, took) = lease.last_write();
+        let standbys = self.standby_names();
         if silent > self.head.heartbeat().saturating_add(Duration::from_secs(4)) {
             self.board.report_outage(Side::Store, silent, "the state cannot be written");
         } else {

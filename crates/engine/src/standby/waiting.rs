@@ -71,7 +71,9 @@ impl Member {
 
     /// Polls the state object, and acquires the lease if a takeover is due.
     async fn look(&mut self, watch: &mut Watch) -> Result<Result<Option<Lease>, StoreError>, RunError> {
-        let (head, known, is_first) = (self.head.clone(), watch.seen.clone(), !self.has_seen);
+        let head = self.head.clone();
+        let known = watch.seen.clone();
+        let is_first = !self.has_seen;
         let read = blocking(move || {
             if is_first && let Some(warning) = check(&head)? {
                 tracing::warn!("{warning}");
@@ -88,8 +90,10 @@ impl Member {
         if !matches!(is_due, Ok(true)) {
             return Ok(is_due.map(|_| None));
         }
-        let (head, me, seen, silent) =
-            (self.head.clone(), self.seat.engine.clone(), watch.seen.clone(), watch.changed.elapsed());
+        let head = self.head.clone();
+        let me = self.seat.engine.clone();
+        let seen = watch.seen.clone();
+        let silent = watch.changed.elapsed();
         let taken = blocking(move || Lease::take(&head, &me, seen.as_ref())).await?;
         if let (Ok(_), Some(Seen { header, .. })) = (&taken, &watch.seen)
             && !self.seat.was_of(&header.writer.id)

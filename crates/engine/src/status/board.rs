@@ -154,7 +154,9 @@ impl Notes {
 
     /// The last reported tables, with the present verdicts on their targets. Also returns whether any is unproven.
     fn judged_tables(&self) -> (Tables, bool) {
-        let (mut detail, mut is_unproven, mut ageless) = (self.detail.clone(), self.doubted.is_some(), Vec::new());
+        let mut detail = self.detail.clone();
+        let mut is_unproven = self.doubted.is_some();
+        let mut ageless = Vec::new();
         for (source, verdict) in self.proofs.verdicts(Instant::now()) {
             let name = source.to_string();
             // The list of tables is out of date if the main loop does not answer.
@@ -468,7 +470,8 @@ impl Board {
         self.report(Side::Store, now);
         let mut notes = self.notes();
         let elapsed = core::mem::replace(&mut notes.turned, Instant::now()).elapsed().min(LONGEST_TICK);
-        let (progress, wait) = (notes.pulse.counters.progress(), notes.wait());
+        let progress = notes.pulse.counters.progress();
+        let wait = notes.wait();
         let stall = notes.watchdog.observe(elapsed, progress, wait).then(|| notes.watchdog.stall()).flatten();
         if notes.history.back().is_none_or(|last| (now.0 - last.time).abs() >= SAMPLE_SECONDS) {
             if notes.history.len() >= SAMPLES {
@@ -565,7 +568,8 @@ mod tests {
     async fn restarts_are_one_outage_until_a_commit_or_a_later_watermark() {
         let proofs: [fn(&Board); 2] = [Board::committed, |board| board.watermark_proven(Instant::now())];
         for prove in proofs {
-            let (board, earlier) = (Board::named("p", true, PathBuf::new()), Instant::now());
+            let board = Board::named("p", true, PathBuf::new());
+            let earlier = Instant::now();
             tokio::time::sleep(Duration::from_secs(1)).await;
             board.restarted_by_doris();
             board.report_outage(Side::Doris, Duration::ZERO, "denied");

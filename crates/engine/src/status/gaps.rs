@@ -48,7 +48,8 @@ impl Gap {
     /// Adds the gaps of single targets to `gaps`.
     pub(crate) fn with_histories(topology: &Topology, mut gaps: Vec<Self>) -> Vec<Self> {
         for (name, source) in topology.sources() {
-            let (notes, mut targets) = (&source.notes, topology.targets_of(source));
+            let notes = &source.notes;
+            let mut targets = topology.targets_of(source);
             for (_, target) in topology.targets_of(source).filter(|(_, it)| !it.is_quarantined()) {
                 let what = match notes.gap_of(&target.name) {
                     Some(GapCause::WentBack) => "was restored, replaced or truncated in Doris, and lacks changes",

@@ -224,7 +224,8 @@ impl Overview {
 
 fn quarantines(table: &Table) -> impl Iterator<Item = Finding> {
     table.quarantine.iter().map(|why| {
-        let (name, target) = (&table.table, why.target.as_deref().unwrap_or(&table.table));
+        let name = &table.table;
+        let target = why.target.as_deref().unwrap_or(&table.table);
         let fix = if table.state == "requested" { "Wait: a resync is already requested." } else { &why.way_out };
         let age = table.lag_seconds.map(|age| format!(". Its data is {} old", span(age))).unwrap_or_default();
         finding(Kind::QUARANTINED, format!("quarantined {target} (from {name}): {}{age}", why.reason), fix)
@@ -232,7 +233,8 @@ fn quarantines(table: &Table) -> impl Iterator<Item = Finding> {
 }
 
 fn difference(table: &Table) -> Option<Finding> {
-    let (name, keys) = (&table.table, Some(table.differing()).filter(|keys| *keys > 0)?);
+    let name = &table.table;
+    let keys = Some(table.differing()).filter(|keys| *keys > 0)?;
     let fix = format!("Run `millstream verify -c FILE {}` to list the keys. Add --repair to fix them.", argument(name));
     Some(finding(Kind::DIFFERS, format!("{name} differs from the source in {}", plural(keys, "key")), &fix))
 }

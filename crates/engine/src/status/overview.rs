@@ -75,7 +75,8 @@ pub(crate) struct Problem {
 impl Problem {
     /// Describes an error that stops the run now.
     pub(crate) fn stop(error: &crate::error::RunError) -> Self {
-        let (why, reason) = (error.reason(), error.to_string());
+        let why = error.reason();
+        let reason = error.to_string();
         // If an SQL statement stopped the run, the fix is specific to it.
         let way_out = match (why, error.advice()) {
             (Some(StopReason::Statement), Some(own)) => own,

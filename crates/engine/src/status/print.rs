@@ -71,7 +71,8 @@ impl Overview {
         lines.extend(problems(&findings, view, left(&lines)));
         // On a small screen, the tables matter more than the details.
         let merged = self.detail.merged();
-        let (details, tables) = (self.details(now), self.listed(view.tables, &merged));
+        let details = self.details(now);
+        let tables = self.listed(view.tables, &merged);
         if left(&lines) >= details.len().saturating_add(tables.len().min(8)).saturating_add(2) {
             lines.extend(details);
         }
@@ -145,7 +146,8 @@ impl Overview {
     }
 
     fn details(&self, now: Time) -> Vec<String> {
-        let (detail, mut lines) = (&self.detail, vec![String::new()]);
+        let detail = &self.detail;
+        let mut lines = vec![String::new()];
         if self.is_working() {
             let commit = self.last_commit.map_or_else(|| "none since the start".to_owned(), |at| at.ago(now));
             lines.push(format!("commit   {commit}"));

@@ -81,7 +81,9 @@ mod tests {
 
     #[test]
     fn a_scan_that_keeps_starting_over_makes_no_progress() {
-        let (table, start, mut reads) = (QualifiedName::new("d", "t"), Instant::now(), Reads::default());
+        let table = QualifiedName::new("d", "t");
+        let start = Instant::now();
+        let mut reads = Reads::default();
         let at = |seconds| start + Duration::from_secs(seconds);
         let mut seen = Vec::new();
         for (second, rows) in [(0, 1000), (10, 900), (20, 1100), (30, 950), (40, 5000)] {

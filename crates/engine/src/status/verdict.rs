@@ -106,7 +106,8 @@ pub(crate) struct Proofs {
 impl Proofs {
     /// Replaces the evidence for all targets.
     pub(crate) fn report(&mut self, all: Vec<(TargetName, Evidence)>, reads_wait: Option<ReadsWait>, now: Instant) {
-        let (mut before, is_running) = (core::mem::take(&mut self.targets), self.reported.replace(now).is_some());
+        let mut before = core::mem::take(&mut self.targets);
+        let is_running = self.reported.replace(now).is_some();
         let later = |time: Instant, by| time.checked_add(by).unwrap_or(time);
         for (name, mut evidence) in all {
             let old = before.remove(&name);
@@ -149,7 +150,8 @@ impl Proofs {
 
     /// A known cause can bring a delay forward and explain it, but nothing except a watermark prevents one.
     fn verdict(&self, source: &QualifiedName, proof: &Proof, now: Instant) -> Verdict {
-        let (evidence, since) = (&proof.evidence, |time| now.saturating_duration_since(time));
+        let evidence = &proof.evidence;
+        let since = |time| now.saturating_duration_since(time);
         let is_reading = matches!(evidence.activity, Activity::Filling | Activity::Rereading);
         let failing = is_reading.then(|| self.reads.failing(source, now)).flatten();
         let probing = self.failures.of(Task::Probe);
@@ -217,9 +219,11 @@ mod tests {
 
     /// The first second within two hours at which the target is delayed, and the reason.
     fn first_delay(change: fn(&mut Moment<'_>)) -> Option<(u64, String)> {
-        let (start, mut proofs) = (Instant::now() + READ_ALLOWANCE, Proofs::default());
+        let start = Instant::now() + READ_ALLOWANCE;
+        let mut proofs = Proofs::default();
         (0..7200).find_map(|second| {
-            let (now, interval) = (start + Duration::from_secs(second), Duration::from_secs(2));
+            let now = start + Duration::from_secs(second);
+            let interval = Duration::from_secs(2);
             let evidence = Evidence {
                 activity: Activity::Streaming,
                 proven: Some(now),
@@ -273,12 +277,15 @@ mod tests {
 
     #[test]
     fn only_a_watermark_ends_a_delay() {
-        let (start, mut proofs) = (Instant::now(), Proofs::default());
-        let (now, failure) = (start + Duration::from_secs(25), Retrying::after(None, "denied".to_owned(), start));
+        let start = Instant::now();
+        let mut proofs = Proofs::default();
+        let now = start + Duration::from_secs(25);
+        let failure = Retrying::after(None, "denied".to_owned(), start);
         for (cause, proven, is_delayed) in
             [(Some(failure), Some(start), true), (None, None, true), (None, Some(now), false)]
         {
-            let (activity, interval) = (Activity::Streaming, Duration::ZERO);
+            let activity = Activity::Streaming;
+            let interval = Duration::ZERO;
             let evidence = Evidence { activity, proven, checkpoint: None, interval, cause, awaits: "x" };
             proofs.report(vec![((table(), table()), evidence)], None, now);
             assert_eq!(proofs.verdicts(now).next().unwrap().1.delay.is_some(), is_delayed);

@@ -73,7 +73,8 @@ mod tests {
 
     #[test]
     fn a_stall_is_logged_every_minute_and_ends_liveness_after_ten() {
-        let (mut watchdog, wait) = (Watchdog::default(), Some(Wait::Short("a commit")));
+        let mut watchdog = Watchdog::default();
+        let wait = Some(Wait::Short("a commit"));
         assert_eq!((pass(&mut watchdog, 59, 0, wait), watchdog.stall()), (0, None));
         assert_eq!(pass(&mut watchdog, 540, 0, wait), 9);
         assert_eq!(watchdog.stall().unwrap(), "no progress for 599 s: waiting for a commit");

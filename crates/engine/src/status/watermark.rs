@@ -132,9 +132,12 @@ mod tests {
 
     #[test]
     fn a_probe_counts_once_its_position_is_committed_and_its_cascades_are_applied() {
-        let (at, mut marks) = (|offset| Position::new("b.000001", offset), Watermarks::default());
+        let at = |offset| Position::new("b.000001", offset);
+        let mut marks = Watermarks::default();
         for (clock, end) in [(Clock::Own(10), 100), (Clock::Origin, 200), (Clock::Own(30), 300)] {
-            let (asked, began, purged) = (Time(0.0), Instant::now(), GtidSet::new());
+            let asked = Time(0.0);
+            let began = Instant::now();
+            let purged = GtidSet::new();
             marks.add(Probe { asked, began, clock, end: at(end), maria_gtids: None, purged, has_upstream: false });
         }
         marks.pass(&at(150), &at(150).into(), None, 1);

@@ -58,7 +58,8 @@ mod tests {
 
     #[test]
     fn a_detached_target_leaves_only_a_count_above_zero() {
-        let (dates, counters) = (ZeroDates::default(), [0, 0, 0, 2].map(|count| Arc::new(AtomicU64::new(count))));
+        let dates = ZeroDates::default();
+        let counters = [0, 0, 0, 2].map(|count| Arc::new(AtomicU64::new(count)));
         for (no, table) in [(0, "d.dropped"), (1, "d.two"), (2, "d.two"), (3, "d.counted")] {
             dates.watch(table.to_owned(), TargetNo(no), &counters[usize::try_from(no).unwrap()]);
         }

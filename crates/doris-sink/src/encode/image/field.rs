@@ -39,7 +39,8 @@ impl Counted {
 
     #[inline(always)]
     fn read(&self, image: &Window, from: usize) -> Option<Range<usize>> {
-        let (start, length) = (from + usize::from(self.length_bytes), u32::from_le_bytes(image.get(from)) & self.mask);
+        let start = from + usize::from(self.length_bytes);
+        let length = u32::from_le_bytes(image.get(from)) & self.mask;
         (length <= self.longest).then(|| start..start + length as usize)
     }
 }
@@ -100,7 +101,8 @@ impl Field {
         use ColumnType as T;
         let int = |unsigned: bool, bytes| if unsigned { Self::Unsigned { bytes } } else { Self::Signed { bytes } };
         let short = |labels: &[Member]| labels.iter().map(|label| ShortLabel::new(&label.text)).collect::<Option<_>>();
-        let (limit, charset) = (plan.limit, column.charset);
+        let limit = plan.limit;
+        let charset = column.charset;
         Some(match (&column.ty, &plan.kind) {
             (T::TinyInt { unsigned }, Kind::Int { .. }) => int(*unsigned, 1),
             (T::SmallInt { unsigned }, Kind::Int { .. }) => int(*unsigned, 2),
@@ -223,7 +225,9 @@ impl Field {
                 (behind(*bytes), labels.get((image.little(from, *bytes) as usize).wrapping_sub(1))?.write(out, at))
             }
             Self::Set { bytes, labels } => {
-                let (mut bits, mut next, mut end) = (image.little(from, *bytes), at, at);
+                let mut bits = image.little(from, *bytes);
+                let mut next = at;
+                let mut end = at;
                 while bits != 0 {
                     end = labels.get(bits.trailing_zeros() as usize)?.write(out, next);
                     (bits, next) = (bits & (bits - 1), end + 1);

@@ -73,8 +73,10 @@ fn members<S: Simd, const IS_OBJECT: bool>(
 ) -> Option<usize> {
     let short = |from| usize::from(u16::from_le_bytes(image.get(from)));
     let limits = Limits { depth: limits.depth.checked_sub(1)?, ..limits };
-    let (base, count) = (within.start, short(within.start));
-    let (end, mut key) = (base + short(base + 2), base + 4);
+    let base = within.start;
+    let count = short(within.start);
+    let end = base + short(base + 2);
+    let mut key = base + 4;
     let mut entry = key + if IS_OBJECT { 4 * count } else { 0 };
     let entries_end = entry + 3 * count;
     if entries_end > end || end > within.end {

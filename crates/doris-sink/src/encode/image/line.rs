@@ -55,7 +55,8 @@ impl Buffers {
     fn copy_short(&self, runs: &[Range<usize>], out: &mut Vec<u8>) {
         const SHORT: usize = 32;
         for place in runs.iter().map_while(|run| self.place(run)) {
-            let (start, length) = (out.len(), place.end.wrapping_sub(place.start));
+            let start = out.len();
+            let length = place.end.wrapping_sub(place.start);
             // A copy of a fixed size needs no function call.
             if length <= SHORT && out.capacity() - start >= SHORT {
                 out.extend_from_slice(&self.line.get::<SHORT>(place.start));
@@ -116,9 +117,12 @@ impl LinePlan {
         rows: &Arc<RowPlan>,
         shown: impl Fn(usize) -> Option<usize>,
     ) -> Option<Self> {
-        let (mut steps, mut part_of, mut last) = (Vec::new(), vec![0; rows.columns.len()], None);
+        let mut steps = Vec::new();
+        let mut part_of = vec![0; rows.columns.len()];
+        let mut last = None;
         for (ordinal, column) in (0..u16::try_from(schema.columns.len()).ok()?).zip(&schema.columns) {
-            let (null_byte, null_bit) = (ordinal / 8, 1 << (ordinal % 8));
+            let null_byte = ordinal / 8;
+            let null_bit = 1 << (ordinal % 8);
             let mut step = Step { field: Field::Other, null_byte, null_bit, takes_null: false, ordinal, shown: None };
             if let Some(shown) = shown(ordinal.into()) {
                 let plan = &rows.columns.get(shown).filter(|_| last.replace(shown) < Some(shown))?.value;
@@ -150,14 +154,16 @@ impl LinePlan {
         } else {
             Sent::AroundKey([sent.get(..key.start)?, sent.get(key.clone())?, sent.get(key.end..)?].map(runs))
         };
-        let (schema, rows) = (Arc::clone(schema), Arc::clone(rows));
+        let schema = Arc::clone(schema);
+        let rows = Arc::clone(rows);
         Some(Self { schema, rows, steps, columns, sent, hashed: runs(&hashed), computed })
     }
 
     /// Writes the prefix that all lines of an event share, after the operation byte. Returns its end offset.
     pub(super) fn begin(&self, buffers: &mut Buffers, meta: &RowMeta<'_>) -> Option<usize> {
         buffers.starts.resize(self.steps.len() + 3, 0);
-        let (out, mut at) = (&mut buffers.line, 1);
+        let out = &mut buffers.line;
+        let mut at = 1;
         if let Some(shard) = &self.rows.rules.shard {
             at = out.put(at, [COLUMN]);
             at = out.put_slice(at, shard.as_bytes())?;
@@ -207,7 +213,8 @@ impl LinePlan {
             at = number::unsigned(out, at, meta.row.into());
         }
         let [_, columns @ .., sequence, end] = starts.as_mut_slice() else { return None };
-        let (mut from, mut unchecked) = (self.steps.len().div_ceil(8), usize::MAX);
+        let mut from = self.steps.len().div_ceil(8);
+        let mut unchecked = usize::MAX;
         for (step, start) in self.steps.iter().zip(columns) {
             *start = at;
             at = out.put(at, [COLUMN]);
@@ -286,7 +293,8 @@ impl LinePlan {
     pub(super) fn send(&self, buffers: &Buffers, out: &mut Vec<u8>) -> KeySpan {
         let span = match &self.sent {
             Sent::KeyFirst { runs, key } => {
-                let (start, key) = (out.len(), buffers.place(key).unwrap_or_default());
+                let start = out.len();
+                let key = buffers.place(key).unwrap_or_default();
                 buffers.copy(runs, out);
                 KeySpan { start: start + key.start, end: start + key.end }
             }

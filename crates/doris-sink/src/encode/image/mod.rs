@@ -92,7 +92,8 @@ impl ImageEncoder {
         out: &mut Encoded,
         mut on_line: impl FnMut(&[u8], &RowMeta<'_>, usize, KeySpan),
     ) -> Result<(), EncodeError> {
-        let (mut buffers, mut prefix_len) = (BUFFERS.take().unwrap_or_else(Buffers::new), None);
+        let mut buffers = BUFFERS.take().unwrap_or_else(Buffers::new);
+        let mut prefix_len = None;
         for (op, image) in images {
             meta.op = op;
             let start = out.text.len();
@@ -179,7 +180,8 @@ impl Table {
         let encoded = if computed.is_empty() {
             rows.encode(shown, meta, out)
         } else {
-            let (mut shown, mut computed) = (shown, computed.iter().map(|(_, value)| *value));
+            let mut shown = shown;
+            let mut computed = computed.iter().map(|(_, value)| *value);
             let next =
                 move |at| if self.shown.contains(&Some(at)) { shown.next() } else { Some((at, computed.next()?)) };
             rows.encode((0..).map_while(next), meta, out)

@@ -8,7 +8,8 @@ const BILLION: u64 = 1_000_000_000;
 /// byte.
 #[allow(clippy::indexing_slicing, reason = "the compiler would see a wrong one")]
 static DIGITS: [[[u8; 4]; 1024]; 2] = {
-    let (mut all, mut n) = ([[[0; 4]; 1024]; 2], 0);
+    let mut all = [[[0; 4]; 1024]; 2];
+    let mut n = 0;
     while n < 1000 {
         let [a, b, c] = [b'0' + (n / 100) as u8, b'0' + (n / 10 % 10) as u8, b'0' + (n % 10) as u8];
         all[0][n] = [a, b, c, 0];
@@ -96,7 +97,8 @@ pub(super) fn double(out: &mut Window, at: usize, n: f64) -> Option<usize> {
     if size < 1e12 {
         let thousandths = (size * 1e3 + 0.5) as i64;
         if thousandths as f64 / 1e3 == size {
-            let (whole, fraction) = (thousandths.cast_unsigned() / 1000, (thousandths.cast_unsigned() % 1000) as u32);
+            let whole = thousandths.cast_unsigned() / 1000;
+            let fraction = (thousandths.cast_unsigned() % 1000) as u32;
             let at = sign(out, at, n.is_sign_negative());
             let at = unsigned(out, at, whole);
             let at = out.put(at, *b".");
@@ -131,7 +133,10 @@ pub(super) struct DecimalShape {
 impl DecimalShape {
     pub(super) fn new(precision: u8, scale: u8) -> Option<Self> {
         let more = precision.checked_sub(scale)?.checked_sub(1).filter(|_| precision <= 65)?;
-        let (first_digits, whole, fraction, last_digits) = (more % 9 + 1, more / 9, scale / 9, scale % 9);
+        let first_digits = more % 9 + 1;
+        let whole = more / 9;
+        let fraction = scale / 9;
+        let last_digits = scale % 9;
         let [first_bytes, last_bytes] = [first_digits, last_digits].map(|digits| digits.div_ceil(2).min(4));
         let [first_limit, last_factor] = [first_digits, 9 - last_digits].map(|digits| 10_u32.pow(digits.into()));
         let bytes = first_bytes + 4 * (whole + fraction) + last_bytes;

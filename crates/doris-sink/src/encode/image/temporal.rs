@@ -85,9 +85,12 @@ pub(super) fn utc(out: &mut Window, at: usize, seconds: u32) -> Option<usize> {
         return None;
     }
     // Counted from 1 March 1968, a leap day is the last of its year.
-    let (quarters, clock) = (4 * (seconds / 86_400 + 671) + 3, seconds % 86_400);
-    let (year, fifths) = (1968 + quarters / 1461, quarters % 1461 / 4 * 5 + 2);
-    let (month, day) = (fifths / 153 + 3, fifths % 153 / 5 + 1);
+    let quarters = 4 * (seconds / 86_400 + 671) + 3;
+    let clock = seconds % 86_400;
+    let year = 1968 + quarters / 1461;
+    let fifths = quarters % 1461 / 4 * 5 + 2;
+    let month = fifths / 153 + 3;
+    let day = fifths % 153 / 5 + 1;
     let next = u32::from(month > 12);
     let at = any_day(out, at, [year + next, month - 12 * next, day]);
     let at = out.put(at, *b" ");

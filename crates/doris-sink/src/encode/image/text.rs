@@ -19,11 +19,14 @@ pub(super) fn copy<S: Simd>(
     out: &mut Window,
     mut at: usize,
 ) -> Option<bool> {
-    let (mut from, mut all_low, mut all_high) = (text.start, 0, 0);
+    let mut from = text.start;
+    let mut all_low = 0;
+    let mut all_high = 0;
     loop {
         let lanes = u8x32::load_array(simd, image.get(from));
         at = out.put(at, lanes.to_array());
-        let (low, high) = (lanes.simd_le(csv::LINE).to_bitmask(), lanes.cast_signed().simd_lt(0).to_bitmask());
+        let low = lanes.simd_le(csv::LINE).to_bitmask();
+        let high = lanes.cast_signed().simd_lt(0).to_bitmask();
         if text.end - from <= 32 {
             let own = !(u64::MAX << (text.end - from));
             return (all_low | low & own == 0).then_some(all_high | high & own == 0);
@@ -100,7 +103,8 @@ pub(super) fn latin1<S: Simd>(
 #[inline(always)]
 pub(super) fn hex<S: Simd>(simd: S, image: &Window, bytes: Range<usize>, out: &mut Window, mut at: usize) -> usize {
     let digits = u8x16::load_array(simd, *b"0123456789abcdef");
-    let (end, mut from) = (at + 2 * (bytes.end - bytes.start), bytes.start);
+    let end = at + 2 * (bytes.end - bytes.start);
+    let mut from = bytes.start;
     while at < end {
         let lanes = u8x16::load_array(simd, image.get(from));
         let (first, second) = digits.swizzle_dyn(lanes >> 4).interleave(digits.swizzle_dyn(lanes & 15));

@@ -119,7 +119,8 @@ fn binlog_metadata_does_not_depend_on_the_previous_row() {
         RowMeta { seq: 9, row: 0, ..first },
         first,
     ] {
-        let (mut again, mut fresh_line) = (Vec::new(), Vec::new());
+        let mut again = Vec::new();
+        let mut fresh_line = Vec::new();
         encoder.encode(values(7, "x", 3).into_iter().enumerate(), &meta, &mut again).unwrap();
         encoder.clone().encode(values(7, "x", 3).into_iter().enumerate(), &meta, &mut fresh_line).unwrap();
         assert_eq!(String::from_utf8(again).unwrap(), String::from_utf8(fresh_line).unwrap());

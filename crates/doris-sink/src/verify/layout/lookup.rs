@@ -26,7 +26,8 @@ fn is_among(column: &Compared, values: &[String], ignores_case: bool) -> Option<
     }
     // The redundant range condition lets Doris use its indexes. "!" sorts just after the space, so the upper bound
     // includes values with trailing spaces.
-    let (from, to) = (literal(values.clone().min()?)?, literal(values.map(|text| format!("{text}!")).max()?)?);
+    let from = literal(values.clone().min()?)?;
+    let to = literal(values.map(|text| format!("{text}!")).max()?)?;
     Some(format!("{name} >= {from} AND {name} < {to} AND RTRIM({name}) IN ({list})"))
 }
 

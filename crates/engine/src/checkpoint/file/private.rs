@@ -69,7 +69,8 @@ pub(super) fn close(dir: &Path) -> io::Result<()> {
 
 /// Restricts permissions recursively, without following symbolic links.
 fn restrict_recursively(entry: &fs::DirEntry) -> io::Result<()> {
-    let (path, kind) = (entry.path(), entry.file_type()?);
+    let path = entry.path();
+    let kind = entry.file_type()?;
     if kind.is_file() {
         fs::set_permissions(&path, Permissions::from_mode(0o600))?;
     } else if kind.is_dir() {

@@ -161,7 +161,8 @@ impl Head {
 
     /// Retries a request after transient errors, for up to the lease duration minus one heartbeat.
     pub(super) fn with_retries<T>(&self, request: impl Fn() -> Result<T, BucketError>) -> Result<T, BucketError> {
-        let (began, mut backoff) = (Instant::now(), Backoff::new(Duration::from_millis(20), Duration::from_secs(1)));
+        let began = Instant::now();
+        let mut backoff = Backoff::new(Duration::from_millis(20), Duration::from_secs(1));
         loop {
             match request() {
                 Err(BucketError::Throttled) if began.elapsed() < self.lease.saturating_sub(self.heartbeat()) => {

@@ -92,9 +92,13 @@ impl Lease {
             releasing: false,
             end: None,
         });
-        let (head, owner, threads, tasks) = (head.clone(), owner.clone(), Condvar::new(), watch::Sender::new(()));
+        let head = head.clone();
+        let owner = owner.clone();
+        let threads = Condvar::new();
+        let tasks = watch::Sender::new(());
         let lease = Self(Arc::new(Shared { head, owner, began, held, threads, tasks }));
-        let (keeper, seen) = (lease.clone(), seen.map(|seen| (seen.header.write.clone(), seen.version.clone())));
+        let keeper = lease.clone();
+        let seen = seen.map(|seen| (seen.header.write.clone(), seen.version.clone()));
         let thread = std::thread::Builder::new().name("lease".to_owned()).spawn(move || {
             let end = keeper.keep(seen);
             keeper.change(|held| held.end = Some(end));
@@ -113,7 +117,9 @@ impl Lease {
             held.releasing |= Arc::strong_count(&self.0) == 1;
             held.unanswered
                 .expire(self.0.began.elapsed().saturating_sub(self.head().lease.saturating_mul(UNANSWERED_LEASES)));
-            let (began, header, change) = (BootTime::now(), self.header(&held), held.changed);
+            let began = BootTime::now();
+            let header = self.header(&held);
+            let change = held.changed;
             let body = held.values.encode(&header).map_err(|e| Miss::Store(BucketError::Away(e.to_string())))?;
             let obsolete = core::mem::take(&mut held.obsolete);
             drop(held);

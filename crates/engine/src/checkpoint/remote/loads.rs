@@ -10,7 +10,8 @@ use crate::config::state_dir::LOADS;
 
 impl Lease {
     pub(crate) fn put_load(&self, label: &str, body: &Bytes) -> Result<(), StoreError> {
-        let (head, name) = (self.head(), format!("{LOADS}/{label}"));
+        let head = self.head();
+        let name = format!("{LOADS}/{label}");
         let put = || match head.bucket.put(&name, None, body.clone()) {
             // An earlier try of this upload has either created the object or collided with this one. Succeed if the
             // object exists, and retry otherwise.

@@ -156,7 +156,8 @@ mod tests {
 
     #[test]
     fn state_object_decodes_completely_or_fails() {
-        let (header, mut values) = (split(&LINE.into()).unwrap().0, Values::default());
+        let header = split(&LINE.into()).unwrap().0;
+        let mut values = Values::default();
         let open = |body: Bytes| Values::decode(&split(&body).ok()?.1).ok().map(|values| values.all);
         for (key, value) in [("table/d\0t", "1"), ("era", "2"), ("table/d\0t", "3")] {
             let batch = [(key.to_owned(), value.to_owned())];

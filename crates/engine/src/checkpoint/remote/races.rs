@@ -27,7 +27,8 @@ fn unique() -> Bytes {
 
 /// Runs `work` on `count` threads that start simultaneously.
 fn together<T: Send>(count: usize, work: impl Fn(usize) -> T + Sync) -> Vec<T> {
-    let (start, work) = (&Barrier::new(count), &work);
+    let start = &Barrier::new(count);
+    let work = &work;
     std::thread::scope(|scope| {
         let spawn = |i| {
             scope.spawn(move || {
@@ -53,7 +54,8 @@ impl Head {
         if let Some(worst) = failures.max_by_key(|failure| matches!(failure, BucketError::Denied(_))) {
             return Err(self.failed(worst));
         }
-        let (absent, version) = (format!("check-{id}"), tried.into_iter().flatten().next());
+        let absent = format!("check-{id}");
+        let version = tried.into_iter().flatten().next();
         Ok(self.bucket.put(&absent, version.as_ref(), unique()).is_ok().then(|| {
             self.bucket.delete(&absent).ok();
             format!(

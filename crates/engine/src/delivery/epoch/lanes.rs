@@ -156,7 +156,8 @@ impl Delivery {
             return Vec::from_iter(self.put_off(target).map(|off| (target, off)));
         };
         let is_recorded = matches!(closed.phase, Phase::Committing(_));
-        let (mut loaded, mut blocks) = (BTreeSet::new(), self.late_lanes().contains(&lane));
+        let mut loaded = BTreeSet::new();
+        let mut blocks = self.late_lanes().contains(&lane);
         for (id, load) in self.of_closed(closed.epoch).filter(|(id, _)| self.lane(id.target) == lane) {
             loaded.insert(id.target);
             blocks |= if is_recorded { !load.committed } else { load.precommitted.is_none() };

@@ -416,7 +416,8 @@ impl InFlightGuard {
     /// Records that Doris rejected this request. Frees its slot, so that other loads are sent while it waits for its
     /// retry.
     pub(crate) fn refused(&self, reason: &str) {
-        let (is_overload, now) = (reports_overload(reason), Instant::now());
+        let is_overload = reports_overload(reason);
+        let now = Instant::now();
         let mut state = self.flights.lock();
         let State { flights, slots, .. } = &mut *state;
         if let Some(flight) = flights.get_mut(&self.ticket) {
@@ -551,7 +552,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn one_silent_table_and_usual_response_times_are_no_outage() {
-        let (flights, began) = (flights(4), Instant::now());
+        let flights = flights(4);
+        let began = Instant::now();
         let is_outage = |has_one_table, seconds| {
             flights.outage(began, has_one_table, began + Duration::from_secs(seconds)).is_some()
         };

@@ -104,7 +104,8 @@ impl FreshnessTable {
         );
         written.rows = rows.into_iter().map(|(table, value)| (table, Some(value))).collect();
         let wanted = (!core::mem::replace(&mut written.is_complete, true)).then(|| written.rows.clone());
-        let (this, sequence) = (self.clone(), written.sequence);
+        let this = self.clone();
+        let sequence = written.sequence;
         async move {
             let Some(wanted) = wanted else { return this.write(lines).await };
             let stored = Box::pin(this.stored()).await;
@@ -123,8 +124,8 @@ impl FreshnessTable {
         if self.client.describe_table(&self.database, TABLE.name).await?.is_none() {
             return Ok(Vec::new());
         }
-        let (database, pipeline) =
-            (quote_name(&self.database), self.pipeline.replace('\\', "\\\\").replace('\'', "\\'"));
+        let database = quote_name(&self.database);
+        let pipeline = self.pipeline.replace('\\', "\\\\").replace('\'', "\\'");
         let sql = format!("SELECT `target_table` FROM {database}.`ms_freshness` WHERE `pipeline` = '{pipeline}'");
         Ok(Session::new(Arc::clone(&self.client)).texts(&sql).await?.into_iter().flatten().flatten().collect())
     }

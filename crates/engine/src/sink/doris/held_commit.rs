@@ -30,10 +30,13 @@ impl DorisSink {
         let matter = TableRole::Target(target.lane());
         let Some((reason, check)) = self.unchecked.get_mut(&matter) else { return false };
         *check = Some(id);
-        let (client, flights, mut reason) = (Arc::clone(&self.client), self.flights.clone(), reason.clone());
+        let client = Arc::clone(&self.client);
+        let flights = self.flights.clone();
+        let mut reason = reason.clone();
         // These loads were planned with columns that may have changed.
         self.cancel_early(target.lane());
-        let (database, table) = (target.database.clone(), target.table.clone());
+        let database = target.database.clone();
+        let table = target.table.clone();
         let task = self.tasks.spawn(supervised(async move {
             let (flight, began) = (flights.begin(id), Instant::now());
             let mut backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(5));

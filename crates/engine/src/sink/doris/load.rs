@@ -45,7 +45,8 @@ impl DorisSink {
             return;
         }
         self.backends_counted = Some(Instant::now());
-        let (client, flights) = (Arc::clone(&self.client), self.flights.clone());
+        let client = Arc::clone(&self.client);
+        let flights = self.flights.clone();
         self.tasks.spawn(supervised(async move {
             match client.usable_backends().await {
                 Ok(backends) => flights.set_backends(backends),

@@ -283,7 +283,9 @@ impl DorisSink {
             return;
         }
         self.statement = Some(Instant::now());
-        let (client, hooks, owned) = (Arc::clone(&self.client), self.hooks.clone(), Arc::clone(&self.owned));
+        let client = Arc::clone(&self.client);
+        let hooks = self.hooks.clone();
+        let owned = Arc::clone(&self.owned);
         self.tasks.spawn(supervised(async move {
             let result = group.publish(&client, &hooks, &owned).await;
             SinkEvent::Moved { group: Box::new(group), result }
@@ -313,7 +315,8 @@ impl DorisSink {
             return moved;
         }
 
-        let (client, database) = (Arc::clone(&self.client), group.database.clone());
+        let client = Arc::clone(&self.client);
+        let database = group.database.clone();
         self.tasks.spawn(supervised(async move {
             #[allow(clippy::disallowed_methods, reason = "these rows have been moved to their target")]
             for (staging, seq) in full {
@@ -347,7 +350,8 @@ impl DorisSink {
 
     /// Aborts transactions of earlier eras that are still open, in the background.
     pub(crate) fn abort_leftovers(&mut self) {
-        let (client, labels) = (Arc::clone(&self.client), Arc::clone(&self.labels));
+        let client = Arc::clone(&self.client);
+        let labels = Arc::clone(&self.labels);
         let is_first = !core::mem::replace(&mut self.has_searched_all, true);
         self.tasks.spawn(supervised(async move {
             let swept = if is_first {

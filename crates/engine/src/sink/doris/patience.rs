@@ -124,7 +124,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_thousand_silent_tables_cost_three_timeouts() {
         let tables = BTreeSet::from_iter((0..1000).map(|n| QualifiedName::new("d", &n.to_string())));
-        let (patience, began) = (Patience::new(tables.clone()), tokio::time::Instant::now());
+        let patience = Patience::new(tables.clone());
+        let began = tokio::time::Instant::now();
         for table in &tables {
             assert_eq!(patience.ask::<(), _>(table, core::future::pending).await.unwrap(), None);
             assert!(patience.has_failed(table));

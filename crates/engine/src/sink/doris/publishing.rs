@@ -74,7 +74,9 @@ pub(crate) struct Publishing {
 impl Publishing {
     /// `ping`: the database and label to query as a health check when no load is pending.
     pub(super) fn start(client: Arc<DorisClient>, ping: Option<(String, Label)>) -> Self {
-        let (known, wake, mut task) = (Arc::default(), Arc::default(), JoinSet::new());
+        let known = Arc::default();
+        let wake = Arc::default();
+        let mut task = JoinSet::new();
         task.spawn(supervised(watch(client, Arc::clone(&known), Arc::clone(&wake), ping)));
         Self { known, wake, _task: task }
     }

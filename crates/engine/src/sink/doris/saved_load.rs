@@ -196,8 +196,10 @@ impl DorisSink {
         let CommitStrategy::Ahead(load_log) = self.strategy.clone() else { return None };
         let &OpenLoad { kind, bytes, label, ref aborted, .. } = self.loads.get(id)?;
         let aborted = aborted.clone();
-        let (client, hooks) = (Arc::clone(&self.client), self.hooks.clone());
-        let (before, owned) = (self.last.get(&target.lane()).cloned(), Arc::clone(&self.owned));
+        let client = Arc::clone(&self.client);
+        let hooks = self.hooks.clone();
+        let before = self.last.get(&target.lane()).cloned();
+        let owned = Arc::clone(&self.owned);
         let ahead = Ahead { database: target.database.clone(), table: target.table.clone(), label: label.to_string() };
         // Queue it here instead of in the task, so that no load takes the slot that an earlier one needs.
         let pacing =

@@ -140,7 +140,8 @@ impl Slots {
 
     /// The table with the fewest running loads goes first.
     fn next_bulk(&self) -> Option<(Ticket, Queue)> {
-        let (limit, active) = (self.concurrency.bulk(), || self.running(Kind::Bulk).filter(|it| !it.is_silent));
+        let limit = self.concurrency.bulk();
+        let active = || self.running(Kind::Bulk).filter(|it| !it.is_silent);
         let (ticket, queue) = self.waiting(Kind::Bulk).min_by_key(|(_, queue)| self.running_in(*queue))?;
         let own = self.running_in(queue);
         // A table's only load does not wait while other tables have several.
@@ -244,7 +245,8 @@ mod tests {
     fn loads_that_end_in_order_never_deadlock() {
         for seed in 0..200 {
             let mut random = fastrand::Rng::with_seed(seed);
-            let (mut slots, mut open) = (slots(Some(random.usize(1..4)), Kind::Load, []), BTreeMap::new());
+            let mut slots = slots(Some(random.usize(1..4)), Kind::Load, []);
+            let mut open = BTreeMap::new();
             for ticket in 0..30 {
                 let kind = if random.bool() { Kind::Load } else { Kind::Bulk };
                 let queue = Queue::of(TargetNo(random.u32(..4)), kind);

@@ -29,7 +29,8 @@ pub(crate) const fn is_near(partitions: u64, limit: u64) -> bool {
 
 /// Describes an excessive number of partitions or tablets, if any. `buckets` is each partition's bucket count.
 fn problem(buckets: &[u64], limit: u64) -> Option<String> {
-    let (partitions, tablets) = (buckets.len() as u64, buckets.iter().copied().fold(0, u64::saturating_add));
+    let partitions = buckets.len() as u64;
+    let tablets = buckets.iter().copied().fold(0, u64::saturating_add);
     if is_near(partitions, limit) {
         return Some(format!(
             "has {partitions} partitions, and loads fail above max_auto_partition_num ({limit}, unless it was raised). \
@@ -94,10 +95,12 @@ impl TabletMonitor {
         }
         self.collect();
         self.checked.insert(lane, (Instant::now(), None));
-        let (client, turn, database, table) =
-            (Arc::clone(client), Arc::clone(&self.turn), target.database.clone(), target.table.clone());
-        let (source, is_partitioned) =
-            (QualifiedName::of(target.mapping.schema()).to_string(), target.mapping.partition_by().is_some());
+        let client = Arc::clone(client);
+        let turn = Arc::clone(&self.turn);
+        let database = target.database.clone();
+        let table = target.table.clone();
+        let source = QualifiedName::of(target.mapping.schema()).to_string();
+        let is_partitioned = target.mapping.partition_by().is_some();
         self.tasks.spawn(supervised(async move {
             let _turn = turn.lock().await;
             (

@@ -214,7 +214,8 @@ impl World {
                     .filter(|id| self.doris[*id].fact == fact && self.delivery.has(self.doris[*id].load)),
             )
         };
-        let (awaited, unsent) = (ids(TxnFact::PreCommitted), ids(TxnFact::Prepare));
+        let awaited = ids(TxnFact::PreCommitted);
+        let unsent = ids(TxnFact::Prepare);
         let (rejected, accepted): (Vec<_>, Vec<_>) = unsent.into_iter().partition(|_| self.random.bool());
         let watershed = self.doris.len() as u64;
         for id in accepted {
@@ -265,7 +266,8 @@ impl World {
 
     /// Simulates a crash and recovery on a copy of the model. Doris may have aborted any open transaction meanwhile.
     fn crash(&mut self) -> Result<(), String> {
-        let (mut doris, mut resume) = (self.doris.clone(), self.stored.clone());
+        let mut doris = self.doris.clone();
+        let mut resume = self.stored.clone();
         for txn in doris.iter_mut().filter(|txn| txn.fact == TxnFact::PreCommitted && self.random.u8(..6) == 0) {
             txn.fact = TxnFact::Aborted;
         }

@@ -95,7 +95,8 @@ impl Book {
     fn compare<'w>(&mut self, view: &View<'_>, wanted: impl IntoIterator<Item = &'w Wanted>) {
         let by_table: BTreeMap<_, _> = wanted.into_iter().map(|w| ((&w.sink.database, &w.claim.target), w)).collect();
         for ((database, target), wanted) in by_table {
-            let (key, owners) = ((database.to_string(), target.clone()), TableOwners::of(view, wanted));
+            let key = (database.to_string(), target.clone());
+            let owners = TableOwners::of(view, wanted);
             self.tables.remove(&key);
             owners.iter().filter_map(|owners| owners.conflict.clone()).for_each(|conflict| self.warn_once(conflict));
             self.tables.extend(owners.map(|owners| (key, owners)));
@@ -147,8 +148,8 @@ pub(crate) async fn obstacles<'w>(
 ) -> Result<Vec<(&'w Wanted, Obstacle)>, SinkError> {
     let mut found = Vec::new();
     for (database, wanted) in by_database(wanted) {
-        let (names, pipeline) =
-            (targets(wanted.iter().map(|w| &w.claim)), wanted.first().map_or(0, |w| w.claim.pipeline));
+        let names = targets(wanted.iter().map(|w| &w.claim));
+        let pipeline = wanted.first().map_or(0, |w| w.claim.pipeline);
         let mut claims = client.claims(database).read(&names, pipeline).await?.unwrap_or_default();
         claims.retain(|claim| !ignored(claim));
         let view = View::new(&claims, pipeline);
@@ -267,8 +268,11 @@ impl Ledger {
         let pipeline = self.claimant.pipeline;
         for contest in 1..=CONTESTS {
             let found = self.read(database, &targets(wanted.iter().map(|w| &w.claim))).await?;
-            let (exists, mut claims) = (found.is_some(), found.unwrap_or_default());
-            let (view, mut plans, mut blocked) = (View::new(&claims, pipeline), Vec::new(), BTreeSet::new());
+            let exists = found.is_some();
+            let mut claims = found.unwrap_or_default();
+            let view = View::new(&claims, pipeline);
+            let mut plans = Vec::new();
+            let mut blocked = BTreeSet::new();
             for wanted in wanted.drain(..) {
                 match view.plan(&wanted.claim, wanted.history) {
                     Plan::Refuse(obstacle) => {
@@ -293,7 +297,9 @@ impl Ledger {
                 }
                 claims = self.publish(database, &first).await?;
             }
-            let (view, mut second, mut won) = (View::new(&claims, pipeline), Vec::new(), Vec::new());
+            let view = View::new(&claims, pipeline);
+            let mut second = Vec::new();
+            let mut won = Vec::new();
             let mut loses_held = false;
             for (one, plan, held) in plans {
                 let obstacle = (plan == Plan::Contest).then(|| view.obstacle(&one.claim, one.history));

@@ -129,7 +129,8 @@ impl World {
         if self.in_flight.is_empty() {
             return;
         }
-        let (claim, mut claims) = (self.in_flight.swap_remove(self.rng.usize(..self.in_flight.len())), self.latest());
+        let claim = self.in_flight.swap_remove(self.rng.usize(..self.in_flight.len()));
+        let mut claims = self.latest();
         match claims.iter_mut().find(|c| c.pipeline == claim.pipeline) {
             Some(old) if old.version > claim.version && self.rule("late_writes_win") => {}
             Some(old) => *old = claim,
@@ -160,8 +161,10 @@ impl World {
     }
 
     fn plan(&mut self, p: usize, history: History) -> Result<(), String> {
-        let (claims, wanted) = (self.read(p, false), self.pipelines[p].wanted.clone());
-        let (view, own) = (View::new(&claims, wanted.pipeline), claims.iter().find(|c| c.pipeline == wanted.pipeline));
+        let claims = self.read(p, false);
+        let wanted = self.pipelines[p].wanted.clone();
+        let view = View::new(&claims, wanted.pipeline);
+        let own = claims.iter().find(|c| c.pipeline == wanted.pipeline);
         let plan = match own.map(|own| own.state) {
             Some(Retired) => return Ok(()),
             Some(Pending) if history != History::New && !self.rule("pending_is_won") => Plan::Keep,
@@ -252,7 +255,8 @@ impl World {
     }
 
     fn deliver(&mut self, p: usize) {
-        let (drops, sees_mark) = (self.rng.u8(..4) == 0, self.rule("retire_without_mark"));
+        let drops = self.rng.u8(..4) == 0;
+        let sees_mark = self.rule("retire_without_mark");
         if drops && self.pipelines[p].load.is_none_or(|(stage, _)| stage == Stage::Committed) {
             if !self.rule("release_before_forget") && self.pipelines[p].load.is_none() && self.rng.bool() {
                 self.write(p, Released);
@@ -284,7 +288,9 @@ impl World {
     }
 
     fn retire(&mut self, p: usize) {
-        let (claims, broken, pipeline) = (self.latest(), self.broken, &mut self.pipelines[p]);
+        let claims = self.latest();
+        let broken = self.broken;
+        let pipeline = &mut self.pipelines[p];
         let Some(claim) = claims.iter().find(|c| c.pipeline == pipeline.wanted.pipeline && c.state.is_live()) else {
             return;
         };
@@ -313,7 +319,8 @@ fn history(broken: &'static str, seed: u64) -> Result<u32, String> {
         Pipeline { wanted, era: rng.u32(..20), ..Pipeline::default() }
     };
     let pipelines = (0..3).map(&mut pipeline).collect();
-    let (lag, retires) = (rng.u8(5..40), rng.bool());
+    let lag = rng.u8(5..40);
+    let retires = rng.bool();
     // In some simulations, committed loads stay invisible for most of the steps.
     let publishes_from = if rng.u8(..4) == 0 { 250 } else { 0 };
     let mut world =
@@ -369,7 +376,8 @@ fn stored_targets_are_adopted_only_if_nobody_could_have_claimed_them() {
         with(&claim, state, era, 1)
     };
     let plan = |claims: &[Claim], shard, history| View::new(claims, 1).plan(&claim(1, shard, Pending, 0), history);
-    let (owner, later) = (claim(2, "", Owned, 1), claim(2, "a", Released, 8));
+    let owner = claim(2, "", Owned, 1);
+    let later = claim(2, "a", Released, 8);
     let refused = Plan::Refuse(Obstacle::Owner(owner.clone()));
     assert_eq!(plan(core::slice::from_ref(&owner), "", History::Loaded), Plan::Confirm);
     assert_eq!(plan(core::slice::from_ref(&owner), "", History::Emptied), refused);

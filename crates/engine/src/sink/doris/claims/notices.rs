@@ -25,7 +25,8 @@ impl Ledger {
     }
 
     pub(crate) async fn notify_owners(&self, table: &QualifiedName) -> Result<(), SinkError> {
-        let (target, own) = (table.table.to_lowercase(), self.claimant.pipeline);
+        let target = table.table.to_lowercase();
+        let own = self.claimant.pipeline;
         let mut claims = self.client.claims(&table.database).read(&[&target], own).await?.unwrap_or_default();
         claims.retain(|claim| claim.target == target && claim.pipeline != own);
         let last = claims.iter().filter(|claim| claim.shard == SHARD).map(|claim| claim.version).max().unwrap_or(0);

@@ -10,7 +10,8 @@ use super::{Ledger, targets};
 impl Ledger {
     /// Deletes the obsolete claims in a database. Returns the database's tables in lower case.
     pub(crate) async fn prune(&self, database: &str) -> Result<BTreeSet<String>, SinkError> {
-        let (table, pipeline) = (self.client.claims(database), self.claimant.pipeline);
+        let table = self.client.claims(database);
+        let pipeline = self.claimant.pipeline;
         // Read the claims first: a table that is created after the listing then has a newer claim, which survives.
         let mut claims = table.read(&[], pipeline).await?.unwrap_or_default();
         let existing =

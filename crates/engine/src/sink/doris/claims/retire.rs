@@ -68,7 +68,9 @@ async fn end_transactions(client: &DorisClient, database: &str, pipeline: u64) -
 
 /// Retires a pipeline in every database where it has claims. Safe to retry after a failure.
 pub(crate) async fn retire(client: &DorisClient, pipeline: u64) -> Result<Retirement, RunError> {
-    let (mut done, mut databases, mut last_era) = (Retirement::default(), Vec::new(), 0);
+    let mut done = Retirement::default();
+    let mut databases = Vec::new();
+    let mut last_era = 0;
     for database in client.databases().await.map_err(unanswered)? {
         match client.claims(&database).read(&[], pipeline).await {
             Ok(Some(claims)) if !claims.is_empty() => databases.push(database),
@@ -95,7 +97,8 @@ pub(crate) async fn retire(client: &DorisClient, pipeline: u64) -> Result<Retire
                      could still commit its last loads. Make sure that none is running"
                 ));
             }
-            let (table, mut is_written) = (client.claims(database), false);
+            let table = client.claims(database);
+            let mut is_written = false;
             loop {
                 let mut claims = table.read(&[], pipeline).await.map_err(unanswered)?.unwrap_or_default();
                 claims.retain(|claim| claim.state.is_live());

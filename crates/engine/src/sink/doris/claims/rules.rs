@@ -68,7 +68,8 @@ impl<'c> View<'c> {
     pub(crate) fn new(claims: &'c [Claim], pipeline: u64) -> Self {
         let mut targets: BTreeMap<&str, OfTarget<'_>> = BTreeMap::new();
         for claim in claims {
-            let (target, is_owned) = (targets.entry(&claim.target).or_default(), claim.state == ClaimState::Owned);
+            let target = targets.entry(&claim.target).or_default();
+            let is_owned = claim.state == ClaimState::Owned;
             target.by_shard.entry(&claim.shard).or_default().push(claim);
             target.owners.extend(is_owned.then_some((claim.pipeline, &*claim.name)));
             if claim.pipeline != pipeline && claim.state.is_live() {
@@ -123,7 +124,8 @@ impl<'c> View<'c> {
     }
 
     pub(crate) fn plan(&self, wanted: &Claim, history: History) -> Plan {
-        let (own, is_loaded) = (self.own(wanted), matches!(history, History::Loaded | History::OldCopy));
+        let own = self.own(wanted);
+        let is_loaded = matches!(history, History::Loaded | History::OldCopy);
         // A write that releases this claim may still be on its way to Doris. Only a newer write can override it.
         let may_be_released = history == History::New || history == History::OldCopy && self.sharer(wanted).is_none();
         match own {

@@ -93,7 +93,8 @@ impl Wanted {
 
     /// Why the target is rejected, and how to fix that.
     pub(crate) fn explain(&self, obstacle: &Obstacle) -> String {
-        let (sink, shard) = (&self.sink, &self.claim.shard);
+        let sink = &self.sink;
+        let shard = &self.claim.shard;
         let rows = if shard.is_empty() { sink.to_string() } else { format!("the shard {shard:?} of {sink}") };
         match obstacle {
             Obstacle::Owner(Claim { name, pipeline, source, shard: theirs, .. }) => {

@@ -315,7 +315,9 @@ impl Marks {
     fn copy_for(&self, databases: &BTreeSet<String>) -> Self {
         let mut seen = self.seen.clone();
         seen.retain(|database, _| databases.contains(database));
-        let (client, table, chosen) = (Arc::clone(&self.client), self.table.clone(), self.chosen.clone());
+        let client = Arc::clone(&self.client);
+        let table = self.table.clone();
+        let chosen = self.chosen.clone();
         Self { client, table, seen, refused: BTreeSet::new(), beside: BTreeSet::new(), own: self.own, chosen }
     }
 
@@ -383,7 +385,9 @@ impl Marks {
 
     /// Writes an ownership mark to a database's marker table. Returns whether the table contains it now.
     async fn put(&mut self, claims: &Claims, database: &str, mark: Mark) -> Result<bool, RunError> {
-        let (client, table, text) = (Arc::clone(&self.client), self.table.clone(), mark.to_string());
+        let client = Arc::clone(&self.client);
+        let table = self.table.clone();
+        let text = mark.to_string();
         loop {
             let seen = self.seen.get(database).copied().flatten();
             let put = match seen {

@@ -126,7 +126,8 @@ impl Marks {
         let (optional, required): (Vec<_>, Vec<_>) =
             search.targets.iter().filter(asked).copied().partition(is_optional);
         let found = self.greatest(search, required.iter().map(|target| (*target, known(target), i64::MAX))).await?;
-        let (mut look, mut answers) = (Look::default(), Vec::from_iter(required.into_iter().zip(found)));
+        let mut look = Look::default();
+        let mut answers = Vec::from_iter(required.into_iter().zip(found));
         for batch in optional.chunks(BATCH) {
             answers.extend(Box::pin(self.greatest_in_time(search, batch, &known)).await?);
         }

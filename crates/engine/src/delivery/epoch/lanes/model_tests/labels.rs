@@ -63,8 +63,10 @@ impl Model {
     }
 
     fn commit(&mut self, id: LoadId) -> Result<(), String> {
-        let (delivery, record) = (&self.world.delivery, self.world.record.as_ref().unwrap());
-        let (label, early) = (|id| delivery.label(id).unwrap(), delivery.commits_after(id));
+        let delivery = &self.world.delivery;
+        let record = self.world.record.as_ref().unwrap();
+        let label = |id| delivery.label(id).unwrap();
+        let early = delivery.commits_after(id);
         self.early.retain(|other| delivery.has(*other));
         if !early.starts_with(self.early.strip_prefix(&[id]).unwrap_or(&self.early)) {
             return Err(format!("{id:?} and {early:?} wait for the slots of {:?}", self.early));
@@ -104,7 +106,8 @@ impl Model {
 
     /// Recovers on a copy of Doris.
     fn crash(&mut self) -> Result<(), String> {
-        let (mut doris, mut resume) = (self.doris.clone(), self.world.stored.clone());
+        let mut doris = self.doris.clone();
+        let mut resume = self.world.stored.clone();
         if let Some(record) = self.world.record.clone() {
             let is_by_shard = self.flaw == Some(Flaw::ResentByShard);
             for load in if is_by_shard { record.loads.iter().collect() } else { saved_in_order(&record) } {
@@ -115,7 +118,8 @@ impl Model {
         }
         self.complete.iter().for_each(|load| doris.receive(Some(*load), &self.world));
         for (shard, state) in resume {
-            let (from, is_own) = (state.ahead.unwrap().passed, |row: &&Row| row.0 == shard);
+            let from = state.ahead.unwrap().passed;
+            let is_own = |row: &&Row| row.0 == shard;
             let wanted = self.world.source.iter().filter(is_own).filter(|row| from.is_superset(&at(row.1).passed));
             if !doris.rows.iter().filter(is_own).eq(wanted) {
                 return Err(format!("{shard:?} resumes at {from}, and Doris has {:?}", doris.rows));
@@ -127,7 +131,8 @@ impl Model {
 
 /// Returns how often a load was uploading before its turn.
 fn run(seed: u64, flaw: Option<Flaw>) -> Result<usize, String> {
-    let (world, (doris, complete, early)) = (World::new(seed, Delivery::new(1, 1)), Default::default());
+    let world = World::new(seed, Delivery::new(1, 1));
+    let (doris, complete, early) = Default::default();
     let mut model = Model { world, flaw, doris, complete, early, overlaps: 0 };
     for step in 0..160 {
         model.act().and_then(|()| model.crash()).map_err(|e| format!("seed {seed}, step {step}: {e}"))?;
