@@ -468,7 +468,8 @@ impl DorisClient {
     }
 
     async fn jobs(&self, kind: &str, (database, table): (&str, &str), rest: &str) -> Result<ResultSet, SinkError> {
-        let (database, table) = (quote_name(database), literal(&self.stored_names.of(database, table)));
+        let table = literal(&self.stored_names.of(database, table));
+        let database = quote_name(database);
         let sql = format!("SHOW ALTER TABLE {kind} FROM {database} WHERE TableName = {table} {rest}");
         self.sql.query("looking up a schema change", &sql).await
     }

@@ -171,7 +171,8 @@ impl Parts {
     /// Skips the chunks of `size` bytes that [`ZeroCopy`] can send, and returns their number with the body. At least `kept`
     /// bytes remain. Call it before the first read.
     pub(super) fn skip_zero_copy(&mut self, size: usize, kept: usize) -> Option<(u64, Arc<dyn Stored>)> {
-        let (LoadBody::Stored(stored), size) = (&self.body, u64::try_from(size).ok()?) else { return None };
+        let size = u64::try_from(size).ok()?;
+        let LoadBody::Stored(stored) = &self.body else { return None };
         stored.zero_copy()?;
         let chunks =
             self.left.checked_sub(u64::try_from(kept).ok()?)?.checked_div(size).filter(|chunks| *chunks > 0)?;

@@ -18,8 +18,8 @@ pub(super) struct FlexibleTables {
 
 impl FlexibleTables {
     pub(super) fn set(&self, database: &str, table: &str, accepts: bool) {
-        let (mut names, name) =
-            (self.names.lock().unwrap_or_else(PoisonError::into_inner), (database.to_owned(), table.to_owned()));
+        let mut names = self.names.lock().unwrap_or_else(PoisonError::into_inner);
+        let name = (database.to_owned(), table.to_owned());
         if accepts {
             names.insert(name);
         } else {

@@ -10,7 +10,8 @@ pub(super) struct StoredNames(Mutex<HashMap<(String, String), String>>);
 
 impl StoredNames {
     pub(super) fn note(&self, database: &str, table: &str, stored: &str) {
-        let (mut all, key) = (self.0.lock().unwrap_or_else(PoisonError::into_inner), (database.into(), table.into()));
+        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let key = (database.into(), table.into());
         if stored != table && stored.to_lowercase() == table.to_lowercase() {
             all.insert(key, stored.to_owned());
         } else {

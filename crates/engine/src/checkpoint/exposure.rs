@@ -48,8 +48,19 @@ impl Exposure {
             }
         }
         let shard = notes.shard(sink.parts()).map(str::to_owned);
-        let (found, present, identified) = Default::default();
-        Self { source, sink, mode, shard, column, up_to, found, earlier_names, present, identified, known_shards: None }
+        Self {
+            source,
+            sink,
+            mode,
+            shard,
+            column,
+            up_to,
+            found: Vec::new(),
+            earlier_names,
+            present: Vec::new(),
+            identified: Vec::new(),
+            known_shards: None,
+        }
     }
 
     /// Those of a table's `columns` that may have the clear text. A table that `is_old` has missed later renames.

@@ -178,17 +178,14 @@ mod tests {
     #[test]
     fn large_gtid_set_is_shared_between_stored_positions() {
         let mut state = StoredState::new(1, "u".to_owned(), "n".to_owned());
-        state.targets.extend((0..100).map(|no| {
-            let (source, sink, state) = Default::default();
-            StoredTarget {
-                target: TargetNo(no),
-                source,
-                sink,
-                mode: TableMode::Upsert,
-                state,
-                quarantine: None,
-                emptying: false,
-            }
+        state.targets.extend((0..100).map(|no| StoredTarget {
+            target: TargetNo(no),
+            source: Default::default(),
+            sink: Default::default(),
+            mode: TableMode::Upsert,
+            state: Default::default(),
+            quarantine: None,
+            emptying: false,
         }));
         let mut store = Store::new(MemoryBackend::default());
         store.create(&state).unwrap();

@@ -33,7 +33,8 @@ pub(crate) fn carry(
     id: &str,
     beside: impl FnOnce() -> Result<(), StoreError>,
 ) -> Result<(), MoveError> {
-    let (mut values, there) = (from.read()?, to.read()?);
+    let mut values = from.read()?;
+    let there = to.read()?;
     let was_begun = values.remove(MOVED).is_some();
     if !has_state(&values) {
         return Err(MoveError::Nothing);

@@ -222,10 +222,16 @@ mod tests {
 
     #[test]
     fn only_the_last_number_is_replaced_and_only_if_the_state_is_the_same() {
-        let (sink, state, quarantine, emptying) = Default::default();
         let source = ("d".to_owned(), r#","last":1}"#.to_owned());
-        let target =
-            StoredTarget { target: TargetNo(1), source, sink, mode: TableMode::Upsert, state, quarantine, emptying };
+        let target = StoredTarget {
+            target: TargetNo(1),
+            source,
+            sink: Default::default(),
+            mode: TableMode::Upsert,
+            state: Default::default(),
+            quarantine: None,
+            emptying: false,
+        };
         let text = |target: &StoredTarget, last| kept(target, last).unwrap().1;
         let same = serde_json::to_string(&target.state).unwrap();
         let changed = |text: &str, last| {

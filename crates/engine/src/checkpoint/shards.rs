@@ -145,9 +145,14 @@ mod tests {
 
     fn store(targets: u32) -> Store<MemoryBackend> {
         let mut state = StoredState::new(1, "u".to_owned(), "n".to_owned());
-        state.targets.extend((0..targets).map(|no| {
-            let (source, sink, state, quarantine, emptying) = Default::default();
-            StoredTarget { target: TargetNo(no), source, sink, mode: TableMode::Upsert, state, quarantine, emptying }
+        state.targets.extend((0..targets).map(|no| StoredTarget {
+            target: TargetNo(no),
+            source: Default::default(),
+            sink: Default::default(),
+            mode: TableMode::Upsert,
+            state: Default::default(),
+            quarantine: None,
+            emptying: false,
         }));
         let mut store = Store::new(MemoryBackend::default());
         store.create(&state).unwrap();
@@ -176,7 +181,8 @@ mod tests {
             more: false,
             staged: false,
         };
-        let (targets, loads) = ((0..targets).map(change).collect(), (0..targets).map(load).collect());
+        let loads = (0..targets).map(load).collect();
+        let targets = (0..targets).map(change).collect();
         let previous = at(epoch);
         let next = at(epoch + 1);
         let xa = XaChange::default();
@@ -193,7 +199,8 @@ mod tests {
             let values = store.backend.read().unwrap();
             let bytes = values[RECORD].len() + values[REPEATS].len();
             assert!(bytes < 200_000 && values[FORMAT] == "3", "{bytes} bytes");
-            let (state, reached) = (store.read().unwrap().unwrap(), store.reached().unwrap());
+            let state = store.read().unwrap().unwrap();
+            let reached = store.reached().unwrap();
             assert!(record.targets.iter().zip(&state.targets).all(|(change, target)| change.next == target.state));
             assert!(record.loads.iter().all(|load| reached[&load.id.target].number == load.seq.1));
             assert!(state.record == Some(EpochRecord { committed: true, ..record }));

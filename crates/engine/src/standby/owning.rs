@@ -47,7 +47,8 @@ impl Member {
     }
 
     fn cut_off_from(&self, summary: &Overview) -> Option<&'static str> {
-        let (reach, patience) = (self.reach.borrow(), self.head.lease.saturating_mul(OUTAGE_LEASES));
+        let reach = self.reach.borrow();
+        let patience = self.head.lease.saturating_mul(OUTAGE_LEASES);
         // Ignore a source whose own replication has stalled, because a handover would not help.
         let mut links = summary.links().skip(self.board.is_source_stalled().into());
         let reported = links.find(|(_, link)| link.outage(Time::now()) >= Some(patience.as_secs_f64()));

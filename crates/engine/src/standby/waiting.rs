@@ -141,7 +141,8 @@ impl Member {
 
     fn is_due(&self, watch: &Watch) -> bool {
         let Some(Seen { header, .. }) = &watch.seen else { return true };
-        let (is_fit, has_run_out) = (self.reach.borrow().is_fit(), watch.changed.elapsed() >= header.lease());
+        let is_fit = self.reach.borrow().is_fit();
+        let has_run_out = watch.changed.elapsed() >= header.lease();
         match header.free {
             // If the lease is free at startup, acquire it without waiting for the connectivity probes, as a single
             // process would.

@@ -107,7 +107,8 @@ impl Delivery {
     /// The loads of the last checkpoint that follow `first` into its Doris table, in the order of their commits.
     /// `first` must be due for its commit.
     pub(crate) fn commits_after(&self, first: LoadId) -> Vec<LoadId> {
-        let (lane, epoch) = (self.lane(first.target), self.permit().map(CommitPermit::epoch));
+        let lane = self.lane(first.target);
+        let epoch = self.permit().map(CommitPermit::epoch);
         let is_listed = |id: &LoadId, load: &Load| match load.epoch {
             Some(own) => Some(own) == epoch,
             None => self.recorded_parts().any(|late| late.change.target == id.target && late.loads.contains(id)),

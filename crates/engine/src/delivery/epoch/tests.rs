@@ -18,7 +18,9 @@ fn close(d: &mut Delivery) -> bool {
 #[test]
 fn nothing_is_written_before_every_load_is_precommitted_and_nothing_committed_before_the_record() {
     let mut d = Delivery::new(1, 7);
-    let (a0, a1, b0) = (add(&mut d, 1), add(&mut d, 1), add(&mut d, 2));
+    let a0 = add(&mut d, 1);
+    let a1 = add(&mut d, 1);
+    let b0 = add(&mut d, 2);
     assert_eq!((a0.part, a1.part, b0.part), (0, 1, 0));
     assert!(close(&mut d));
     d.precommitted(a0, 10, 0);
@@ -95,7 +97,8 @@ fn a_permit_of_another_epoch_commits_nothing() {
 #[test]
 fn a_dropped_target_does_not_block_the_epoch() {
     let mut d = Delivery::new(1, 7);
-    let (bad, good) = (add(&mut d, 1), add(&mut d, 2));
+    let bad = add(&mut d, 1);
+    let good = add(&mut d, 2);
     let later = add(&mut d, 1);
     let change = |n| TargetChange {
         target: TargetNo(n),
@@ -152,7 +155,8 @@ fn written(d: &mut Delivery) -> (Vec<TargetChange>, Vec<u64>) {
 #[test]
 fn an_epoch_continues_without_a_target_whose_load_is_rejected() {
     let mut d = Delivery::new(1, 1);
-    let (slow, fast) = (add(&mut d, 1), add(&mut d, 2));
+    let slow = add(&mut d, 1);
+    let fast = add(&mut d, 2);
     close_at(&mut d, 1, vec![change(1, None, None), change(2, None, None)]);
     d.precommitted(fast, 20, 0);
     assert_eq!(d.put_off(TargetNo(2)), None, "it is through");
@@ -167,7 +171,8 @@ fn an_epoch_continues_without_a_target_whose_load_is_rejected() {
     assert!(d.may_close() && !d.is_at_rest() && !d.is_over(1) && !d.wants_record());
 
     // A newer load waits for the postponed one, even if the newer one is pre-committed first.
-    let (behind, other) = (add(&mut d, 1), add(&mut d, 2));
+    let behind = add(&mut d, 1);
+    let other = add(&mut d, 2);
     close_at(&mut d, 2, vec![change(1, Some(1), Some(2)), change(2, None, None)]);
     d.precommitted(behind, 11, 0);
     d.precommitted(other, 21, 0);
@@ -192,7 +197,8 @@ fn an_epoch_continues_without_a_target_whose_load_is_rejected() {
 #[test]
 fn a_failing_commit_stays_in_every_checkpoint_until_it_succeeds() {
     let mut d = Delivery::new(1, 1);
-    let (slow, fast) = (add(&mut d, 1), add(&mut d, 2));
+    let slow = add(&mut d, 1);
+    let fast = add(&mut d, 2);
     close_at(&mut d, 1, vec![change(1, None, None), change(2, None, None)]);
     d.precommitted(slow, 10, 0);
     d.precommitted(fast, 20, 0);
@@ -227,7 +233,8 @@ fn a_failing_commit_stays_in_every_checkpoint_until_it_succeeds() {
 #[test]
 fn a_dropped_late_target_keeps_its_previous_position() {
     let mut d = Delivery::new(1, 1);
-    let (a, b) = (add(&mut d, 1), add(&mut d, 1));
+    let a = add(&mut d, 1);
+    let b = add(&mut d, 1);
     close_at(&mut d, 1, vec![change(1, None, None)]);
     d.precommitted(a, 10, 0);
     d.put_off(TargetNo(1)).unwrap();

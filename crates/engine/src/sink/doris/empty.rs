@@ -68,7 +68,8 @@ pub(crate) async fn empty_for_snapshot(
 
 /// Deletes or marks rows, and returns how many there were.
 pub(crate) async fn sweep(client: &DorisClient, rows: RowSet<'_>, permit: Permit<'_>) -> Result<u64, SinkError> {
-    let (RowSet { database, table, mode, .. }, rows) = (rows, rows.after(permit.spared()));
+    let RowSet { database, table, mode, .. } = rows;
+    let rows = rows.after(permit.spared());
     settle(client, database, table).await?;
 
     let shard = rows.shard.map(|name| Shard::new((database, table), name));

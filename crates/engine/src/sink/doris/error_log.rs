@@ -105,7 +105,8 @@ impl TargetRecorder {
 
 impl Recorder for TargetRecorder {
     fn record(&self, BadValue { column, key, reason, meta, digest, .. }: BadValue<'_>) -> bool {
-        let (mut window, mut queue) = (lock(&self.window), lock(&self.database.queue));
+        let mut window = lock(&self.window);
+        let mut queue = lock(&self.database.queue);
         if window.0.elapsed() >= HOUR {
             *window = (Instant::now(), 0);
         }

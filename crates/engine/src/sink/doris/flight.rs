@@ -210,7 +210,9 @@ impl Flights {
     }
 
     fn add(&self, load: LoadId, request: Option<(Queue, Kind)>, bytes: u64) -> InFlightGuard {
-        let (mut state, now, admitted) = (self.lock(), Instant::now(), Arc::default());
+        let mut state = self.lock();
+        let now = Instant::now();
+        let admitted = Arc::default();
         let ticket = state.last_ticket.saturating_add(1);
         let flight = Flight {
             load,
@@ -317,7 +319,8 @@ impl Flights {
     /// Returns the start and reason of the oldest persistent rejection or missing response since `last_commit`. The
     /// silence of one table says nothing about Doris, unless the pipeline `has_one_table`.
     pub(super) fn outage(&self, last_commit: Instant, has_one_table: bool, now: Instant) -> Option<(Instant, String)> {
-        let (state, mut silent) = (self.lock(), BTreeSet::new());
+        let state = self.lock();
+        let mut silent = BTreeSet::new();
         let silence = OUTAGE.max(state.response_time.saturating_mul(2));
         let troubles = state.flights.values().filter_map(|flight| {
             let (since, limit, reason) = match flight.rejection() {
@@ -390,7 +393,8 @@ impl InFlightGuard {
 
     /// Records that Doris has accepted the request.
     pub(crate) fn succeeded(&self) {
-        let (mut state, now) = (self.flights.lock(), Instant::now());
+        let mut state = self.flights.lock();
+        let now = Instant::now();
         let State { flights, slots, overdue_after, response_time, .. } = &mut *state;
         let Some(&Flight { request: Some((queue, kind)), began: Some(began), allowance, .. }) =
             flights.get(&self.ticket)

@@ -88,7 +88,8 @@ impl FreshnessTable {
         rows: BTreeMap<String, Completeness>,
         position: Option<&str>,
     ) -> impl Future<Output = Result<(), String>> + use<> {
-        let (mut written, mut lines) = (self.begin(), String::new());
+        let mut written = self.begin();
+        let mut lines = String::new();
         for (table, value) in &rows {
             let position = position.filter(|_| table == ALL_TABLES);
             if position.is_some() || written.rows.get(table) != Some(&Some(*value)) {

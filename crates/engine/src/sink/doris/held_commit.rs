@@ -38,7 +38,8 @@ impl DorisSink {
         let database = target.database.clone();
         let table = target.table.clone();
         let task = self.tasks.spawn(supervised(async move {
-            let (flight, began) = (flights.begin(id), Instant::now());
+            let flight = flights.begin(id);
+            let began = Instant::now();
             let mut backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(5));
             while began.elapsed() < GIVE_UP {
                 flight.refused(&reason);

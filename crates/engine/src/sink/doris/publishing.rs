@@ -145,7 +145,8 @@ impl Publishing {
 }
 
 async fn watch(client: Arc<DorisClient>, known: Arc<Mutex<Known>>, wake: Arc<Notify>, ping: Option<(String, Label)>) {
-    let (mut answered, has_work) = (Instant::now(), Arc::clone(&lock(&known).has_work));
+    let mut answered = Instant::now();
+    let has_work = Arc::clone(&lock(&known).has_work);
     loop {
         let began = Instant::now();
         if lock(&known).unseen.is_empty() {

@@ -69,8 +69,14 @@ fn count_tables<'r>(requests: impl Iterator<Item = &'r Running>) -> usize {
 
 impl Slots {
     pub(super) fn new(concurrency: Concurrency, max_running: usize) -> Self {
-        let (waiting, queues, running, slow) = Default::default();
-        Self { concurrency, max_running, waiting, queues, running, slow }
+        Self {
+            concurrency,
+            max_running,
+            waiting: Default::default(),
+            queues: Default::default(),
+            running: Default::default(),
+            slow: Default::default(),
+        }
     }
 
     pub(super) fn enqueue(&mut self, ticket: Ticket, queue: Queue, kind: Kind) {

@@ -474,7 +474,8 @@ impl Ledger {
         {
             return Err(e);
         }
-        let (view, mut book) = (View::new(&summary, self.claimant.pipeline), self.book());
+        let view = View::new(&summary, self.claimant.pipeline);
+        let mut book = self.book();
         let won = core::mem::take(&mut book.won);
         let is_read = |(of, table, _): &Slot| of == database && target.is_none_or(|target| target == table);
         book.compare(&view, won.iter().filter(|(slot, _)| is_read(slot)).map(|(_, wanted)| wanted));

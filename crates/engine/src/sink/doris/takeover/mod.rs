@@ -145,8 +145,15 @@ impl Marks {
     ) -> Result<Self, RunError> {
         let table = format!("{PREFIX}{pipeline:016x}");
         let client = Arc::clone(client);
-        let (seen, refused, beside, chosen) = Default::default();
-        let mut marks = Self { client, table, seen, refused, beside, own: None, chosen };
+        let mut marks = Self {
+            client,
+            table,
+            seen: BTreeMap::new(),
+            refused: BTreeSet::new(),
+            beside: BTreeSet::new(),
+            own: None,
+            chosen: OwnMarks::default(),
+        };
         for database in databases {
             marks.read(database).await?;
             let others = marks.client.other_marks(database, PREFIX, &marks.table).await.map_err(unanswered)?;

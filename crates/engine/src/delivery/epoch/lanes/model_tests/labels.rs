@@ -132,8 +132,14 @@ impl Model {
 /// Returns how often a load was uploading before its turn.
 fn run(seed: u64, flaw: Option<Flaw>) -> Result<usize, String> {
     let world = World::new(seed, Delivery::new(1, 1));
-    let (doris, complete, early) = Default::default();
-    let mut model = Model { world, flaw, doris, complete, early, overlaps: 0 };
+    let mut model = Model {
+        world,
+        flaw,
+        doris: Default::default(),
+        complete: Default::default(),
+        early: Default::default(),
+        overlaps: 0,
+    };
     for step in 0..160 {
         model.act().and_then(|()| model.crash()).map_err(|e| format!("seed {seed}, step {step}: {e}"))?;
     }
