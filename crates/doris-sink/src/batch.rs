@@ -417,7 +417,8 @@ impl Batch {
         };
         for line in &mut lines {
             let places = [line.start, line.end, line.key_start, line.key_end].map(|place| place.saturating_add(offset));
-            ([line.start, line.end, line.key_start, line.key_end], line.page) = (places, page);
+            [line.start, line.end, line.key_start, line.key_end] = places;
+            line.page = page;
             self.seqs = widened(self.seqs, line.seq);
         }
         if is_distinct || !rows.is_unordered && lines.first().is_some_and(|first| self.continues_ascending(first)) {

@@ -510,7 +510,13 @@ mod tests {
             (|t| t.model = Model::Duplicate, "the table is DUPLICATE KEY, but upsert mode requires UNIQUE KEY"),
             (|t| t.sequence_type = None, "the table has no sequence column"),
             (|t| t.sequence_type = Some("int".into()), "function_column.sequence_type is int"),
-            (|t| (t.sequence_type, t.sequence_col) = (None, Some("at".into())), "the sequence column is `at`"),
+            (
+                |t| {
+                    t.sequence_type = None;
+                    t.sequence_col = Some("at".into());
+                },
+                "the sequence column is `at`",
+            ),
             (|t| t.merge_on_write = false, "enable_unique_key_merge_on_write is not true"),
             (|t| t.keys.reverse(), "the key is (region, id) in Doris, but the source table needs (id, region)"),
             (|t| drop(t.columns.remove(2)), "column `note` VARCHAR(40) is missing"),
@@ -523,7 +529,8 @@ mod tests {
             (
                 |t| {
                     let mut more = t.columns[2].clone();
-                    (more.name, more.nullable) = ("more".into(), false);
+                    more.name = "more".into();
+                    more.nullable = false;
                     t.columns.push(more);
                 },
                 "column `more` does not exist in the source and has no default value",

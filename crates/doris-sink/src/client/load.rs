@@ -565,7 +565,8 @@ impl DorisClient {
             }
             match self.redirected(&endpoint, &target, &reply) {
                 Ok((next, next_target)) if self.frontends.contains(&next) => {
-                    (endpoint, target) = (next, next_target);
+                    endpoint = next;
+                    target = next_target;
                 }
                 Ok((backend, target)) => return Route::To(backend, target),
                 Err(text) => return Route::refused(text),

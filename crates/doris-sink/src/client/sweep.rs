@@ -133,7 +133,11 @@ impl DorisClient {
             };
             match next.await {
                 Ok((removed, None)) => return Ok(total.saturating_add(removed)),
-                Ok((removed, Some(end))) => (total, after, failures) = (total.saturating_add(removed), end, 0),
+                Ok((removed, Some(end))) => {
+                    total = total.saturating_add(removed);
+                    after = end;
+                    failures = 0;
+                }
                 // Retry this key range here, because a retry by the caller would restart from the first range.
                 Err(error) if error.is_retryable() && !after.is_empty() && failures < RANGE_RETRIES => {
                     failures = failures.saturating_add(1);

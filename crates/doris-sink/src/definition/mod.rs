@@ -139,7 +139,9 @@ impl Definition {
 
     /// The statement without columns, comments and partition values, so that user text cannot be mistaken for a clause.
     pub(crate) fn outline(mut self) -> String {
-        (self.columns, self.indexes, self.comment) = (Vec::new(), Vec::new(), String::new());
+        self.columns = Vec::new();
+        self.indexes = Vec::new();
+        self.comment = String::new();
         self.partitioning.iter_mut().for_each(|partitioning| partitioning.partitions.clear());
         self.create_sql("``")
     }

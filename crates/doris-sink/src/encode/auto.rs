@@ -144,10 +144,12 @@ impl Converting<'_> {
             out.push(b'"');
         }
         self.head.clear();
-        (self.field, self.in_string) = (self.field.saturating_add(1), false);
+        self.field = self.field.saturating_add(1);
+        self.in_string = false;
         if end == LINE {
             out.extend_from_slice(b"}\n");
-            (self.field, self.follows) = (0, false);
+            self.field = 0;
+            self.follows = false;
         }
     }
 }

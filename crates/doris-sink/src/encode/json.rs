@@ -855,7 +855,8 @@ impl Origin {
                 (Some(last), Some(gtid)) => gtid.clone_into(last),
                 (last, gtid) => *last = gtid.map(str::to_owned),
             }
-            (self.pos, self.ts_micros) = (meta.pos, meta.ts_micros);
+            self.pos = meta.pos;
+            self.ts_micros = meta.ts_micros;
         }
         if self.placeholders {
             scratch.need_placeholders(Fault::NotCsv).map_err(|fault| (0, fault))?;

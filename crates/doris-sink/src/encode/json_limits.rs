@@ -76,14 +76,20 @@ impl Scanner {
             match (self.in_string, byte) {
                 (true, _) if self.digits > 0 => self.digits = self.digits.saturating_sub(1),
                 (true, _) if self.after_backslash => {
-                    (self.after_backslash, self.digits) = (false, if *byte == b'u' { 4 } else { 0 });
+                    self.after_backslash = false;
+                    self.digits = if *byte == b'u' { 4 } else { 0 };
                 }
                 (true, b'"') => self.in_string = false,
                 (true, _) => {
-                    (self.after_backslash, self.length) = (*byte == b'\\', self.length.saturating_add(1));
+                    self.after_backslash = *byte == b'\\';
+                    self.length = self.length.saturating_add(1);
                     self.has_dot |= *byte == b'.';
                 }
-                (false, b'"') => (self.in_string, self.length, self.has_dot) = (true, 0, false),
+                (false, b'"') => {
+                    self.in_string = true;
+                    self.length = 0;
+                    self.has_dot = false;
+                }
                 (false, b':') => {
                     self.longest_name = self.longest_name.max(self.length);
                     self.has_dotted_name |= self.has_dot;

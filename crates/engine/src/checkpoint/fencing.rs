@@ -157,7 +157,8 @@ impl Claims {
         self.known = first_number(self.begun);
         let begun = self.begun;
         self.marks.retain(|mark| mark.era == begun || left.contains(mark));
-        (self.behind, self.early) = (false, early);
+        self.behind = false;
+        self.early = early;
     }
 }
 

@@ -102,7 +102,7 @@ mod tests {
             assert!(opens(&a).is_none() || opens(&b).is_none());
             carry(&mut a, (&mut b, "b"), "2", || Ok(())).unwrap();
             assert_eq!((opens(&a), opens(&b)), (None, Some(state.clone())));
-            (a, b) = (b, a);
+            core::mem::swap(&mut a, &mut b);
         }
     }
 }

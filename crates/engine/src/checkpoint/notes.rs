@@ -266,7 +266,8 @@ impl TableNotes {
 
     /// Clears what is recorded about the gaps of append targets, once they begin with a new snapshot.
     pub(crate) fn history_restarted(&mut self) {
-        (self.history_lacks_rows, self.history_lacks_marker) = (false, false);
+        self.history_lacks_rows = false;
+        self.history_lacks_marker = false;
         self.gaps.clear();
     }
 
@@ -279,12 +280,15 @@ impl TableNotes {
         self.unmasked.clear();
         self.history_end = None;
         add_names(&mut self.superseded, self.kept_columns.drain(..).chain(self.kept_in_history.drain(..)));
-        (self.keeps_rows, self.rebuild_refused, self.last) = (false, false, None);
+        self.keeps_rows = false;
+        self.rebuild_refused = false;
+        self.last = None;
     }
 
     /// Records that upsert targets keep rows that are missing from the source, with sequence numbers up to `up_to`.
     pub(crate) fn keep_rows(&mut self, up_to: i64) {
-        (self.last_kept, self.keeps_rows) = (self.last_kept.max(Some(up_to)), true);
+        self.last_kept = self.last_kept.max(Some(up_to));
+        self.keeps_rows = true;
     }
 
     /// Whether a key that arrives at `time` turns the histories that `sink.keyless` chose into upsert targets. Dumps add

@@ -587,7 +587,8 @@ impl Delivery {
                 first.loads.clear();
                 // This change has no loads left. Reset its epoch, so that it does not wait for the changes queued
                 // behind it, which may come from earlier epochs.
-                (first.recorded, first.epoch) = (false, 0);
+                first.recorded = false;
+                first.epoch = 0;
             }
             self.unmarked.take().map(|last| last.permit.epoch())
         } else {

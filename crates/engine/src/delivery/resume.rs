@@ -20,7 +20,8 @@ impl Progress {
     pub(crate) fn advance(&mut self, count: usize) {
         let whole = self.loads.iter().take(count).rposition(|load| !load.more).map_or(0, |last| last.saturating_add(1));
         if let Some(last) = self.loads.drain(..whole).next_back() {
-            (self.state.ahead, self.state.done) = (Some(last.end.coordinate), last.end.done);
+            self.state.ahead = Some(last.end.coordinate);
+            self.state.done = last.end.done;
         }
     }
 

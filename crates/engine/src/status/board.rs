@@ -273,7 +273,8 @@ impl Board {
 
     pub(crate) fn enter(&self, phase: Phase, doing: Option<String>) {
         let overview = &mut self.notes().overview;
-        (overview.state, overview.doing) = (phase, doing);
+        overview.state = phase;
+        overview.doing = doing;
     }
 
     /// Records the current startup step.
@@ -359,8 +360,11 @@ impl Board {
     /// progress.
     pub(crate) fn interrupted(&self, counters: Counters) {
         let mut notes = self.notes();
-        (notes.pulse.caught_up, notes.pulse.blocked, notes.pulse.counters) = (false, false, counters);
-        (notes.snapshots, notes.doubted) = (Snapshots::default(), Some(Instant::now()));
+        notes.pulse.caught_up = false;
+        notes.pulse.blocked = false;
+        notes.pulse.counters = counters;
+        notes.snapshots = Snapshots::default();
+        notes.doubted = Some(Instant::now());
     }
 
     /// Stops counting transactions and changes, because a restart reads them again.
@@ -383,7 +387,9 @@ impl Board {
         let mut notes = self.notes();
         (notes.pulse, notes.snapshots, notes.overview.paused, notes.overview.last_commit) = Default::default();
         (notes.upstream, notes.proofs, notes.doris_restart, notes.rereading) = Default::default();
-        (notes.overview.state, notes.overview.doing, notes.watchdog) = (Phase::Standby, None, Watchdog::default());
+        notes.overview.state = Phase::Standby;
+        notes.overview.doing = None;
+        notes.watchdog = Watchdog::default();
         notes.overview.ownership = Ownership { role: Some(Role::Waiting), ..Ownership::default() };
     }
 
@@ -401,7 +407,9 @@ impl Board {
     /// Records the current time as the time of the last commit.
     pub(crate) fn committed(&self) {
         let mut notes = self.notes();
-        (notes.overview.last_commit, notes.doris_restart, notes.doubted) = (Some(Time::now()), None, None);
+        notes.overview.last_commit = Some(Time::now());
+        notes.doris_restart = None;
+        notes.doubted = None;
     }
 
     /// Records that a target shows all changes that the source had logged at this time.

@@ -138,7 +138,8 @@ impl Freshness {
     /// Advances the committed position when the stream has had no changes since the last epoch.
     pub(crate) fn nothing_new(&mut self, position: Option<&Position>, as_of: Option<Time>) {
         if self.closed.is_none() && as_of.is_some() {
-            (self.settled.1.position, self.settled.1.as_of) = (position.cloned(), as_of);
+            self.settled.1.position = position.cloned();
+            self.settled.1.as_of = as_of;
         }
     }
 

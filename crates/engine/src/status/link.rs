@@ -41,7 +41,8 @@ impl Link {
         if self.state != LinkState::Away {
             *self = Self { state: LinkState::Away, since: Some(since), ..Self::default() };
         }
-        (self.reason, self.fix) = (Some(reason.to_owned()), Some(fix));
+        self.reason = Some(reason.to_owned());
+        self.fix = Some(fix);
     }
 
     /// Marks the server as connected. If this ends an outage, returns its duration in seconds.

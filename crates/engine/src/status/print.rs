@@ -303,8 +303,9 @@ mod tests {
     fn running(tables: Vec<Table>) -> Overview {
         let mut overview =
             Overview { pipeline: "shop".to_owned(), state: Phase::Running, started: Some(NOW), ..Overview::default() };
-        (overview.source.state, overview.lag_seconds, overview.detail.tables) =
-            (LinkState::Connected, Some(0.0), tables);
+        overview.source.state = LinkState::Connected;
+        overview.lag_seconds = Some(0.0);
+        overview.detail.tables = tables;
         overview
     }
 

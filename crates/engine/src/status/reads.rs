@@ -42,7 +42,9 @@ impl Reads {
         // Attempts that fail in the same way end at slightly different rows.
         let margin = if read.restarts > 1 { read.furthest / 2 } else { 0 };
         if rows > read.furthest.saturating_add(margin) {
-            (read.furthest, read.restarts, self.advanced) = (rows, read.restarts.min(1), Some(now));
+            read.furthest = rows;
+            read.restarts = read.restarts.min(1);
+            self.advanced = Some(now);
             read.failing = None;
         }
     }

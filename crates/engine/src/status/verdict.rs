@@ -209,7 +209,8 @@ mod tests {
         }
 
         fn throttled(&mut self, activity: Activity) {
-            (self.evidence.activity, self.wait) = (activity, Some(ReadsWait::Throttled("busy".to_owned())));
+            self.evidence.activity = activity;
+            self.wait = Some(ReadsWait::Throttled("busy".to_owned()));
         }
     }
 
@@ -296,7 +297,10 @@ mod tests {
     fn planned_waits_are_no_delay() {
         let cases: [fn(&mut Moment<'_>); 4] = [
             |it| it.throttled(Activity::Rereading),
-            |it| (it.evidence.activity, it.wait) = (Activity::Filling, Some(ReadsWait::Paused)),
+            |it| {
+                it.evidence.activity = Activity::Filling;
+                it.wait = Some(ReadsWait::Paused);
+            },
             |it| {
                 it.evidence.interval = Duration::from_secs(1800);
                 it.evidence.proven = Some(it.at(it.second - it.second % 1800));

@@ -230,7 +230,8 @@ impl Field {
                 let mut end = at;
                 while bits != 0 {
                     end = labels.get(bits.trailing_zeros() as usize)?.write(out, next);
-                    (bits, next) = (bits & (bits - 1), end + 1);
+                    bits &= bits - 1;
+                    next = end + 1;
                 }
                 (behind(*bytes), end)
             }

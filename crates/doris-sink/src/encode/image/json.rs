@@ -117,7 +117,9 @@ fn members<S: Simd, const IS_OBJECT: bool>(
         if at > limits.text_end as usize {
             return None;
         }
-        (at, key, entry) = (out.put(at, *b", "), key + 4, entry + 3);
+        at = out.put(at, *b", ");
+        key += 4;
+        entry += 3;
     }
     Some(out.put(if count > 0 { at - 2 } else { at }, if IS_OBJECT { *b"}" } else { *b"]" }))
 }

@@ -127,7 +127,8 @@ impl LinePlan {
             if let Some(shown) = shown(ordinal.into()) {
                 let plan = &rows.columns.get(shown).filter(|_| last.replace(shown) < Some(shown))?.value;
                 step.field = Field::new(column, plan).unwrap_or(Field::Other);
-                (step.takes_null, step.shown) = (plan.nullable, Some(shown as u16));
+                step.takes_null = plan.nullable;
+                step.shown = Some(shown as u16);
                 *part_of.get_mut(shown)? = usize::from(ordinal) + 1;
             }
             steps.push(step);

@@ -104,7 +104,8 @@ impl ImageEncoder {
                     .buffered(&mut out.to_json, |rows| self.table.general(rows, image, &[], &meta, &mut out.text))?,
             };
             on_line(&out.text, &meta, start, key);
-            (meta.seq, meta.row) = (meta.seq.saturating_add(1), meta.row.saturating_add(1));
+            meta.seq = meta.seq.saturating_add(1);
+            meta.row = meta.row.saturating_add(1);
         }
         BUFFERS.set(Some(buffers));
         Ok(())

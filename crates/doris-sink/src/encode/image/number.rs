@@ -155,18 +155,23 @@ impl DecimalShape {
         let mut from = from + usize::from(self.first_bytes);
         let point = from + 4 * usize::from(self.whole);
         while greatest == 0 && from < point {
-            (greatest, from) = (group(from), from + 4);
+            greatest = group(from);
+            from += 4;
         }
         let mut at = sign(out, at, negative);
         at = up_to_nine(out, at, greatest);
         while from < point {
-            (greatest, at, from) = (greatest.max(group(from)), nine(out, at, group(from)), from + 4);
+            greatest = greatest.max(group(from));
+            at = nine(out, at, group(from));
+            from += 4;
         }
         if self.fraction | self.last_digits != 0 {
             at = out.put(at, *b".");
         }
         for _ in 0..self.fraction {
-            (greatest, at, from) = (greatest.max(group(from)), nine(out, at, group(from)), from + 4);
+            greatest = greatest.max(group(from));
+            at = nine(out, at, group(from));
+            from += 4;
         }
         if self.last_digits > 0 {
             let last = (group(from) >> (32 - 8 * self.last_bytes)).checked_mul(self.last_factor)?;
@@ -175,7 +180,8 @@ impl DecimalShape {
             } else {
                 nine(out, at, last)
             };
-            (greatest, at) = (greatest.max(last), at + usize::from(self.last_digits));
+            greatest = greatest.max(last);
+            at += usize::from(self.last_digits);
         }
         (u64::from(greatest) < BILLION && greatest >= u32::from(negative)).then_some(at)
     }

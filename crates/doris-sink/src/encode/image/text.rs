@@ -31,7 +31,9 @@ pub(super) fn copy<S: Simd>(
             let own = !(u64::MAX << (text.end - from));
             return (all_low | low & own == 0).then_some(all_high | high & own == 0);
         }
-        (from, all_low, all_high) = (from + 32, all_low | low, all_high | high);
+        from += 32;
+        all_low |= low;
+        all_high |= high;
     }
 }
 
@@ -54,9 +56,11 @@ pub(super) fn copy_replacing<S: Simd>(
         if from + plain >= text.end {
             return Some(at + (text.end - from));
         }
-        (from, at) = (from + plain, at + plain);
+        from += plain;
+        at += plain;
         if plain < 16 {
-            (from, at) = (from + 1, replace(out, at, image.byte(from))?);
+            at = replace(out, at, image.byte(from))?;
+            from += 1;
         }
     }
 }

@@ -128,7 +128,10 @@ impl Lease {
             if header.free {
                 return Ok(());
             }
-            self.change(|held| (held.written, held.last) = (change, (began, began.elapsed())));
+            self.change(|held| {
+                held.written = change;
+                held.last = (began, began.elapsed());
+            });
             seen = Some((header.write, version));
             std::thread::sleep(self.head().spacing());
         }

@@ -276,7 +276,9 @@ async fn write(client: Arc<DorisClient>, name: String, database: Arc<Database>) 
             let written = written.inspect_err(|error| note(&chain(error), error.is_retryable()));
             let mut queue = lock(&database.queue);
             if written.is_ok() {
-                (queue.lines, queue.committed, queue.problem) = (queue.lines.split_off(bytes), last, None);
+                queue.lines = queue.lines.split_off(bytes);
+                queue.committed = last;
+                queue.problem = None;
                 1
             } else {
                 queue.failures = queue.failures.saturating_add(1);

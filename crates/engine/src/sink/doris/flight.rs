@@ -388,7 +388,10 @@ impl InFlightGuard {
 
     /// Records whether the end of the load's body is held back. The wait for Doris starts again.
     pub(crate) fn set_held(&self, is_held: bool) {
-        self.update(|flight| (flight.is_held, flight.began) = (is_held, flight.began.map(|_| Instant::now())));
+        self.update(|flight| {
+            flight.is_held = is_held;
+            flight.began = flight.began.map(|_| Instant::now());
+        });
     }
 
     /// Records that Doris has accepted the request.
@@ -471,7 +474,10 @@ impl Pacing for InFlightGuard {
     /// Doris has received the rows, so another load can be sent while this one waits for its group commit.
     fn accepted(&self) {
         self.succeeded();
-        self.update(|flight| (flight.began, flight.refused) = (Some(Instant::now()), None));
+        self.update(|flight| {
+            flight.began = Some(Instant::now());
+            flight.refused = None;
+        });
         self.flights.lock().release(self.ticket);
     }
 

@@ -305,7 +305,8 @@ impl DorisSink {
             self.publishing.committed(target, &group.database, group.label);
             self.last.insert(target, (group.database.clone(), group.label));
             let (count, epochs) = self.staged.entry(target).or_default();
-            (*count, *epochs) = (count.saturating_add(rows.rows), epochs.saturating_add(1));
+            *count = count.saturating_add(rows.rows);
+            *epochs = epochs.saturating_add(1);
             if *count >= STAGED_ROWS || *epochs >= STAGED_EPOCHS {
                 self.staged.remove(&target);
                 full.push((rows.staging.clone(), staged_range(rows.seq.1)));

@@ -168,7 +168,8 @@ async fn watch(client: Arc<DorisClient>, known: Arc<Mutex<Known>>, wake: Arc<Not
             let mut known = lock(&known);
             let reason = match answer {
                 Ok(Ok(status)) => {
-                    (answered, known.trouble) = (Instant::now(), None);
+                    answered = Instant::now();
+                    known.trouble = None;
                     if let Some(of) = target.and_then(|no| known.unseen.get_mut(&no)) {
                         of.first.pending = true;
                     }

@@ -263,7 +263,8 @@ mod tests {
     #[test]
     fn labels_of_crashed_runs_are_derived_from_the_state() {
         let mut state = StoredState::new(7, "uuid".into(), "p".into());
-        (state.era, state.record) = (9, None);
+        state.era = 9;
+        state.record = None;
         let targets = [target(1, "a"), target(2, "b"), target(3, "a")];
         let eras = |labels: &Labels| labels.before["a"].iter().map(|l| l.era()).collect::<BTreeSet<_>>();
         assert_eq!(eras(&Labels::of(&state, &targets, 9)), (1..9).collect());

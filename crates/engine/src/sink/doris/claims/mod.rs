@@ -79,7 +79,9 @@ impl Book {
     fn stamp(&mut self, database: &str, claim: &Claim, state: ClaimState) -> Claim {
         self.version = self.version.max(i64::from(self.era) << 32).saturating_add(1);
         let mut claim = claim.clone();
-        (claim.state, claim.era, claim.version) = (state, self.era, self.version);
+        claim.state = state;
+        claim.era = self.era;
+        claim.version = self.version;
         self.live.insert(slot(database, &claim), claim.clone());
         claim
     }

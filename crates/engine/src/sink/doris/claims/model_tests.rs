@@ -85,7 +85,9 @@ struct World {
 
 fn with(claim: &Claim, state: ClaimState, era: u32, version: i64) -> Claim {
     let mut claim = claim.clone();
-    (claim.state, claim.era, claim.version) = (state, era, version);
+    claim.state = state;
+    claim.era = era;
+    claim.version = version;
     claim
 }
 
@@ -151,7 +153,8 @@ impl World {
         if pipeline.retirement.0 > 0 && self.broken != "retire_without_mark" {
             return;
         }
-        (pipeline.era, pipeline.writes) = (pipeline.era + 1, 0);
+        pipeline.era += 1;
+        pipeline.writes = 0;
         pipeline.load = pipeline.load.filter(|(stage, _)| *stage == Stage::Committed);
         pipeline.phase = Phase::Planning(match (pipeline.has, pipeline.behind && !trusts_copy) {
             (false, _) => History::New,
@@ -215,8 +218,11 @@ impl World {
         if history == History::New || contested {
             pipeline.took = self.now;
         }
-        (pipeline.era, pipeline.phase) = (pipeline.era.max(least_era), Phase::Running);
-        (pipeline.has, pipeline.had, pipeline.behind) = (true, true, false);
+        pipeline.era = pipeline.era.max(least_era);
+        pipeline.phase = Phase::Running;
+        pipeline.has = true;
+        pipeline.had = true;
+        pipeline.behind = false;
         Ok(())
     }
 
@@ -314,7 +320,8 @@ fn history(broken: &'static str, seed: u64) -> Result<u32, String> {
     let mut rng = Rng::with_seed(seed);
     let mut pipeline = |id| {
         let mut wanted = Claim::default();
-        (wanted.pipeline, wanted.shard) = (id, ["a", "a", "a", "b", ""][rng.usize(..5)].to_owned());
+        wanted.pipeline = id;
+        wanted.shard = ["a", "a", "a", "b", ""][rng.usize(..5)].to_owned();
         wanted.fingerprint = u8::from(rng.u8(..6) == 0).to_string();
         Pipeline { wanted, era: rng.u32(..20), ..Pipeline::default() }
     };
@@ -341,7 +348,9 @@ fn history(broken: &'static str, seed: u64) -> Result<u32, String> {
             88..92 => world.pipelines[p].phase = Phase::Down,
             92 if world.pipelines[p].had && world.pipelines[p].load.is_none() => {
                 let pipeline = &mut world.pipelines[p];
-                (pipeline.has, pipeline.behind, pipeline.phase) = (true, true, Phase::Down);
+                pipeline.has = true;
+                pipeline.behind = true;
+                pipeline.phase = Phase::Down;
             }
             _ if retires && now > 60 => world.retire(0),
             _ => {}
@@ -372,7 +381,8 @@ fn each_broken_rule_is_noticed_and_explained() {
 fn stored_targets_are_adopted_only_if_nobody_could_have_claimed_them() {
     let claim = |pipeline, shard: &str, state, era| {
         let mut claim = Claim::default();
-        (claim.pipeline, claim.shard) = (pipeline, shard.to_owned());
+        claim.pipeline = pipeline;
+        claim.shard = shard.to_owned();
         with(&claim, state, era, 1)
     };
     let plan = |claims: &[Claim], shard, history| View::new(claims, 1).plan(&claim(1, shard, Pending, 0), history);

@@ -35,8 +35,10 @@ impl Ledger {
         claims.dedup_by_key(|claim| claim.pipeline);
         for notice in &mut claims {
             // An acknowledgement adds 1 to the version. Add 2, so that a delayed one cannot overwrite this notice.
-            (notice.state, notice.version) = (ClaimState::Released, last.saturating_add(2));
-            (notice.shard, notice.fingerprint) = (SHARD.to_owned(), OPEN.to_owned());
+            notice.state = ClaimState::Released;
+            notice.version = last.saturating_add(2);
+            notice.shard = SHARD.to_owned();
+            notice.fingerprint = OPEN.to_owned();
         }
         if claims.is_empty() { Ok(()) } else { self.client.claims(&table.database).write(&claims).await }
     }
@@ -59,7 +61,8 @@ impl Ledger {
     pub(crate) fn take_notices(&self) -> Vec<(String, Claim)> {
         let mut notices = core::mem::take(&mut self.book().notices);
         for (_, notice) in &mut notices {
-            (notice.fingerprint, notice.version) = (String::new(), notice.version.saturating_add(1));
+            notice.fingerprint = String::new();
+            notice.version = notice.version.saturating_add(1);
         }
         notices
     }

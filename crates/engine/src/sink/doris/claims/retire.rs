@@ -108,7 +108,9 @@ pub(crate) async fn retire(client: &DorisClient, pipeline: u64) -> Result<Retire
                 for claim in &mut claims {
                     // The claim's era may be outdated. `last_era` comes from the marker table, which is updated at
                     // every startup.
-                    (claim.state, claim.era, claim.version) = (ClaimState::Retired, claim.era.max(last_era), i64::MAX);
+                    claim.state = ClaimState::Retired;
+                    claim.era = claim.era.max(last_era);
+                    claim.version = i64::MAX;
                 }
                 if core::mem::replace(&mut is_written, true) {
                     sleep(PAUSE.saturating_mul(10)).await;

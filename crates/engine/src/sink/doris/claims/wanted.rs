@@ -49,7 +49,9 @@ impl Claimant {
     ) -> Wanted {
         let mut claim = Claim::default();
         (_, claim.target, claim.shard) = self.slot(config, source, sink);
-        (claim.pipeline, claim.name, claim.server) = (self.pipeline, config.name.clone(), self.server.clone());
+        claim.pipeline = self.pipeline;
+        claim.name = config.name.clone();
+        claim.server = self.server.clone();
         claim.source = source.to_string();
         if !claim.shard.is_empty() {
             claim.fingerprint = self.fingerprint(config, (source, sink, mode));

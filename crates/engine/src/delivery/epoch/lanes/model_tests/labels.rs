@@ -78,7 +78,8 @@ impl Model {
         self.complete.insert(load);
         self.complete
             .extend(early.iter().filter(|_| self.flaw == Some(Flaw::NothingHeldBack)).map(|id| number(label(*id))));
-        (self.overlaps, self.early) = (self.overlaps.saturating_add(early.len()), early);
+        self.overlaps = self.overlaps.saturating_add(early.len());
+        self.early = early;
         let arrives = self.world.random.bool();
         self.doris.receive(arrives.then_some(load), &self.world);
         // The reply can be lost.
