@@ -208,7 +208,7 @@ impl DorisClient {
         ours: &str,
         patience: Duration,
     ) -> Result<Altered, SinkError> {
-        self.step((database, table), (&change.into(), ""), Some(ours), patience).await
+        self.step((database, table), &change.into(), "", Some(ours), patience).await
     }
 
     /// Applies one step and waits until it is complete, like [`alter_column`](Self::alter_column). It does not check
@@ -236,13 +236,14 @@ impl DorisClient {
         comment: &str,
         patience: Duration,
     ) -> Result<Altered, SinkError> {
-        self.step(place, (step, comment), None, patience).await
+        self.step(place, step, comment, None, patience).await
     }
 
     async fn step(
         &self,
         (database, table): (&str, &str),
-        (change, comment): (&SchemaStep, &str),
+        change: &SchemaStep,
+        comment: &str,
         ours: Option<&str>,
         patience: Duration,
     ) -> Result<Altered, SinkError> {

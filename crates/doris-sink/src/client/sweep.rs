@@ -39,7 +39,8 @@ pub enum StaleRows<'a> {
 fn statements(
     table: &str,
     found: &FoundTable,
-    (up_to, only): (i64, Option<&str>),
+    up_to: i64,
+    only: Option<&str>,
     stale: StaleRows<'_>,
     hint: &str,
 ) -> [String; 2] {
@@ -99,7 +100,7 @@ impl DorisClient {
         up_to: i64,
         stale: StaleRows<'_>,
     ) -> Result<u64, SinkError> {
-        self.sweep_where(table, &self.swept_table(table).await?, (up_to, Some(&layout.is_key(key))), stale).await
+        self.sweep_where(table, &self.swept_table(table).await?, up_to, Some(&layout.is_key(key)), stale).await
     }
 
     /// Like [`sweep`](Self::sweep), for the rows in `rows` whose sequence numbers are at most `up_to`.
@@ -126,10 +127,7 @@ impl DorisClient {
             let next = async {
                 let range = self.key_range(rows, &found.table.columns, &after, ROWS_PER_STATEMENT).await?;
                 let filter = rows.within(range.condition.as_deref()).filter();
-                Ok::<_, SinkError>((
-                    self.sweep_where(table, &found, (up_to, filter.as_deref()), stale).await?,
-                    range.end,
-                ))
+                Ok::<_, SinkError>((self.sweep_where(table, &found, up_to, filter.as_deref(), stale).await?, range.end))
             };
             match next.await {
                 Ok((removed, None)) => return Ok(total.saturating_add(removed)),
@@ -152,13 +150,14 @@ impl DorisClient {
         &self,
         (database, table): (&str, &str),
         found: &FoundTable,
-        rows: (i64, Option<&str>),
+        up_to: i64,
+        only: Option<&str>,
         stale: StaleRows<'_>,
     ) -> Result<u64, SinkError> {
         let what = format!("removing stale rows from {database}.{table}");
         let mut session = self.writing_session(&what).await?;
         let hint = self.fresh_hint(&what, &mut session).await?;
-        let [selected, insert] = statements(&name(database, table), found, rows, stale, &hint);
+        let [selected, insert] = statements(&name(database, table), found, up_to, only, stale, &hint);
         let count = format!("SELECT COUNT(*) FROM {selected}");
         let failed = |error| self.sql.refused(&count, &what, error);
         let mut first = None;

@@ -36,8 +36,10 @@ pub(crate) struct Exposure {
 
 impl Exposure {
     pub(crate) fn new(
-        (source, notes): (QualifiedName, &TableNotes),
-        (sink, mode): (QualifiedName, TableMode),
+        source: QualifiedName,
+        notes: &TableNotes,
+        sink: QualifiedName,
+        mode: TableMode,
         column: String,
         up_to: i64,
     ) -> Self {
@@ -64,7 +66,7 @@ impl Exposure {
     }
 
     /// Those of a table's `columns` that may have the clear text. A table that `is_old` has missed later renames.
-    pub(crate) fn suspects<'c>(&mut self, (table, is_old): (&str, bool), columns: &[&'c str]) -> Vec<&'c str> {
+    pub(crate) fn suspects<'c>(&mut self, table: &str, is_old: bool, columns: &[&'c str]) -> Vec<&'c str> {
         let is_named = |name: &&str| {
             let stem = name.rsplit_once("_until_").map_or(*name, |(stem, _)| stem);
             [*name, stem].iter().any(|name| name.eq_ignore_ascii_case(&self.column))
@@ -89,18 +91,17 @@ mod tests {
     fn an_old_table_is_searched_by_earlier_names_or_else_by_unknown_ones() {
         let notes = TableNotes { renames: vec![("tel".into(), "phone".into())], ..TableNotes::default() };
         let mut exposure = Exposure::new(
-            (QualifiedName::new("d", "t"), &notes),
-            (QualifiedName::new("", ""), TableMode::Append),
+            QualifiedName::new("d", "t"),
+            &notes,
+            QualifiedName::new("", ""),
+            TableMode::Append,
             "phone".into(),
             1,
         );
         exposure.present = ["id", "phone", "tel"].map(str::to_owned).into();
-        assert_eq!(
-            exposure.suspects(("t", false), &["id", "phone", "tel", "phone_until_1"]),
-            ["phone", "phone_until_1"]
-        );
-        assert_eq!(exposure.suspects(("a", true), &["id", "tel", "dropped"]), ["tel"]);
-        assert!(exposure.suspects(("a", true), &["id", "dropped"]).is_empty());
-        assert_eq!(exposure.suspects(("b", true), &["_ms_op", "id", "number"]), ["number"]);
+        assert_eq!(exposure.suspects("t", false, &["id", "phone", "tel", "phone_until_1"]), ["phone", "phone_until_1"]);
+        assert_eq!(exposure.suspects("a", true, &["id", "tel", "dropped"]), ["tel"]);
+        assert!(exposure.suspects("a", true, &["id", "dropped"]).is_empty());
+        assert_eq!(exposure.suspects("b", true, &["_ms_op", "id", "number"]), ["number"]);
     }
 }

@@ -29,7 +29,8 @@ fn has_state(values: &BTreeMap<String, String>) -> bool {
 /// Moves the state into the backend `to`, whose location is `place`. The callback `beside` copies the associated files.
 pub(crate) fn carry(
     from: &mut impl Backend,
-    (to, place): (&mut impl Backend, &str),
+    to: &mut impl Backend,
+    place: &str,
     id: &str,
     beside: impl FnOnce() -> Result<(), StoreError>,
 ) -> Result<(), MoveError> {
@@ -88,19 +89,14 @@ mod tests {
         let mut a = MemoryBackend::default();
         let mut b = MemoryBackend::default();
         a.write(&state::write(&state).unwrap()).unwrap();
-        assert!(matches!(carry(&mut a.clone(), (&mut a, "a"), "0", || Ok(())), Err(MoveError::Taken)));
+        assert!(matches!(carry(&mut a.clone(), &mut a, "a", "0", || Ok(())), Err(MoveError::Taken)));
         for writes in (0..3).map(AtomicI32::new) {
             assert!(
-                carry(
-                    &mut FailingBackend(&mut a, &writes),
-                    (&mut FailingBackend(&mut b, &writes), "b"),
-                    "1",
-                    || Ok(())
-                )
-                .is_err()
+                carry(&mut FailingBackend(&mut a, &writes), &mut FailingBackend(&mut b, &writes), "b", "1", || Ok(()))
+                    .is_err()
             );
             assert!(opens(&a).is_none() || opens(&b).is_none());
-            carry(&mut a, (&mut b, "b"), "2", || Ok(())).unwrap();
+            carry(&mut a, &mut b, "b", "2", || Ok(())).unwrap();
             assert_eq!((opens(&a), opens(&b)), (None, Some(state.clone())));
             core::mem::swap(&mut a, &mut b);
         }

@@ -64,7 +64,8 @@ impl<B: Backend + ?Sized> Store<B> {
         &mut self,
         era: u32,
         record: &EpochRecord,
-        (history, floor): (&History, Option<Floor>),
+        history: &History,
+        floor: Option<Floor>,
         unpublished: &[(TargetNo, String, String)],
         postponed: &BTreeSet<(String, String)>,
     ) -> Result<Recording, StoreError> {

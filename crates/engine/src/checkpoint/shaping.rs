@@ -46,7 +46,8 @@ impl<B: Backend + ?Sized> Store<B> {
     pub(crate) fn reshape(
         &mut self,
         era: u32,
-        (settings, hash_version): (&Shaping, Option<u8>),
+        settings: &Shaping,
+        hash_version: Option<u8>,
         writes: &[TableWrite],
     ) -> Result<(), StoreError> {
         let stored = self.decoded::<StoredShaping>(SHAPING)?.unwrap_or_default();

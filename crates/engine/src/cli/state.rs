@@ -65,7 +65,7 @@ pub(super) fn move_state(pipeline: &Locator, back: bool) -> Result<String, Strin
         let mut object = lease;
         let mut file = FileBackend::open(&dir).map_err(|e| e.to_string())?;
         if !back {
-            return carry(&mut file, (&mut object, to), &me.id, || {
+            return carry(&mut file, &mut object, to, &me.id, || {
                 loads.labels().try_for_each(|label| loads.upload(&label))
             })
             .map_err(told);
@@ -76,7 +76,7 @@ pub(super) fn move_state(pipeline: &Locator, back: bool) -> Result<String, Strin
             crate::verify::files::forget(&dir).map_err(failed)?;
             loads.download_all()
         };
-        carry(&mut object, (&mut file, to), &me.id, beside).map_err(told)?;
+        carry(&mut object, &mut file, to, &me.id, beside).map_err(told)?;
         Store::new(file).clear_metadata(MetadataKey::Worker).map_err(|e| e.to_string())
     })?;
     let next = if back {

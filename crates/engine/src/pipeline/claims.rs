@@ -108,7 +108,7 @@ impl StartClaims {
             StartMode::New | StartMode::Dropped => History::Emptied,
         };
         let wants = |(is_stored, source, sink, mode)| {
-            claimant.wants(config, (&source, &sink, mode), if is_stored { history } else { History::New })
+            claimant.wants(config, &source, &sink, mode, if is_stored { history } else { History::New })
         };
         let wanted: Vec<Wanted> = routes.into_iter().map(wants).collect();
         let databases = remember(store, &wanted)?;

@@ -55,7 +55,7 @@ async fn search(
     for table in client.tables(database, &dated_prefix(target)).await?.iter().map(String::as_str).chain([target]) {
         let columns = client.describe_table(database, table).await?.map(|table| table.columns).unwrap_or_default();
         let is_old = is_gone || table != target;
-        let suspects = exposure.suspects((table, is_old), &Vec::from_iter(columns.iter().map(|column| &*column.name)));
+        let suspects = exposure.suspects(table, is_old, &Vec::from_iter(columns.iter().map(|column| &*column.name)));
         let rows = RowSet::new((database, table), mode, shard.as_deref().filter(|_| table == target));
         let name = format!("{}.{}", quote_name(database), quote_name(table));
         for column in columns.iter().filter(|column| suspects.contains(&&*column.name)) {

@@ -156,7 +156,7 @@ pub(super) async fn advance(preparer: &TablePreparer, removal: Removal) -> Resul
         return Err("the last rows are committed but not visible yet".to_owned());
     }
     if let Some((heir, _)) = &removal.heir {
-        let wanted = [claims.claimant.wants(config, (heir, table, TableMode::Upsert), History::New)];
+        let wanted = [claims.claimant.wants(config, heir, table, TableMode::Upsert, History::New)];
         if !obstacles(client, &wanted, |_| false).await.map_err(|e| chain(&e))?.is_empty() {
             // Start again, so that the dated table gets all rows.
             return Ok(Some(Removal { heir: None, copied: None, ..removal }));

@@ -74,7 +74,7 @@ impl UnusedTables {
             let archive = Archive { is_foreign, ..Archive::MIRROR };
             let Some(permit) = grant(Reason::ReadAgain, archive).and_then(Permit::full) else { return Ok(()) };
             let new = TargetTable { table: rebuild_name(pipeline, table, &mut fastrand::Rng::new()), ..plan.clone() };
-            drop_unfinished(client, (pipeline, &name), &new.table).await?;
+            drop_unfinished(client, pipeline, &name, &new.table).await?;
             client.create_table_with(&new, &layout.replicated(&client.replication(database).await?)).await?;
             replace(client, (database, table), &new.table, OldTable::Dropped(permit)).await?;
         }

@@ -6,6 +6,7 @@ use super::start::StartPlan;
 use crate::checkpoint::exposure::Exposure;
 use crate::checkpoint::{PendingChanges, TableNotes};
 use crate::config::{Config, NameCase};
+use crate::delivery::TableMode;
 use crate::schema::hidden::is_among;
 use crate::schema::ident::QualifiedName;
 use std::collections::BTreeMap;
@@ -45,7 +46,7 @@ pub(crate) fn all<'r>(
     let reshaped = BTreeMap::from_iter(reshaped.map(|target| (target.no, target)));
     let tables = BTreeMap::from_iter(plan.tables.iter().map(|table| (name(&table.schema), &table.schema)));
     let mut add = |(source, notes): ((&str, &str), &TableNotes),
-                   sink: &(_, _),
+                   (sink, mode): &(QualifiedName, TableMode),
                    columns: &[String],
                    changed: Option<&Reshaped>| {
         let hidden = newly_hidden(configs, plan.case, source, notes, &[columns, &notes.all_kept()].concat());
@@ -54,7 +55,7 @@ pub(crate) fn all<'r>(
         let present = Vec::from_iter(names.chain(columns).chain(changed.iter().flat_map(|it| &it.columns)).cloned());
         for column in hidden.into_iter().chain(changed.iter().flat_map(|it| it.exposed.clone())) {
             let exposure =
-                Exposure::new((QualifiedName::new(source.0, source.1), notes), Clone::clone(sink), column, up_to);
+                Exposure::new(QualifiedName::new(source.0, source.1), notes, sink.clone(), *mode, column, up_to);
             all.push(Exposure { present: present.clone(), ..exposure });
         }
     };

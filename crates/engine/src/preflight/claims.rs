@@ -29,7 +29,7 @@ pub(super) async fn check(
         let source = QualifiedName::of(&catalog.tables.get(*table)?.schema);
         let sink = QualifiedName::new(&target.database, &target.table);
         let is_new = !found.columns.contains_key(&source);
-        is_new.then(|| claimant.wants(config, (&source, &sink, target.mode), History::New))
+        is_new.then(|| claimant.wants(config, &source, &sink, target.mode, History::New))
     };
     let wanted: Vec<_> = plans.iter().filter_map(wants).collect();
     let sources: BTreeSet<&str> = wanted.iter().map(|wanted| &*wanted.claim.source).collect();

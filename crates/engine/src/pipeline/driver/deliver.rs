@@ -397,7 +397,7 @@ impl Driver<'_> {
                     let (unseen, postponed) = (self.sink.unseen_loads(), postponed_loads(&self.dispatcher, &self.sink));
                     self.reporter.waits.enter(Some(Resource::Disk), Instant::now());
                     self.commits.recording =
-                        Some(self.store.begin_record(self.era, &record, (&history, floor), &unseen, &postponed)?);
+                        Some(self.store.begin_record(self.era, &record, &history, floor, &unseen, &postponed)?);
                     self.reporter.waits.resume(Instant::now());
                     if let Some(permit) = self.commits.permit().now_or_never() {
                         self.recorded(permit?).await?;

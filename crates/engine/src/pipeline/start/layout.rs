@@ -239,7 +239,7 @@ impl Layout {
             }
         }
         if store.was_emptied()? {
-            nothing_is_lost(client, (&plan.routing.targets, pending), &config.state_dir).await?;
+            nothing_is_lost(client, &plan.routing.targets, pending, &config.state_dir).await?;
         }
         self.executor.recovered(&state.stream, &self.recovered);
         self.last_loads = LastLoads::read(store, state, pending)?;

@@ -192,7 +192,8 @@ pub(super) fn store_tables(
     recovered.retain(|no, _| !executor.is_out(*no));
     Ok(store.reshape(
         *era,
-        (config.shaping(), config.shapes().hash_version),
+        config.shaping(),
+        config.shapes().hash_version,
         &[core::mem::take(removal), executor.take_writes()].concat(),
     )?)
 }

@@ -91,7 +91,9 @@ pub(crate) async fn sweep(client: &DorisClient, rows: RowSet<'_>, permit: Permit
 pub(crate) async fn sweep_key(
     client: &DorisClient,
     table: (&str, &str),
-    (layout, key, sequence): (&Layout, &SinkKey, i64),
+    layout: &Layout,
+    key: &SinkKey,
+    sequence: i64,
     permit: Permit<'_>,
 ) -> Result<(), SinkError> {
     if permit.spared() >= Some(sequence) {
@@ -103,7 +105,8 @@ pub(crate) async fn sweep_key(
 /// Deletes a row with SQL, for a key that cannot be sent in a load.
 pub(crate) async fn delete_key(
     session: &mut Session,
-    (layout, key): (&Layout, &SinkKey),
+    layout: &Layout,
+    key: &SinkKey,
     _: FullPermit,
 ) -> Result<(), SinkError> {
     session.delete(layout, key).await
@@ -113,7 +116,8 @@ pub(crate) async fn delete_key(
 /// their rows, so no removal `Permit` is needed.
 pub(crate) async fn drop_unfinished(
     client: &DorisClient,
-    (pipeline, table): (u64, &QualifiedName),
+    pipeline: u64,
+    table: &QualifiedName,
     but: &str,
 ) -> Result<(), SinkError> {
     let database = &*table.database;

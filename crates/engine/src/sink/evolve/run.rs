@@ -295,7 +295,7 @@ impl Work {
     ) -> Result<(), SinkError> {
         let name = &self.destination.name.table;
         if !self.has_leftover {
-            drop_unfinished(&self.client, (self.pipeline, &self.destination.name), &plan.table).await?;
+            drop_unfinished(&self.client, self.pipeline, &self.destination.name, &plan.table).await?;
         }
         let model = if plan.mode.mirrors_source() { Model::Unique } else { Model::Duplicate };
         if visible.model != model {

@@ -140,7 +140,7 @@ impl<'c> Live<'c> {
             self.watch.check().await?;
             let client = &self.context.link.setup.client;
             let plan = &self.subject.plan;
-            sweep_key(client, (&plan.database, &plan.table), (&self.rows.layout, key, seq), permit).await?;
+            sweep_key(client, (&plan.database, &plan.table), &self.rows.layout, key, seq, permit).await?;
         }
         Ok(())
     }
@@ -255,7 +255,7 @@ impl Sides for Live<'_> {
                 && let Some(permit) = self.permit_to_delete()
             {
                 self.watch.check().await?;
-                if let Err(reason) = delete_key(&mut self.context.doris, (&self.rows.layout, key), permit).await {
+                if let Err(reason) = delete_key(&mut self.context.doris, &self.rows.layout, key, permit).await {
                     tracing::warn!(%reason, "cannot delete a row that only Doris has; it stays a difference");
                 }
             }

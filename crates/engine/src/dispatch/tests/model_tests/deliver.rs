@@ -123,7 +123,7 @@ impl World {
         // A crash would seldom hit this moment by chance.
         let crashes = waiting.iter().any(is_left) && self.random.bool();
         let history = self.dispatcher.history_for(record, floor.as_ref());
-        let recording = self.store.begin_record(self.era, record, (&history, floor), &[], &BTreeSet::new())?;
+        let recording = self.store.begin_record(self.era, record, &history, floor, &[], &BTreeSet::new())?;
         self.recording = recording.now_or_never().transpose()?;
         if crashes { self.restart() } else { Ok(()) }
     }

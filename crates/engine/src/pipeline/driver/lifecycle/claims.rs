@@ -68,7 +68,7 @@ pub(super) fn unclaimed(
     ledger: &Ledger,
     (source, routes): (&QualifiedName, &[(QualifiedName, TableMode)]),
 ) -> Vec<Wanted> {
-    let wants = |(sink, mode): &_| ledger.claimant.wants(config, (source, sink, *mode), History::New);
+    let wants = |(sink, mode): &_| ledger.claimant.wants(config, source, sink, *mode, History::New);
     routes.iter().map(wants).filter(|wanted| !ledger.has_won(wanted)).collect()
 }
 

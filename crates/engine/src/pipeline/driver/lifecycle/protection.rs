@@ -48,7 +48,7 @@ pub(super) fn search_taken_over(
     for (_, target) in topology.targets_of(topology.source(&source)?) {
         let sink = target.name.clone();
         for column in hidden.iter().filter(|_| notes.replaces.contains(&sink) || notes.taken_over.contains(&sink)) {
-            let exposure = Exposure::new((source.clone(), notes), (sink.clone(), target.mode), column.clone(), up_to);
+            let exposure = Exposure::new(source.clone(), notes, sink.clone(), target.mode, column.clone(), up_to);
             search.add(exposure, store)?;
         }
     }

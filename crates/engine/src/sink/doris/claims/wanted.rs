@@ -44,7 +44,9 @@ impl Claimant {
     pub(crate) fn wants(
         &self,
         config: &Config,
-        (source, sink, mode): (&QualifiedName, &QualifiedName, TableMode),
+        source: &QualifiedName,
+        sink: &QualifiedName,
+        mode: TableMode,
         history: History,
     ) -> Wanted {
         let mut claim = Claim::default();
@@ -54,18 +56,14 @@ impl Claimant {
         claim.server = self.server.clone();
         claim.source = source.to_string();
         if !claim.shard.is_empty() {
-            claim.fingerprint = self.fingerprint(config, (source, sink, mode));
+            claim.fingerprint = self.fingerprint(config, source, sink, mode);
         }
         Wanted { source: source.clone(), sink: sink.clone(), claim, history }
     }
 
     /// Lists the settings on which all owners of a merged table must agree. They do not depend on a shard's schema,
     /// since shards are altered at different times.
-    fn fingerprint(
-        &self,
-        config: &Config,
-        (source, sink, mode): (&QualifiedName, &QualifiedName, TableMode),
-    ) -> String {
+    fn fingerprint(&self, config: &Config, source: &QualifiedName, sink: &QualifiedName, mode: TableMode) -> String {
         let sections =
             config.shapes().of_target((&source.database, &source.table), (&sink.database, &sink.table), self.case);
         let columns = || sections.iter().flat_map(|section| &section.columns);

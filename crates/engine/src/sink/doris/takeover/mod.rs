@@ -240,7 +240,7 @@ impl Marks {
             let labels = Labels::stored(store, &state, &state.targets, era)?;
             let is_latest = search.continues && !behind && self.refused.is_empty();
             let known = if is_latest { LastLoads::read(store, &state, search.pending)? } else { LastLoads::default() };
-            self.settle_others(&state, (&labels, &known), databases).await?;
+            self.settle_others(&state, &labels, &known, databases).await?;
         }
         let last = if self.refused.is_empty() { last } else { i64::MAX };
         let mut look = self.look(&store.reached()?, search, last, behind).await?;
@@ -446,7 +446,8 @@ impl Marks {
     async fn settle_others(
         &self,
         state: &StoredState,
-        (labels, known): (&Labels, &LastLoads),
+        labels: &Labels,
+        known: &LastLoads,
         databases: &BTreeSet<String>,
     ) -> Result<(), RunError> {
         let record = state.record.iter().filter(|record| !record.committed).flat_map(|record| &record.loads);

@@ -87,7 +87,8 @@ fn is_live(target: &StoredTarget) -> bool {
 /// Checks that an empty state file was left by a crash during its creation. In that case, no target has rows from a pipeline.
 pub(crate) async fn nothing_is_lost(
     client: &DorisClient,
-    (targets, pending): (&[StoredTarget], &PendingChanges),
+    targets: &[StoredTarget],
+    pending: &PendingChanges,
     state_dir: &Path,
 ) -> Result<(), RunError> {
     let ranges: Vec<_> =
