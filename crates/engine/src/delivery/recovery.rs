@@ -129,8 +129,7 @@ fn plan_target(
     let fate_of = |l: &LoadRecord| fates.get(&l.txn).copied().unwrap_or(LoadFate::Lost { maybe: true });
     let lost = loads.iter().position(|l| matches!(fate_of(l), LoadFate::Lost { .. } | LoadFate::AskData));
     // Loads sealed from one batch count as lost together.
-    let lost =
-        lost.map(|lost| (0..lost).rev().take_while(|i| loads.get(*i).is_some_and(|l| l.more)).last().unwrap_or(lost));
+    let lost = lost.map(|lost| batch_start(loads, lost));
     let mut may_hold_more = next.may_hold_more;
     let mut actions = Vec::with_capacity(loads.len());
     for (i, load) in loads.iter().enumerate() {
@@ -175,6 +174,16 @@ fn plan_target(
         }
     };
     Ok(TargetPlan { target, actions, resume })
+}
+
+/// The index of the first load that was sealed from the same batch as the load at `index`.
+fn batch_start(loads: &[&LoadRecord], mut index: usize) -> usize {
+    while let Some(previous) = index.checked_sub(1)
+        && loads.get(previous).is_some_and(|load| load.more)
+    {
+        index = previous;
+    }
+    index
 }
 
 /// Returns the position at which the shared stream restarts: the transactions that every target has received.

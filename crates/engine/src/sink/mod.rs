@@ -45,7 +45,9 @@ impl Sink {
 
     /// Whether all loads of a target that were committed before `time` are visible.
     pub(crate) fn shows_commits(&self, target: &AttachedTarget, time: Instant) -> bool {
-        !matches!(self, Self::Doris(doris) if [target.no, target.lane()].iter().any(|no| doris.publishing().has_unseen_before(*no, time)))
+        let Some(doris) = self.doris() else { return true };
+        let publishing = doris.publishing();
+        !publishing.has_unseen_before(target.no, time) && !publishing.has_unseen_before(target.lane(), time)
     }
 
     /// The last load of each table that may not be visible yet, with its database.
@@ -127,7 +129,7 @@ impl Sink {
     pub(crate) fn shows_snapshot(&self, target: &AttachedTarget, delivery: &crate::delivery::Delivery) -> bool {
         !target.filled
             && delivery.is_committed_through(target.no, target.filled_in)
-            && !matches!(self, Self::Doris(doris) if !doris.publishing().is_visible(target.lane(), target.filled_in))
+            && self.doris().is_none_or(|doris| doris.publishing().is_visible(target.lane(), target.filled_in))
     }
 
     /// Targets with a load that is slow to be published, and for how many milliseconds.

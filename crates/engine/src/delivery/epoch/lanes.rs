@@ -51,16 +51,16 @@ impl Delivery {
     /// Combines sealed loads for one merged table into a shared load, which uses `label` and the first part's ID.
     pub(crate) fn share(&mut self, parts: Vec<LoadId>, label: &str) {
         let Some(&id) = parts.first() else { return };
-        let last_turn = &mut self.lanes.last_turn;
+
         // When a shared load is split, the resulting loads keep its rank in the commit order.
         let earlier = self.loads.get(&id).and_then(|load| load.carrier);
-        let turn = earlier.map_or_else(
-            || {
-                *last_turn = last_turn.saturating_add(1);
-                *last_turn
-            },
-            |carrier| carrier.turn,
-        );
+        let turn = match earlier {
+            Some(carrier) => carrier.turn,
+            None => {
+                self.lanes.last_turn = self.lanes.last_turn.saturating_add(1);
+                self.lanes.last_turn
+            }
+        };
         if let Some(rest) = earlier.and_then(|carrier| self.lanes.parts.get_mut(&carrier.id)) {
             let moved: BTreeSet<&LoadId> = parts.iter().collect();
             rest.retain(|part| !moved.contains(part));
@@ -85,7 +85,9 @@ impl Delivery {
     pub(super) fn change_parts(&mut self, id: LoadId, mut change: impl FnMut(&mut Load)) {
         let alone = core::slice::from_ref(&id);
         for part in self.lanes.parts.get(&id).map_or(alone, Vec::as_slice) {
-            self.loads.get_mut(part).into_iter().for_each(&mut change);
+            if let Some(load) = self.loads.get_mut(part) {
+                change(load);
+            }
         }
     }
 
@@ -167,7 +169,13 @@ impl Delivery {
         let is_due = |no: &TargetNo| blocks && self.lane(*no) == lane && (loaded.contains(no) || !self.is_late(*no));
         let due: Vec<TargetNo> = closed.targets.iter().map(|change| change.target).filter(is_due).collect();
         let together = self.rules.hold(Broken::LaneIsLateTogether);
-        due.into_iter().filter_map(|no| Some((no, self.put_off_if(no, together)?))).collect()
+        let mut postponed = Vec::new();
+        for no in due {
+            if let Some(put_off) = self.put_off_if(no, together) {
+                postponed.push((no, put_off));
+            }
+        }
+        postponed
     }
 }
 

@@ -34,10 +34,19 @@ impl Delivery {
     pub(crate) fn discard_open(&mut self, target: TargetNo) -> (Vec<String>, Vec<u64>) {
         let of = |part| LoadId { epoch: self.filling, target, part };
         let removed = Vec::from_iter(self.loads.extract_if(of(0)..=of(u16::MAX), |_, _| true));
-        let unused = removed.into_iter().filter(|(id, load)| !self.has(load.carrier.map_or(*id, |carrier| carrier.id)));
-        let (labels, open): (_, Vec<_>) = unused.map(|(_, load)| (load.label, load.precommitted)).unzip();
+
+        let mut labels = Vec::new();
+        let mut open = Vec::new();
+        for (id, load) in removed {
+            let sent_as = load.carrier.map_or(id, |carrier| carrier.id);
+            if !self.has(sent_as) {
+                labels.push(load.label);
+                open.extend(load.precommitted.map(|(txn, _)| txn));
+            }
+        }
+
         self.prune_lanes();
-        (labels, open.into_iter().flatten().map(|(txn, _)| txn).collect())
+        (labels, open)
     }
 
     /// Returns a target's confirmed state and its unconfirmed loads. `closed` is the target's state after the last
@@ -65,12 +74,11 @@ impl Delivery {
             _ => late.and_then(|late| late.front()).is_some_and(|late| late.recorded),
         };
         let loads = loads.enumerate().map(|(index, (id, load))| {
-            load.record(
-                *id,
-                load.precommitted
-                    .filter(|_| is_permitted && index == committed)
-                    .map_or(LoadRecord::UNSENT, |(txn, _)| txn),
-            )
+            let txn = match load.precommitted {
+                Some((txn, _)) if is_permitted && index == committed => txn,
+                _ => LoadRecord::UNSENT,
+            };
+            load.record(*id, txn)
         });
         let mut progress = Progress { state: before_late.or(before_closed).unwrap_or(closed), loads: loads.collect() };
         progress.advance(committed);

@@ -322,24 +322,30 @@ impl Flights {
         let state = self.lock();
         let mut silent = BTreeSet::new();
         let silence = OUTAGE.max(state.response_time.saturating_mul(2));
-        let troubles = state.flights.values().filter_map(|flight| {
+
+        let mut troubles = Vec::new();
+        for flight in state.flights.values() {
             let (since, limit, reason) = match flight.rejection() {
                 // A "too many versions" error affects only one table, and shows that Doris is up.
-                Some((_, reason)) if says(reason, "[e-235]") || says(reason, "err=-235") => return None,
+                Some((_, reason)) if says(reason, "[e-235]") || says(reason, "err=-235") => continue,
                 Some((since, reason)) => (*since, REFUSED.saturating_mul(2), reason.as_str()),
-                None => (
-                    flight.silent_since()?,
-                    silence.saturating_add(flight.allowance).saturating_add(flight.progress.drain_time),
-                    "no response to a load or commit",
-                ),
+                None => {
+                    let Some(since) = flight.silent_since() else { continue };
+                    let limit = silence.saturating_add(flight.allowance).saturating_add(flight.progress.drain_time);
+                    (since, limit, "no response to a load or commit")
+                }
             };
             if since < last_commit || now.saturating_duration_since(since) < limit {
-                return None;
+                continue;
             }
+
             silent.insert(flight.request.map_or(flight.load.target, |(queue, _)| queue.lane));
-            (flight.rejection().is_some() || has_one_table || silent.len() > 1).then_some((since, reason))
-        });
-        troubles.min().map(|(since, reason)| (since, reason.to_owned()))
+            if flight.rejection().is_some() || has_one_table || silent.len() > 1 {
+                troubles.push((since, reason));
+            }
+        }
+
+        troubles.into_iter().min().map(|(since, reason)| (since, reason.to_owned()))
     }
 
     /// Whether requests are in flight and Doris accepts none of them.

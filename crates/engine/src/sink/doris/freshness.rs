@@ -96,13 +96,9 @@ impl FreshnessTable {
                 lines += &self.line(table, Some(*value), position, written.sequence);
             }
         }
-        lines.extend(
-            written
-                .rows
-                .keys()
-                .filter(|table| !rows.contains_key(*table))
-                .map(|table| self.line(table, None, None, written.sequence)),
-        );
+        for table in written.rows.keys().filter(|table| !rows.contains_key(*table)) {
+            lines += &self.line(table, None, None, written.sequence);
+        }
         written.rows = rows.into_iter().map(|(table, value)| (table, Some(value))).collect();
         let wanted = (!core::mem::replace(&mut written.is_complete, true)).then(|| written.rows.clone());
         let this = self.clone();
@@ -153,11 +149,9 @@ impl FreshnessTable {
     pub(crate) fn reset(&self, table: &str) -> impl Future<Output = Result<(), String>> + use<> {
         let mut written = self.begin();
         written.rows.extend([table, ALL_TABLES].map(|name| (name.to_owned(), None)));
-        self.clone().write(
-            [table, ALL_TABLES]
-                .map(|name| self.line(name, Some(Completeness::Incomplete), None, written.sequence))
-                .concat(),
-        )
+        let lines =
+            [table, ALL_TABLES].map(|name| self.line(name, Some(Completeness::Incomplete), None, written.sequence));
+        self.clone().write(lines.concat())
     }
 
     async fn write(self, lines: String) -> Result<(), String> {
@@ -179,7 +173,9 @@ impl FreshnessTable {
         result.map_err(|why| {
             let mut written = self.begin();
             written.is_complete = false;
-            written.rows.values_mut().for_each(|value| *value = None);
+            for value in written.rows.values_mut() {
+                *value = None;
+            }
             format!("cannot write {}.ms_freshness: {why}", self.database)
         })
     }

@@ -32,8 +32,12 @@ impl LastLoads {
         let all =
             unpublished.iter().map(|(no, _, label)| (*no, label)).chain(listed.map(|it| (it.id.target, &it.label)));
         let mut loads: BTreeMap<_, Vec<Label>> = BTreeMap::new();
-        for (table, label) in all.filter_map(|(no, label)| Some((tables.get(&no)?, label.parse().ok()?))) {
-            loads.entry(table.clone()).or_default().push(label);
+        for (no, label) in all {
+            if let Some(table) = tables.get(&no)
+                && let Ok(label) = label.parse()
+            {
+                loads.entry(table.clone()).or_default().push(label);
+            }
         }
         for labels in loads.values_mut() {
             labels.sort_by_key(|label| order(*label));

@@ -124,9 +124,11 @@ impl LoadLog {
     /// Downloads all saved loads from the object store.
     pub(crate) fn download_all(&self) -> Result<(), StoreError> {
         let names = self.lease.as_ref().map(Lease::load_labels).transpose()?.unwrap_or_default();
-        BTreeSet::from_iter(names.iter().filter_map(|name| name.split('.').next()))
-            .into_iter()
-            .try_for_each(|label| self.download(label))
+        let labels = BTreeSet::from_iter(names.iter().filter_map(|name| name.split('.').next()));
+        for label in labels {
+            self.download(label)?;
+        }
+        Ok(())
     }
 
     /// Returns the labels of the loads saved in the local state directory.
@@ -186,7 +188,9 @@ impl LoadLog {
     pub(crate) fn forget(&self, label: &str) {
         if let Some(lease) = &self.lease {
             let size = self.path(label).and_then(std::fs::metadata).map_or(0, |file| file.len());
-            object_names(label, size).iter().for_each(|name| lease.forget_load(name));
+            for name in object_names(label, size) {
+                lease.forget_load(&name);
+            }
         }
         // If deleting fails, the file is deleted at the next startup.
         if let Ok(path) = self.path(label) {
@@ -198,7 +202,9 @@ impl LoadLog {
     pub(crate) fn clear(&self) -> io::Result<()> {
         if let Some(lease) = &self.lease {
             // If listing fails, the saved loads are deleted at the next startup.
-            lease.load_labels().unwrap_or_default().iter().for_each(|label| lease.forget_load(label));
+            for label in lease.load_labels().unwrap_or_default() {
+                lease.forget_load(&label);
+            }
         }
         match std::fs::remove_dir_all(&self.folder) {
             Err(e) if e.kind() != io::ErrorKind::NotFound => Err(e),

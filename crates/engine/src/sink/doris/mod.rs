@@ -154,7 +154,10 @@ impl DorisSink {
         hooks: Hooks,
     ) -> Self {
         let publishing = Publishing::start(Arc::clone(marks.client()), labels.unused());
-        last.iter().for_each(|(target, (database, label))| publishing.committed(*target, database, *label));
+        for (target, (database, label)) in &last {
+            publishing.committed(*target, database, *label);
+        }
+
         Self {
             publishing,
             last_commit: Instant::now(),
@@ -421,11 +424,18 @@ impl DorisSink {
 
     /// The start and the reason of the current Doris outage. Rejections while other loads commit are table errors, not an outage.
     pub(crate) fn outage(&self, has_one_table: bool, now: Instant) -> Option<(Instant, String)> {
-        let statement = self.statement.filter(|since| now.saturating_duration_since(*since) >= flight::OUTAGE);
-        let question =
-            || self.publishing.trouble().filter(|(since, _)| now.saturating_duration_since(*since) >= flight::REFUSED);
-        let statement = || Some((statement?, "a statement on the SQL port is failing or not responding".to_owned()));
-        self.flights.outage(self.last_commit, has_one_table, now).or_else(question).or_else(statement)
+        if let Some(outage) = self.flights.outage(self.last_commit, has_one_table, now) {
+            return Some(outage);
+        }
+
+        if let Some((since, reason)) = self.publishing.trouble()
+            && now.saturating_duration_since(since) >= flight::REFUSED
+        {
+            return Some((since, reason));
+        }
+
+        let since = self.statement.filter(|since| now.saturating_duration_since(*since) >= flight::OUTAGE)?;
+        Some((since, "a statement on the SQL port is failing or not responding".to_owned()))
     }
 
     /// Whether no FE answers. Unlike rejected loads, this cannot be the fault of one table.
@@ -475,7 +485,9 @@ impl DorisSink {
     /// Removes loads from the load log once their epoch is marked as committed.
     pub(crate) fn forget<'l>(&self, labels: impl Iterator<Item = &'l str>) {
         if let CommitStrategy::Ahead(load_log) = &self.strategy {
-            labels.for_each(|label| load_log.forget(label));
+            for label in labels {
+                load_log.forget(label);
+            }
         }
     }
 

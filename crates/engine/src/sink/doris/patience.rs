@@ -67,7 +67,9 @@ impl Patience {
 
     /// Leaves an optional table to the main loop.
     pub(crate) fn postpone(&self, table: &QualifiedName) {
-        self.failures().tables.extend(self.is_optional(table).then(|| table.clone()));
+        if self.is_optional(table) {
+            self.failures().tables.insert(table.clone());
+        }
     }
 
     /// Like [`Self::ask`], but returns a permanent error.

@@ -87,8 +87,11 @@ impl Publishing {
         if known.unseen.is_empty() {
             known.has_work.notify_one();
         }
-        let entry = known.unseen.entry(target).and_modify(|unseen| unseen.rest.get_or_insert(load).label = label);
-        entry.or_insert_with(|| Unseen { database: database.to_owned(), first: load, rest: None });
+        if let Some(unseen) = known.unseen.get_mut(&target) {
+            unseen.rest.get_or_insert(load).label = label;
+        } else {
+            known.unseen.insert(target, Unseen { database: database.to_owned(), first: load, rest: None });
+        }
     }
 
     /// Starts the next round of lookups now.

@@ -29,12 +29,14 @@ impl LogThrottle {
     /// The wait's duration in seconds, if a log message is due.
     pub(crate) fn due(&mut self, now: Instant) -> Option<u64> {
         let age = now.saturating_duration_since(self.since);
-        (age >= self.next).then(|| {
-            while self.next <= age {
-                self.next = self.next.saturating_mul(3);
-            }
-            age.as_secs()
-        })
+        if age < self.next {
+            return None;
+        }
+
+        while self.next <= age {
+            self.next = self.next.saturating_mul(3);
+        }
+        Some(age.as_secs())
     }
 }
 

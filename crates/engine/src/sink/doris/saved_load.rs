@@ -61,7 +61,10 @@ impl Turn {
 
     /// The wait for the signal, unless it was given.
     pub(crate) fn pending(&self) -> Option<Wait<'static>> {
-        let turn = Some(self).filter(|turn| !*turn.0.borrow())?.clone();
+        if *self.0.borrow() {
+            return None;
+        }
+        let turn = self.clone();
         Some(Box::pin(async move { turn.wait().await }))
     }
 }
@@ -271,7 +274,9 @@ impl Ahead {
         if let Some(turn) = pacing.before_commit().filter(|_| head.partial) {
             turn.await;
         }
-        if let Some((database, before)) = before.filter(|_| head.partial) {
+        if head.partial
+            && let Some((database, before)) = before
+        {
             visible(client, database, *before).await?;
         }
         let format = if head.csv { Format::Csv } else { Format::Json };

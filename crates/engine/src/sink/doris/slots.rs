@@ -118,16 +118,19 @@ impl Slots {
 
     /// Starts the next request that may run, if any.
     pub(super) fn admit(&mut self) -> Option<Ticket> {
-        let (kind, (ticket, queue)) = [Kind::Commit, Kind::Load, Kind::Bulk].into_iter().find_map(|kind| {
-            self.waiting(kind).next().filter(|_| self.running(kind).count() < self.max_running)?;
-            Some((kind, if kind == Kind::Bulk { self.next_bulk() } else { self.next_small(kind) }?))
-        })?;
-        self.remove(ticket, kind);
-        self.running.insert(
-            ticket,
-            Running { queue, kind, began_slow: self.slow.contains_key(&queue), is_silent: false, is_uploading: false },
-        );
-        Some(ticket)
+        for kind in [Kind::Commit, Kind::Load, Kind::Bulk] {
+            if self.waiting(kind).next().is_none() || self.running(kind).count() >= self.max_running {
+                continue;
+            }
+            let next = if kind == Kind::Bulk { self.next_bulk() } else { self.next_small(kind) };
+            let Some((ticket, queue)) = next else { continue };
+
+            self.remove(ticket, kind);
+            let began_slow = self.slow.contains_key(&queue);
+            self.running.insert(ticket, Running { queue, kind, began_slow, is_silent: false, is_uploading: false });
+            return Some(ticket);
+        }
+        None
     }
 
     fn running(&self, kind: Kind) -> impl Iterator<Item = &Running> {

@@ -103,12 +103,11 @@ impl TabletMonitor {
         let is_partitioned = target.mapping.partition_by().is_some();
         self.tasks.spawn(supervised(async move {
             let _turn = turn.lock().await;
-            (
-                lane,
-                warning(&client, &source, (&database, &table), is_partitioned)
-                    .await
-                    .inspect(|text| tracing::warn!("{text}")),
-            )
+            let found = warning(&client, &source, (&database, &table), is_partitioned).await;
+            if let Some(text) = &found {
+                tracing::warn!("{text}");
+            }
+            (lane, found)
         }));
     }
 

@@ -82,9 +82,12 @@ impl Labels {
         let all = databases.into_iter().map(|database| (database, TargetNo(ALL_TARGETS)));
         let mut before: BTreeMap<String, Vec<Label>> = BTreeMap::new();
         for (database, target) in targets.into_iter().chain(all) {
-            let labels = eras().flat_map(|era| (1..=epochs as u64).map(move |n| (era, epoch.saturating_add(n))));
-            let labels = labels.filter_map(|(era, epoch)| Label::new(state.pipeline, target.0, era, epoch, 0).ok());
-            before.entry(database.to_owned()).or_default().extend(labels);
+            let labels = before.entry(database.to_owned()).or_default();
+            for era in eras() {
+                for offset in 1..=epochs as u64 {
+                    labels.extend(Label::new(state.pipeline, target.0, era, epoch.saturating_add(offset), 0).ok());
+                }
+            }
         }
         Self { pipeline: state.pipeline, era, before }
     }

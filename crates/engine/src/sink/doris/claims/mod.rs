@@ -100,8 +100,11 @@ impl Book {
             let key = (database.to_string(), target.clone());
             let owners = TableOwners::of(view, wanted);
             self.tables.remove(&key);
-            owners.iter().filter_map(|owners| owners.conflict.clone()).for_each(|conflict| self.warn_once(conflict));
-            self.tables.extend(owners.map(|owners| (key, owners)));
+            let Some(owners) = owners else { continue };
+            if let Some(conflict) = &owners.conflict {
+                self.warn_once(conflict.clone());
+            }
+            self.tables.insert(key, owners);
         }
     }
 }
@@ -134,7 +137,9 @@ impl From<SinkError> for Trouble {
 
 fn by_database<'w>(wanted: impl IntoIterator<Item = &'w Wanted>) -> BTreeMap<&'w str, Vec<&'w Wanted>> {
     let mut all: BTreeMap<&str, Vec<&Wanted>> = BTreeMap::new();
-    wanted.into_iter().for_each(|wanted| all.entry(&wanted.sink.database).or_default().push(wanted));
+    for wanted in wanted {
+        all.entry(&wanted.sink.database).or_default().push(wanted);
+    }
     all
 }
 
@@ -286,12 +291,14 @@ impl Ledger {
             }
             plans.retain(|(wanted, ..)| !blocked.contains(&wanted.source));
             let stamp = |wanted: &Wanted, state| self.book().stamp(database, &wanted.claim, state);
-            let first = |(wanted, plan, _): &(&Wanted, Plan, bool)| match plan {
-                Plan::Contest => Some(stamp(wanted, ClaimState::Pending)),
-                Plan::Confirm => Some(stamp(wanted, ClaimState::Owned)),
-                _ => None,
-            };
-            let first: Vec<Claim> = plans.iter().filter_map(first).collect();
+            let mut first = Vec::new();
+            for (wanted, plan, _) in &plans {
+                match plan {
+                    Plan::Contest => first.push(stamp(wanted, ClaimState::Pending)),
+                    Plan::Confirm => first.push(stamp(wanted, ClaimState::Owned)),
+                    _ => {}
+                }
+            }
             if !first.is_empty() {
                 if !exists {
                     self.client.ensure_database(database).await?;
@@ -304,11 +311,16 @@ impl Ledger {
             let mut won = Vec::new();
             let mut loses_held = false;
             for (one, plan, held) in plans {
-                let obstacle = (plan == Plan::Contest).then(|| view.obstacle(&one.claim, one.history));
-                let state = |lost: bool| if lost { ClaimState::Released } else { ClaimState::Owned };
-                second.extend(obstacle.as_ref().map(|obstacle| stamp(one, state(obstacle.is_some()))));
-                loses_held |= held && matches!(obstacle, Some(Some(_)));
-                match obstacle.flatten() {
+                if plan != Plan::Contest {
+                    won.push(one);
+                    continue;
+                }
+
+                let obstacle = view.obstacle(&one.claim, one.history);
+                let state = if obstacle.is_some() { ClaimState::Released } else { ClaimState::Owned };
+                second.push(stamp(one, state));
+                loses_held |= held && obstacle.is_some();
+                match obstacle {
                     None => won.push(one),
                     Some(obstacle) if contest == CONTESTS => acquired.refused.push((one.clone(), obstacle)),
                     Some(_) => wanted.push(one),
@@ -401,7 +413,9 @@ impl Ledger {
         let tables: BTreeSet<_> =
             book.won.keys().map(|(database, table, _)| (database.clone(), table.clone())).collect();
         book.tables.retain(|table, _| tables.contains(table));
-        book.unchecked.iter_mut().for_each(|(wanted, _)| wanted.retain(|wanted| needed(&wanted.slot())));
+        if let Some((wanted, _)) = &mut book.unchecked {
+            wanted.retain(|wanted| needed(&wanted.slot()));
+        }
         let surplus: Vec<_> =
             book.live.iter().filter(|(slot, _)| !needed(slot)).map(|(s, c)| (s.0.clone(), c.clone())).collect();
         let mut writes: BTreeMap<String, Vec<Claim>> = BTreeMap::new();

@@ -81,12 +81,12 @@ pub(crate) async fn retire(client: &DorisClient, pipeline: u64) -> Result<Retire
     for database in &databases {
         let (era, is_marked) = mark_retired(client, database, pipeline).await?;
         last_era = last_era.max(era);
-        done.warnings.extend((!is_marked).then(|| {
-            format!(
+        if !is_marked {
+            done.warnings.push(format!(
                 "the Doris user cannot alter tables in database {database}, so a process of the retired pipeline could \
                  continue for a minute. Make sure that none is running"
-            )
-        }));
+            ));
+        }
     }
     sleep(ARRIVAL_WAIT).await;
     let release = async {

@@ -71,7 +71,9 @@ impl<'c> View<'c> {
             let target = targets.entry(&claim.target).or_default();
             let is_owned = claim.state == ClaimState::Owned;
             target.by_shard.entry(&claim.shard).or_default().push(claim);
-            target.owners.extend(is_owned.then_some((claim.pipeline, &*claim.name)));
+            if is_owned {
+                target.owners.insert(claim.pipeline, &claim.name);
+            }
             if claim.pipeline != pipeline && claim.state.is_live() {
                 target.fingerprints.insert((is_owned, &claim.fingerprint), claim);
             }
@@ -136,11 +138,11 @@ impl<'c> View<'c> {
             None if is_loaded && wanted.shard.is_empty() => {
                 // The claim is missing. If this pipeline has other claims, the missing one was deleted, so any other
                 // pipeline's claim on the table is newer.
-                let later = self.last_version.and_then(|_| self.others(wanted).pop());
-                let obstacle = |other: &Claim| {
-                    self.obstacle(wanted, history).unwrap_or_else(|| Obstacle::LaterOwner(other.clone()))
+                let Some(later) = self.last_version.and_then(|_| self.others(wanted).pop()) else {
+                    return Plan::Confirm;
                 };
-                return later.map(obstacle).map_or(Plan::Confirm, Plan::Refuse);
+                let obstacle = self.obstacle(wanted, history).unwrap_or_else(|| Obstacle::LaterOwner(later.clone()));
+                return Plan::Refuse(obstacle);
             }
             _ => {}
         }
