@@ -15,7 +15,8 @@ impl Delivery {
     /// While the target [is late](Self::is_late), the caller may omit it from new epochs, so that its rows wait.
     /// Alternatively, the caller may pass a change whose next state has an explicit position. That change is late too.
     pub fn put_off(&mut self, target: TargetNo) -> Option<PutOff> {
-        self.put_off_if(target, false)
+        let always = false;
+        self.put_off_if(target, always)
     }
 
     /// Implements `put_off`. With `always`, postpones the target even if it does not block the epoch.

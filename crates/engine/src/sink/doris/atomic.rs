@@ -54,7 +54,8 @@ impl Staging {
         let make = async {
             let replicas = client.replication(&self.table.database).await?;
             client.create_positions(&self.table.database, replicas.clone()).await?;
-            DorisClient::report_copy((&self.table.database, target), self.name(), false);
+            let is_permanent = false;
+            DorisClient::report_copy((&self.table.database, target), self.name(), is_permanent);
             client.create_staging(&self.table, replicas, self.buckets).await
         };
         self.made.get_or_try_init(|| make).await?;
@@ -212,7 +213,8 @@ impl Group {
     /// Handles the case that another transaction holds the label.
     async fn taken(&self, client: &DorisClient, id: Option<u64>) -> Result<Option<Moved>, SinkError> {
         let status = client.label_status(&self.database, self.label).await?;
-        match next_move(Some(fact_of(status)), false, Waiting::Unknown) {
+        let shown = false;
+        match next_move(Some(fact_of(status)), shown, Waiting::Unknown) {
             PublishStep::Done => Ok(Some(Moved::Visible(id))),
             PublishStep::Abort => {
                 tracing::info!(label = %self.label, "aborting a transaction that an earlier session left open");

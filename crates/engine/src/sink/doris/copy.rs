@@ -20,7 +20,8 @@ pub(crate) fn columns<'c>(
 /// Returns the last sequence number copied, or `None` if no row is left.
 pub(crate) async fn set_aside(client: &DorisClient, rows: RowSet<'_>, dated: &str) -> Result<Option<i64>, SinkError> {
     if client.describe_table(rows.database, dated).await?.is_none() {
-        DorisClient::report_copy((rows.database, rows.table), dated, true);
+        let is_permanent = true;
+        DorisClient::report_copy((rows.database, rows.table), dated, is_permanent);
         client.create_like((rows.database, rows.table), dated, None).await?;
     }
     // Use the archive's columns: another shard may have added columns to the original after the archive was created.

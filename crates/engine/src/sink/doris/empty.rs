@@ -153,7 +153,8 @@ pub(crate) async fn replace(
     if let OldTable::KeptAs(dated) = old
         && client.describe_table(database, table).await?.is_some()
     {
-        DorisClient::report_copy((database, table), dated, true);
+        let is_permanent = true;
+        DorisClient::report_copy((database, table), dated, is_permanent);
         client.replace_table(database, dated, table).await?;
     }
     client.replace_table(database, table, new).await

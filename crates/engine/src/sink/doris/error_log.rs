@@ -61,6 +61,13 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
+/// Why writes to `ms_errors` fail at present.
+#[derive(Clone, Debug)]
+struct WriteProblem {
+    why: String,
+    is_temporary: bool,
+}
+
 /// The queue of error records for one database. Records are numbered from 1.
 #[derive(Debug, Default)]
 struct Queue {
@@ -69,8 +76,7 @@ struct Queue {
     committed: u64,
     /// The number of each table's latest error record.
     last: BTreeMap<String, u64>,
-    /// Why writes fail at present, and whether that is temporary.
-    problem: Option<(String, bool)>,
+    problem: Option<WriteProblem>,
     /// The hashes of the bad values that are counted, with their rows and columns.
     seen: HashSet<u64>,
     failures: u64,
@@ -147,11 +153,9 @@ impl Recorder for TargetRecorder {
         let [pipeline, table, id, source, key, column, reason] =
             [&*self.pipeline, &self.target.table, &id, &self.source, key, column, reason].map(Into::into);
         let time = now();
-        queue.lines += &TABLE.line(
-            [pipeline, table, id, source, key, column, reason, position.into(), datetime(time)],
-            time,
-            false,
-        );
+        let values = [pipeline, table, id, source, key, column, reason, position.into(), datetime(time)];
+        let is_deleted = false;
+        queue.lines += &TABLE.line(values, time, is_deleted);
         queue.added = queue.added.saturating_add(1);
         let number = queue.added;
         queue.last.insert(self.target.table.to_string(), number);
@@ -244,11 +248,13 @@ impl Pending {
                 queue => (queue.problem.clone(), queue.failures.saturating_sub(self.failures)),
             };
             match problem {
-                Some((why, false)) if failures >= ATTEMPTS => return Err(Failed::OfTable(why)),
-                Some((why, true)) if failures >= ATTEMPTS => {
+                Some(WriteProblem { why, is_temporary: false }) if failures >= ATTEMPTS => {
+                    return Err(Failed::OfTable(why));
+                }
+                Some(WriteProblem { why, is_temporary: true }) if failures >= ATTEMPTS => {
                     return Err(flight.attribute(Failed::GaveUp(why.clone(), RunError::retryable(why))));
                 }
-                Some((why, _)) => flight.refused(&why),
+                Some(WriteProblem { why, .. }) => flight.refused(&why),
                 None => {}
             }
             sleep(Duration::from_millis(20)).await;
@@ -258,8 +264,8 @@ impl Pending {
 
 async fn write(client: Arc<DorisClient>, name: String, database: Arc<Database>) {
     let note = |why: &str, is_temporary| {
-        lock(&database.queue).problem =
-            Some((format!("cannot record bad values in {name}.ms_errors: {why}"), is_temporary));
+        let why = format!("cannot record bad values in {name}.ms_errors: {why}");
+        lock(&database.queue).problem = Some(WriteProblem { why, is_temporary });
     };
     loop {
         let (lines, last) = {
@@ -271,7 +277,8 @@ async fn write(client: Arc<DorisClient>, name: String, database: Arc<Database>) 
             database.wake.notified().await;
             continue;
         }
-        let written = TABLE.write(&client, &name, lines, &|why| note(why, true)).await;
+        let is_temporary = true;
+        let written = TABLE.write(&client, &name, lines, &|why| note(why, is_temporary)).await;
         let pause = {
             let written = written.inspect_err(|error| note(&chain(error), error.is_retryable()));
             let mut queue = lock(&database.queue);

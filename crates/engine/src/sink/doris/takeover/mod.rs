@@ -292,7 +292,8 @@ impl Marks {
     ) -> Result<&BTreeSet<String>, RunError> {
         self.read_new(&store.claims()?, databases).await?;
         if self.own.is_none_or(|own| own.era != era) {
-            self.claim(store, era, false)?;
+            let behind = false;
+            self.claim(store, era, behind)?;
         }
         self.leave(&store.claims()?, databases).await?;
         Ok(&self.refused)
@@ -348,7 +349,8 @@ impl Marks {
     /// tables. That copy must be [joined](Self::join) before the next call.
     pub(crate) fn renew(&mut self, store: &mut DynStore<'_>) -> Result<Self, RunError> {
         if let Some(own) = self.own {
-            self.claim(store, own.era, false)?;
+            let behind = false;
+            self.claim(store, own.era, behind)?;
         }
         Ok(self.copy_for(&self.owned().databases.into_keys().collect()))
     }
