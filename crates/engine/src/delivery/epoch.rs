@@ -267,6 +267,7 @@ impl Delivery {
             }
             !ours
         });
+
         let mut before =
             self.late.remove(&target).and_then(|mut late| late.pop_front()).map(|late| late.change.previous);
         if let Some(closed) = &mut self.closed {
@@ -280,6 +281,7 @@ impl Delivery {
                 !ours
             });
         }
+
         let is_shared = |id: LoadId| self.has(id) && self.rules.hold(Broken::LaneKeepsSharedLoads);
         let pending = pending.into_iter().filter(|(id, _)| !is_shared(*id)).map(|(_, txn)| txn).collect();
         self.prune_lanes();
@@ -295,6 +297,7 @@ impl Delivery {
         let closed = self.closed.as_ref()?;
         let change =
             placed(closed.targets.iter().find(|change| change.target == target)?, &closed.previous, &closed.next);
+
         let is_recorded = matches!(closed.phase, Phase::Committing(_) | Phase::Marking);
         let is_fully_precommitted =
             self.of_closed(closed.epoch).all(|(id, load)| id.target != target || load.committed);
@@ -390,6 +393,7 @@ impl Delivery {
         }
         let epoch = self.filling;
         self.filling = epoch.saturating_add(1);
+
         let mut targets = targets;
         if self.rules.hold(Broken::LateInOrder) {
             let Self { late, loads, .. } = self;
@@ -405,6 +409,7 @@ impl Delivery {
                 false
             });
         }
+
         self.closed = Some(Closed { epoch, previous, next, targets, extra, phase: Phase::Uploading, awaited: None });
         true
     }
@@ -424,6 +429,7 @@ impl Delivery {
         if self.unmarked.as_ref().is_some_and(|last| last.marking) {
             return None;
         }
+
         let is_in_flight = |load: &Load| load.epoch == Some(epoch) && load.precommitted.is_none();
         let same = closed.awaited.filter(|id| self.loads.get(id).is_some_and(is_in_flight));
         let awaited = same.or_else(|| self.loads.iter().find(|(_, load)| is_in_flight(load)).map(|(id, _)| *id));
@@ -453,6 +459,7 @@ impl Delivery {
                     let Some((txn, _)) = load.precommitted else { return Step::Wait };
                     loads.push(load.record(*id, txn));
                 }
+
                 let record = EpochRecord {
                     epoch,
                     era: self.era,
@@ -472,17 +479,20 @@ impl Delivery {
                 if permit.epoch() != epoch {
                     return Step::Wait;
                 }
+
                 let mut next = self.uncommitted(self.of_closed(epoch));
                 if !next.is_empty() {
                     next.extend(self.late_commits());
                     return Step::Commit(next);
                 }
+
                 if self.has_recorded() && self.rules.hold(Broken::LateIsUnmarked) {
                     if let Some(Closed { phase: Phase::Committing(permit), .. }) = self.closed.take() {
                         self.unmarked = Some(Unmarked { permit, marking: false });
                     }
                     return self.step_late(Step::Idle);
                 }
+
                 self.enter(Phase::Marking);
                 Step::Mark(epoch)
             }
@@ -503,6 +513,7 @@ impl Delivery {
                 next.push((((lane, epoch, part), turn), (id, txn)));
             }
         }
+
         // This runs after every commit, but the list is nearly always sorted already.
         next.sort_by_key(|(turn, _)| *turn);
         next.dedup_by_key(|((queue, _), _)| *queue);
@@ -552,6 +563,7 @@ impl Delivery {
         let epoch = Some(permit.epoch());
         self.unmarked = None;
         self.superseded.clear();
+
         let Self { loads, superseded, .. } = self;
         loads.retain(|_, load| {
             let needed = !load.committed || load.epoch == epoch;

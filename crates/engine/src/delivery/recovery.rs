@@ -130,6 +130,7 @@ fn plan_target(
     let lost = loads.iter().position(|l| matches!(fate_of(l), LoadFate::Lost { .. } | LoadFate::AskData));
     // Loads sealed from one batch count as lost together.
     let lost = lost.map(|lost| batch_start(loads, lost));
+
     let mut may_hold_more = next.may_hold_more;
     let mut actions = Vec::with_capacity(loads.len());
     for (i, load) in loads.iter().enumerate() {
@@ -153,6 +154,7 @@ fn plan_target(
         };
         actions.push((load.txn, action));
     }
+
     let resume = match lost {
         None => TargetState {
             ahead: Some(next.ahead.clone().unwrap_or_else(|| record.next.clone())),

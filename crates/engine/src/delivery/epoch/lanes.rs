@@ -65,6 +65,7 @@ impl Delivery {
             let moved: BTreeSet<&LoadId> = parts.iter().collect();
             rest.retain(|part| !moved.contains(part));
         }
+
         for part in &parts {
             if let Some(load) = self.loads.get_mut(part) {
                 load.carrier = Some(Carrier { id, turn });
@@ -115,6 +116,7 @@ impl Delivery {
             Some(own) => Some(own) == epoch,
             None => self.recorded_parts().any(|late| late.change.target == id.target && late.loads.contains(id)),
         };
+
         let listed = self
             .loads
             .iter()
@@ -158,6 +160,7 @@ impl Delivery {
         let (Some(&lane), Some(closed)) = (self.lanes.of.get(&target), &self.closed) else {
             return Vec::from_iter(self.put_off(target).map(|off| (target, off)));
         };
+
         let is_recorded = matches!(closed.phase, Phase::Committing(_));
         let mut loaded = BTreeSet::new();
         let mut blocks = self.late_lanes().contains(&lane);
@@ -165,6 +168,7 @@ impl Delivery {
             loaded.insert(id.target);
             blocks |= if is_recorded { !load.committed } else { load.precommitted.is_none() };
         }
+
         // Skip a shard that is already postponed and has no load in this epoch.
         let is_due = |no: &TargetNo| blocks && self.lane(*no) == lane && (loaded.contains(no) || !self.is_late(*no));
         let due: Vec<TargetNo> = closed.targets.iter().map(|change| change.target).filter(is_due).collect();

@@ -27,6 +27,7 @@ impl Delivery {
             Phase::Committing(_) => true,
             Phase::Gathered | Phase::Writing | Phase::Marking => return None,
         };
+
         let epoch = Some(closed.epoch);
         let mut loads = Vec::new();
         let mut through = !always;
@@ -37,12 +38,14 @@ impl Delivery {
             through &= if recorded { load.committed } else { load.precommitted.is_some() };
             loads.push(*id);
         }
+
         let at = closed.targets.iter().position(|change| change.target == target).filter(|_| !through)?;
         let change = closed.targets.get_mut(at)?;
         let late = placed(change, &closed.previous, &closed.next);
         // A target that is postponed again may have later changes waiting already.
         let last = self.late.get(&target).and_then(VecDeque::back).map_or(&late, |last| &last.change);
         let put_off = PutOff { stands: late.previous.ahead.clone()?, next: last.next.clone() };
+
         if recorded {
             closed.targets.swap_remove(at);
         } else if self.rules.hold(Broken::LateHasPlace) {
@@ -119,6 +122,7 @@ impl Delivery {
                         load.epoch = Some(epoch);
                     }
                 }
+
                 let Some(closed) = &mut self.closed else { continue };
                 match closed.targets.iter_mut().find(|change| change.target == *target) {
                     Some(change) => change.next = first.change.next,
@@ -126,6 +130,7 @@ impl Delivery {
                 }
             }
         }
+
         late.retain(|_, late| !late.is_empty());
         self.late = late;
     }
@@ -150,10 +155,12 @@ impl Delivery {
         if last.marking {
             return Step::Wait;
         }
+
         let next = self.late_commits();
         if !next.is_empty() {
             return Step::Commit(next);
         }
+
         let epoch = last.permit.epoch();
         if let Some(last) = &mut self.unmarked {
             last.marking = true;

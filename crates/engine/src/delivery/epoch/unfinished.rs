@@ -62,12 +62,14 @@ impl Delivery {
         // Loads in the closed epoch are older than those still postponed, so start from that epoch if it has any.
         let before_late =
             late.and_then(|late| late.front()).filter(|_| !is_in_closed).map(|late| late.change.previous.clone());
+
         let is_late = |id: &LoadId| late.is_some_and(|late| late.iter().any(|part| part.loads.contains(id)));
         let loads = self.loads.iter().filter(|(id, load)| {
             id.target == target
                 && load.epoch.map_or_else(|| is_late(id), |own| own == self.filling || Some(own) == epoch)
         });
         let committed = loads.clone().take_while(|(_, load)| load.committed).count();
+
         // A commit can be in flight only for the first uncommitted load, and only if a durable checkpoint lists it.
         let is_permitted = match &self.closed {
             Some(closed) if is_in_closed => matches!(closed.phase, Phase::Committing(_)) || self.unmarked.is_some(),
@@ -80,6 +82,7 @@ impl Delivery {
             };
             load.record(*id, txn)
         });
+
         let mut progress = Progress { state: before_late.or(before_closed).unwrap_or(closed), loads: loads.collect() };
         progress.advance(committed);
         progress

@@ -104,6 +104,7 @@ impl Group {
             all.seq = (all.seq.0.min(load.seq.0), all.seq.1.max(load.seq.1));
             all.rows = all.rows.saturating_add(load.rows);
         }
+
         let Some(database) = database else { return Ok(None) };
         let label = Label::new(pipeline, ALL_TARGETS, record.era, record.epoch, 0)
             .map_err(|e| StopReason::Fault.stopped(e.to_string()))?;
@@ -131,6 +132,7 @@ impl Group {
                     Some(e)
                 }
             };
+
             if backoff.tries() >= TRIES {
                 let text = format!("{}: could not commit epoch {} in this atomic database", self.database, self.epoch);
                 return Err(match reason {
@@ -161,12 +163,14 @@ impl Group {
             Err(e) => return Ok(Err(e)),
         };
         let id = txn.txn_id();
+
         // A process that takes over aborts the transactions that are open at that time. This one may have begun later,
         // so check that this process is still the active one.
         if let Err(e) = owned.holds(client, &self.database).await {
             txn.rollback().await;
             return Err(e);
         }
+
         let step = match self.fill(client, &mut txn).await {
             Ok(step) => step,
             Err(e) => {
@@ -178,6 +182,7 @@ impl Group {
             txn.rollback().await;
             return Ok(Ok(Some(if step == PublishStep::Done { Moved::Visible(None) } else { Moved::Lost })));
         }
+
         let here = Subject::Record { epoch: self.epoch };
         hooks.at(Point::BeforeSqlCommit, here).await?;
         if let Err(e) = txn.commit().await {
@@ -195,6 +200,7 @@ impl Group {
         if step != PublishStep::Move {
             return Ok(step);
         }
+
         for rows in self.rows.values() {
             let moved = txn.insert(client, rows).await?;
             if moved != rows.rows {

@@ -19,6 +19,7 @@ pub(crate) async fn digests(client: &DorisClient, plans: &[(TargetNo, TargetTabl
         // Errors can be ignored here: they occur again when the tables are checked individually.
         shapes.insert(database, client.shapes(database).await.unwrap_or_default());
     }
+
     let digest = |(no, plan): &(TargetNo, TargetTable)| {
         let shapes = shapes.get(&plan.database)?;
         // With `lower_case_table_names = 1`, Doris stores the name in lower case.

@@ -27,12 +27,14 @@ impl DorisSink {
         if !matches!(self.strategy, CommitStrategy::TwoPhases) || self.job_search.as_ref().is_some_and(is_recent) {
             return;
         }
+
         // Loads into a staging table leave no transaction open.
         let waiting = waiting.filter(|(target, ..)| target.staging.is_none());
         let mut waiting =
             Vec::from_iter(waiting.map(|(t, load, txn)| (txn, load, t.database.clone(), t.table.clone())));
         waiting.sort_unstable();
         waiting.dedup_by_key(|(txn, ..)| *txn);
+
         let client = Arc::clone(&self.client);
         let task = self.tasks.spawn(supervised(async move {
             for (txn, load, database, table) in waiting {

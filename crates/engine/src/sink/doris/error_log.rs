@@ -116,6 +116,7 @@ impl Recorder for TargetRecorder {
         if window.0.elapsed() >= HOUR {
             *window = (Instant::now(), 0);
         }
+
         let identity = queue.seen.hasher().hash_one((&self.source, &self.target, key, column, digest));
         if meta.op == Op::Update && !key.is_empty() && queue.seen.contains(&identity) {
             return true;
@@ -123,6 +124,7 @@ impl Recorder for TargetRecorder {
         if queue.seen.len() >= REMEMBERED {
             queue.seen.clear();
         }
+
         let is_old = matches!(meta.op, Op::Read | Op::Delete);
         let before = if is_old { self.old.fetch_add(1, Ordering::Relaxed) } else { window.1 };
         if is_old && before >= self.limit {
@@ -140,6 +142,7 @@ impl Recorder for TargetRecorder {
             tracing::warn!(table = %self.target, column, reason, "storing NULL for values that Doris cannot store; see the table ms_errors");
         }
         window.1 = window.1.saturating_add((!is_old).into());
+
         let position = (meta.op != Op::Read)
             .then(|| meta.gtid.map_or_else(|| format!("{}:{}", meta.file, meta.pos), str::to_owned));
         let ordinal = match position {
@@ -150,12 +153,14 @@ impl Recorder for TargetRecorder {
         // A replayed change produces the same ID, so it overwrites its earlier row in `ms_errors`.
         let digest = Sha256::digest(serde_json::json!([self.source, key, column, position, ordinal]).to_string());
         let id = format!("{:032x}", digest.first_chunk().copied().map_or(0, u128::from_be_bytes));
+
         let [pipeline, table, id, source, key, column, reason] =
             [&*self.pipeline, &self.target.table, &id, &self.source, key, column, reason].map(Into::into);
         let time = now();
         let values = [pipeline, table, id, source, key, column, reason, position.into(), datetime(time)];
         let is_deleted = false;
         queue.lines += &TABLE.line(values, time, is_deleted);
+
         queue.added = queue.added.saturating_add(1);
         let number = queue.added;
         queue.last.insert(self.target.table.to_string(), number);
@@ -277,6 +282,7 @@ async fn write(client: Arc<DorisClient>, name: String, database: Arc<Database>) 
             database.wake.notified().await;
             continue;
         }
+
         let is_temporary = true;
         let written = TABLE.write(&client, &name, lines, &|why| note(why, is_temporary)).await;
         let pause = {

@@ -21,6 +21,7 @@ pub(crate) async fn finish(client: &DorisClient, database: &str, table: &str, tx
         Ok(ended) => return ended,
         Err(_) => {}
     }
+
     let name = format!("{database}.{table}");
     client.abort(database, txn).await.map_err(|e| failed(&name, e))?;
     Err(RunError::retryable(format!("{name}: Doris did not commit transaction {txn}, so it was aborted")))

@@ -228,6 +228,7 @@ impl Flights {
             telling: LogThrottle::since(now),
             admitted: Arc::clone(&admitted),
         };
+
         state.last_ticket = ticket;
         state.flights.insert(ticket, flight);
         if let Some((queue, kind)) = request {
@@ -411,14 +412,17 @@ impl InFlightGuard {
             return;
         };
         let waited = now.saturating_duration_since(began);
+
         if kind == Kind::Load {
             *response_time = waited.min(SILENT).max(response_time.mul_f32(0.98));
         }
+
         if waited < *overdue_after {
             slots.slow.remove(&queue);
         } else if let Some(time) = slots.slow.get_mut(&queue) {
             *time = waited;
         }
+
         // A small load does not show whether Doris has room for another bulk load.
         let is_typical = kind == Kind::Bulk || kind == Kind::Load && !slots.has_bulk_loads();
         if is_typical && waited < SILENT.saturating_add(allowance) {

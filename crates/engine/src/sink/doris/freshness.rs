@@ -99,8 +99,10 @@ impl FreshnessTable {
         for table in written.rows.keys().filter(|table| !rows.contains_key(*table)) {
             lines += &self.line(table, None, None, written.sequence);
         }
+
         written.rows = rows.into_iter().map(|(table, value)| (table, Some(value))).collect();
         let wanted = (!core::mem::replace(&mut written.is_complete, true)).then(|| written.rows.clone());
+
         let this = self.clone();
         let sequence = written.sequence;
         async move {
@@ -158,6 +160,7 @@ impl FreshnessTable {
         if lines.is_empty() {
             return Ok(());
         }
+
         let rejected = |why: &str| {
             let text = format!("cannot write {}.ms_freshness, so no table can be emptied: {why}", self.database);
             if self.begin().rejection.replace(text.clone()).is_none() {
@@ -166,6 +169,7 @@ impl FreshnessTable {
         };
         let loaded = TABLE.write(&self.client, &self.database, lines, &rejected).await;
         self.begin().rejection = None;
+
         let result = match loaded {
             Ok(label) => visible(&self.client, &self.database, label).await.map_err(|error| chain(&error)),
             Err(error) => Err(chain(&error)),

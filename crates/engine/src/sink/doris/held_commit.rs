@@ -33,10 +33,12 @@ impl DorisSink {
         let client = Arc::clone(&self.client);
         let flights = self.flights.clone();
         let mut reason = reason.clone();
+
         // These loads were planned with columns that may have changed.
         self.cancel_early(target.lane());
         let database = target.database.clone();
         let table = target.table.clone();
+
         let task = self.tasks.spawn(supervised(async move {
             let flight = flights.begin(id);
             let began = Instant::now();
@@ -53,6 +55,7 @@ impl DorisSink {
                 }
                 sleep(backoff.next(&mut fastrand::Rng::new())).await;
             }
+
             // A restart would commit the load without its check, so the target stops in any case.
             SinkEvent::Committed { id, result: Err(Failed::OfTable(format!("{database}.{table}: {reason}"))) }
         }));

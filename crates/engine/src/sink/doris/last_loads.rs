@@ -26,11 +26,13 @@ impl LastLoads {
     ) -> Result<Self, StoreError> {
         let detached = pending.renewals.iter().flat_map(|renewal| &renewal.detached).map(|it| (it.no, it.sink.clone()));
         let tables = BTreeMap::from_iter(detached.chain(state.targets.iter().map(|it| (it.target, it.sink_name()))));
+
         let unpublished: Vec<(TargetNo, String, String)> =
             store.metadata(MetadataKey::Unpublished)?.unwrap_or_default();
         let listed = state.record.iter().flat_map(|record| &record.loads).filter(|load| !load.staged);
         let all =
             unpublished.iter().map(|(no, _, label)| (*no, label)).chain(listed.map(|it| (it.id.target, &it.label)));
+
         let mut loads: BTreeMap<_, Vec<Label>> = BTreeMap::new();
         for (no, label) in all {
             if let Some(table) = tables.get(&no)

@@ -74,6 +74,7 @@ impl LoadLog {
         let failed = |e| self.failed("read", e);
         let file = self.path(label).and_then(File::open).map_err(failed)?;
         let size = file.metadata().map_err(failed)?.len();
+
         let length = if size <= MAX_OBJECT { size } else { PART };
         for name in object_names(label, size) {
             let mut body = Vec::with_capacity(usize::try_from(length).unwrap_or(0));
@@ -90,6 +91,7 @@ impl LoadLog {
         let path = self.path(label).map_err(failed)?;
         let incomplete = self.folder.with_extension("download");
         let mut file = FileBackend::create_private(&incomplete).map_err(failed)?;
+
         if let Some(body) = lease.load(label)? {
             file.write_all(&body).map_err(failed)?;
         } else {
@@ -103,6 +105,7 @@ impl LoadLog {
                 }
             }
         }
+
         let finish = || {
             file.sync_data()?;
             std::fs::create_dir_all(&self.folder)?;
@@ -167,6 +170,7 @@ impl LoadLog {
         }
         let mut line = line.into_bytes();
         line.push(b'\n');
+
         file.write_all(&line)?;
         body.parts().try_for_each(|part| file.write_all(&part?))?;
         file.sync_data()?;

@@ -220,6 +220,7 @@ impl DorisSink {
         let Some(load) = self.loads.get(id) else {
             return Err(StopReason::Fault.stopped(format!("{}: a load to commit was never sent", target.name())));
         };
+
         // A postponed load is committed with the permit of a later epoch, so only an earlier permit is invalid.
         let is_permitted = targets.delivery.permit().is_some_and(|permit| permit.epoch() >= id.epoch);
         if load.is_commit_requested() || !is_permitted {
@@ -229,6 +230,7 @@ impl DorisSink {
         if self.check_before_commit(target, id) {
             return Ok(true);
         }
+
         match &self.strategy {
             CommitStrategy::TwoPhases => self.commit_precommitted(target, id, txn),
             CommitStrategy::Ahead(_) => self.commit_saved(target, id, targets),

@@ -96,6 +96,7 @@ impl Patience {
         if !self.is_optional(table) {
             return Box::pin(request()).await.map(Some);
         }
+
         if !self.has_failed(table) && !self.is_exhausted() {
             let twice = async {
                 match request().await {

@@ -157,16 +157,19 @@ async fn watch(client: Arc<DorisClient>, known: Arc<Mutex<Known>>, wake: Arc<Not
         }
         // Leave Doris some time to publish a load that was just committed.
         timeout(ROUND.saturating_sub(began.elapsed()).max(ROUND.div_f32(2.0)), wake.notified()).await.ok();
+
         let mut loads: Vec<_> =
             lock(&known).unseen.iter().map(|(no, of)| (Some(*no), of.database.clone(), of.first.label)).collect();
         if loads.is_empty() && answered.elapsed() >= IDLE {
             loads.extend(ping.clone().map(|(database, label)| (None, database, label)));
         }
+
         let client = &client;
         let ask = |(target, database, label): (Option<TargetNo>, String, Label)| async move {
             (target, Instant::now(), timeout(PATIENCE, client.label_status(&database, label)).await)
         };
         let mut answers = stream::iter(loads).map(ask).buffer_unordered(AT_ONCE);
+
         while let Some((target, asked, answer)) = answers.next().await {
             let mut known = lock(&known);
             let reason = match answer {

@@ -204,6 +204,7 @@ impl DorisSink {
         let before = self.last.get(&target.lane()).cloned();
         let owned = Arc::clone(&self.owned);
         let ahead = Ahead { database: target.database.clone(), table: target.table.clone(), label: label.to_string() };
+
         // Queue it here instead of in the task, so that no load takes the slot that an earlier one needs.
         let pacing =
             InTurn { flight: self.flights.enqueue(id, target.lane(), kind, bytes), may_commit: Turn::default() };
@@ -236,6 +237,7 @@ impl DorisSink {
                 let sent = Box::pin(ahead.send(&client, &load_log, before.as_ref(), &pacing)).await;
                 Ok(sent.map_err(|failed| flight.attribute(failed)))
             };
+
             let result = async {
                 let txn = tokio::try_join!(release, send)?.1?;
                 flight.succeeded();
@@ -271,6 +273,7 @@ impl Ahead {
         })?;
         let label =
             self.label.parse::<Label>().map_err(|e| StopReason::StateDamaged.stopped(format!("{name}: {e}")))?;
+
         if let Some(turn) = pacing.before_commit().filter(|_| head.partial) {
             turn.await;
         }
@@ -279,6 +282,7 @@ impl Ahead {
         {
             visible(client, database, *before).await?;
         }
+
         let format = if head.csv { Format::Csv } else { Format::Json };
         let load = Load {
             database: &self.database,

@@ -84,6 +84,7 @@ pub(crate) async fn look(
     optional: &BTreeSet<TableRole>,
 ) -> Result<Checked, RunError> {
     tried("synchronizing with the master FE", || client.catch_up()).await.map_err(unanswered)?;
+
     let tables: Vec<(&str, &str)> = watched.iter().map(|w| (w.database.as_str(), w.table.as_str())).collect();
     // The query for many tables needs a BE and may wait in a queue. DESC needs only the FE.
     let limit = TABLE_TIMEOUT.saturating_add(Duration::from_secs(tables.len() as u64 / 50));
@@ -91,12 +92,14 @@ pub(crate) async fn look(
         tracing::debug!(reason, "describing the tables one at a time");
         vec![None; watched.len()]
     });
+
     let mut checked = Checked::default();
     // The marker tables are last. Begin with them, so that an outage is waited for.
     for (Watched { matter, database, table, names: expected }, names) in watched.iter().zip(found).rev() {
         if names == Some(*expected) {
             continue;
         }
+
         let describe = || client.describe_table(database, table);
         let answer = if !optional.contains(matter) {
             Ok(tried(&format!("describing {database}.{table}"), describe).await.map_err(unanswered)?)

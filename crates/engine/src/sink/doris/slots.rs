@@ -163,6 +163,7 @@ impl Slots {
             Kind::Commit => (self.concurrency.normal().max(MIN_SMALL), false),
             _ => (self.concurrency.small(), self.concurrency.is_strict()),
         };
+
         let extra = |tables: usize| if tables >= limit.max(2) { tables.saturating_mul(EXTRA_SLOTS) } else { 0 };
         let active = || self.running(kind).filter(|it| !it.is_silent);
         let fresh = || active().filter(|it| !it.began_slow);
@@ -174,6 +175,7 @@ impl Slots {
         if fresh().count() >= slots {
             return None;
         }
+
         // A table does not wait behind much slower ones, or one hiccup would delay it by their whole queue.
         let mut times = Vec::from_iter(active().map(|it| self.slow.get(&it.queue).copied().unwrap_or_default()));
         times.sort_unstable();

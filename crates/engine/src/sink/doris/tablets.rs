@@ -55,6 +55,7 @@ pub(crate) async fn warning(
 ) -> Option<String> {
     let log = |reason: &SinkError| tracing::info!(database, table, %reason, "cannot check the sizes of the tablets");
     let sizes = client.partition_sizes(database, table).await.inspect_err(log).ok()?;
+
     if let Some(bytes) = sizes.iter().map(|size| size.tablet_bytes()).max().filter(|bytes| *bytes > MAX_TABLET_BYTES) {
         return Some(format!(
             "{database}.{table} has tablets of {} GiB, and Doris advises at most {}. If it has the setting \"buckets\", raise or \
@@ -64,6 +65,7 @@ pub(crate) async fn warning(
             argument(source)
         ));
     }
+
     if !has_auto_partitions {
         return None;
     }
@@ -95,6 +97,7 @@ impl TabletMonitor {
         }
         self.collect();
         self.checked.insert(lane, (Instant::now(), None));
+
         let client = Arc::clone(client);
         let turn = Arc::clone(&self.turn);
         let database = target.database.clone();

@@ -59,6 +59,7 @@ impl Labels {
         let most = if store.lease().is_some() { DEFERRED_EPOCHS } else { 2 };
         let epochs = RUNS.checked_div(targets.len()).unwrap_or(0).clamp(2, most);
         let mut labels = Self::within(epochs, state, targets, era);
+
         let mut earlier: Vec<(String, String)> = store.metadata(MetadataKey::PostponedLoads)?.unwrap_or_default();
         // Recovery skips the loads of quarantined targets.
         let active = BTreeSet::from_iter(targets.iter().filter(|t| t.quarantine.is_none()).map(|t| t.target));
@@ -66,6 +67,7 @@ impl Labels {
             let target = state.targets.iter().find(|target| target.target == load.id.target);
             earlier.extend(target.map(|target| (target.sink.0.clone(), load.label.clone())));
         }
+
         for (database, label) in earlier {
             labels.before.entry(database).or_default().extend(label.parse::<Label>());
         }
@@ -74,10 +76,12 @@ impl Labels {
 
     fn within(epochs: usize, state: &StoredState, targets: &[StoredTarget], era: u32) -> Self {
         let targets = BTreeSet::from_iter(targets.iter().chain(&state.targets).map(|t| (t.sink.0.as_str(), t.target)));
+
         let (first, epoch) = state.record.as_ref().map_or((1, 0), |record| (record.era, record.epoch));
         let last = era.saturating_sub(1).min(state.era);
         let most = RUNS.checked_div(targets.len().saturating_mul(epochs)).unwrap_or(RUNS).clamp(2, 64);
         let eras = || core::iter::once(first).chain((first.saturating_add(1)..=last).rev().take(most));
+
         let databases: BTreeSet<&str> = targets.iter().map(|(database, _)| *database).collect();
         let all = databases.into_iter().map(|database| (database, TargetNo(ALL_TARGETS)));
         let mut before: BTreeMap<String, Vec<Label>> = BTreeMap::new();
@@ -195,6 +199,7 @@ pub(crate) async fn fact(client: &DorisClient, database: &str, label: &str, txn:
     if status != TxnStatus::Unknown {
         return Ok(fact_of(status));
     }
+
     // With group commit, Doris assigns its own labels, so look up the ID.
     match client.transaction(database, TxnRef::Id(txn)).await {
         Ok(Seen::Visible(_)) => Ok(TxnFact::Visible),

@@ -213,8 +213,10 @@ impl Ledger {
             Err(e) if !e.is_auth() => return Err(unanswered(e).into()),
             other => other?,
         };
+
         self.note_retirement(claims.as_deref().unwrap_or_default())?;
         self.receive(database, claims.as_deref().unwrap_or_default());
+
         let mut book = self.book();
         for own in claims.iter().flatten().filter(|claim| claim.pipeline == self.claimant.pipeline) {
             book.version = book.version.max(own.version);
@@ -228,6 +230,7 @@ impl Ledger {
     /// Writes claims, then polls until they are visible. Returns the claims read, which include all earlier writes.
     async fn publish(&self, database: &str, written: &[Claim]) -> Result<Vec<Claim>, Trouble> {
         self.client.claims(database).write(written).await?;
+
         let visible = async {
             let mut backoff = Backoff::new(Duration::from_millis(10), Duration::from_secs(1));
             loop {
@@ -242,6 +245,7 @@ impl Ledger {
         let late =
             || RunError::retryable(format!("Doris has not made the rows written to {database}.ms_claims visible"));
         let claims = timeout(VISIBLE_WITHIN, visible).await.map_err(|_| late())??;
+
         let mut book = self.book();
         for released in written.iter().filter(|claim| !claim.state.is_live()) {
             let slot = slot(database, released);
@@ -278,6 +282,7 @@ impl Ledger {
             let exists = found.is_some();
             let mut claims = found.unwrap_or_default();
             let view = View::new(&claims, pipeline);
+
             let mut plans = Vec::new();
             let mut blocked = BTreeSet::new();
             for wanted in wanted.drain(..) {
@@ -290,6 +295,7 @@ impl Ledger {
                 }
             }
             plans.retain(|(wanted, ..)| !blocked.contains(&wanted.source));
+
             let stamp = |wanted: &Wanted, state| self.book().stamp(database, &wanted.claim, state);
             let mut first = Vec::new();
             for (wanted, plan, _) in &plans {
@@ -306,6 +312,8 @@ impl Ledger {
                 }
                 claims = self.publish(database, &first).await?;
             }
+
+            // Decide the contests, now that all earlier claims are visible.
             let view = View::new(&claims, pipeline);
             let mut second = Vec::new();
             let mut won = Vec::new();
@@ -326,6 +334,7 @@ impl Ledger {
                     Some(_) => wanted.push(one),
                 }
             }
+
             if loses_held {
                 let late =
                     |_| RunError::retryable(format!("Doris has not yet published this pipeline's loads in {database}"));
@@ -334,11 +343,13 @@ impl Ledger {
             if !second.is_empty() {
                 self.publish(database, &second).await?;
             }
+
             self.book().compare(&view, won.iter().copied());
             for one in won {
                 acquired.least_era = acquired.least_era.max(view.least_era(&one.claim));
                 self.book().won.insert(one.slot(), one.clone());
             }
+
             if wanted.is_empty() {
                 break;
             }
@@ -362,6 +373,7 @@ impl Ledger {
             return Err(StopReason::DorisRefuses
                 .refused(format!("{sink} is a merged table, whose shards must be claimed first: {}", chain(e))));
         }
+
         let refused: BTreeSet<_> = acquired.refused.iter().map(|(wanted, _)| &wanted.source).collect();
         let mut book = self.book();
         book.warn_once(format!(
@@ -389,11 +401,13 @@ impl Ledger {
             }
             acquired.refusal().map_or(Ok(acquired.least_era), Err)
         };
+
         let reason = match timeout(PATIENCE, check).await {
             Ok(Err(e)) if e.kind() == RunErrorKind::Away => e.to_string(),
             Ok(result) => return result,
             Err(_) => "Doris does not answer".to_owned(),
         };
+
         let mut book = self.book();
         book.warn_once(format!("cannot check this pipeline's claims; replication continues: {reason}"));
         book.won.extend(wanted.iter().map(|wanted| (wanted.slot(), wanted.clone())));
@@ -416,6 +430,7 @@ impl Ledger {
         if let Some((wanted, _)) = &mut book.unchecked {
             wanted.retain(|wanted| needed(&wanted.slot()));
         }
+
         let surplus: Vec<_> =
             book.live.iter().filter(|(slot, _)| !needed(slot)).map(|(s, c)| (s.0.clone(), c.clone())).collect();
         let mut writes: BTreeMap<String, Vec<Claim>> = BTreeMap::new();
@@ -483,6 +498,7 @@ impl Ledger {
             Err(_) => return Err(RunError::retryable(format!("reading {database}.ms_claims timed out"))),
         };
         self.note_retirement(&summary)?;
+
         // Read the full claims, because the summary lacks the version needed to acknowledge a "table replaced" notice
         // from another pipeline.
         if summary.iter().any(|claim| claim.pipeline == self.claimant.pipeline && notices::is_open(claim))
@@ -490,12 +506,14 @@ impl Ledger {
         {
             return Err(e);
         }
+
         let view = View::new(&summary, self.claimant.pipeline);
         let mut book = self.book();
         let won = core::mem::take(&mut book.won);
         let is_read = |(of, table, _): &Slot| of == database && target.is_none_or(|target| target == table);
         book.compare(&view, won.iter().filter(|(slot, _)| is_read(slot)).map(|(_, wanted)| wanted));
         book.won = won;
+
         if target.is_none() {
             let owners = summary.iter().filter(|claim| claim.state == ClaimState::Owned).map(|claim| claim.pipeline);
             book.pipelines

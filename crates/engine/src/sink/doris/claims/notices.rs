@@ -33,6 +33,7 @@ impl Ledger {
         claims.retain(|claim| claim.state == ClaimState::Owned);
         claims.sort_by_key(|claim| claim.pipeline);
         claims.dedup_by_key(|claim| claim.pipeline);
+
         for notice in &mut claims {
             // An acknowledgement adds 1 to the version. Add 2, so that a delayed one cannot overwrite this notice.
             notice.state = ClaimState::Released;
@@ -40,6 +41,7 @@ impl Ledger {
             notice.shard = SHARD.to_owned();
             notice.fingerprint = OPEN.to_owned();
         }
+
         if claims.is_empty() { Ok(()) } else { self.client.claims(&table.database).write(&claims).await }
     }
 

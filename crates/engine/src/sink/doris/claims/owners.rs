@@ -38,6 +38,7 @@ impl TableOwners {
                 other.name, other.pipeline
             ))
         };
+
         let owners = view.owners(claim);
         let rank = owners.range(..claim.pipeline).count();
         Some(Self { table: sink.clone(), is_merged, names: owners.into_values().collect(), rank, conflict })

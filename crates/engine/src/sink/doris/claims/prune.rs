@@ -17,6 +17,7 @@ impl Ledger {
         let existing =
             BTreeSet::from_iter(self.client.tables(database, "").await?.iter().map(|name| name.to_lowercase()));
         claims.retain(|claim| !existing.contains(&claim.target));
+
         if !claims.is_empty() {
             let all = table.read(&targets(&claims), pipeline).await?.unwrap_or_default();
             let view = View::new(&all, pipeline);

@@ -59,6 +59,7 @@ async fn end_transactions(client: &DorisClient, database: &str, pipeline: u64) -
         if left.is_empty() {
             return Ok(true);
         }
+
         for (label, _) in left.into_iter().filter(|(_, status)| *status != TxnStatus::Committed) {
             client.abort_label(database, label).await.map_err(unanswered)?;
         }
@@ -78,6 +79,7 @@ pub(crate) async fn retire(client: &DorisClient, pipeline: u64) -> Result<Retire
             _ => {}
         }
     }
+
     for database in &databases {
         let (era, is_marked) = mark_retired(client, database, pipeline).await?;
         last_era = last_era.max(era);
@@ -88,7 +90,9 @@ pub(crate) async fn retire(client: &DorisClient, pipeline: u64) -> Result<Retire
             ));
         }
     }
+
     sleep(ARRIVAL_WAIT).await;
+
     let release = async {
         for database in &databases {
             if !end_transactions(client, database, pipeline).await? {
@@ -97,6 +101,7 @@ pub(crate) async fn retire(client: &DorisClient, pipeline: u64) -> Result<Retire
                      could still commit its last loads. Make sure that none is running"
                 ));
             }
+
             let table = client.claims(database);
             let mut is_written = false;
             loop {
@@ -105,6 +110,7 @@ pub(crate) async fn retire(client: &DorisClient, pipeline: u64) -> Result<Retire
                 if claims.is_empty() {
                     break;
                 }
+
                 for claim in &mut claims {
                     // The claim's era may be outdated. `last_era` comes from the marker table, which is updated at
                     // every startup.
@@ -122,6 +128,7 @@ pub(crate) async fn retire(client: &DorisClient, pipeline: u64) -> Result<Retire
         }
         Ok::<_, RunError>(())
     };
+
     let late =
         |_| RunError::retryable("Doris has not yet published the last transactions of the pipeline that is retired");
     timeout(PATIENCE, release).await.map_err(late)??;

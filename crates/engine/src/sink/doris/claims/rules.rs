@@ -146,6 +146,7 @@ impl<'c> View<'c> {
             }
             _ => {}
         }
+
         let released = own.filter(|own| is_loaded && own.state == ClaimState::Released);
         let later = || self.others(wanted).into_iter().find(|other| released.is_some_and(|own| other.era > own.era));
         let obstacle = self.obstacle(wanted, history).or_else(|| later().cloned().map(Obstacle::LaterOwner));
@@ -157,11 +158,13 @@ impl<'c> View<'c> {
         if let Some(owner) = self.sharer(wanted).or_else(live) {
             return Some(Obstacle::Owner(owner.clone()));
         }
+
         // Treat a pipeline that runs on an old copy of its state as a new owner: its claim may have been released, and
         // pipelines with other settings may have joined since.
         let joins = matches!(history, History::New | History::OldCopy);
         let is_first = |target: &&OfTarget<'_>| joins && !target.owners.contains_key(&self.pipeline);
         let target = self.targets.get(&*wanted.target).filter(is_first)?;
+
         // The owners' settings may differ during a rolling configuration change. Matching any one owner is enough.
         if target.fingerprints.contains_key(&(true, &*wanted.fingerprint)) {
             return None;

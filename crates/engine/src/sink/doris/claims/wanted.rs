@@ -70,6 +70,7 @@ impl Claimant {
         let names: BTreeSet<String> = columns().map(|(name, _)| name.to_lowercase()).collect();
         let zone = config.values().zone.as_ref().filter(|zone| !zone.is_utc());
         let hash_key = config.shaping().hash_key.as_ref().filter(|_| columns().any(|(_, rule)| rule.expr.uses_hash()));
+
         let parts = [
             Some(format!("mode {mode}")),
             Some(format!("time_zone {}", zone.map_or_else(|| "UTC".to_owned(), ToString::to_string))),

@@ -104,6 +104,7 @@ pub(crate) async fn mark_retired(client: &DorisClient, database: &str, pipeline:
         if let Some(mark) = mark.filter(|mark| mark.era > MAX_ERA) {
             return Ok((retired_in(&mark).unwrap_or(MAX_ERA), true));
         }
+
         let era = mark.map_or(0, |mark| mark.era);
         let last = Mark { era: MAX_ERA.saturating_add(1), bits: era.into() }.to_string();
         let put = match &seen {
@@ -114,6 +115,7 @@ pub(crate) async fn mark_retired(client: &DorisClient, database: &str, pipeline:
             }
         };
         let Err(error) = put else { return Ok((era, true)) };
+
         let now = client.mark(database, &table).await.map_err(unanswered)?;
         if core::mem::replace(&mut seen, now) == seen {
             return if error.is_retryable() { Err(unanswered(error)) } else { Ok((era, false)) };
@@ -197,6 +199,7 @@ impl Marks {
     ) -> Result<(u32, Found), RunError> {
         let claims = store.claims()?;
         let mut behind = claims.behind;
+
         if self.seen.values().flatten().any(|mark| retired_in(mark).is_some()) {
             return Err(if *hold > Hold::Nothing { retired() } else { retired().before_any_change() });
         }
@@ -212,6 +215,7 @@ impl Marks {
                 ),
             }
         }
+
         let early = claims.early || search.early;
         let ran_before = self.seen.values().any(Option::is_some);
         // This pipeline has used no era above those in its marker tables, so rows from a higher era come from another
@@ -219,12 +223,14 @@ impl Marks {
         let marks: Option<Vec<Mark>> = search.targets.iter().map(|target| self.mark_of(target)).collect();
         let last = marks.iter().flatten().map(|mark| mark.era).max();
         let last = last.map_or(i64::MAX, |era| first_number(era.saturating_add(1)).saturating_sub(1));
+
         let mut greatest = None;
         if *hold < Hold::Known {
             let look = self.look(&store.reached()?, search, last, behind).await?;
             look.refuse(early).map_err(RunError::before_any_change)?;
             greatest = look.greatest;
         }
+
         let mut era = self.free(claims.next_era(self.seen.values().flatten(), greatest));
         self.claim(store, era, behind)?;
         self.leave(&store.claims()?, databases).await?;
@@ -232,6 +238,7 @@ impl Marks {
         if *hold == Hold::Known {
             return Ok((era, Found::default()));
         }
+
         // Read the state only now: until the era was claimed, the previous process could still write a checkpoint.
         if let Some(state) = store.read()? {
             if search.ahead && ran_before {
@@ -242,11 +249,13 @@ impl Marks {
             let known = if is_latest { LastLoads::read(store, &state, search.pending)? } else { LastLoads::default() };
             self.settle_others(&state, &labels, &known, databases).await?;
         }
+
         let last = if self.refused.is_empty() { last } else { i64::MAX };
         let mut look = self.look(&store.reached()?, search, last, behind).await?;
         look.refuse(early)?;
         // At-least-once delivery leaves rows that no checkpoint lists.
         look.found.postponed.retain(|_, _| !early);
+
         let used = look.greatest.map_or(0, era_of);
         if used >= era {
             // The unknown rows were written in an era that no marker table recorded. Switch to a higher era, so that
@@ -255,6 +264,7 @@ impl Marks {
             self.claim(store, era, behind)?;
             self.leave(&store.claims()?, databases).await?;
         }
+
         if behind {
             tracing::debug!(era, "starting from an old copy of the state");
             tracing::warn!(
@@ -410,6 +420,7 @@ impl Marks {
                 self.seen.insert(database.to_owned(), Some(mark));
                 return Ok(true);
             };
+
             // Read the marker table back: the write may have succeeded despite the error.
             let now = self.read(database).await?;
             if now == Some(mark) {
@@ -454,6 +465,7 @@ impl Marks {
     ) -> Result<(), RunError> {
         let record = state.record.iter().filter(|record| !record.committed).flat_map(|record| &record.loads);
         let record: Vec<Label> = record.filter_map(|load| load.label.parse().ok()).collect();
+
         sweep(&self.client, labels, &record).await?;
         for database in databases {
             let mut committed = self.listed(state, database, TxnStatus::Committed).await?;

@@ -94,6 +94,7 @@ pub(crate) async fn nothing_is_lost(
     let ranges: Vec<_> =
         targets.iter().map(|target| (numbers(target, i64::MIN, i64::MAX), pending.shard(target))).collect();
     let found = client.greatest_of_shards(&ranges).await.map_err(unanswered)?;
+
     let Some((target, _)) = targets.iter().zip(found).find(|(_, found)| found.is_some()) else { return Ok(()) };
     Err(StopReason::OldState.refused(format!(
         "the state was lost: the state file in {} was empty, but {}.{} already contains replicated rows. Restore the \
@@ -126,12 +127,14 @@ impl Marks {
         };
         let (optional, required): (Vec<_>, Vec<_>) =
             search.targets.iter().filter(asked).copied().partition(is_optional);
+
         let found = self.greatest(search, required.iter().map(|target| (*target, known(target), i64::MAX))).await?;
         let mut look = Look::default();
         let mut answers = Vec::from_iter(required.into_iter().zip(found));
         for batch in optional.chunks(BATCH) {
             answers.extend(Box::pin(self.greatest_in_time(search, batch, &known)).await?);
         }
+
         for target in optional.into_iter().filter(|target| search.patience.has_failed(&(&target.sink).into())) {
             let may_be_shared = target.mode.is_history() && search.pending.shard(target).is_none();
             let servers = if may_be_shared { search.servers.clone() } else { Vec::new() };
@@ -139,6 +142,7 @@ impl Marks {
                 .postponed
                 .insert(target.target, PostponedCheck { unknown: Some((known(target), last)), servers });
         }
+
         look.greatest = answers.iter().filter_map(|(_, found)| *found).max();
         let beyond = answers.into_iter().filter_map(|(target, found)| Some((target, found?)));
         let (mut unknown, strange): (Vec<_>, Vec<_>) = beyond.partition(|(_, found)| *found <= last);
@@ -153,9 +157,11 @@ impl Marks {
                 TableMode::Upsert => drop(look.found.more.insert(target.target)),
             }
         }
+
         if !behind {
             return Ok(look);
         }
+
         let had_rows = |target: &&&StoredTarget| match target.mode {
             TableMode::Append => reached.get(&target.target).is_some_and(|reach| reach.rows),
             TableMode::Upsert => !target.state.done.is_empty(),
@@ -183,11 +189,13 @@ impl Marks {
         let targets =
             Vec::from_iter(targets.iter().copied().filter(|target| !patience.has_failed(&(&target.sink).into())));
         let ranges = Vec::from_iter(targets.iter().map(|it| (numbers(it, known(it), i64::MAX), pending.shard(it))));
+
         if !patience.is_exhausted()
             && let Ok(Ok(found)) = timeout(TABLE_TIMEOUT, self.client.greatest_of_shards(&ranges)).await
         {
             return Ok(targets.into_iter().zip(found).collect());
         }
+
         let mut answers = Vec::new();
         for (target, range) in targets.into_iter().zip(ranges.chunks(1)) {
             let found = patience.ask(&(&target.sink).into(), || self.client.greatest_of_shards(range)).await;
