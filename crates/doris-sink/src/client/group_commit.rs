@@ -25,10 +25,10 @@ impl DorisClient {
         &self,
         load: &Load<'_>,
         style: LoadStyle,
-        tell: &(dyn Fn(&str) + Send + Sync),
+        on_retry: &(dyn Fn(&str) + Send + Sync),
         accepted: &(dyn Fn() + Send + Sync),
     ) -> Result<Loaded, SinkError> {
-        self.load_paced(load, style, &Callbacks { refused: tell, accepted }).await
+        self.load_paced(load, style, &Callbacks { refused: on_retry, accepted }).await
     }
 
     /// Like `load_awaiting_group`, at the times that `pacing` allows.

@@ -162,7 +162,7 @@ impl DorisClient {
         self.load_telling(load, style, &|_| {}).await
     }
 
-    /// Like `load_as`, and calls `tell` with the reason for the failure before each retry.
+    /// Like `load_as`, and calls `on_retry` with the reason for the failure before each retry.
     ///
     /// # Errors
     /// Same as [`load`](Self::load).
@@ -170,9 +170,9 @@ impl DorisClient {
         &self,
         load: &Load<'_>,
         style: LoadStyle,
-        tell: &(dyn Fn(&str) + Send + Sync),
+        on_retry: &(dyn Fn(&str) + Send + Sync),
     ) -> Result<Loaded, SinkError> {
-        self.load_compressed(load, style, self.compression, tell).await
+        self.load_compressed(load, style, self.compression, on_retry).await
     }
 
     /// Like `load_telling`, with another compression than the client's own.
@@ -184,9 +184,9 @@ impl DorisClient {
         load: &Load<'_>,
         style: LoadStyle,
         compression: Compression,
-        tell: &(dyn Fn(&str) + Send + Sync),
+        on_retry: &(dyn Fn(&str) + Send + Sync),
     ) -> Result<Loaded, SinkError> {
-        Ok(self.run_load(load, style, compression, &Callbacks { refused: tell, accepted: &|| () }).await?.0)
+        Ok(self.run_load(load, style, compression, &Callbacks { refused: on_retry, accepted: &|| () }).await?.0)
     }
 
     /// Sends a load, with retries. With group commit, it also returns the label that Doris chose for the group.
@@ -669,7 +669,7 @@ impl DorisClient {
         database: &str,
         operation: TxnOperation,
         txn: TxnRef,
-        tell: &(dyn Fn(&str) + Send + Sync),
+        on_retry: &(dyn Fn(&str) + Send + Sync),
         decide: impl Fn(Reply) -> Result<T, String>,
     ) -> Result<T, SinkError> {
         let mut backoff = Backoff::new(self.options.retry_base, self.options.retry_cap);
@@ -690,7 +690,7 @@ impl DorisClient {
             }
             self.skip_frontend(frontend);
             tracing::debug!(database, ?operation, ?txn, reason = %text, ?wait, "retrying the commit or abort");
-            tell(&text);
+            on_retry(&text);
             sleep(wait).await;
         }
     }
@@ -704,7 +704,7 @@ impl DorisClient {
         self.commit_telling(database, txn_id, &|_| {}).await
     }
 
-    /// Like `commit`, and calls `tell` with the reason for the failure before each retry.
+    /// Like `commit`, and calls `on_retry` with the reason for the failure before each retry.
     ///
     /// # Errors
     /// Same as [`commit`](Self::commit).
@@ -712,10 +712,10 @@ impl DorisClient {
         &self,
         database: &str,
         txn_id: u64,
-        tell: &(dyn Fn(&str) + Send + Sync),
+        on_retry: &(dyn Fn(&str) + Send + Sync),
     ) -> Result<CommitOutcome, SinkError> {
         let outcome = self
-            .operate(database, TxnOperation::Commit, TxnRef::Id(txn_id), tell, |reply| {
+            .operate(database, TxnOperation::Commit, TxnRef::Id(txn_id), on_retry, |reply| {
                 match classify_commit(parse_txn(reply.status.as_u16(), &reply.body)) {
                     CommitOutcome::Retry { message } => Err(message),
                     other => Ok(other),

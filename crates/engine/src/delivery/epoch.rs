@@ -177,7 +177,7 @@ pub struct Delivery {
 
 /// Returns `change` with explicit positions. A state without one gets the stream's position before (`previous`) or
 /// after (`next`) the epoch.
-fn placed(change: &TargetChange, previous: &TargetOffset, next: &TargetOffset) -> TargetChange {
+fn with_positions(change: &TargetChange, previous: &TargetOffset, next: &TargetOffset) -> TargetChange {
     let at = |state: &TargetState, place: &TargetOffset| TargetState {
         ahead: Some(state.ahead.clone().unwrap_or_else(|| place.clone())),
         ..state.clone()
@@ -276,7 +276,7 @@ impl Delivery {
             closed.targets.retain(|change| {
                 let ours = change.target == target;
                 if ours {
-                    before.get_or_insert_with(|| placed(change, previous, next).previous);
+                    before.get_or_insert_with(|| with_positions(change, previous, next).previous);
                 }
                 !ours
             });
@@ -295,13 +295,16 @@ impl Delivery {
             return Some(late.change.previous.clone());
         }
         let closed = self.closed.as_ref()?;
-        let change =
-            placed(closed.targets.iter().find(|change| change.target == target)?, &closed.previous, &closed.next);
+        let change = with_positions(
+            closed.targets.iter().find(|change| change.target == target)?,
+            &closed.previous,
+            &closed.next,
+        );
 
         let is_recorded = matches!(closed.phase, Phase::Committing(_) | Phase::Marking);
-        let is_fully_precommitted =
-            self.of_closed(closed.epoch).all(|(id, load)| id.target != target || load.committed);
-        Some(if is_recorded && is_fully_precommitted { change.next } else { change.previous })
+        let is_fully_committed =
+            self.loads_listed_in(closed.epoch).all(|(id, load)| id.target != target || load.committed);
+        Some(if is_recorded && is_fully_committed { change.next } else { change.previous })
     }
 
     /// Records that a load was PRECOMMITTED as transaction `txn`. `now` comes from any monotonic clock.
@@ -336,14 +339,14 @@ impl Delivery {
     /// Whether an epoch is finished and all its loads are committed.
     #[must_use]
     pub fn is_over(&self, epoch: u64) -> bool {
-        self.is_closed_off(epoch) && !self.loads.iter().any(|(id, load)| id.epoch == epoch && !load.committed)
+        self.has_ended(epoch) && !self.loads.iter().any(|(id, load)| id.epoch == epoch && !load.committed)
     }
 
     /// Whether an epoch is finished and all its loads for this target are committed.
     #[must_use]
     pub fn is_over_for(&self, target: TargetNo, epoch: u64) -> bool {
         let of = |part| LoadId { epoch, target, part };
-        self.is_closed_off(epoch) && self.loads.range(of(0)..=of(u16::MAX)).all(|(_, load)| load.committed)
+        self.has_ended(epoch) && self.loads.range(of(0)..=of(u16::MAX)).all(|(_, load)| load.committed)
     }
 
     /// Whether all loads of a target are committed, up to and including those of `epoch`.
@@ -354,7 +357,7 @@ impl Delivery {
             .all(|(id, load)| id.target != target || load.committed)
     }
 
-    fn is_closed_off(&self, epoch: u64) -> bool {
+    fn has_ended(&self, epoch: u64) -> bool {
         epoch < self.filling && self.closed.as_ref().is_none_or(|closed| closed.epoch != epoch)
     }
 
@@ -405,7 +408,12 @@ impl Delivery {
                     load.epoch = None;
                     ours.push(*id);
                 }
-                late.push_back(Late { epoch, change: placed(change, &previous, &next), loads: ours, recorded: false });
+                late.push_back(Late {
+                    epoch,
+                    change: with_positions(change, &previous, &next),
+                    loads: ours,
+                    recorded: false,
+                });
                 false
             });
         }
@@ -414,7 +422,7 @@ impl Delivery {
         true
     }
 
-    fn of_closed(&self, epoch: u64) -> impl Iterator<Item = (&LoadId, &Load)> {
+    fn loads_listed_in(&self, epoch: u64) -> impl Iterator<Item = (&LoadId, &Load)> {
         self.loads.iter().filter(move |(_, load)| load.epoch == Some(epoch))
     }
 
@@ -438,9 +446,9 @@ impl Delivery {
             return None;
         }
 
-        self.join(epoch);
+        self.add_late_changes(epoch);
         self.enter(Phase::Gathered);
-        let mut targets: Vec<TargetNo> = self.of_closed(epoch).map(|(id, _)| id.target).collect();
+        let mut targets: Vec<TargetNo> = self.loads_listed_in(epoch).map(|(id, _)| id.target).collect();
         targets.sort_unstable();
         targets.dedup();
         Some(targets)
@@ -455,7 +463,7 @@ impl Delivery {
             Phase::Uploading => self.step_late(Step::Wait),
             Phase::Gathered => {
                 let mut loads = Vec::with_capacity(self.loads.len());
-                for (id, load) in self.of_closed(epoch) {
+                for (id, load) in self.loads_listed_in(epoch) {
                     let Some((txn, _)) = load.precommitted else { return Step::Wait };
                     loads.push(load.record(*id, txn));
                 }
@@ -480,7 +488,7 @@ impl Delivery {
                     return Step::Wait;
                 }
 
-                let mut next = self.uncommitted(self.of_closed(epoch));
+                let mut next = self.uncommitted(self.loads_listed_in(epoch));
                 if !next.is_empty() {
                     next.extend(self.late_commits());
                     return Step::Commit(next);

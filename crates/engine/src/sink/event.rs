@@ -26,8 +26,8 @@ pub(crate) enum SinkEvent {
     JobsChecked(Option<Deadlock>),
     /// A transaction was aborted.
     Aborted,
-    /// The cleanup of earlier runs' transactions finished.
-    Swept,
+    /// A task without a result for the main loop has ended, such as a cleanup, a count of the BEs or a cancelled load.
+    HousekeepingDone,
 }
 
 /// An ALTER job that waits for the transaction `txn`, which waits for the rejected `load`.

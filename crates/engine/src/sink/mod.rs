@@ -18,7 +18,7 @@ use tokio::time::Instant;
 
 pub(crate) use doris::finish::finish;
 pub(crate) use doris::flight::Stuck;
-pub(crate) use doris::saved_load::Ahead;
+pub(crate) use doris::saved_load::SavedLoad;
 pub(crate) use doris::schema_check::{Changed, Checked, TableRole, Watched};
 pub(crate) use doris::txn::{Labels, fact, sweep, unanswered};
 pub(crate) use doris::{CommitStrategy, DorisSink};
@@ -139,8 +139,8 @@ impl Sink {
 
     /// Starts to check whether the columns of these tables changed in Doris. Returns `false` if there is nothing to
     /// check.
-    pub(crate) fn look(&mut self, watched: Vec<Watched>, optional: BTreeSet<TableRole>) -> bool {
-        if let Self::Doris(doris) = self { doris.look(watched, optional) } else { false }
+    pub(crate) fn start_column_check(&mut self, watched: Vec<Watched>, optional: BTreeSet<TableRole>) -> bool {
+        if let Self::Doris(doris) = self { doris.start_column_check(watched, optional) } else { false }
     }
 
     /// Fails if a change to the marker table shows that another process has taken over.

@@ -23,11 +23,11 @@ struct Watch {
     /// When the current version of the object was first read.
     changed: Instant,
     /// Whether the last read succeeded.
-    answers: bool,
+    is_readable: bool,
     /// When the stored state was last published for `status`, and that state's era.
     shown: Option<(Instant, u32)>,
     /// The name of the active process that was last logged.
-    told: Option<String>,
+    logged_owner: Option<String>,
     /// Whether another process has stored newer shape settings that differ from this process's configuration.
     is_outdated: bool,
 }
@@ -36,11 +36,17 @@ impl Member {
     /// Waits until this process owns the pipeline. `limit` is the timeout for unreachable servers while there is no
     /// owner.
     pub(crate) async fn wait(&mut self, limit: Option<Duration>) -> Result<Lease, RunError> {
-        let mut watch =
-            Watch { seen: None, changed: Instant::now(), answers: false, shown: None, told: None, is_outdated: false };
+        let mut watch = Watch {
+            seen: None,
+            changed: Instant::now(),
+            is_readable: false,
+            shown: None,
+            logged_owner: None,
+            is_outdated: false,
+        };
         self.probe(true);
         loop {
-            match self.look(&mut watch).await? {
+            match self.poll_lease(&mut watch).await? {
                 Ok(Some(lease)) => {
                     self.has_seen = true;
                     self.offer.send_replace(None);
@@ -50,7 +56,7 @@ impl Member {
                 Err(e @ StoreError::Unusable { .. }) if !self.has_seen => return Err(e.into()),
                 // Errors such as expired credentials can be fixed without restarting this process.
                 Err(e @ (StoreError::Unreachable { .. } | StoreError::Unusable { .. })) => {
-                    watch.answers = false;
+                    watch.is_readable = false;
                     self.board.report_outage(Side::Store, Duration::ZERO, &e.to_string());
                 }
                 Err(e) => return Err(RunError::from(e).before_any_change()),
@@ -70,7 +76,7 @@ impl Member {
     }
 
     /// Polls the state object, and acquires the lease if a takeover is due.
-    async fn look(&mut self, watch: &mut Watch) -> Result<Result<Option<Lease>, StoreError>, RunError> {
+    async fn poll_lease(&mut self, watch: &mut Watch) -> Result<Result<Option<Lease>, StoreError>, RunError> {
         let head = self.head.clone();
         let known = watch.seen.clone();
         let is_first = !self.has_seen;
@@ -122,7 +128,7 @@ impl Member {
         }
         watch.seen = seen;
         let is_due = self.is_due(watch);
-        if is_due || !watch.answers || watch.shown.is_none_or(|(at, _)| at.elapsed() >= self.head.heartbeat()) {
+        if is_due || !watch.is_readable || watch.shown.is_none_or(|(at, _)| at.elapsed() >= self.head.heartbeat()) {
             let (store, state) = fits(&self.config, &self.head, watch.seen.as_ref())?;
             // Shape settings stored after this process started are newer than its configuration, which may lack a
             // column mask.
@@ -133,7 +139,7 @@ impl Member {
             watch.shown = Some((Instant::now(), tables.era));
             self.board.set_tables(tables);
         }
-        watch.answers = true;
+        watch.is_readable = true;
         self.has_seen |= watch.seen.is_some();
         self.board.connected(Side::Store);
         Ok(is_due)
@@ -163,16 +169,17 @@ impl Member {
         }
         // After an outage that affected all processes, the owner gets one lease period to recover.
         let relieves = reach.lasted() >= self.head.lease && self.cooldown_until.is_none_or(|end| Instant::now() >= end);
-        let offer = (reach.is_fit() && watch.answers).then(|| Offer { name: self.seat.engine.name.clone(), relieves });
+        let offer =
+            (reach.is_fit() && watch.is_readable).then(|| Offer { name: self.seat.engine.name.clone(), relieves });
         let standbys = Some(offer.iter().map(|own| own.name.clone()).chain(self.standby_names()).collect());
-        self.offer.send_if_modified(|told| core::mem::replace(told, offer) != *told);
+        self.offer.send_if_modified(|current| core::mem::replace(current, offer) != *current);
         let owner = watch.seen.as_ref().filter(|seen| !seen.header.free).map(|seen| seen.header.writer.name.clone());
         let doing = owner.as_ref().map(|owner| format!("{owner} runs this pipeline"));
-        if let Some(doing) = doing.as_ref().filter(|_| owner != watch.told) {
+        if let Some(doing) = doing.as_ref().filter(|_| owner != watch.logged_owner) {
             tracing::info!("waiting as a standby: {doing}");
             tracing::debug!(era = watch.shown.map(|(_, era)| era), "read the active process's state");
         }
-        watch.told.clone_from(&owner);
+        watch.logged_owner.clone_from(&owner);
         self.board.enter(Phase::Standby, doing);
         let silent_ms = Some(millis(watch.changed.elapsed()));
         self.board.set_ownership(Ownership {

@@ -164,7 +164,7 @@ impl Delivery {
         let is_recorded = matches!(closed.phase, Phase::Committing(_));
         let mut loaded = BTreeSet::new();
         let mut blocks = self.late_lanes().contains(&lane);
-        for (id, load) in self.of_closed(closed.epoch).filter(|(id, _)| self.lane(id.target) == lane) {
+        for (id, load) in self.loads_listed_in(closed.epoch).filter(|(id, _)| self.lane(id.target) == lane) {
             loaded.insert(id.target);
             blocks |= if is_recorded { !load.committed } else { load.precommitted.is_none() };
         }

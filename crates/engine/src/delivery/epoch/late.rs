@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::collections::VecDeque;
 
-use super::{Delivery, Late, Phase, PutOff, Step, placed};
+use super::{Delivery, Late, Phase, PutOff, Step, with_positions};
 use crate::delivery::{LoadId, TargetNo, TargetOffset};
 use crate::mutants::Broken;
 
@@ -30,18 +30,18 @@ impl Delivery {
 
         let epoch = Some(closed.epoch);
         let mut loads = Vec::new();
-        let mut through = !always;
+        let mut is_on_time = !always;
         for (id, load) in self.loads.iter().filter(|(id, load)| id.target == target && load.epoch == epoch) {
             if load.sealed.staged {
                 return None;
             }
-            through &= if recorded { load.committed } else { load.precommitted.is_some() };
+            is_on_time &= if recorded { load.committed } else { load.precommitted.is_some() };
             loads.push(*id);
         }
 
-        let at = closed.targets.iter().position(|change| change.target == target).filter(|_| !through)?;
+        let at = closed.targets.iter().position(|change| change.target == target).filter(|_| !is_on_time)?;
         let change = closed.targets.get_mut(at)?;
-        let late = placed(change, &closed.previous, &closed.next);
+        let late = with_positions(change, &closed.previous, &closed.next);
         // A target that is postponed again may have later changes waiting already.
         let last = self.late.get(&target).and_then(VecDeque::back).map_or(&late, |last| &last.change);
         let put_off = PutOff { stands: late.previous.ahead.clone()?, next: last.next.clone() };
@@ -109,7 +109,7 @@ impl Delivery {
     }
 
     /// Adds each postponed state change to the closed epoch, if all of that change's loads are PRECOMMITTED.
-    pub(super) fn join(&mut self, epoch: u64) {
+    pub(super) fn add_late_changes(&mut self, epoch: u64) {
         let committing = self.committing_lanes();
         let mut late = core::mem::take(&mut self.late);
         for (target, late) in &mut late {

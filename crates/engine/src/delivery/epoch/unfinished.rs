@@ -1,6 +1,6 @@
 //! Finds the exact progress of a target that is parked or quarantined, so that it can continue from there.
 
-use super::{Delivery, Phase, placed};
+use super::{Delivery, Phase, with_positions};
 use crate::delivery::record::{LoadId, LoadRecord, TargetNo, TargetState};
 use crate::delivery::resume::Progress;
 
@@ -54,10 +54,10 @@ impl Delivery {
     pub(crate) fn progress(&self, target: TargetNo, closed: TargetState) -> Progress {
         let late = self.late.get(&target);
         let epoch = self.closed.as_ref().map(|closed| closed.epoch);
-        let is_in_closed = epoch.is_some_and(|epoch| self.of_closed(epoch).any(|(id, _)| id.target == target));
+        let is_in_closed = epoch.is_some_and(|epoch| self.loads_listed_in(epoch).any(|(id, _)| id.target == target));
         let before_closed = self.closed.as_ref().and_then(|closed| {
             let change = closed.targets.iter().find(|change| change.target == target)?;
-            Some(placed(change, &closed.previous, &closed.next).previous)
+            Some(with_positions(change, &closed.previous, &closed.next).previous)
         });
         // Loads in the closed epoch are older than those still postponed, so start from that epoch if it has any.
         let before_late =

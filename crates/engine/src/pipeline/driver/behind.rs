@@ -50,10 +50,10 @@ impl CommitState {
         // A table may have many loads in flight. The oldest stands for them.
         let mut seen = BTreeSet::new();
         let oldest = stuck.iter().filter(|stuck| seen.insert(stuck.load.target));
-        for stuck in oldest.take(NAMED).filter(|s| s.told.is_some() || is_new(s)) {
+        for stuck in oldest.take(NAMED).filter(|s| s.seconds_to_log.is_some() || is_new(s)) {
             tracing::warn!(
                 table = target(stuck).map(AttachedTarget::name),
-                seconds = stuck.told,
+                seconds = stuck.seconds_to_log,
                 reason = stuck.reason.as_deref().unwrap_or(SILENT),
                 "Doris does not take loads of this table; retrying"
             );

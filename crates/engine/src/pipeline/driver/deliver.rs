@@ -368,7 +368,7 @@ impl Driver<'_> {
                 }
             }
             SinkEvent::JobsChecked(Some(deadlock)) => break_deadlock(&self.dispatcher, deadlock)?,
-            SinkEvent::JobsChecked(None) | SinkEvent::Swept | SinkEvent::Aborted => {}
+            SinkEvent::JobsChecked(None) | SinkEvent::HousekeepingDone | SinkEvent::Aborted => {}
         }
         Ok(())
     }

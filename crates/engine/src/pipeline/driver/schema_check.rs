@@ -30,7 +30,7 @@ impl Driver<'_> {
         let tables = targets().filter_map(|no| self.dispatcher.numbered(*no)).filter(|t| lanes.insert(t.lane()));
         let watched = tables.filter_map(|target| watched(&self.sink, target)).collect();
         let optional = lanes.difference(&required).copied().map(TableRole::Target).collect();
-        self.commits.looking = self.sink.look(watched, optional);
+        self.commits.looking = self.sink.start_column_check(watched, optional);
     }
 
     /// Handles the result of the column check. A table that lacks a column is removed from the epoch,

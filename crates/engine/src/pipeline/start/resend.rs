@@ -23,7 +23,7 @@ use crate::sink::doris::finish::PATIENCE;
 use crate::sink::doris::load_log::LoadLog;
 use crate::sink::doris::retry::retry_logger;
 use crate::sink::doris::saved_load::Turn;
-use crate::sink::{self, Ahead, Failed};
+use crate::sink::{self, Failed, SavedLoad};
 
 /// The placeholder transaction ID for a load that Doris did not accept when it was resent from the load log. Its rows
 /// are read from the source again.
@@ -256,7 +256,7 @@ impl Resender<'_> {
             }
 
             let _tracked = self.client.track_load(database, table, label, rows);
-            let ahead = Ahead { database: database.clone(), table: table.clone(), label: load.label.clone() };
+            let ahead = SavedLoad { database: database.clone(), table: table.clone(), label: load.label.clone() };
             ahead.send(self.client, &self.load_log, before.as_ref(), &signals).await.map(drop)
         };
         Upload { label: &load.label, turn, refused, progressed, result: maybe_done(result.boxed_local()) }

@@ -121,7 +121,7 @@ impl Group {
     pub(crate) async fn publish(&self, client: &DorisClient, hooks: &Hooks, owned: &Owned) -> Result<Moved, RunError> {
         let mut backoff = Backoff::new(Duration::from_millis(50), Duration::from_secs(5));
         loop {
-            let reason = match self.once(client, hooks, owned).await? {
+            let reason = match self.try_publish(client, hooks, owned).await? {
                 Ok(Some(moved)) => return Ok(moved),
                 Ok(None) => None,
                 Err(e) => {
@@ -148,7 +148,7 @@ impl Group {
     }
 
     /// Attempts the transaction once. An inner `None` means that it should be retried.
-    async fn once(
+    async fn try_publish(
         &self,
         client: &DorisClient,
         hooks: &Hooks,
@@ -159,7 +159,7 @@ impl Group {
         let row = PositionRow { pipeline: self.pipeline, epoch: self.epoch, place: &self.place };
         let mut txn = match client.begin_transaction(&self.database, self.label, row, last).await {
             Ok(Begun::Open(txn)) => txn,
-            Ok(Begun::Taken { txn_id }) => return Ok(self.taken(client, txn_id).await),
+            Ok(Begun::Taken { txn_id }) => return Ok(self.on_label_taken(client, txn_id).await),
             Err(e) => return Ok(Err(e)),
         };
         let id = txn.txn_id();
@@ -171,7 +171,7 @@ impl Group {
             return Err(e);
         }
 
-        let step = match self.fill(client, &mut txn).await {
+        let step = match self.move_rows(client, &mut txn).await {
             Ok(step) => step,
             Err(e) => {
                 txn.rollback().await;
@@ -193,7 +193,7 @@ impl Group {
     }
 
     /// Moves the rows, unless the epoch is already visible.
-    async fn fill(&self, client: &DorisClient, txn: &mut SqlTransaction) -> Result<PublishStep, SinkError> {
+    async fn move_rows(&self, client: &DorisClient, txn: &mut SqlTransaction) -> Result<PublishStep, SinkError> {
         let shown = client.shown_epoch(&self.database, self.pipeline).await?;
         let shown = shown.is_some_and(|epoch| epoch >= self.epoch);
         let step = next_move(None, shown, Waiting::Unknown);
@@ -217,7 +217,7 @@ impl Group {
     }
 
     /// Handles the case that another transaction holds the label.
-    async fn taken(&self, client: &DorisClient, id: Option<u64>) -> Result<Option<Moved>, SinkError> {
+    async fn on_label_taken(&self, client: &DorisClient, id: Option<u64>) -> Result<Option<Moved>, SinkError> {
         let status = client.label_status(&self.database, self.label).await?;
         let shown = false;
         match next_move(Some(fact_of(status)), shown, Waiting::Unknown) {

@@ -77,7 +77,7 @@ impl DorisSink {
             if let Err(e) = client.abort_label(&database, label).await {
                 tracing::warn!(database, %label, reason = %e, "could not abort a Doris transaction");
             }
-            SinkEvent::Swept
+            SinkEvent::HousekeepingDone
         }));
     }
 

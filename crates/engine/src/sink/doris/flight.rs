@@ -55,7 +55,7 @@ impl Commits {
 
     /// Whether Doris committed other loads in the second half of the time from `since` to `now`, during which one load
     /// was rejected. If the other tables were idle, an outage cannot be ruled out.
-    fn single_out(&self, since: Instant, now: Instant) -> bool {
+    fn rule_out_outage(&self, since: Instant, now: Instant) -> bool {
         let half = now.saturating_duration_since(since).div_f32(2.0);
         self.0.iter().any(|at| (AFTERWARDS..half).contains(&now.saturating_duration_since(*at)))
     }
@@ -81,7 +81,7 @@ struct Flight {
     progress: Progress,
     has_reported_overload: bool,
     has_reported_slowness: bool,
-    telling: LogThrottle,
+    log_throttle: LogThrottle,
     admitted: Arc<Notify>,
 }
 
@@ -129,7 +129,7 @@ impl State {
             let Some(flight) = self.flights.get_mut(&ticket) else { continue };
             let now = Instant::now();
             if flight.began.replace(now).is_none() {
-                flight.telling = LogThrottle::since(now);
+                flight.log_throttle = LogThrottle::since(now);
             }
             flight.admitted.notify_one();
         }
@@ -156,7 +156,7 @@ pub(crate) struct Stuck {
     /// Doris' error message, if any.
     pub(crate) reason: Option<String>,
     /// How many seconds the request has been stuck, if it is time to log that.
-    pub(crate) told: Option<u64>,
+    pub(crate) seconds_to_log: Option<u64>,
 }
 
 impl Flights {
@@ -225,7 +225,7 @@ impl Flights {
             progress: Progress::default(),
             has_reported_overload: false,
             has_reported_slowness: false,
-            telling: LogThrottle::since(now),
+            log_throttle: LogThrottle::since(now),
             admitted: Arc::clone(&admitted),
         };
 
@@ -279,7 +279,12 @@ impl Flights {
                     None => !flight.progress.is_complete || flight.silence(now) >= SILENT_BEHIND_HELD,
                 };
                 let reason = rejection.map(|(_, reason)| reason.clone());
-                stuck.push(Stuck { load: flight.load, may_wait_for_held, reason, told: flight.telling.due(now) });
+                stuck.push(Stuck {
+                    load: flight.load,
+                    may_wait_for_held,
+                    reason,
+                    seconds_to_log: flight.log_throttle.due(now),
+                });
                 stuck_queues.extend(flight.request.map(|(queue, _)| queue));
             }
         }
@@ -376,7 +381,9 @@ impl InFlightGuard {
         let state = self.flights.lock();
         let since = state.flights.get(&self.ticket).and_then(|flight| Some(flight.refused.as_ref()?.0));
         match failed {
-            Failed::GaveUp(text, _) if since.is_some_and(|since| state.commits.single_out(since, Instant::now())) => {
+            Failed::GaveUp(text, _)
+                if since.is_some_and(|since| state.commits.rule_out_outage(since, Instant::now())) =>
+            {
                 Failed::OfTable(text)
             }
             other => other,
@@ -531,15 +538,15 @@ mod tests {
             [(0..0, false), (0..30, false), (890..900, false), (600..601, true), (0..900, true)]
         {
             let flights = flights(1);
-            let way = load(&flights, 1, 0);
+            let flight = load(&flights, 1, 0);
             for second in 0..900 {
-                way.refused("something new");
+                flight.refused("something new");
                 if commits.contains(&second) {
                     flights.committed(Instant::now());
                 }
                 advance(Duration::from_secs(1)).await;
             }
-            let failed = way.attribute(Failed::GaveUp(String::new(), crate::error::RunError::retryable("")));
+            let failed = flight.attribute(Failed::GaveUp(String::new(), crate::error::RunError::retryable("")));
             assert_eq!(matches!(failed, Failed::OfTable(_)), is_of_table, "{commits:?}");
         }
     }
@@ -556,7 +563,7 @@ mod tests {
         assert!(slow.slot().now_or_never().is_some());
         let seen = |after| {
             let stuck = flights.stuck(Instant::now() + Duration::from_secs(after));
-            stuck.into_iter().map(|s| (s.load.target.0, s.reason, s.told)).collect::<Vec<_>>()
+            stuck.into_iter().map(|s| (s.load.target.0, s.reason, s.seconds_to_log)).collect::<Vec<_>>()
         };
         let why = Some("still busy".to_owned());
         assert_eq!(seen(2), [(1, why.clone(), None)]);
@@ -633,10 +640,10 @@ mod tests {
     async fn a_table_is_slow_until_a_load_is_answered_within_the_interval() {
         let flights = flights(1);
         for (seconds, is_slow) in [(1, false), (2, true), (10, true), (1, false)] {
-            let way = load(&flights, 1, 1);
+            let flight = load(&flights, 1, 1);
             advance(Duration::from_secs(seconds)).await;
             assert!(flights.stuck(Instant::now()).is_empty());
-            way.succeeded();
+            flight.succeeded();
             assert_eq!(flights.slow_lanes().len(), usize::from(is_slow));
         }
     }
@@ -646,11 +653,11 @@ mod tests {
         for reason in ["HTTP 429 Too Many Requests", "[MEM_LIMIT_EXCEEDED]process memory used 9 GB"] {
             let flights = flights(4);
             let loads = [1, 2, 3, 4].map(|table| load(&flights, table, 1));
-            for way in &loads {
-                way.slot().await;
-                way.refused(reason);
+            for flight in &loads {
+                flight.slot().await;
+                flight.refused(reason);
             }
-            let has_slot = loads.each_ref().map(|way| way.before_retry().unwrap().now_or_never().is_some());
+            let has_slot = loads.each_ref().map(|flight| flight.before_retry().unwrap().now_or_never().is_some());
             assert_eq!(has_slot, [true, true, false, false]);
         }
     }

@@ -52,7 +52,7 @@ impl DorisSink {
                 Ok(backends) => flights.set_backends(backends),
                 Err(error) => tracing::debug!(%error, "could not count the BEs"),
             }
-            SinkEvent::Swept
+            SinkEvent::HousekeepingDone
         }));
     }
 
@@ -124,7 +124,7 @@ impl DorisSink {
         let is_partial = upload.columns.is_some();
         let after = self.last.get(&target.lane()).filter(|_| is_partial).cloned();
         match &self.strategy {
-            CommitStrategy::Ahead(load_log) => Route::LoadLog(load_log.clone(), Arc::clone(&self.saving)),
+            CommitStrategy::LoadLog(load_log) => Route::LoadLog(load_log.clone(), Arc::clone(&self.saving)),
             CommitStrategy::TwoPhases => {
                 Route::Table { after, two_phase: TwoPhase::Yes, group_commit: GroupCommit::Off }
             }
@@ -230,7 +230,7 @@ impl Job {
             rows: upload.rows,
         };
         let _turn = if upload.is_bulk { saving.acquire().await.ok() } else { None };
-        keep(load_log, upload.label, head, upload.body.clone()).await?;
+        save_in_log(load_log, upload.label, head, upload.body.clone()).await?;
 
         self.failpoint(Point::AfterLoad).await?;
         Ok(Uploaded { txn: LoadRecord::AHEAD, too_many_versions: 0 })
@@ -279,7 +279,7 @@ impl Job {
 }
 
 /// Saves a load in the load log.
-async fn keep(load_log: LoadLog, label: Label, head: Head, body: LoadBody) -> Result<(), RunError> {
+async fn save_in_log(load_log: LoadLog, label: Label, head: Head, body: LoadBody) -> Result<(), RunError> {
     let failed = |e: std::io::Error| {
         StopReason::StateDirectory.stopped(format!("could not save a load in the state directory: {e}")).with_source(e)
     };

@@ -78,7 +78,7 @@ pub(crate) enum CommitStrategy {
     /// Two-phase commit: pre-commit, write the checkpoint, commit.
     TwoPhases,
     /// One-phase commit: save the label and body durably, write the checkpoint, load.
-    Ahead(LoadLog),
+    LoadLog(LoadLog),
     /// One-phase commit: load, then write the checkpoint.
     AtLeastOnce(GroupCommit),
 }
@@ -87,7 +87,7 @@ impl CommitStrategy {
     pub(crate) fn of(config: &Config, lease: Option<&Lease>) -> Self {
         match &config.sink {
             config::Sink::Doris(doris) if doris.delivery == config::Delivery::Label => {
-                Self::Ahead(LoadLog::new(&config.state_dir).shared(lease))
+                Self::LoadLog(LoadLog::new(&config.state_dir).shared(lease))
             }
             config::Sink::Doris(doris) if doris.delivery == config::Delivery::AtLeastOnce => {
                 Self::AtLeastOnce(doris.group_commit)
@@ -233,7 +233,7 @@ impl DorisSink {
 
         match &self.strategy {
             CommitStrategy::TwoPhases => self.commit_precommitted(target, id, txn),
-            CommitStrategy::Ahead(_) => self.commit_saved(target, id, targets),
+            CommitStrategy::LoadLog(_) => self.commit_saved(target, id, targets),
             // The load needs no separate commit.
             CommitStrategy::AtLeastOnce(_) => {
                 let done = async move { SinkEvent::Committed { id, result: Ok(Some(txn)) } };
@@ -334,14 +334,14 @@ impl DorisSink {
                     );
                 }
             }
-            SinkEvent::Swept
+            SinkEvent::HousekeepingDone
         }));
         moved
     }
 
     /// Starts to check whether the columns of these tables changed in Doris. Returns `false` if there is nothing to
     /// check.
-    pub(crate) fn look(&mut self, mut watched: Vec<Watched>, optional: BTreeSet<TableRole>) -> bool {
+    pub(crate) fn start_column_check(&mut self, mut watched: Vec<Watched>, optional: BTreeSet<TableRole>) -> bool {
         if watched.is_empty() {
             return false;
         }
@@ -349,7 +349,7 @@ impl DorisSink {
         watched.extend(self.owned.watched(&watched));
         let client = Arc::clone(&self.client);
         self.tasks.spawn(supervised(async move {
-            SinkEvent::ColumnsChecked(schema_check::look(&client, &watched, &optional).await)
+            SinkEvent::ColumnsChecked(schema_check::check_columns(&client, &watched, &optional).await)
         }));
         true
     }
@@ -368,7 +368,7 @@ impl DorisSink {
             if let Err(e) = swept {
                 tracing::warn!(reason = %e, "could not check for transactions left by earlier runs; will retry later");
             }
-            SinkEvent::Swept
+            SinkEvent::HousekeepingDone
         }));
     }
 
@@ -476,7 +476,7 @@ impl DorisSink {
     }
 
     const fn saves_loads(&self) -> bool {
-        matches!(self.strategy, CommitStrategy::Ahead(_))
+        matches!(self.strategy, CommitStrategy::LoadLog(_))
     }
 
     /// Whether rows can be seen before an epoch's checkpoint is written.
@@ -486,7 +486,7 @@ impl DorisSink {
 
     /// Removes loads from the load log once their epoch is marked as committed.
     pub(crate) fn forget<'l>(&self, labels: impl Iterator<Item = &'l str>) {
-        if let CommitStrategy::Ahead(load_log) = &self.strategy {
+        if let CommitStrategy::LoadLog(load_log) = &self.strategy {
             for label in labels {
                 load_log.forget(label);
             }

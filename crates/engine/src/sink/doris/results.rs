@@ -12,9 +12,9 @@ impl DorisSink {
     /// Waits for the next completed operation. Cancel-safe.
     pub(crate) async fn next(&mut self) -> SinkEvent {
         match self.tasks.join_next_with_id().await {
-            Some(Ok((task, event))) => self.on_result(task, event).unwrap_or(SinkEvent::Swept),
+            Some(Ok((task, event))) => self.on_result(task, event).unwrap_or(SinkEvent::HousekeepingDone),
             // Tasks do not panic, so this one was cancelled.
-            Some(Err(_)) => SinkEvent::Swept,
+            Some(Err(_)) => SinkEvent::HousekeepingDone,
             None => core::future::pending().await,
         }
     }
@@ -47,7 +47,7 @@ impl DorisSink {
             }
             SinkEvent::ColumnsChecked(_) | SinkEvent::Moved { .. } => self.statement = None,
             SinkEvent::Aborted => decrease(&mut self.aborts, 1),
-            SinkEvent::JobsChecked(_) | SinkEvent::Swept => {}
+            SinkEvent::JobsChecked(_) | SinkEvent::HousekeepingDone => {}
         }
         Some(event)
     }

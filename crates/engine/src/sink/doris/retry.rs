@@ -42,9 +42,9 @@ impl LogThrottle {
 
 /// Returns a callback that logs retry reasons at increasing intervals.
 pub(crate) fn retry_logger(what: String) -> impl Fn(&str) + Send + Sync {
-    let telling = Mutex::new(LogThrottle::since(Instant::now()));
+    let throttle = Mutex::new(LogThrottle::since(Instant::now()));
     move |reason| {
-        let due = telling.lock().unwrap_or_else(PoisonError::into_inner).due(Instant::now());
+        let due = throttle.lock().unwrap_or_else(PoisonError::into_inner).due(Instant::now());
         if let Some(seconds) = due {
             tracing::warn!(seconds, reason, "{what}");
         }
@@ -57,11 +57,11 @@ pub(crate) async fn tried<T, F: Future<Output = Result<T, SinkError>>>(
     mut call: impl FnMut() -> F,
 ) -> Result<T, SinkError> {
     let mut backoff = Backoff::new(Duration::from_millis(50), Duration::from_secs(5));
-    let tell = retry_logger(format!("{what} failed; retrying"));
+    let log_retry = retry_logger(format!("{what} failed; retrying"));
     loop {
         match call().await {
             Err(e) if e.is_retryable() => {
-                tell(&crate::error::chain(&e));
+                log_retry(&crate::error::chain(&e));
                 tokio::time::sleep(backoff.next(&mut fastrand::Rng::new())).await;
             }
             other => return other,
@@ -76,12 +76,12 @@ mod tests {
     #[test]
     fn long_waits_are_logged_at_increasing_intervals() {
         let began = Instant::now();
-        let mut telling = LogThrottle::since(began);
-        let told: Vec<u64> = (0..1000).filter_map(|s| telling.due(began + Duration::from_secs(s))).collect();
-        assert_eq!(told, [10, 30, 90, 270, 810]);
+        let mut throttle = LogThrottle::since(began);
+        let logged: Vec<u64> = (0..1000).filter_map(|s| throttle.due(began + Duration::from_secs(s))).collect();
+        assert_eq!(logged, [10, 30, 90, 270, 810]);
         // Several missed intervals produce only one message.
-        let mut telling = LogThrottle::since(began);
+        let mut throttle = LogThrottle::since(began);
         let late = began + Duration::from_secs(100);
-        assert_eq!((telling.due(late), telling.due(late)), (Some(100), None));
+        assert_eq!((throttle.due(late), throttle.due(late)), (Some(100), None));
     }
 }

@@ -183,7 +183,7 @@ impl DorisSink {
                 tracing::debug!(database, %label, %error, "could not abort a cancelled load");
             }
             signal.give();
-            SinkEvent::Swept
+            SinkEvent::HousekeepingDone
         }));
         aborted
     }
@@ -196,14 +196,15 @@ impl DorisSink {
         rows: Option<LoadedRows>,
         turn: Option<Turn>,
     ) -> Option<AbortHandle> {
-        let CommitStrategy::Ahead(load_log) = self.strategy.clone() else { return None };
+        let CommitStrategy::LoadLog(load_log) = self.strategy.clone() else { return None };
         let &OpenLoad { kind, bytes, label, ref aborted, .. } = self.loads.get(id)?;
         let aborted = aborted.clone();
         let client = Arc::clone(&self.client);
         let hooks = self.hooks.clone();
         let before = self.last.get(&target.lane()).cloned();
         let owned = Arc::clone(&self.owned);
-        let ahead = Ahead { database: target.database.clone(), table: target.table.clone(), label: label.to_string() };
+        let saved =
+            SavedLoad { database: target.database.clone(), table: target.table.clone(), label: label.to_string() };
 
         // Queue it here instead of in the task, so that no load takes the slot that an earlier one needs.
         let pacing =
@@ -219,14 +220,14 @@ impl DorisSink {
                 aborted.wait().await;
             }
 
-            let here = Subject::Load { load: id, database: &ahead.database, table: &ahead.table };
+            let here = Subject::Load { load: id, database: &saved.database, table: &saved.table };
             let release = async {
                 if let Some(turn) = &turn {
                     turn.wait().await;
                     flight.set_held(false);
                 }
                 hooks.at(Point::BeforeCommit, here).await?;
-                owned.confirm_recent(&client, &ahead.database).await?;
+                owned.confirm_recent(&client, &saved.database).await?;
                 may_commit.give();
                 Ok::<_, Failed>(())
             };
@@ -234,7 +235,7 @@ impl DorisSink {
                 if turn.is_none() {
                     may_commit.wait().await;
                 }
-                let sent = Box::pin(ahead.send(&client, &load_log, before.as_ref(), &pacing)).await;
+                let sent = Box::pin(saved.send(&client, &load_log, before.as_ref(), &pacing)).await;
                 Ok(sent.map_err(|failed| flight.attribute(failed)))
             };
 
@@ -250,13 +251,13 @@ impl DorisSink {
 }
 
 /// A load stored in the load log.
-pub(crate) struct Ahead {
+pub(crate) struct SavedLoad {
     pub(crate) database: String,
     pub(crate) table: String,
     pub(crate) label: String,
 }
 
-impl Ahead {
+impl SavedLoad {
     /// Sends the load with one-phase commit; its label makes retries idempotent. Returns the transaction ID if known.
     /// `before` is the target's previous load, which must be visible before a partial update reads its missing columns.
     pub(crate) async fn send(

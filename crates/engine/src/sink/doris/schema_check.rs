@@ -78,7 +78,7 @@ pub(super) async fn within<T>(
 
 /// Checks the column names of all tables, then describes each table that differs. An `optional` table stays unconfirmed
 /// if its statements fail or hang. All other tables are waited for.
-pub(crate) async fn look(
+pub(crate) async fn check_columns(
     client: &DorisClient,
     watched: &[Watched],
     optional: &BTreeSet<TableRole>,

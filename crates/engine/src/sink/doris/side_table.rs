@@ -55,7 +55,7 @@ impl<const N: usize> SideTable<N> {
         client: &DorisClient,
         database: &str,
         lines: String,
-        tell: OnRetry<'_>,
+        on_retry: OnRetry<'_>,
     ) -> Result<Label, SinkError> {
         let plan = self.plan(database);
         if client.describe_table(database, self.name).await?.is_none() {
@@ -74,6 +74,6 @@ impl<const N: usize> SideTable<N> {
             body: Bytes::from(lines).into(),
             two_phase: TwoPhase::No,
         };
-        Box::pin(client.load_telling(&load, Default::default(), tell)).await.map(|_| label)
+        Box::pin(client.load_telling(&load, Default::default(), on_retry)).await.map(|_| label)
     }
 }

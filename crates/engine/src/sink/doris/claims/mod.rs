@@ -117,19 +117,19 @@ pub(crate) struct Ledger {
 }
 
 /// Why claims were not read or written.
-enum Trouble {
+enum ClaimError {
     Run(RunError),
     /// The account or the cluster does not allow claims.
     Impossible(SinkError),
 }
 
-impl From<RunError> for Trouble {
+impl From<RunError> for ClaimError {
     fn from(e: RunError) -> Self {
         Self::Run(e)
     }
 }
 
-impl From<SinkError> for Trouble {
+impl From<SinkError> for ClaimError {
     fn from(e: SinkError) -> Self {
         if e.is_retryable() { Self::Run(unanswered(e)) } else { Self::Impossible(e) }
     }
@@ -207,7 +207,7 @@ impl Ledger {
         self.is_active()
     }
 
-    async fn read(&self, database: &str, targets: &[&str]) -> Result<Option<Vec<Claim>>, Trouble> {
+    async fn read(&self, database: &str, targets: &[&str]) -> Result<Option<Vec<Claim>>, ClaimError> {
         let claims = match self.client.claims(database).read(targets, self.claimant.pipeline).await {
             // Do not continue without claims: the unreadable `ms_claims` table may list another owner.
             Err(e) if !e.is_auth() => return Err(unanswered(e).into()),
@@ -228,7 +228,7 @@ impl Ledger {
     }
 
     /// Writes claims, then polls until they are visible. Returns the claims read, which include all earlier writes.
-    async fn publish(&self, database: &str, written: &[Claim]) -> Result<Vec<Claim>, Trouble> {
+    async fn publish(&self, database: &str, written: &[Claim]) -> Result<Vec<Claim>, ClaimError> {
         self.client.claims(database).write(written).await?;
 
         let visible = async {
@@ -237,7 +237,7 @@ impl Ledger {
                 let claims = self.read(database, &targets(written)).await?.unwrap_or_default();
                 let view = View::new(&claims, self.claimant.pipeline);
                 if written.iter().all(|claim| view.shows(claim)) {
-                    return Ok::<_, Trouble>(claims);
+                    return Ok::<_, ClaimError>(claims);
                 }
                 sleep(backoff.next_exact()).await;
             }
@@ -263,8 +263,8 @@ impl Ledger {
         for (database, wanted) in by_database(wanted) {
             match self.acquire_in(database, wanted.clone(), &mut acquired).await {
                 Ok(()) => {}
-                Err(Trouble::Run(e)) => return Err(e),
-                Err(Trouble::Impossible(e)) => self.do_without(database, &wanted, &e, &acquired)?,
+                Err(ClaimError::Run(e)) => return Err(e),
+                Err(ClaimError::Impossible(e)) => self.continue_unclaimed(database, &wanted, &e, &acquired)?,
             }
         }
         Ok(acquired)
@@ -275,7 +275,7 @@ impl Ledger {
         database: &str,
         mut wanted: Vec<&Wanted>,
         acquired: &mut Acquired,
-    ) -> Result<(), Trouble> {
+    ) -> Result<(), ClaimError> {
         let pipeline = self.claimant.pipeline;
         for contest in 1..=CONTESTS {
             let found = self.read(database, &targets(wanted.iter().map(|w| &w.claim))).await?;
@@ -360,7 +360,7 @@ impl Ledger {
     }
 
     /// Handles a database where claims are unavailable: one-to-one targets continue unclaimed, and new shards are rejected.
-    fn do_without(
+    fn continue_unclaimed(
         &self,
         database: &str,
         wanted: &[&Wanted],
@@ -395,7 +395,7 @@ impl Ledger {
             let acquired = self.acquire(&wanted).await?;
             let read = by_database(&wanted);
             for database in databases.iter().filter(|database| !read.contains_key(database.as_str())) {
-                if let Err(Trouble::Run(e)) = self.read(database, &[]).await {
+                if let Err(ClaimError::Run(e)) = self.read(database, &[]).await {
                     return Err(e);
                 }
             }
@@ -461,8 +461,8 @@ impl Ledger {
                     tracing::debug!(database, claims = claims.len(), "released the claims of targets that are gone");
                     continue;
                 }
-                Ok(Err(Trouble::Run(e))) => e.to_string(),
-                Ok(Err(Trouble::Impossible(e))) => chain(&e),
+                Ok(Err(ClaimError::Run(e))) => e.to_string(),
+                Ok(Err(ClaimError::Impossible(e))) => chain(&e),
                 Err(_) => "its last rows are not visible yet".to_owned(),
             };
             self.book().warn_once(format!("cannot release claims in database {database} yet: {reason}"));
@@ -502,7 +502,7 @@ impl Ledger {
         // Read the full claims, because the summary lacks the version needed to acknowledge a "table replaced" notice
         // from another pipeline.
         if summary.iter().any(|claim| claim.pipeline == self.claimant.pipeline && notices::is_open(claim))
-            && let Err(Trouble::Run(e)) = self.read(database, &[]).await
+            && let Err(ClaimError::Run(e)) = self.read(database, &[]).await
         {
             return Err(e);
         }

@@ -183,7 +183,7 @@ impl Marks {
         let marked: Vec<String> =
             self.seen.iter().filter(|(_, mark)| is_active(mark)).map(|(d, _)| d.clone()).collect();
         for database in marked {
-            self.put(&store.claims()?, &database, mark).await?;
+            self.write_mark(&store.claims()?, &database, mark).await?;
         }
         Ok(())
     }
@@ -226,14 +226,14 @@ impl Marks {
 
         let mut greatest = None;
         if *hold < Hold::Known {
-            let look = self.look(&store.reached()?, search, last, behind).await?;
-            look.refuse(early).map_err(RunError::before_any_change)?;
-            greatest = look.greatest;
+            let check = self.check_rows(&store.reached()?, search, last, behind).await?;
+            check.refuse(early).map_err(RunError::before_any_change)?;
+            greatest = check.greatest;
         }
 
         let mut era = self.free(claims.next_era(self.seen.values().flatten(), greatest));
         self.claim(store, era, behind)?;
-        self.leave(&store.claims()?, databases).await?;
+        self.write_own_mark(&store.claims()?, databases).await?;
         *hold = (*hold).max(Hold::Marked);
         if *hold == Hold::Known {
             return Ok((era, Found::default()));
@@ -251,18 +251,18 @@ impl Marks {
         }
 
         let last = if self.refused.is_empty() { last } else { i64::MAX };
-        let mut look = self.look(&store.reached()?, search, last, behind).await?;
-        look.refuse(early)?;
+        let mut check = self.check_rows(&store.reached()?, search, last, behind).await?;
+        check.refuse(early)?;
         // At-least-once delivery leaves rows that no checkpoint lists.
-        look.found.postponed.retain(|_, _| !early);
+        check.found.postponed.retain(|_, _| !early);
 
-        let used = look.greatest.map_or(0, era_of);
+        let used = check.greatest.map_or(0, era_of);
         if used >= era {
             // The unknown rows were written in an era that no marker table recorded. Switch to a higher era, so that
             // new rows get higher sequence numbers.
             era = self.free(used.saturating_add(1));
             self.claim(store, era, behind)?;
-            self.leave(&store.claims()?, databases).await?;
+            self.write_own_mark(&store.claims()?, databases).await?;
         }
 
         if behind {
@@ -272,7 +272,7 @@ impl Marks {
                  this copy's binlog position and catch up from there"
             );
         }
-        Ok((era, look.found))
+        Ok((era, check.found))
     }
 
     /// Returns the lowest era, starting at `era`, that no other pipeline currently uses.
@@ -305,7 +305,7 @@ impl Marks {
             let behind = false;
             self.claim(store, era, behind)?;
         }
-        self.leave(&store.claims()?, databases).await?;
+        self.write_own_mark(&store.claims()?, databases).await?;
         Ok(&self.refused)
     }
 
@@ -345,7 +345,7 @@ impl Marks {
         databases: &BTreeSet<String>,
     ) -> Result<(), RunError> {
         self.read_new(claims, databases).await?;
-        self.leave(claims, databases).await
+        self.write_own_mark(claims, databases).await
     }
 
     /// Takes over what a copy has written.
@@ -366,15 +366,15 @@ impl Marks {
     }
 
     pub(crate) async fn write(&mut self, claims: &Claims) -> Result<(), RunError> {
-        self.leave(claims, &self.seen.keys().cloned().collect()).await
+        self.write_own_mark(claims, &self.seen.keys().cloned().collect()).await
     }
 
     /// Writes this process' ownership mark to each database's marker table, unless it is already there.
-    async fn leave(&mut self, claims: &Claims, databases: &BTreeSet<String>) -> Result<(), RunError> {
+    async fn write_own_mark(&mut self, claims: &Claims, databases: &BTreeSet<String>) -> Result<(), RunError> {
         let Some(mark) = self.own else { return Ok(()) };
         for database in databases {
             if self.seen.get(database) != Some(&Some(mark)) {
-                if self.put(claims, database, mark).await? {
+                if self.write_mark(claims, database, mark).await? {
                     self.refused.remove(database);
                 } else {
                     self.refused.insert(database.clone());
@@ -399,11 +399,11 @@ impl Marks {
             Some((database.clone(), mark.filter(|mark| self.chosen.contains(mark))?))
         };
         let databases = self.seen.iter().filter_map(own).collect();
-        Owned { table: self.table.clone(), marks: self.chosen.clone(), databases, looked: Arc::default() }
+        Owned { table: self.table.clone(), marks: self.chosen.clone(), databases, confirmed_at: Arc::default() }
     }
 
     /// Writes an ownership mark to a database's marker table. Returns whether the table contains it now.
-    async fn put(&mut self, claims: &Claims, database: &str, mark: Mark) -> Result<bool, RunError> {
+    async fn write_mark(&mut self, claims: &Claims, database: &str, mark: Mark) -> Result<bool, RunError> {
         let client = Arc::clone(&self.client);
         let table = self.table.clone();
         let text = mark.to_string();
@@ -446,7 +446,7 @@ impl Marks {
         let deadline = Instant::now().checked_add(SENT_TIMEOUT);
         for database in databases {
             while deadline.is_some_and(|deadline| Instant::now() < deadline)
-                && !self.listed(state, database, TxnStatus::Prepare).await?.is_empty()
+                && !self.labels_with_status(state, database, TxnStatus::Prepare).await?.is_empty()
             {
                 tokio::time::sleep(Duration::from_millis(50)).await;
             }
@@ -468,7 +468,7 @@ impl Marks {
 
         sweep(&self.client, labels, &record).await?;
         for database in databases {
-            let mut committed = self.listed(state, database, TxnStatus::Committed).await?;
+            let mut committed = self.labels_with_status(state, database, TxnStatus::Committed).await?;
             committed.retain(|label| !known.covers(*label));
             wait_published(&self.client, committed.into_iter().map(|label| (database.clone(), label))).await?;
         }
@@ -477,7 +477,12 @@ impl Marks {
 
     /// Lists this pipeline's labels with the given transaction status. If listing is not allowed, loads from other copies of the state stay
     /// unknown.
-    async fn listed(&self, state: &StoredState, database: &str, status: TxnStatus) -> Result<Vec<Label>, RunError> {
+    async fn labels_with_status(
+        &self,
+        state: &StoredState,
+        database: &str,
+        status: TxnStatus,
+    ) -> Result<Vec<Label>, RunError> {
         match self.client.list_ours(database, &Label::prefix(state.pipeline)).await {
             Ok(rows) => Ok(rows.iter().filter(|r| r.status == status).filter_map(|r| r.label.parse().ok()).collect()),
             Err(e) if e.is_retryable() => Err(unanswered(e)),

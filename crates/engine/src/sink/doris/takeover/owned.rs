@@ -41,7 +41,7 @@ pub(crate) struct Owned {
     /// The databases whose marker table identifies this process, each with the mark that was last seen there.
     pub(super) databases: BTreeMap<String, Mark>,
     /// When a marker table last confirmed that this process is the active one.
-    pub(crate) looked: Arc<Mutex<Option<Instant>>>,
+    pub(crate) confirmed_at: Arc<Mutex<Option<Instant>>>,
 }
 
 impl Owned {
@@ -85,12 +85,12 @@ impl Owned {
     /// Confirms ownership, unless that was just done. Call it before sending loads that cannot be aborted.
     pub(crate) async fn confirm_recent(&self, client: &DorisClient, database: &str) -> Result<(), RunError> {
         let now = Instant::now();
-        let last = self.looked.lock().map_or(None, |at| *at);
+        let last = self.confirmed_at.lock().map_or(None, |at| *at);
         if last.is_some_and(|at| now.duration_since(at) < MAX_CHECK_AGE) {
             return Ok(());
         }
         self.holds(client, database).await?;
-        if let Ok(mut at) = self.looked.lock() {
+        if let Ok(mut at) = self.confirmed_at.lock() {
             *at = Some(now);
         }
         Ok(())

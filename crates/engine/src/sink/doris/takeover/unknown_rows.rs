@@ -52,7 +52,7 @@ pub(crate) struct Found {
 
 /// The result of checking the targets.
 #[derive(Default)]
-pub(crate) struct Look<'t> {
+pub(crate) struct RowCheck<'t> {
     /// Append targets that do not match the state.
     unknown: Vec<&'t StoredTarget>,
     pub(crate) found: Found,
@@ -60,7 +60,7 @@ pub(crate) struct Look<'t> {
     pub(crate) greatest: Option<i64>,
 }
 
-impl Look<'_> {
+impl RowCheck<'_> {
     pub(crate) fn refuse(&self, early: bool) -> Result<(), RunError> {
         let Some(first) = self.unknown.first().filter(|_| !early) else { return Ok(()) };
         let others = match self.unknown.len() {
@@ -109,13 +109,13 @@ pub(crate) async fn nothing_is_lost(
 impl Marks {
     /// Compares the targets' sequence numbers with the state. `last` is the highest sequence number that this pipeline
     /// can have used. `behind` means that a newer copy of the state was in use and may have emptied targets.
-    pub(crate) async fn look<'t>(
+    pub(crate) async fn check_rows<'t>(
         &self,
         reached: &BTreeMap<TargetNo, Reach>,
         search: &Search<'t>,
         last: i64,
         behind: bool,
-    ) -> Result<Look<'t>, RunError> {
+    ) -> Result<RowCheck<'t>, RunError> {
         let known = |target: &StoredTarget| reached.get(&target.target).map_or(i64::MAX, |reach| reach.number);
         // Without a marker table, only the rows show which eras were used.
         let asked = |target: &&&StoredTarget| {
@@ -129,7 +129,7 @@ impl Marks {
             search.targets.iter().filter(asked).copied().partition(is_optional);
 
         let found = self.greatest(search, required.iter().map(|target| (*target, known(target), i64::MAX))).await?;
-        let mut look = Look::default();
+        let mut check = RowCheck::default();
         let mut answers = Vec::from_iter(required.into_iter().zip(found));
         for batch in optional.chunks(BATCH) {
             answers.extend(Box::pin(self.greatest_in_time(search, batch, &known)).await?);
@@ -138,28 +138,30 @@ impl Marks {
         for target in optional.into_iter().filter(|target| search.patience.has_failed(&(&target.sink).into())) {
             let may_be_shared = target.mode.is_history() && search.pending.shard(target).is_none();
             let servers = if may_be_shared { search.servers.clone() } else { Vec::new() };
-            look.found
+            check
+                .found
                 .postponed
                 .insert(target.target, PostponedCheck { unknown: Some((known(target), last)), servers });
         }
 
-        look.greatest = answers.iter().filter_map(|(_, found)| *found).max();
+        check.greatest = answers.iter().filter_map(|(_, found)| *found).max();
         let beyond = answers.into_iter().filter_map(|(target, found)| Some((target, found?)));
-        let (mut unknown, strange): (Vec<_>, Vec<_>) = beyond.partition(|(_, found)| *found <= last);
-        let below = self.greatest(search, strange.iter().map(|(target, _)| (*target, known(target), last))).await?;
-        unknown.extend(strange.into_iter().zip(below).filter_map(|((target, _), below)| Some((target, below?))));
+        let (mut unknown, from_later_era): (Vec<_>, Vec<_>) = beyond.partition(|(_, found)| *found <= last);
+        let below =
+            self.greatest(search, from_later_era.iter().map(|(target, _)| (*target, known(target), last))).await?;
+        unknown.extend(from_later_era.into_iter().zip(below).filter_map(|((target, _), below)| Some((target, below?))));
         for (target, _) in unknown {
             match target.mode {
                 TableMode::Append
                     if search.pending.shard(target).is_none()
                         && self.is_from_other_pipeline(&numbers(target, known(target), last), search).await? => {}
-                TableMode::Append => look.unknown.push(target),
-                TableMode::Upsert => drop(look.found.more.insert(target.target)),
+                TableMode::Append => check.unknown.push(target),
+                TableMode::Upsert => drop(check.found.more.insert(target.target)),
             }
         }
 
         if !behind {
-            return Ok(look);
+            return Ok(check);
         }
 
         let had_rows = |target: &&&StoredTarget| match target.mode {
@@ -170,12 +172,12 @@ impl Marks {
         let left = self.greatest(search, targets.iter().map(|target| (*target, i64::MIN, known(target)))).await?;
         for (target, _) in targets.into_iter().zip(left).filter(|(_, left)| left.is_none()) {
             match target.mode {
-                TableMode::Append if look.unknown.iter().any(|known| known.target == target.target) => {}
-                TableMode::Append => look.unknown.push(target),
-                TableMode::Upsert => drop(look.found.emptied.insert(target.target)),
+                TableMode::Append if check.unknown.iter().any(|known| known.target == target.target) => {}
+                TableMode::Append => check.unknown.push(target),
+                TableMode::Upsert => drop(check.found.emptied.insert(target.target)),
             }
         }
-        Ok(look)
+        Ok(check)
     }
 
     /// The highest sequence number above the `known` one, for each target that answers in time.
