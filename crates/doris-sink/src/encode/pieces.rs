@@ -140,7 +140,8 @@ impl Writer<'_> {
         }
     }
 
-    /// Flushes the line from offset `from`. Returns the total size of the long values so far.
+    /// Passes the part of the line that begins at `from` to `write`, and removes it from the line. If only long values are
+    /// streamed, returns the offset in their output at which the next one begins. Otherwise returns 0.
     fn flush_from(&mut self, from: usize) -> u64 {
         let end = self.line.drain(from..);
         (self.write)(end.as_slice());

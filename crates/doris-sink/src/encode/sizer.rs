@@ -14,7 +14,8 @@ pub struct LoadSizer {
     lines: Vec<u8>,
     /// Set once a row has made the automatic format choose JSON.
     to_json: Option<ToJson>,
-    /// The size of the lines that were converted to JSON and removed from `lines`.
+    /// The size in JSON of all rows so far, once `to_json` is set. From then on, each row is converted, counted here and
+    /// discarded, so `lines` stays empty.
     converted: usize,
 }
 
