@@ -41,6 +41,7 @@ pub mod jsonl;
 pub mod label;
 pub mod layout;
 pub mod merged;
+mod mutex;
 mod plan;
 mod privileges;
 mod redact;

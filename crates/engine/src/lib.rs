@@ -48,6 +48,7 @@ pub mod key;
 pub mod merge;
 pub(crate) mod metrics;
 pub(crate) mod mutants;
+mod mutex;
 pub mod offset;
 pub mod pipeline;
 mod planner;

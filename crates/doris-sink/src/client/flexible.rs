@@ -1,12 +1,13 @@
 //! Remembers which tables accept [flexible updates](crate::flexible).
 
 use std::collections::HashSet;
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, PoisonError};
 
 use super::DorisClient;
 use crate::cluster::Cluster;
 use crate::flexible::{PROPERTY, is_supported};
+use crate::mutex::lock;
 use crate::table::{ExistingTable, TargetTable};
 
 #[derive(Debug, Default)]
@@ -18,7 +19,7 @@ pub(super) struct FlexibleTables {
 
 impl FlexibleTables {
     pub(super) fn set(&self, database: &str, table: &str, accepts: bool) {
-        let mut names = self.names.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut names = lock(&self.names);
         let name = (database.to_owned(), table.to_owned());
         if accepts {
             names.insert(name);
@@ -54,10 +55,6 @@ impl DorisClient {
 
     /// Whether a table accepted flexible updates when it was last created or described.
     pub fn accepts_flexible_updates(&self, database: &str, table: &str) -> bool {
-        self.flexible
-            .names
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .contains(&(database.to_owned(), table.to_owned()))
+        lock(&self.flexible.names).contains(&(database.to_owned(), table.to_owned()))
     }
 }

@@ -90,6 +90,7 @@ use millstream_wire::PasswordSource;
 
 use crate::error::SinkError;
 use crate::label::Label;
+use crate::mutex::lock;
 use crate::replication::Replication;
 use crate::request::Credentials;
 
@@ -301,7 +302,7 @@ impl DorisClient {
 
     fn rng(&self) -> fastrand::Rng {
         // The lock is never held across anything that can panic.
-        self.rng.lock().map_or_else(|poisoned| poisoned.into_inner().fork(), |mut rng| rng.fork())
+        lock(&self.rng).fork()
     }
 
     /// The current FE. [`skip_frontend`](Self::skip_frontend) advances to the next one.

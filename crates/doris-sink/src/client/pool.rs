@@ -4,7 +4,7 @@ use core::pin::Pin;
 use core::task::{Context, Waker};
 use core::time::Duration;
 use std::sync::atomic::AtomicU64;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use http::{Request, Response};
 use hyper::body::Incoming;
@@ -18,6 +18,7 @@ use super::compression::RequestBody;
 use super::endpoint::Endpoint;
 use super::meter::Counting;
 use super::zero_copy;
+use crate::mutex::lock;
 
 /// The maximum number of idle connections, across all servers.
 const KEPT: usize = 64;
@@ -73,7 +74,7 @@ pub(super) struct Pool(Arc<Mutex<Vec<(Endpoint, Instant, Link)>>>);
 
 impl Pool {
     fn idle(&self) -> MutexGuard<'_, Vec<(Endpoint, Instant, Link)>> {
-        let mut idle = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut idle = lock(&self.0);
         idle.retain(|(_, since, _)| since.elapsed() < IDLE);
         idle
     }

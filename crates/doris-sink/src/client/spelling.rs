@@ -4,7 +4,7 @@
 //! keeps its old value.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use super::body::{LoadBody, Replacements};
 use super::catalog::name;
@@ -12,6 +12,7 @@ use super::{DorisClient, Load};
 use crate::columns::plain_names;
 use crate::encode::{Format, push_json_string};
 use crate::error::SinkError;
+use crate::mutex::lock;
 use crate::table::{ExistingTable, quote_name};
 
 /// The column names of tables that have received partial updates, by the table's quoted name.
@@ -20,7 +21,7 @@ pub(super) struct Spellings(Mutex<HashMap<String, Arc<[String]>>>);
 
 impl Spellings {
     fn lock(&self) -> MutexGuard<'_, HashMap<String, Arc<[String]>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0)
     }
 }
 

@@ -2,7 +2,9 @@
 //! conditions on `information_schema` and on schema change jobs need its stored name.
 
 use std::collections::HashMap;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
+
+use crate::mutex::lock;
 
 /// Maps (database, requested name) to the stored name, if they differ. Describing a table adds its entry.
 #[derive(Debug, Default)]
@@ -10,7 +12,7 @@ pub(super) struct StoredNames(Mutex<HashMap<(String, String), String>>);
 
 impl StoredNames {
     pub(super) fn note(&self, database: &str, table: &str, stored: &str) {
-        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = lock(&self.0);
         let key = (database.into(), table.into());
         if stored != table && stored.to_lowercase() == table.to_lowercase() {
             all.insert(key, stored.to_owned());
@@ -20,7 +22,7 @@ impl StoredNames {
     }
 
     pub(super) fn of(&self, database: &str, table: &str) -> String {
-        let all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let all = lock(&self.0);
         all.get(&(database.into(), table.into())).map_or(table, String::as_str).to_owned()
     }
 }

@@ -6,7 +6,7 @@
 
 use core::time::Duration;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use tokio::time::Instant;
@@ -16,6 +16,7 @@ use super::{DorisClient, RowSet};
 use crate::Mode;
 use crate::error::{Kind, SinkError};
 use crate::label::Label;
+use crate::mutex::lock;
 use crate::txn::TxnStatus;
 
 /// A load that may still commit, in a form that can be stored.
@@ -118,7 +119,7 @@ pub(super) struct Unanswered(Arc<Mutex<BTreeMap<Label, Entry>>>);
 
 impl Unanswered {
     fn lock(&self) -> MutexGuard<'_, BTreeMap<Label, Entry>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0)
     }
 
     /// Follows one request of a load. It counts as unanswered if it ends complete and without [`Request::answered`].

@@ -7,13 +7,14 @@ use core::pin::Pin;
 use core::task::{Context, Poll, ready};
 use std::io::{self, ErrorKind, IoSlice};
 use std::os::fd::AsFd as _;
-use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, LazyLock, Mutex, MutexGuard};
 
 use bytes::Bytes;
 use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf};
 use tokio::net::TcpStream;
 
 use super::body::Stored;
+use crate::mutex::lock;
 
 /// The most bytes that one system call sends. It can block on the disk.
 pub(super) const CHUNK: usize = 512 * 1024;
@@ -72,7 +73,7 @@ pub(super) struct Handle(Arc<Mutex<Option<Transfer>>>);
 
 impl Handle {
     fn transfer(&self) -> MutexGuard<'_, Option<Transfer>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0)
     }
 
     pub(super) fn begin(&self, body: Arc<dyn Stored>) {

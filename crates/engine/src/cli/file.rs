@@ -2,10 +2,11 @@
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 
 use crate::cli::{Failure, REFUSED};
 use crate::config::{Config, ConfigError, Locator};
+use crate::mutex::lock;
 use crate::text::advice::shell_word;
 
 /// The default of `-c`.
@@ -36,7 +37,7 @@ static LOADED: Mutex<Option<String>> = Mutex::new(None);
 
 /// The configuration file's path, which replaces the placeholder `-c FILE` in suggested commands.
 pub(super) fn name() -> Option<String> {
-    LOADED.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    lock(&LOADED).clone()
 }
 
 /// Loads the whole configuration, including the passwords.
@@ -67,7 +68,7 @@ pub(super) fn mistakes(file: &Path) -> Vec<String> {
 
 /// Loads the file with `load`.
 pub(super) fn read<T>(file: &Path, load: fn(&Path) -> Result<T, ConfigError>) -> Result<T, Failure> {
-    *LOADED.lock().unwrap_or_else(PoisonError::into_inner) = shell_word(file);
+    *lock(&LOADED) = shell_word(file);
     if file == Path::new(DEFAULT) && file.try_exists().is_ok_and(|exists| !exists) {
         return Err(Failure::refused(format!(
             "{DEFAULT}: cannot be read: there is no such file in this directory. Create it with `millstream init`. Name the \

@@ -3,13 +3,14 @@
 use std::io::{self, Read};
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError, mpsc};
+use std::sync::{Arc, Mutex, mpsc};
 use std::time::{Duration, Instant};
 
 use millstream_wire::{LoginGuard, PasswordSource, PendingPassword};
 use zeroize::Zeroizing;
 
 use super::text_file;
+use crate::mutex::lock;
 
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long the output of `password_command` is cached, since logins occur every few seconds. A denied login
@@ -69,7 +70,7 @@ impl PasswordSource for Current {
                 Origin::File(path) => {
                     // A pipe can be read only once, and a file may be missing for a moment while it is replaced.
                     let read = std::path::Path::new(&path).is_file().then(|| text_file::secret(&path).ok()).flatten();
-                    let mut last = self.shared.last.lock().unwrap_or_else(PoisonError::into_inner);
+                    let mut last = lock(&self.shared.last);
                     if let Some(read) = read {
                         *last = Some((Instant::now(), Ok(Zeroizing::new(read))));
                     }
@@ -93,7 +94,7 @@ impl PasswordSource for Current {
 impl Shared {
     /// The lock makes concurrent logins share one run of the command.
     fn output(&self, command: &[String]) -> Fetched {
-        let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last = lock(&self.last);
         let was_denied = self.was_denied.swap(false, Ordering::Relaxed);
         last.take_if(|(at, output)| was_denied || at.elapsed() >= if output.is_ok() { REUSE } else { PAUSE });
         let fetch = || {

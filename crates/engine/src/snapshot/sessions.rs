@@ -2,7 +2,7 @@
 //!
 //! A task holds a connection only for one request. So logins are rare, and one free connection is enough for all tasks.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, Weak};
 use std::time::Duration;
 
 use millstream_wire::{ConnectOptions, Connection, LargePackets};
@@ -10,6 +10,7 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::connect::{connect, connect_pipelined};
+use crate::mutex::lock;
 use crate::snapshot::dialect::ChunkReadMode;
 use crate::snapshot::failure::JobError;
 use crate::snapshot::reader::{identity_statement, server_identity, session_setup_before};
@@ -58,7 +59,7 @@ impl State {
 
 impl Pool {
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.state)
     }
 
     async fn next_idle(&self) -> Option<(Instant, Connection)> {

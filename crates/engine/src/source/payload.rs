@@ -1,13 +1,14 @@
 //! Decompresses compressed transactions while earlier events are still being processed. Each batch is decompressed in
 //! its own task, so several CPU cores can share the work. The order of events is preserved.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use millstream_binlog::event::{Checksum, Event, EventBody, PayloadPlace, PayloadReader, TransactionPayload};
 use millstream_binlog::{DecoderOptions, Error, EventDecoder, EventHeader, EventType};
 use millstream_wire::BinlogStream;
 
+use crate::mutex::lock;
 use crate::source::events::Events;
 
 /// The server's maximum event size, in bytes.
@@ -170,12 +171,12 @@ impl PayloadDecompressor {
     }
 
     pub(crate) fn reader(&self) -> PayloadReader {
-        let kept = self.readers.lock().unwrap_or_else(PoisonError::into_inner).pop();
+        let kept = lock(&self.readers).pop();
         kept.unwrap_or_else(|| PayloadReader::new(MAX_EVENT, MAX_PAYLOAD))
     }
 
     pub(crate) fn give_back(&self, reader: PayloadReader) {
-        self.readers.lock().unwrap_or_else(PoisonError::into_inner).push(reader);
+        lock(&self.readers).push(reader);
     }
 }
 

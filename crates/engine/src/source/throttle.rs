@@ -2,7 +2,7 @@
 //!
 //! The source is polled only while table reads are requested.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use millstream_wire::{ConnectOptions, Connection, Flavor};
@@ -13,6 +13,7 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::config::throttle::ReadLimits;
 use crate::connect::connect;
 use crate::error::chain;
+use crate::mutex::lock;
 use crate::snapshot::sessions::Sessions;
 use crate::status::Board;
 use crate::status::verdict::ReadsWait;
@@ -74,7 +75,7 @@ struct Shared {
 
 impl Shared {
     fn last(&self) -> MutexGuard<'_, Option<(Instant, Answer)>> {
-        self.last.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.last)
     }
 }
 

@@ -3,7 +3,7 @@
 
 use std::collections::VecDeque;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use millstream_binlog::Position;
@@ -12,6 +12,7 @@ use tokio::time::Instant;
 
 use crate::config::{Config, Sink};
 use crate::error::Fix;
+use crate::mutex::lock;
 use crate::status::failures::Task;
 use crate::status::freshness::Reached;
 use crate::status::link::{Link, LinkState};
@@ -239,7 +240,7 @@ impl Board {
     }
 
     fn notes(&self) -> MutexGuard<'_, Notes> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0)
     }
 
     /// The tables that are named in the `exclude` rules of this process's configuration.

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use crate::delivery::TargetNo;
+use crate::mutex::lock;
 
 /// The zero date counters of one target. Each encoder has its own, and a schema change creates a new encoder.
 #[derive(Default)]
@@ -26,7 +27,7 @@ pub(crate) struct ZeroDates(Mutex<BTreeMap<String, BTreeMap<TargetNo, OfTarget>>
 impl ZeroDates {
     /// Registers the counter of a new encoder.
     pub(crate) fn watch(&self, table: String, target: TargetNo, counter: &Arc<AtomicU64>) {
-        let mut tables = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut tables = lock(&self.0);
         let of_target = tables.entry(table).or_default().entry(target).or_default();
         for unused in of_target.counters.extract_if(.., |counter| Arc::strong_count(counter) == 1) {
             of_target.earlier = of_target.earlier.saturating_add(unused.load(Ordering::Relaxed));
@@ -36,7 +37,7 @@ impl ZeroDates {
 
     /// Drops the counters of a detached target. A count above 0 is kept, since the target may be attached again.
     pub(crate) fn forget(&self, table: &str, target: TargetNo) {
-        let mut tables = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut tables = lock(&self.0);
         let Some(targets) = tables.get_mut(table) else { return };
         targets.retain(|no, of_target| *no != target || of_target.total() > 0);
         if targets.is_empty() {
@@ -47,7 +48,7 @@ impl ZeroDates {
     /// Returns a table's zero date count, or `None` if it is 0. All its targets receive the same values, so this is
     /// their maximum rather than their sum.
     pub(crate) fn of(&self, table: &str) -> Option<u64> {
-        let tables = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let tables = lock(&self.0);
         tables.get(table)?.values().map(OfTarget::total).max().filter(|count| *count > 0)
     }
 }

@@ -2,7 +2,7 @@
 
 use core::panic::AssertUnwindSafe;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use futures_util::FutureExt as _;
 use tokio::sync::{Notify, SetOnce};
@@ -10,6 +10,7 @@ use tokio::time::Instant;
 
 use crate::delivery::TargetNo;
 use crate::error::RunError;
+use crate::mutex::lock;
 use crate::reason::StopReason;
 use crate::schema::ident::QualifiedName;
 
@@ -125,7 +126,7 @@ impl Registry {
     }
 
     fn entries(&self) -> MutexGuard<'_, Entries> {
-        self.0.entries.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0.entries)
     }
 
     pub(super) fn add(&self, Spec { what, scopes }: Spec, retry: Option<(Retrying, bool)>) -> Registration {

@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Instant;
 
 use millstream_doris_sink::verify::{SinkKey, SinkRange};
 use serde::{Deserialize, Serialize};
 
 use crate::delivery::TableMode;
+use crate::mutex::lock;
 use crate::verify::files;
 use crate::verify::report::OtherRows;
 use crate::verify::report::{Options, Outcome, Stage, Summary, TargetReport, now};
@@ -303,11 +304,11 @@ impl Shared {
     }
 
     pub(crate) fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.state)
     }
 
     pub(crate) fn save(&self) {
-        let mut saving = self.saving.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut saving = lock(&self.saving);
         let Some(again) = &mut *saving else { return };
         let began = Instant::now();
         let text = serde_json::to_vec(&*self.lock());
@@ -319,7 +320,7 @@ impl Shared {
     /// Saves the state and disables further saves.
     pub(crate) fn close(&self) {
         self.save();
-        *self.saving.lock().unwrap_or_else(PoisonError::into_inner) = None;
+        *lock(&self.saving) = None;
     }
 
     /// Saves the state unless the last save was too recent. This limits saving to 5% of the elapsed time.

@@ -17,6 +17,7 @@ use crate::checkpoint::remote::head::{Head, Miss, Seen};
 use crate::checkpoint::remote::object::{Engine, Header, Releases, Values};
 use crate::checkpoint::remote::unanswered::Unanswered;
 use crate::checkpoint::{Backend, StoreError};
+use crate::mutex::lock;
 use rustix::time::{ClockId, clock_gettime};
 
 /// An ALTER without a response is considered lost after this many lease periods.
@@ -158,7 +159,7 @@ impl Lease {
     }
 
     fn held(&self) -> MutexGuard<'_, Held> {
-        self.0.held.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0.held)
     }
 
     fn change<T>(&self, act: impl FnOnce(&mut Held) -> T) -> T {

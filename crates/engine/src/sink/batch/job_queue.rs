@@ -8,6 +8,8 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 
 use tokio::runtime::{Handle, RuntimeFlavor};
 
+use crate::mutex::lock;
+
 /// The main loop cannot keep more helpers busy, and each uses a few MiB.
 const MAX_HELPERS: usize = 8;
 
@@ -52,7 +54,7 @@ impl<J: Work> Drop for Running<'_, J> {
 
 impl<J: Work> Shared<J> {
     fn lock(&self) -> MutexGuard<'_, State<J>> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.state)
     }
 
     /// Runs the next job. Returns `false` if there is none, which also deregisters a helper.

@@ -2,9 +2,11 @@
 //! page faults in a new buffer cost about as much as encoding its rows.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use millstream_doris_sink::Lines;
+
+use crate::mutex::lock;
 
 /// The allocator reuses smaller buffers well enough.
 const MIN_BYTES: usize = 64 << 10;
@@ -17,7 +19,7 @@ pub(super) struct SpareBuffers(Arc<Mutex<VecDeque<Vec<u8>>>>);
 
 impl SpareBuffers {
     fn list(&self) -> MutexGuard<'_, VecDeque<Vec<u8>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0)
     }
 
     pub(super) fn add(&self, buffers: Vec<Vec<u8>>) {

@@ -8,7 +8,7 @@ use core::hash::BuildHasher as _;
 
 use std::collections::{BTreeMap, HashSet};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 use millstream_doris_sink::encode::bad_value::{BadValue, Recorder, SharedRecorder};
@@ -23,6 +23,7 @@ use super::flight::Flights;
 use super::side_table::{SideTable, datetime};
 use crate::delivery::LoadId;
 use crate::error::{RunError, chain};
+use crate::mutex::lock;
 use crate::schema::ident::QualifiedName;
 use crate::sink::event::Failed;
 use crate::sink::mapping::shaper::now;
@@ -56,10 +57,6 @@ const ATTEMPTS: u64 = 3;
 
 /// The number of bad values of each source table. The counts are kept when a run retries.
 pub(crate) type Counts = Arc<Mutex<BTreeMap<String, u64>>>;
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
 
 /// Why writes to `ms_errors` fail at present.
 #[derive(Clone, Debug)]

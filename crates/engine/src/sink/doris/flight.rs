@@ -2,7 +2,7 @@
 //! from blocking other tables, and from failing unnoticed.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use millstream_doris_sink::classify::{reports_overload, says};
@@ -15,6 +15,7 @@ use super::concurrency::{Concurrency, MIN_DEFAULT};
 use super::slots::{Kind, Queue, Slots, Ticket};
 use super::throughput::{Progress, Throughput, drain_time};
 use crate::delivery::{LoadId, TargetNo};
+use crate::mutex::lock;
 use crate::sink::doris::retry::LogThrottle;
 use crate::sink::event::Failed;
 
@@ -176,7 +177,7 @@ impl Flights {
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0)
     }
 
     /// Records that Doris committed a load at `now`.

@@ -1,7 +1,7 @@
 //! Publishes the freshness watermarks in the Doris table `ms_freshness`.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use millstream_doris_sink::table::quote_name;
 use millstream_doris_sink::types::DorisType;
@@ -11,6 +11,7 @@ use millstream_doris_sink::{DorisClient, SinkError};
 use super::side_table::{SideTable, datetime};
 use super::txn::visible;
 use crate::error::chain;
+use crate::mutex::lock;
 use crate::sink::mapping::shaper::now;
 
 const TABLE: SideTable<4> = SideTable {
@@ -64,7 +65,7 @@ impl FreshnessTable {
     /// Starts a write. Its sequence number is the current time, so a delayed write cannot overwrite a newer one, even
     /// if it comes from an earlier process or state.
     fn begin(&self) -> MutexGuard<'_, Written> {
-        let mut written = self.written.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut written = lock(&self.written);
         written.sequence = written.sequence.saturating_add(1).max(now());
         written
     }
@@ -144,7 +145,7 @@ impl FreshnessTable {
 
     /// Why Doris rejects a write that is still being retried.
     pub(crate) fn rejection(&self) -> Option<String> {
-        self.written.lock().unwrap_or_else(PoisonError::into_inner).rejection.clone()
+        lock(&self.written).rejection.clone()
     }
 
     /// Marks a table as incomplete. It may be emptied once this has succeeded.

@@ -2,7 +2,7 @@
 //! loop makes up for its checks.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
 use millstream_doris_sink::SinkError;
@@ -11,6 +11,7 @@ use tokio::time::timeout;
 
 use crate::delivery::TargetNo;
 use crate::error::chain;
+use crate::mutex::lock;
 use crate::schema::ident::QualifiedName;
 
 /// The time limit of one request.
@@ -50,7 +51,7 @@ impl Patience {
     }
 
     fn failures(&self) -> MutexGuard<'_, Failures> {
-        self.failures.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.failures)
     }
 
     pub(crate) fn is_optional(&self, table: &QualifiedName) -> bool {

@@ -2,7 +2,7 @@
 //! is idle.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures_util::{StreamExt as _, stream};
@@ -16,6 +16,7 @@ use tokio::time::{Instant, timeout};
 
 use crate::delivery::TargetNo;
 use crate::error::chain;
+use crate::mutex::lock;
 use crate::sink::batch::schedule::{SLOW_PUBLISH, millis};
 use crate::sink::doris::txn::AT_ONCE;
 use crate::status::Time;
@@ -58,10 +59,6 @@ struct Known {
     committed: Option<Time>,
     /// When status queries began to fail, and why.
     trouble: Option<(Instant, String)>,
-}
-
-fn lock(known: &Mutex<Known>) -> MutexGuard<'_, Known> {
-    known.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Polls Doris in the background until it is dropped.

@@ -1,11 +1,13 @@
 //! Retries calls to Doris, and logs long waits at increasing intervals.
 
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
 use millstream_doris_sink::SinkError;
 use millstream_doris_sink::retry::Backoff;
 use tokio::time::Instant;
+
+use crate::mutex::lock;
 
 /// The delay before a long wait is first logged. It triples after each message.
 const FIRST: Duration = Duration::from_secs(10);
@@ -44,7 +46,7 @@ impl LogThrottle {
 pub(crate) fn retry_logger(what: String) -> impl Fn(&str) + Send + Sync {
     let throttle = Mutex::new(LogThrottle::since(Instant::now()));
     move |reason| {
-        let due = throttle.lock().unwrap_or_else(PoisonError::into_inner).due(Instant::now());
+        let due = lock(&throttle).due(Instant::now());
         if let Some(seconds) = due {
             tracing::warn!(seconds, reason, "{what}");
         }

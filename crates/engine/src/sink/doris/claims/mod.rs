@@ -12,7 +12,7 @@ mod rules;
 mod wanted;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use millstream_doris_sink::client::{Claim, ClaimState};
@@ -27,6 +27,7 @@ use wanted::slot;
 pub(crate) use wanted::{Claimant, Slot, Wanted};
 
 use crate::error::{RunError, RunErrorKind, chain};
+use crate::mutex::lock;
 use crate::reason::StopReason;
 use crate::schema::ident::QualifiedName;
 use crate::sink::doris::takeover::retired;
@@ -171,7 +172,7 @@ impl Ledger {
     }
 
     fn book(&self) -> MutexGuard<'_, Book> {
-        self.book.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.book)
     }
 
     /// Sets the era that is stored in claims written from now on.

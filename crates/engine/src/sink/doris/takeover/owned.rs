@@ -1,7 +1,7 @@
 //! Checks during a run that this process still owns the pipeline.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use millstream_doris_sink::client::{DorisClient, NameSum, mark_columns};
 use millstream_doris_sink::table::ExistingTable;
@@ -9,6 +9,7 @@ use tokio::time::Instant;
 
 use crate::checkpoint::Mark;
 use crate::error::RunError;
+use crate::mutex::lock;
 use crate::sink::doris::schema_check::{TableRole, Watched};
 use crate::sink::doris::takeover::{MAX_CHECK_AGE, superseded};
 use crate::sink::doris::txn::unanswered;
@@ -22,14 +23,14 @@ impl OwnMarks {
     const REMEMBERED: usize = 1024;
 
     pub(super) fn add(&self, mark: Mark) {
-        let mut marks = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut marks = lock(&self.0);
         marks.retain(|earlier| earlier.era == mark.era);
         marks.push_front(mark);
         marks.truncate(Self::REMEMBERED);
     }
 
     pub(super) fn contains(&self, mark: &Mark) -> bool {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).contains(mark)
+        lock(&self.0).contains(mark)
     }
 }
 
