@@ -29,7 +29,7 @@ pub(super) async fn until_sent(meter: &Meter, pacing: &dyn Pacing) {
 
         // The keepalives of a held load are no progress.
         let bytes = meter.bytes().saturating_sub(reported_bytes);
-        if bytes > 2 * HELD_BYTES as u64 {
+        if bytes > (HELD_BYTES as u64).saturating_mul(2) {
             pacing.progressed(bytes, reported_at.elapsed());
             reported_bytes = reported_bytes.saturating_add(bytes);
             reported_at = Instant::now();
