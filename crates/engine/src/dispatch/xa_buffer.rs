@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 
+use crate::counter::decrease;
 use crate::snapshot::row_file::{RowFile, RowReader};
 
 /// The memory overhead of a buffered event in bytes.
@@ -48,7 +49,7 @@ impl XaBuffer {
 
     /// Frees the memory and the file of rows that are no longer needed.
     pub(crate) fn release(&mut self, rows: Rows) {
-        self.used = self.used.saturating_sub(rows.memory);
+        decrease(&mut self.used, rows.memory);
         drop(rows);
     }
 
@@ -100,7 +101,7 @@ impl Rows {
             for event in core::mem::take(&mut self.events) {
                 spilled.write(event.into())?;
             }
-            buffer.used = buffer.used.saturating_sub(core::mem::take(&mut self.memory));
+            decrease(&mut buffer.used, core::mem::take(&mut self.memory));
             self.spilled = Some(spilled);
         }
 

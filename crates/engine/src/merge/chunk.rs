@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use millstream_binlog::Position;
 
+use crate::counter::decrease;
 use crate::delivery::{SourceOffset, TxnId};
 use crate::merge::{GroupId, Key, KeyRange, Watermark};
 
@@ -115,7 +116,7 @@ impl<R> Chunk<R> {
         self.held_bytes = self.held_bytes.saturating_add(bytes);
         if let Some(old) = self.held.insert(key.into(), HeldChange { txn: txn.clone(), by_lw, row, onto: None, bytes })
         {
-            self.held_bytes = self.held_bytes.saturating_sub(old.bytes);
+            decrease(&mut self.held_bytes, old.bytes);
         }
         Judged::Held
     }
@@ -145,11 +146,11 @@ impl<R> Chunk<R> {
             None => HeldChange { txn: txn.clone(), by_lw, row: Some(row), onto: Some(onto), bytes },
             // A partial update cannot apply to a deleted row.
             Some(HeldChange { row: None, bytes, .. }) => {
-                self.held_bytes = self.held_bytes.saturating_sub(bytes);
+                decrease(&mut self.held_bytes, bytes);
                 return Judged::Unknown;
             }
             Some(HeldChange { row: Some(old), onto: still, bytes: before, .. }) => {
-                self.held_bytes = self.held_bytes.saturating_sub(before);
+                decrease(&mut self.held_bytes, before);
                 let bytes = bytes.saturating_add(before);
                 HeldChange { txn: txn.clone(), by_lw, row: Some(onto(old, row)), onto: still, bytes }
             }
@@ -168,7 +169,7 @@ impl<R> Chunk<R> {
 
     fn forget(&mut self, key: &[u8]) {
         if let Some(old) = self.held.remove(key) {
-            self.held_bytes = self.held_bytes.saturating_sub(old.bytes);
+            decrease(&mut self.held_bytes, old.bytes);
         }
     }
 

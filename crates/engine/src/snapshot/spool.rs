@@ -9,6 +9,7 @@ use millstream_binlog::TableSchema;
 use millstream_wire::{ColumnDefinition, Row, RowFormat, Rows};
 use tokio::time::{Instant, sleep};
 
+use crate::counter::decrease;
 use crate::snapshot::chunk::ROW_OVERHEAD;
 use crate::snapshot::failure::JobError;
 use crate::snapshot::row_file::{RowFile, RowReader};
@@ -181,7 +182,7 @@ impl<'s> Spool<'s> {
             Ok((file, rows, bytes))
         };
         let (file, rows, bytes) = blocking(read).await?;
-        self.left = self.left.saturating_sub(rows.len() as u64);
+        decrease(&mut self.left, rows.len() as u64);
         (self.file, self.file_bytes) = if self.left == 0 { (None, 0) } else { (file, self.file_bytes) };
         Ok((rows, bytes, self.left == 0 && self.is_read))
     }

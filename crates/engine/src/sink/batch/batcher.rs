@@ -22,6 +22,7 @@ use millstream_binlog::{ColumnValue, TableSchema};
 use millstream_doris_sink::client::LoadBody;
 use millstream_doris_sink::{EncodeError, Op, Pushed, RowMeta};
 
+use crate::counter::decrease;
 use crate::delivery::{TargetNo, TxnId};
 use crate::error::RunError;
 use crate::reason::StopReason;
@@ -239,7 +240,7 @@ impl Batcher {
     pub(crate) fn remove_target(&mut self, index: TargetIndex) -> Option<AttachedTarget> {
         self.leave(index);
         for upload in self.uploads.extract_if(.., |upload| upload.target == index) {
-            self.uploads_memory = self.uploads_memory.saturating_sub(upload.body.memory());
+            decrease(&mut self.uploads_memory, upload.body.memory());
         }
         self.targets.remove(index)
     }
@@ -439,7 +440,8 @@ impl Batcher {
                 let Some(image) = image else { return Ok(()) };
                 let held = batch.memory();
                 let pushed = batch.push(encoder, mapped(image), meta);
-                self.batches = self.batches.saturating_sub(held).saturating_add(batch.memory());
+                decrease(&mut self.batches, held);
+                self.batches = self.batches.saturating_add(batch.memory());
                 self.handle_push_result(target, meta, pushed)
             }
             Writer::Jsonl { encoder } => {
@@ -593,7 +595,8 @@ impl Batcher {
             let Writer::Doris { batch, .. } = &mut t.writer else { continue };
             let held = batch.memory();
             batch.append(lines);
-            self.batches = self.batches.saturating_sub(held).saturating_add(batch.memory());
+            decrease(&mut self.batches, held);
+            self.batches = self.batches.saturating_add(batch.memory());
             self.appended.insert(target);
             full |= self.is_full(target);
         }
@@ -621,7 +624,7 @@ impl Batcher {
         self.discard_deferred(target);
         if let Some(t) = self.targets.get_mut(target) {
             let memory = t.leave();
-            self.batches = self.batches.saturating_sub(memory);
+            decrease(&mut self.batches, memory);
         }
     }
 
@@ -630,7 +633,7 @@ impl Batcher {
         if let Some(t) = self.targets.get_mut(target) {
             let gate = t.gate;
             let waiting = t.leave();
-            self.batches = self.batches.saturating_sub(waiting);
+            decrease(&mut self.batches, waiting);
 
             let throttle = core::mem::take(&mut t.throttle);
             let partial_updates = t.partial_updates;

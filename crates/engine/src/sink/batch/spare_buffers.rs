@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use millstream_doris_sink::Lines;
 
+use crate::counter::decrease;
 use crate::mutex::lock;
 
 /// The allocator reuses smaller buffers well enough.
@@ -33,7 +34,7 @@ impl SpareBuffers {
         while total > bytes.min(MAX_TOTAL)
             && let Some(oldest) = list.pop_front()
         {
-            total = total.saturating_sub(oldest.capacity());
+            decrease(&mut total, oldest.capacity());
         }
     }
 

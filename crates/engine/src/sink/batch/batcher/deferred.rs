@@ -5,6 +5,7 @@ use millstream_doris_sink::client::LoadBody;
 use millstream_doris_sink::{Batch, Op, Pushed, RowMeta};
 
 use super::{Batcher, describe_origin, large};
+use crate::counter::decrease;
 use crate::delivery::{Delivery, sink_mode};
 use crate::error::RunError;
 use crate::reason::StopReason;
@@ -67,7 +68,8 @@ impl Batcher {
         if t.deferred.batch.as_ref().is_some_and(|batch| batch.bytes() >= MEMORY_LIMIT) {
             t.deferred.spill(spill_file, t.mode, load).map_err(lost)?;
         }
-        *batches = batches.saturating_sub(held).saturating_add(t.deferred.memory());
+        decrease(batches, held);
+        *batches = batches.saturating_add(t.deferred.memory());
 
         match pushed {
             Ok(Pushed::Whole) => Ok(()),
@@ -105,7 +107,7 @@ impl Batcher {
         let load = self.load_limit(target);
         let Some(t) = self.targets.get_mut(target) else { return Ok(false) };
         if !t.deferred.loads.is_empty() {
-            self.batches = self.batches.saturating_sub(t.deferred.memory());
+            decrease(&mut self.batches, t.deferred.memory());
             t.deferred.spill(&mut self.spill_file, t.mode, load).map_err(lost)?;
         }
 
@@ -131,6 +133,6 @@ impl Batcher {
         let Some(t) = self.targets.get_mut(target) else { return };
         let late = core::mem::take(&mut t.deferred);
         t.account.give_up(late.count());
-        self.batches = self.batches.saturating_sub(late.memory());
+        decrease(&mut self.batches, late.memory());
     }
 }

@@ -6,6 +6,7 @@ use millstream_doris_sink::client::{LoadBody, Stored as _};
 use millstream_doris_sink::{Op, RowMeta};
 
 use super::{Batcher, describe_origin};
+use crate::counter::decrease;
 use crate::error::RunError;
 use crate::reason::StopReason;
 use crate::sink::batch::attached_target::{AttachedTarget, Writer};
@@ -68,7 +69,8 @@ impl Batcher {
         {
             let held = batch.memory();
             batch.make_room(encoder, bytes);
-            self.batches = self.batches.saturating_sub(held).saturating_add(batch.memory());
+            decrease(&mut self.batches, held);
+            self.batches = self.batches.saturating_add(batch.memory());
         }
     }
 
@@ -126,7 +128,7 @@ impl Batcher {
         }
         let Writer::Doris { encoder, .. } = &mut t.writer else { return Ok(false) };
 
-        self.batches = self.batches.saturating_sub(t.deferred.memory());
+        decrease(&mut self.batches, t.deferred.memory());
         t.deferred.spill(&mut self.spill_file, t.mode, load).map_err(lost)?;
         match self.spill_file.write_pieces(|write| encoder.encode_in_pieces(&row, meta, write)).map_err(lost)? {
             Ok((line, told)) => {
@@ -193,7 +195,8 @@ impl Batcher {
         let before = long.size();
         let written =
             self.spill_file.write_pieces(|write| batch.push_with_references(encoder, row, meta, before, write));
-        self.batches = self.batches.saturating_sub(held).saturating_add(batch.memory());
+        decrease(&mut self.batches, held);
+        self.batches = self.batches.saturating_add(batch.memory());
 
         let pushed = written.map_err(lost)?.map(|(values, pushed)| {
             long.push(values);

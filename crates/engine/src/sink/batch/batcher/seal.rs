@@ -5,6 +5,7 @@ use millstream_doris_sink::flexible;
 use millstream_doris_sink::{Batch, Body, Label};
 
 use super::{Batcher, SMALL_LOADS};
+use crate::counter::decrease;
 use crate::delivery::{Delivery, LoadEnd, Sealed, TargetOffset, sink_mode};
 use crate::error::RunError;
 use crate::key::KeyRange;
@@ -100,7 +101,7 @@ impl Batcher {
         }
 
         let full = core::mem::replace(batch, Batch::new(sink_mode(t.mode)));
-        self.batches = self.batches.saturating_sub(full.memory());
+        decrease(&mut self.batches, full.memory());
         t.created |= full.creates();
         t.repeats_keys = repeats_keys(&full).unwrap_or(t.repeats_keys);
         self.spill_file.put_later(full, sink_mode(t.mode), &mut t.spilled).map_err(lost)?;
@@ -129,7 +130,7 @@ impl Batcher {
         let Some(t) = self.targets.get_mut(target).filter(|t| t.gate.takes_rows()) else { return Ok(()) };
         let Writer::Doris { batch, plan, encoder } = &mut t.writer else { return Ok(()) };
         let full = core::mem::replace(batch, Batch::new(sink_mode(t.mode)));
-        self.batches = self.batches.saturating_sub(full.memory());
+        decrease(&mut self.batches, full.memory());
         self.wide_loads.note(t.no, &t.mapping, encoder, plan, &full);
 
         let mut replaced = replaced_in(&full);

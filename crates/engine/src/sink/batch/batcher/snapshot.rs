@@ -10,6 +10,7 @@ use millstream_doris_sink::{EncodeError, Lines, Op, RowEncoder, RowMeta};
 
 use super::large::LARGE_ROW;
 use super::{Batcher, describe_origin, encoder_exited};
+use crate::counter::decrease;
 use crate::error::RunError;
 use crate::sink::batch::account::count;
 use crate::sink::batch::attached_target::{AttachedTarget, Writer};
@@ -195,6 +196,7 @@ impl Batcher {
         self.emitted |= lines.bytes() > 0;
         let held = batch.memory();
         batch.append_snapshot(lines);
-        self.batches = self.batches.saturating_sub(held).saturating_add(batch.memory());
+        decrease(&mut self.batches, held);
+        self.batches = self.batches.saturating_add(batch.memory());
     }
 }

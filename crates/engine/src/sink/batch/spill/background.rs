@@ -5,6 +5,7 @@ use std::io::{self, IoSlice};
 use millstream_doris_sink::{Batch, Mode};
 
 use super::{BUFFER, Piece, SpillFile, Spilled};
+use crate::counter::decrease;
 use crate::delivery::ModeQuestions;
 use crate::sink::batch::account::count;
 use crate::sink::batch::job_queue::Thread;
@@ -87,7 +88,7 @@ impl SpillFile {
         while self.unwritten > 0
             && let Some(job) = if self.unwritten > memory { self.writes.take() } else { self.writes.take_done() }
         {
-            self.unwritten = self.unwritten.saturating_sub(job.batch.memory());
+            decrease(&mut self.unwritten, job.batch.memory());
             job.result?;
             if self.reuses {
                 self.spare.add(job.batch.into_buffers());
