@@ -259,11 +259,12 @@ impl Flights {
             match flight.request {
                 // So many loads may share a slow network that each would run into its timeout.
                 Some((_, Kind::Bulk))
-                    if waited >= SILENT.saturating_add(flight.allowance) && slots.concurrency.bulk() > MIN_DEFAULT =>
+                    if waited >= SILENT.saturating_add(flight.allowance)
+                        && slots.concurrency.bulk() > MIN_DEFAULT
+                        && !flight.has_reported_slowness =>
                 {
-                    if !core::mem::replace(&mut flight.has_reported_slowness, true) {
-                        slots.concurrency.reduce(MIN_DEFAULT, began, now);
-                    }
+                    flight.has_reported_slowness = true;
+                    slots.concurrency.reduce(MIN_DEFAULT, began, now);
                 }
                 Some((queue, Kind::Load | Kind::Commit)) if waited >= *overdue_after && slots.is_running(*ticket) => {
                     let time = slots.slow.entry(queue).or_default();
