@@ -11,9 +11,7 @@ pub(crate) mod removal;
 pub(crate) mod shards;
 pub(crate) mod verify;
 
-use millstream_doris_sink::client::NameSum;
 use rustc_hash::FxHashMap;
-use std::collections::BTreeSet;
 use tokio::time::Instant;
 
 pub(crate) use doris::finish::finish;
@@ -25,10 +23,9 @@ pub(crate) use doris::{CommitStrategy, DorisSink};
 pub(crate) use event::{Failed, SinkEvent};
 pub(crate) use jsonl::JsonlSink;
 
-use crate::delivery::{LoadId, TargetNo};
+use crate::delivery::TargetNo;
 use crate::error::RunError;
-use crate::status::Time;
-use batch::attached_target::{AttachedTarget, Upload};
+use batch::attached_target::AttachedTarget;
 
 /// Where rows go.
 #[allow(clippy::large_enum_variant, reason = "a run has one")]
@@ -67,21 +64,9 @@ impl Sink {
         }
     }
 
-    /// Records the last load of a target, which the end of the run waits for.
-    pub(crate) fn remember(&mut self, target: &AttachedTarget, id: LoadId) {
-        if let Self::Doris(doris) = self {
-            doris.remember(target, id);
-        }
-    }
-
     /// The label of a target's last committed load.
     pub(crate) fn last_label(&self, target: TargetNo) -> Option<millstream_doris_sink::Label> {
         if let Self::Doris(doris) = self { doris.last_label(target) } else { None }
-    }
-
-    /// Whether transactions are being aborted.
-    pub(crate) fn is_aborting(&self) -> bool {
-        matches!(self, Self::Doris(doris) if doris.is_aborting())
     }
 
     /// Waits for the next completed operation. Cancel-safe.
@@ -110,21 +95,6 @@ impl Sink {
         if let Self::Doris(doris) = self { Some(doris) } else { None }
     }
 
-    /// Whether requests are in flight and Doris accepts none of them.
-    pub(crate) fn is_refused(&self) -> bool {
-        matches!(self, Self::Doris(doris) if doris.is_refused())
-    }
-
-    /// See [`DorisSink::outage`].
-    pub(crate) fn outage(&self, has_one_table: bool, now: Instant) -> Option<(Instant, String)> {
-        if let Self::Doris(doris) = self { doris.outage(has_one_table, now) } else { None }
-    }
-
-    /// The source time that readers see, if Doris does not show everything up to `committed` yet.
-    pub(crate) fn held_back(&self, committed: Time) -> Option<Time> {
-        if let Self::Doris(doris) = self { doris.publishing().held_back(committed) } else { None }
-    }
-
     /// Whether the last rows of a target's snapshot are committed and visible.
     pub(crate) fn shows_snapshot(&self, target: &AttachedTarget, delivery: &crate::delivery::Delivery) -> bool {
         !target.filled
@@ -137,20 +107,9 @@ impl Sink {
         if let Self::Doris(doris) = self { doris.publishing().slow() } else { FxHashMap::default() }
     }
 
-    /// Starts to check whether the columns of these tables changed in Doris. Returns `false` if there is nothing to
-    /// check.
-    pub(crate) fn start_column_check(&mut self, watched: Vec<Watched>, optional: BTreeSet<TableRole>) -> bool {
-        if let Self::Doris(doris) = self { doris.start_column_check(watched, optional) } else { false }
-    }
-
     /// Fails if a change to the marker table shows that another process has taken over.
     pub(crate) fn is_owned(&self, mark: &Changed) -> Result<(), RunError> {
         if let Self::Doris(doris) = self { doris.is_owned(mark) } else { Ok(()) }
-    }
-
-    /// The expected checksum of a table's column names, if it differs from the planned definition.
-    pub(crate) fn expected(&self, matter: TableRole) -> Option<NameSum> {
-        if let Self::Doris(doris) = self { doris.expected(matter) } else { None }
     }
 
     /// Accepts a table's changed but compatible columns as the expected ones.
@@ -176,35 +135,9 @@ impl Sink {
         }
     }
 
-    /// See [`DorisSink::detach`].
-    pub(crate) fn detach(&mut self, target: &AttachedTarget, open: Vec<u64>, is_wanted: impl Fn(LoadId) -> bool) {
-        if let Self::Doris(doris) = self {
-            doris.detach(target, open, is_wanted);
-        }
-    }
-
     /// See [`DorisSink::is_sending`].
     pub(crate) fn is_sending(&self, target: &AttachedTarget) -> bool {
         matches!(self, Self::Doris(doris) if doris.is_sending(target))
-    }
-
-    /// See [`DorisSink::take_rejected`].
-    pub(crate) const fn take_rejected(&mut self) -> Option<Upload> {
-        if let Self::Doris(doris) = self { doris.take_rejected() } else { None }
-    }
-
-    /// See [`DorisSink::forget_names`].
-    pub(crate) fn forget_names(&mut self, lane: TargetNo) {
-        if let Self::Doris(doris) = self {
-            doris.forget_names(lane);
-        }
-    }
-
-    /// Aborts transactions of earlier eras that are still open, in the background.
-    pub(crate) fn abort_leftovers(&mut self) {
-        if let Self::Doris(doris) = self {
-            doris.abort_leftovers();
-        }
     }
 
     /// jsonl: writes lines, which are not durable before [`Self::flush_lines`].

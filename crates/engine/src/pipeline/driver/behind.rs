@@ -117,7 +117,7 @@ impl Driver<'_> {
 
     /// Handles a failed load or commit.
     pub(crate) fn sink_failed(&mut self, id: LoadId, failed: Failed, bytes: usize) -> Result<(), RunError> {
-        let rejected = self.sink.take_rejected().filter(|upload| upload.id == id);
+        let rejected = self.sink.doris_mut().and_then(|doris| doris.take_rejected()).filter(|upload| upload.id == id);
         let parts: Vec<LoadId> = self.dispatcher.delivery().parts(id).collect();
         // The load may belong to a target that is already detached.
         let Some(index) = parts.iter().find_map(|part| self.dispatcher.find_target(part.target)) else {

@@ -337,7 +337,9 @@ impl Driver<'_> {
                 }
                 let target = self.dispatcher.target_of(id).or_else(|| self.dispatcher.numbered(id.target));
                 if let Some(target) = target {
-                    self.sink.remember(target, id);
+                    if let Some(doris) = self.sink.doris_mut() {
+                        doris.remember(target, id);
+                    }
                     self.commits.accepted(target, self.dispatcher.delivery().parts(id));
                 }
                 self.session.board.committed();
@@ -470,7 +472,7 @@ impl Driver<'_> {
             && self.dispatcher.is_clean(false)
             && !self.dispatcher.has_events()
             && (self.shutdown.is_requested() || !self.dispatcher.topology().is_altering())
-            && !self.sink.is_aborting()
+            && !self.sink.doris().is_some_and(|doris| doris.is_aborting())
             && self.sink.memory() == 0;
         let patience = LATE_LOAD_TIMEOUT.min(self.preparer.config.operation().shutdown_timeout.div_f32(4.0));
         if idle && self.shutdown.is_patient() {

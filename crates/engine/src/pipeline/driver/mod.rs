@@ -662,7 +662,9 @@ impl Driver<'_> {
         self.commits.check_precommit_age(&self.dispatcher, now)?;
         if now >= self.commits.leftovers_at {
             self.commits.leftovers_at = now.checked_add(Duration::from_secs(600)).unwrap_or(now);
-            self.sink.abort_leftovers();
+            if let Some(doris) = self.sink.doris_mut() {
+                doris.abort_leftovers();
+            }
         }
         self.report_xa(now);
         self.pulse(now);

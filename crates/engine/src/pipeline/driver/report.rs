@@ -228,7 +228,8 @@ impl Driver<'_> {
     /// Updates the shared status data, except for the per-table status.
     pub(super) fn pulse(&mut self, now: Instant) {
         let at_end = self.report_source(now);
-        match self.sink.outage(self.dispatcher.targets().nth(1).is_none(), now) {
+        let has_one_table = self.dispatcher.targets().nth(1).is_none();
+        match self.sink.doris().and_then(|doris| doris.outage(has_one_table, now)) {
             Some((since, reason)) => {
                 self.session.board.report_outage(Side::Doris, now.saturating_duration_since(since), &reason)
             }
@@ -247,7 +248,7 @@ impl Driver<'_> {
         let latest = dispatcher.activity().times().map(|(_, latest)| reporter.local(latest));
         let is_recent = !at_end || latest.is_some_and(|latest| Time::now().since(latest) < TRANSIT_HOLDS);
         let committed = reporter.freshness.committed();
-        let held_back = committed.as_of.and_then(|as_of| self.sink.held_back(as_of));
+        let held_back = committed.as_of.and_then(|as_of| self.sink.doris()?.publishing().held_back(as_of));
         (reporter.paused, reporter.clock_ahead) = self.session.board.pulse(Pulse {
             visible: held_back.or(committed.as_of),
             committed: Some(committed),

@@ -30,7 +30,7 @@ impl Driver<'_> {
         let tables = targets().filter_map(|no| self.dispatcher.numbered(*no)).filter(|t| lanes.insert(t.lane()));
         let watched = tables.filter_map(|target| watched(&self.sink, target)).collect();
         let optional = lanes.difference(&required).copied().map(TableRole::Target).collect();
-        self.commits.looking = self.sink.start_column_check(watched, optional);
+        self.commits.looking = self.sink.doris_mut().is_some_and(|doris| doris.start_column_check(watched, optional));
     }
 
     /// Handles the result of the column check. A table that lacks a column is removed from the epoch,
@@ -95,7 +95,8 @@ pub(super) fn watched(sink: &Sink, target: &AttachedTarget) -> Option<Watched> {
     let matter = TableRole::Target(target.lane());
     // A shard does not know all columns of its merged table. An empty list makes the first check read them from Doris.
     let columns = if target.shared_lane.is_some() { &[] } else { plan.columns.as_slice() };
-    let names = sink.expected(matter).unwrap_or_else(|| NameSum::of(columns.iter().map(|column| column.name.as_str())));
+    let expected = sink.doris().and_then(|doris| doris.expected(matter));
+    let names = expected.unwrap_or_else(|| NameSum::of(columns.iter().map(|column| column.name.as_str())));
     Some(Watched { matter, database: target.database.clone(), table: target.table.clone(), names })
 }
 

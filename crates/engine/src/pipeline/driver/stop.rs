@@ -26,7 +26,7 @@ impl Driver<'_> {
         }
 
         let committing = self.sink.doris().map_or(0, |doris| doris.committing().count());
-        let awaited = match self.sink.outage(true, now) {
+        let awaited = match self.sink.doris().and_then(|doris| doris.outage(true, now)) {
             Some((_, reason)) => format!("Doris ({reason})"),
             None if self.dispatcher.is_inside() => "the end of the source's open transaction".to_owned(),
             None if committing == 1 => "Doris to commit 1 load".to_owned(),
@@ -42,7 +42,7 @@ impl Driver<'_> {
             tracing::warn!("stopping after an error; no longer waiting for {awaited}");
             return self.shutdown.finish();
         }
-        if self.sink.is_refused()
+        if self.sink.doris().is_some_and(|doris| doris.is_refused())
             && self.shutdown.requested_at.is_some_and(|seen| now.duration_since(seen) > REJECTED_TIMEOUT)
         {
             return Err(StopReason::StoppedInside

@@ -290,7 +290,9 @@ impl Lifecycle<'_> {
         self.background.steps.remove(no);
         let delivery = self.dispatcher.delivery();
         self.background.detached_in.extend(self.dispatcher.topology().resumable(no).map(|_| (no, delivery.filling())));
-        self.sink.detach(&target, open, |id| delivery.has(id));
+        if let Some(doris) = self.sink.doris_mut() {
+            doris.detach(&target, open, |id| delivery.has(id));
+        }
         self.commits.forget(no);
         self.reporter.forget(no);
         let name = QualifiedName::of(target.mapping.schema()).to_string();

@@ -72,8 +72,10 @@ impl Lifecycle<'_> {
         if let Sink::Doris(doris) = &mut *self.sink {
             doris.tablets.forget(lane);
         }
-        if let Some(lane) = self.target(no)?.shared_lane {
-            self.sink.forget_names(lane);
+        if let Some(lane) = self.target(no)?.shared_lane
+            && let Some(doris) = self.sink.doris_mut()
+        {
+            doris.forget_names(lane);
         }
         self.dispatcher.outputs_mut().set_gate(index, gate, &table);
         self.dispatcher.watch_kept_keys(no);
