@@ -1,7 +1,7 @@
 //! Encodes binlog events as MySQL 8.0 does, each with its CRC. A transaction consists of GTID, BEGIN, a TABLE_MAP and a
 //! rows event per change, and XID.
 
-use crate::every_io::source::{Change, Row, TABLES, UUID};
+use crate::every_io::source::{Change, NOTE_LENGTH, Row, TABLES, UUID};
 
 pub(crate) const FILE: &str = "binlog.000001";
 /// The Unix timestamp of all events.
@@ -92,11 +92,12 @@ fn table_id(table: usize) -> Vec<u8> {
     id.to_le_bytes()[..6].to_vec()
 }
 
-/// `shop.NAME (BIGINT NOT NULL, VARCHAR(20) in utf8mb4)`.
+/// `shop.NAME (BIGINT NOT NULL, VARCHAR(8000) in utf8mb4)`.
 fn table_map(table: usize) -> Vec<u8> {
     let name = TABLES[table].as_bytes();
     let length = u8::try_from(name.len()).unwrap();
-    let types = [2, 8, 15, 2, 80, 0, 2];
+    let [low, high] = (NOTE_LENGTH * 4).to_le_bytes();
+    let types = [2, 8, 15, 2, low, high, 2];
     [&table_id(table)[..], &[1, 0, 4], b"shop\0", &[length], name, &[0], &types].concat()
 }
 
@@ -104,7 +105,7 @@ fn image((id, note): &Row, out: &mut Vec<u8>) {
     out.push(if note.is_none() { 2 } else { 0 });
     out.extend_from_slice(&id.to_le_bytes());
     if let Some(note) = note {
-        out.push(u8::try_from(note.len()).unwrap());
+        out.extend_from_slice(&u16::try_from(note.len()).unwrap().to_le_bytes());
         out.extend_from_slice(note.as_bytes());
     }
 }

@@ -4,10 +4,11 @@ use std::collections::BTreeSet;
 
 use millstream_tests::doris::{DorisSim, TxnState};
 
+use crate::every_io::setup::{Setup, padding};
 use crate::every_io::source::{Rows, Source, TABLES};
 
 /// Returns the differences found.
-pub(crate) fn faults(source: &Source, doris: &DorisSim) -> Vec<String> {
+pub(crate) fn faults(setup: Setup, source: &Source, doris: &DorisSim) -> Vec<String> {
     let mut faults = Vec::new();
     for (at, table) in TABLES.iter().enumerate() {
         let here = source.rows(at);
@@ -15,14 +16,16 @@ pub(crate) fn faults(source: &Source, doris: &DorisSim) -> Vec<String> {
         if there != here.clone().into_iter().collect::<Vec<_>>() {
             faults.push(format!("up.{table}: source {here:?}, target {there:?}"));
         }
-        faults.extend(log_faults(doris, table, &here).into_iter().map(|fault| format!("log.{table}: {fault}")));
+        let (database, log) = setup.append_target(table);
+        let found = log_faults(doris.rows(database, &log), &here);
+        faults.extend(found.into_iter().map(|fault| format!("{database}.{log}: {fault}")));
     }
     for database in ["up", "log"] {
         let open = |state| matches!(state, TxnState::Prepare | TxnState::PreCommitted);
         let left = doris.transactions(database).into_iter().filter(|txn| open(txn.state));
         faults.extend(left.map(|txn| format!("{database}: transaction {} is left {:?}", txn.id, txn.state)));
     }
-    faults
+    faults.iter().map(|fault| fault.replace(&padding(), "…")).collect()
 }
 
 fn pair(row: &[Option<String>]) -> (i64, Option<String>) {
@@ -32,8 +35,7 @@ fn pair(row: &[Option<String>]) -> (i64, Option<String>) {
 /// Columns before the source's own: `_ms_seq`, `_ms_op`, `_ms_gtid`, `_ms_file`, `_ms_pos`, `_ms_row`, `_ms_ts`.
 const META: usize = 7;
 
-fn log_faults(doris: &DorisSim, table: &str, here: &Rows) -> Vec<String> {
-    let mut log = doris.rows("log", table);
+fn log_faults(mut log: Vec<Vec<Option<String>>>, here: &Rows) -> Vec<String> {
     log.sort_by_key(|row| row[0].as_ref().unwrap().parse::<i64>().unwrap());
     let mut faults = Vec::new();
     let (mut seen, mut state) = (BTreeSet::new(), Rows::new());

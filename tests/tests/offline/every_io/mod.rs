@@ -3,6 +3,7 @@
 //! The real engine runs in this process, in virtual time, with a mock MySQL, the Doris simulator and an in-memory state
 //! file. A clean run counts the calls. Each call then meets an error, a hang, a crash or a power failure, before,
 //! during or after its effect. The engine restarts until it finishes, and both targets of every table must be exact.
+//! [`Setup`] lists the pipelines. Their spill files and load logs are real files, which meet no faults.
 //!
 //! `MILLSTREAM_LONG=1` tries every variant of each fault, and also injects random faults after restarts.
 //! `MILLSTREAM_CALL=n` tests only call number n.
@@ -12,6 +13,7 @@ mod check;
 mod disk;
 mod line;
 mod outside;
+mod setup;
 mod source;
 
 use std::collections::BTreeMap;
@@ -22,86 +24,21 @@ use std::time::Duration;
 
 use fastrand::Rng;
 use millstream_engine::checkpoint::FileBackend;
-use millstream_engine::config::{Config, Sink, Until};
+use millstream_engine::config::Until;
 use millstream_engine::pipeline::{self, RunError, RunOptions};
-use millstream_tests::doris::{DorisSim, SimOptions};
-use millstream_wire::Dialer;
+use millstream_tests::doris::DorisSim;
+use millstream_tests::guard::DirGuard;
 
 use disk::Disk;
-use line::{Exchange, SOURCE};
+use line::Exchange;
 use outside::{Call, Fault, Outside, Part};
-use source::{Change, PASSWORD, Source};
+use setup::{BEFORE, Setup};
+use source::Source;
 
 /// Duration of a hang: longer than any request timeout, and shorter than the transaction timeout.
 const HANG: Duration = Duration::from_secs(90);
 /// Time limit for one engine run, in virtual time.
 const LIFE: Duration = Duration::from_secs(2 * 3600);
-/// The number of transactions committed before the engine starts.
-const BEFORE: usize = 2;
-
-fn row(id: i64, note: &str) -> (i64, Option<String>) {
-    (id, Some(note.to_owned()).filter(|note| !note.is_empty()))
-}
-
-/// Inserts, updates, key changes, deletes and re-inserts, in single-table and multi-table transactions.
-fn history() -> Vec<Vec<Change>> {
-    use Change::{Delete, Insert, Update};
-    vec![
-        (1..=5).map(|id| Insert(0, row(id, "old"))).collect(),
-        (1..=3).map(|id| Insert(1, row(id, "old"))).collect(),
-        vec![Update(0, row(2, "old"), row(2, "new")), Insert(1, row(7, ""))],
-        vec![Insert(0, row(9, "é")), Delete(0, row(1, "old"))],
-        vec![Update(0, row(3, "old"), row(12, "moved")), Update(1, row(2, "old"), row(2, ""))],
-        vec![Delete(1, row(1, "old")), Insert(1, row(1, "again"))],
-        vec![Insert(0, row(1, "back")), Update(0, row(9, "é"), row(9, "ü"))],
-        vec![Update(1, row(7, ""), row(3_000_000_000, "far"))],
-    ]
-}
-
-fn config(exchange: Exchange) -> Config {
-    let doris = &exchange.doris;
-    let text = format!(
-        r#"
-name = "io"
-[source]
-url = "mysql://repl:{PASSWORD}@{SOURCE}:3306"
-ssl_mode = "disabled"
-tables = ["shop.*"]
-[snapshot]
-chunk_rows = 2
-workers = 1
-[sink]
-type = "doris"
-fe = ["{fe}"]
-sql = "{sql}"
-sql_ssl_mode = "disabled"
-user = "{user}"
-password = "{password}"
-flush = {{ interval = "100ms" }}
-[[route]]
-match = "*.*"
-to = "up.{{table}}"
-mode = "upsert"
-[[route]]
-match = "*.*"
-to = "log.{{table}}"
-mode = "append"
-[state]
-dir = "target/none"
-"#,
-        fe = doris.fe_url(),
-        sql = doris.sql_addr(),
-        user = doris.user(),
-        password = doris.password(),
-    );
-    let mut config = Config::parse(Path::new("io.toml"), &text, &|_| None).unwrap();
-    let dialer = Dialer::new(Arc::new(exchange));
-    if let Sink::Doris(doris) = &mut config.sink {
-        doris.dialer = dialer.clone();
-    }
-    config.source.dialer = dialer;
-    config
-}
 
 /// The result of a pipeline with injected faults.
 #[derive(Debug)]
@@ -115,15 +52,16 @@ struct Outcome {
 }
 
 /// Runs a pipeline until it has replicated all transactions of the mock source. Each entry of `cuts` injects a fault
-/// into one engine run.
-fn run(cuts: &[(u64, Fault)], seed: u64) -> Result<Outcome, String> {
+/// into one engine run. Its state directory is created below `home`.
+fn run(setup: Setup, home: &Path, cuts: &[(u64, Fault)], seed: u64) -> Result<Outcome, String> {
+    let state_dir = tempfile::tempdir_in(home).unwrap();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().start_paused(true).build().unwrap();
-    runtime.block_on(lives(cuts, &mut Rng::with_seed(seed)))
+    runtime.block_on(lives(setup, state_dir.path(), cuts, &mut Rng::with_seed(seed)))
 }
 
-async fn lives(cuts: &[(u64, Fault)], rng: &mut Rng) -> Result<Outcome, String> {
-    let source = Source::start(history(), BEFORE);
-    let doris = Arc::new(DorisSim::in_memory(SimOptions::default()));
+async fn lives(setup: Setup, state_dir: &Path, cuts: &[(u64, Fault)], rng: &mut Rng) -> Result<Outcome, String> {
+    let source = Source::start(setup.history(), BEFORE);
+    let doris = Arc::new(DorisSim::in_memory(setup.doris()));
     let disk = Disk::default();
     // Create the empty state file without faults: the real one is renamed into place atomically.
     drop(FileBackend::over(disk.open(&Outside::new(None)), "the state").unwrap());
@@ -134,7 +72,7 @@ async fn lives(cuts: &[(u64, Fault)], rng: &mut Rng) -> Result<Outcome, String> 
         let outside = Outside::new(cuts.get(life).copied());
         let exchange =
             Exchange { outside: Arc::clone(&outside), source: Arc::clone(&source), doris: Arc::clone(&doris) };
-        let config = config(exchange);
+        let config = setup.config(exchange, state_dir);
         let run = async {
             let state = FileBackend::over(disk.open(&outside), "the state").map_err(|e| e.to_string())?;
             pipeline::run_over(&config, &options, state).await.map_err(|e: RunError| e.to_string())
@@ -149,6 +87,8 @@ async fn lives(cuts: &[(u64, Fault)], rng: &mut Rng) -> Result<Outcome, String> 
         }
         outcome.fired.extend(outside.fired());
         outside.end();
+        // Virtual time stands still during blocking tasks, so this waits for the run's last writes to the load log.
+        tokio::time::sleep(Duration::from_millis(1)).await;
         if outside.power_failed() {
             disk.lose_power(rng);
         }
@@ -166,7 +106,11 @@ async fn lives(cuts: &[(u64, Fault)], rng: &mut Rng) -> Result<Outcome, String> 
             return Err(format!("nothing is cut any more, and it does not end well: {:?}", outcome.ends));
         }
     }
-    let faults = check::faults(&source, &doris);
+
+    if cuts.is_empty() {
+        setup.assert_is_exercised(&doris);
+    }
+    let faults = check::faults(setup, &source, &doris);
     if faults.is_empty() { Ok(outcome) } else { Err(format!("{faults:#?}\nlives ended so: {:?}", outcome.ends)) }
 }
 
@@ -186,30 +130,66 @@ fn faults(number: u64, long: bool) -> Vec<Fault> {
     FAULTS.iter().enumerate().map(|(kind, faults)| faults[at(kind)]).collect()
 }
 
-/// The quick set injects every nth fault. It has no common factor with the number of kinds and variants.
+/// The quick set injects every nth fault. Like the next, it has no common factor with the number of kinds and variants.
 const SAMPLE: usize = 19;
+/// The full set injects every nth fault into the pipelines other than the default one, and the long variant all.
+const FEATURE_SAMPLE: usize = 13;
 
 #[test]
 fn targets_are_exact_after_a_sample_of_the_faults() {
-    inject(|index| index % SAMPLE == 0);
+    inject(Setup::Default, |index| index % SAMPLE == 0);
 }
 
 #[test(full)]
 fn targets_are_exact_after_each_remaining_fault() {
-    inject(|index| index % SAMPLE != 0);
+    inject(Setup::Default, |index| index % SAMPLE != 0);
 }
 
-fn inject(is_selected: fn(usize) -> bool) {
-    let long = millstream_test_runner::is_long();
-    let clean = run(&[], 1).unwrap();
+fn is_in_feature_sample(index: usize) -> bool {
+    millstream_test_runner::is_long() || chosen_call().is_some() || index.is_multiple_of(FEATURE_SAMPLE)
+}
+
+#[test(full)]
+fn label_delivery_is_exact_after_faults() {
+    inject(Setup::Label, is_in_feature_sample);
+}
+
+#[test(full)]
+fn two_phase_bulk_loads_are_exact_after_faults() {
+    inject(Setup::Bulk, is_in_feature_sample);
+}
+
+#[test(full)]
+fn held_bulk_loads_are_exact_after_faults() {
+    inject(Setup::LabelBulk, is_in_feature_sample);
+}
+
+#[test(full)]
+fn an_atomic_database_is_exact_after_faults() {
+    inject(Setup::Atomic, is_in_feature_sample);
+}
+
+fn chosen_call() -> Option<u64> {
+    std::env::var("MILLSTREAM_CALL").ok()?.parse().ok()
+}
+
+fn inject(setup: Setup, is_selected: fn(usize) -> bool) {
+    // The system's temporary directory may be on tmpfs, which disables bulk loads.
+    let home = tempfile::Builder::new().prefix("every-io-").tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    let home = DirGuard::new(home.keep()).unwrap();
+
+    let clean = run(setup, home.path(), &[], 1).unwrap();
     assert_eq!(clean.ends, Vec::<Option<String>>::new());
     let (calls, kinds) = clean.calls;
     println!("{calls} calls in a clean run: {kinds:?}");
+
+    let long = millstream_test_runner::is_long();
     let began = std::time::Instant::now();
     let cuts: Vec<(u64, Fault)> = (1..=calls).flat_map(|n| faults(n, long).into_iter().map(move |f| (n, f))).collect();
-    let only = std::env::var("MILLSTREAM_CALL").ok().and_then(|number| number.parse().ok());
+    let only = chosen_call();
     let cuts = cuts.into_iter().enumerate().filter_map(|(index, cut)| is_selected(index).then_some(cut));
-    let cuts: Vec<_> = cuts.filter(|(number, _)| only.is_none_or(|only: u64| *number == only)).collect();
+    let cuts: Vec<_> = cuts.filter(|(number, _)| only.is_none_or(|only| *number == only)).collect();
+
     let next = AtomicUsize::new(0);
     let sum: Mutex<Sum> = Mutex::default();
     let work = || {
@@ -220,7 +200,7 @@ fn inject(is_selected: fn(usize) -> bool) {
                 // Also inject faults into the next two runs.
                 cuts.extend((0..2).map(|_| (rng.u64(1..calls), *rng.choice(FAULTS.as_flattened()).unwrap())));
             }
-            let ended = run(&cuts, *number);
+            let ended = run(setup, home.path(), &cuts, *number);
             sum.lock().unwrap().add(&cuts, ended);
         }
     };

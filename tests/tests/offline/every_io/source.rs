@@ -15,8 +15,10 @@ use tokio::sync::watch;
 
 use crate::every_io::binlog;
 
-/// The tables of the database `shop`, each `(id BIGINT PRIMARY KEY, note VARCHAR(20))`.
+/// The tables of the database `shop`, each `(id BIGINT PRIMARY KEY, note VARCHAR(8000))`.
 pub(crate) const TABLES: [&str; 2] = ["orders", "stock"];
+/// The most characters of a `note`.
+pub(crate) const NOTE_LENGTH: u16 = 8000;
 pub(crate) const UUID: &str = "3e11fa47-71ca-11e1-9e33-c80aa9429562";
 pub(crate) const PASSWORD: &str = "secret";
 const NONCE: [u8; 20] = *b"01234567890123456789";
@@ -196,9 +198,9 @@ impl Source {
                     Some("note"),
                     Some("YES"),
                     Some("varchar"),
-                    Some("varchar(20)"),
-                    Some("20"),
-                    Some("80"),
+                    Some("varchar(8000)"),
+                    Some("8000"),
+                    Some("32000"),
                     none,
                     none,
                 ];
@@ -378,7 +380,13 @@ fn binary((id, note): &Row) -> Vec<u8> {
     let mut row = vec![0, if note.is_none() { 1 << 3 } else { 0 }];
     row.extend_from_slice(&id.to_le_bytes());
     if let Some(note) = note {
-        row.push(u8::try_from(note.len()).unwrap());
+        match u8::try_from(note.len()) {
+            Ok(length @ ..251) => row.push(length),
+            _ => {
+                row.push(0xfc);
+                row.extend_from_slice(&u16::try_from(note.len()).unwrap().to_le_bytes());
+            }
+        }
         row.extend_from_slice(note.as_bytes());
     }
     row
