@@ -78,7 +78,13 @@ impl Flavor {
                 || [super::any(), Self::Mysql9, Self::Mariadb1011].contains(&self),
             "a quick test may use only the main server and MariaDB 10.11, not {self}"
         );
-        if self.is_selected() { Ok(()) } else { Err(StartError::NotSelected(format!("`.ci/long older` tests {self}"))) }
+        // Most users run MySQL 8.0, so the torture test always includes it.
+        let is_tortured = self == Self::Mysql8033 && test.path.contains("exactly_once::torture::");
+        if self.is_selected() || is_tortured {
+            Ok(())
+        } else {
+            Err(StartError::NotSelected(format!("`.ci/long older` tests {self}")))
+        }
     }
 
     /// A name such as `mysql-8.4`, for messages and for names of databases and files (with `-`).

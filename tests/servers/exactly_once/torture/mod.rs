@@ -21,33 +21,50 @@ use millstream_tests::torture::writer::{Writer, Writers};
 struct Case {
     name: &'static str,
     options: fn() -> ServerOptions,
-    /// Whether it runs only in the long variant, or when selected by name.
-    long: bool,
+    runs: Runs,
 }
 
-/// A case for the long variant.
-const fn later(name: &'static str, options: fn() -> ServerOptions) -> Case {
-    Case { name, options, long: true }
+/// When a case runs, unless one is selected by name.
+#[derive(Clone, Copy)]
+enum Runs {
+    Always,
+    /// With `MILLSTREAM_OLDER_SERVERS` or in the long variant.
+    WithOlderServers,
+    InLongVariant,
 }
 
-const fn each(name: &'static str, options: fn() -> ServerOptions) -> Case {
-    Case { name, options, long: false }
+const fn case(name: &'static str, runs: Runs, options: fn() -> ServerOptions) -> Case {
+    Case { name, options, runs }
 }
 
 /// The servers to test, in order.
 const CASES: &[Case] = &[
-    each("mysql-9.6", ServerOptions::new),
-    each("mysql-9.6-positions", || ServerOptions::new().gtid_mode(false)),
-    each("mysql-5.6", || ServerOptions::new().flavor(Flavor::Mysql56)),
-    each("mariadb-10.5", || ServerOptions::new().flavor(Flavor::Mariadb105)),
-    each("mariadb-10.11", || ServerOptions::new().flavor(Flavor::Mariadb1011)),
-    each("mariadb-11.8", || ServerOptions::new().flavor(Flavor::Mariadb118)),
-    later("mysql-5.7", || ServerOptions::new().flavor(Flavor::Mysql57)),
-    later("mysql-5.7-positions", || ServerOptions::new().flavor(Flavor::Mysql57).gtid_mode(false)),
-    later("mysql-8.0.19", || ServerOptions::new().flavor(Flavor::Mysql8019).full_row_metadata(false)),
-    later("mysql-8.0.33", || ServerOptions::new().flavor(Flavor::Mysql8033).full_row_metadata(false)),
-    later("mysql-8.4", || ServerOptions::new().flavor(Flavor::Mysql84).full_row_metadata(false)),
+    case("mysql-9.6", Runs::Always, ServerOptions::new),
+    case("mysql-9.6-positions", Runs::Always, || ServerOptions::new().gtid_mode(false)),
+    case("mysql-8.4", Runs::Always, || on(Flavor::Mysql84).full_row_metadata(false)),
+    case("mysql-8.0.33", Runs::Always, || on(Flavor::Mysql8033).full_row_metadata(false)),
+    case("mariadb-10.11", Runs::Always, || on(Flavor::Mariadb1011)),
+    case("mysql-5.6", Runs::WithOlderServers, || on(Flavor::Mysql56)),
+    case("mariadb-10.5", Runs::WithOlderServers, || on(Flavor::Mariadb105)),
+    case("mariadb-11.8", Runs::WithOlderServers, || on(Flavor::Mariadb118)),
+    case("mysql-5.7", Runs::InLongVariant, || on(Flavor::Mysql57)),
+    case("mysql-5.7-positions", Runs::InLongVariant, || on(Flavor::Mysql57).gtid_mode(false)),
+    case("mysql-8.0.19", Runs::InLongVariant, || on(Flavor::Mysql8019).full_row_metadata(false)),
 ];
+
+fn on(flavor: Flavor) -> ServerOptions {
+    ServerOptions::new().flavor(flavor)
+}
+
+impl Case {
+    fn is_selected(&self) -> bool {
+        match self.runs {
+            Runs::Always => true,
+            Runs::WithOlderServers => Flavor::selected().any(|it| it.repeats_tests() && self.name == it.name()),
+            Runs::InLongVariant => is_long(),
+        }
+    }
+}
 
 fn number(name: &str) -> Option<u64> {
     std::env::var(name).ok()?.parse().ok()
@@ -76,11 +93,7 @@ fn targets_are_exact_after_random_writes_kills_and_faults() {
     // Build the binary before the writers start.
     engine::binary();
     println!("TORTURE_SEED={seed}");
-    let is_selected =
-        |case: &Case| Flavor::selected().any(|flavor| flavor.repeats_tests() && case.name.starts_with(flavor.name()));
-    let wanted = |case: &&Case| {
-        only.as_ref().map_or_else(|| is_selected(case) && (long || !case.long), |name| name == case.name)
-    };
+    let wanted = |case: &&Case| only.as_ref().map_or_else(|| case.is_selected(), |name| name == case.name);
     for case in CASES.iter().filter(wanted) {
         let _told = SeedReporter { seed, case: case.name };
         let began = Instant::now();
