@@ -19,7 +19,7 @@ jobs:
           ${{ fromJSON(github.event.schedule == '17 2 * * 1-6' && '["older", "older-doris"]' ||
           '["older", "older-doris", "alters", "api", "applications", "cascades", "chaos", "combinations", "hostile", "images",
           "install", "io", "kubernetes", "large", "memory", "models", "newest", "package", "pipelines", "recovery", "schema",
-          "servers", "shaping", "shards", "soak", "standby", "statements", "verify"]') }}
+          "servers", "shaping", "shards", "soak", "standby", "statements", "values", "verify"]') }}
     runs-on: ubuntu-24.04
     container:
       image: rust:1.95-bookworm
