@@ -30,6 +30,7 @@ fn no_signal_improves_while_a_privilege_is_revoked() {
         );
         now["counters"]["restarts"].as_u64() >= first["counters"]["restarts"].as_u64().map(|restarts| restarts + 2)
     });
+    rig.until("a comparison of two statuses", || rig.status().is_object() && rig.signals.comparisons() > 0);
     rig.assert_blocked("", "LOAD_PRIV");
     assert_says(&rig.status_text(), &["Run that statement"]);
     assert_eq!(rig.engine_log().matches("running tables=").count(), 1, "{}", rig.engine_log());

@@ -1,13 +1,18 @@
 //! Checks each pair of statuses that a test reads: without a commit or a watermark, no signal improves.
 
 use std::sync::Mutex;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
-/// The last status, and when it arrived.
+/// Compares each status with the one before it.
 #[derive(Debug, Default)]
-pub struct Signals(Mutex<Option<(Value, Instant)>>);
+pub struct Signals {
+    /// The last status, and when it arrived.
+    last: Mutex<Option<(Value, Instant)>>,
+    comparisons: AtomicUsize,
+}
 
 /// The age of each table's watermark, if all tables simply follow the binlog.
 fn ages(status: &Value) -> Option<Vec<f64>> {
@@ -16,11 +21,17 @@ fn ages(status: &Value) -> Option<Vec<f64>> {
 }
 
 impl Signals {
+    /// How many pairs were checked. Only two fast answers during an outage can be, so a test that relies on this check
+    /// must read the status until there is one.
+    pub fn comparisons(&self) -> usize {
+        self.comparisons.load(Ordering::Relaxed)
+    }
+
     pub(super) fn observe(&self, now: &Value, asked: Instant) {
         // After a slow answer, the ages do not show whether a watermark has advanced.
         let latest = (asked.elapsed() < Duration::from_millis(250)).then(|| (now.clone(), Instant::now()));
         let is_timely = latest.is_some();
-        let earlier = std::mem::replace(&mut *self.0.lock().unwrap(), latest);
+        let earlier = std::mem::replace(&mut *self.last.lock().unwrap(), latest);
         let Some((before, answered)) = earlier.filter(|(_, answered)| is_timely && *answered <= asked) else { return };
         let passed = asked.duration_since(answered).as_secs_f64();
         let has_no_proof = ["started", "last_commit", "durable", "paused"].iter().all(|key| before[key] == now[key])
@@ -30,6 +41,8 @@ impl Signals {
         if !has_no_proof || before["state"] != "waiting" {
             return;
         }
+
+        self.comparisons.fetch_add(1, Ordering::Relaxed);
         assert!(now["health"] != "healthy", "healthy without proof:\n{before}\n{now}");
         let [old, new] =
             [&before, now].map(|status| status["backlog_bytes"].as_u64().zip(status["lag_seconds"].as_f64()));
