@@ -81,6 +81,51 @@ fn unread_changes_of_a_dropped_table_do_not_stop_a_new_one() {
     }
 }
 
+/// Replaces the parked table `a`, whose last changes cannot be read, with a new one.
+fn replace_with_unread_changes(rig: &Rig) {
+    park_with_unreadable_changes(rig);
+    rig.source_sql("DROP TABLE a");
+    rig.create_tables(&["a"]);
+    assert_b_continues(rig);
+}
+
+/// Asserts that the new table is replicated unasked, the old rows are kept once, and the history asks for a resync.
+#[track_caller]
+fn assert_only_the_history_needs_a_resync(rig: &Rig) {
+    rig.write(&["a"]);
+    rig.logs("rebuild done");
+    rig.until("the rows of the new table", || rig.differences("a").is_empty());
+    let dated = rig.old_tables(&rig.up, "a");
+    let [dated] = &dated[..] else { panic!("{dated:?}") };
+    // The unread update has set `n` to 7.
+    assert_eq!(rig.query(&format!("SELECT n FROM up_$db.{dated} WHERE id < 3")), ["0", "0"]);
+
+    assert!(rig.quarantined("a", 1).to_string().contains(&format!("{}.a", rig.log)));
+    rig.assert_blocked("$db.a", "it is quarantined");
+    rig.follow_advice("a");
+    rig.assert_exact_after_wait(&["a", "b"]);
+}
+
+#[test]
+fn unread_changes_of_a_replaced_table_stop_only_its_history() {
+    let Some(rig) = on_mariadb() else { return };
+    replace_with_unread_changes(&rig);
+    end_jobs(&rig);
+    rig.logs("a dated table with its rows lacks them");
+    assert_only_the_history_needs_a_resync(&rig);
+}
+
+#[test]
+fn kills_during_the_replacement_do_not_hide_the_unread_changes() {
+    let Some(rig) = on_mariadb() else { return };
+    replace_with_unread_changes(&rig);
+    rig.launch();
+    end_jobs(&rig);
+    rig.logs("a dated table with its rows lacks them");
+    rig.launch();
+    assert_only_the_history_needs_a_resync(&rig);
+}
+
 #[test]
 fn unread_changes_of_a_dropped_shard_do_not_stop_a_new_one() {
     let Some(rig) = with_shard() else { return };
