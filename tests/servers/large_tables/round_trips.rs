@@ -140,3 +140,25 @@ fn a_proxy_may_take_one_command_at_a_time_on_mariadb_10_11() {
         rig.assert_tables_exact(&["t"]);
     }
 }
+
+#[test]
+fn a_query_that_scans_a_table_runs_once_on_mariadb_10_11() {
+    let Some(server) = server::lease_of(Flavor::Mariadb1011) else { return };
+    // The zero date makes DATEDIFF warn.
+    let tables = "CREATE TABLE dated (id INT, day DATE, PRIMARY KEY (day, id)); CREATE TABLE bag (n INT); \
+        SET sql_mode = ''; INSERT INTO dated VALUES (1, '0000-00-00'), (2, '2026-01-01'); INSERT INTO bag VALUES (1)";
+    let Some(mut rig) = Rig::create(server, "scans", tables) else { return };
+    rig.source_sql("GRANT LOCK TABLES ON $db.* TO repl@'%'");
+    rig.appends = false;
+    rig.tail = "[[table]]\nmatch = '*.dated'\npartition = { by = 'day', every = 'month' }\n".to_owned();
+    rig.tail += "[[table]]\nmatch = '*.bag'\nkey = ['n']\ntrust_key = true";
+    let proxy = CommandProxy::add_to(&mut rig);
+
+    let [_, trips] = record(&rig, &proxy, "check");
+    assert!(trips.iter().any(|trip| trip.len() > 1), "nothing is pipelined: {trips:#?}");
+    for scan in ["DATEDIFF(", "HAVING COUNT(*) > 1"] {
+        // Commands behind a query clear its warnings, so it would be repeated to read them.
+        let with_scan = trips.iter().filter(|trip| trip.iter().any(|command| command.contains(scan)));
+        assert_eq!(Vec::from_iter(with_scan.map(Vec::len)), [1], "{scan}: {trips:#?}");
+    }
+}
