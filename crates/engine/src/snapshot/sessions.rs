@@ -162,3 +162,6 @@ async fn close_unused(pool: Weak<Pool>) {
         sleep(SCARCE).await;
     }
 }
+
+#[cfg(test)]
+mod tests;
