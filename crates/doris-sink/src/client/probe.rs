@@ -52,10 +52,13 @@ impl DorisClient {
     }
 
     /// The number of BEs that can receive loads. A single configured address may be a load balancer for all of them.
+    ///
+    /// The FE lists the BEs of all compute groups, without their group. So in a group, only configured BEs count, or one.
     #[doc(hidden)]
     pub async fn usable_backends(&self) -> Result<usize, SinkError> {
         let alive = self.backends().await?.iter().filter(|backend| backend.alive).count();
-        Ok(if self.backends.len() > 1 { alive.min(self.backends.len()) } else { alive })
+        let is_limited = self.backends.len() > 1 || self.compute_group.is_some();
+        Ok(if is_limited { alive.min(self.backends.len().max(1)) } else { alive })
     }
 
     pub(super) async fn backends_of(&self, frontend: &Endpoint, path: &str) -> Result<Vec<Backend>, SinkError> {

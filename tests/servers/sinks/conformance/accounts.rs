@@ -149,3 +149,19 @@ async fn privilege_checks_have_no_side_effects() {
         assert_eq!(tables, [[Some("t".to_owned())]], "{profile:?}");
     }
 }
+
+#[test]
+async fn the_bes_of_other_compute_groups_are_not_counted() {
+    let options = SimOptions { user: "root".into(), be_ports: vec![0; 3], ..SimOptions::profile(Profile::Cloud) };
+    let Some(sink) = SinkClient::simulated_with("groups", options).await else { return };
+    let all = sink.client.backends().await.unwrap();
+    let addresses = Vec::from_iter(all.iter().map(|backend| format!("http://{}:{}", backend.host, backend.http_port)));
+
+    for (configured, alone, in_group) in [(0, 3, 1), (1, 3, 1), (2, 2, 2)] {
+        let options = ClientOptions { be: addresses[..configured].to_vec(), ..sink.options() };
+        let client = DorisClient::new(options).unwrap();
+        assert_eq!(client.usable_backends().await.unwrap(), alone);
+        let client = client.in_compute_group("default_compute_group").unwrap();
+        assert_eq!(client.usable_backends().await.unwrap(), in_group);
+    }
+}
