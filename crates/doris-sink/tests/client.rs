@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use crate::support::{Act, Request, Server, http, loaded, ok, redirect};
 use bytes::Bytes;
 use millstream_doris_sink::classify::FatalCause;
+use millstream_doris_sink::client::KnownPath;
 use millstream_doris_sink::{
     AbortOutcome, ClientOptions, CommitOutcome, Domain, DorisClient, Label, Load, Loaded, SinkError, TwoPhase,
 };
@@ -507,4 +508,31 @@ async fn concurrent_lookups_each_find_the_fe_that_answers() {
     ask().await.unwrap();
     assert_eq!(broken.requests().len(), asked, "the next lookup begins with the FE that answered");
     assert_eq!(follower.requests()[0].header("accept"), "*/*");
+}
+
+#[tokio::test]
+async fn test_loads_are_not_repeated_at_once_while_another_check_fails() {
+    let rejected = |label: &str| {
+        ok(&format!(r#"{{"Label":"{label}","TwoPhaseCommit":"true","Status":"Fail","Message":"unknown data format"}}"#))
+    };
+    let sql_port = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let sql = sql_port.local_addr().unwrap().to_string();
+    tokio::spawn(async move { while sql_port.accept().await.is_ok() {} });
+
+    // The first path works, and the SQL port closes each connection. On the second, a proxy removes the label.
+    for (label, expected) in [("ms_probe_1", &*sql), ("0-0", "removes the HTTP header label")] {
+        let be = Server::start(move |_, _| rejected(label)).await;
+        let fe = Server::start(|_, _| ok(r#"{"msg":"success","code":0,"data":{"backends":[]}}"#)).await;
+        let mut options = ClientOptions::new(vec![fe.url()], &sql, "root", PASSWORD);
+        options.be = vec![be.url()];
+        let client = DorisClient::new(options).unwrap();
+
+        let mut path = KnownPath::default();
+        for _ in 0..3 {
+            let error = client.probe_again(Some("shop"), &mut path).await.unwrap_err();
+            assert!(error.to_string().contains(expected), "{error}");
+        }
+        let loads = be.requests().into_iter().map(|request| request.target).filter(|target| target != "/api/health");
+        assert_eq!(Vec::from_iter(loads), ["/api/shop/ms_probe/_stream_load"]);
+    }
 }

@@ -20,6 +20,7 @@ mod group_commit;
 mod http;
 mod join;
 mod key_ranges;
+mod known_path;
 mod load;
 mod marks;
 mod meter;
@@ -64,6 +65,8 @@ pub use endpoint::Endpoint;
 pub use fence::{Admission, Fence, Scope, TableStatement};
 pub use grants::Right;
 pub use key_ranges::KeyRange;
+#[doc(hidden)]
+pub use known_path::KnownPath;
 pub use load::{Load, LoadStyle, Loaded};
 pub use marks::{Numbers, mark_columns};
 pub use names::NameSum;

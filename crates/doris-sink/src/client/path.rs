@@ -102,16 +102,17 @@ impl DorisClient {
         self.trace(first, txn_path(database), headers).await
     }
 
-    async fn trace_load(&self, first: &Endpoint, database: &str) -> Result<(), SinkError> {
+    async fn trace_load(&self, first: &Endpoint, database: &str) -> Result<Endpoint, SinkError> {
         let mut headers = disarmed(self.credentials.headers());
         headers.insert(EXPECT, HeaderValue::from_static("100-continue"));
         headers.insert("two_phase_commit", HeaderValue::from_static("true"));
         headers.insert("group_commit", HeaderValue::from_static("off_mode"));
         let (server, reply) = self.trace(first, load_path(database, PROBE), headers).await?;
         match parse_load(reply.status.as_u16(), &reply.body) {
-            Ok(reply) => {
-                missing_header(&reply).map_or(Ok(()), |header| Err(header_removed(&server, header, PASS_HEADERS)))
-            }
+            Ok(reply) => match missing_header(&reply) {
+                Some(header) => Err(header_removed(&server, header, PASS_HEADERS)),
+                None => Ok(server),
+            },
             Err(other) => Err(self.probe_failed("load", &server, other, database)),
         }
     }
@@ -134,12 +135,13 @@ impl DorisClient {
     }
 
     /// Sends a probe to `first`, which is an FE or a configured BE. It needs no privilege, and `database` need not exist.
-    pub(super) async fn probe_path(&self, first: &Endpoint, database: &str) -> Result<(), SinkError> {
+    /// Returns the server that has answered.
+    pub(super) async fn probe_path(&self, first: &Endpoint, database: &str) -> Result<Endpoint, SinkError> {
         match self.trace_load(first, database).await {
             // An FE redirects a load only with LOAD_PRIV, but an abort for every account.
             Err(error) if privileges::missing(&error.server_text()).is_some() => {
                 let (backend, _) = self.trace_abort(first, database).await?;
-                if backend == *first { Ok(()) } else { self.trace_load(&backend, database).await }
+                if backend == *first { Ok(backend) } else { self.trace_load(&backend, database).await }
             }
             result => result,
         }

@@ -8,6 +8,7 @@ use super::DorisClient;
 use super::diagnose::{self, Role};
 use super::endpoint::Endpoint;
 use super::join::all;
+use super::known_path::KnownPath;
 use super::path::{PROBE, PROBES_AT_ONCE};
 use crate::classify::FatalCause;
 use crate::error::{Kind, PathFault, SinkError};
@@ -23,6 +24,14 @@ pub struct Probe {
     pub version: Option<String>,
     /// Warnings about possible later problems, one sentence each.
     pub warnings: Vec<String>,
+}
+
+/// The result of test loads of which at least one has passed.
+pub(super) struct TestedPath {
+    /// The servers that have answered.
+    pub(super) servers: Vec<Endpoint>,
+    /// One for each BE that is down.
+    pub(super) warnings: Vec<String>,
 }
 
 /// Adds the fix to a failed connection to a BE.
@@ -116,15 +125,23 @@ impl DorisClient {
     /// Like `probe`, with the requests that loads into `database` would use.
     #[doc(hidden)]
     pub async fn probe_for(&self, database: Option<&str>) -> Result<Probe, SinkError> {
-        let (database, mut warnings) = (database.unwrap_or(PROBE), Vec::new());
+        self.probe_again(database, &mut KnownPath::default()).await
+    }
+
+    /// Like `probe_for`, for regular calls with the same `known` path. It repeats the test loads only after a failure.
+    #[doc(hidden)]
+    pub async fn probe_again(&self, database: Option<&str>, known: &mut KnownPath) -> Result<Probe, SinkError> {
+        let database = database.unwrap_or(PROBE);
+        let mut warnings = Vec::new();
         let (frontend, mut listed) = self.probe_frontends(&mut warnings).await?;
-        let mut loads = Box::pin(self.probe_loads(frontend, listed.len(), database)).await;
+        let mut loads = Box::pin(self.check_path(frontend, listed.len(), database, known)).await;
         let refusal = loads.as_ref().err().filter(|error| error.is_retryable()).map(SinkError::server_text);
         if (listed.is_empty() || refusal.is_some()) && self.cluster().await.is_ok_and(|cluster| cluster.is_cloud()) {
             match Box::pin(self.resume_compute_group(database, &refusal.unwrap_or_default())).await {
                 Ok(()) => {
                     listed = self.backends_of(frontend, BACKENDS_PATH).await?;
-                    loads = Box::pin(self.probe_loads(frontend, listed.len(), database)).await;
+                    *known = KnownPath::default();
+                    loads = Box::pin(self.check_path(frontend, listed.len(), database, known)).await;
                 }
                 Err(error) => tracing::debug!(%error, "could not resume the compute group"),
             }
@@ -172,9 +189,13 @@ impl DorisClient {
         listed.ok_or_else(|| error.unwrap_or_else(|| SinkError::config("sink.fe: at least one FE is required")))
     }
 
-    /// Probes each configured BE, or as many redirects as there are `listed` BEs. Returns a warning for each BE that is
-    /// down, unless all are.
-    async fn probe_loads(&self, frontend: &Endpoint, listed: usize, database: &str) -> Result<Vec<String>, SinkError> {
+    /// Probes each configured BE, or as many redirects as there are `listed` BEs. Fails if all BEs are down.
+    pub(super) async fn probe_loads(
+        &self,
+        frontend: &Endpoint,
+        listed: usize,
+        database: &str,
+    ) -> Result<TestedPath, SinkError> {
         let mut results = Vec::new();
         if self.backends.is_empty() {
             let probes =
@@ -188,27 +209,35 @@ impl DorisClient {
             }
             results.extend(all(probes.into_iter()).await);
         }
-        let (mut has_passed, mut errors) = (false, Vec::new());
+
+        let mut servers = Vec::new();
+        let mut has_passed = false;
+        let mut errors = Vec::new();
         for result in results {
             match result {
-                Ok(()) => has_passed = true,
+                Ok(server) if servers.contains(&server) => {}
+                Ok(server) => {
+                    has_passed = true;
+                    servers.push(server);
+                }
                 // `may_load` reports a redirect that the settings forbid.
                 Err(error) if error.fatal_cause() == Some(FatalCause::Redirect) => has_passed = true,
                 Err(error) if error.is_retryable() => errors.push(explained(error)),
                 Err(error) => return Err(error),
             }
         }
+
         let warnings = BTreeSet::from_iter(errors.iter().map(ToString::to_string));
         let error = errors.into_iter().max_by_key(SinkError::is_retryable).filter(|_| !has_passed);
-        error.map_or_else(|| Ok(warnings.into_iter().collect()), Err)
+        error.map_or_else(|| Ok(TestedPath { servers, warnings: warnings.into_iter().collect() }), Err)
     }
 
-    async fn probe_configured(&self, backend: &Endpoint, database: &str) -> Result<(), SinkError> {
+    async fn probe_configured(&self, backend: &Endpoint, database: &str) -> Result<Endpoint, SinkError> {
         diagnose::with_diagnosis(self.probe_backend(backend), self.diagnose_http(backend, Role::Backend)).await?;
         self.probe_path(backend, database).await
     }
 
-    async fn probe_backend(&self, backend: &Endpoint) -> Result<(), SinkError> {
+    pub(super) async fn probe_backend(&self, backend: &Endpoint) -> Result<(), SinkError> {
         match self.health(backend).await {
             Ok(reply) if reply.status.as_u16() < 500 => Ok(()),
             Ok(reply) => {

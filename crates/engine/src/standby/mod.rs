@@ -11,9 +11,6 @@ mod reach;
 mod roster;
 mod waiting;
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
@@ -27,7 +24,7 @@ use crate::error::RunError;
 use crate::reason::StopReason;
 use crate::status::Board;
 use crate::tasks::supervised;
-use reach::Reach;
+use reach::{Probes, Reach};
 use roster::{Offer, Roster};
 
 /// This process, as one of the processes that share a pipeline.
@@ -40,8 +37,8 @@ pub(crate) struct Member {
     /// This process's announcement that it is ready to take over. `standbys` has those of the other processes.
     offer: watch::Sender<Option<Offer>>,
     standbys: watch::Receiver<Vec<Offer>>,
-    /// Whether connectivity probes are enabled.
-    probes: Arc<AtomicBool>,
+    /// Controls the connectivity probes.
+    probes: watch::Sender<Probes>,
     /// Whether this process has ever seen the state object.
     has_seen: bool,
     /// The version of the state's shape settings when this process first saw them.
@@ -59,9 +56,9 @@ impl Member {
         let (reached, reach) = watch::channel(Reach::default());
         let (offer, offered) = watch::channel(None);
         let (listed, standbys) = watch::channel(Vec::new());
-        let probes = Arc::new(AtomicBool::new(true));
+        let (probes, wanted) = watch::channel(Probes::default());
         let mut services = JoinSet::new();
-        services.spawn(supervised(reach::serve(config.clone(), head.heartbeat(), Arc::clone(&probes), reached)));
+        services.spawn(supervised(reach::serve(config.clone(), board.clone(), head.heartbeat(), wanted, reached)));
         services.spawn(supervised(keep_roster(head.clone(), seat.engine.clone(), offered, listed)));
         Self {
             config: config.clone(),
@@ -84,7 +81,7 @@ impl Member {
     }
 
     fn probe(&self, wanted: bool) {
-        self.probes.store(wanted, Ordering::Relaxed);
+        self.probes.send_if_modified(|probes| core::mem::replace(&mut probes.are_wanted, wanted) != wanted);
     }
 
     fn standby_names(&self) -> Vec<String> {

@@ -44,7 +44,7 @@ impl Member {
             logged_owner: None,
             is_outdated: false,
         };
-        self.probe(true);
+        self.probes.send_modify(|probes| probes.waits = probes.waits.wrapping_add(1));
         loop {
             match self.poll_lease(&mut watch).await? {
                 Ok(Some(lease)) => {
@@ -61,6 +61,8 @@ impl Member {
                 }
                 Err(e) => return Err(RunError::from(e).before_any_change()),
             }
+            // The probes need a target database, which the first read of the state has shown.
+            self.probe(true);
             self.show(&mut watch);
             let summary = self.board.summary();
             if let Some(limit) = limit.filter(|limit| watch.changed.elapsed() >= *limit)

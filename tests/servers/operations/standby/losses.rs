@@ -5,7 +5,7 @@ use std::time::Instant;
 use millstream_test_runner::is_long;
 use millstream_tests::proxy::Proxy;
 use millstream_tests::rig::PATIENCE;
-use millstream_tests::server;
+use millstream_tests::{server, wait};
 
 use crate::operations::standby::{Member, StandbyGroup};
 
@@ -123,4 +123,43 @@ fn store_outage_pauses_commits_without_ending_the_run() {
     group.flows();
     owner.stop();
     group.ends_exact(&owner);
+}
+
+#[test]
+fn a_standby_sends_test_loads_only_at_first_and_after_a_failure() {
+    let Some(mut group) = StandbyGroup::open("sb_probe") else { return };
+    let mut owner = group.machine();
+    owner.start();
+    group.flows();
+    let backend = Proxy::to_port(group.rig.sim().be_addrs()[0].port()).unwrap();
+    group.rig.sink = format!("be = ['http://127.0.0.1:{}']", backend.port());
+    let mut standby = group.machine();
+
+    let sim = group.rig.sim();
+    let paths =
+        |part: &str| Vec::from_iter(sim.requests().into_iter().map(|it| it.path).filter(|it| it.contains(part)));
+    let await_more_probes = || {
+        let before = paths("/api/health").len();
+        wait::until("three more probes", || paths("/api/health").len() >= before + 3);
+    };
+    // The active process would begin to probe too if it fell behind, so count only what passes the standby's proxy.
+    let test_loads = || {
+        let host = format!("127.0.0.1:{}", backend.port());
+        let requests = sim.requests().into_iter().filter(|it| it.header("host") == Some(&host));
+        Vec::from_iter(requests.map(|it| it.path).filter(|path| path.contains("ms_probe")))
+    };
+    let test_load = "/api/up_sb_probe/ms_probe/_stream_load";
+
+    standby.start();
+    standby.becomes("waiting", "standby");
+    await_more_probes();
+    assert_eq!(test_loads(), [test_load]);
+
+    backend.refuse();
+    backend.cut_now();
+    wait::until("the outage", || standby.status()["doris"]["state"] == "away");
+    backend.pass().unwrap();
+    wait::until("its end", || standby.status()["doris"]["state"] != "away");
+    await_more_probes();
+    assert_eq!(test_loads(), [test_load; 2]);
 }
