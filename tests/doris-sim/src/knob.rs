@@ -424,6 +424,13 @@ pub enum Fault {
         /// Whether the statement takes effect before it fails.
         applied: bool,
     },
+    /// Delays `SHOW PARTITIONS`, which in decoupled mode asks the meta service about each partition. Applies to
+    /// statements whose text contains `Knob::table`.
+    #[serde(rename = "slow_partitions")]
+    SlowPartitions {
+        /// Milliseconds of the simulator's clock.
+        ms: u64,
+    },
     /// A statement whose text contains `Knob::table` fails with the given message.
     #[serde(rename = "statement_fails")]
     StatementFails {

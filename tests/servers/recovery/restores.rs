@@ -1,5 +1,7 @@
 //! A Doris table that went back in time has a gap until the advised resync.
 
+use std::time::Duration;
+
 use millstream_tests::doris::Fault;
 use millstream_tests::rig::Rig;
 
@@ -139,4 +141,61 @@ fn dropped_marker_and_claims_are_written_again() {
         .for_each(|name| drop(rig.query(&format!("DROP TABLE up_$db.{name}"))));
     rig.assert_resumed();
     assert_eq!((rig.sim().tables(&rig.up), rig.row_count(&rig.up, "ms_claims")), (tables, claims));
+}
+
+/// Longer than any test. [`answer_listings`] ends it.
+const SLOW_LIST: Fault = Fault::SlowPartitions { ms: 3_600_000 };
+
+/// Lets Doris answer the partition lists that it has begun.
+fn answer_listings(rig: &Rig) {
+    rig.sim().advance(Duration::from_secs(3600));
+}
+
+#[test]
+fn slow_partition_list_delays_wait_but_not_health() {
+    let Some(mut rig) = on_mariadb() else { return };
+    rig.appends = false;
+    rig.run_well();
+    rig.fault("`a`", SLOW_LIST);
+    rig.launch();
+    rig.write(&["a", "b"]);
+    rig.assert_exact_after_wait(&["b"]);
+    rig.until("health", || rig.status()["health"] == "healthy");
+    rig.assert_blocked("$db.a", "has not listed its partitions");
+
+    let mut wait = rig.spawn_command("wait $db.a");
+    rig.until("the end of wait", || {
+        answer_listings(&rig);
+        wait.try_wait().unwrap().is_some()
+    });
+    wait.finish(rig.timeout).expect(0, &["Complete"]);
+    rig.assert_tables_equal(&["a"]);
+}
+
+#[test]
+fn wait_does_not_trust_an_earlier_slow_partition_list() {
+    let Some(mut rig) = on_mariadb() else { return };
+    rig.appends = false;
+    rig.go_live();
+    rig.fault("`a`", Fault::SlowPartitions { ms: 1500 });
+    rig.catch_up(&["a"]);
+
+    rig.query("TRUNCATE TABLE up_$db.a");
+    let mut wait = rig.spawn_command("wait $db.a");
+    rig.logs("lacks changes");
+    assert!(wait.try_wait().unwrap().is_none(), "{}", wait.stderr());
+    rig.clear_faults();
+    close_gap(&rig, "a", "--sweep");
+    rig.assert_tables_equal(&["a"]);
+}
+
+#[test]
+fn bounded_run_publishes_the_freshness_of_a_table_with_a_slow_partition_list() {
+    let Some(mut rig) = on_mariadb() else { return };
+    rig.appends = false;
+    rig.sink = "freshness_database = 'up_$db'".to_owned();
+    rig.fault("`a`", Fault::SlowPartitions { ms: 1500 });
+    rig.run_well();
+    let complete = "SELECT target_table FROM up_$db.ms_freshness WHERE complete_until IS NOT NULL";
+    assert!(rig.query(complete).contains(&rig.expand("up_$db.a")), "{:?}", rig.query(complete));
 }

@@ -11,6 +11,7 @@ use crate::tasks::Retrying;
 pub(crate) enum Task {
     Probe,
     TargetCheck,
+    RestoreCheck,
     Login,
     OtherHosts,
     BinlogStatus,
@@ -23,6 +24,7 @@ impl Task {
         match self {
             Self::Probe => "cannot read the source's replication status and binlog position",
             Self::TargetCheck => "cannot check the columns of the target tables in Doris",
+            Self::RestoreCheck => "cannot check whether a target table was restored or truncated in Doris",
             Self::Login => "new logins to the source fail, so the pipeline could not reconnect",
             Self::OtherHosts => "cannot check another host of source.url",
             Self::BinlogStatus => "cannot read the source's binlog list, retention and table sizes",

@@ -258,6 +258,7 @@ async fn answered(shared: &Shared, session: &mut Session, text: &str) -> Result<
         shared.clock.sleep(ms).await;
     }
     let slow = shared.knob(text, text, |fault| match fault {
+        super::Fault::SlowPartitions { ms } if text.starts_with("SHOW PARTITIONS") => Some((0, *ms)),
         super::Fault::SlowSelect { before_ms, after_ms } if selects => Some((*before_ms, *after_ms)),
         _ => None,
     });

@@ -22,6 +22,9 @@ const REMEMBERED: usize = 8;
 /// How many tables a start or a stop checks, and for how long. The health check does the rest.
 pub(crate) const BRIEFLY: (usize, Duration) = (200, Duration::from_secs(1));
 
+/// A health check waits this long for one table. In decoupled mode, the time grows with the number of partitions.
+pub(crate) const SLOW: Duration = Duration::from_secs(1);
+
 pub(crate) struct Question {
     pub(crate) table: QualifiedName,
     pub(crate) mode: Mode,
@@ -61,6 +64,8 @@ pub(crate) enum Answer {
     /// Doris rejects the statement permanently.
     Rejected(String),
     Failed(String),
+    /// No answer has arrived in the time of a health check.
+    Slow,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -150,16 +155,28 @@ async fn has_change(client: &DorisClient, Question { table, mode, .. }: &Questio
     matches!(found, Ok(Ok(found)) if found == [sequence])
 }
 
+fn answer_or_error(result: Result<Answer, SinkError>) -> Answer {
+    match result {
+        Ok(answer) => answer,
+        Err(e) if e.is_retryable() => Answer::Failed(chain(&e)),
+        Err(e) => Answer::Rejected(chain(&e)),
+    }
+}
+
+/// Answers one question. Only the read timeout of each statement limits the time.
+pub(crate) async fn check_patiently(client: &DorisClient, question: &Question) -> Answer {
+    let asked = async {
+        client.catch_up().await?;
+        ask(client, question).await
+    };
+    answer_or_error(asked.await)
+}
+
 /// Answers the first `questions`, until `limit` has passed. The session must have caught up with the master FE.
 pub(crate) async fn check(client: &DorisClient, questions: &[Question], limit: Duration) -> Vec<Answer> {
     let (began, mut answers) = (Instant::now(), Vec::new());
     for question in questions {
-        answers.push(match timeout(TABLE_TIMEOUT.min(limit), Box::pin(ask(client, question))).await {
-            Ok(Ok(answer)) => answer,
-            Ok(Err(e)) if e.is_retryable() => Answer::Failed(chain(&e)),
-            Ok(Err(e)) => Answer::Rejected(chain(&e)),
-            Err(_) => Answer::Failed("no response".to_owned()),
-        });
+        answers.push(timeout(SLOW, Box::pin(ask(client, question))).await.map_or(Answer::Slow, answer_or_error));
         if began.elapsed() >= limit {
             break;
         }

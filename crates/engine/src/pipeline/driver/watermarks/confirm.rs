@@ -8,7 +8,7 @@ use millstream_doris_sink::DorisClient;
 use tokio::time::{Instant, timeout};
 
 use super::progress::{Hold, Progress};
-use super::versions::Questions;
+use super::versions::{Doubt, Questions};
 use super::{INTERVAL, REFRESH, Tracking, is_due};
 use crate::delivery::TargetNo;
 use crate::error::chain;
@@ -128,6 +128,7 @@ impl Tracking<'_> {
 
     /// Takes the result of a finished check. Returns whether there was one.
     pub(super) fn collect_check(&mut self) -> bool {
+        self.collect_slow();
         let Some(ended) = self.watermarks.checks.task.try_next() else { return false };
         self.check_ended(ended);
         true
@@ -135,7 +136,10 @@ impl Tracking<'_> {
 
     pub(super) fn check_ended(&mut self, Ended { began, targets, mut checked, is_regular, questions, answers }: Ended) {
         // Our own statements rename tables and columns, so only the other tables can be called damaged.
-        let (altered, unproven) = (self.altered_lanes(), self.versions_read(questions, answers, &mut checked));
+        let altered = self.altered_lanes();
+        let doubts = self.versions_read(questions, answers, &mut checked);
+        self.report_slow_failure();
+
         let Self { watermarks: tracker, dispatcher, sink, preparer, reporter, session, .. } = self;
         session.board.note(Task::TargetCheck, checked.degraded.map_or(Ok(()), Err));
         if is_regular {
@@ -152,10 +156,11 @@ impl Tracking<'_> {
                 Some(_) if altered.contains(&target.lane()) => {}
                 Some(text) => drop(tracker.checks.damaged.insert(no, (Instant::now(), text))),
                 None if has_notices && target.shared_lane.is_some() => {}
-                None => match checked.unconfirmed.get(&matter) {
-                    Some(why) => progress.unconfirmed = Some(why.clone()),
-                    None if unproven.contains(&target.lane()) => {}
-                    None => progress.confirm(began),
+                None => match (checked.unconfirmed.get(&matter), doubts.get(&target.lane())) {
+                    (Some(why), _) => progress.unconfirmed = Some(why.clone()),
+                    (None, Some(Doubt::WentBack)) => {}
+                    (None, None) if !tracker.versions.slow.lacks_answer(target.lane(), None) => progress.confirm(began),
+                    (None, _) => progress.confirm_health(began),
                 },
             }
         }

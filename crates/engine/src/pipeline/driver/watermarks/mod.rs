@@ -8,6 +8,7 @@ mod confirm;
 mod evidence;
 mod progress;
 mod publish;
+mod slow_versions;
 mod versions;
 mod wait;
 
@@ -46,6 +47,7 @@ const INTERVAL: Duration = Duration::from_secs(10);
 const NOT_READ: &str = "the binlog has not been read that far";
 const NOT_VISIBLE: &str = "its last changes are not visible yet";
 const NOT_CHECKED: &str = "its table in Doris has not been checked yet";
+const NOT_LISTED: &str = "Doris has not listed its partitions yet, which would show a restore or a truncation";
 
 fn is_due(last: Option<Instant>, interval: Duration, now: Instant) -> bool {
     last.is_none_or(|last| now.saturating_duration_since(last) >= interval)
@@ -140,6 +142,7 @@ impl<'d> Tracking<'d> {
         self.collect_check();
         self.refresh_watermarks(now);
         self.check_if_due(now);
+        self.ask_slow_if_due(now);
         self.report_evidence(now);
         self.publish_if_due(now);
     }

@@ -41,6 +41,10 @@ pub(super) struct Stages {
 }
 
 impl Stages {
+    fn confirm(&mut self) {
+        self.proven = self.checking.take().or_else(|| self.proven.take());
+    }
+
     fn advance(&mut self, sink: &Sink, target: &AttachedTarget, newest: Option<&Arc<Watermark>>, now: Instant) {
         for (time, mark) in self.committed.take().into_iter().chain(newest.map(|mark| (now, Arc::clone(mark)))) {
             if !sink.shows_commits(target, time) {
@@ -78,6 +82,8 @@ pub(super) struct Progress {
     pub(super) complete: Stages,
     /// When the last successful check of the Doris table began.
     pub(super) confirmed: Option<Time>,
+    /// When the last check began, if it has confirmed all but the table's versions.
+    pub(super) awaits_versions: Option<Time>,
     /// Why the last check did not confirm the table.
     pub(super) unconfirmed: Option<String>,
 }
@@ -170,17 +176,25 @@ impl Progress {
     }
 
     pub(super) fn begin_check(&mut self) {
+        self.awaits_versions = None;
         for stages in [&mut self.current, &mut self.complete] {
             stages.checking.clone_from(&stages.visible);
         }
     }
 
+    /// Records that the check which `began` then found the table and its columns. That is enough for its health.
+    pub(super) fn confirm_health(&mut self, began: Time) {
+        self.awaits_versions = Some(began);
+        self.current.confirm();
+        self.unconfirmed = None;
+    }
+
     /// Records that the check which `began` then found the table intact.
     pub(super) fn confirm(&mut self, began: Time) {
-        for stages in [&mut self.current, &mut self.complete] {
-            stages.proven = stages.checking.take().or_else(|| stages.proven.take());
-        }
-        (self.confirmed, self.unconfirmed) = (Some(began), None);
+        self.confirm_health(began);
+        self.awaits_versions = None;
+        self.complete.confirm();
+        self.confirmed = Some(began);
     }
 
     pub(super) fn completeness(&self) -> Completeness {

@@ -13,6 +13,8 @@ use crate::tasks::{Spec, Tasks};
 
 /// Each check of all Doris tables is followed by a write. This is the interval if there are no such checks.
 const LONGEST_INTERVAL: Duration = Duration::from_secs(15);
+/// How long the end of a run waits for slow partition lists.
+const SLOW_TABLES_TIMEOUT: Duration = Duration::from_secs(60);
 
 #[derive(Default)]
 pub(super) struct Publisher {
@@ -66,7 +68,15 @@ impl Tracking<'_> {
 
     /// Publishes the final watermarks of a run that has met its stop condition.
     pub(in crate::pipeline::driver) async fn publish_last_watermarks(&mut self) {
-        if self.sink.freshness().is_some() && timeout(INTERVAL, self.check_and_publish()).await.is_err() {
+        if self.sink.freshness().is_none() {
+            return;
+        }
+        let mut published = timeout(INTERVAL, self.check_and_publish()).await;
+        if published.is_ok() && self.watermarks.versions.slow.has_unanswered() {
+            timeout(SLOW_TABLES_TIMEOUT, self.await_slow_answers()).await.ok();
+            published = timeout(INTERVAL, self.publish_now()).await;
+        }
+        if published.is_err() {
             tracing::warn!("the last write of ms_freshness timed out, so it may show an earlier time");
         }
     }
@@ -93,6 +103,10 @@ impl Tracking<'_> {
         if let Some(ended) = self.watermarks.checks.task.join().await {
             self.check_ended(ended);
         }
+        self.publish_now().await;
+    }
+
+    async fn publish_now(&mut self) {
         self.refresh_watermarks(Instant::now());
         self.watermarks.publisher.hurry();
         self.publish_if_due(Instant::now());

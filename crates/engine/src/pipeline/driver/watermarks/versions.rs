@@ -5,10 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use tokio::time::Instant;
 
 use super::Tracking;
+use super::slow_versions::SlowVersions;
 use crate::checkpoint::versions::Versions;
 use crate::delivery::TargetNo;
 use crate::error::RunError;
 use crate::pipeline::driver::lifecycle::Lifecycle;
+use crate::schema::ident::QualifiedName;
 use crate::sink::batch::attached_target::AttachedTarget;
 use crate::sink::doris::schema_check::{Checked, TableRole, unreadable};
 use crate::sink::doris::versions::{self, Answer, BRIEFLY, Question, Verdict};
@@ -23,6 +25,15 @@ const SHARES: (usize, usize) = (4, 64);
 /// The questions of one check, and the lane of each.
 pub(super) type Questions = (Vec<TargetNo>, Vec<Question>);
 
+/// Why a health check does not confirm all of a lane's watermarks.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Doubt {
+    /// Its versions are not known yet. That does not affect its health.
+    Unanswered,
+    /// It has a gap that is not stored yet.
+    WentBack,
+}
+
 #[derive(Default)]
 pub(in crate::pipeline::driver) struct VersionChecks {
     /// Whether each lane's last question was answered, and when it was asked.
@@ -30,6 +41,8 @@ pub(in crate::pipeline::driver) struct VersionChecks {
     /// The findings that are not stored yet, each with the entry that it replaces.
     changed: Vec<(Question, Versions)>,
     went_back: BTreeSet<TargetNo>,
+    /// The lanes that health checks leave out.
+    pub(super) slow: SlowVersions,
 }
 
 impl VersionChecks {
@@ -37,9 +50,15 @@ impl VersionChecks {
         !self.changed.is_empty()
     }
 
+    /// Whether the stored entry of this table is outdated.
+    pub(super) fn is_pending_for(&self, table: &QualifiedName) -> bool {
+        self.changed.iter().any(|(question, _)| question.table == *table)
+    }
+
     /// Gives these lanes their turn in the next check, because our own statements may have removed their entries.
     pub(super) fn forget(&mut self, lanes: &BTreeSet<TargetNo>) {
         self.asked.retain(|lane, _| !lanes.contains(lane));
+        self.slow.retain(|lane| !lanes.contains(lane));
     }
 
     /// Stores the gaps, and only then the versions that would hide them.
@@ -71,13 +90,13 @@ impl Tracking<'_> {
     }
 
     /// `None` if the state is unreadable, which the next checkpoint reports.
-    fn question(&self, target: &AttachedTarget) -> Option<(TargetNo, Question)> {
+    pub(super) fn question(&self, target: &AttachedTarget) -> Option<(TargetNo, Question)> {
         let mut question = Question::of(target.no, self.dispatcher.topology(), self.store).ok()?;
         question.last = self.last_change(target);
         Some((target.lane(), question))
     }
 
-    fn steady_lanes(&self) -> BTreeMap<TargetNo, &AttachedTarget> {
+    pub(super) fn steady_lanes(&self) -> BTreeMap<TargetNo, &AttachedTarget> {
         let altered = self.altered_lanes();
         let all =
             self.dispatcher.targets().filter(|it| self.preparer.client.is_some() && !altered.contains(&it.lane()));
@@ -88,33 +107,41 @@ impl Tracking<'_> {
     pub(super) fn version_questions(&self, only: Option<&BTreeSet<TargetNo>>) -> Questions {
         let (mut lanes, asked) = (Vec::from_iter(self.steady_lanes()), &self.watermarks.versions.asked);
         lanes.retain(|(lane, _)| only.is_none_or(|only| only.contains(lane)));
+        lanes.retain(|(lane, _)| !self.watermarks.versions.slow.has(*lane));
         lanes.sort_by_cached_key(|(lane, _)| asked.get(lane));
         let is_answered = |lane: &TargetNo| asked.get(lane).is_some_and(|(is_answered, _)| *is_answered);
         let (answered, open): (Vec<_>, Vec<_>) = lanes.iter().copied().partition(|(lane, _)| is_answered(lane));
         let share = if only.is_some() { SHARES.1 } else { lanes.len().div_ceil(ROUND).max(SHARES.0) };
-        // Tables that hang must not use up the time of the others.
+        // Tables that fail must not use up the time of the others.
         let (failed, new): (Vec<_>, Vec<_>) = open.into_iter().partition(|(lane, _)| asked.contains_key(lane));
         let chosen = new.into_iter().chain(answered.into_iter().take(share)).chain(failed);
         chosen.filter_map(|(_, target)| self.question(target)).unzip()
     }
 
-    /// Takes the answers. Returns the lanes that this check cannot confirm.
+    /// Whether another pipeline may be replacing the target's merged table.
+    pub(super) fn may_be_replaced(&self, target: &AttachedTarget, checked: &Checked) -> bool {
+        let has_notices = || self.preparer.claims.as_ref().is_some_and(|ledger| ledger.has_notices());
+        let is_copied = checked.unconfirmed.contains_key(&TableRole::Target(target.lane()));
+        target.shared_lane.is_some() && (is_copied || has_notices())
+    }
+
+    /// Takes the answers. Returns the lanes that this check cannot fully confirm.
     pub(super) fn versions_read(
         &mut self,
-        (lanes, questions): Questions,
+        questions: Questions,
         answers: Vec<Answer>,
         checked: &mut Checked,
-    ) -> BTreeSet<TargetNo> {
-        let (mut open, altered) =
-            (BTreeSet::from_iter(lanes.iter().skip(answers.len()).copied()), self.altered_lanes());
+    ) -> BTreeMap<TargetNo, Doubt> {
+        let (lanes, questions) = questions;
+        let mut doubts = BTreeMap::from_iter(lanes.iter().skip(answers.len()).map(|lane| (*lane, Doubt::Unanswered)));
+        let altered = self.altered_lanes();
         let targets = BTreeMap::from_iter(self.dispatcher.targets().map(|it| (it.lane(), it)));
-        let has_notices = self.preparer.claims.as_ref().is_some_and(|ledger| ledger.has_notices());
         self.watermarks.versions.asked.retain(|lane, _| targets.contains_key(lane));
+        self.watermarks.versions.slow.retain(|lane| targets.contains_key(lane));
+
         for ((lane, question), answer) in lanes.into_iter().zip(questions).zip(answers) {
             let (Some(target), role) = (targets.get(&lane), TableRole::Target(lane)) else { continue };
-            // Another pipeline may be replacing a merged table.
-            let is_replaced = target.shared_lane.is_some() && (has_notices || checked.unconfirmed.contains_key(&role));
-            if altered.contains(&lane) || is_replaced {
+            if altered.contains(&lane) || self.may_be_replaced(target, checked) {
                 continue;
             }
             self.watermarks.versions.asked.insert(lane, (!matches!(answer, Answer::Failed(_)), Instant::now()));
@@ -125,7 +152,7 @@ impl Tracking<'_> {
                     {
                         let members = self.dispatcher.topology().members(&question.table).map(|(no, _)| no);
                         self.watermarks.versions.went_back.extend(members.chain([target.no]));
-                        open.insert(lane);
+                        doubts.insert(lane, Doubt::WentBack);
                     }
                     self.watermarks
                         .versions
@@ -135,9 +162,10 @@ impl Tracking<'_> {
                 Answer::Missing => {}
                 Answer::Rejected(why) => checked.degraded = Some(why),
                 Answer::Failed(why) => drop(checked.unconfirmed.insert(role, unreadable(&why))),
+                Answer::Slow => self.watermarks.versions.slow.add(lane),
             }
         }
-        open
+        doubts
     }
 
     /// Reads the versions after the last loads of a run, for the next start to compare with.
@@ -146,7 +174,9 @@ impl Tracking<'_> {
         let is_shared = |table| self.preparer.claims.as_ref().is_some_and(|ledger| ledger.is_shared(&table));
         let is_outdated =
             |it: &Question| it.before.as_ref().is_none_or(|before| it.last.is_none() || before.last != it.last);
-        let all = self.steady_lanes().into_values().filter_map(|target| self.question(target));
+        let mut lanes = self.steady_lanes();
+        lanes.retain(|lane, _| !self.watermarks.versions.slow.has(*lane));
+        let all = lanes.into_values().filter_map(|target| self.question(target));
         let (outdated, others): (Vec<_>, Vec<_>) =
             all.filter(|(_, it)| !is_shared(it.table.clone())).partition(|(_, it)| is_outdated(it));
         let questions: Questions = outdated.into_iter().chain(others).take(BRIEFLY.0).unzip();

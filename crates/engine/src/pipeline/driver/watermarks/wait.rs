@@ -8,7 +8,7 @@ use millstream_binlog::Position;
 use tokio::time::Instant;
 
 use super::progress::Progress;
-use super::{NOT_CHECKED, NOT_READ, NOT_VISIBLE, Tracking, is_due};
+use super::{NOT_CHECKED, NOT_LISTED, NOT_READ, NOT_VISIBLE, Tracking, is_due};
 use crate::config::Until;
 use crate::config::selection::{Selected, select};
 use crate::control::wait::{Goal, Wait, WaitReply};
@@ -114,12 +114,21 @@ impl Tracking<'_> {
             marks.gap().map_or(Ok(()), |gap| Err(blocked(format!("{}. {}", gap.reason, gap.way_out))))?;
             blockers.extend(self.session.board.failure(Task::Probe));
         }
+
+        let dispatcher = self.dispatcher;
+        let slow = &self.watermarks.versions.slow;
+        let lane_of = |it: &Progress| it.fed(dispatcher).map(|target| target.lane());
+        let mut behind = Vec::from_iter(self.watermarks.targets.iter().filter(|((to, _), _)| chosen.contains(to)));
+        let visible = behind.iter().filter(|(_, it)| is_reached(it.complete.visible.as_ref()));
+        let mut unlisted = BTreeSet::from_iter(visible.filter_map(|(_, it)| lane_of(it)));
+        unlisted.retain(|lane| slow.lacks_answer(*lane, Some(began)));
+        let is_unlisted = |it: &Progress| lane_of(it).is_some_and(|lane| unlisted.contains(&lane));
+
         // The table may have been dropped since an earlier check, so one after the command's start is needed.
         let is_done = |it: &Progress| {
-            is_reached(it.complete.proven.as_ref())
-                && (it.confirmed > Some(began) || it.hold.is_some_and(|h| h.is_frozen))
+            let is_checked = it.confirmed > Some(began) && !is_unlisted(it);
+            is_reached(it.complete.proven.as_ref()) && (is_checked || it.hold.is_some_and(|h| h.is_frozen))
         };
-        let mut behind = Vec::from_iter(self.watermarks.targets.iter().filter(|((to, _), _)| chosen.contains(to)));
         behind.retain(|(_, progress)| !is_done(progress));
         behind.sort_by_key(|(_, it)| {
             (it.hold.is_none(), it.unconfirmed.is_none(), is_reached(it.complete.visible.as_ref()))
@@ -129,6 +138,9 @@ impl Tracking<'_> {
             let cause = progress.unconfirmed.as_deref().or_else(|| Some(&unknown_keys.as_ref()?.reason));
             let why = match progress.hold.map(|hold| hold.why).or(cause) {
                 Some(why) => why,
+                None if is_unlisted(progress) => {
+                    lane_of(progress).and_then(|lane| slow.failure(lane)).unwrap_or(NOT_LISTED)
+                }
                 None if is_reached(progress.complete.visible.as_ref()) => NOT_CHECKED,
                 None if is_read => NOT_VISIBLE,
                 None => NOT_READ,
@@ -137,9 +149,12 @@ impl Tracking<'_> {
         }));
         blockers.extend((blockers.is_empty() && !is_read).then(|| NOT_READ.to_owned()));
         let is_replica = marks.last().is_some_and(|probe| !matches!(probe.clock, Clock::Own(_)));
+
+        self.ask_slow_since(&unlisted, began);
         // A table whose check has failed waits for the next regular one.
         self.check_targets(false, &|(to, _), it| {
-            chosen.contains(to) && it.unconfirmed.is_none() && !is_done(it) && is_reached(it.complete.visible.as_ref())
+            let is_ready = is_reached(it.complete.visible.as_ref()) && !is_unlisted(it);
+            chosen.contains(to) && it.unconfirmed.is_none() && !is_done(it) && is_ready
         });
         Ok(WaitReply { blockers, invalid: None, is_replica })
     }
