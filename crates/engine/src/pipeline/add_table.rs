@@ -111,7 +111,8 @@ impl TablePreparer {
         request: Request,
         (siblings, ancestry): (&Siblings, &Ancestry),
     ) -> Result<(Description, Collations), PrepareError> {
-        let (key, empties) = (name, request.starts_over());
+        let key = name;
+        let empties = request.starts_over();
         let mut connection = self.connection().await?;
         let (before, _) = self.look(&mut connection, key).await?;
         let fence = reader::high_watermark(&mut connection).await?;
@@ -119,7 +120,8 @@ impl TablePreparer {
         if before != table {
             return Err(PrepareError::Later("the table changed while its schema was being read".to_owned()));
         }
-        let (database, name) = (&table.schema.database, &table.schema.table);
+        let database = &table.schema.database;
+        let name = &table.schema.table;
         // `sink.keyless` skips only new tables. A keyless table that was replicated before is never skipped silently.
         if !table.has_identity() && self.config.skips_keyless(database, name, self.case) && renewal.is_none() {
             return Err(PrepareError::Skipped);
@@ -161,8 +163,8 @@ impl TablePreparer {
         follow_configuration(&self.config, self.case, (database, name), &mut notes);
 
         for (route, _) in &routes {
-            let (source, has_rows) =
-                (QualifiedName::new(database, name), renewal.is_some_and(|renewal| renewal.owns(route)));
+            let source = QualifiedName::new(database, name);
+            let has_rows = renewal.is_some_and(|renewal| renewal.owns(route));
             name_shard((&self.config, self.case), (&source, route), (has_rows, empties), &mut notes)
                 .map_err(PrepareError::Refused)?;
         }
@@ -229,8 +231,8 @@ impl TablePreparer {
         let Some(client) = &self.client else { return Ok(notes) };
         let is_merged = |route: &QualifiedName| table.shard((&route.database, &route.table)).is_some();
         for (route, _) in routes.iter().filter(|(route, mode)| *mode == TableMode::Upsert && !is_merged(route)) {
-            let (sink, is_new) =
-                ((&*route.database, &*route.table), renewal.is_none_or(|renewal| !renewal.owns(route)));
+            let sink = (&*route.database, &*route.table);
+            let is_new = renewal.is_none_or(|renewal| !renewal.owns(route));
             let further = async {
                 let Some(found) = client.find_table(sink.0, sink.1).await? else { return Ok(Vec::new()) };
                 let further = table.further_keys(sink, &found).unwrap_or_default();
@@ -385,7 +387,8 @@ impl TablePreparer {
 
     /// Says which privileges the Doris user lacks in these databases, if Doris shows that it lacks any.
     pub(crate) async fn missing_privileges(&self, databases: BTreeSet<String>) -> Option<String> {
-        let (client, mut grants) = (self.client.as_ref()?, Vec::new());
+        let client = self.client.as_ref()?;
+        let mut grants = Vec::new();
         for database in databases {
             grants.extend(client.missing_grant(&database, self.config.doris_privileges(&database)).await.ok()?);
         }

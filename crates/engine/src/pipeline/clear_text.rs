@@ -180,7 +180,8 @@ async fn unknown_shards(client: &DorisClient, exposure: &mut Exposure) -> Result
 /// Returns the exposures that may still have clear text. Each job is a tuple: the exposure, whether its target is being
 /// changed, and whether it is no longer part of the pipeline.
 async fn search_all(client: Arc<DorisClient>, jobs: Vec<(Exposure, bool, bool)>) -> Vec<Exposure> {
-    let (mut left, mut jobs) = (Vec::new(), std::collections::VecDeque::from(jobs));
+    let mut left = Vec::new();
+    let mut jobs = std::collections::VecDeque::from(jobs);
     while let Some((mut exposure, is_changing, is_gone)) = jobs.pop_front() {
         if !is_changing {
             let found = async {

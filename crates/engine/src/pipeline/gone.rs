@@ -144,7 +144,8 @@ pub(super) async fn is_absent(
 /// Runs the next part of a removal, and returns what is left. Safe to repeat.
 pub(super) async fn advance(preparer: &TablePreparer, removal: Removal) -> Result<Option<Removal>, String> {
     let TablePreparer { config, client: Some(client), claims: Some(claims), .. } = preparer else { return Ok(None) };
-    let (table, shard) = (&removal.table, removal.shard.as_deref());
+    let table = &removal.table;
+    let shard = removal.shard.as_deref();
     let slot = claims.claimant.slot(config, &removal.source, table);
     if let Some(pipeline) = claims.sharer(&slot).await.map_err(|e| chain(&e))?.filter(|_| shard.is_none()) {
         tracing::warn!(%table, pipeline, "the target of a dropped table keeps its rows, because another pipeline also writes to it");

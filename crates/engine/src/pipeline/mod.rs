@@ -177,11 +177,13 @@ pub(crate) async fn check_and_run(
         return Box::pin(shared::run(config, &remote, options, request, terminal)).await;
     }
     let dir = &config.state_dir;
-    let (had_dir, had_file) = (dir.exists(), FileBackend::exists(dir));
+    let had_dir = dir.exists();
+    let had_file = FileBackend::exists(dir);
     let mut store = Store::new(open_state(config).await?);
     let mut session = RunContext::open(config);
     let limit = options.connect_limit(config);
-    let (observer, (sender, stop)) = (session.control.observer().clone(), watch::channel(false));
+    let observer = session.control.observer().clone();
+    let (sender, stop) = watch::channel(false);
     show_stored(&store, &session.board);
     let work = async {
         ready::wait(config, &mut store, &session.board, limit, stop.clone()).await?;
@@ -224,7 +226,8 @@ async fn watched(
         config.fetch_passwords().await.map_err(|e| StopReason::Preflight.refused(e.to_string()))?;
     }
     let mut session = RunContext::open(config);
-    let (observer, (sender, stop)) = (session.control.observer().clone(), watch::channel(false));
+    let observer = session.control.observer().clone();
+    let (sender, stop) = watch::channel(false);
     beside(config, Box::pin(attempts(config, options, store, &mut session, stop)), observer, request, sender, terminal)
         .await
 }

@@ -53,10 +53,12 @@ pub(crate) async fn unfit_targets(
     (tables, pending): (&[TableSpec], &PendingChanges),
     targets: &[&StoredTarget],
 ) -> Result<Vec<(TargetNo, String)>, RunError> {
-    let (mut unfit, mut merged) = (Vec::new(), HashMap::new());
+    let mut unfit = Vec::new();
+    let mut merged = HashMap::new();
     for (done, (target, spec)) in with_sources(tables, targets.iter().copied())?.into_iter().enumerate() {
         log_progress(done, targets.len());
-        let ((database, table), QualifiedName { table: visible, .. }) = (&target.sink, pending.visible(target));
+        let (database, table) = &target.sink;
+        let QualifiedName { table: visible, .. } = pending.visible(target);
         let answer = match merged.remove(&target.sink) {
             None => {
                 patience.ask(&(&target.sink).into(), || client.find_table(database, table)).await.map_err(unread)?
@@ -90,11 +92,16 @@ pub(crate) async fn prepare_targets(
     (targets, annotations): (&[NewRoute<'_>], &Annotations),
     all_notes: &mut BTreeMap<QualifiedName, TableNotes>,
 ) -> Result<(u32, Vec<(usize, String)>), RunError> {
-    let (mut floor, mut unfit, mut replicas, mut shards) = (0, Vec::new(), HashMap::new(), Vec::new());
-    let (logs_each, mut created) = (targets.len() <= crate::dispatch::LOGGED_TABLES, 0usize);
+    let mut floor = 0;
+    let mut unfit = Vec::new();
+    let mut replicas = HashMap::new();
+    let mut shards = Vec::new();
+    let logs_each = targets.len() <= crate::dispatch::LOGGED_TABLES;
+    let mut created = 0usize;
     for (index, target) in targets.iter().enumerate() {
         log_progress(index, targets.len());
-        let (spec, source) = (target.spec, QualifiedName::of(&target.spec.schema));
+        let spec = target.spec;
+        let source = QualifiedName::of(&target.spec.schema);
         let QualifiedName { database, table } = &target.sink;
         let mapping = spec.mapping((database, table))?;
         let plan = spec.plan(&mapping, (database, table), target.mode)?;

@@ -40,7 +40,9 @@ pub(super) async fn tell(observer: Observer, terminal: bool) -> Infallible {
             .with_finish(ProgressFinish::AndClear)
     });
     let bar = bar.filter(|bar| !bar.is_hidden());
-    let (mut phase, mut told, mut probed) = (Phase::Starting, Instant::now(), Instant::now());
+    let mut phase = Phase::Starting;
+    let mut told = Instant::now();
+    let mut probed = Instant::now();
     let mut is_quiet = false;
     loop {
         sleep(if is_quiet { QUIET_TICK } else { TICK }).await;

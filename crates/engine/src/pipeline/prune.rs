@@ -64,7 +64,8 @@ impl Pruner {
         topology: &Topology,
         verifier: &mut Verifier,
     ) -> Result<(), StoreError> {
-        let (mut names, mut appended) = (Vec::new(), BTreeSet::new());
+        let mut names = Vec::new();
+        let mut appended = BTreeSet::new();
         for table in self.task.try_next().unwrap_or_default() {
             let name = QualifiedName::new(&table.database, &table.table);
             if topology.source(&name).is_err() && store.renewal(&table.database, &table.table)?.as_ref() == Some(&table)

@@ -22,10 +22,11 @@ pub(super) async fn wait(
     limit: Option<Duration>,
     mut stop: watch::Receiver<bool>,
 ) -> Result<(), RunError> {
-    let (began, mut backoff) = (Instant::now(), Backoff::new(Duration::from_millis(200), Duration::from_secs(5)));
+    let began = Instant::now();
+    let mut backoff = Backoff::new(Duration::from_millis(200), Duration::from_secs(5));
     board.starting("checking the source, its tables and the sink");
-    let (has_run, mut pauses) =
-        (super::ending::has_run(store), Backoff::new(Duration::from_secs(1), Duration::from_secs(30)));
+    let has_run = super::ending::has_run(store);
+    let mut pauses = Backoff::new(Duration::from_secs(1), Duration::from_secs(30));
     if matches!(store.read(), Ok(Some(state)) if state.name == config.name) {
         // The preflight reports a state that cannot be written.
         super::ending::remember_start(store).ok();

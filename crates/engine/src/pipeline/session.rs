@@ -67,7 +67,8 @@ impl RunContext {
         if let Some(address) = config.operation().listen {
             services.spawn(Spec::optional("HTTP requests"), http::serve(address, control.observer().clone()));
         }
-        let (rate, workers) = (RowRate::new(config.snapshot.rows_per_second, Duration::ZERO), config.snapshot.workers);
+        let rate = RowRate::new(config.snapshot.rows_per_second, Duration::ZERO);
+        let workers = config.snapshot.workers;
         Self {
             control,
             rate,

@@ -32,12 +32,14 @@ pub(super) async fn run(
 ) -> Result<Report, RunError> {
     let head = Head::open(remote)?;
     let seat = DirectoryLock::take(&config.state_dir).map_err(RunError::before_any_change)?;
-    let (given, dir) = (config.clone(), seat.dir.clone());
+    let given = config.clone();
+    let dir = seat.dir.clone();
     config.state_dir = dir;
     let session = RunContext::open(config);
     session.board.starting("checking the state store");
     let member = Member::new(&given, head, seat, session.board.clone());
-    let (observer, (sender, stop)) = (session.control.observer().clone(), watch::channel(false));
+    let observer = session.control.observer().clone();
+    let (sender, stop) = watch::channel(false);
     let mut run = Run { config, options, session, member, stop, lease: None };
     let ended = beside(config, Box::pin(run.terms()), observer, request, sender, terminal).await;
     if let Some(lease) = run.lease {

@@ -86,7 +86,8 @@ pub(crate) fn output(
     errors: Option<&ErrorLog>,
 ) -> Result<AttachedTarget, RunError> {
     let destination = topology.destination(no)?;
-    let (mode, (database, visible)) = (destination.mode, destination.name.pair());
+    let mode = destination.mode;
+    let (database, visible) = destination.name.pair();
     let mut mapping = table.mapping((&database, &visible))?;
     if errors.is_some() {
         mapping.tolerate_faults();
@@ -111,11 +112,12 @@ pub(crate) fn output(
             let mut plan = table.plan(&mapping, (&database, destination.loads_into()), mode)?;
             staging = Staging::of(doris, pipeline, no, &plan).map(Arc::new);
             plan.staged = staging.is_some();
-            let (options, auto) = (encode_options(config), config.chooses_format());
+            let options = encode_options(config);
+            let auto = config.chooses_format();
             let mut values = table.values(&mapping);
             values.shard = table.shard((&database, &visible)).map(str::to_owned);
-            let (source, partition_column) =
-                (topology.source_of(no)?, mapping.partition_by().map(|(column, _)| column));
+            let source = topology.source_of(no)?;
+            let partition_column = mapping.partition_by().map(|(column, _)| column);
             values.bad_values = errors.map(|errors| errors.recorder(source, &destination.name, partition_column));
             let encoder = RowEncoder::with_rules(schema, &plan, &options, values, auto);
             let columns = encoder.columns_header(&plan);

@@ -168,7 +168,8 @@ impl Driver<'_> {
 
 /// Whether a barrier would leave out every table with postponed loads. It waits for bulk loads, without a pause.
 fn are_late_tables_stuck(dispatcher: &Dispatcher) -> bool {
-    let (late, topology) = (dispatcher.delivery().late_lanes(), dispatcher.topology());
+    let late = dispatcher.delivery().late_lanes();
+    let topology = dispatcher.topology();
     let mut targets = dispatcher.targets().take_while(|_| !late.is_empty()).filter(|t| late.contains(&t.lane()));
     targets.all(|t| topology.source_of(t.no).is_ok_and(|name| topology.misses_barriers(name)))
 }

@@ -68,7 +68,8 @@ impl Blocking {
     ) -> Result<(), RunError> {
         #[cfg(feature = "mutants")]
         self.park_at_random(run, ending, now)?;
-        let (waiting, mut all) = (waiting_rows(run), Waiting::default());
+        let waiting = waiting_rows(run);
+        let mut all = Waiting::default();
         waiting.values().for_each(|rows| all.add(rows.memory, rows.total));
         let largest = |of: fn(&Waiting) -> usize| waiting.iter().map(|(table, rows)| (of(rows), *table)).max();
         self.lacks_disk = false;
@@ -120,7 +121,8 @@ impl Blocking {
         {
             return false;
         }
-        let (dispatcher, clock) = (&*run.dispatcher, run.commits.clock(now));
+        let dispatcher = &*run.dispatcher;
+        let clock = run.commits.clock(now);
         let tables = dispatcher.parked().map(|(table, _)| table).filter(|table| dispatcher.awaits_checkpoint(*table));
         let may_commit = |index: &TargetIndex| {
             dispatcher.target(*index).is_some_and(|t| !t.gate.holds_loads() && !dispatcher.delivery().is_late(t.no))
@@ -152,7 +154,8 @@ impl Blocking {
         *due = now.checked_add(Duration::from_millis(random.u64(..1000))).unwrap_or(now);
         let discards = dispatcher.is_partly_changed(table) || random.bool();
         run.settle_output()?;
-        let (tables, cause) = (run.dispatcher.with_shared_loads([table].into()), Some("a test has parked it"));
+        let tables = run.dispatcher.with_shared_loads([table].into());
+        let cause = Some("a test has parked it");
         match (tables.iter().all(|table| run.dispatcher.may_park(*table)), discards) {
             (false, _) => Ok(()),
             (true, true) => run.rewind(tables, cause),
@@ -184,7 +187,9 @@ fn blocked_targets<'r>(run: &'r Lifecycle<'_>) -> impl Iterator<Item = (TargetIn
 }
 
 fn waiting_rows(run: &Lifecycle<'_>) -> BTreeMap<TableIndex, Waiting> {
-    let (outputs, mut tables, mut lanes) = (run.dispatcher.outputs(), BTreeMap::<_, Waiting>::new(), BTreeMap::new());
+    let outputs = run.dispatcher.outputs();
+    let mut tables = BTreeMap::<_, Waiting>::new();
+    let mut lanes = BTreeMap::new();
     for (index, target) in blocked_targets(run) {
         tables.entry(target.source).or_default().add(outputs.memory_of(index), outputs.batch_bytes(index));
         lanes.extend((target.loads > 0).then(|| (target.lane(), target.source)));
@@ -227,7 +232,8 @@ fn discard(
     now: Instant,
 ) -> Result<bool, RunError> {
     run.settle_output()?;
-    let (dispatcher, tables) = (&*run.dispatcher, run.dispatcher.with_shared_loads([table].into()));
+    let dispatcher = &*run.dispatcher;
+    let tables = run.dispatcher.with_shared_loads([table].into());
     let Some(binlogs) = catch_up.binlogs(run.preparer, dispatcher, now) else { return Ok(false) };
     let is_logged = |table: &TableIndex| {
         dispatcher.may_park(*table)

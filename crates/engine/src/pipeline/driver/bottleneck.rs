@@ -12,7 +12,8 @@ const BEHIND: f64 = 5.0;
 /// Records what the main loop is about to wait for.
 pub(super) fn before_wait(driver: &mut Driver<'_>, has_events: bool) {
     let disk_time = core::mem::take(&mut driver.dispatcher.outputs_mut().spill_file().waited);
-    let (dispatcher, bulk) = (&driver.dispatcher, &driver.dispatcher.outputs().bulk);
+    let dispatcher = &driver.dispatcher;
+    let bulk = &driver.dispatcher.outputs().bulk;
     let is_saturated = driver.sink.doris().is_some_and(|doris| doris.flights.is_saturated());
     let is_paused = bulk.pressure.pauses_snapshots || !driver.may_read();
     let has_read_all = dispatcher.is_live() && !is_old(driver, driver.read_as_of());
@@ -40,7 +41,8 @@ fn is_old(driver: &Driver<'_>, time: Option<Time>) -> bool {
 
 /// The bottleneck, while a snapshot or a backlog is in progress. `status` reports pauses and rejected loads otherwise.
 pub(super) fn find(driver: &Driver<'_>) -> Option<Bottleneck> {
-    let (dispatcher, bulk) = (&driver.dispatcher, &driver.dispatcher.outputs().bulk);
+    let dispatcher = &driver.dispatcher;
+    let bulk = &driver.dispatcher.outputs().bulk;
     let is_behind = !dispatcher.is_live()
         || bulk.is_active()
         || is_old(driver, driver.read_as_of()) && !dispatcher.activity().is_at_end()
@@ -71,7 +73,8 @@ pub(super) fn find(driver: &Driver<'_>) -> Option<Bottleneck> {
 
 fn doris_advice(driver: &Driver<'_>) -> Option<String> {
     let flights = &driver.sink.doris()?.flights;
-    let (concurrency, outputs) = (flights.concurrency(), driver.dispatcher.outputs());
+    let concurrency = flights.concurrency();
+    let outputs = driver.dispatcher.outputs();
     Some(if concurrency.is_reduced() {
         format!(
             "it is overloaded; if that lasts, add BEs or lower sink.flush.concurrency (now {})",

@@ -62,7 +62,8 @@ pub(crate) async fn start(
     let followed = BTreeSet::from_iter(
         tables.iter().map(|name| scope.name(&name.database, &name.table)).filter(|name| scope.follows(name)),
     );
-    let (none, mut overdue) = (BTreeSet::new(), BTreeSet::new());
+    let none = BTreeSet::new();
+    let mut overdue = BTreeSet::new();
     let (definitions, are_logged) = match read(connection, &scope, followed.clone(), &none).await {
         Ok(all) => all,
         Err(failure) if failure.is_outage || !is_resumed => return Err(unread(&failure.reason)),

@@ -107,7 +107,8 @@ impl CatchUp {
         self.binlogs.take_if(|(time, _)| now.saturating_duration_since(*time) > FRESH);
         if self.binlogs.is_none() && self.listing.is_empty() && self.failure.as_ref().is_none_or(|(_, due)| now >= *due)
         {
-            let (preparer, kind) = (Arc::clone(preparer), dispatcher.merge().processed().kind());
+            let preparer = Arc::clone(preparer);
+            let kind = dispatcher.merge().processed().kind();
             let spec = Spec::optional("the source to list its binlogs")
                 .for_tables(dispatcher.topology().parked().map(|(name, _)| name));
             self.listing.spawn(spec, async move { preparer.binlogs(kind).await });

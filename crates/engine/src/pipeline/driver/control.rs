@@ -129,7 +129,8 @@ impl Driver<'_> {
     }
 
     fn table_status(&self, name: &QualifiedName, source: &SourceTable) -> TableStatus {
-        let (topology, merge) = (self.dispatcher.topology(), self.dispatcher.merge());
+        let topology = self.dispatcher.topology();
+        let merge = self.dispatcher.merge();
         let index = self.dispatcher.served(name);
         let captured = index.and_then(|index| self.dispatcher.table(index));
         let counts = index.map(|index| self.reporter.counts(&self.dispatcher, index, &self.session.totals));

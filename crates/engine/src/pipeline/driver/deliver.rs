@@ -101,7 +101,8 @@ impl CommitState {
         sink: &mut Sink,
         verifier: &mut Verifier,
     ) -> Result<(), RunError> {
-        let (mut new, mut sharing) = (Vec::new(), Sharing::default());
+        let mut new = Vec::new();
+        let mut sharing = Sharing::default();
         let mut uploads = dispatcher.outputs_mut().take_uploads();
         for upload in uploads.drain(..) {
             let Some(target) = dispatcher.target(upload.target) else { continue };
@@ -268,7 +269,8 @@ impl Driver<'_> {
         let clock = self.commits.clock(now);
         let is_hurried = self.blocking.hurry_for_parked(&mut lifecycle_of!(self), now);
         self.dispatcher.seal_bulk_loads()?;
-        let (bulk, delivery) = (&self.dispatcher.outputs().bulk, self.dispatcher.delivery());
+        let bulk = &self.dispatcher.outputs().bulk;
+        let delivery = self.dispatcher.delivery();
         let has_waiting_loads =
             delivery.may_close() && (bulk.wants_checkpoint(delivery.filling()) || delivery.wants_record());
         let close = match self.commits.schedule.due(clock) {
@@ -396,7 +398,8 @@ impl Driver<'_> {
                     self.hooks.at(Point::BeforeRecord, here).await?;
                     let floor = self.lifecycle().floor(&record);
                     let history = self.dispatcher.history_for(&record, floor.as_ref());
-                    let (unseen, postponed) = (self.sink.unseen_loads(), postponed_loads(&self.dispatcher, &self.sink));
+                    let unseen = self.sink.unseen_loads();
+                    let postponed = postponed_loads(&self.dispatcher, &self.sink);
                     self.reporter.waits.enter(Some(Resource::Disk), Instant::now());
                     self.commits.recording =
                         Some(self.store.begin_record(self.era, &record, &history, floor, &unseen, &postponed)?);

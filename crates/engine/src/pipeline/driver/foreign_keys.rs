@@ -111,7 +111,8 @@ impl ForeignKeyReader {
             return;
         };
         let result = look_up(Arc::clone(preparer), scope.clone(), ([table.clone()].into(), known));
-        let (pause, overdue_at) = (if self.has_failed { PAUSE } else { Duration::ZERO }, Some(cascades.changes()));
+        let pause = if self.has_failed { PAUSE } else { Duration::ZERO };
+        let overdue_at = Some(cascades.changes());
         self.last_overdue = Some(table);
         self.overdue.spawn(Spec::optional(LOOKUP).for_tables(&self.last_overdue), async move {
             sleep(pause).await;

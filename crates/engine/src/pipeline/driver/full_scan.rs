@@ -98,7 +98,8 @@ impl Driver<'_> {
         if self.stream.source.is_none() {
             return;
         }
-        let (merge, state) = (self.dispatcher.merge(), &mut self.chunks);
+        let merge = self.dispatcher.merge();
+        let state = &mut self.chunks;
         let range = KeyRange::default();
         for (table, id) in self.dispatcher.to_read(true) {
             if state.in_one_piece.count() >= self.workers.count() {
@@ -112,10 +113,12 @@ impl Driver<'_> {
             if !is_next {
                 continue;
             }
-            let (config, schema) = (&self.preparer.config, &table.schema);
+            let config = &self.preparer.config;
+            let schema = &table.schema;
             let may_lock =
                 config.table_rules.capture().allows_read_lock(&schema.database, &schema.table, self.preparer.case);
-            let (sessions, dir) = (self.workers.scan_sessions(), config.state_dir.clone());
+            let sessions = self.workers.scan_sessions();
+            let dir = config.state_dir.clone();
             state.in_one_piece.reading.push(Reading {
                 id,
                 name: format!("{}.{}", table.schema.database, table.schema.table),
@@ -241,7 +244,8 @@ impl Driver<'_> {
     /// Emits the received scan rows and requests more. Call it between transactions. Returns whether a table became live.
     pub(crate) fn advance_full_scans(&mut self, now: Instant) -> Result<bool, RunError> {
         // Until the stream has reached a scan, a statement may still show that its rows belong to another table.
-        let (ahead, mut at) = (Vec::from_iter(self.dispatcher.merge().whole_ahead()), 0);
+        let ahead = Vec::from_iter(self.dispatcher.merge().whole_ahead());
+        let mut at = 0;
         while at < self.chunks.in_one_piece.count() {
             let has_room = self.output_bytes() < self.limits.output / 2;
             let Some(reading) = self.chunks.in_one_piece.reading.get_mut(at) else { break };

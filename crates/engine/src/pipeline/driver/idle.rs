@@ -93,7 +93,8 @@ impl Driver<'_> {
     /// Whether all events are processed, all closed epochs are delivered, and a timer is needed only to close the next
     /// epoch.
     fn is_settled(&self) -> bool {
-        let (dispatcher, stream) = (&self.dispatcher, &self.stream);
+        let dispatcher = &self.dispatcher;
+        let stream = &self.stream;
         let read =
             stream.source.is_some() && stream.backlog.is_empty() && !dispatcher.is_inside() && !dispatcher.is_paused();
         let delivered =
@@ -127,8 +128,10 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn each_wait_has_its_length_and_a_stop_ends_the_long_ones() {
-        let (mut ticks, (signal, mut stop)) = (Ticks::new(), watch::channel(false));
-        let (second, hour) = (Duration::from_secs(1), Duration::from_secs(3600));
+        let mut ticks = Ticks::new();
+        let (signal, mut stop) = watch::channel(false);
+        let second = Duration::from_secs(1);
+        let hour = Duration::from_secs(3600);
         for (wait, expected) in [
             (TickWait::Tick, Duration::ZERO),
             (TickWait::Tick, TICK),
@@ -150,7 +153,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_slow_loop_alternates_between_ticks_and_events() {
         for wait in [TickWait::No, TickWait::Tick] {
-            let (mut ticks, (_signal, mut stop)) = (Ticks::new(), watch::channel(false));
+            let mut ticks = Ticks::new();
+            let (_signal, mut stop) = watch::channel(false);
             for expected in [true, false, true, false] {
                 let ticked = tokio::select! {
                     biased;
@@ -166,7 +170,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_busy_loop_gets_only_ticks_that_are_due() {
-        let (mut ticks, (_signal, mut stop)) = (Ticks::new(), watch::channel(false));
+        let mut ticks = Ticks::new();
+        let (_signal, mut stop) = watch::channel(false);
         for _ in 0..2 {
             assert_eq!(waited(&mut ticks, TickWait::No, &mut stop).await, Duration::ZERO);
             assert!(timeout(REST, ticks.next(TickWait::No, &mut stop)).await.is_err());

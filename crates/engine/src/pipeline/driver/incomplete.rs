@@ -14,7 +14,8 @@ use crate::tasks::{Retrying, Scope};
 pub(super) fn give_up(driver: &Driver<'_>, now: Instant) -> Option<RunError> {
     let Driver { dispatcher, tasks, background, catch_up, .. } = driver;
     let TablePreparer { config, case, .. } = &*driver.preparer;
-    let (topology, limit) = (dispatcher.topology(), config.operation().connect_timeout);
+    let topology = dispatcher.topology();
+    let limit = config.operation().connect_timeout;
     let overdue = |table: &dyn core::fmt::Display, Retrying { since, reason }: &Retrying| {
         (now.saturating_duration_since(*since) >= limit).then(|| {
             let limit = humantime::format_duration(limit);
@@ -37,7 +38,8 @@ pub(super) fn give_up(driver: &Driver<'_>, now: Instant) -> Option<RunError> {
         if let Some(error) = blocked(dispatcher.group(group)?.0) {
             return Some(error);
         }
-        let (failing, table) = (driver.chunks.failures.of(group)?, dispatcher.name_of(group));
+        let failing = driver.chunks.failures.of(group)?;
+        let table = dispatcher.name_of(group);
         let rejected = failing.code.map(|code| code.stopped(format!("{table}: {}", failing.retrying.reason)));
         rejected.or_else(|| overdue(&table, &failing.retrying))
     });

@@ -453,9 +453,10 @@ impl Driver<'_> {
         let wants_batch = may_read && !has_backlog && self.stream.source.is_some();
         let has_events = may_read && has_backlog && !self.dispatcher.is_waiting();
         let (wants_past_batch, has_past_events) = self.catch_up_wants();
-        let (is_its_turn, awaits_answer) = (self.catch_up.has_turn, self.questions.is_awaited(&self.dispatcher));
-        let (wait, mut ticked) =
-            (if has_events || has_past_events { TickWait::No } else { self.next_wait(ticks) }, false);
+        let is_its_turn = self.catch_up.has_turn;
+        let awaits_answer = self.questions.is_awaited(&self.dispatcher);
+        let wait = if has_events || has_past_events { TickWait::No } else { self.next_wait(ticks) };
+        let mut ticked = false;
         if matches!(wait, TickWait::Traffic(_)) {
             // Update the status now, because no tick follows soon.
             self.pulse(Instant::now());

@@ -134,7 +134,9 @@ impl Reporter {
     pub(super) fn scan_interrupted(&mut self, dispatcher: &Dispatcher, group: GroupId, why: &str, board: &Board) {
         let Some((index, table, _)) = dispatcher.group(group) else { return };
         let Some((name, from, before)) = self.reading.get_mut(&index) else { return };
-        let (rows, source, now) = (table.snapshot_rows.saturating_sub(*from), name.clone(), Instant::now());
+        let rows = table.snapshot_rows.saturating_sub(*from);
+        let source = name.clone();
+        let now = Instant::now();
         (*from, *before) = (table.snapshot_rows, 0);
         board.snapshots(|snapshots| snapshots.read(name.clone(), 0, false));
         board.proofs(|proofs| {
@@ -214,8 +216,8 @@ impl Driver<'_> {
     }
 
     pub(super) fn report_close(&mut self) {
-        let (passed, position) =
-            (Arc::new(self.dispatcher.closed_at().passed.clone()), self.dispatcher.merge().position().cloned());
+        let passed = Arc::new(self.dispatcher.closed_at().passed.clone());
+        let position = self.dispatcher.merge().position().cloned();
         self.reporter.freshness.closed(Reached { passed, position, as_of: self.read_as_of() });
         let epoch = self.dispatcher.delivery().filling().saturating_sub(1);
         for target in self.dispatcher.delivery().loaded_in(epoch).filter_map(|no| self.dispatcher.numbered(no)) {
@@ -238,7 +240,9 @@ impl Driver<'_> {
         let lag = self.read_as_of().map_or(0.0, |as_of| Time::now().since(as_of));
         self.dispatcher.outputs_mut().bulk.observe(self.commits.clock(now), lag);
         let wait = self.wait();
-        let (as_of, dispatcher, reporter) = (self.read_as_of(), &self.dispatcher, &mut self.reporter);
+        let as_of = self.read_as_of();
+        let dispatcher = &self.dispatcher;
+        let reporter = &mut self.reporter;
         let first = dispatcher.activity().times().map(|(first, _)| reporter.local(first)).or(as_of);
         first.into_iter().for_each(|first| reporter.freshness.began(first));
         let nothing_new = !dispatcher.outputs().has_emitted() && !dispatcher.is_inside() && !dispatcher.is_held();
@@ -263,8 +267,9 @@ impl Driver<'_> {
 
     /// Lets the counters continue once the stream has passed what was read before the last restart.
     pub(super) fn resume_counting(&mut self) {
-        let (dispatcher, totals, read) =
-            (&self.dispatcher, &mut self.session.totals, self.dispatcher.merge().processed());
+        let dispatcher = &self.dispatcher;
+        let totals = &mut self.session.totals;
+        let read = self.dispatcher.merge().processed();
         // After a failover, the two may not be comparable.
         let is_passed = |counted: &mut SourceOffset| {
             read.is_superset(counted) || !counted.is_superset(read) || self.reporter.idle_at.is_some()
@@ -282,7 +287,8 @@ impl Driver<'_> {
 
     /// Logs that the snapshots are complete, once queries see their rows.
     pub(super) fn announce_live(&mut self, is_all_visible: bool) {
-        let (dispatcher, topology) = (&self.dispatcher, self.dispatcher.topology());
+        let dispatcher = &self.dispatcher;
+        let topology = self.dispatcher.topology();
         let is_live = |_: &mut _| {
             dispatcher.is_live()
                 && !dispatcher.has_parked()
@@ -338,7 +344,8 @@ impl Driver<'_> {
         let earlier: Option<Vec<(QualifiedName, u64)>> =
             if is_first { store.metadata(MetadataKey::SnapshotRows).unwrap_or_default() } else { None };
         let earlier: BTreeMap<QualifiedName, u64> = earlier.into_iter().flatten().collect();
-        let (progressed, mut counts) = (dispatcher.take_progressed(), Vec::new());
+        let progressed = dispatcher.take_progressed();
+        let mut counts = Vec::new();
         session.board.snapshots(|snapshots| {
             for (index, table) in progressed.into_iter().filter_map(|index| Some((index, dispatcher.table(index)?))) {
                 let live = table.groups.iter().all(|group| dispatcher.merge().is_live(group.id));
@@ -385,7 +392,8 @@ impl Driver<'_> {
     pub(super) fn report_tables(&mut self, now: Instant) -> Result<(), RunError> {
         self.pulse(now);
         self.report_snapshots(now, true)?;
-        let (reporter, board) = (&self.reporter, &self.session.board);
+        let reporter = &self.reporter;
+        let board = &self.session.board;
         let mut tables = Tables::from(self.status());
         let first_snapshots: Vec<_> = self.store.metadata(MetadataKey::FirstSnapshots)?.unwrap_or_default();
         tables.note_states(self.dispatcher.topology(), &first_snapshots);

@@ -82,7 +82,8 @@ impl Resumer {
 
     /// Forgets the requests of targets that are no longer resumable.
     fn prune_requests(&mut self, run: &mut Lifecycle<'_>) -> Result<(), RunError> {
-        let (wanted, topology) = (&mut self.wanted, run.dispatcher.topology());
+        let wanted = &mut self.wanted;
+        let topology = run.dispatcher.topology();
         if wanted.extract_if(.., |no, _| topology.resumable(*no).is_none()).count() == 0 {
             return Ok(());
         }
@@ -125,7 +126,8 @@ impl Resumer {
             if ending || tasks.len() >= CONCURRENT_TABLES || topology.resumable_of(table).any(is_loading) {
                 continue;
             }
-            let (emptied, mut candidates) = (&topology.source(table)?.notes.emptied_at, Vec::new());
+            let emptied = &topology.source(table)?.notes.emptied_at;
+            let mut candidates = Vec::new();
             for stop @ &Stop { target, .. } in topology.resumable_of(table) {
                 let Some(wanted) = wanted.get_mut(&target).filter(|wanted| !wanted.is_examined) else { continue };
                 wanted.is_examined = true;
@@ -190,7 +192,8 @@ impl Resumer {
 }
 
 async fn examine(preparer: Arc<TablePreparer>, kind: SourceKind, candidates: Vec<Candidate>) -> Examined {
-    let (binlogs, mut all) = (preparer.binlogs(kind).await, Vec::new());
+    let binlogs = preparer.binlogs(kind).await;
+    let mut all = Vec::new();
     for candidate in candidates {
         let found = match (&preparer.client, &binlogs) {
             (None, _) => Ok((Verdict::Never("it is not a Doris table".to_owned()), Content::Intact)),

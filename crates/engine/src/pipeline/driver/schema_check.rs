@@ -18,7 +18,8 @@ use std::collections::BTreeSet;
 impl Driver<'_> {
     /// Starts the column check for these targets. The epoch's checkpoint waits for the result.
     pub(crate) fn look(&mut self, targets: &[TargetNo]) {
-        let (delivery, topology) = (self.dispatcher.delivery(), self.dispatcher.topology());
+        let delivery = self.dispatcher.delivery();
+        let topology = self.dispatcher.topology();
         // While a target's commit is in flight, checkpoints only repeat its earlier loads.
         let parts = self.sink.doris().into_iter().flat_map(DorisSink::committing).flat_map(|id| delivery.parts(id));
         let committing = BTreeSet::from_iter(parts.map(|part| part.target));

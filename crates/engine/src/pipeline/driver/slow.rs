@@ -17,11 +17,14 @@ pub(super) fn unaffected_by_barrier(run: &Lifecycle<'_>) -> BTreeSet<TargetNo> {
 /// Postpones the slow tables of the closed epoch, if another table or a barrier waits for it. Runs at every tick.
 pub(super) fn postpone_slow_loads(run: &mut Lifecycle<'_>) {
     let (dispatcher, Some(doris)) = (&*run.dispatcher, run.sink.doris()) else { return };
-    let (delivery, topology, loads) = (dispatcher.delivery(), dispatcher.topology(), doris.flights.slow_loads());
+    let delivery = dispatcher.delivery();
+    let topology = dispatcher.topology();
+    let loads = doris.flights.slow_loads();
     if loads.is_empty() || delivery.is_idle() {
         return;
     }
-    let (slow, uncommitted) = (doris.flights.slow_lanes(), delivery.first_uncommitted());
+    let slow = doris.flights.slow_lanes();
+    let uncommitted = delivery.first_uncommitted();
     let is_delayed = |t: &AttachedTarget| {
         let has_rows = !t.account.balances(0) || uncommitted.contains_key(&t.no);
         has_rows && !slow.contains(&t.lane()) && !t.gate.holds_loads() && !run.commits.stuck.contains_key(&t.no)

@@ -58,7 +58,8 @@ impl Driver<'_> {
             return None;
         }
 
-        let (dispatcher, paused) = (&self.dispatcher, self.reporter.paused());
+        let dispatcher = &self.dispatcher;
+        let paused = self.reporter.paused();
         let reads = !paused.is_any() && !dispatcher.is_live() && self.throttle.reason().is_none();
         let wait = if !self.commits.stuck.is_empty() {
             Wait::Long("Doris to accept the loads of a table")

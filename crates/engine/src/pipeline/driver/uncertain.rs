@@ -82,7 +82,8 @@ async fn content(
     stop: &Stop,
     (last, emptied_at): (Option<i64>, Option<i64>),
 ) -> Result<Content, SinkError> {
-    let (table, progress) = ((&*destination.name.database, &*destination.name.table), &stop.point.progress);
+    let table = (&*destination.name.database, &*destination.name.table);
+    let progress = &stop.point.progress;
     let rows = RowSet::new(table, sink_mode(destination.mode), destination.shard.as_deref());
     if client.describe_table(table.0, table.1).await?.is_none() {
         return Ok(Content::Lost);
@@ -124,7 +125,8 @@ async fn settle(
     stop: &Stop,
     content: Content,
 ) -> Result<Verdict, SinkError> {
-    let (database, table) = (&*destination.name.database, &*destination.name.table);
+    let database = &*destination.name.database;
+    let table = &*destination.name.table;
     let rows = RowSet::new((database, table), sink_mode(destination.mode), destination.shard.as_deref());
     let mut progress = stop.point.progress.clone();
     if content == Content::Lost {

@@ -95,7 +95,9 @@ pub(crate) async fn build<'r>(
         cascades::start(control, store.suspects()?, (scope, names.collect()), state.record.is_some()).await?;
     let failover_after = carried.hosts.are_several().then_some(FAILOVER_AFTER);
     let limits = Limits { failover_after, ..limits(config, session.workers) };
-    let (dialect, rules, hooks) = (fencing.dialect, options.rules(), &options.hooks);
+    let dialect = fencing.dialect;
+    let rules = options.rules();
+    let hooks = &options.hooks;
     let stream = Stream { offset, awaited_xa: store.awaited_xa()?, era, dialect, rules, limits: &limits };
     let mut dispatcher = Box::pin(stream.dispatcher(&mut known, topology, session, &mut carried.total)).await?;
 
@@ -117,7 +119,8 @@ pub(crate) async fn build<'r>(
     .await?;
     if let (Sink::Doris(doris), Some(client)) = (&mut sink, &client) {
         doris.unanswered = unanswered;
-        let (recovery, counts) = (config.recovery(), Arc::clone(&session.bad_values));
+        let recovery = config.recovery();
+        let counts = Arc::clone(&session.bad_values);
         doris.errors =
             recovery.max_bad_values.map(|limit| ErrorLog::new(Arc::clone(client), config.name.clone(), limit, counts));
         doris.freshness = recovery
@@ -218,12 +221,14 @@ impl Stream<'_> {
         let buffer = XaBuffer::new(&config.state_dir, limits.xa).map_err(|e| {
             StopReason::StateDirectory.stopped(format!("{} cannot be read: {e}", config.state_dir.display()))
         })?;
-        let (stream, history) = (TargetOffset::boundary(begin.clone()), HistoryTracker::new(history, &begin));
+        let stream = TargetOffset::boundary(begin.clone());
+        let history = HistoryTracker::new(history, &begin);
         let tracker =
             XaTracker::new(xa_place.clone(), fence.clone(), logs_prepare(control.version())).with_awaited(awaited_xa);
         let decided = RecentXaDecisions::new(!dialect.covers_xa(), &listed, &xa_place);
         let xa = Xa::new(tracker, buffer, begin, xa_place, decided);
-        let (case, weights) = (facts.case, Weights::new(limits.weights));
+        let case = facts.case;
+        let weights = Weights::new(limits.weights);
         let wanted = Box::new(Patterns { patterns: config.source.tables.clone(), case });
         let mut dispatcher =
             Dispatcher::new(stream_decoder(), topology, merge, delivery, outputs, xa, stream, wanted, case, weights);

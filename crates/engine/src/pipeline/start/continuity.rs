@@ -55,8 +55,8 @@ impl Stored {
             history.read = place.created.map(|created| ReadPosition { position, created, last_offset: None });
         }
         let notes = store.pending_changes()?.notes;
-        let (mut targets, is_parked) =
-            (targets.clone(), |table| notes.get(&table).is_some_and(|notes| notes.parked.is_some()));
+        let mut targets = targets.clone();
+        let is_parked = |table| notes.get(&table).is_some_and(|notes| notes.parked.is_some());
         let parked = state
             .targets
             .iter()
@@ -92,7 +92,8 @@ pub(super) async fn check(
     server: &mut Candidate<'_>,
     stored: &Stored,
 ) -> Result<Result<Continuation, Unfit>, RunError> {
-    let (before, now) = (&stored.positions.source.server_uuid, &server.facts.server_uuid);
+    let before = &stored.positions.source.server_uuid;
+    let now = &server.facts.server_uuid;
     // A MariaDB server is named by its server ID, host name and port, and a new container has a new host name.
     let may_be_same = before.split('@').next() == now.split('@').next();
     let binlog = if may_be_same {
@@ -171,7 +172,8 @@ async fn by_gtids(
 fn with_accepted(stored: &Stored, facts: &SourceFacts) -> Option<Relocation> {
     let mut accepted = GtidSet::new();
     stored.accepted.iter().filter_map(|text| text.parse().ok()).for_each(|set| accepted.union(&set));
-    let (mut lacking, mut purged) = (identity::replicated(&stored.positions), facts.purged.clone());
+    let mut lacking = identity::replicated(&stored.positions);
+    let mut purged = facts.purged.clone();
     lacking.subtract(&facts.executed);
     lacking.intersect(&accepted);
     purged.subtract(stored.positions.stream.passed.gtids()?);

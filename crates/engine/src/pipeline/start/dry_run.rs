@@ -74,7 +74,8 @@ fn describe_restart(config: &Config) -> Result<Vec<String>, RunError> {
 async fn dry_run(config: &Config, store: Store<MemoryBackend>, checked: &mut Checked) -> Result<(), RunError> {
     let config = &config.clone().with_default_hash_version(store.semantics()?.1);
     // A running process has checked the binlog itself, and has moved on since it sent its state.
-    let (hosts, checks_binlog) = (Hosts::new(&config.source), !checked.is_running);
+    let hosts = Hosts::new(&config.source);
+    let checks_binlog = !checked.is_running;
     let mut run = DryRun { config, store, hosts, checks_binlog, went_back: Vec::new(), trace: Trace::default() };
     while let Some(state) = run.store.read()?.filter(|state| state.source.is_some()) {
         match Box::pin(run.attempt(state, &mut checked.predictions)).await {
@@ -133,11 +134,13 @@ impl DryRun<'_> {
     }
 
     async fn identify(&mut self, state: StoredState, skips_binlog: bool) -> Result<Known, RunError> {
-        let (config, (mut control, connect)) = (self.config.clone(), self.hosts.connect().await?);
+        let config = self.config.clone();
+        let (mut control, connect) = self.hosts.connect().await?;
         let past = |case| StartMode::of(&config, Some(&state), case);
         let kind = |case| (past(case) == StartMode::Kept && !skips_binlog).then(|| state.stream.passed.kind());
         let facts = identity::source_facts(&mut control, kind).await?;
-        let (past, fence) = (past(facts.case), facts.end.clone());
+        let past = past(facts.case);
+        let fence = facts.end.clone();
         let upstream = Upstream::read(&mut control).await.map_err(unavailable)?;
         let doris = config.doris_client().map_err(|e| StopReason::Preflight.refused(e.to_string()))?.map(Arc::new);
         Ok(Known { control, connect, facts, upstream, fence, partial_row_images: false, past, state, doris, config })
@@ -247,7 +250,8 @@ impl DryRun<'_> {
         } else {
             facts.now()
         };
-        let (source, (xa, history)) = (SourceState::followed(None, &facts.server_uuid, &facts.end), Default::default());
+        let source = SourceState::followed(None, &facts.server_uuid, &facts.end);
+        let (xa, history) = Default::default();
         let stream = TargetOffset::boundary(begin.clone());
         store_tables((config, *past), &mut layout, &Offset { begin, source, xa, history }, store, || ())?;
         let Layout { era, survey: Survey { plan, pending, .. }, mut executor, recovered, .. } = layout;
@@ -256,7 +260,8 @@ impl DryRun<'_> {
             executor.apply(plan.resync_begun(&pending))?;
             executor.persist(store)?;
         }
-        let (topology, mut returned) = (executor.into_topology(), Vec::new());
+        let topology = executor.into_topology();
+        let mut returned = Vec::new();
         let appeared = BTreeSet::from_iter(plan.appeared.iter().cloned());
         for renewal @ DetachedTable { database, table, .. } in &pending.renewals {
             let name = QualifiedName::new(database, table);
@@ -275,7 +280,9 @@ impl DryRun<'_> {
             server_uuid: known.facts.server_uuid.clone(),
             case: plan.case,
         };
-        let (lineage, new_targets, end) = (&pending.lineage, &*predictions, known.fence.clone());
+        let lineage = &pending.lineage;
+        let new_targets = &*predictions;
+        let end = known.fence.clone();
         let rehearsal = Rehearsal { topology, trace, store, preparer, lineage, new_targets, era, stream, end };
         let topology = rehearsal.run((recovered, new), returned).await?;
         predictions.add_stored(&plan, trace, &topology);

@@ -102,7 +102,8 @@ impl Executor {
             let state = self.committed.get(&no).cloned().unwrap_or_default();
             TargetState { ahead: Some(state.ahead.unwrap_or_else(|| self.stream.clone())), ..state }
         };
-        let (now, sequence) = (unix_seconds(), first_number(self.era));
+        let now = unix_seconds();
+        let sequence = first_number(self.era);
         let resume_point = &|no| self.points.get(&no).cloned();
         let context = Context { now, sequence, committed, resume_point, policy: &|_| SchemaPolicy::default() };
         // Only state writes matter here. No target is attached yet, and the `Started` event produces the other actions

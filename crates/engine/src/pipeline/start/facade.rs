@@ -72,7 +72,8 @@ impl Startup {
     ) -> Result<Self, RunError> {
         let mut pending = store.pending_changes()?;
         let executor = Executor::restore(&config, catalog.case, rules, (state, &pending));
-        let (past, stored_notes) = (StartMode::of(&config, Some(state), catalog.case), pending.notes.clone());
+        let past = StartMode::of(&config, Some(state), catalog.case);
+        let stored_notes = pending.notes.clone();
         let start =
             Start { config: &config, former: None, state, past, catalog, is_behind: false, empties_silently: false };
         let plan = StartPlan::new(start, &mut pending)?;

@@ -70,7 +70,8 @@ pub(super) fn stop_late_targets(
     (stream, at): (&TargetOffset, &Relocation),
     executor: &mut Executor,
 ) -> Result<Option<Relocation>, RunError> {
-    let (mut to, mut late) = (Relocation { stream: stream.clone(), ..at.clone() }, Vec::new());
+    let mut to = Relocation { stream: stream.clone(), ..at.clone() };
+    let mut late = Vec::new();
     for (no, state) in &mut to.targets {
         late.extend(facts.has_purged(&state.ahead.get_or_insert_with(|| at.stream.clone()).passed).then_some(*no));
     }

@@ -96,7 +96,8 @@ pub(crate) async fn lay_out(
     if *past != StartMode::Dropped {
         for stopped in executor.topology().quarantined() {
             if stopped.can_resume && config.retry_quarantined().is_some() {
-                let (table, reason) = (stopped.target.target, stopped.target.reason);
+                let table = stopped.target.target;
+                let reason = stopped.target.reason;
                 tracing::info!(table, reason, "this target was quarantined earlier, and will be retried");
             } else {
                 stopped.log();
@@ -260,7 +261,8 @@ impl Layout {
     ) -> Result<u32, RunError> {
         let Self { survey, executor, .. } = self;
         swaps::forget_dropped(client, &mut survey.pending).await;
-        let (routing, checked) = (&survey.plan.routing, store.metadata(MetadataKey::CheckedTargets)?);
+        let routing = &survey.plan.routing;
+        let checked = store.metadata(MetadataKey::CheckedTargets)?;
         let unchanged = Unchanged::find(client, checked, &survey.plan.tables, &routing.targets).await;
         survey.stop_changed((config, client, patience), (state, &|no| unchanged.has(no)), executor).await?;
         let is_left = |t: &&StoredTarget| match survey.continued.contains(&t.target) {

@@ -14,7 +14,8 @@ pub(super) async fn remove_rows(
     layout: &mut Layout,
     table: &QualifiedName,
 ) -> Result<bool, RunError> {
-    let (settings, topology) = ((&known.config, known.facts.case), layout.executor.topology());
+    let settings = (&known.config, known.facts.case);
+    let topology = layout.executor.topology();
     let mut new = layout.survey.plan.appeared.clone();
     new.retain(|name| !topology.is_idle(name));
     let Departure { removals, empties } =

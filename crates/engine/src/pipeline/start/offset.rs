@@ -43,7 +43,8 @@ pub(crate) async fn find_offset(
         return rebuild_all(known, layout, store).await.map(|()| None);
     }
     let Known { connect, facts, fence, state, config, .. } = known;
-    let (past, era) = (known.past, layout.era);
+    let past = known.past;
+    let era = layout.era;
     let before = state.source.as_ref().filter(|_| past == StartMode::Kept);
     let source = SourceState::followed(before, &facts.server_uuid, fence);
     let begin = if past != StartMode::Kept {

@@ -27,9 +27,11 @@ pub(super) fn begin(
     executor: &mut Executor,
     store: &mut DynStore<'_>,
 ) -> Result<SourceOffset, RunError> {
-    let (floor, head) = (store.floor(state)?, store.metadata::<ReplayHead>(MetadataKey::ReplayHead)?);
+    let floor = store.floor(state)?;
+    let head = store.metadata::<ReplayHead>(MetadataKey::ReplayHead)?;
     let postponed: PostponedChecks = store.metadata(MetadataKey::PostponedChecks)?.unwrap_or_default();
-    let (topology, mut behind) = (executor.topology(), BTreeMap::<QualifiedName, Parking>::new());
+    let topology = executor.topology();
+    let mut behind = BTreeMap::<QualifiedName, Parking>::new();
     for (no, target) in &mut *targets {
         let at = &target.ahead.get_or_insert_with(|| state.stream.clone()).passed;
         let Some(name) = topology.source_of(*no).ok().filter(|name| topology.parking(name).is_none()) else { continue };
@@ -160,7 +162,8 @@ pub(super) async fn relocate(
     // Each search reads binlogs, so the tables are tried together first.
     let mut batches = vec![Vec::from_iter(executor.topology().parked().map(|(name, _)| name.clone()))];
     while let Some(mut tables) = batches.pop().filter(|tables| !tables.is_empty()) {
-        let (topology, mut from) = (executor.topology(), stored.positions.clone());
+        let topology = executor.topology();
+        let mut from = stored.positions.clone();
         (from.xa, from.targets) = (XaCheckpoint::default(), stored.parked.clone());
         let own = targets_of(topology, &tables);
         from.targets.retain(|no, _| own.contains(no));

@@ -36,7 +36,9 @@ pub(crate) async fn persist(
     store: &mut DynStore<'_>,
     hold: &mut Hold,
 ) -> Result<BTreeSet<TargetNo>, RunError> {
-    let (config, past, era) = (&known.config, known.past, layout.era);
+    let config = &known.config;
+    let past = known.past;
+    let era = layout.era;
     let new: BTreeSet<TargetNo> = layout.survey.new_targets().map(|target| target.target).collect();
     if config.snapshot.mode == SnapshotMode::Never && (past == StartMode::New || !new.is_empty()) {
         check_xa(&mut known.control).await?;
@@ -176,7 +178,8 @@ pub(super) fn store_tables(
     executor.recovered(stream, recovered);
     unfit.iter().try_for_each(|(no, reason)| executor.fail(*no, StopReason::TargetChanged, reason))?;
     if let Some(former) = former {
-        let (changed, up_to) = (reshaped.iter().flat_map(|(_, targets)| targets), first_number(*era).saturating_sub(1));
+        let changed = reshaped.iter().flat_map(|(_, targets)| targets);
+        let up_to = first_number(*era).saturating_sub(1);
         let mut exposures = exposure::all([former, config], (plan, pending), changed, up_to);
         if !exposures.is_empty() && matches!(config.sink, config::Sink::Doris(_)) {
             exposures.extend(store.metadata::<Vec<Exposure>>(MetadataKey::Exposures)?.unwrap_or_default());

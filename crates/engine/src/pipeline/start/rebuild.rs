@@ -29,7 +29,9 @@ pub(super) async fn rebuild_all(
     let is_automatic = store.metadata(MetadataKey::RebuildIsAutomatic)?.unwrap_or(false);
     store.set_lineage(layout.era, &layout.survey.pending.lineage)?;
     let (Known { facts, state, .. }, Layout { era, executor, removal, recovered, .. }) = (&*known, &mut *layout);
-    let (era, from, now) = (*era, resume(&state.stream, recovered), facts.now());
+    let era = *era;
+    let from = resume(&state.stream, recovered);
+    let now = facts.now();
     store.write_tables(era, removal, Vec::new())?;
     store.settle(era, &from, &Vec::from_iter(recovered.clone()))?;
     executor.recovered(&from, recovered);

@@ -59,7 +59,8 @@ impl Rehearsal<'_> {
 
     /// The next event that a pending table waits for.
     fn next_event(&self) -> Option<TableEvent> {
-        let (topology, here) = (&self.topology, Some(&self.end));
+        let topology = &self.topology;
+        let here = Some(&self.end);
         if topology.wants_barrier(here, true) {
             return Some(TableEvent::Barrier(Barrier {
                 proof: AllCommitted::when(true)?,
@@ -116,7 +117,8 @@ impl Rehearsal<'_> {
         };
         let TablePreparer { config, case, .. } = &self.preparer;
         let policy = &|name: &QualifiedName| config.table_rules.schema(&name.database, &name.table, *case);
-        let (now, sequence) = (unix_seconds(), self.sequence());
+        let now = unix_seconds();
+        let sequence = self.sequence();
         self.topology.apply(event, &Context { now, sequence, committed, resume_point: &|_| None, policy })
     }
 

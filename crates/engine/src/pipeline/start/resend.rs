@@ -123,7 +123,8 @@ impl Resender<'_> {
     /// Resends the loads in the load log. Returns the checkpoint, with rejected loads marked as [`ABANDONED`] or
     /// [`REJECTED`].
     pub(super) async fn resend(&self, record: &EpochRecord, executor: &mut Executor) -> Result<EpochRecord, RunError> {
-        let (loads, mut tables) = (saved_in_order(record), BTreeMap::<_, Vec<_>>::new());
+        let loads = saved_in_order(record);
+        let mut tables = BTreeMap::<_, Vec<_>>::new();
         for load in &loads {
             tables.entry(self.target(load.id.target).map(|target| &target.sink)).or_default().push(*load);
         }
@@ -142,7 +143,8 @@ impl Resender<'_> {
         let progress = RefCell::new(Progress { executor, loaded: BTreeSet::new(), abandoned: BTreeMap::new() });
         let results = stream::iter(&tables).map(|loads| self.resend_table(loads, record, slots, &progress));
         results.buffer_unordered(concurrency.at_start()).try_collect::<()>().await?;
-        let (mut resent, abandoned) = (record.clone(), progress.into_inner().abandoned);
+        let mut resent = record.clone();
+        let abandoned = progress.into_inner().abandoned;
         for load in resent.loads.iter_mut().filter(|l| abandoned.get(&l.id.target).is_some_and(|first| l.id >= *first))
         {
             load.txn = if load.mode == TableMode::Append { REJECTED } else { ABANDONED };
@@ -184,7 +186,8 @@ impl Resender<'_> {
                     if early.len().saturating_add(1) >= slots {
                         break;
                     }
-                    let (no, label) = (next.id.target, &*next.label);
+                    let no = next.id.target;
+                    let label = &*next.label;
                     let is_new =
                         label != load.label && !done.contains(label) && early.iter().all(|it| it.label != label);
                     if is_new && !is_abandoned(label) && !is_out(no) {
@@ -238,7 +241,8 @@ impl Resender<'_> {
 
     /// Prepares to resend a load under its label, unless it is already committed.
     fn upload<'u>(&'u self, load: &'u LoadRecord, target: &'u StoredTarget, record: &EpochRecord) -> Upload<'u> {
-        let ((database, table), (turn, refused)) = (&target.sink, <(Turn, Turn)>::default());
+        let (database, table) = &target.sink;
+        let (turn, refused) = <(Turn, Turn)>::default();
         let before = record.loads.iter().rfind(|it| it.id.target == load.id.target && it.id < load.id);
         let before = before.and_then(|it| Some((database.clone(), it.label.parse().ok()?)));
         let log =

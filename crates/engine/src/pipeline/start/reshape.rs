@@ -41,7 +41,9 @@ pub(super) fn apply(
         let plans =
             changed.into_iter().filter_map(|target| Some((target.no, place(target, era, recovered)?))).collect();
         let name = QualifiedName::of(&table.schema);
-        let (table, notes, statement) = (Box::new(table.stored()), Box::new(notes), CAUSE.to_owned());
+        let table = Box::new(table.stored());
+        let notes = Box::new(notes);
+        let statement = CAUSE.to_owned();
         executor.apply(TableEvent::Changed { proof, table, notes, statement, plans })?;
         // A feed has no snapshot to take, and a new one starts at the position of its target.
         for (no, destination) in executor.topology().targets_of(executor.topology().source(&name)?) {

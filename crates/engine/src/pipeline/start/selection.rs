@@ -27,8 +27,8 @@ pub(super) fn without_snapshot(
     if config.snapshot.mode != SnapshotMode::Never {
         return Ok(BTreeSet::new());
     }
-    let (before, tables): (Selection, _) =
-        (store.metadata(MetadataKey::Selection)?.unwrap_or_default(), &config.source.tables);
+    let before: Selection = store.metadata(MetadataKey::Selection)?.unwrap_or_default();
+    let tables = &config.source.tables;
     let earlier = TablePatterns::parse(&before.patterns).ok();
     let is_added = |table: &&QualifiedName| {
         before.added.contains(*table)

@@ -41,7 +41,8 @@ async fn read_catalog(
     (control, facts): (&mut Connection, &SourceFacts),
     (state, past): (&StoredState, StartMode),
 ) -> Result<Catalog, RunError> {
-    let (stored, left_out) = (state.tables.iter().map(|t| name(&t.schema)).collect::<HashSet<_>>(), state.left_out());
+    let stored = state.tables.iter().map(|t| name(&t.schema)).collect::<HashSet<_>>();
+    let left_out = state.left_out();
     // The start fails if a required table cannot be replicated.
     let is_required = |database: &str, table: &str| match past {
         StartMode::New => true,

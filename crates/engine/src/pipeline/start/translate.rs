@@ -113,7 +113,8 @@ pub(super) async fn to_mariadb(
         Ok(server) => server,
         Err(unfit) => return Ok(Err(unfit)),
     };
-    let (connect, captured) = (facts.at(connect), &(&config.source.tables, facts.case));
+    let connect = facts.at(connect);
+    let captured = &(&config.source.tables, facts.case);
     let search = Search {
         server: &server,
         connect,

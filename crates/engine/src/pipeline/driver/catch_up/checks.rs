@@ -31,7 +31,8 @@ pub(super) struct Checks {
 }
 
 async fn ask(client: &DorisClient, target: &Destination, check: &PostponedCheck) -> Result<Answer, SinkError> {
-    let (database, table) = (&*target.name.database, target.loads_into());
+    let database = &*target.name.database;
+    let table = target.loads_into();
     let mut answer = Answer { table: client.find_table(database, table).await?, has_unknown_rows: false };
     if let Some((above, up_to)) = check.unknown {
         let range = || Numbers { database, table, mode: sink_mode(target.mode), above, up_to };
@@ -44,7 +45,8 @@ async fn ask(client: &DorisClient, target: &Destination, check: &PostponedCheck)
 /// What a start would have done with this answer, as far as it concerns one table.
 fn consequence(run: &Lifecycle<'_>, no: TargetNo, answer: &Answer) -> Result<Option<TableEvent>, RunError> {
     let topology = run.dispatcher.topology();
-    let (source, target @ Destination { name, mode, .. }) = (topology.source_of(no)?, topology.destination(no)?);
+    let source = topology.source_of(no)?;
+    let target @ Destination { name, mode, .. } = topology.destination(no)?;
     let (spec, notes) = &run.stored(source)?;
     let planned =
         Target { config: &run.preparer.config, spec, notes, sink: (&name.database, &name.table), mode: *mode };
@@ -106,7 +108,8 @@ impl Checks {
             }
         }
         for no in tasks.due(now, |no| is_ready(run, no)) {
-            let (client, check) = (Arc::clone(&client), open.get(&no).cloned().unwrap_or_default());
+            let client = Arc::clone(&client);
+            let check = open.get(&no).cloned().unwrap_or_default();
             let target = run.dispatcher.topology().destination(no)?.clone();
             tasks.spawn(no, async move {
                 Box::pin(ask(&client, &target, &check))

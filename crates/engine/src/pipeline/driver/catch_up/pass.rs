@@ -210,7 +210,8 @@ impl CatchUp {
         ending: bool,
         now: Instant,
     ) -> Result<(), RunError> {
-        let (is_close, is_level) = (run.dispatcher.follow_main(), run.dispatcher.rejoin());
+        let is_close = run.dispatcher.follow_main();
+        let is_level = run.dispatcher.rejoin();
         if run.dispatcher.catching_up().next().is_none() || ending && !run.dispatcher.is_inside() {
             self.failure = None;
             return self.end_pass(run);

@@ -32,7 +32,8 @@ impl PurgeWatch {
             self.binlogs = Some(binlogs);
         }
         if self.listing.is_empty() && now.saturating_duration_since(*self.asked.get_or_insert(now)) >= INTERVAL {
-            let (preparer, kind) = (Arc::clone(preparer), dispatcher.merge().processed().kind());
+            let preparer = Arc::clone(preparer);
+            let kind = dispatcher.merge().processed().kind();
             self.listing.spawn(Spec::optional("the binlog list"), async move { preparer.binlogs(kind).await });
             self.asked = Some(now);
         }

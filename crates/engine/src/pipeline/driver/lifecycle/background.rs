@@ -195,7 +195,8 @@ impl Background {
         };
         for id in self.removals.due(Instant::now(), is_next) {
             let Some(removal) = first.get(&id).copied().cloned() else { continue };
-            let (preparer, stored) = (Arc::clone(preparer), store.lease().map(|lease| lease.write_soon(false)));
+            let preparer = Arc::clone(preparer);
+            let stored = store.lease().map(|lease| lease.write_soon(false));
             let what = format!("cannot remove the rows of {} from {} yet", removal.source, removal.table);
             self.removals.spawn(id, async move {
                 if let Some(stored) = stored {
@@ -230,7 +231,8 @@ impl Background {
 
 impl Lifecycle<'_> {
     pub(super) fn begin_descriptions(&mut self, now: Instant) -> Result<(), RunError> {
-        let (denied, topology) = (&mut self.background.denied, self.dispatcher.topology());
+        let denied = &mut self.background.denied;
+        let topology = self.dispatcher.topology();
         denied.retain(|table, _| topology.source(table).is_ok_and(|source| !source.is_captured()));
         let refused = denied.iter_mut().filter(|(table, _)| topology.source(table).is_ok_and(SourceTable::is_refused));
         for table in Vec::from_iter(
@@ -242,7 +244,8 @@ impl Lifecycle<'_> {
             |source: &SourceTable| !source.is_captured() && !matches!(source.state, CaptureState::Refused { .. });
         self.background.not_added.retain(|table, _| self.dispatcher.topology().source(table).is_ok_and(is_waiting));
         if self.background.watching.is_empty() && self.preparer.config.table_rules.capture().allows_any_read_lock() {
-            let (preparer, board) = (Arc::clone(self.preparer), self.board.clone());
+            let preparer = Arc::clone(self.preparer);
+            let board = self.board.clone();
             self.background.watching.spawn(Spec::optional("a restart of the source"), async move {
                 memory_tables::watch(preparer, board).await;
                 Finished::SourceRestarted
@@ -261,14 +264,14 @@ impl Lifecycle<'_> {
                 self.apply(TableEvent::Described { table, ticket, renewal: None, found: Described::NoTable })?;
                 continue;
             }
-            let (preparer, renewal) = (
-                Arc::clone(self.preparer),
-                self.store
-                    .renewal(&table.database, &table.table)?
-                    .or_else(|| self.dispatcher.topology().as_detached(&table))
-                    .map(Box::new),
-            );
-            let (request, ancestry) = (self.dispatcher.topology().request(&table), self.dispatcher.ancestry(&table));
+            let preparer = Arc::clone(self.preparer);
+            let renewal = self
+                .store
+                .renewal(&table.database, &table.table)?
+                .or_else(|| self.dispatcher.topology().as_detached(&table))
+                .map(Box::new);
+            let request = self.dispatcher.topology().request(&table);
+            let ancestry = self.dispatcher.ancestry(&table);
             let siblings = Siblings::of(&preparer.config, preparer.case, self.dispatcher.topology(), &table);
             let spec = Spec::optional("the source to describe it").for_tables([&table]);
             self.background.describing.spawn(spec, async move {

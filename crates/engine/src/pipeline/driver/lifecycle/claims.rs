@@ -205,7 +205,8 @@ impl Lifecycle<'_> {
     /// Releases unused claims. Waits until no table change is pending, because the rows of a dropped or renamed table
     /// may still have to be deleted.
     fn release_claims(&mut self, ledger: &Arc<Ledger>) -> Result<(), RunError> {
-        let (keeper, topology) = (&mut self.background.claims, self.dispatcher.topology());
+        let keeper = &mut self.background.claims;
+        let topology = self.dispatcher.topology();
         keeper.releasing.try_next();
         if keeper.is_tidy || topology.is_busy() || self.background.creations.is_busy() || !keeper.releasing.is_empty() {
             return Ok(());
@@ -218,7 +219,8 @@ impl Lifecycle<'_> {
             // Flush the state first, so that a restart cannot find a stored target whose claim was released.
             self.store.flush()?;
             keeper.pruner.request();
-            let (ledger, unseen) = (Arc::clone(ledger), sink.unseen());
+            let ledger = Arc::clone(ledger);
+            let unseen = sink.unseen();
             keeper.releasing.spawn(Spec::required(RELEASE), async move { ledger.release(writes, unseen).await });
         }
         Ok(())

@@ -171,7 +171,8 @@ async fn prepare(
 impl Lifecycle<'_> {
     /// Starts to claim the targets of the tables whose schema the stream has reached.
     pub(super) fn begin_creations(&mut self) -> Result<(), RunError> {
-        let (topology, creations) = (self.dispatcher.topology(), &self.background.creations);
+        let topology = self.dispatcher.topology();
+        let creations = &self.background.creations;
         let mut ready = Vec::from_iter(topology.creatable(self.dispatcher.merge().position()));
         if ready.is_empty() || self.dispatcher.is_held() {
             return Ok(());
@@ -189,7 +190,8 @@ impl Lifecycle<'_> {
                 continue;
             }
             tables.iter().try_for_each(|table| self.apply(TableEvent::Create(table.clone())))?;
-            let (creations, preparer) = (&mut self.background.creations, Arc::clone(self.preparer));
+            let creations = &mut self.background.creations;
+            let preparer = Arc::clone(self.preparer);
             tables.retain(|table| creations.running.contains_key(table));
             let (Some(ledger), Sink::Doris(sink), false) = (&preparer.claims, &*self.sink, tables.is_empty()) else {
                 self.claimed(tables, Ok(Claimed::default()))?;
@@ -247,8 +249,10 @@ impl Lifecycle<'_> {
             } else {
                 let members = creation.destinations.iter().map(|(to, _)| members(self.dispatcher, to)).collect();
                 let known = (members, annotations.clone().filter(|all| all.contains_key(&table)));
-                let (creations, mut unused) = (&mut self.background.creations, unused.of(&creation.destinations));
-                let (preparer, slots) = (Arc::clone(self.preparer), Arc::clone(&creations.slots));
+                let creations = &mut self.background.creations;
+                let mut unused = unused.of(&creation.destinations);
+                let preparer = Arc::clone(self.preparer);
+                let slots = Arc::clone(&creations.slots);
                 creations.tasks.spawn(Spec::required("Doris to create its targets").for_tables([&table]), async move {
                     let _slot = slots.acquire().await;
                     let result = Box::pin(prepare(&preparer, creation, known, &mut unused)).await;

@@ -14,7 +14,8 @@ use crate::topology::{AllCommitted, SourceTable, TableEvent};
 impl Lifecycle<'_> {
     /// Applies the stored statement of one table whose catch-up was abandoned.
     pub(crate) fn apply_departure(&mut self, proof: AllCommitted) -> Result<(), RunError> {
-        let (topology, delivery) = (self.dispatcher.topology(), self.dispatcher.delivery());
+        let topology = self.dispatcher.topology();
+        let delivery = self.dispatcher.delivery();
         // A load that is shared with other shards may still have rows of the table.
         let late = delivery.late_lanes();
         let is_late = |table: &QualifiedName| topology.members(table).any(|(no, _)| late.contains(&delivery.lane(no)));
@@ -40,8 +41,8 @@ impl Lifecycle<'_> {
         let departed = dispatcher.topology().departure(name).unwrap_or(seen).clone();
         let renamed = departed.name.as_ref().filter(|new| *new != name && dispatcher.wants(&new.database, &new.table));
         let is_dropped = gone && departed.is_dropped && departed.name.as_ref().is_none_or(|new| new == name);
-        let (fate, statement) =
-            (if is_dropped { Fate::Dropped } else { Fate::Renamed(renamed) }, seen.statement.clone());
+        let fate = if is_dropped { Fate::Dropped } else { Fate::Renamed(renamed) };
+        let statement = seen.statement.clone();
         let mut departure = Departure::plan((config, *case), dispatcher.topology(), (name, fate), |no, table| {
             let lane = dispatcher.numbered(no).map_or_else(|| dispatcher.delivery().lane(no), AttachedTarget::lane);
             self.sink.last_label(lane).or_else(|| self.inherited.last_loads.of(table))

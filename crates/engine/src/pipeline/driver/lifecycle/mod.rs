@@ -160,7 +160,8 @@ impl Lifecycle<'_> {
 
     /// Whether a table is ready to be added or resynced, so that the stream should pause at its current position.
     pub(super) fn wants_barrier(&self) -> bool {
-        let (topology, here) = (self.dispatcher.topology(), self.dispatcher.merge().position());
+        let topology = self.dispatcher.topology();
+        let here = self.dispatcher.merge().position();
         if self.preparer.claims.is_some() && self.background.claims.renames.is_awaited(topology) {
             return topology.has_ready_table(here, self.may_add());
         }
@@ -312,11 +313,13 @@ impl Lifecycle<'_> {
     fn reconfigure(&mut self, targets: Vec<(TargetNo, TargetState)>, reread: bool) -> Result<(), RunError> {
         let Some(&(first, _)) = targets.first() else { return Ok(()) };
         let (table, _) = self.stored(self.dispatcher.topology().source_of(first)?)?;
-        let (source, mut indexes) = (self.target(first)?.source, Vec::new());
+        let source = self.target(first)?.source;
+        let mut indexes = Vec::new();
         // No row with the old schema may reach a batch later.
         self.dispatcher.drain_encoders()?;
         for (no, state) in targets {
-            let (index, group) = (self.index_of(no)?, self.target(no)?.group);
+            let index = self.index_of(no)?;
+            let group = self.target(no)?.group;
             let fresh = AttachedTarget { source, group, ..self.output(no, &table, state)? };
             if reread {
                 self.verifier.read_again(&self.dispatcher.table_name(source), &fresh);

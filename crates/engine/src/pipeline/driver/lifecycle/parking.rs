@@ -21,7 +21,8 @@ impl Lifecycle<'_> {
     pub(crate) fn park(&mut self, tables: &BTreeSet<TableIndex>, cause: Option<&str>) -> Result<(), RunError> {
         self.settle_output()?;
         let tables = Vec::from_iter(tables.iter().copied().filter(|table| self.dispatcher.table(*table).is_some()));
-        let (mut records, mut departures) = (Vec::new(), Vec::new());
+        let mut records = Vec::new();
+        let mut departures = Vec::new();
         for &table in &tables {
             let name = self.dispatcher.qualified(table)?;
             let stored = self.dispatcher.topology().parking(&name);
@@ -76,7 +77,8 @@ impl Lifecycle<'_> {
     }
 
     fn discard(&mut self, table: TableIndex) -> Result<(), RunError> {
-        let (name, offset) = (self.dispatcher.qualified(table)?, self.dispatcher.closed_offset(table));
+        let name = self.dispatcher.qualified(table)?;
+        let offset = self.dispatcher.closed_offset(table);
         let is_scanned = self.dispatcher.table(table).is_some_and(|table| table.access.is_whole());
         let mut states = Vec::new();
         for no in self.dispatcher.numbers_of(table) {
@@ -132,7 +134,8 @@ impl Lifecycle<'_> {
 
     /// Stores how far parked tables have committed.
     pub(crate) fn store_progress(&mut self) -> Result<(), RunError> {
-        let (reached, mut records) = (self.dispatcher.take_reached(), Vec::new());
+        let reached = self.dispatcher.take_reached();
+        let mut records = Vec::new();
         for (table, milestone) in reached.iter().cloned() {
             let name = self.dispatcher.qualified(table)?;
             let parking = milestone.zip(self.dispatcher.topology().parking(&name)).map(|(milestone, stored)| {

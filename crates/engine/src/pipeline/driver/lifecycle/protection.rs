@@ -37,7 +37,8 @@ pub(super) fn search_taken_over(
     (store, era): (&mut DynStore<'_>, u32),
     (schema, notes): (&TableSchema, &TableNotes),
 ) -> Result<(), RunError> {
-    let (source, topology) = (QualifiedName::of(schema), dispatcher.topology());
+    let source = QualifiedName::of(schema);
+    let topology = dispatcher.topology();
     if notes.replaces.is_empty() && notes.taken_over.is_empty() {
         return Ok(());
     }

@@ -108,7 +108,8 @@ impl Lifecycle<'_> {
         notes.last = Some(summary(self.dispatcher, &plans, &changed.statement));
         let mut placed = Vec::new();
         for (no, plan) in plans {
-            let (target, merge) = (self.target(no)?, self.dispatcher.merge());
+            let target = self.target(no)?;
+            let merge = self.dispatcher.merge();
             let ahead = is_placed.then(|| merge.place(target.group, behind.clone()));
             let now = TargetState { ahead, ..merge.checkpoint(target.group) };
             let place = |plan: Plan| TargetPlan {
@@ -123,7 +124,8 @@ impl Lifecycle<'_> {
             };
             placed.push((no, plan.map(place)));
         }
-        let (table, statement) = (Box::new(table.stored()), changed.statement.clone());
+        let table = Box::new(table.stored());
+        let statement = changed.statement.clone();
         self.apply(TableEvent::Changed { proof, table, notes: Box::new(notes.clone()), statement, plans: placed })?;
         self.switch_schema(&changed.name, evolution, version, &notes)?;
         Ok(())
@@ -163,7 +165,8 @@ impl Lifecycle<'_> {
             return Ok(false);
         }
         for (no, _) in plans {
-            let (index, fresh) = (self.index_of(no)?, self.output(no, &table, TargetState::default())?);
+            let index = self.index_of(no)?;
+            let fresh = self.output(no, &table, TargetState::default())?;
             self.dispatcher.outputs_mut().set_encoder(index, fresh);
         }
         self.apply(TableEvent::ChangedInPlace { schema: table.schema, notes: Box::new(notes.clone()) })?;
@@ -197,7 +200,9 @@ impl Lifecycle<'_> {
         before: &StoredTable,
         mut notes: TableNotes,
     ) -> Result<Evolved, String> {
-        let (config, case, schema) = (&self.preparer.config, self.preparer.case, &evolution.schema);
+        let config = &self.preparer.config;
+        let case = self.preparer.case;
+        let schema = &evolution.schema;
         let origins = self.dispatcher.ancestry(&QualifiedName::of(schema)).origins;
         if evolution.rows == Rows::Exchanged && !origins.is_subset(&notes.shaped.origins) {
             return Err("it gets the rows of a table with a mask, an exclusion or a filter".to_owned());

@@ -35,8 +35,10 @@ fn empties(destination: &Destination) -> bool {
 impl Lifecycle<'_> {
     /// Updates the background work and the output after a target's state has changed.
     pub(super) fn advance(&mut self, no: TargetNo) -> Result<(), RunError> {
-        let (index, topology) = (self.index_of(no)?, self.dispatcher.topology());
-        let (gate, destination) = (topology.gate(no), topology.destination(no)?);
+        let index = self.index_of(no)?;
+        let topology = self.dispatcher.topology();
+        let gate = topology.gate(no);
+        let destination = topology.destination(no)?;
         self.background.markers.cancel(no);
         if destination.altering().is_some() {
             self.background.steps.add(
@@ -58,7 +60,9 @@ impl Lifecycle<'_> {
             if destination.altering().is_none() && self.target(no)?.partial_updates {
                 // Check before the next flush whether the table accepts flexible partial updates. If this fails, the
                 // first partial load checks again.
-                let (client, database, table) = (Arc::clone(client), destination.name.database.clone(), table.clone());
+                let client = Arc::clone(client);
+                let database = destination.name.database.clone();
+                let table = table.clone();
                 self.background.others.spawn(Spec::optional("the columns of a changed table"), async move {
                     if let Err(reason) = client.find_table(&database, &table).await {
                         tracing::info!(table, %reason, "cannot describe a changed table; its next partial update does");
@@ -94,7 +98,8 @@ impl Lifecycle<'_> {
 
     /// Whether the loads of a target and of its feed end at the same position. If not, has the next epoch flush both.
     fn align(&mut self, no: TargetNo, feed: TargetNo) -> Result<bool, RunError> {
-        let (new, old) = (self.target(no)?, self.target(feed)?);
+        let new = self.target(no)?;
+        let old = self.target(feed)?;
         let [here, there] = [new, old].map(|it| it.last.ahead.as_ref().unwrap_or_else(|| self.dispatcher.closed_at()));
         if !self.dispatcher.topology().may_read(feed) {
             return Ok(false);
@@ -174,7 +179,9 @@ impl Lifecycle<'_> {
         };
         let due = self.background.steps.due(now, |no| self.rests(no, settled) && !waits(no) && has_turn(no));
         for no in due {
-            let (work, hooks, preparer) = (self.work(no)?, self.hooks.clone(), Arc::clone(self.preparer));
+            let work = self.work(no)?;
+            let hooks = self.hooks.clone();
+            let preparer = Arc::clone(self.preparer);
             let source = self.dispatcher.topology().source_of(no)?.clone();
             let stored = self.store.lease().map(|lease| lease.write_soon(false));
             let destination = self.dispatcher.topology().destination(no)?;
@@ -211,7 +218,8 @@ impl Lifecycle<'_> {
     /// Collects the inputs for a target's next schema change step. Returns `None` for the JSON Lines sink, which has no
     /// table to change.
     fn work(&self, no: TargetNo) -> Result<Option<(Work, ColumnNames)>, RunError> {
-        let (target, topology) = (self.target(no)?, self.dispatcher.topology());
+        let target = self.target(no)?;
+        let topology = self.dispatcher.topology();
         let destination = topology.destination(no)?;
         let (Writer::Doris { plan, .. }, Some(client), Some(change)) =
             (&target.writer, &self.preparer.client, destination.altering())
@@ -224,7 +232,8 @@ impl Lifecycle<'_> {
             && destination.rebuild.is_none()
             && !change.steps.contains(&Step::Reset);
         let outputs = self.dispatcher.outputs();
-        let (source, sink) = (name(&table.schema), (&*destination.name.database, &*destination.name.table));
+        let source = name(&table.schema);
+        let sink = (&*destination.name.database, &*destination.name.table);
         let mut layout = self.preparer.config.layout(source, sink, self.preparer.case);
         layout.partition = target.mapping.partition_by();
         Ok(Some((
