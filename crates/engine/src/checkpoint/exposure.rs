@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::checkpoint::notes::TableNotes;
 use crate::delivery::TableMode;
-use crate::schema::hidden::is_among;
+use crate::schema::hidden::has_column_name;
 use crate::schema::ident::QualifiedName;
 
 /// A target that still holds clear text in a masked or excluded column. The entry is kept until the clear text is
@@ -45,7 +45,7 @@ impl Exposure {
     ) -> Self {
         let mut earlier_names = Vec::new();
         for (from, to) in notes.renames.iter().rev() {
-            if to.eq_ignore_ascii_case(&column) || is_among(to, &earlier_names) {
+            if to.eq_ignore_ascii_case(&column) || has_column_name(to, &earlier_names) {
                 earlier_names.push(from.clone());
             }
         }
@@ -70,16 +70,20 @@ impl Exposure {
         let is_named = |name: &&str| {
             let stem = name.rsplit_once("_until_").map_or(*name, |(stem, _)| stem);
             [*name, stem].iter().any(|name| name.eq_ignore_ascii_case(&self.column))
-                || is_among(stem, &self.earlier_names) && (is_old || !is_among(name, &self.present))
+                || has_column_name(stem, &self.earlier_names) && (is_old || !has_column_name(name, &self.present))
         };
         let named = Vec::from_iter(columns.iter().copied().filter(is_named));
-        let is_identified = is_among(table, &self.identified);
+        let is_identified = has_column_name(table, &self.identified);
         if !named.is_empty() || is_identified || !is_old || self.present.is_empty() {
             self.identified.extend((!named.is_empty() && !is_identified).then(|| table.to_owned()));
             return named;
         }
         // The rename may have been in a part of the binlog that was not applied.
-        columns.iter().copied().filter(|name| !name.starts_with("_ms_") && !is_among(name, &self.present)).collect()
+        columns
+            .iter()
+            .copied()
+            .filter(|name| !name.starts_with("_ms_") && !has_column_name(name, &self.present))
+            .collect()
     }
 }
 

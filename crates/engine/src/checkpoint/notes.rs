@@ -10,7 +10,7 @@ use super::parking::{Departed, Parking};
 use super::resume::Stop;
 use crate::checkpoint::state::StoredTarget;
 use crate::delivery::{SourceOffset, TableMode, TargetNo};
-use crate::schema::hidden::is_among;
+use crate::schema::hidden::has_column_name;
 use crate::schema::ident::QualifiedName;
 use crate::schema::migration::{Migrations, belongs_to};
 use crate::schema::shape::ColumnHistory;
@@ -373,7 +373,7 @@ impl TableNotes {
     /// Records that the source's columns changed from `before` to `now`. With `keep`, upsert targets keep the dropped
     /// ones.
     pub(crate) fn reconcile(&mut self, before: &[String], now: &[String], keep: bool) {
-        add_names(&mut self.kept_columns, before.iter().filter(|name| keep && !is_among(name, now)).cloned());
+        add_names(&mut self.kept_columns, before.iter().filter(|name| keep && !has_column_name(name, now)).cloned());
         // The source may also drop or rename the remaining columns before the old table is replaced.
         self.supersede(before.iter().cloned());
     }

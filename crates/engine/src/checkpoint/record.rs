@@ -11,7 +11,7 @@ use super::{
 };
 use crate::delivery::{CommitPermit, EpochRecord, TargetChange, TargetNo, TargetState};
 use crate::offset::TargetOffset;
-use crate::offset::history::History;
+use crate::offset::history::BinlogFingerprint;
 
 /// The state key for the last sequence numbers of shards whose state is otherwise unchanged. Sharing one value avoids a
 /// write per shard.
@@ -64,7 +64,7 @@ impl<B: Backend + ?Sized> Store<B> {
         &mut self,
         era: u32,
         record: &EpochRecord,
-        history: &History,
+        history: &BinlogFingerprint,
         floor: Option<Floor>,
         unpublished: &[(TargetNo, String, String)],
         postponed: &BTreeSet<(String, String)>,

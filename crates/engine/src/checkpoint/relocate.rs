@@ -9,7 +9,7 @@ use crate::checkpoint::change::{BEFORE, MIGRATIONS, NOTES, named};
 use crate::checkpoint::{Backend, MetadataKey, RECORD, SourceState, Store, StoreError, TableNotes, encode, state};
 use crate::delivery::{EpochRecord, TargetNo, TargetOffset, TargetState, XaChange};
 use crate::offset::XaCheckpoint;
-use crate::offset::history::History;
+use crate::offset::history::BinlogFingerprint;
 use crate::schema::ident::QualifiedName;
 
 /// The new positions to store. The pipeline's last epoch must already be recovered.
@@ -20,7 +20,7 @@ pub(crate) struct Relocation {
     pub(crate) targets: BTreeMap<TargetNo, TargetState>,
     pub(crate) xa: XaCheckpoint,
     pub(crate) notes: BTreeMap<QualifiedName, TableNotes>,
-    pub(crate) history: History,
+    pub(crate) history: BinlogFingerprint,
     /// Whether transaction IDs are unchanged, so that the IDs stored for running online migrations stay valid.
     pub(crate) keeps_ids: bool,
     /// The key of a stored request, such as a full rebuild, that the new positions fulfil. It is removed in the same

@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::delivery::{Progress, TargetNo};
-use crate::offset::history::History;
+use crate::offset::history::BinlogFingerprint;
 use crate::offset::{SourceOffset, XaCheckpoint};
 
 /// The position from which a quarantined target can resume. It is valid only while the stored schema and shape still
@@ -56,6 +56,6 @@ pub(crate) struct ResumeRequest {
 pub(crate) struct ReplayHead {
     pub(crate) offset: SourceOffset,
     pub(crate) xa: XaCheckpoint,
-    pub(crate) history: History,
+    pub(crate) history: BinlogFingerprint,
     pub(crate) targets: BTreeSet<TargetNo>,
 }

@@ -64,7 +64,7 @@ impl Retry {
                 request.targets.extend(stop.map(|stop| stop.target));
                 lines.push(match stop {
                     Some(_) => format!("{target} resumes from the binlog {when}, unless it fails again; `millstream status` shows the result."),
-                    None => format!("{target} stays quarantined. {}", stopped.way_out),
+                    None => format!("{target} stays quarantined. {}", stopped.advice),
                 });
             }
         }

@@ -20,13 +20,13 @@ use crate::key::weight_cache::Question;
 use crate::merge::{ChunkId, Covered, GroupId, KeyRange, Merge, Opening, XaTracker, Xid};
 use crate::metrics::Report;
 use crate::offset::AwaitedXa;
-use crate::offset::history::History;
+use crate::offset::history::BinlogFingerprint;
 use crate::sink::batch::attached_target::AttachedTarget;
 use crate::sink::batch::batcher::Batcher;
 use crate::sink::index::{TableIndex, TargetIndex};
 
 /// The settings and carried-over state that the dispatcher gets before its first event.
-pub(crate) struct Carried {
+pub(crate) struct StartSettings {
     /// The counters from before the pipeline restarted.
     pub(crate) report: Report,
     /// The stream ends before this transaction.
@@ -53,9 +53,9 @@ pub(crate) struct ReadChunk {
 }
 
 impl Dispatcher {
-    pub(crate) fn carry(&mut self, carried: Carried) {
-        let Carried { report, barrier, damage, rules, writes_lines, plain_doubles, xa_is_logged_late, history } =
-            carried;
+    pub(crate) fn initialize(&mut self, settings: StartSettings) {
+        let StartSettings { report, barrier, damage, rules, writes_lines, plain_doubles, xa_is_logged_late, history } =
+            settings;
 
         self.history = history;
         self.statements.writes_lines = writes_lines;
@@ -95,13 +95,13 @@ impl Dispatcher {
         self.outputs.index_of(no)
     }
 
-    pub(crate) fn numbered(&self, no: TargetNo) -> Option<&AttachedTarget> {
+    pub(crate) fn target_by_number(&self, no: TargetNo) -> Option<&AttachedTarget> {
         self.target(self.outputs.index_of(no)?)
     }
 
     /// A target that has rows in `load`. If several shards share the load, returns any one of them.
     pub(crate) fn target_of(&self, load: LoadId) -> Option<&AttachedTarget> {
-        self.delivery.parts(load).find_map(|part| self.numbered(part.target))
+        self.delivery.parts(load).find_map(|part| self.target_by_number(part.target))
     }
 
     /// The state that merges snapshot chunks with the stream, including each table's snapshot progress.
@@ -154,12 +154,12 @@ impl Dispatcher {
     }
 
     /// The fingerprint of the source's binlog up to the stream's position.
-    pub(crate) fn history(&self) -> History {
+    pub(crate) fn history(&self) -> BinlogFingerprint {
         self.history.at(self.merge.position())
     }
 
     /// The binlog fingerprint and MariaDB GTID states to store with a checkpoint.
-    pub(crate) fn history_for(&mut self, record: &EpochRecord, floor: Option<&Floor>) -> History {
+    pub(crate) fn history_for(&mut self, record: &EpochRecord, floor: Option<&Floor>) -> BinlogFingerprint {
         let floor = floor.and_then(|floor| floor.xa.read_from.as_ref());
         let mut parked = Vec::from_iter(self.parked_positions().chain(floor).cloned().map(TargetOffset::boundary));
         // A catch-up can track GTIDs, and so survive a failover, only if it knows those of its start.
@@ -174,7 +174,7 @@ impl Dispatcher {
 
     /// The binlog fingerprint and GTID states to store before any table's position advances to `end`, the end of the
     /// pending statement.
-    pub(crate) fn history_with(&mut self, end: &TargetOffset) -> Option<History> {
+    pub(crate) fn history_with(&mut self, end: &TargetOffset) -> Option<BinlogFingerprint> {
         self.history.note_end(end)
     }
 

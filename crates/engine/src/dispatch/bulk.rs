@@ -58,7 +58,7 @@ impl Dispatcher {
     fn note_sealed_state(&mut self, target: TargetIndex) {
         let is_plain = |t: &&AttachedTarget| self.role(t.source).is_none() && !self.merge.reads_whole(t.group);
         let state = self.target(target).filter(is_plain).map(|t| {
-            let ahead = Some(self.merge.place(t.group, self.here(t.source)));
+            let ahead = Some(self.merge.place(t.group, self.offset_of(t.source)));
             Box::new(TargetState { ahead, ..self.state_of(t) })
         });
 
@@ -103,7 +103,7 @@ impl Dispatcher {
         let loads = self.outputs.bulk.loads().filter(|load| self.delivery.has_part(*load));
         let one_per_lane = BTreeMap::from_iter(loads.map(|load| (self.delivery.lane(load.target), load.target)));
         for target in one_per_lane.into_values() {
-            self.put_off(target);
+            self.postpone_loads(target);
         }
     }
 }

@@ -76,7 +76,7 @@ impl Dispatcher {
     /// Duplicates arise if Doris has extra key columns: a new row then does not overwrite a retained row with the same
     /// source key.
     pub(crate) fn watch_kept_keys(&mut self, no: TargetNo) {
-        let Some(target) = self.numbered(no) else { return };
+        let Some(target) = self.target_by_number(no) else { return };
         if target.mapping.shape().is_none_or(|shape| shape.extra_key.is_empty()) {
             return;
         }

@@ -25,7 +25,7 @@ impl Dispatcher {
         let mut start = self.merge.processed().clone();
         let mut xa = XaCheckpoint::default();
         for table in tables {
-            start.intersect(&self.here(*table).passed);
+            start.intersect(&self.offset_of(*table).passed);
             xa.join(&self.restart_point(*table));
         }
 
@@ -86,7 +86,7 @@ impl Dispatcher {
     /// Whether the cursor can process events, and whether it has a pending one.
     pub(crate) fn catch_up_state(&self) -> (bool, bool) {
         let cursor = self.cursor_of(CursorId::CatchUp).0;
-        (!cursor.is_waiting() && cursor.statements.held.is_none(), cursor.is_paused())
+        (!cursor.awaits_source_query() && cursor.statements.held.is_none(), cursor.has_unfinished_event())
     }
 
     /// Lets the cursor continue if the main one has advanced. Returns whether it was waiting for that.
@@ -159,7 +159,7 @@ impl Dispatcher {
         }
 
         let is_covered = |table: &TableIndex| {
-            self.qualified(*table).is_ok_and(|name| self.cursor.xa.covers(&other.cursor.xa, &name))
+            self.qualified_name(*table).is_ok_and(|name| self.cursor.xa.covers(&other.cursor.xa, &name))
         };
         for table in Vec::from_iter(self.catching_up().filter(is_covered)) {
             let groups = self.groups_of(table);

@@ -93,11 +93,11 @@ impl Cursor {
         matches!(&self.catch_up, Some(catch_up) if catch_up.awaited.is_some())
     }
 
-    pub(super) const fn is_paused(&self) -> bool {
+    pub(super) const fn has_unfinished_event(&self) -> bool {
         self.pending_event.is_some() || self.xa.is_replaying()
     }
 
-    pub(super) const fn is_waiting(&self) -> bool {
+    pub(super) const fn awaits_source_query(&self) -> bool {
         self.weights.is_waiting() || self.statements.is_waiting() || self.awaits_main()
     }
 

@@ -116,7 +116,7 @@ impl Dispatcher {
     }
 
     /// The position of the table `source`. Inside a transaction, it includes how many of its changes were processed.
-    pub(crate) fn here(&self, source: TableIndex) -> TargetOffset {
+    pub(crate) fn offset_of(&self, source: TableIndex) -> TargetOffset {
         if let Some(parked) = self.parked.get(&source).filter(|parked| parked.role == Role::Waiting) {
             return TargetOffset::boundary(parked.at.clone());
         }
@@ -135,7 +135,7 @@ impl Dispatcher {
     pub(crate) fn state_of(&self, target: &AttachedTarget) -> TargetState {
         let mut state = self.merge.checkpoint(target.group);
         if !self.follows_main(target.source) {
-            state.ahead = Some(self.merge.place(target.group, self.here(target.source)));
+            state.ahead = Some(self.merge.place(target.group, self.offset_of(target.source)));
         }
         state
     }
@@ -159,7 +159,7 @@ impl Dispatcher {
 
         let group = t.group;
         let source = t.source;
-        let here = self.here(source);
+        let here = self.offset_of(source);
         if self.role(source) != Some(Role::Waiting) {
             self.on_cursor(self.cursor_for(source), |this| this.history.note(&here));
         }
@@ -194,10 +194,10 @@ impl Dispatcher {
         self.merge.settle();
         self.note_caught_up();
         let unplaced = self.mark_unplaced();
-        self.outputs.retire();
+        self.outputs.deactivate_idle_targets();
 
         let next = TargetOffset::boundary(self.merge.processed().clone());
-        let dirty = self.outputs.active().any(|(_, t)| t.dirty && !t.held);
+        let dirty = self.outputs.active().any(|(_, t)| t.dirty && !t.is_skipped_by_epoch);
         let has_news = dirty || self.outputs.has_emitted() || self.delivery.has_loads() || self.delivery.wants_record();
         if !has_news && next == self.closed_at {
             self.outputs.epoch_closed();
@@ -207,7 +207,7 @@ impl Dispatcher {
 
         let active: Vec<TargetIndex> = self.outputs.active().map(|(index, _)| index).collect();
         for &target in &active {
-            if self.outputs.target(target).is_some_and(|t| !t.held) {
+            if self.outputs.target(target).is_some_and(|t| !t.is_skipped_by_epoch) {
                 self.seal_alone(target)?;
             }
         }
@@ -218,7 +218,7 @@ impl Dispatcher {
             let Some(t) = self.outputs.target_mut(target) else { continue };
             let sealed_state = t.sealed_state.take().filter(|_| t.loads > 0);
 
-            if t.held {
+            if t.is_skipped_by_epoch {
                 // The target's rows stay in its batch, so the checkpoint keeps its earlier position while the stream advances.
                 t.dirty = true;
                 if let Some(next) = sealed_state {
@@ -233,11 +233,11 @@ impl Dispatcher {
                 continue;
             }
 
-            if t.filled {
+            if t.has_just_finished_snapshot {
                 t.filled_in = self.delivery.filling();
             }
-            t.gathered = false;
-            t.filled = false;
+            t.has_rows_from_alter = false;
+            t.has_just_finished_snapshot = false;
             if !(t.dirty || t.loads > 0) {
                 continue;
             }

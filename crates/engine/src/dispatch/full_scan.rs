@@ -30,7 +30,7 @@ impl Dispatcher {
         self.report.snapshot_rows = self.report.snapshot_rows.saturating_add(count);
 
         for target in &targets {
-            if !self.outputs.has_scan_rows(*target) && !self.outputs.keeps_rows(*target) {
+            if !self.outputs.has_scan_rows(*target) && !self.outputs.defers_scan_rows(*target) {
                 self.seal_load(*target)?;
             }
         }
@@ -48,7 +48,7 @@ impl Dispatcher {
 
             for target in &targets {
                 self.outputs.accept(*target, 1);
-                if self.outputs.keeps_rows(*target) {
+                if self.outputs.defers_scan_rows(*target) {
                     self.outputs.defer(*target, &meta, row.packet().len(), || None, || Some(selected(&schema, row)))?;
                     continue;
                 }
@@ -71,7 +71,7 @@ impl Dispatcher {
 
     /// Makes tables live whose scan is fully emitted and whose scan position the stream has reached. Their deferred changes are emitted
     /// first, in the same epoch. Returns whether any table became live.
-    pub(crate) fn finish_whole(&mut self) -> Result<bool, RunError> {
+    pub(crate) fn finish_full_scans(&mut self) -> Result<bool, RunError> {
         let mut any = false;
         while let Some(id) = self.next_finished_scan() {
             for target in self.targets_of(id) {

@@ -29,7 +29,7 @@ pub(crate) struct Detached {
 
 impl Dispatcher {
     /// The index of a table, if at least one of its targets is attached.
-    pub(crate) fn served(&self, name: &QualifiedName) -> Option<TableIndex> {
+    pub(crate) fn table_index(&self, name: &QualifiedName) -> Option<TableIndex> {
         self.names.tables.get(name).copied()
     }
 
@@ -108,7 +108,7 @@ impl Dispatcher {
             });
         } else {
             self.merge.add_table(id, &done, may_hold_more, Some(ahead.unwrap_or_else(|| self.closed_at.clone())));
-            self.merge.leave_stream(id, &self.here(table).passed);
+            self.merge.leave_stream(id, &self.offset_of(table).passed);
             if self.role(table) == Some(Role::CatchingUp) {
                 self.on_cursor(CursorId::CatchUp, |this| this.merge.join_stream(id));
             }
@@ -160,7 +160,7 @@ impl Dispatcher {
         let group = self.leave_group(index);
         let target = self.outputs.remove_target(index)?;
 
-        for other in self.of_table(target.source).into_iter().filter_map(|index| self.outputs.target(index)) {
+        for other in self.target_indexes(target.source).into_iter().filter_map(|index| self.outputs.target(index)) {
             // A rebuild may continue without its feed.
             if self.topology.destination(other.no).is_ok_and(|it| it.loads_into() == other.table)
                 && matches!(self.topology.takes_every_change(other.no), Ok(true))
@@ -204,18 +204,18 @@ impl Dispatcher {
     /// Returns the target groups that no longer exist.
     pub(crate) fn forget_splits(&mut self, table: TableIndex) -> Vec<GroupId> {
         let is_unread = |index: &TargetIndex| self.target(*index).is_some_and(|t| !self.merge.is_live(t.group));
-        let unread: Vec<TargetIndex> = self.of_table(table).into_iter().filter(is_unread).collect();
+        let unread: Vec<TargetIndex> = self.target_indexes(table).into_iter().filter(is_unread).collect();
         self.regroup(table, &unread)
     }
 
     /// The indexes of a table's targets.
-    pub(crate) fn of_table(&self, table: TableIndex) -> Vec<TargetIndex> {
+    pub(crate) fn target_indexes(&self, table: TableIndex) -> Vec<TargetIndex> {
         self.tables.get(table).into_iter().flat_map(|t| &t.groups).flat_map(|group| &group.targets).copied().collect()
     }
 
     /// The numbers of a table's targets.
     pub(crate) fn numbers_of(&self, table: TableIndex) -> Vec<TargetNo> {
-        self.of_table(table).into_iter().filter_map(|index| Some(self.target(index)?.no)).collect()
+        self.target_indexes(table).into_iter().filter_map(|index| Some(self.target(index)?.no)).collect()
     }
 
     /// Whether any target of a table already contains changes that the stream has not reached, as can happen after a
@@ -275,7 +275,7 @@ impl Dispatcher {
     pub(super) fn became_live(&mut self, id: GroupId) {
         for index in self.targets_of(id) {
             if let Some(target) = self.outputs.target_mut(index) {
-                target.filled = true;
+                target.has_just_finished_snapshot = true;
                 target.dirty = true;
             }
         }

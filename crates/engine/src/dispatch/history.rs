@@ -1,5 +1,5 @@
-//! Builds the [`History`] that is stored with each checkpoint: a fingerprint of the binlog read so far, and MariaDB's
-//! GTID states.
+//! Builds the [`BinlogFingerprint`] that is stored with each checkpoint. It describes the binlog read so far, and has
+//! MariaDB's GTID states.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -7,7 +7,7 @@ use std::sync::Arc;
 use millstream_binlog::{Gtid, MariaGtid, MariaGtidList, Position};
 
 use crate::delivery::{EpochRecord, SourceOffset, TargetOffset, TxnId};
-use crate::offset::history::{Fingerprint, GtidsAt, History, ReadPosition, table_map_time};
+use crate::offset::history::{BinlogFingerprint, Fingerprint, GtidsAt, ReadPosition, table_map_time};
 
 /// The maximum number of positions whose MariaDB GTID states are kept in memory. Many are needed only while an XA
 /// transaction stays prepared for a long time.
@@ -30,9 +30,9 @@ struct Seen {
 #[derive(Default)]
 pub(crate) struct HistoryTracker {
     /// The binlog position and fingerprint as of the last closed epoch.
-    closed: History,
+    closed: BinlogFingerprint,
     /// The position and fingerprint at the last call of `settle`. `latest` may be newer.
-    now: History,
+    now: BinlogFingerprint,
     /// The file that is being read, and its creation time.
     file: Option<(Arc<str>, u32)>,
     open: Option<Seen>,
@@ -48,10 +48,10 @@ pub(crate) struct HistoryTracker {
 
 impl HistoryTracker {
     /// Creates a tracker that continues from the `stored` binlog fingerprint, for a stream that begins at `begin`.
-    pub(crate) fn new(stored: History, begin: &SourceOffset) -> Self {
+    pub(crate) fn new(stored: BinlogFingerprint, begin: &SourceOffset) -> Self {
         let positions: BTreeMap<_, _> = stored.gtids.iter().map(|at| (at.position.clone(), at.clone())).collect();
         let state = begin.place().and_then(|begin| positions.get(&begin.position)?.state.parse().ok());
-        let now = History { gtids: Vec::new(), ..stored.clone() };
+        let now = BinlogFingerprint { gtids: Vec::new(), ..stored.clone() };
         let pinned = positions.keys().cloned().collect();
         Self { closed: stored, now, state, positions, pinned, ..Self::default() }
     }
@@ -126,9 +126,9 @@ impl HistoryTracker {
         }
     }
 
-    /// Records the GTID state after the open transaction. Returns the `History` that must be stored before a table's
+    /// Records the GTID state after the open transaction. Returns the fingerprint that must be stored before a table's
     /// state refers to `end`.
-    pub(crate) fn note_end(&mut self, end: &TargetOffset) -> Option<History> {
+    pub(crate) fn note_end(&mut self, end: &TargetOffset) -> Option<BinlogFingerprint> {
         let mut state = self.state.clone()?;
         let position = end.passed.place()?.position.clone();
         let Id::MariaDb(gtid) = self.open?.id else { return None };
@@ -142,7 +142,7 @@ impl HistoryTracker {
     }
 
     /// The binlog fingerprint for a stream that has read up to `position`, without GTID states.
-    pub(crate) fn at(&self, position: Option<&Position>) -> History {
+    pub(crate) fn at(&self, position: Option<&Position>) -> BinlogFingerprint {
         let Some((file, created)) = &self.file else { return self.now.clone() };
         let Some(position) = position else { return self.now.clone() };
 
@@ -154,7 +154,7 @@ impl HistoryTracker {
 
         let earlier = self.now.read.as_ref().filter(|read| read.position.file == position.file);
         let last_offset = self.latest.map(|seen| seen.offset).or_else(|| earlier?.last_offset);
-        History {
+        BinlogFingerprint {
             read: Some(ReadPosition { position: position.clone(), created: *created, last_offset }),
             last: self.latest.map(fingerprint).or_else(|| self.now.last.clone()),
             gtids: Vec::new(),
@@ -171,7 +171,7 @@ impl HistoryTracker {
     pub(super) fn close(&mut self, end: &TargetOffset, position: Option<&Position>) {
         self.note(end);
         self.settle(position);
-        self.closed = History { gtids: core::mem::take(&mut self.closed.gtids), ..self.now.clone() };
+        self.closed = BinlogFingerprint { gtids: core::mem::take(&mut self.closed.gtids), ..self.now.clone() };
     }
 
     /// Returns the binlog fingerprint and GTID states to store with the closed epoch's checkpoint. `others` are the
@@ -180,7 +180,7 @@ impl HistoryTracker {
         &mut self,
         record: &'a EpochRecord,
         others: impl Iterator<Item = &'a TargetOffset>,
-    ) -> History {
+    ) -> BinlogFingerprint {
         if self.state.is_none() {
             return self.closed.clone();
         }

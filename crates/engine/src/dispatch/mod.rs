@@ -37,7 +37,7 @@ use millstream_binlog::{EventDecoder, Position, SharedRow, TableSchema};
 use rustc_hash::FxHashMap;
 use smallvec::SmallVec;
 
-pub(crate) use accessors::{Carried, ReadChunk};
+pub(crate) use accessors::{ReadChunk, StartSettings};
 pub(crate) use cursor::CursorId;
 
 use cursor::Cursor;
@@ -45,7 +45,7 @@ pub(crate) use groups::{Detached, LOGGED_TABLES};
 pub(crate) use history::HistoryTracker;
 pub(crate) use parking::Role;
 use statements::StatementNotes;
-pub(crate) use statements::{ChangedTable, Held};
+pub(crate) use statements::{ChangedTable, PendingStatement};
 use transaction::{GtidText, Names};
 pub(crate) use xa::Xa;
 
@@ -167,7 +167,7 @@ const INNER_EVENTS_PER_TURN: usize = 64;
 
 /// The transaction state after an event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Flow {
+pub(crate) enum TransactionState {
     /// A transaction is open.
     Inside,
     /// No transaction is open.
@@ -186,16 +186,17 @@ pub(crate) trait Wanted: Send + Sync {
 /// It owns the pure state of a running pipeline: the cursors, [`Merge`], [`Topology`], [`Batcher`] and [`Delivery`]. It
 /// never waits. What it needs from outside, it leaves for the driver to collect, in this order:
 ///
-/// 1. Pass an event to [`handle_event`](Self::handle_event). While [`is_paused`](Self::is_paused), call
-///    [`resume`](Self::resume) instead.
-/// 2. If it [`is_waiting`](Self::is_waiting), supply what the event needs: a decision on
-///    [`take_proposed`](Self::take_proposed), an answer to [`take_question`](Self::take_question), or collation weights.
+/// 1. Pass an event to [`handle_event`](Self::handle_event). While the dispatcher
+///    [`has_unfinished_event`](Self::has_unfinished_event), call [`resume`](Self::resume) instead.
+/// 2. If it [`awaits_source_query`](Self::awaits_source_query), supply what the event needs: a decision on
+///    [`proposed_change`](Self::proposed_change), an answer to [`take_question`](Self::take_question), or
+///    collation weights.
 /// 3. Apply its table events ([`next_event`](Self::next_event)), and send its sealed loads. A failed target must be
 ///    stored as quarantined before any checkpoint passes its row.
 /// 4. Between transactions, call [`emit_ready_chunks`](Self::emit_ready_chunks), and
 ///    [`close_epoch`](Self::close_epoch) when an epoch is due.
-/// 5. If a statement [`is_held`](Self::is_held), pass no more events. Once its tables are committed, apply it and
-///    [`pass`](Self::pass) it, or [`park`](Self::park) them.
+/// 5. If a [`statement_awaits_commits`](Self::statement_awaits_commits), pass no more events. Once its tables are
+///    committed, apply it and call [`finish_statement`](Self::finish_statement), or [`park`](Self::park) them.
 ///
 /// Events go to the active cursor. That is the main one, except between two calls of [`switch`](Self::switch).
 pub(crate) struct Dispatcher {
@@ -397,7 +398,7 @@ impl Dispatcher {
     pub(crate) fn handle_event(
         &mut self,
         raw: Result<EventRef<'_>, millstream_binlog::Error>,
-    ) -> Result<Flow, RunError> {
+    ) -> Result<TransactionState, RunError> {
         let raw = raw.map_err(|e| self.decode_error(e))?;
         let decoded = match raw {
             EventRef { inner: true, .. } => self.cursor.decoder.decode_inner(raw.bytes),
@@ -431,7 +432,11 @@ impl Dispatcher {
 
     /// Handles a decoding error. The event is corrupt, unless the reader has deliberately kept only its start.
     #[cold]
-    fn handle_undecodable(&mut self, raw: EventRef<'_>, e: millstream_binlog::Error) -> Result<Flow, RunError> {
+    fn handle_undecodable(
+        &mut self,
+        raw: EventRef<'_>,
+        e: millstream_binlog::Error,
+    ) -> Result<TransactionState, RunError> {
         let header = unwanted::skipped(raw.bytes).ok_or_else(|| self.decode_error(e))?;
         self.note_skipped(raw.bytes)?;
         if !raw.inner {
@@ -470,28 +475,28 @@ impl Dispatcher {
         done
     }
 
-    const fn transaction_state(&self) -> Flow {
-        if self.cursor.is_inside() { Flow::Inside } else { Flow::Boundary }
+    const fn transaction_state(&self) -> TransactionState {
+        if self.cursor.is_inside() { TransactionState::Inside } else { TransactionState::Boundary }
     }
 
     /// Whether an event is pending or buffered rows are being processed. If so, call [`Self::resume`] before the next event.
-    pub(crate) const fn is_paused(&self) -> bool {
-        self.cursor.is_paused()
+    pub(crate) const fn has_unfinished_event(&self) -> bool {
+        self.cursor.has_unfinished_event()
     }
 
     /// Whether the stream is blocked on collation weights or on a catalog query.
-    pub(crate) const fn is_waiting(&self) -> bool {
-        self.cursor.is_waiting()
+    pub(crate) const fn awaits_source_query(&self) -> bool {
+        self.cursor.awaits_source_query()
     }
 
     fn keep_if_waiting(&mut self, raw: EventRef<'_>) {
-        if self.is_waiting() {
+        if self.awaits_source_query() {
             self.cursor.pending_event = Some(PendingEvent { raw: raw.share(), inner: raw.inner });
         }
     }
 
     /// Processes the pending event, or the next buffered rows.
-    pub(crate) fn resume(&mut self) -> Result<Flow, RunError> {
+    pub(crate) fn resume(&mut self) -> Result<TransactionState, RunError> {
         if let Some(PendingEvent { raw, inner }) = self.cursor.pending_event.take() {
             let event =
                 if inner { self.cursor.decoder.decode_inner(&raw) } else { self.cursor.decoder.decode_again(&raw) };

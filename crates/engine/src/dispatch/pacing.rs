@@ -47,18 +47,18 @@ impl Dispatcher {
             t.throttle.set_behind(late.contains(&t.lane()));
 
             if let Some(is_due) = bulk.get(&t.lane()) {
-                t.held = match t.loads {
+                t.is_skipped_by_epoch = match t.loads {
                     0 => t.gate.holds_loads() || !is_due && (waits || t.throttle.is_behind()),
                     _ => t.may_be_held() && !t.gate.holds_loads() && !is_due && waits,
                 };
-                if !t.held {
+                if !t.is_skipped_by_epoch {
                     t.throttle.taken(now);
                 }
                 continue;
             }
 
             let urgent = close_soon && t.partial_updates;
-            t.held = if t.loads > 0 {
+            t.is_skipped_by_epoch = if t.loads > 0 {
                 // A target that already has loads in this epoch cannot be skipped.
                 false
             } else if t.gate.holds_loads() || t.throttle.is_behind() && !urgent {
@@ -69,7 +69,7 @@ impl Dispatcher {
                 // loads leave no transaction open.
                 false
             } else if urgent
-                || t.filled
+                || t.has_just_finished_snapshot
                 || t.throttle.is_due(close, now, schedule.tick(), schedule.gap(&t.database, t.no))
             {
                 let n = open.entry(t.database.clone()).or_default();
@@ -82,7 +82,7 @@ impl Dispatcher {
             } else {
                 true
             };
-            if t.held || !waits && t.loads == 0 {
+            if t.is_skipped_by_epoch || !waits && t.loads == 0 {
                 continue;
             }
 
@@ -91,7 +91,7 @@ impl Dispatcher {
                 lane.loads = lane.loads.max(t.loads);
                 lane.has_rows |= waits;
                 lane.is_urgent |= urgent;
-                lane.is_hurried |= t.filled || t.throttle.is_due(Close::Overflow, now, 0, 0);
+                lane.is_hurried |= t.has_just_finished_snapshot || t.throttle.is_due(Close::Overflow, now, 0, 0);
                 lane.shards.push(i);
             } else {
                 t.throttle.taken(now);
@@ -120,7 +120,7 @@ impl Dispatcher {
             }
             for i in lane.shards {
                 let Some(t) = self.outputs.target_mut(i) else { continue };
-                t.held = !goes;
+                t.is_skipped_by_epoch = !goes;
                 if goes {
                     t.throttle.taken(now);
                 }
@@ -133,13 +133,13 @@ impl Dispatcher {
 
     /// Postpones the loads of a target, and of the other shards of its table, so that the closed epoch can commit
     /// without them. Returns the target's index, or `None` if it does not block the epoch.
-    pub(crate) fn put_off(&mut self, target: TargetNo) -> Option<TargetIndex> {
+    pub(crate) fn postpone_loads(&mut self, target: TargetNo) -> Option<TargetIndex> {
         let index = self.outputs.index_of(target)?;
         let all = self.delivery.put_off_lane(target);
         let is_any = !all.is_empty();
 
         for (no, off) in all {
-            if self.numbered(no).is_some_and(|target| self.reads(target.source)) {
+            if self.target_by_number(no).is_some_and(|target| self.reads(target.source)) {
                 self.cursor.xa.places.stands(&off.stands.passed);
             }
             let Some(target) = self.outputs.index_of(no).and_then(|index| self.outputs.target_mut(index)) else {
@@ -164,7 +164,7 @@ impl Dispatcher {
         let one_of_each: BTreeMap<TargetNo, TargetNo> =
             late.filter_map(|(_, t)| Some((t.shared_lane?, t.no))).collect();
         for no in one_of_each.into_values() {
-            self.put_off(no);
+            self.postpone_loads(no);
         }
     }
 }

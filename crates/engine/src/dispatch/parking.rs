@@ -71,7 +71,7 @@ impl Dispatcher {
     }
 
     pub(crate) fn targets_of_table(&self, table: TableIndex) -> impl Iterator<Item = &AttachedTarget> {
-        self.of_table(table).into_iter().filter_map(|index| self.target(index))
+        self.target_indexes(table).into_iter().filter_map(|index| self.target(index))
     }
 
     pub(crate) fn groups_of(&self, table: TableIndex) -> Vec<GroupId> {
@@ -87,7 +87,7 @@ impl Dispatcher {
 
     /// Whether a table has received part of a transaction. It can then be parked only by discarding its rows.
     pub(crate) fn is_partly_changed(&self, table: TableIndex) -> bool {
-        self.here(table).partial.is_some_and(|partial| partial.rows > 0)
+        self.offset_of(table).partial.is_some_and(|partial| partial.rows > 0)
     }
 
     /// The position of a table's earliest target at the end of the last closed epoch.
@@ -101,7 +101,7 @@ impl Dispatcher {
         let stored = self.table(table).and_then(|t| self.topology.parking(&QualifiedName::of(&t.schema)));
         let xa = &self.cursor_of(CursorId::Main).0.xa;
         let closed = self.closed_offset(table);
-        let own = |offset| xa.without_others(&self.qualified(table).ok()?, offset);
+        let own = |offset| xa.without_others(&self.qualified_name(table).ok()?, offset);
         match stored {
             Some(parking) => parking.xa.clone(),
             None if self.is_durable(table) => {
@@ -117,7 +117,7 @@ impl Dispatcher {
     }
 
     pub(super) fn mark_dirty(&mut self, table: TableIndex) {
-        for index in self.of_table(table) {
+        for index in self.target_indexes(table) {
             if let Some(target) = self.target_mut(index) {
                 target.dirty = true;
             }
@@ -132,7 +132,7 @@ impl Dispatcher {
                 && *self.merge.processed() != self.closed_at.passed
                 && !self.delivery.is_late(t.no)
         };
-        let all = self.parked.keys().flat_map(|table| self.of_table(*table));
+        let all = self.parked.keys().flat_map(|table| self.target_indexes(*table));
         let left = BTreeSet::from_iter(all.filter(|index| self.target(*index).is_some_and(is_left)));
 
         for index in &left {
@@ -160,8 +160,8 @@ impl Dispatcher {
             let groups = this.groups_of(table);
             this.history.note(&TargetOffset::boundary(here.clone()));
 
-            let is_unaffected =
-                this.cursor.is_main() && this.qualified(table).is_ok_and(|name| !this.cursor.xa.has_changed(&name));
+            let is_unaffected = this.cursor.is_main()
+                && this.qualified_name(table).is_ok_and(|name| !this.cursor.xa.has_changed(&name));
             let own = this.cursor.xa.tracker.place_without_rows(&here).filter(|_| is_unaffected);
             let next = this.milestone().filter(|_| this.has_reached(table));
             let next = next.map(|next| Milestone { xa: own.unwrap_or(next.xa), ..next });
@@ -319,7 +319,7 @@ impl Dispatcher {
     pub(crate) fn statement_tables(&self, id: CursorId) -> impl Iterator<Item = TableIndex> {
         let exists = id == CursorId::Main || self.other.is_some();
         let held = self.cursor_of(id).0.statements.held.as_ref().filter(|_| exists);
-        held.into_iter().flat_map(|held| &held.tables).filter_map(|changed| self.served(&changed.name))
+        held.into_iter().flat_map(|held| &held.tables).filter_map(|changed| self.table_index(&changed.name))
     }
 
     /// The tables about which the main or the catch-up cursor waits for the catalog. Once they are parked, the main
@@ -349,7 +349,7 @@ impl Dispatcher {
 
         let mut offset = record.previous.passed.clone();
         for change in &record.targets {
-            if self.numbered(change.target).is_some_and(counts)
+            if self.target_by_number(change.target).is_some_and(counts)
                 && let Some(at) = &change.previous.ahead
             {
                 offset.intersect(&at.passed);

@@ -239,7 +239,8 @@ impl Dispatcher {
     /// Whether the rows can go to the encoder pool: their table is live, and no load will be sealed between them.
     fn may_use_encoder_pool(&self, table: TableIndex, rows: &RowsEvent<'_>) -> bool {
         let small = rows.data().len() <= LARGE_EVENT && rows.is_full_image() && !rows.is_partial();
-        let takes = |group: &Group| group.emits_all && group.targets.iter().all(|t| self.outputs.takes_lines(*t));
+        let takes =
+            |group: &Group| group.emits_all && group.targets.iter().all(|t| self.outputs.may_use_encoder_pool(*t));
         small && self.cursor.interrupted.is_none() && self.tables.get(table).is_some_and(|t| t.groups.iter().all(takes))
     }
 
@@ -483,12 +484,14 @@ impl Dispatcher {
                         let was = || before.as_ref().map(RowImage::values);
                         let now = || after.as_ref().map(RowImage::values);
                         // The JSON Lines sink writes the before image as well as the after image.
-                        let also = before.as_ref().filter(|_| outputs.keeps_rows(*target)).map_or(0, RowImage::size);
+                        let also =
+                            before.as_ref().filter(|_| outputs.defers_scan_rows(*target)).map_or(0, RowImage::size);
                         let size = image.size().max(also);
                         let is_shaped = outputs.is_shaped(*target);
 
                         if whole.is_some() {
-                            let waits = outputs.target(*target).map_or(DeferPolicy::Nothing, AttachedTarget::waits);
+                            let waits =
+                                outputs.target(*target).map_or(DeferPolicy::Nothing, AttachedTarget::defer_policy);
                             if !is_shaped && merge.is_behind_rows(waits, op == Op::Delete) {
                                 outputs.defer(*target, &meta, size, was, now)?;
                                 continue;
@@ -507,7 +510,7 @@ impl Dispatcher {
                         if is_shaped {
                             // The shape may change the operation, which decides whether the change is deferred until
                             // the full table scan ends.
-                            let policy = whole.and_then(|_| outputs.target(*target)).map(AttachedTarget::waits);
+                            let policy = whole.and_then(|_| outputs.target(*target)).map(AttachedTarget::defer_policy);
                             let waits =
                                 |op| policy.is_some_and(|policy| merge.is_behind_rows(policy, op == Op::Delete));
                             outputs.emit_shaped(

@@ -51,7 +51,7 @@ pub(crate) struct Statements {
     waits: bool,
     /// Set if the pending statement may need no change to any target.
     proposal: Option<Proposal>,
-    pub(super) held: Option<Held>,
+    pub(super) held: Option<PendingStatement>,
     /// The temporary tables that have the same name as a captured table, each with the ID of its source session.
     temporary: BTreeSet<(u32, QualifiedName)>,
     pub(super) migrations: Migrations,
@@ -107,14 +107,14 @@ impl Statements {
 }
 
 /// A statement that is held until everything before it is committed.
-pub(crate) struct Held {
+pub(crate) struct PendingStatement {
     transaction: Transaction,
     pub(crate) tables: Vec<ChangedTable>,
     /// The JSON Lines events to write for the statement.
     events: events::Events,
 }
 
-impl Held {
+impl PendingStatement {
     pub(super) const fn txn(&self) -> &TxnId {
         &self.transaction.origin.txn
     }
@@ -415,7 +415,7 @@ impl Dispatcher {
                 if e.copied && e.rows == Rows::Same && self.tables.get(table).is_some_and(|t| *t.schema == e.schema));
             let stops = !is_change && !is_only_copied && !self.follows_changes(table);
             // A requested rebuild takes the table's new schema from the catalog.
-            if stops && !self.topology.request(&self.qualified(table)?).rebuild {
+            if stops && !self.topology.request(&self.qualified_name(table)?).rebuild {
                 return Err(self
                     .stop_for(
                         StopReason::Statement,
@@ -429,7 +429,7 @@ impl Dispatcher {
 
             let reason = format!("{}: {text:?}", harm.what);
             tables.push(ChangedTable {
-                name: self.qualified(table)?,
+                name: self.qualified_name(table)?,
                 reason,
                 gone: harm.gone,
                 renamed: None,
@@ -439,7 +439,7 @@ impl Dispatcher {
             });
         }
 
-        let lost = tables.iter().filter(|t| t.follow == Follow::LeaveOut).filter_map(|t| self.served(&t.name));
+        let lost = tables.iter().filter(|t| t.follow == Follow::LeaveOut).filter_map(|t| self.table_index(&t.name));
         let lost: Vec<TableIndex> = lost.collect();
         if !self.may_continue_without(&lost) {
             let what = abbreviated_list(tables.into_iter().map(|table| table.what));
@@ -460,7 +460,7 @@ impl Dispatcher {
         let reason = text.to_owned();
         let statement = text.to_owned();
         Some(ChangedTable {
-            name: self.qualified(table).ok()?,
+            name: self.qualified_name(table).ok()?,
             reason,
             gone: false,
             renamed: None,
@@ -479,12 +479,12 @@ impl Dispatcher {
             && let Some(transaction) = self.cursor.transaction.take()
         {
             self.cursor.interrupted = None;
-            self.cursor.statements.held = Some(Held { transaction, tables, events });
+            self.cursor.statements.held = Some(PendingStatement { transaction, tables, events });
             return Ok(());
         }
 
         for changed in tables {
-            match self.served(&changed.name) {
+            match self.table_index(&changed.name) {
                 Some(table) if changed.follow == Follow::LeaveOut => {
                     self.fail_table(table, StopReason::Statement, &changed.reason)
                 }
@@ -506,7 +506,7 @@ impl Dispatcher {
         })
     }
 
-    pub(crate) fn qualified(&self, table: TableIndex) -> Result<QualifiedName, RunError> {
+    pub(crate) fn qualified_name(&self, table: TableIndex) -> Result<QualifiedName, RunError> {
         let found = self
             .tables
             .get(table)
@@ -515,7 +515,7 @@ impl Dispatcher {
     }
 
     /// A table's position after it has applied the statement.
-    pub(crate) fn behind(&self, held: &Held) -> TargetOffset {
+    pub(crate) fn offset_after(&self, held: &PendingStatement) -> TargetOffset {
         let mut passed = self.merge.processed().clone();
         passed.pass(&held.transaction.origin.txn, &self.position());
         TargetOffset::boundary(passed)
@@ -529,12 +529,13 @@ impl Dispatcher {
 
     /// Handles a table whose rows can no longer be decoded: reloads its schema, quarantines it, or stops the run.
     pub(crate) fn handle_schema_mismatch(&mut self, table: TableIndex, what: &str) -> Result<(), RunError> {
-        let indexes = self.of_table(table);
+        let indexes = self.target_indexes(table);
         let targets = || indexes.iter().filter_map(|index| self.target(*index));
         let can_rebuild = targets().all(|t| t.staging.is_none()) && targets().any(|t| t.mode.mirrors_source());
 
         if self.follows_changes(table) && can_rebuild {
-            self.events.push_back(TableEvent::RowsDoNotMatch { table: self.qualified(table)?, what: what.to_owned() });
+            self.events
+                .push_back(TableEvent::RowsDoNotMatch { table: self.qualified_name(table)?, what: what.to_owned() });
         } else if self.may_continue_without(&[table]) {
             self.fail_table(table, StopReason::Statement, what);
         } else {
@@ -545,7 +546,7 @@ impl Dispatcher {
 
     /// Fails all targets of a table.
     pub(crate) fn fail_table(&mut self, table: TableIndex, why: StopReason, text: &str) {
-        for target in self.of_table(table) {
+        for target in self.target_indexes(table) {
             self.outputs.fail(target, TargetFailure { why, text: text.to_owned(), cause: FailureScope::Source }, None);
         }
     }
@@ -562,7 +563,7 @@ impl Dispatcher {
 
     /// Takes the schema change that may need no work in any target.
     #[inline(always)]
-    pub(crate) fn take_proposed(&self) -> Option<ChangedTable> {
+    pub(crate) fn proposed_change(&self) -> Option<ChangedTable> {
         if let Some(Proposal::Made(left)) = &self.cursor.statements.proposal { Some(left.clone()) } else { None }
     }
 
@@ -576,7 +577,7 @@ impl Dispatcher {
     }
 
     /// Stores the result of a catalog query.
-    pub(crate) fn learn(&mut self, facts: Facts) {
+    pub(crate) fn catalog_answered(&mut self, facts: Facts) {
         self.cursor.statements.facts.learn(facts);
         self.end_question();
     }
@@ -594,12 +595,12 @@ impl Dispatcher {
     }
 
     /// Whether a statement waits until everything before it is committed.
-    pub(crate) const fn is_held(&self) -> bool {
+    pub(crate) const fn statement_awaits_commits(&self) -> bool {
         self.cursor.statements.held.is_some()
     }
 
     /// The tables that the pending statement changes.
-    pub(crate) fn held_tables(&self) -> &[ChangedTable] {
+    pub(crate) fn statement_changes(&self) -> &[ChangedTable] {
         self.cursor.statements.held.as_ref().map_or(&[], |held| &held.tables)
     }
 
@@ -611,12 +612,12 @@ impl Dispatcher {
         Some(Departed { txn: Some(held.txn().clone()), ..changed.departure() })
     }
 
-    /// Takes the pending statement. After its tables are handled, [`pass`](Self::pass) continues past it.
-    pub(crate) fn take_held(&mut self) -> Option<Held> {
+    /// Takes the pending statement. After its tables are handled, [`Self::finish_statement`] continues past it.
+    pub(crate) fn take_statement(&mut self) -> Option<PendingStatement> {
         self.cursor.statements.held.take()
     }
 
-    pub(crate) fn pass(&mut self, held: Held) -> Result<(), RunError> {
+    pub(crate) fn finish_statement(&mut self, held: PendingStatement) -> Result<(), RunError> {
         self.cursor.transaction = Some(held.transaction);
         self.write_events(&held.events)?;
         self.statement_done()

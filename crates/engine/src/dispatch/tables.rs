@@ -99,7 +99,7 @@ impl Dispatcher {
                     // A table may be quarantined before it applies this statement.
                     let misses = |name| {
                         self.topology.is_idle(name)
-                            || self.served(name).is_some_and(|table| !self.reads(table) || !self.has_passed(table))
+                            || self.table_index(name).is_some_and(|table| !self.reads(table) || !self.has_passed(table))
                     };
                     let idle = name.filter(|name| alter.loses_partition() && misses(name));
                     self.events.extend(idle.cloned().map(TableEvent::PartitionDropped));

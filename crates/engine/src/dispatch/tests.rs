@@ -37,7 +37,7 @@ impl Wanted for Nothing {
 }
 
 impl Dispatcher {
-    fn event(&mut self, raw: &Bytes) -> Result<Flow, RunError> {
+    fn event(&mut self, raw: &Bytes) -> Result<TransactionState, RunError> {
         self.handle_event(Ok(EventRef::whole(raw, false)))
     }
 }
@@ -211,7 +211,7 @@ fn transactions_without_gtids_are_identified_by_start_position() {
         let mut dispatcher = core_at(place(500).into());
         dispatcher.event(&rotate("binlog.000001")).unwrap();
         let begin = 1000 - first.len() as u64;
-        assert_eq!(dispatcher.event(&first).unwrap(), Flow::Inside);
+        assert_eq!(dispatcher.event(&first).unwrap(), TransactionState::Inside);
         assert_eq!(dispatcher.open_transaction(), Some(TxnId::At(place(begin))));
         assert_eq!(dispatcher.merge.processed(), &place(500).into(), "it is not over");
         for raw in &rest {
@@ -223,7 +223,7 @@ fn transactions_without_gtids_are_identified_by_start_position() {
     // A standalone statement from a server that logs no GTID events.
     let mut dispatcher = core_at(place(4).into());
     dispatcher.event(&rotate("binlog.000001")).unwrap();
-    assert_eq!(dispatcher.event(&query("CREATE DATABASE x", 1200)).unwrap(), Flow::Boundary);
+    assert_eq!(dispatcher.event(&query("CREATE DATABASE x", 1200)).unwrap(), TransactionState::Boundary);
     assert_eq!(dispatcher.merge.processed(), &place(1200).into());
     // After a rotation, the position moves to the new file, so the old file is no longer needed.
     dispatcher.event(&rotate("binlog.000002")).unwrap();
@@ -285,13 +285,13 @@ fn target(no: u32, schema: &TableSchema, mode: TableMode) -> AttachedTarget {
         long: Pieces::default(),
         deferred: crate::sink::batch::deferred::Deferred::default(),
         throttle: Throttle::default(),
-        held: false,
+        is_skipped_by_epoch: false,
         gate: crate::topology::Gate::OPEN,
         partial_updates: false,
         created: false,
         has_scan_rows: false,
-        gathered: false,
-        filled: false,
+        has_rows_from_alter: false,
+        has_just_finished_snapshot: false,
         filled_in: 0,
         sealed_state: None,
         repeats_keys: false,

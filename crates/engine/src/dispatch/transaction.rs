@@ -156,7 +156,7 @@ impl Dispatcher {
 
     #[inline]
     pub(crate) fn advance(&mut self) {
-        if self.cursor.transaction.is_none() && !self.is_held() && !self.cursor.awaits_main() {
+        if self.cursor.transaction.is_none() && !self.statement_awaits_commits() && !self.cursor.awaits_main() {
             self.cursor.xa.tracker.passed(self.cursor.at.position());
             self.merge.advance_to(self.cursor.at.position());
         }

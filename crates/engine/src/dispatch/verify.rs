@@ -293,7 +293,7 @@ impl Dispatcher {
 
             let Some(tap) = slot else { continue };
             let is_same = self.table(tap.table).is_some_and(|table| Arc::ptr_eq(&table.access, &tap.access));
-            let is_named = self.held_tables().iter().any(|left| self.served(&left.name) == Some(tap.table));
+            let is_named = self.statement_changes().iter().any(|left| self.table_index(&left.name) == Some(tap.table));
             if is_named || !is_same || !self.target(tap.target).is_some_and(|target| self.is_steady(target)) {
                 tap.tapped = Tapped::default();
                 tap.broken = Some(TapBroken::TableChanged);
@@ -326,7 +326,7 @@ impl Dispatcher {
         }
 
         self.outputs.accept(target, 1);
-        self.outputs.emit_as_it_is(target, &meta, 0, row)
+        self.outputs.emit_unshaped(target, &meta, 0, row)
     }
 
     /// Emits a repair for a row of about `bytes` that a cascade has changed. It is treated like a change in the binlog.
@@ -342,6 +342,6 @@ impl Dispatcher {
         let meta = RowMeta { seq, op, gtid: None, file: &at.file, pos: at.offset, row: 0, ts_micros: None };
 
         self.outputs.accept(target, 1);
-        self.outputs.emit_as_it_is(target, &meta, bytes, row)
+        self.outputs.emit_unshaped(target, &meta, bytes, row)
     }
 }

@@ -516,7 +516,7 @@ impl Dispatcher {
             self.inflate_and_apply(&event, &raw)?;
             let inner = true;
             self.keep_if_waiting(EventRef::whole(&raw, inner));
-            if self.is_waiting() || self.outputs.has_uploads() || self.has_events() {
+            if self.awaits_source_query() || self.outputs.has_uploads() || self.has_events() {
                 break;
             }
         }

@@ -8,7 +8,7 @@ use crate::offset::source::position_text;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct History {
+pub(crate) struct BinlogFingerprint {
     pub(crate) read: Option<ReadPosition>,
     pub(crate) last: Option<Fingerprint>,
     /// MariaDB: the GTIDs at the positions that the state refers to.
@@ -23,7 +23,7 @@ pub(crate) struct ReadPosition {
     pub(crate) position: Position,
     /// When the file was created, in Unix seconds.
     pub(crate) created: u32,
-    /// The offset of the last fingerprinted transaction ([`History::last`]), if it is in this file.
+    /// The offset of the last fingerprinted transaction ([`BinlogFingerprint::last`]), if it is in this file.
     pub(crate) last_offset: Option<u64>,
 }
 

@@ -15,7 +15,7 @@ use crate::checkpoint::exposure::Exposure;
 use crate::checkpoint::{DynStore, MetadataKey, StoreError};
 use crate::delivery::TableMode;
 use crate::error::chain;
-use crate::schema::hidden::is_among;
+use crate::schema::hidden::has_column_name;
 use crate::schema::ident::QualifiedName;
 use crate::sink::doris::claims::Ledger;
 use crate::tasks::{Spec, Tasks};
@@ -85,8 +85,11 @@ async fn search_errors(client: &DorisClient, exposure: &Exposure) -> Result<Opti
         return Ok(None);
     }
     let escaped = |text: &str| text.replace('\\', "\\\\").replace('\'', "''");
-    let names =
-        exposure.earlier_names.iter().filter(|name| !is_among(name, &exposure.present)).chain([&exposure.column]);
+    let names = exposure
+        .earlier_names
+        .iter()
+        .filter(|name| !has_column_name(name, &exposure.present))
+        .chain([&exposure.column]);
     let has_name =
         Vec::from_iter(names.map(|name| format!("`row_key` LIKE '{0}=%' OR `row_key` LIKE '%, {0}=%'", escaped(name))));
     let condition = format!("`target_table` = '{}' AND ({})", escaped(target), has_name.join(" OR "));
@@ -146,7 +149,9 @@ impl ClearTextSearch {
                     it.known_shards.clone().filter(|_| !claims.is_some_and(|ledger| ledger.is_shared(&it.sink)));
                 if let Some(known) = &mut known_shards {
                     known.extend(
-                        topology.members(&it.sink).filter_map(|(_, member)| Some(member.shard.as_deref()?.to_owned())),
+                        topology
+                            .shards_of(&it.sink)
+                            .filter_map(|(_, member)| Some(member.shard.as_deref()?.to_owned())),
                     );
                     known.extend(
                         self.exposures()

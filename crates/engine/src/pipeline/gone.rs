@@ -52,7 +52,7 @@ impl Departure {
         (source, fate): (&QualifiedName, Fate<'_>),
         last_load: impl Fn(TargetNo, &QualifiedName) -> Option<Label>,
     ) -> Self {
-        let notes = topology.source(source).ok().map(SourceTable::past);
+        let notes = topology.source(source).ok().map(SourceTable::current_or_detached_notes);
         let keeps_any = notes.is_some_and(|notes| {
             notes.keeps_rows || notes.keeps_deleted || notes.kept_columns.iter().any(|name| name == DELETED_AT)
         });

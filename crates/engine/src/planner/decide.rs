@@ -13,7 +13,7 @@ use crate::config::on_existing::ExistingRows;
 use crate::delivery::TableMode;
 use crate::error::RunError;
 use crate::reason::StopReason;
-use crate::schema::hidden::is_among;
+use crate::schema::hidden::has_column_name;
 use crate::sink::doris::observed::Observed;
 use crate::sink::mapping::excluded_there;
 use crate::sink::mapping::partition;
@@ -149,7 +149,8 @@ impl Target<'_> {
         let mut differences = partition::differences(&self.spec.mapping(self.sink)?, &plan, found);
         // Do not report an excluded column as present in Doris if the Doris column only shares its name, and was
         // retained from a column that the source dropped earlier.
-        let is_kept = |at: &usize| schema.columns.get(*at).is_some_and(|c| is_among(&c.name, &self.notes.all_kept()));
+        let is_kept =
+            |at: &usize| schema.columns.get(*at).is_some_and(|c| has_column_name(&c.name, &self.notes.all_kept()));
         let excluded: Vec<usize> = self.spec.excluded.iter().copied().filter(|at| !is_kept(at)).collect();
         differences.extend(excluded_there(schema, &excluded, &plan, found));
         Ok(differences)

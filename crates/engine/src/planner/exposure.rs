@@ -7,7 +7,7 @@ use crate::checkpoint::exposure::Exposure;
 use crate::checkpoint::{PendingChanges, TableNotes};
 use crate::config::{Config, NameCase};
 use crate::delivery::TableMode;
-use crate::schema::hidden::is_among;
+use crate::schema::hidden::has_column_name;
 use crate::schema::ident::QualifiedName;
 use std::collections::BTreeMap;
 
@@ -19,7 +19,7 @@ fn hides(config: &Config, case: NameCase, table: (&str, &str), notes: &TableNote
     };
     let hidden = present(&protection.hidden());
     let lists = Vec::from_iter(protection.sections().iter().filter_map(|s| s.include.as_deref()).map(present));
-    move |column| is_among(column, &hidden) || lists.iter().any(|list| !is_among(column, list))
+    move |column| has_column_name(column, &hidden) || lists.iter().any(|list| !has_column_name(column, list))
 }
 
 /// Returns the `columns` that the second configuration masks or excludes, but the first does not. Needs no schema.

@@ -7,7 +7,7 @@ use super::spec::name;
 use crate::checkpoint::{PendingChanges, StoredState, TableNotes};
 use crate::config::{Config, NameCase};
 use crate::schema::catalog::Catalog;
-use crate::schema::hidden::{is_among, renamed_after};
+use crate::schema::hidden::{has_column_name, renamed_after};
 use crate::schema::lineage::{Ancestry, Lineage};
 use crate::sink::mapping::partition::is_dated;
 
@@ -53,11 +53,13 @@ pub(crate) fn reload(
         return;
     }
     let mut was = Vec::from_iter(columns.iter().map(|column| position(column, before)));
-    for (ordinal, old) in before.iter().enumerate().filter(|(_, old)| !is_among(old, &columns)) {
+    for (ordinal, old) in before.iter().enumerate().filter(|(_, old)| !has_column_name(old, &columns)) {
         let names = Vec::from_iter(named.iter().chain(&partitions).filter(|name| ancestry.was_called(old, name)));
         // Guessing the partition column's new name cannot expose data, unless the column is masked or excluded.
-        let is_guessed =
-            has_gap && before.len() == columns.len() && is_among(old, &partitions) && !is_among(old, &named);
+        let is_guessed = has_gap
+            && before.len() == columns.len()
+            && has_column_name(old, &partitions)
+            && !has_column_name(old, &named);
         let is_successor = |at: usize, column: &str| {
             is_guessed && at == ordinal && now.columns.get(at).is_some_and(|c| is_dated(&c.ty))
                 || names.iter().any(|name| ancestry.was_called(column, name))
@@ -77,14 +79,14 @@ pub(crate) fn reload(
     let replaced = Vec::from_iter(protection.sections().iter().flat_map(|s| &s.columns).map(|(name, _)| name.clone()));
     for name in &named {
         let successors = ancestry.successors(name, now);
-        notes.shaped.adopt(name, is_among(name, &replaced), &successors, now);
+        notes.shaped.adopt(name, has_column_name(name, &replaced), &successors, now);
         let suspects = rename_candidates(notes.shaped.present(name), &named, before, &columns).into_iter().flatten();
         let suspects = suspects.filter(|at| has_gap && !now.key.contains(at)).filter_map(|at| columns.get(at).cloned());
         let suspects = Vec::from_iter(suspects.chain(successors));
-        if is_among(name, &replaced) {
+        if has_column_name(name, &replaced) {
             notes.shaped.withhold(name, &suspects);
         }
-        if !suspects.is_empty() && is_among(name, &protection.excluded()) {
+        if !suspects.is_empty() && has_column_name(name, &protection.excluded()) {
             notes.excluded.extend(suspects.into_iter().chain([name.clone()]));
         }
     }
@@ -102,7 +104,7 @@ fn rename_candidates(name: &str, named: &[String], before: &[String], now: &[Str
     if old != new && now.get(old).is_some_and(|other| position(other, before) == Some(new)) {
         return Some(vec![old]);
     }
-    let is_fixed = |column: &String| is_among(column, before) && !is_among(column, named);
+    let is_fixed = |column: &String| has_column_name(column, before) && !has_column_name(column, named);
     let left = before.iter().take(old).rev().filter(|left| is_fixed(left)).find_map(|left| position(left, now));
     let place = now.iter().enumerate().skip_while(|(at, _)| Some(*at) <= left);
     let place = Vec::from_iter(place.take_while(|(at, column)| *at != new && !is_fixed(column)));
@@ -110,9 +112,16 @@ fn rename_candidates(name: &str, named: &[String], before: &[String], now: &[Str
     // such neighbor that has disappeared.
     let has_moved = place.last().is_none_or(|(at, _)| at.saturating_add(1) != new);
     let neighbors =
-        before.iter().take(old).rev().take_while(|left| !(has_moved || is_fixed(left) && is_among(left, now)));
-    let renamed = neighbors.filter(|left| !is_among(left, now)).count();
-    Some(place.into_iter().filter(|(_, column)| !is_among(column, before)).skip(renamed).map(|(at, _)| at).collect())
+        before.iter().take(old).rev().take_while(|left| !(has_moved || is_fixed(left) && has_column_name(left, now)));
+    let renamed = neighbors.filter(|left| !has_column_name(left, now)).count();
+    Some(
+        place
+            .into_iter()
+            .filter(|(_, column)| !has_column_name(column, before))
+            .skip(renamed)
+            .map(|(at, _)| at)
+            .collect(),
+    )
 }
 
 /// The masks, exclusions and filters that a renamed or copied table inherits from `table`.

@@ -17,7 +17,7 @@ use crate::reason::StopReason;
 use crate::schema::ident::QualifiedName;
 use crate::schema::shape::{Formula, Origin};
 use crate::sink::evolve::plan::Read;
-use crate::sink::evolve::reshape::{self, ColumnDefinition, Form, Recipe, Reshape, Situation};
+use crate::sink::evolve::reshape::{self, ColumnDefinition, Recipe, Reshape, TargetDefinition, TargetFacts};
 use crate::sink::mapping::values::is_timestamp;
 
 /// A target whose shape has changed.
@@ -72,7 +72,7 @@ pub(crate) fn settings_differ([old, new]: [&Config; 2], case: NameCase, (databas
 }
 
 /// Whether a table of the `old` shape has the key and the columns of the `new` one.
-fn holds(old: &Form, new: &Form) -> bool {
+fn holds(old: &TargetDefinition, new: &TargetDefinition) -> bool {
     let [old_key, new_key] = [old, new].map(|form| form.columns.iter().filter(|column| column.is_key));
     old_key.eq(new_key)
         && old.source_key == new.source_key
@@ -85,7 +85,7 @@ fn holds(old: &Form, new: &Form) -> bool {
 }
 
 /// The definition of a target under `config`.
-fn form(config: &Config, table: &TableSpec, sink: (&str, &str), mode: TableMode) -> Result<Form, RunError> {
+fn form(config: &Config, table: &TableSpec, sink: (&str, &str), mode: TableMode) -> Result<TargetDefinition, RunError> {
     let mapping = table.mapping(sink)?;
     let Shaping { zone, hash_key, .. } = config.shaping();
     let plan = table.plan(&mapping, sink, mode)?;
@@ -113,7 +113,12 @@ fn form(config: &Config, table: &TableSpec, sink: (&str, &str), mode: TableMode)
     };
     let filter = shape.filter.as_ref().map(computed).unwrap_or_default();
     let partition = mapping.partition.map(|(at, period)| (at, period.name().to_owned()));
-    let mut form = Form { filter, partition, commit_zone: zoned(mode.is_history()).zone, ..Form::default() };
+    let mut form = TargetDefinition {
+        filter,
+        partition,
+        commit_zone: zoned(mode.is_history()).zone,
+        ..TargetDefinition::default()
+    };
     form.source_key.clone_from(&table.schema.key);
     form.excluded = [table.excluded_names(), shape.omitted.clone()].concat();
     for (at, (column, origin)) in shape.schema.columns.iter().zip(&shape.origins).enumerate() {
@@ -235,7 +240,7 @@ fn plan_target(
     let has_other_values = outdates(false);
     reshaped.is_outdated = is_outdated;
     let rules = &configs[1].table_rules;
-    let situation = Situation {
+    let situation = TargetFacts {
         mode,
         policy: rules.schema(database, name, case),
         is_table: matches!(configs[1].sink, Sink::Doris(_)),
@@ -288,7 +293,7 @@ fn plan_target(
             // The resync that this history needs is requested already. A quarantine would skip the changes until then.
             Err(_) if mode.is_history() && request.is_any() && !request.discard => {
                 reshaped.fits = false;
-                reshape::plan([&old, &new], &Situation { is_rebuilding: true, ..situation }).transpose()
+                reshape::plan([&old, &new], &TargetFacts { is_rebuilding: true, ..situation }).transpose()
             }
             plan => plan.transpose(),
         },

@@ -7,7 +7,7 @@ use millstream_binlog::TableSchema;
 
 use crate::checkpoint::TableNotes;
 use crate::config::{Config, NameCase};
-use crate::schema::hidden::{is_among, renamed_after_gap};
+use crate::schema::hidden::{has_column_name, renamed_after_gap};
 use crate::schema::ident::QualifiedName;
 use crate::schema::lineage::Ancestry;
 use crate::schema::shape::ColumnHistory;
@@ -62,12 +62,12 @@ impl Siblings {
     }
 
     pub(crate) fn have(&self, column: &str) -> bool {
-        self.0.iter().any(|sibling| is_among(column, &sibling.columns))
+        self.0.iter().any(|sibling| has_column_name(column, &sibling.columns))
     }
 
     /// Returns the shards that have the column `name` or satisfy `remembers`, and the union of their column names.
     fn holders(&self, name: &str, remembers: impl Fn(&Sibling) -> bool) -> (Vec<&Sibling>, Vec<String>) {
-        let holders: Vec<_> = self.0.iter().filter(|s| is_among(name, &s.columns) || remembers(s)).collect();
+        let holders: Vec<_> = self.0.iter().filter(|s| has_column_name(name, &s.columns) || remembers(s)).collect();
         let columns: BTreeSet<&String> = holders.iter().flat_map(|holder| &holder.columns).collect();
         (holders, columns.into_iter().cloned().collect())
     }
@@ -76,9 +76,9 @@ impl Siblings {
     pub(crate) fn protect(&self, config: &Config, case: NameCase, schema: &TableSchema, notes: &mut TableNotes) {
         let table = (&*schema.database, &*schema.table);
         let columns: Vec<String> = schema.columns.iter().map(|column| column.name.clone()).collect();
-        let lacks = |name: &&String| !is_among(name, &columns);
+        let lacks = |name: &&String| !has_column_name(name, &columns);
         for name in config.table_rules.excluded_names(table.0, table.1, case).iter().filter(lacks) {
-            let (holders, known) = self.holders(name, |sibling| is_among(name, &sibling.excluded));
+            let (holders, known) = self.holders(name, |sibling| has_column_name(name, &sibling.excluded));
             let renamed: Vec<String> = holders.iter().flat_map(|holder| holder.excluded.clone()).collect();
             notes.excluded.extend(renamed_after_gap(core::slice::from_ref(name), &renamed, &known, schema));
         }

@@ -16,7 +16,7 @@ use crate::config::{Changes, Config, NameCase};
 use crate::error::RunError;
 use crate::reason::StopReason;
 use crate::schema::catalog::{Catalog, CatalogTable};
-use crate::schema::hidden::is_among;
+use crate::schema::hidden::has_column_name;
 use crate::schema::ident::QualifiedName;
 use crate::schema::trusted_key;
 
@@ -165,7 +165,7 @@ impl StartPlan {
         }
         // The configuration may refer to a key column by its old name.
         let configured = rules.key(&key.database, &key.table, case).unwrap_or_default();
-        let is_present = || configured.iter().all(|name| is_among(name, &stored.column_names()));
+        let is_present = || configured.iter().all(|name| has_column_name(name, &stored.column_names()));
         if let Err(why) = rules.has_key(&stored.schema, case)
             && (notes.since.is_none() || is_present())
         {
@@ -292,9 +292,11 @@ fn await_columns(start: Start<'_>, stored: &TableSchema, now: &TableSchema, note
         if !notes.shaped.awaits(new) || now.columns.iter().any(|column| column.name == *old) {
             continue;
         }
-        if is_among(new, is_excluded) && (is_among(old, was_excluded) || is_among(old, &notes.excluded)) {
+        if has_column_name(new, is_excluded)
+            && (has_column_name(old, was_excluded) || has_column_name(old, &notes.excluded))
+        {
             notes.excluded.extend([old.clone(), new.clone()]);
-        } else if is_among(old, &named) {
+        } else if has_column_name(old, &named) {
             notes.shaped.alias(new, old);
         }
     }

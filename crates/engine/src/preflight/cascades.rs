@@ -12,7 +12,7 @@ use crate::preflight::Findings;
 use crate::preflight::settings::Facts;
 use crate::schema::account::Account;
 use crate::schema::catalog::Catalog;
-use crate::schema::hidden::is_among;
+use crate::schema::hidden::has_column_name;
 use crate::schema::ident::QualifiedName;
 
 pub(super) async fn look(
@@ -45,9 +45,9 @@ pub(super) async fn look(
                 let mut columns = schema
                     .columns
                     .iter()
-                    .filter(|column| table.keys.iter().any(|key| is_among(&column.name, &key.columns)));
-                if let Some(column) =
-                    columns.find(|column| Lookup::of(column) == Lookup::Impossible || is_among(&column.name, &shaped))
+                    .filter(|column| table.keys.iter().any(|key| has_column_name(&column.name, &key.columns)));
+                if let Some(column) = columns
+                    .find(|column| Lookup::of(column) == Lookup::Impossible || has_column_name(&column.name, &shaped))
                 {
                     found.warnings.push(format!(
      "a foreign key cascade into {name} can need a comparison of the whole table, because of the collation or \

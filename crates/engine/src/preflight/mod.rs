@@ -359,7 +359,8 @@ impl Findings {
     fn may_have_lost(&self, database: &str, table: &str, column: &str) -> bool {
         let key = QualifiedName::new(database, table);
         let was_altered = self.notes.get(&key).is_some_and(|notes| *notes != TableNotes::default());
-        was_altered || self.columns.get(&key).is_none_or(|columns| crate::schema::hidden::is_among(column, columns))
+        was_altered
+            || self.columns.get(&key).is_none_or(|columns| crate::schema::hidden::has_column_name(column, columns))
     }
 
     /// Adds warnings without duplicates, since many tables may cause the same one.

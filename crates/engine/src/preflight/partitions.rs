@@ -7,7 +7,7 @@ use millstream_wire::{Connection, Error};
 use super::Findings;
 use crate::config::{Config, NameCase, OnInvalidDate, Partition, Sink};
 use crate::schema::catalog::Catalog;
-use crate::schema::hidden::is_among;
+use crate::schema::hidden::has_column_name;
 use crate::schema::ident::{quoted, text_literal};
 use crate::schema::lock_wait;
 use crate::sink::doris::tablets::{DEFAULT_LIMIT, is_near};
@@ -82,7 +82,9 @@ pub(super) fn unused(
     for (pattern, Partition { key, by, .. }) in config.all_partitions().filter(|(pattern, _)| !pattern.is_exact()) {
         let mut matching =
             targets.iter().filter(|((database, table), _)| pattern.matches(database, table, catalog.case));
-        if !matching.any(|(_, target)| target.columns.iter().any(|c| is_among(&c.name, core::slice::from_ref(by)))) {
+        if !matching
+            .any(|(_, target)| target.columns.iter().any(|c| has_column_name(&c.name, core::slice::from_ref(by))))
+        {
             // Only a warning after the first start, since DDL may have renamed or dropped the column.
             let list = if found.fresh { &mut found.problems } else { &mut found.warnings };
             list.push(format!(

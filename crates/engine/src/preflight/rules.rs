@@ -6,7 +6,7 @@ use crate::config::{Config, NameCase, Pattern, SnapshotMode, TableRule};
 use crate::preflight::Findings;
 use crate::schema::catalog::{Catalog, CatalogTable, doubt};
 use crate::schema::default::ColumnDefault;
-use crate::schema::hidden::{self, is_among};
+use crate::schema::hidden::{self, has_column_name};
 use crate::sink::mapping::values::is_timestamp;
 
 pub(super) fn check(config: &Config, catalog: &Catalog, found: &mut Findings) {
@@ -29,11 +29,12 @@ pub(super) fn check(config: &Config, catalog: &Catalog, found: &mut Findings) {
         let (own, shadowed): (Vec<_>, Vec<_>) = tables.iter().partition(|(index, _)| !decided.contains(index));
         decided.extend(own.iter().map(|(index, _)| *index));
         for column in columns {
-            let has =
-                |t: &CatalogTable| t.schema.columns.iter().any(|c| is_among(&c.name, core::slice::from_ref(column)));
+            let has = |t: &CatalogTable| {
+                t.schema.columns.iter().any(|c| has_column_name(&c.name, core::slice::from_ref(column)))
+            };
             let is_replicated = |t: &&CatalogTable| {
                 has(t)
-                    && !is_among(
+                    && !has_column_name(
                         column,
                         config.table_rules.excluded_names(&t.schema.database, &t.schema.table, catalog.case),
                     )
@@ -119,8 +120,8 @@ fn zone_warning<'t>(
     let words =
         Vec::from_iter(sql.split(|c: char| !c.is_alphanumeric() && c != '_').chain(sql.split('`')).map(str::to_owned));
     let columns = tables.flat_map(|table| &table.schema.columns).filter(|column| is_timestamp(column));
-    let name = columns.map(|column| &*column.name).chain(FUNCTIONS).find(|name| is_among(name, &words))?;
-    (!is_among("convert_tz", &words)).then(|| format!(
+    let name = columns.map(|column| &*column.name).chain(FUNCTIONS).find(|name| has_column_name(name, &words))?;
+    (!has_column_name("convert_tz", &words)).then(|| format!(
         "table[{i}].where evaluates {name} in UTC, but filters and targets use sink.time_zone. Convert local times: \
          CONVERT_TZ('2024-01-01', '{zone}', '+00:00')"
     ))
@@ -139,7 +140,8 @@ pub(super) fn describe(config: &Config, catalog: &Catalog, found: &mut Findings)
         if defaults.contains(&ColumnDefault::Unseen) {
             // The catalog does not show the columns on which the user has no privileges.
             let configured = config.table_rules.excluded_names(database, table, catalog.case);
-            let unseen: Vec<String> = configured.iter().filter(|name| !is_among(name, &columns)).cloned().collect();
+            let unseen: Vec<String> =
+                configured.iter().filter(|name| !has_column_name(name, &columns)).cloned().collect();
             columns.extend(unseen);
         }
         let effects = [

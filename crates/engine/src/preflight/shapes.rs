@@ -9,7 +9,7 @@ use super::{Findings, Plan};
 use crate::config::{Config, NameCase, ShapeSection, Target};
 use crate::delivery::sink_mode;
 use crate::schema::catalog::{Catalog, CatalogTable};
-use crate::schema::hidden::{self, is_among};
+use crate::schema::hidden::{self, has_column_name};
 use crate::schema::ident::QualifiedName;
 use crate::schema::shape::{self, Origin, Shape, SourceTable};
 use crate::sink::mapping::RowMapping;
@@ -136,20 +136,21 @@ fn check_section(catalog: &Catalog, section: &ShapeSection, found: &mut Findings
         return;
     }
     let reads_itself = |(name, rule): &&(String, crate::config::Rule)| {
-        rule.expr.columns().iter().any(|read| is_among(read, core::slice::from_ref(name)))
+        rule.expr.columns().iter().any(|read| has_column_name(read, core::slice::from_ref(name)))
     };
     let replaced = section.columns.iter().filter(reads_itself).map(|(name, _)| ("columns", name));
     // Without wildcards, unknown names in `columns` and `rename` are reported when the table's shape is resolved.
     let general =
         replaced.chain(section.rename.iter().map(|(name, _)| ("rename", name))).filter(|_| !pattern.is_exact());
     for (key, name) in general.chain(section.include.iter().flatten().map(|name| ("include", name))) {
-        let has = |t: &&CatalogTable| t.schema.columns.iter().any(|c| is_among(&c.name, core::slice::from_ref(name)));
-        let had = found.columns.iter().any(|(table, columns)| matches(table) && is_among(name, columns))
+        let has =
+            |t: &&CatalogTable| t.schema.columns.iter().any(|c| has_column_name(&c.name, core::slice::from_ref(name)));
+        let had = found.columns.iter().any(|(table, columns)| matches(table) && has_column_name(name, columns))
             || found.notes.iter().any(|(table, notes)| {
                 matches(table)
                     && (notes.shaped.knows(name)
-                        || is_among(name, &notes.superseded)
-                        || is_among(name, &notes.all_kept()))
+                        || has_column_name(name, &notes.superseded)
+                        || has_column_name(name, &notes.all_kept()))
             });
         if !had && !tables.iter().any(has) {
             found.problems.push(format!(

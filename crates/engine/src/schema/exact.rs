@@ -10,7 +10,7 @@ use millstream_wire::{Connection, Error, Flavor, ResultSet};
 
 use crate::schema::charset::as_shown;
 use crate::schema::default::ColumnDefault;
-use crate::schema::hidden::is_among;
+use crate::schema::hidden::has_column_name;
 use crate::schema::ident::quoted;
 use crate::schema::lock_wait;
 
@@ -51,7 +51,9 @@ pub(crate) async fn correct(
     let mariadb = connection.version().is_mariadb();
     let mut table = Table { connection, name: format!("{}.{}", quoted(&schema.database), quoted(&schema.table)) };
     let mut unknown = Vec::new();
-    for (column, default) in schema.columns.iter_mut().zip(defaults).filter(|(c, _)| !is_among(&c.name, excluded)) {
+    for (column, default) in
+        schema.columns.iter_mut().zip(defaults).filter(|(c, _)| !has_column_name(&c.name, excluded))
+    {
         match table.labels(column).await? {
             Some(exact) => column.ty = exact,
             None => unknown.push(column.name.clone()),

@@ -27,8 +27,9 @@ pub(crate) fn excluded(
     // An excluded column may have been renamed.
     let all_seen = !defaults.contains(&ColumnDefault::Unseen) && renamed.is_empty();
     let mut ordinals = rules.excluded_of(schema, case, all_seen)?;
-    let holds = rules.excluded_names(&schema.database, &schema.table, case).iter().any(|name| is_among(name, renamed));
-    let is_renamed = |c: &Column| holds && is_among(&c.name, renamed);
+    let holds =
+        rules.excluded_names(&schema.database, &schema.table, case).iter().any(|name| has_column_name(name, renamed));
+    let is_renamed = |c: &Column| holds && has_column_name(&c.name, renamed);
     if let Some(key) = schema.key.iter().filter_map(|i| schema.columns.get(*i)).find(|c| is_renamed(c)) {
         return Err(vec![format!(
             "table: {}.{}: key column \"{}\" is excluded under its previous name, but it is needed to identify rows; \
@@ -60,9 +61,12 @@ pub(crate) fn add_inherited(
     inherited: &[String],
     renamed: &[String],
 ) -> Result<(), String> {
-    let renamed = if inherited.iter().any(|name| is_among(name, renamed)) { renamed } else { &[] };
-    for (at, Column { name, .. }) in
-        schema.columns.iter().enumerate().filter(|(_, c)| is_among(&c.name, inherited) || is_among(&c.name, renamed))
+    let renamed = if inherited.iter().any(|name| has_column_name(name, renamed)) { renamed } else { &[] };
+    for (at, Column { name, .. }) in schema
+        .columns
+        .iter()
+        .enumerate()
+        .filter(|(_, c)| has_column_name(&c.name, inherited) || has_column_name(&c.name, renamed))
     {
         if schema.key.contains(&at) {
             return Err(format!(
@@ -78,7 +82,7 @@ pub(crate) fn add_inherited(
 }
 
 /// Whether `names` contains the column name `name`, ignoring case.
-pub(crate) fn is_among(name: &str, names: &[String]) -> bool {
+pub(crate) fn has_column_name(name: &str, names: &[String]) -> bool {
     names.iter().any(|other| other.to_lowercase() == name.to_lowercase())
 }
 
@@ -95,12 +99,14 @@ pub(crate) fn renamed_after(
     was: &[Option<usize>],
     exact: bool,
 ) -> Vec<String> {
-    let mut names: Vec<String> = configured.iter().filter(|name| is_among(name, renamed)).cloned().collect();
+    let mut names: Vec<String> = configured.iter().filter(|name| has_column_name(name, renamed)).cloned().collect();
     let renamed = if names.is_empty() { &[] } else { renamed };
     let columns = || now.columns.iter().zip(was).enumerate();
-    for (ordinal, name) in before.iter().enumerate().filter(|(_, n)| is_among(n, configured) || is_among(n, renamed)) {
+    for (ordinal, name) in
+        before.iter().enumerate().filter(|(_, n)| has_column_name(n, configured) || has_column_name(n, renamed))
+    {
         let successor = columns().find(|(_, (_, was))| **was == Some(ordinal)).map(|(_, (c, _))| &c.name);
-        if is_among(name, configured) {
+        if has_column_name(name, configured) {
             if successor == Some(name) {
                 continue;
             }

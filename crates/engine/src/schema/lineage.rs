@@ -10,7 +10,7 @@ use millstream_binlog::TableSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::config::{Config, NameCase, Origins};
-use crate::schema::hidden::is_among;
+use crate::schema::hidden::has_column_name;
 use crate::schema::shape::ColumnHistory;
 
 /// The combined history of all tables that have ever had a given name.
@@ -33,7 +33,7 @@ impl Ancestry {
     /// Imports a table's stored column renames. `history` has those for shape settings. `configured` lists the names in
     /// `exclude`, and `excluded` the later names of those columns.
     pub(crate) fn learn(&mut self, history: &ColumnHistory, configured: &[String], excluded: &[String]) {
-        let moved = configured.iter().filter(|name| is_among(name, excluded));
+        let moved = configured.iter().filter(|name| has_column_name(name, excluded));
         let pairs =
             history.successors().chain(moved.flat_map(|name| excluded.iter().map(move |column| (name, column))));
         self.renames.extend(pairs.map(|(a, b)| (a.to_lowercase(), b.to_lowercase())).filter(|(a, b)| a != b));

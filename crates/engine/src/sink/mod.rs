@@ -97,7 +97,7 @@ impl Sink {
 
     /// Whether the last rows of a target's snapshot are committed and visible.
     pub(crate) fn shows_snapshot(&self, target: &AttachedTarget, delivery: &crate::delivery::Delivery) -> bool {
-        !target.filled
+        !target.has_just_finished_snapshot
             && delivery.is_committed_through(target.no, target.filled_in)
             && self.doris().is_none_or(|doris| doris.publishing().is_visible(target.lane(), target.filled_in))
     }

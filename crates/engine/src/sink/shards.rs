@@ -33,7 +33,7 @@ impl Members {
         table: &QualifiedName,
         plan: impl Fn(TargetNo) -> Option<Arc<TargetTable>>,
     ) -> Self {
-        let loaded = topology.members(table).filter(|(_, shard)| !shard.is_quarantined() && !shard.awaits_refill());
+        let loaded = topology.shards_of(table).filter(|(_, shard)| !shard.is_quarantined() && !shard.awaits_refill());
         // Skip the column check for a shard that is being altered: its new columns may not exist yet.
         Self(loaded.map(|(no, shard)| (no, plan(no).filter(|_| shard.altering().is_none()))).collect())
     }

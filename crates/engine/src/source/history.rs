@@ -4,7 +4,7 @@ use millstream_binlog::event::EventBody;
 use millstream_binlog::{Gtid, GtidSet};
 use millstream_wire::{Connection, DumpStart};
 
-use crate::offset::history::{Fingerprint, History, ReadPosition, table_map_time};
+use crate::offset::history::{BinlogFingerprint, Fingerprint, ReadPosition, table_map_time};
 use crate::source::scan::{ScanError, SourceServer, dump_from, files, is_at_anonymous};
 
 /// The current state of the binlog file that the pipeline read last.
@@ -22,7 +22,7 @@ pub(crate) enum Binlog {
 pub(crate) async fn compare(
     connection: &mut Connection,
     source: SourceServer<'_>,
-    history: &History,
+    history: &BinlogFingerprint,
 ) -> Result<Binlog, ScanError> {
     let Some(ReadPosition { position, created, last_offset }) = &history.read else { return Ok(Binlog::Same) };
     let files = files(connection).await?;

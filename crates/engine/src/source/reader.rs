@@ -11,7 +11,7 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout};
 
 use crate::delivery::SourceOffset;
-use crate::offset::history::History;
+use crate::offset::history::BinlogFingerprint;
 use crate::snapshot::ReadError;
 use crate::snapshot::reader::server_identity;
 use crate::source::dump::Dump;
@@ -110,7 +110,7 @@ impl SourceReader {
     /// events that were read and not yet dropped. A single event may exceed it.
     #[must_use]
     pub fn open(plan: StreamPlan, processed: SourceOffset, memory: usize) -> Self {
-        Self::open_without(plan, (processed, History::default()), memory, None, None)
+        Self::open_without(plan, (processed, BinlogFingerprint::default()), memory, None, None)
     }
 
     /// Like [`open`](Self::open), but first checks that the server's binlog still matches the fingerprints in
@@ -120,7 +120,7 @@ impl SourceReader {
     /// `pipeline` is running.
     pub(crate) fn open_without(
         plan: StreamPlan,
-        (processed, history): (SourceOffset, History),
+        (processed, history): (SourceOffset, BinlogFingerprint),
         memory: usize,
         unwanted: Option<Unwanted>,
         pipeline: Option<u64>,
@@ -203,7 +203,7 @@ impl BatchSender {
         plan: &StreamPlan,
         pipeline: Option<u64>,
         processed: SourceOffset,
-        history: &History,
+        history: &BinlogFingerprint,
         mut unwanted: Option<Unwanted>,
         mut max_delay: watch::Receiver<Duration>,
     ) -> Result<(), StreamEnd> {

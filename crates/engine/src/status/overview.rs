@@ -94,9 +94,9 @@ impl Problem {
     }
 
     /// Describes a quarantined target. Reasons stored by the first release have no error code.
-    pub(crate) fn quarantine(QuarantinedTarget { target, way_out, .. }: QuarantinedTarget) -> Self {
+    pub(crate) fn quarantine(QuarantinedTarget { target, advice, .. }: QuarantinedTarget) -> Self {
         let code = StopReason::of_marked(&target.reason).map(|why| why.code().to_owned());
-        Self { code, reason: target.reason, way_out, target: Some(target.target), at: None }
+        Self { code, reason: target.reason, way_out: advice, target: Some(target.target), at: None }
     }
 }
 

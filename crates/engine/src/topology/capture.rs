@@ -181,7 +181,7 @@ impl Topology {
     pub(crate) fn hidden_at<'t>(&'t self, here: &'t Position) -> impl Iterator<Item = &'t QualifiedName> {
         let is_hidden = move |source: &SourceTable| {
             matches!(&source.state, CaptureState::Invisible { until, .. } if here >= until)
-                && source.past().departed.is_none()
+                && source.current_or_detached_notes().departed.is_none()
         };
         self.pending.iter().filter(move |name| self.sources.get(*name).is_some_and(is_hidden))
     }

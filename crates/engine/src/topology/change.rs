@@ -18,7 +18,7 @@ use crate::delivery::{TableMode, TargetNo, TargetOffset, TargetState};
 use crate::error::RunError;
 use crate::mutants::Broken;
 use crate::reason::StopReason;
-use crate::schema::hidden::is_among;
+use crate::schema::hidden::has_column_name;
 use crate::schema::ident::QualifiedName;
 
 /// The reason reported when the configuration forbids an automatic snapshot.
@@ -354,7 +354,7 @@ impl Topology {
                 return Ok(());
             }
             Outcome::WentBack => {
-                let members = self.members(&destination.name).map(|(no, _)| no).chain([no]);
+                let members = self.shards_of(&destination.name).map(|(no, _)| no).chain([no]);
                 for member in std::collections::BTreeSet::from_iter(members) {
                     self.went_back(member, context)?;
                 }
@@ -468,7 +468,7 @@ impl Topology {
         notes.keeps_rows &= !(is_only_upsert && rebuild.has_gap && rebuild.is_mirror && old.is_some());
         notes.replaces.retain(|name| *name != table);
         if is_last && mode.mirrors_source() {
-            notes.kept_columns.retain(|kept| is_among(kept, extra));
+            notes.kept_columns.retain(|kept| has_column_name(kept, extra));
         } else if is_last {
             notes.history_restarted();
         }
@@ -499,7 +499,9 @@ impl Topology {
         // may therefore have its old or its new name.
         for step in &change.steps {
             match step {
-                Step::Rename { name, to } if is_among(to, &notes.kept_columns) => notes.kept_columns.push(name.clone()),
+                Step::Rename { name, to } if has_column_name(to, &notes.kept_columns) => {
+                    notes.kept_columns.push(name.clone())
+                }
                 Step::Rename { to: name, .. } | Step::Add { name, .. } => notes.supersede([name.clone()]),
                 _ => {}
             }

@@ -16,7 +16,7 @@ const CAUSE: &str = "an online migration";
 
 impl Topology {
     /// The tables that wait for their comparison, each with the id of that request.
-    pub(crate) fn unchecked(&self) -> impl Iterator<Item = (&QualifiedName, &SourceTable, u64)> {
+    pub(crate) fn awaiting_comparison(&self) -> impl Iterator<Item = (&QualifiedName, &SourceTable, u64)> {
         let waiting = self.unchecked.iter().filter(|name| !self.differing.contains_key(*name));
         waiting.filter_map(|name| {
             let source = self.sources.get(name)?;
@@ -41,7 +41,7 @@ impl Topology {
         context: &Context<'_>,
     ) -> Result<(), RunError> {
         // The table may have been migrated again, or replaced.
-        if !self.unchecked().any(|(table, _, wanted)| table == name && wanted == id) {
+        if !self.awaiting_comparison().any(|(table, _, wanted)| table == name && wanted == id) {
             return Ok(());
         }
 

@@ -18,7 +18,7 @@ use crate::text::advice::argument;
 
 impl Topology {
     pub(crate) fn departure(&self, name: &QualifiedName) -> Option<&Departed> {
-        self.sources.get(name)?.past().departed.as_deref()
+        self.sources.get(name)?.current_or_detached_notes().departed.as_deref()
     }
 
     pub(crate) fn has_departures(&self) -> bool {
@@ -65,7 +65,9 @@ impl Topology {
     pub(super) fn may_replace_incomplete(&self, name: &QualifiedName) -> bool {
         let policy = self.policy.tables.schema(&name.database, &name.table, self.policy.case);
         let is_renamed = self.departure(name).is_some_and(|it| it.name.is_some());
-        policy.reread == Reread::Auto && !is_renamed && self.source(name).is_ok_and(|it| !it.past().keeps_deleted)
+        policy.reread == Reread::Auto
+            && !is_renamed
+            && self.source(name).is_ok_and(|it| !it.current_or_detached_notes().keeps_deleted)
     }
 
     /// Makes the departure due. Histories get a gap when it is applied.

@@ -167,9 +167,9 @@ impl Topology {
             self.abandon_parking(&name)?;
         }
 
-        let way_out = self.recovery_advice(no, &name, self.source(&name)?, &target.reason);
+        let advice = self.recovery_advice(no, &name, self.source(&name)?, &target.reason);
         let can_resume = self.resumable(no).is_some();
-        QuarantinedTarget { way_out, target, as_of: None, can_resume }.log();
+        QuarantinedTarget { advice, target, as_of: None, can_resume }.log();
 
         // The quarantine must be durable before any checkpoint that omits the target.
         let update = self.build_update(&name, [(no, Some((context.committed)(no)))])?;

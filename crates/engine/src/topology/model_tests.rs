@@ -469,8 +469,8 @@ impl World {
             self.or_restart(|world| world.request(table, Request::SWEEP));
         }
         self.settle();
-        for QuarantinedTarget { target, way_out, .. } in self.run.topology.quarantined() {
-            assert!(way_out.contains(&format!("`millstream resync -c FILE {}`", target.source)), "{way_out}");
+        for QuarantinedTarget { target, advice, .. } in self.run.topology.quarantined() {
+            assert!(advice.contains(&format!("`millstream resync -c FILE {}`", target.source)), "{advice}");
             self.or_restart(|world| world.request(target.source.trim_start_matches("d."), Request::recover(false)));
         }
         self.settle();

@@ -20,7 +20,7 @@ pub(crate) struct QuarantinedTarget {
     /// Whether the target can resume by replaying the binlog.
     pub(crate) can_resume: bool,
     /// What to do, with the exact command.
-    pub(crate) way_out: String,
+    pub(crate) advice: String,
 }
 
 impl QuarantinedTarget {
@@ -31,7 +31,7 @@ impl QuarantinedTarget {
             target,
             at,
             reason,
-            fix = self.way_out,
+            fix = self.advice,
             "quarantined: this target receives no more rows until it is recovered"
         );
     }
@@ -42,17 +42,17 @@ impl Topology {
     pub(crate) fn quarantined(&self) -> Vec<QuarantinedTarget> {
         let mut all = Vec::new();
         for (name, source) in &self.sources {
-            let mut add = |target: &QualifiedName, at: &TargetOffset, reason: &str, way_out, as_of, can_resume| {
+            let mut add = |target: &QualifiedName, at: &TargetOffset, reason: &str, advice, as_of, can_resume| {
                 let target = Quarantined::new(name.to_string(), target.to_string(), at, reason.to_owned());
-                all.push(QuarantinedTarget { target, as_of, can_resume, way_out });
+                all.push(QuarantinedTarget { target, as_of, can_resume, advice });
             };
 
             for (no, destination) in self.targets_of(source) {
                 let Some(why) = destination.quarantine() else { continue };
                 let as_of = self.stop_of(no).and_then(|stop| stop.point.as_of).unwrap_or(why.since);
-                let way_out = self.recovery_advice(no, name, source, &why.reason);
+                let advice = self.recovery_advice(no, name, source, &why.reason);
                 let can_resume = self.resumable(no).is_some();
-                add(&destination.name, &why.at, &why.reason, way_out, Some(as_of), can_resume);
+                add(&destination.name, &why.at, &why.reason, advice, Some(as_of), can_resume);
             }
 
             if source.is_refused()
@@ -60,7 +60,7 @@ impl Topology {
                 && let Some(renewal) = &source.renewal
             {
                 let flag = if reason.contains("--rebuild ") { "--rebuild " } else { "" };
-                let way_out = format!(
+                let advice = format!(
                     "Fix the reported cause. Then run `millstream resync -c FILE {flag}{}` to retry the table.",
                     argument(name)
                 );
@@ -69,7 +69,7 @@ impl Topology {
                     let at = renewal.detached(target).map(|detached| detached.at.clone()).unwrap_or_default();
                     let since = renewal.detached(target).and_then(|detached| Some(detached.quarantine.as_ref()?.since));
                     let can_resume = false;
-                    add(target, &at, &StopReason::Statement.marked(reason), way_out.clone(), since, can_resume);
+                    add(target, &at, &StopReason::Statement.marked(reason), advice.clone(), since, can_resume);
                 }
             }
         }
@@ -78,7 +78,7 @@ impl Topology {
 
     /// Finds a quarantined target in the atomic database that has no pending resync. Such a target prevents the run
     /// from starting.
-    pub(crate) fn indispensable(&self) -> Option<&super::Destination> {
+    pub(crate) fn quarantined_atomic_target(&self) -> Option<&super::Destination> {
         let unrequested = self.sources.iter().filter(|(name, _)| !self.request(name).is_any());
         let mut destinations = unrequested.flat_map(|(_, source)| self.targets_of(source)).map(|(_, it)| it);
         destinations.find(|it| it.is_quarantined() && it.is_atomic(&self.policy))

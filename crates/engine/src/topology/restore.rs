@@ -149,7 +149,7 @@ impl Topology {
 
         // Recompute the indexes for merged tables with a pending key rename or rewrite, now that all of their shards
         // are restored.
-        let renaming = self.aliased.iter().flat_map(|table| self.members(table)).map(|(no, _)| no);
+        let renaming = self.aliased.iter().flat_map(|table| self.shards_of(table)).map(|(no, _)| no);
         let shards = Vec::from_iter(renaming.chain(self.exclusive.iter().copied()));
         self.touched.extend(shards.iter().filter_map(|no| Some(self.targets.get(no)?.source.clone())));
 

@@ -41,7 +41,7 @@ fn the_interval_doubles_up_to_a_day_and_a_history_is_left_alone() {
         let mut bench = Bench::in_state(state);
         assert!(
             bench.topology.quarantined()[0]
-                .way_out
+                .advice
                 .contains("automatically at or after 1970-01-01T00:01:00Z (attempt 1)")
         );
         for attempt in 0..14 {
@@ -91,7 +91,7 @@ fn a_long_attempt_and_a_short_recovery_both_lengthen_the_wait() {
 #[test]
 fn failures_that_need_manual_action_are_not_retried() {
     let is_retried = |bench: &Bench| {
-        let is_announced = bench.topology.quarantined().iter().any(|q| q.way_out.contains("automatically"));
+        let is_announced = bench.topology.quarantined().iter().any(|q| q.advice.contains("automatically"));
         is_announced || restored(&bench.store, 1).due_retry(u64::MAX).is_some()
     };
     for (no, cause, keeps_rows) in [

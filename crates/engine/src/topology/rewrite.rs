@@ -61,7 +61,7 @@ impl Topology {
 
         for no in Vec::from_iter(self.exclusive.iter().copied()) {
             let open =
-                self.members(&self.destination(no)?.name).filter(|(_, shard)| shard.state == DestinationState::Open);
+                self.shards_of(&self.destination(no)?.name).filter(|(_, shard)| shard.state == DestinationState::Open);
             for no in Vec::from_iter(open.map(|(no, _)| no)) {
                 self.destination_mut(no)?.alter(vec![Step::Adopt], "a schema change of another shard");
                 self.advance(no);
@@ -127,7 +127,7 @@ impl Topology {
             Vec::from_iter(aliases.map(|alias| Step::Rename { name: alias.stored.clone(), to: alias.name.clone() }))
         };
 
-        let mut all = self.members(table).map(of_shard);
+        let mut all = self.shards_of(table).map(of_shard);
         let Some(first) = all.next() else { return Vec::new() };
         if !first.is_empty() && all.all(|other| other == first) { first } else { Vec::new() }
     }
@@ -142,7 +142,7 @@ impl Topology {
             |(no, _)| self.source_of(no).is_ok_and(|name| self.misses_barriers(name) || self.pending.contains(name));
         self.aliased.contains(table)
             && !self.is_any_shard_held(table)
-            && !self.members(table).any(is_behind)
+            && !self.shards_of(table).any(is_behind)
             && !self.may_get_shard(table)
     }
 
@@ -155,7 +155,7 @@ impl Topology {
     }
 
     pub(super) fn is_any_shard_held(&self, table: &QualifiedName) -> bool {
-        self.members(table).any(|(_, shard)| shard.is_held())
+        self.shards_of(table).any(|(_, shard)| shard.is_held())
     }
 
     pub(super) fn rename_key(&mut self, barrier: &Barrier, context: &Context<'_>) -> Result<(), RunError> {
@@ -167,7 +167,7 @@ impl Topology {
 
         let mut steps = self.agreed_renames(&table);
         let mut updates = Vec::new();
-        let members = Vec::from_iter(self.members(&table).map(|(no, _)| (no, (context.committed)(no))));
+        let members = Vec::from_iter(self.shards_of(&table).map(|(no, _)| (no, (context.committed)(no))));
         for (no, state) in &members {
             let name = self.source_of(*no)?.clone();
             self.source_mut(&name)?.notes.aliases.retain(|alias| alias.sink != table);

@@ -63,7 +63,7 @@ impl Destination {
 
 impl Topology {
     /// The shards of a merged table.
-    pub(crate) fn members(&self, table: &QualifiedName) -> impl Iterator<Item = (TargetNo, &Destination)> {
+    pub(crate) fn shards_of(&self, table: &QualifiedName) -> impl Iterator<Item = (TargetNo, &Destination)> {
         self.tables.shards(&table.to_string()).filter_map(|no| Some((*no, self.destination(*no).ok()?)))
     }
 
@@ -71,7 +71,7 @@ impl Topology {
     pub(super) fn damaged(&mut self, members: Vec<(TargetNo, String)>, context: &Context<'_>) -> Result<(), RunError> {
         for (no, text) in members {
             let table = self.destination(no).map(|shard| shard.name.clone());
-            let all = table.iter().flat_map(|table| self.members(table)).map(|(member, _)| member);
+            let all = table.iter().flat_map(|table| self.shards_of(table)).map(|(member, _)| member);
             for member in Vec::from_iter(all.filter(|member| self.resumable(*member).is_some())) {
                 self.cannot_resume(member, "its merged table has lost rows or values in Doris")?;
             }

@@ -54,7 +54,7 @@ impl SourceTable {
     }
 
     /// The table's stored metadata, whether it is captured or detached.
-    pub(crate) fn past(&self) -> &TableNotes {
+    pub(crate) fn current_or_detached_notes(&self) -> &TableNotes {
         self.renewal.as_ref().map_or(&self.notes, |renewal| &renewal.notes)
     }
 

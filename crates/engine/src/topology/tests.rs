@@ -321,9 +321,9 @@ fn a_quarantine_during_a_rebuild_reports_the_position_of_the_table_that_readers_
         [TableAction::Persist(_), TableAction::Detach(UPSERT), TableAction::DropLeftover(_)]
     ));
     for topology in [&bench.topology, &restored(&bench.store, 1)] {
-        let [QuarantinedTarget { target, way_out, .. }] = &topology.quarantined()[..] else { panic!("not one target") };
+        let [QuarantinedTarget { target, advice, .. }] = &topology.quarantined()[..] else { panic!("not one target") };
         assert_eq!((&*target.target, &target.at), ("ods.t", &offset(10).passed.to_string()));
-        assert!(way_out.contains("`millstream resync -c FILE d.t`"), "{way_out}");
+        assert!(advice.contains("`millstream resync -c FILE d.t`"), "{advice}");
     }
 }
 
@@ -345,7 +345,7 @@ fn the_advice_rebuilds_a_target_with_kept_rows_and_spares_the_history() {
     bench.apply(TableEvent::Created { table: t(), result: Ok(true) });
     bench.apply(barrier(10));
     bench.apply(TableEvent::Failed(UPSERT, failure(FailureScope::Destination)));
-    assert!(bench.topology.quarantined()[0].way_out.contains("-c FILE d.t`"));
+    assert!(bench.topology.quarantined()[0].advice.contains("-c FILE d.t`"));
     for (discard, steps) in [(false, Some(vec![Step::Create])), (true, Some(vec![Step::Reset]))] {
         bench.apply(TableEvent::Failed(UPSERT, failure(FailureScope::Destination)));
         bench.apply(TableEvent::ResyncRequested(vec![(t(), Request::recover(discard))]));

@@ -13,17 +13,17 @@ impl Verifier {
     /// loop.
     pub(crate) fn check_copies(&mut self, dispatcher: &Dispatcher) -> Option<TableEvent> {
         let topology = dispatcher.topology();
-        if !self.is_checking && topology.unchecked().next().is_none() {
+        if !self.is_checking && topology.awaiting_comparison().next().is_none() {
             return None;
         }
         let mut state = self.shared.lock();
         let rows_per_second = self.setup.as_ref().map_or(0, |setup| setup.config.snapshot.rows_per_second);
-        let is_wanted = |sweep: &Sweep| topology.unchecked().find(|(.., id)| *id == sweep.id);
+        let is_wanted = |sweep: &Sweep| topology.awaiting_comparison().find(|(.., id)| *id == sweep.id);
         let current = state.check.as_ref().and_then(|sweep| Some((is_wanted(sweep)?, sweep)));
         // A table that waits for Doris or for its catch-up gives way, and starts again later.
         let waits = |table: &QualifiedName| topology.parking(table).is_some() || !dispatcher.is_ready(table);
         let ready = || {
-            let mut all = topology.unchecked().filter(|(table, ..)| !waits(table));
+            let mut all = topology.awaiting_comparison().filter(|(table, ..)| !waits(table));
             all.find_map(|(table, source, id)| {
                 Some((table, id, self.targets_to_check(dispatcher, &table.to_string(), source)?))
             })
@@ -69,7 +69,7 @@ impl Verifier {
     ) -> Option<Vec<TargetReport>> {
         let mut reports = Vec::new();
         for (no, destination) in dispatcher.topology().targets_of(source).filter(|(_, d)| d.mode.mirrors_source()) {
-            let Some(target) = dispatcher.numbered(no) else { continue };
+            let Some(target) = dispatcher.target_by_number(no) else { continue };
             let Some(setup) = &self.setup else { continue };
             if destination.is_changing() || subject::is_being_read(dispatcher, target) {
                 return None;

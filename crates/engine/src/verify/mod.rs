@@ -218,7 +218,7 @@ impl Verifier {
     }
 
     /// Called before a checkpoint is written.
-    pub(crate) async fn recording(&mut self, record: &EpochRecord, dispatcher: &Dispatcher) {
+    pub(crate) async fn before_checkpoint(&mut self, record: &EpochRecord, dispatcher: &Dispatcher) {
         let Some(journal) = &mut self.journal else { return };
         let written = journal.record(record, dispatcher).await;
         self.journal(|_| written);

@@ -207,7 +207,7 @@ impl Rounds {
 fn upsert_targets<'d>(dispatcher: &'d Dispatcher, table: &QualifiedName) -> Vec<(TargetIndex, &'d AttachedTarget)> {
     let all = dispatcher
         .find_table(&table.database, &table.table)
-        .map(|table| dispatcher.of_table(table))
+        .map(|table| dispatcher.target_indexes(table))
         .unwrap_or_default();
     let all = all.into_iter().filter_map(|index| Some((index, dispatcher.target(index)?)));
     all.filter(|(_, target)| target.mode.replaces_by_key()).collect()
@@ -241,7 +241,7 @@ fn is_withheld(dispatcher: &Dispatcher, table: &QualifiedName, column: &str) -> 
     let Some(index) = dispatcher.find_table(&table.database, &table.table) else { return false };
     let ordinal =
         dispatcher.table(index).and_then(|t| t.schema.columns.iter().position(|c| c.name.to_lowercase() == column));
-    let mut targets = dispatcher.of_table(index).into_iter().filter_map(|target| dispatcher.target(target));
+    let mut targets = dispatcher.target_indexes(index).into_iter().filter_map(|target| dispatcher.target(target));
     targets.any(|target| ordinal.and_then(|ordinal| target.mapping.ordinal(ordinal)).is_none())
 }
 

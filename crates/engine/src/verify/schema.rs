@@ -9,7 +9,7 @@ use millstream_binlog::{Column, ColumnType, TableSchema};
 
 use crate::schema::charset::as_shown;
 use crate::schema::default::ColumnDefault;
-use crate::schema::hidden::is_among;
+use crate::schema::hidden::has_column_name;
 use crate::verify::context::Context;
 use crate::verify::link::Halt;
 use crate::verify::subject::Subject;
@@ -61,7 +61,8 @@ fn difference(stored: Table<'_>, catalog: Table<'_>, excluded: &[String]) -> Opt
     let same = |a: &Column, b: &Column| a.name.to_lowercase() == b.name.to_lowercase();
     // An excluded column may have been renamed. Its new name is then in the stored schema, but not in the
     // configuration.
-    let is_known = |now: &Column| is_among(&now.name, excluded) || stored.0.columns.iter().any(|was| same(was, now));
+    let is_known =
+        |now: &Column| has_column_name(&now.name, excluded) || stored.0.columns.iter().any(|was| same(was, now));
     if let Some((_, new)) = replicated(catalog).find(|(_, now)| !is_known(now)) {
         return Some(format!("the source has a column `{}` that is not in millstream's stored schema", new.name));
     }

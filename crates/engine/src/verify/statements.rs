@@ -21,7 +21,7 @@ impl Verifier {
     /// Updates the load journal when a DDL statement becomes pending, and again after it is applied. Called in every
     /// iteration of the main loop.
     pub(super) fn note_statement(&mut self, dispatcher: &Dispatcher) {
-        let pending = dispatcher.is_held().then(|| dispatcher.merge().processed());
+        let pending = dispatcher.statement_awaits_commits().then(|| dispatcher.merge().processed());
         if self.noted.as_ref() == pending {
             return;
         }
@@ -41,10 +41,10 @@ impl Verifier {
     }
 
     fn note_altered(&mut self, dispatcher: &Dispatcher) {
-        for left in dispatcher.held_tables() {
-            let Some(index) = dispatcher.served(&left.name) else { continue };
+        for left in dispatcher.statement_changes() {
+            let Some(index) = dispatcher.table_index(&left.name) else { continue };
             let Some(schema) = dispatcher.table(index).map(|table| &table.schema) else { continue };
-            for target in dispatcher.of_table(index).into_iter().filter_map(|index| dispatcher.target(index)) {
+            for target in dispatcher.target_indexes(index).into_iter().filter_map(|index| dispatcher.target(index)) {
                 if target.mode.is_history() && moves_columns(&left.follow, schema) {
                     self.journal(|journal| journal.altered(target));
                 }

@@ -71,7 +71,7 @@ pub(crate) fn list<'n>(
     let mut all = Vec::new();
     for (name, source) in dispatcher.topology().sources() {
         for (no, destination) in dispatcher.topology().targets_of(source) {
-            let refusal = dispatcher.numbered(no).map_or_else(
+            let refusal = dispatcher.target_by_number(no).map_or_else(
                 || (!dispatcher.topology().is_retried_soon(no)).then_some(QUARANTINED),
                 |target| refusal(dispatcher, setup, target),
             );
@@ -127,7 +127,7 @@ impl Subject {
             dispatcher.targets().find(|t| wanted.ends_with(&t.visible) && is_of_source(t) && t.name() == wanted);
         let found = found.map(|target| {
             let feed = dispatcher.topology().destination(target.no).ok().and_then(Destination::feed);
-            feed.and_then(|feed| dispatcher.numbered(feed)).unwrap_or(target)
+            feed.and_then(|feed| dispatcher.target_by_number(feed)).unwrap_or(target)
         });
         let Some((index, target)) = found.and_then(|target| Some((dispatcher.find_target(target.no)?, target))) else {
             let known = dispatcher.topology().sources().find(|(name, _)| setup.case.same(&name.to_string(), source));
@@ -174,7 +174,7 @@ impl Subject {
 
     /// Whether the table is behind the main cursor, and so may lack statements which that has passed.
     pub(crate) fn is_parked(&self, stream: &Stream<'_>) -> bool {
-        stream.dispatcher.numbered(self.no).is_some_and(|target| !stream.dispatcher.follows_main(target.source))
+        stream.dispatcher.target_by_number(self.no).is_some_and(|target| !stream.dispatcher.follows_main(target.source))
     }
 
     pub(crate) fn kept_up_to(&self, stream: &Stream<'_>) -> Option<i64> {

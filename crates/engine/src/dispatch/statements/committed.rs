@@ -22,12 +22,14 @@ impl Dispatcher {
     /// Whether all tables of the pending statement are [ready](Self::is_ready). A table without running targets only
     /// queues removals, so it always is.
     pub(crate) fn is_ready_for_held(&self) -> bool {
-        self.held_tables().iter().all(|changed| self.served(&changed.name).is_none() || self.is_ready(&changed.name))
+        self.statement_changes()
+            .iter()
+            .all(|changed| self.table_index(&changed.name).is_none() || self.is_ready(&changed.name))
     }
 
     /// Whether every row that a table has received is committed, and no recovery can move it back.
     pub(crate) fn is_committed(&self, table: TableIndex) -> bool {
-        self.of_table(table).into_iter().all(|index| {
+        self.target_indexes(table).into_iter().all(|index| {
             self.outputs.batch_bytes(index) == 0
                 && self.target(index).is_some_and(|t| t.loads == 0 && !self.delivery.is_unsettled(t.no))
         })
@@ -58,7 +60,7 @@ impl Dispatcher {
     /// Whether the pending statement only alters or truncates live tables whose changes are all committed. It then needs
     /// no epoch: their targets store their own positions, and skip what a restart reads again.
     pub(crate) fn holds_only_committed(&self) -> bool {
-        if !self.is_held() || self.statements.writes_lines || self.has_events() {
+        if !self.statement_awaits_commits() || self.statements.writes_lines || self.has_events() {
             return false;
         }
 
@@ -73,14 +75,14 @@ impl Dispatcher {
             })
         };
 
-        self.held_tables().iter().all(|changed| {
+        self.statement_changes().iter().all(|changed| {
             // Prepared XA transactions and cascades are stored only with checkpoints.
             !self.cursor.xa.has_prepared
                 && !self.cascades.has_suspects()
                 && matches!(changed.follow, Follow::Evolve(_))
-                && self
-                    .served(&changed.name)
-                    .is_some_and(|table| self.is_committed(table) && self.of_table(table).into_iter().all(is_live))
+                && self.table_index(&changed.name).is_some_and(|table| {
+                    self.is_committed(table) && self.target_indexes(table).into_iter().all(is_live)
+                })
         })
     }
 

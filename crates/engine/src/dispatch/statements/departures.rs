@@ -54,7 +54,7 @@ impl Dispatcher {
         let parked =
             self.parked().map(|(table, _)| table).filter(|table| !self.reads(*table) && !self.is_before_schema(*table));
         let present = parked
-            .filter_map(|table| self.qualified(table).ok())
+            .filter_map(|table| self.qualified_name(table).ok())
             .filter(|name| self.topology.departure(name).is_none());
         let mut events = Vec::from_iter(present.filter_map(|name| follow(&name, Departed::default())));
         events.extend(self.earlier_departures().filter_map(|(name, departed)| follow(name, departed.clone())));

@@ -35,7 +35,7 @@ impl SchemaOrigins {
 
 impl Dispatcher {
     /// Takes over the migrations that earlier runs have stored, before the first event.
-    pub(crate) fn remember(&mut self, stored: &Migrations) {
+    pub(crate) fn restore_migrations(&mut self, stored: &Migrations) {
         let past = &mut self.cursor.statements;
         past.migrations = stored.clone();
         past.migrations.rewind(self.merge.processed());

@@ -63,7 +63,10 @@ impl World {
         let dispatcher = &self.dispatcher;
         let topology = self.dispatcher.topology();
         self.main.is_at_end(&self.source)
-            && !(dispatcher.has_parked() || dispatcher.is_inside() || dispatcher.is_held() || topology.is_altering())
+            && !(dispatcher.has_parked()
+                || dispatcher.is_inside()
+                || dispatcher.statement_awaits_commits()
+                || topology.is_altering())
             && topology.parked().next().is_none()
             && topology.all_resumable().next().is_none()
             && dispatcher.delivery().is_at_rest()

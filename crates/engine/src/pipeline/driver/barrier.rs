@@ -59,14 +59,16 @@ impl Driver<'_> {
             let stuck = self.commits.stuck_lanes(&self.dispatcher, slow);
             let targets =
                 self.dispatcher.targets().take_while(|_| !stuck.is_empty()).filter(|t| stuck.contains(&t.lane()));
-            let tables = targets.filter_map(|t| self.dispatcher.qualified(t.source).ok()).collect();
+            let tables = targets.filter_map(|t| self.dispatcher.qualified_name(t.source).ok()).collect();
             self.lifecycle().apply(TableEvent::Stuck(tables))?;
         }
         let wants_barrier = !self.background.postpones_barrier()
             && self.lifecycle().wants_barrier()
             && are_late_tables_stuck(&self.dispatcher);
         self.pausing = !self.shutdown.has_begun()
-            && (self.dispatcher.is_held() || wants_barrier || self.dispatcher.topology().is_altering_atomic());
+            && (self.dispatcher.statement_awaits_commits()
+                || wants_barrier
+                || self.dispatcher.topology().is_altering_atomic());
         Ok(())
     }
 
@@ -85,7 +87,7 @@ impl Driver<'_> {
     /// Applies pending table changes once the stream is paused and its loads are committed. Also starts background work
     /// that is due.
     pub(super) async fn make_changes(&mut self) -> Result<(), RunError> {
-        if self.dispatcher.is_held() {
+        if self.dispatcher.statement_awaits_commits() {
             self.dispatcher.drain_encoders()?;
         }
         if self.pausing {
@@ -97,11 +99,11 @@ impl Driver<'_> {
                 self.pausing
                     && (self.dispatcher.holds_only_committed()
                         || self.dispatcher.awaits_only_late()
-                            && (self.dispatcher.is_held() || are_late_tables_stuck(&self.dispatcher))),
+                            && (self.dispatcher.statement_awaits_commits() || are_late_tables_stuck(&self.dispatcher))),
             )
         });
         if let Some(proof) = proof.filter(|_| may_change) {
-            if self.dispatcher.is_held() {
+            if self.dispatcher.statement_awaits_commits() {
                 self.apply_held(CursorId::Main, proof).await?;
             } else {
                 self.lifecycle().barrier(proof)?;
@@ -111,7 +113,9 @@ impl Driver<'_> {
         }
         if self.dispatcher.topology().has_departures()
             && let Some(proof) = AllCommitted::when(
-                self.dispatcher.delivery().is_idle() && !self.dispatcher.is_inside() && !self.dispatcher.is_held(),
+                self.dispatcher.delivery().is_idle()
+                    && !self.dispatcher.is_inside()
+                    && !self.dispatcher.statement_awaits_commits(),
             )
         {
             self.lifecycle().apply_departure(proof)?;
@@ -125,13 +129,15 @@ impl Driver<'_> {
 
     /// Applies a cursor's pending statement, and moves past it. Its transaction may contain further events.
     pub(super) async fn apply_held(&mut self, cursor: CursorId, proof: AllCommitted) -> Result<(), RunError> {
-        let Some(held) = self.lifecycle().on_cursor(cursor, |run| run.dispatcher.take_held()) else { return Ok(()) };
+        let Some(held) = self.lifecycle().on_cursor(cursor, |run| run.dispatcher.take_statement()) else {
+            return Ok(());
+        };
         if !held.tables.is_empty() {
             self.at(Point::BeforeSchemaChange).await?;
             self.lifecycle().on_cursor(cursor, |run| run.apply_statement(&held, proof))?;
             self.at(Point::AfterSchemaChange).await?;
         }
-        self.lifecycle().on_cursor(cursor, |run| run.dispatcher.pass(held))
+        self.lifecycle().on_cursor(cursor, |run| run.dispatcher.finish_statement(held))
     }
 
     /// Advances pending table changes. Runs at every tick.

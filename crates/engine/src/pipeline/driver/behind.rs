@@ -13,7 +13,7 @@ use crate::pipeline::driver::deliver::CommitState;
 use crate::reason::StopReason;
 use crate::sink::batch::attached_target::AttachedTarget;
 use crate::sink::batch::shared_load;
-use crate::sink::batch::spill::lost;
+use crate::sink::batch::spill::spill_error;
 use crate::sink::{Failed, Sink, Stuck};
 use crate::tasks::Retrying;
 use crate::topology::{FailureScope, TableEvent, TargetFailure};
@@ -58,7 +58,7 @@ impl CommitState {
                 "Doris does not take loads of this table; retrying"
             );
         }
-        for target in self.stuck.keys().filter_map(|no| dispatcher.numbered(*no)) {
+        for target in self.stuck.keys().filter_map(|no| dispatcher.target_by_number(*no)) {
             let reason = self.why_stuck(target).unwrap_or_default();
             self.refused.insert(target.no, Retrying::after(self.refused.get(&target.no), reason, now));
         }
@@ -105,10 +105,10 @@ impl Driver<'_> {
         // nothing.
         let mut lanes = BTreeSet::new();
         for no in targets {
-            if self.dispatcher.numbered(no).is_some() {
+            if self.dispatcher.target_by_number(no).is_some() {
                 self.lifecycle().apply(TableEvent::Blocked(no))?;
             }
-            if others && self.dispatcher.numbered(no).is_some_and(|t| lanes.insert(t.lane())) {
+            if others && self.dispatcher.target_by_number(no).is_some_and(|t| lanes.insert(t.lane())) {
                 self.go_on_without(no)?;
             }
         }
@@ -158,7 +158,7 @@ impl Driver<'_> {
     /// Fails every target that has rows in a load.
     fn fail_load(&mut self, id: LoadId, text: &str) -> Result<(), RunError> {
         let parts: Vec<LoadId> = self.dispatcher.delivery().parts(id).collect();
-        parts.into_iter().try_for_each(|part| match self.dispatcher.numbered(part.target) {
+        parts.into_iter().try_for_each(|part| match self.dispatcher.target_by_number(part.target) {
             Some(_) => self.fail(part.target, StopReason::LoadRefused, text.to_owned()),
             None => Ok(()),
         })
@@ -173,7 +173,7 @@ impl Driver<'_> {
     fn go_on_without(&mut self, no: TargetNo) -> Result<(), RunError> {
         let Some(index) = self.dispatcher.find_target(no) else { return Ok(()) };
         // The target may already have been postponed while it was only slow.
-        let is_postponed = self.dispatcher.put_off(no).is_some() || self.dispatcher.delivery().is_late(no);
+        let is_postponed = self.dispatcher.postpone_loads(no).is_some() || self.dispatcher.delivery().is_late(no);
         if let Some(target) = self.dispatcher.target(index).filter(|_| is_postponed) {
             self.commits.awaits_commits = false;
             if !self.dispatcher.outputs().is_bulk(index) && self.commits.reported_late.insert(no) {
@@ -187,11 +187,11 @@ impl Driver<'_> {
             return Ok(());
         };
         target.throttle.set_behind(true);
-        let Some((target, file)) = self.dispatcher.outputs_mut().spilling(index) else { return Ok(()) };
+        let Some((target, file)) = self.dispatcher.outputs_mut().target_and_spill_file(index) else { return Ok(()) };
         if let Some(doris) = self.sink.doris_mut()
             && file.free_bytes().is_none_or(|free| free / 2 > doris.memory() as u64)
         {
-            doris.spill_late_loads(target, |body| file.spill(body).map_err(lost))?;
+            doris.spill_late_loads(target, |body| file.spill(body).map_err(spill_error))?;
         }
         Ok(())
     }

@@ -127,7 +127,7 @@ impl Blocking {
         let may_commit = |index: &TargetIndex| {
             dispatcher.target(*index).is_some_and(|t| !t.gate.holds_loads() && !dispatcher.delivery().is_late(t.no))
         };
-        let all = tables.map(|table| dispatcher.of_table(table)).filter(|targets| targets.iter().all(may_commit));
+        let all = tables.map(|table| dispatcher.target_indexes(table)).filter(|targets| targets.iter().all(may_commit));
         let targets = Vec::from_iter(all.flatten());
         for index in &targets {
             run.commits.hurry(run.dispatcher, *index, clock);
@@ -211,7 +211,8 @@ fn statement_blockers(run: &Lifecycle<'_>, ending: bool, cursor: CursorId) -> BT
     let mut tables = BTreeSet::from_iter(run.dispatcher.statement_tables(cursor));
     let dispatcher = &*run.dispatcher;
     let is_ready = |table: &TableIndex| {
-        dispatcher.is_committed(*table) && dispatcher.qualified(*table).is_ok_and(|name| dispatcher.is_ready(&name))
+        dispatcher.is_committed(*table)
+            && dispatcher.qualified_name(*table).is_ok_and(|name| dispatcher.is_ready(&name))
     };
     if tables.is_empty()
         || ending

@@ -129,7 +129,7 @@ impl CatchUp {
 
     pub(super) fn discarded(&mut self, dispatcher: &Dispatcher, tables: &BTreeSet<TableIndex>, now: Instant) {
         self.discards.retain(|name, _| dispatcher.topology().parking(name).is_some());
-        for name in tables.iter().filter_map(|table| dispatcher.qualified(*table).ok()) {
+        for name in tables.iter().filter_map(|table| dispatcher.qualified_name(*table).ok()) {
             let (count, due) = self.discards.entry(name).or_insert((0, now));
             *due = later(now, Duration::from_secs(2_u64.saturating_pow(*count)).min(PAUSES.1));
             *count = count.saturating_add(1);
@@ -145,7 +145,7 @@ impl CatchUp {
         detail: Option<&str>,
     ) -> Option<String> {
         let parking = dispatcher.topology().parking(name)?;
-        let table = dispatcher.served(name)?;
+        let table = dispatcher.table_index(name)?;
         let state = match (dispatcher.role(table)?, detail, self.last_failure()) {
             (Role::Waiting | Role::CatchingUp, None, Some(failure)) => &failure.reason,
             (_, Some(detail), _) => detail,
@@ -188,7 +188,7 @@ impl CatchUp {
             .filter(move |table| {
                 let is_ready =
                     |name| dispatcher.is_ready(&name) && self.discards.get(&name).is_none_or(|(_, due)| now >= *due);
-                dispatcher.qualified(*table).is_ok_and(is_ready)
+                dispatcher.qualified_name(*table).is_ok_and(is_ready)
                     && !dispatcher.awaits_checkpoint(*table)
                     && !dispatcher
                         .targets_of_table(*table)
@@ -300,7 +300,7 @@ impl Driver<'_> {
 
 fn fail_targets(run: &mut Lifecycle<'_>, targets: Vec<TargetNo>, failure: &TargetFailure) -> Result<(), RunError> {
     for no in targets {
-        if run.dispatcher.numbered(no).is_some() {
+        if run.dispatcher.target_by_number(no).is_some() {
             run.apply(TableEvent::Failed(no, failure.clone()))?;
         }
     }

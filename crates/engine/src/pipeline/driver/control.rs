@@ -131,7 +131,7 @@ impl Driver<'_> {
     fn table_status(&self, name: &QualifiedName, source: &SourceTable) -> TableStatus {
         let topology = self.dispatcher.topology();
         let merge = self.dispatcher.merge();
-        let index = self.dispatcher.served(name);
+        let index = self.dispatcher.table_index(name);
         let captured = index.and_then(|index| self.dispatcher.table(index));
         let counts = index.map(|index| self.reporter.counts(&self.dispatcher, index, &self.session.totals));
         let groups = || captured.into_iter().flat_map(|captured| &captured.groups);

@@ -16,7 +16,7 @@ use crate::pipeline::driver::Driver;
 use crate::sink::batch::attached_target::Upload;
 use crate::sink::batch::schedule::{Schedule, millis};
 use crate::sink::batch::shared_load::Sharing;
-use crate::sink::batch::spill::lost;
+use crate::sink::batch::spill::spill_error;
 use crate::sink::batch::throttle::Close;
 use crate::sink::doris::atomic::{Group, Moved};
 use crate::sink::doris::saved_load::LoadTargets;
@@ -235,7 +235,7 @@ fn break_deadlock(dispatcher: &Dispatcher, Deadlock { table, job, txn, load }: D
 /// The database and label of each load that the next checkpoint passes without listing it.
 fn postponed_loads(dispatcher: &Dispatcher, sink: &Sink) -> BTreeSet<(String, String)> {
     let Sink::Doris(doris) = sink else { return BTreeSet::new() };
-    let named = |(no, label): (_, &str)| Some((dispatcher.numbered(no)?.database.clone(), label.to_owned()));
+    let named = |(no, label): (_, &str)| Some((dispatcher.target_by_number(no)?.database.clone(), label.to_owned()));
     dispatcher.delivery().postponed_labels().filter_map(named).chain(doris.abandoned_labels()).collect()
 }
 
@@ -257,7 +257,7 @@ impl Driver<'_> {
             self.dispatcher.outputs_mut().spill_bulk_batches(unused / 2)?;
         }
         let free = self.limits.output.saturating_sub(self.output_bytes());
-        self.dispatcher.outputs_mut().spill_file().limit_unwritten(free).map_err(lost)?;
+        self.dispatcher.outputs_mut().spill_file().limit_unwritten(free).map_err(spill_error)?;
         if self.dispatcher.outputs().has_full_lines() {
             self.sink.flush_lines(self.dispatcher.outputs_mut().lines_mut())?;
         }
@@ -299,7 +299,8 @@ impl Driver<'_> {
         }
         // Restart the flush timer only if an epoch was closed or rows are still waiting. The first change after an idle
         // period is then sent at once, and waiting rows are checked again a tick later.
-        if closed || close == Close::Overflow || self.dispatcher.outputs().active().any(|(_, t)| t.held) {
+        if closed || close == Close::Overflow || self.dispatcher.outputs().active().any(|(_, t)| t.is_skipped_by_epoch)
+        {
             self.commits.schedule.closed(close, clock, overflow);
         }
         Ok(())
@@ -337,7 +338,7 @@ impl Driver<'_> {
                 if let Err(failed) = result {
                     return self.sink_failed(id, failed, 0);
                 }
-                let target = self.dispatcher.target_of(id).or_else(|| self.dispatcher.numbered(id.target));
+                let target = self.dispatcher.target_of(id).or_else(|| self.dispatcher.target_by_number(id.target));
                 if let Some(target) = target {
                     if let Some(doris) = self.sink.doris_mut() {
                         doris.remember(target, id);
@@ -389,12 +390,12 @@ impl Driver<'_> {
             match self.dispatcher.delivery_mut().step() {
                 Step::Write(record) => {
                     self.commits.group = Group::of(&record, self.dispatcher.outputs().pipeline(), |no| {
-                        self.dispatcher.numbered(no).map(|t| (t.database.clone(), t.table.clone()))
+                        self.dispatcher.target_by_number(no).map(|t| (t.database.clone(), t.table.clone()))
                     })?;
                     let here = Subject::Record { epoch: record.epoch };
                     self.save_suspects(false)?;
                     self.store_unanswered()?;
-                    self.verifier.recording(&record, &self.dispatcher).await;
+                    self.verifier.before_checkpoint(&record, &self.dispatcher).await;
                     self.hooks.at(Point::BeforeRecord, here).await?;
                     let floor = self.lifecycle().floor(&record);
                     let history = self.dispatcher.history_for(&record, floor.as_ref());
@@ -441,7 +442,7 @@ impl Driver<'_> {
     fn start_commits(&mut self, loads: Vec<(LoadId, u64)>) -> Result<bool, RunError> {
         let Some(doris) = self.sink.doris_mut() else { return Ok(false) };
         let delivery = self.dispatcher.delivery();
-        let targets = LoadTargets { delivery, target: &|no| self.dispatcher.numbered(no) };
+        let targets = LoadTargets { delivery, target: &|no| self.dispatcher.target_by_number(no) };
 
         let mut has_started = false;
         for (id, txn) in loads {
@@ -497,8 +498,9 @@ impl Driver<'_> {
 /// them, or to parked tables that Doris is altering.
 fn is_only_late(dispatcher: &Dispatcher) -> bool {
     let lanes = dispatcher.delivery().late_lanes();
-    let is_held =
-        |no| dispatcher.numbered(no).is_some_and(|t| t.gate.holds_loads() && dispatcher.role(t.source).is_some());
+    let is_held = |no| {
+        dispatcher.target_by_number(no).is_some_and(|t| t.gate.holds_loads() && dispatcher.role(t.source).is_some())
+    };
     let late = |no| lanes.contains(&dispatcher.delivery().lane(no)) || is_held(no);
     dispatcher.delivery().may_close()
         && !dispatcher.is_inside()

@@ -17,7 +17,7 @@ use crate::pipeline::driver::read_failures::{advice, explain};
 use crate::pipeline::driver::report::read_failed;
 use crate::reason::StopReason;
 use crate::schema::ident::QualifiedName;
-use crate::sink::batch::spill::lost;
+use crate::sink::batch::spill::spill_error;
 use crate::snapshot::full_scan::{FullScanEvent, FullScanReader, Piece, Quota};
 use crate::snapshot::pool::JobError;
 use crate::snapshot::rate_limit::Reads;
@@ -276,7 +276,7 @@ impl Driver<'_> {
                 self.chunks.in_one_piece.reading.remove(at);
             }
         }
-        self.dispatcher.finish_whole()
+        self.dispatcher.finish_full_scans()
     }
 
     /// Writes the spilled lines to the JSON Lines sink, ahead of all other pending lines. No epoch can end and no other
@@ -284,7 +284,7 @@ impl Driver<'_> {
     pub(crate) async fn write_pieces(&mut self) -> Result<(), RunError> {
         while let Some(piece) = self.dispatcher.outputs_mut().next_piece() {
             for part in piece.parts() {
-                self.sink.write_lines(&part.map_err(lost)?)?;
+                self.sink.write_lines(&part.map_err(spill_error)?)?;
                 // Writing the spilled lines may take long, so let the keep-alive tasks run.
                 tokio::task::yield_now().await;
             }

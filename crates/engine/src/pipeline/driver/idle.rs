@@ -95,12 +95,14 @@ impl Driver<'_> {
     fn is_settled(&self) -> bool {
         let dispatcher = &self.dispatcher;
         let stream = &self.stream;
-        let read =
-            stream.source.is_some() && stream.backlog.is_empty() && !dispatcher.is_inside() && !dispatcher.is_paused();
+        let read = stream.source.is_some()
+            && stream.backlog.is_empty()
+            && !dispatcher.is_inside()
+            && !dispatcher.has_unfinished_event();
         let delivered =
             dispatcher.delivery().is_at_rest() && !dispatcher.delivery().wants_record() && !self.sink.is_busy();
         let changing = dispatcher.topology().is_busy()
-            || dispatcher.is_held()
+            || dispatcher.statement_awaits_commits()
             || dispatcher.has_parked()
             || self.verifier.is_busy()
             || self.session.snapshot_read.is_some()

@@ -31,7 +31,7 @@ pub(super) fn give_up(driver: &Driver<'_>, now: Instant) -> Option<RunError> {
     };
     let changing = topology
         .changing()
-        .filter_map(|(no, _)| dispatcher.numbered(no))
+        .filter_map(|(no, _)| dispatcher.target_by_number(no))
         .filter(|target| dispatcher.merge().is_live(target.group));
     let waiting = dispatcher.parked().map(|(table, _)| table).chain(changing.map(|target| target.source)).map(blocked);
     let snapshots = dispatcher.merge().not_live().map(|group| {
@@ -48,7 +48,7 @@ pub(super) fn give_up(driver: &Driver<'_>, now: Instant) -> Option<RunError> {
         overdue(&table, background.removals.last_failure(topology.removal_in(&table)?)?)
     });
     let additions = topology.pending().map(|name| {
-        if let Some(table) = dispatcher.served(name) {
+        if let Some(table) = dispatcher.table_index(name) {
             return blocked(table);
         }
         let targets = config.routes.targets(&name.database, &name.table, *case);

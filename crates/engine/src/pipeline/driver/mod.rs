@@ -66,7 +66,7 @@ use millstream_binlog::{DecoderOptions, EventDecoder, Position};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::dispatch::{Dispatcher, Flow};
+use crate::dispatch::{Dispatcher, TransactionState};
 use crate::error::{RunError, RunErrorKind};
 use crate::failpoint::{Hooks, Point, Subject};
 use crate::key::Collations;
@@ -449,9 +449,9 @@ impl Driver<'_> {
 
     async fn poll_once(&mut self, ticks: &mut Ticks) -> Result<(), RunError> {
         let may_read = self.may_read();
-        let has_backlog = !self.stream.backlog.is_empty() || self.dispatcher.is_paused();
+        let has_backlog = !self.stream.backlog.is_empty() || self.dispatcher.has_unfinished_event();
         let wants_batch = may_read && !has_backlog && self.stream.source.is_some();
-        let has_events = may_read && has_backlog && !self.dispatcher.is_waiting();
+        let has_events = may_read && has_backlog && !self.dispatcher.awaits_source_query();
         let (wants_past_batch, has_past_events) = self.catch_up_wants();
         let is_its_turn = self.catch_up.has_turn;
         let awaits_answer = self.questions.is_awaited(&self.dispatcher);
@@ -539,7 +539,7 @@ impl Driver<'_> {
             self.dispatcher.collect_encoded()?;
         }
         self.lifecycle().apply_found()?;
-        if self.stream.backlog.is_empty() && !self.dispatcher.is_paused() {
+        if self.stream.backlog.is_empty() && !self.dispatcher.has_unfinished_event() {
             (self.stream.backlog, self.stream.memory) = Default::default();
         }
         processed
@@ -553,7 +553,7 @@ impl Driver<'_> {
         let held = if self.catch_up.is_running() { self.limits.held / 4 } else { self.limits.held };
         let mut turn = 0..EVENTS_PER_TURN;
         while turn.next().is_some() {
-            let next = if self.dispatcher.is_paused() {
+            let next = if self.dispatcher.has_unfinished_event() {
                 self.dispatcher.resume()
             } else {
                 let Some(raw) = self.stream.backlog.pop() else { break };
@@ -575,7 +575,7 @@ impl Driver<'_> {
             if self.reporter.freshness.lacks_position() && self.dispatcher.is_cursor_inside() {
                 self.reporter.freshness.began_at(self.dispatcher.position());
             }
-            if let Some(changed) = self.dispatcher.take_proposed() {
+            if let Some(changed) = self.dispatcher.proposed_change() {
                 let is_applied = self.lifecycle().evolve_in_place(&changed)?;
                 self.dispatcher.proposed(is_applied);
                 // The table must not be parked with its new schema before the statement is passed.
@@ -586,7 +586,7 @@ impl Driver<'_> {
                 self.questions.ask(&self.preparer, question);
                 break;
             }
-            if self.dispatcher.is_waiting() {
+            if self.dispatcher.awaits_source_query() {
                 ask_for_weights(&mut self.dispatcher, &self.stream.backlog, &mut self.weight_fetcher);
                 break;
             }
@@ -598,13 +598,13 @@ impl Driver<'_> {
             {
                 break;
             }
-            if flow == Flow::Boundary
+            if flow == TransactionState::Boundary
                 && (yields
                     || !self.chunks.outcomes.is_empty()
                     || self.dispatcher.merge().entry_due().is_some()
                     || self.dispatcher.outputs().wants_close()
                     || self.shutdown.has_begun()
-                    || self.dispatcher.is_held()
+                    || self.dispatcher.statement_awaits_commits()
                     || self.dispatcher.topology().watches_boundaries())
             {
                 break;
@@ -656,7 +656,7 @@ impl Driver<'_> {
         self.catch_up.is_due = true;
         let is_ending = self.shutdown.has_begun();
         for (no, damage) in Tracking::of(self).tick(now, is_ending) {
-            if self.dispatcher.numbered(no).is_some() {
+            if self.dispatcher.target_by_number(no).is_some() {
                 self.fail(no, StopReason::TargetChanged, damage)?;
             }
         }
@@ -746,7 +746,8 @@ impl Driver<'_> {
         // The registry knows only of work that has started.
         self.advance_tasks(now)?;
         let topology = self.dispatcher.topology();
-        let is_changing = topology.is_busy() || topology.unchecked().next().is_some() || self.resumer.is_pending();
+        let is_changing =
+            topology.is_busy() || topology.awaiting_comparison().next().is_some() || self.resumer.is_pending();
         Ok(!is_changing && !self.tasks.blocks_goal())
     }
 }

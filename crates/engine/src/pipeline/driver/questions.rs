@@ -64,7 +64,7 @@ pub(super) fn answered(run: &mut Lifecycle<'_>, answer: Answer) -> Result<(), Ru
     match answer {
         Ok((facts, collations)) => {
             run.learn(collations);
-            run.dispatcher.learn(facts);
+            run.dispatcher.catalog_answered(facts);
         }
         Err(PrepareError::Later(reason) | PrepareError::Refused(reason) | PrepareError::Denied(reason)) => {
             return Err(RunError::retryable(format!(

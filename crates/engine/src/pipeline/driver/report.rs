@@ -179,7 +179,7 @@ impl Reporter {
             let without = dispatcher.outputs().active().map(|(_, t)| t).filter(|t| {
                 // A delayed load that Doris accepted after the epoch was closed is committed only with the next epoch.
                 let was_late = t.last.ahead.is_some() && freshness.behind_since(t.no).is_some();
-                t.held || delivery.is_late(t.no) || was_late
+                t.is_skipped_by_epoch || delivery.is_late(t.no) || was_late
             });
             let parked = dispatcher
                 .parked()
@@ -220,9 +220,10 @@ impl Driver<'_> {
         let position = self.dispatcher.merge().position().cloned();
         self.reporter.freshness.closed(Reached { passed, position, as_of: self.read_as_of() });
         let epoch = self.dispatcher.delivery().filling().saturating_sub(1);
-        for target in self.dispatcher.delivery().loaded_in(epoch).filter_map(|no| self.dispatcher.numbered(no)) {
+        for target in self.dispatcher.delivery().loaded_in(epoch).filter_map(|no| self.dispatcher.target_by_number(no))
+        {
             if self.dispatcher.follows_main(target.source) {
-                self.reporter.freshness.follows_later(target.no, epoch, target.held);
+                self.reporter.freshness.follows_later(target.no, epoch, target.is_skipped_by_epoch);
             }
         }
     }
@@ -245,7 +246,8 @@ impl Driver<'_> {
         let reporter = &mut self.reporter;
         let first = dispatcher.activity().times().map(|(first, _)| reporter.local(first)).or(as_of);
         first.into_iter().for_each(|first| reporter.freshness.began(first));
-        let nothing_new = !dispatcher.outputs().has_emitted() && !dispatcher.is_inside() && !dispatcher.is_held();
+        let nothing_new =
+            !dispatcher.outputs().has_emitted() && !dispatcher.is_inside() && !dispatcher.statement_awaits_commits();
         if nothing_new {
             reporter.freshness.nothing_new(dispatcher.merge().position(), as_of);
         }
@@ -316,7 +318,7 @@ impl Driver<'_> {
     /// Reports a silent stream. Returns whether the source has nothing more to send.
     fn report_source(&mut self, now: Instant) -> bool {
         let has_stalled = now.saturating_duration_since(core::mem::replace(&mut self.reporter.checked, now)) >= STALL;
-        if has_stalled || !self.may_read() || self.dispatcher.is_paused() {
+        if has_stalled || !self.may_read() || self.dispatcher.has_unfinished_event() {
             self.reporter.busy = now;
             return false;
         }

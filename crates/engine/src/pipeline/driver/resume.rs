@@ -149,7 +149,8 @@ impl Resumer {
 
     /// Acts on the verdicts, between transactions.
     pub(super) fn resume_examined(&mut self, run: &mut Lifecycle<'_>, ending: bool) -> Result<(), RunError> {
-        if self.examined.is_empty() || run.dispatcher.is_inside() || run.dispatcher.is_held() || ending {
+        if self.examined.is_empty() || run.dispatcher.is_inside() || run.dispatcher.statement_awaits_commits() || ending
+        {
             return Ok(());
         }
         let mut all = Vec::from_iter(self.examined.drain(..).flatten());
@@ -167,7 +168,10 @@ impl Resumer {
             let table = &topology.destination(no)?.name;
             match verdict {
                 Verdict::Resume(_)
-                    if !run.dispatcher.served(topology.source_of(no)?).is_none_or(|it| run.dispatcher.may_park(it)) =>
+                    if !run
+                        .dispatcher
+                        .table_index(topology.source_of(no)?)
+                        .is_none_or(|it| run.dispatcher.may_park(it)) =>
                 {
                     let why = "another target of its table is in an atomic database".to_owned();
                     run.apply(TableEvent::CannotResume(no, why))?;

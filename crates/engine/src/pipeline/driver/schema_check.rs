@@ -28,7 +28,8 @@ impl Driver<'_> {
         let required = targets().filter(|no| !topology.may_quarantine(&[**no], FailureScope::Rejection));
         let required = BTreeSet::from_iter(required.map(|no| delivery.lane(*no)));
         let mut lanes = BTreeSet::new();
-        let tables = targets().filter_map(|no| self.dispatcher.numbered(*no)).filter(|t| lanes.insert(t.lane()));
+        let tables =
+            targets().filter_map(|no| self.dispatcher.target_by_number(*no)).filter(|t| lanes.insert(t.lane()));
         let watched = tables.filter_map(|target| watched(&self.sink, target)).collect();
         let optional = lanes.difference(&required).copied().map(TableRole::Target).collect();
         self.commits.looking = self.sink.doris_mut().is_some_and(|doris| doris.start_column_check(watched, optional));
@@ -48,7 +49,7 @@ impl Driver<'_> {
     /// Handles the description of one table. `is_recorded` says whether a checkpoint already lists its loads.
     pub(super) fn looked_at(&mut self, changed: &Changed, is_recorded: bool) -> Result<(), RunError> {
         let TableRole::Target(lane) = changed.matter else { return self.sink.is_owned(changed) };
-        let own = self.dispatcher.numbered(lane).filter(|t| t.shared_lane.is_none());
+        let own = self.dispatcher.target_by_number(lane).filter(|t| t.shared_lane.is_none());
         // Skip a shard whose loads are held back, because its new columns may not have been added yet.
         let is_loaded = |t: &&AttachedTarget| {
             t.shared_lane == Some(lane) && (!t.gate.holds_loads() || self.dispatcher.delivery().has_uncommitted(t.no))

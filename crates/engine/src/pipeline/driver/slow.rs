@@ -41,7 +41,7 @@ pub(super) fn postpone_slow_loads(run: &mut Lifecycle<'_>) {
     let targets = loads.into_iter().filter_map(|load| dispatcher.target_of(load)).filter(|t| !ends_rebuild(t));
     let targets = targets.filter(|t| left_out.as_ref().is_none_or(|lanes| lanes.contains(&t.lane())));
     for no in BTreeMap::from_iter(targets.map(|t| (t.lane(), t.no))).into_values() {
-        if run.dispatcher.put_off(no).is_some() {
+        if run.dispatcher.postpone_loads(no).is_some() {
             run.commits.awaits_commits = false;
         }
     }

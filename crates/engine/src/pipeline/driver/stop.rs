@@ -69,7 +69,7 @@ impl Driver<'_> {
             Wait::Long("a schema change in Doris")
         } else if !dispatcher.delivery().is_at_rest() {
             Wait::Short("Doris to commit the loads of an epoch")
-        } else if dispatcher.is_waiting() || dispatcher.cascades().is_waiting() {
+        } else if dispatcher.awaits_source_query() || dispatcher.cascades().is_waiting() {
             Wait::Long("the source to answer a catalog query")
         } else if self.shutdown.has_begun() {
             Wait::Short("the last loads of the run")

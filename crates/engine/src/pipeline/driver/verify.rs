@@ -38,8 +38,10 @@ impl Driver<'_> {
     /// Returns whether `verify` may act now ([`Stream::at_boundary`]), and whether there is memory for repaired rows
     /// ([`Stream::has_room`]).
     pub(super) fn verifier_may(&self) -> (bool, bool) {
-        let at_boundary =
-            !(self.dispatcher.is_inside() || self.dispatcher.is_held() || self.pausing || self.shutdown.has_begun());
+        let at_boundary = !(self.dispatcher.is_inside()
+            || self.dispatcher.statement_awaits_commits()
+            || self.pausing
+            || self.shutdown.has_begun());
         (at_boundary, self.output_bytes() < self.limits.output)
     }
 

@@ -26,7 +26,7 @@ use crate::config::{self, Config, NameCase, SnapshotMode, TablePatterns, Until};
 use crate::delivery::{Delivery, SourceKind, TargetNo, TargetOffset};
 use crate::dispatch::HistoryTracker;
 use crate::dispatch::xa_buffer::XaBuffer;
-use crate::dispatch::{Carried, Dispatcher, Wanted, Xa};
+use crate::dispatch::{Dispatcher, StartSettings, Wanted, Xa};
 use crate::error::{RESYNC_HINT, RunError};
 use crate::failpoint::Hooks;
 use crate::key::Collations;
@@ -101,7 +101,7 @@ pub(crate) async fn build<'r>(
     let stream = Stream { offset, awaited_xa: store.awaited_xa()?, era, dialect, rules, limits: &limits };
     let mut dispatcher = Box::pin(stream.dispatcher(&mut known, topology, session, &mut carried.total)).await?;
 
-    dispatcher.remember(&pending.migrations);
+    dispatcher.restore_migrations(&pending.migrations);
     dispatcher.trace_lineage(&known.config, &pending);
     *dispatcher.cascades_mut() = cascades;
 
@@ -235,7 +235,7 @@ impl Stream<'_> {
         if let config::Sink::Doris(doris) = &config.sink {
             report.delivery = Some(doris.delivery.describe());
         }
-        dispatcher.carry(Carried {
+        dispatcher.initialize(StartSettings {
             report: core::mem::take(report),
             barrier: session.barrier.clone(),
             damage: session.repeated_error(),

@@ -11,7 +11,7 @@ use crate::config::Config;
 use crate::connect::is_permanent;
 use crate::delivery::{SourceKind, SourceOffset, TargetNo, TargetOffset, TargetState};
 use crate::error::{REBUILD_HINT, RunError, chain};
-use crate::offset::history::{History, ReadPosition};
+use crate::offset::history::{BinlogFingerprint, ReadPosition};
 use crate::pipeline::start::translate;
 use crate::reason::StopReason;
 use crate::source::ScanError;
@@ -49,7 +49,7 @@ impl Stored {
         begin: &SourceOffset,
         targets: &BTreeMap<TargetNo, TargetState>,
     ) -> Result<Self, RunError> {
-        let mut history: History = store.metadata(MetadataKey::History)?.unwrap_or_default();
+        let mut history: BinlogFingerprint = store.metadata(MetadataKey::History)?.unwrap_or_default();
         if let (None, Some(place)) = (&history.read, begin.place()) {
             let position = place.position.clone();
             history.read = place.created.map(|created| ReadPosition { position, created, last_offset: None });
@@ -81,7 +81,7 @@ impl Stored {
 
 pub(super) enum Continuation {
     /// The stored positions are valid on this server.
-    Same(History),
+    Same(BinlogFingerprint),
     /// The stored positions had to be translated for this server.
     Relocated(Box<Relocation>),
 }
@@ -152,7 +152,7 @@ async fn by_gtids(
             return Ok(Err(lost(&how)));
         }
     }
-    let history = History { read: None, ..at.history.clone() };
+    let history = BinlogFingerprint { read: None, ..at.history.clone() };
     let Some(Binlog::Changed(how)) = binlog else { return Ok(Ok(Continuation::Same(history))) };
     // A replica that loses the end of its binlog fetches the same transactions again. A primary cannot.
     let is_own = |gtid: &str| gtid.starts_with(&facts.server_uuid);
@@ -191,7 +191,7 @@ fn with_accepted(stored: &Stored, facts: &SourceFacts) -> Option<Relocation> {
     }
     if to.history.last.as_ref().is_some_and(|last| last.gtid.parse::<Gtid>().is_ok_and(|gtid| lacking.contains(&gtid)))
     {
-        to.history = History::default();
+        to.history = BinlogFingerprint::default();
     }
     Some(to)
 }
@@ -244,6 +244,6 @@ async fn by_position(
         (Some(Binlog::Changed(how)), _) => Err(lost(&how)),
         (_, Err(e)) => Err(Unfit::Other(e)),
         (Some(Binlog::Same), _) => Ok(Continuation::Same(at.history.clone())),
-        _ => Ok(Continuation::Same(History { read: None, ..at.history.clone() })),
+        _ => Ok(Continuation::Same(BinlogFingerprint { read: None, ..at.history.clone() })),
     })
 }

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use super::{gap, parking};
 use crate::checkpoint::resume::ReplayHead;
-use crate::offset::history::{GtidsAt, History};
+use crate::offset::history::{BinlogFingerprint, GtidsAt};
 use crate::pipeline::start::continuity::{Candidate, Continuation, Stored, check};
 use crate::pipeline::start::identify::Known;
 use crate::pipeline::start::layout::Layout;
@@ -28,7 +28,7 @@ pub(crate) struct Offset {
     pub(crate) begin: SourceOffset,
     pub(crate) source: SourceState,
     pub(crate) xa: XaCheckpoint,
-    pub(crate) history: History,
+    pub(crate) history: BinlogFingerprint,
 }
 
 /// Finds the start position, and each table's schema at that position. `None`: the stored positions were replaced, so
@@ -69,7 +69,7 @@ pub(crate) async fn find_offset(
         rewind(config, layout, &begin, store)?;
     }
 
-    let mut offset = Offset { begin, source, xa: XaCheckpoint::default(), history: History::default() };
+    let mut offset = Offset { begin, source, xa: XaCheckpoint::default(), history: BinlogFingerprint::default() };
     if past == StartMode::Kept {
         let stored = Stored::read(store, state, &offset.begin, &layout.recovered)?;
         let Known { state, control, connect, facts, config, .. } = known;

@@ -8,7 +8,7 @@ use crate::checkpoint::{DynStore, MetadataKey, Relocation, SourceState};
 use crate::delivery::{TargetOffset, resume};
 use crate::error::RunError;
 use crate::offset::XaCheckpoint;
-use crate::offset::history::History;
+use crate::offset::history::BinlogFingerprint;
 use crate::pipeline::start::identify::Known;
 use crate::pipeline::start::layout::Layout;
 use crate::pipeline::start::missing;
@@ -54,7 +54,7 @@ pub(super) async fn rebuild_all(
             targets: BTreeMap::new(),
             xa: XaCheckpoint::default(),
             notes: BTreeMap::new(),
-            history: History::default(),
+            history: BinlogFingerprint::default(),
             keeps_ids: false,
             completes: Some(MetadataKey::Rebuild),
         },

@@ -137,7 +137,7 @@ impl Survey {
             executor
                 .apply(TableEvent::Unrouted { tables, targets: routing.released.iter().map(|t| t.target).collect() })?;
         }
-        let Some(Destination { name, .. }) = executor.topology().indispensable() else {
+        let Some(Destination { name, .. }) = executor.topology().quarantined_atomic_target() else {
             return Ok(executor.take_writes());
         };
         Err(StopReason::Quarantined.refused(format!(

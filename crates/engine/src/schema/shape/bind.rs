@@ -14,7 +14,7 @@ use crate::expr::{Program, Scope};
 use crate::schema::default::ColumnDefault;
 use crate::schema::format::declared;
 use crate::schema::hidden::END_INHERITANCE;
-use crate::schema::hidden::is_among;
+use crate::schema::hidden::has_column_name;
 
 /// One version of a source table.
 #[derive(Clone, Copy)]
@@ -285,7 +285,7 @@ pub(crate) fn bind(
         if let Some(formula) = replacing.remove(&at) {
             columns.push(formula.program.column(name));
             origins.push(Origin::Computed { formula: Box::new(formula), replaces: Some((at, column.name.clone())) });
-        } else if !table.excluded.contains(&at) && !is_among(&column.name, &secret) {
+        } else if !table.excluded.contains(&at) && !has_column_name(&column.name, &secret) {
             columns.push(Column { name, ..column.clone() });
             origins.push(Origin::Source(at, column.name.clone()));
         }

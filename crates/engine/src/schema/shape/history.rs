@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::config::Origins;
 use crate::config::ShapeSection;
-use crate::schema::hidden::is_among;
+use crate::schema::hidden::has_column_name;
 use crate::schema::hidden::{renamed_after, renamed_after_gap};
 
 /// The rename history of the columns named in the configuration, keyed by configured name in lower case.
@@ -79,7 +79,7 @@ impl ColumnHistory {
 
     /// Whether the column `name` may contain values that are masked under a different column name.
     pub(super) fn is_taken_by_secret(&self, name: &str) -> bool {
-        self.secret.iter().any(|(of, columns)| *of != name.to_lowercase() && is_among(name, columns))
+        self.secret.iter().any(|(of, columns)| *of != name.to_lowercase() && has_column_name(name, columns))
     }
 
     /// Returns (configured name, column) for every column that may contain the configured column's values.
@@ -148,7 +148,7 @@ impl ColumnHistory {
             names(sections).into_iter().filter_map(|name| Some((name.clone(), successor(self.present(&name))?)));
         let renamed: BTreeMap<_, _> = renamed.filter(|(name, column)| column.to_lowercase() != *name).collect();
         let reused = names(sections).into_iter().filter(|name| !has(now, name)).filter_map(|name| {
-            let is_reused = self.renamed.contains_key(&name) && is_among(&name, before);
+            let is_reused = self.renamed.contains_key(&name) && has_column_name(&name, before);
             let column = if is_reused { &name } else { self.reused.get(&name)? };
             Some((name.clone(), successor(column).unwrap_or_else(|| name.clone())))
         });

@@ -13,7 +13,7 @@ use crate::merge::{DeferPolicy, GroupId};
 use crate::reason::StopReason;
 use crate::sink::batch::account::{RowAccount, count};
 use crate::sink::batch::deferred::Deferred;
-use crate::sink::batch::spill::{Pieces, Spilled, Sums, lost};
+use crate::sink::batch::spill::{Pieces, Spilled, Sums, spill_error};
 use crate::sink::batch::throttle::Throttle;
 use crate::sink::doris::atomic::Staging;
 use crate::sink::index::{TableIndex, TargetIndex};
@@ -57,7 +57,7 @@ impl Upload {
         if let LoadBody::Memory(parts) = &self.body {
             return Ok(Format::of(parts.first().map_or(&[], |first| first)));
         }
-        Ok(Format::of(&self.body.parts().next().transpose().map_err(lost)?.unwrap_or_default()))
+        Ok(Format::of(&self.body.parts().next().transpose().map_err(spill_error)?.unwrap_or_default()))
     }
 }
 
@@ -142,7 +142,7 @@ pub(crate) struct AttachedTarget {
     /// Controls the frequency and size of the target's loads.
     pub(crate) throttle: Throttle,
     /// Whether the closing epoch skips this target, so that its rows wait for a later epoch.
-    pub(crate) held: bool,
+    pub(crate) is_skipped_by_epoch: bool,
     /// Whether the target accepts rows, and whether its loads are paused for a schema change in Doris.
     pub(crate) gate: Gate,
     /// Whether the target may receive partial updates. If so, epochs close before it needs a second load, because a
@@ -157,9 +157,9 @@ pub(crate) struct AttachedTarget {
     pub(crate) has_scan_rows: bool,
     /// Whether the pending rows accumulated while the Doris table was altered. They must go into one load, so that
     /// partial updates find the rows that they change.
-    pub(crate) gathered: bool,
+    pub(crate) has_rows_from_alter: bool,
     /// Whether the target's snapshot has just completed. If so, its pending rows do not wait for the flush interval.
-    pub(crate) filled: bool,
+    pub(crate) has_just_finished_snapshot: bool,
     /// The epoch that contains the last rows of the target's snapshot; 0 if the snapshot finished before the last
     /// restart or retry.
     pub(crate) filled_in: u64,
@@ -221,7 +221,7 @@ impl AttachedTarget {
     #[cold]
     pub(crate) fn partial_update_obstacle(&self) -> Result<String, RunError> {
         let name = self.name();
-        if self.partial_updates && !self.gathered {
+        if self.partial_updates && !self.has_rows_from_alter {
             return Ok(format!(
                 "{name}: a transaction with both inserts and partial rows (binlog_row_image is not FULL) does not \
                  fit in one load. Increase sink.flush.bytes and memory, or set binlog_row_image = FULL for every session"
@@ -241,8 +241,10 @@ impl AttachedTarget {
     pub(crate) fn is_at_rest(&self) -> bool {
         let has_rows =
             matches!(&self.writer, Writer::Doris { batch, .. } if batch.bytes() > 0) || !self.spilled.is_empty();
-        let stands_apart =
-            self.held || self.gate.holds_loads() || self.throttle.is_behind() || self.last.ahead.is_some();
+        let stands_apart = self.is_skipped_by_epoch
+            || self.gate.holds_loads()
+            || self.throttle.is_behind()
+            || self.last.ahead.is_some();
         self.account.balances(0) && !(has_rows || stands_apart || self.dirty || self.loads > 0)
     }
 
@@ -256,14 +258,16 @@ impl AttachedTarget {
     /// keeps an earlier position, or its full table scan is not recorded as complete.
     pub(crate) fn waiting_rows(&self) -> u64 {
         let held = match &self.writer {
-            Writer::Doris { batch, .. } if self.held => count(batch.rows()).saturating_add(self.spilled.pushed()),
+            Writer::Doris { batch, .. } if self.is_skipped_by_epoch => {
+                count(batch.rows()).saturating_add(self.spilled.pushed())
+            }
             _ => 0,
         };
         held.saturating_add(self.deferred.count())
     }
 
     /// Which changes wait while its table is read by a full table scan.
-    pub(crate) const fn waits(&self) -> DeferPolicy {
+    pub(crate) const fn defer_policy(&self) -> DeferPolicy {
         match (&self.writer, self.mode) {
             (Writer::Jsonl { .. }, _) => DeferPolicy::Everything,
             // An epoch's staged rows are moved as one sequence range, so scan rows and changes must not be mixed.

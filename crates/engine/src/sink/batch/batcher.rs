@@ -213,7 +213,7 @@ impl Batcher {
     }
 
     /// Removes idle targets from the active set.
-    pub(crate) fn retire(&mut self) {
+    pub(crate) fn deactivate_idle_targets(&mut self) {
         self.targets.retire();
         self.largest_batches.clear();
     }
@@ -251,8 +251,8 @@ impl Batcher {
         let has_rows = self.batch_bytes(index) > 0;
         let Some(t) = self.targets.get_mut(index).filter(|t| t.gate.takes_rows()) else { return };
 
-        t.gathered |= t.partial_updates && has_rows && t.gate.holds_loads();
-        self.close_soon |= t.gathered && !gate.holds_loads();
+        t.has_rows_from_alter |= t.partial_updates && has_rows && t.gate.holds_loads();
+        self.close_soon |= t.has_rows_from_alter && !gate.holds_loads();
 
         t.gate = gate;
         table.clone_into(&mut t.table);
@@ -414,7 +414,7 @@ impl Batcher {
     }
 
     /// Borrows a target together with the spill file.
-    pub(crate) fn spilling(&mut self, index: TargetIndex) -> Option<(&AttachedTarget, &mut SpillFile)> {
+    pub(crate) fn target_and_spill_file(&mut self, index: TargetIndex) -> Option<(&AttachedTarget, &mut SpillFile)> {
         Some((self.targets.get(index)?, &mut self.spill_file))
     }
 
@@ -514,7 +514,7 @@ impl Batcher {
 
     /// Whether full rows of a target may be encoded in the encoder pool ([`encode`](Self::encode)). A load can then
     /// exceed its size limit by the rows that were still in the pool.
-    pub(crate) fn takes_lines(&self, target: TargetIndex) -> bool {
+    pub(crate) fn may_use_encoder_pool(&self, target: TargetIndex) -> bool {
         let takes = |t: &AttachedTarget| {
             matches!(t.writer, Writer::Doris { .. })
                 && !t.partial_updates
@@ -544,7 +544,12 @@ impl Batcher {
     pub(crate) fn prefetch(&self, table: TableIndex, target: TargetIndex) {
         if let Some(t @ AttachedTarget { writer: Writer::Doris { encoder, .. }, .. }) = self.targets.get(target) {
             let encoding = self.encoding.probe(table, target, encoder);
-            core::hint::black_box((self.takes_lines(target), t.gate.takes_rows(), t.account.balances(0), encoding));
+            core::hint::black_box((
+                self.may_use_encoder_pool(target),
+                t.gate.takes_rows(),
+                t.account.balances(0),
+                encoding,
+            ));
         }
     }
 
@@ -668,7 +673,7 @@ impl Batcher {
     /// The size at which a target's batch becomes a load.
     pub(crate) fn load_limit(&self, target: TargetIndex) -> usize {
         let Some(t) = self.targets.get(target) else { return self.flush_bytes };
-        if t.gate.holds_loads() || t.gathered {
+        if t.gate.holds_loads() || t.has_rows_from_alter {
             return usize::MAX;
         }
 

@@ -10,7 +10,7 @@ use millstream_doris_sink::client::{LoadBody, Stored};
 use rustc_hash::FxHashSet;
 
 use super::attached_target::{Part, Shared, Upload};
-use super::spill::{SpillFile, lost};
+use super::spill::{SpillFile, spill_error};
 use crate::delivery::{LoadId, TargetNo};
 use crate::error::RunError;
 
@@ -52,9 +52,9 @@ impl Stored for Joined {
 }
 
 fn stored(body: LoadBody, file: &mut SpillFile) -> Result<Arc<dyn Stored>, RunError> {
-    match file.spill(body).map_err(lost)? {
+    match file.spill(body).map_err(spill_error)? {
         LoadBody::Stored(stored) => Ok(stored),
-        LoadBody::Memory(_) => Err(lost(io::Error::other("the rows were not written"))),
+        LoadBody::Memory(_) => Err(spill_error(io::Error::other("the rows were not written"))),
     }
 }
 

@@ -31,7 +31,7 @@ use crate::sink::batch::job_queue::JobQueue;
 use crate::sink::batch::spare_buffers::SpareBuffers;
 
 /// The error for a failed spill file operation.
-pub(crate) fn lost(e: io::Error) -> RunError {
+pub(crate) fn spill_error(e: io::Error) -> RunError {
     StopReason::StateDirectory
         .stopped(format!("could not write or read buffered rows in the state directory: {e}"))
         .with_source(e)

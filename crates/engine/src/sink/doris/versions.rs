@@ -43,7 +43,7 @@ impl Question {
         let before = store.versions(&table)?;
         let is_newly_loaded = destination.shard.is_some()
             && before.as_ref().is_some_and(|before| !has_writes(before))
-            && topology.members(&table).any(|(no, _)| matches!(store.last_sequence(no), Ok(Some(_))));
+            && topology.shards_of(&table).any(|(no, _)| matches!(store.last_sequence(no), Ok(Some(_))));
         let last = topology.last_change(no, store.last_sequence(no)?);
         Ok(Self { table, mode: sink_mode(destination.mode), before, last, is_newly_loaded })
     }

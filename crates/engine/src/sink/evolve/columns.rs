@@ -12,7 +12,7 @@ use crate::checkpoint::Step;
 use crate::config::Drops;
 use crate::delivery::ModeQuestions;
 use crate::schema::ddl::Evolution;
-use crate::schema::hidden::is_among;
+use crate::schema::hidden::has_column_name;
 use crate::sink::mapping::RowMapping;
 use crate::sink::mapping::values::is_timestamp;
 
@@ -162,7 +162,9 @@ impl ColumnChanges {
                         self.kept.push(name.clone());
                     }
                 }
-                Step::Add { name, .. } => self.needs_refill |= is_among(name, had) || is_among(name, &self.kept),
+                Step::Add { name, .. } => {
+                    self.needs_refill |= has_column_name(name, had) || has_column_name(name, &self.kept)
+                }
                 _ => {}
             }
         }

@@ -6,7 +6,7 @@ use millstream_doris_sink::{DorisType, TargetTable};
 
 use crate::checkpoint::{Step, TableNotes};
 use crate::delivery::ModeQuestions;
-use crate::schema::hidden::is_among;
+use crate::schema::hidden::has_column_name;
 use crate::sink::evolve::columns::{SWAPPED, is_same_kind};
 
 fn find<'c>(columns: &'c mut [ExistingColumn], name: &str) -> Option<&'c mut ExistingColumn> {
@@ -107,9 +107,9 @@ pub(crate) fn unfit_rows(old: &ExistingTable, new: &ExistingTable, notes: &Table
 
     let names = Vec::from_iter(old.columns.iter().map(|column| column.name.clone()));
     let fits = old.keys == new.keys
-        && new.columns.iter().all(|now| now.nullable || is_among(&now.name, &names))
+        && new.columns.iter().all(|now| now.nullable || has_column_name(&now.name, &names))
         // The old name of a renamed column may belong to another column now.
-        && !notes.renames.iter().any(|(from, _)| is_among(from, &names));
+        && !notes.renames.iter().any(|(from, _)| has_column_name(from, &names));
     fits.then_some(unfit)
 }
 
@@ -201,10 +201,10 @@ impl ExtraColumns {
         let mut extra = Self::default();
 
         for name in columns.iter().map(|column| column.name.clone()) {
-            if is_among(&name, &kept) {
+            if has_column_name(&name, &kept) {
                 extra.kept.push(name);
-            } else if is_among(&name, &planned) {
-            } else if name.starts_with(SWAPPED) || is_among(&name, &notes.superseded) {
+            } else if has_column_name(&name, &planned) {
+            } else if name.starts_with(SWAPPED) || has_column_name(&name, &notes.superseded) {
                 extra.superseded.push(name);
             } else {
                 extra.own.push(name);

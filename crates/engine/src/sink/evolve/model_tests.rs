@@ -17,7 +17,7 @@ use millstream_doris_sink::{EncodeOptions, Mode, TargetTable, ValueRules};
 
 use super::columns::Shape;
 use super::fit::{ExtraColumns, fitted};
-use super::plan::{Change, Plan, Read, Standing};
+use super::plan::{Change, Plan, Read, TargetBefore};
 use super::world_tests::{Event, Row, Source, Table, column};
 use crate::checkpoint::{MemoryBackend, Step, Store, StoredState, StoredTable, StoredTarget, TableNotes, TableWrite};
 use crate::config::{Drops, NameCase, SchemaPolicy};
@@ -172,8 +172,10 @@ impl Run {
             marker: crate::checkpoint::Marker { sequence: 0, time: 0 },
             skips_backfill: false,
         };
-        change
-            .plan(&Standing { mode: TableMode::Upsert, shapes, partly_read, has_watermarks: false, rebuilding }, notes)
+        change.plan(
+            &TargetBefore { mode: TableMode::Upsert, shapes, partly_read, has_watermarks: false, rebuilding },
+            notes,
+        )
     }
 }
 

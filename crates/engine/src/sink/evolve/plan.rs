@@ -29,7 +29,7 @@ pub(crate) struct Change<'a> {
 }
 
 /// A target's state before the statement.
-pub(crate) struct Standing<'a> {
+pub(crate) struct TargetBefore<'a> {
     pub(crate) mode: TableMode,
     /// The target's planned Doris table before and after the statement. `None` for JSON Lines.
     pub(crate) shapes: Option<[Shape<'a>; 2]>,
@@ -84,7 +84,7 @@ impl Plan {
 impl Change<'_> {
     /// Plans the change for a target and updates the table's stored metadata in `notes`. An error says why manual
     /// action is needed.
-    pub(crate) fn plan(&self, target: &Standing<'_>, notes: &mut TableNotes) -> Result<Plan, String> {
+    pub(crate) fn plan(&self, target: &TargetBefore<'_>, notes: &mut TableNotes) -> Result<Plan, String> {
         let merged = target.shapes.map(|[_, new]| new.table).filter(|table| table.is_merged());
         let drops = if merged.is_some() { Drops::Keep } else { self.policy.drops };
         let of_shapes = |shapes| changes(shapes, self.evolution, drops, &self.options);
@@ -144,7 +144,7 @@ impl Change<'_> {
         }
     }
 
-    fn read_of_upsert(&self, target: &Standing<'_>, columns: &ColumnChanges) -> Read {
+    fn read_of_upsert(&self, target: &TargetBefore<'_>, columns: &ColumnChanges) -> Read {
         let rows = self.evolution.rows;
 
         // After a partition is dropped or exchanged, only a new snapshot shows which rows to remove or mark as deleted.
@@ -180,7 +180,7 @@ impl Change<'_> {
 
     /// An append target needs a new snapshot only if the key order changes during its snapshot, since it is then
     /// unknown which rows are still unread.
-    const fn read_of_append(&self, target: &Standing<'_>) -> Read {
+    const fn read_of_append(&self, target: &TargetBefore<'_>) -> Read {
         if !(self.evolution.reordered && target.partly_read) {
             Read::No
         } else if self.whole && target.rebuilding && !self.before.key.is_empty() {
@@ -191,7 +191,7 @@ impl Change<'_> {
         }
     }
 
-    fn note(&self, target: &Standing<'_>, columns: &ColumnChanges, read: Read, notes: &mut TableNotes) {
+    fn note(&self, target: &TargetBefore<'_>, columns: &ColumnChanges, read: Read, notes: &mut TableNotes) {
         let kept = notes.kept_mut(target.mode);
         kept.retain(|name| !columns.kept.contains(name));
         kept.extend_from_slice(&columns.kept);

@@ -60,7 +60,7 @@ impl ColumnDefinition {
 
 /// A target's definition under one version of the settings.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Form {
+pub(crate) struct TargetDefinition {
     /// The ordinals of the key by which the source table is read.
     pub(crate) source_key: Vec<usize>,
     pub(crate) columns: Vec<ColumnDefinition>,
@@ -73,7 +73,7 @@ pub(crate) struct Form {
     pub(crate) commit_zone: Option<String>,
 }
 
-impl Form {
+impl TargetDefinition {
     /// Returns the partition column's name and the time period that each partition covers.
     fn partitions(&self) -> Option<(String, &str)> {
         let (at, period) = self.partition.as_ref()?;
@@ -88,7 +88,7 @@ impl Form {
 
 /// The facts about a target, other than its settings, that affect the plan.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Situation<'s> {
+pub(crate) struct TargetFacts<'s> {
     pub(crate) mode: TableMode,
     pub(crate) policy: SchemaPolicy,
     /// Whether the target is a Doris table rather than JSON Lines output.
@@ -119,9 +119,10 @@ pub(crate) struct Reshape {
 }
 
 /// Describes a change from `old` to `new` that is impossible for a merged table, which is never rebuilt.
-pub(crate) fn unfit_for_shards([old, new]: [&Form; 2], mode: TableMode) -> Option<String> {
-    let keys =
-        |form: &Form| -> Vec<_> { form.columns.iter().filter(|c| c.is_key).map(|c| c.name.to_lowercase()).collect() };
+pub(crate) fn unfit_for_shards([old, new]: [&TargetDefinition; 2], mode: TableMode) -> Option<String> {
+    let keys = |form: &TargetDefinition| -> Vec<_> {
+        form.columns.iter().filter(|c| c.is_key).map(|c| c.name.to_lowercase()).collect()
+    };
     if mode.mirrors_source() && old.partitions() != new.partitions() {
         return Some("get other partitions".to_owned());
     }
@@ -143,7 +144,7 @@ pub(crate) fn unfit_for_shards([old, new]: [&Form; 2], mode: TableMode) -> Optio
 
 impl Reshape {
     /// Adapts the plan to a merged table, whose columns are never renamed or dropped.
-    pub(crate) fn for_shard(self, target: &Situation<'_>) -> Result<Self, String> {
+    pub(crate) fn for_shard(self, target: &TargetFacts<'_>) -> Result<Self, String> {
         if self.steps.is_empty() || target.mode.is_history() && self.read == Read::Rebuild {
             return Ok(self);
         }
@@ -183,7 +184,7 @@ struct Differences {
 }
 
 impl Differences {
-    fn between([old, new]: [&Form; 2], target: &Situation<'_>) -> Self {
+    fn between([old, new]: [&TargetDefinition; 2], target: &TargetFacts<'_>) -> Self {
         let upsert = target.mode.mirrors_source();
         let mut all = Self { kept: target.kept.to_vec(), ..Self::default() };
 
@@ -291,7 +292,7 @@ impl Differences {
         }
     }
 
-    fn read_of_upsert(&self, target: &Situation<'_>, keeps_rows: bool) -> Read {
+    fn read_of_upsert(&self, target: &TargetFacts<'_>, keeps_rows: bool) -> Read {
         let refill = self.values || self.filter;
         // A refill cannot update rows that exist only in Doris.
         let misses_rows =
@@ -305,7 +306,7 @@ impl Differences {
         }
     }
 
-    fn read_of_append(&self, target: &Situation<'_>) -> Result<Read, String> {
+    fn read_of_append(&self, target: &TargetFacts<'_>) -> Result<Read, String> {
         match &self.masked {
             _ if !target.is_table => Ok(Read::No),
             // The table that is being rebuilt has no readers yet, so the rebuild can simply restart.
@@ -322,7 +323,7 @@ impl Differences {
 
 /// Whether rows written under `old` must not be mixed with rows written under `new`: a column's values changed, a
 /// column is now masked or excluded, or (with `filter_counts`) the filter changed.
-pub(crate) fn outdates([old, new]: [&Form; 2], filter_counts: bool) -> bool {
+pub(crate) fn outdates([old, new]: [&TargetDefinition; 2], filter_counts: bool) -> bool {
     let is_outdated = |before: &ColumnDefinition| match new.columns.iter().find(|now| now.is(before)) {
         Some(now) => (&before.recipe, before.conversion) != (&now.recipe, now.conversion),
         None => before.source.is_some(),
@@ -331,14 +332,14 @@ pub(crate) fn outdates([old, new]: [&Form; 2], filter_counts: bool) -> bool {
 }
 
 /// Returns the columns that `old` copies unchanged and `new` masks or excludes.
-pub(crate) fn newly_hidden([old, new]: [&Form; 2]) -> Vec<String> {
+pub(crate) fn newly_hidden([old, new]: [&TargetDefinition; 2]) -> Vec<String> {
     let is_hidden =
         |before: &&ColumnDefinition| before.is_copy() && !new.columns.iter().any(|now| now.is(before) && now.is_copy());
     old.columns.iter().filter(is_hidden).map(|column| column.name.clone()).collect()
 }
 
 /// Returns the columns that are renamed between two definitions, as (old name, new name).
-pub(crate) fn renames([old, new]: [&Form; 2]) -> impl Iterator<Item = (String, String)> {
+pub(crate) fn renames([old, new]: [&TargetDefinition; 2]) -> impl Iterator<Item = (String, String)> {
     let pairs = old.columns.iter().filter_map(|before| Some((before, new.columns.iter().find(|now| now.is(before))?)));
     pairs.filter(|(a, b)| a.name.to_lowercase() != b.name.to_lowercase()).map(|(a, b)| (a.name.clone(), b.name.clone()))
 }
@@ -346,7 +347,7 @@ pub(crate) fn renames([old, new]: [&Form; 2]) -> impl Iterator<Item = (String, S
 const PARTITIONS: &str = "the partitions";
 
 /// Whether the keys differ only in partition columns.
-fn has_same_identity([old, new]: [&Form; 2]) -> bool {
+fn has_same_identity([old, new]: [&TargetDefinition; 2]) -> bool {
     let is_partition =
         |at: usize| [old, new].iter().any(|form| form.partition.as_ref().is_some_and(|(column, _)| *column == at));
     old.source_key == new.source_key
@@ -355,7 +356,7 @@ fn has_same_identity([old, new]: [&Form; 2]) -> bool {
 
 /// Plans a target's change from its old to its new definition. Returns `None` if nothing changes. An error explains why
 /// the user must request a resync.
-pub(crate) fn plan(forms: [&Form; 2], target: &Situation<'_>) -> Result<Option<Reshape>, String> {
+pub(crate) fn plan(forms: [&TargetDefinition; 2], target: &TargetFacts<'_>) -> Result<Option<Reshape>, String> {
     let mut found = Differences::between(forms, target);
     if found.what.is_empty() && !found.needs_rebuild {
         return Ok(None);

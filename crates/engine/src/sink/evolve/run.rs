@@ -58,7 +58,7 @@ impl From<Outcome> for StepEnd {
 }
 
 /// A target's next schema change step, with the data needed to execute it.
-pub(crate) struct Work {
+pub(crate) struct StepJob {
     /// Whether an optional copy is given up at its next error, because it has kept failing while changes wait for it.
     pub(crate) is_overdue: bool,
     /// Whether a requested rebuild makes the change unnecessary.
@@ -92,8 +92,8 @@ pub(crate) struct Work {
     pub(crate) layout: TableLayout,
 }
 
-impl Work {
-    pub(crate) async fn take(&self, hooks: &Hooks) -> StepResult {
+impl StepJob {
+    pub(crate) async fn execute(&self, hooks: &Hooks) -> StepResult {
         let here = Subject::Target { database: &self.plan.database, table: &self.plan.table };
         hooks.at(Point::BeforeStep, here).await.map_err(|e| e.to_string())?;
 

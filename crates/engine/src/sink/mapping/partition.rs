@@ -12,7 +12,7 @@ use super::RowMapping;
 use crate::checkpoint::TableNotes;
 use crate::config::{Config, NameCase, Partition};
 use crate::delivery::ModeQuestions;
-use crate::schema::hidden::is_among;
+use crate::schema::hidden::has_column_name;
 
 /// What decides the partitions and the extra key columns of one target.
 #[derive(Clone, Debug, Default)]
@@ -127,14 +127,14 @@ pub(crate) fn further_keys(mapping: &RowMapping, plan: &TargetTable, found: &Fou
 fn extra_key_columns<'m>(mapping: &'m RowMapping, plan: &TargetTable, found: &FoundTable) -> Option<Vec<&'m Column>> {
     let planned: Vec<String> = plan.keys().map(|column| column.name.clone()).collect();
     let keys = &found.table.keys;
-    let column = |name| mapping.schema().columns.iter().find(|c| is_among(&c.name, core::slice::from_ref(name)));
+    let column = |name| mapping.schema().columns.iter().find(|c| has_column_name(&c.name, core::slice::from_ref(name)));
     let fits = plan.mode.replaces_by_key()
         && found.table.model == Model::Unique
-        && planned.iter().all(|name| is_among(name, keys));
+        && planned.iter().all(|name| has_column_name(name, keys));
     if !fits {
         return None;
     }
-    keys.iter().filter(|name| !is_among(name, &planned)).map(column).collect()
+    keys.iter().filter(|name| !has_column_name(name, &planned)).map(column).collect()
 }
 
 /// Lists how an existing table differs from `plan`.
@@ -152,7 +152,7 @@ pub(crate) fn differences(mapping: &RowMapping, plan: &TargetTable, found: &Foun
         let dates = mapping.schema().columns.iter().filter(|column| !column.nullable && is_dated(&column.ty));
         let dates: Vec<String> = dates.map(|column| column.name.clone()).collect();
         for column in &mut found.table.columns {
-            column.nullable |= is_among(&column.name, &dates);
+            column.nullable |= has_column_name(&column.name, &dates);
         }
     }
 

@@ -127,7 +127,7 @@ impl JournalWriter {
         // target truncated.
         let continues =
             |t: &AttachedTarget| dispatcher.merge().reads_whole(t.group) || dispatcher.merge().is_live(t.group);
-        self.filling.retain(|no| dispatcher.numbered(*no).is_some_and(continues));
+        self.filling.retain(|no| dispatcher.target_by_number(*no).is_some_and(continues));
         // The snapshot of an empty table produces no load, so `verify` would not wait for its checkpoint. Journal the
         // start of that snapshot now.
         let [counter, ..] = &dispatcher.outputs().counters;
@@ -143,7 +143,7 @@ impl JournalWriter {
     pub(crate) async fn record(&mut self, record: &EpochRecord, dispatcher: &Dispatcher) -> io::Result<()> {
         for change in &record.targets {
             if change.previous.done.is_empty()
-                && let Some(target) = dispatcher.numbered(change.target)
+                && let Some(target) = dispatcher.target_by_number(change.target)
             {
                 self.begin_fill(target);
             }

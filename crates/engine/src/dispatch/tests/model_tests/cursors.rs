@@ -17,17 +17,17 @@ impl World {
         for number in 0.. {
             let dispatcher = &mut self.dispatcher;
             let is_over = number >= count && !(yields && dispatcher.is_cursor_inside());
-            if is_over || dispatcher.is_held() || dispatcher.is_waiting() {
+            if is_over || dispatcher.statement_awaits_commits() || dispatcher.awaits_source_query() {
                 break;
             }
-            if dispatcher.is_paused() {
+            if dispatcher.has_unfinished_event() {
                 dispatcher.resume()?;
             } else {
                 let dump = if dispatcher.cursor.is_main() { &mut self.main } else { self.pass.as_mut().unwrap() };
                 let Some(raw) = dump.next(&self.source) else { return Ok(true) };
                 dispatcher.event(&raw)?;
             }
-            if dispatcher.take_proposed().is_some() {
+            if dispatcher.proposed_change().is_some() {
                 dispatcher.proposed(false);
                 dispatcher.resume()?;
             }
@@ -58,7 +58,7 @@ impl World {
 
     pub(super) fn reconnect(&mut self) {
         let dispatcher = &mut self.dispatcher;
-        if !dispatcher.is_held() && !dispatcher.is_paused() {
+        if !dispatcher.statement_awaits_commits() && !dispatcher.has_unfinished_event() {
             dispatcher.connection_lost(decoder());
             self.main = Dump::new(dispatcher.xa_tracker().read_from(dispatcher.merge.processed()));
             self.note("reconnected", self.dispatcher.merge.processed().to_string());
@@ -68,7 +68,8 @@ impl World {
     pub(super) fn read_past(&mut self) -> Checked {
         let dispatcher = &mut self.dispatcher;
         dispatcher.follow_main();
-        let may_read = !dispatcher.is_cursor_inside() && (dispatcher.is_inside() || !dispatcher.is_held());
+        let may_read =
+            !dispatcher.is_cursor_inside() && (dispatcher.is_inside() || !dispatcher.statement_awaits_commits());
         if self.pass.is_some() && may_read && self.on_catch_up_cursor(Self::read)? {
             let from = self.dispatcher.catch_up_again(decoder()).ok_or("the binlog ends inside a transaction")?;
             self.pass = Some(Dump::new(from));
@@ -80,7 +81,7 @@ impl World {
         let dispatcher = &mut self.dispatcher;
         let waiting = dispatcher.parked().filter(|(_, role)| *role == Role::Waiting).map(|(table, _)| table);
         let ready = Vec::from_iter(waiting.filter(|table| {
-            dispatcher.is_ready(&dispatcher.qualified(*table).unwrap()) && !dispatcher.awaits_checkpoint(*table)
+            dispatcher.is_ready(&dispatcher.qualified_name(*table).unwrap()) && !dispatcher.awaits_checkpoint(*table)
         }));
         if self.pass.is_none() && !ready.is_empty() {
             let from = dispatcher.begin_catch_up(&ready, decoder(), Weights::new(1 << 20));
@@ -109,7 +110,7 @@ impl World {
         for table in tables {
             self.note_table("rejoined", table);
             if self.has(Flaw::RecordEndsAtRejoining) {
-                self.apply(TableEvent::Parked(vec![(self.dispatcher.qualified(table)?, None)]))?;
+                self.apply(TableEvent::Parked(vec![(self.dispatcher.qualified_name(table)?, None)]))?;
             }
         }
         if self.dispatcher.catching_up().next().is_none() { self.end_pass() } else { Ok(()) }
@@ -132,8 +133,8 @@ impl World {
         let dispatcher = &self.dispatcher;
         let is_committed = dispatcher.statement_tables(CursorId::CatchUp).all(|table| dispatcher.is_committed(table))
             || self.has(Flaw::PastStatementDoesNotWait);
-        let is_passed =
-            dispatcher.is_held_before(&self.settled) || dispatcher.is_held() && dispatcher.held_tables().is_empty();
+        let is_passed = dispatcher.is_held_before(&self.settled)
+            || dispatcher.statement_awaits_commits() && dispatcher.statement_changes().is_empty();
         if is_committed && is_passed && dispatcher.is_ready_for_held() {
             self.apply_held("past statement")
         } else {
@@ -144,7 +145,7 @@ impl World {
     /// Applies the main cursor's pending statement, if enough is committed.
     pub(super) fn apply_statement(&mut self) -> Checked {
         let dispatcher = &mut self.dispatcher;
-        if !dispatcher.is_held() {
+        if !dispatcher.statement_awaits_commits() {
             return Ok(());
         }
         dispatcher.drain_encoders()?;

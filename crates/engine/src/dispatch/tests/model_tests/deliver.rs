@@ -99,9 +99,9 @@ impl World {
         for index in dispatcher.outputs.turns().filter(|_| self.random.u8(..4) >= not_due) {
             dispatcher.target_mut(index).unwrap().throttle.hurry(0, 0);
         }
-        let close = if dispatcher.is_held() { Close::Flush } else { Close::Overflow };
+        let close = if dispatcher.statement_awaits_commits() { Close::Flush } else { Close::Overflow };
         dispatcher.select_throttled(&Schedule::new(1, 0), close, 0);
-        if dispatcher.targets().any(|t| t.held && t.loads > 0) {
+        if dispatcher.targets().any(|t| t.is_skipped_by_epoch && t.loads > 0) {
             self.note("held after a bulk load", String::new());
         }
         if self.dispatcher.close_epoch(None)? {
@@ -143,7 +143,7 @@ impl World {
         self.precommit();
         for _ in 0..self.random.u8(1..6) {
             self.recording.take().into_iter().for_each(|permit| self.dispatcher.delivery.recorded(permit));
-            if let Some(lane) = self.stuck.filter(|lane| self.dispatcher.put_off(*lane).is_some()) {
+            if let Some(lane) = self.stuck.filter(|lane| self.dispatcher.postpone_loads(*lane).is_some()) {
                 self.note("postponed", format!("{lane:?}"));
             }
             match self.dispatcher.delivery.step() {

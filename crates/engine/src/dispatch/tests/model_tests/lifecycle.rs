@@ -70,7 +70,7 @@ impl World {
         let notes = self.store.notes((&name.database, &name.table))?;
         let dispatcher = &mut self.dispatcher;
         let first = targets[0].0;
-        let table = dispatcher.served(name).unwrap_or_else(|| dispatcher.add_table(version(table_of(first))));
+        let table = dispatcher.table_index(name).unwrap_or_else(|| dispatcher.add_table(version(table_of(first))));
         dispatcher.note_since(table, &notes);
         if notes.parked.is_some() && dispatcher.role(table).is_none_or(|role| role == Role::Waiting) {
             for (_, state) in &targets {
@@ -113,7 +113,7 @@ impl World {
         self.settle_output()?;
         let mut records = Vec::new();
         for &table in tables {
-            let name = self.dispatcher.qualified(table)?;
+            let name = self.dispatcher.qualified_name(table)?;
             let mut xa = self.dispatcher.restart_point(table);
             xa.read_from.take_if(|_| self.has(Flaw::XaPointIsDropped));
             if self.dispatcher.topology.parking(&name).is_none() {
@@ -149,11 +149,11 @@ impl World {
                 let (_, open) = self.dispatcher.delivery.discard_open(no);
                 self.abort_loads(&open);
             }
-            let mut state = self.dispatcher.numbered(no).unwrap().last.clone();
+            let mut state = self.dispatcher.target_by_number(no).unwrap().last.clone();
             state.ahead.get_or_insert_with(|| self.dispatcher.closed_at.clone());
             self.reconfigure(no, state);
         }
-        let targets = self.dispatcher.of_table(table);
+        let targets = self.dispatcher.target_indexes(table);
         targets.iter().for_each(|index| self.dispatcher.outputs.write_off(*index));
         self.dispatcher.regroup(table, &targets);
         self.note_table("discarded", table);
@@ -167,7 +167,7 @@ impl World {
         }
         for (table, milestone) in reached {
             self.note_table(if milestone.is_some() { "milestone stored" } else { "caught up" }, table);
-            let name = self.dispatcher.qualified(table)?;
+            let name = self.dispatcher.qualified_name(table)?;
             let stored = milestone.zip(self.dispatcher.topology.parking(&name));
             let parking = stored.map(|(milestone, stored)| Parking { xa: milestone.xa, ..stored.clone() });
             self.apply(TableEvent::Parked(vec![(name, parking)]))?;
@@ -177,11 +177,11 @@ impl World {
 
     /// Applies the active cursor's pending TRUNCATE. The targets hold their loads until they have its marker row.
     pub(super) fn apply_held(&mut self, what: &'static str) -> Checked {
-        let held = self.dispatcher.take_held().unwrap();
-        let behind = self.dispatcher.behind(&held);
+        let held = self.dispatcher.take_statement().unwrap();
+        let behind = self.dispatcher.offset_after(&held);
         let steps = vec![Step::Mark(Marker { sequence: self.dispatcher.outputs.next_seq()?, time: 0 })];
         for name in held.tables.iter().map(|changed| &changed.name) {
-            let Some(index) = self.dispatcher.served(name) else { continue };
+            let Some(index) = self.dispatcher.table_index(name) else { continue };
             let merge = &self.dispatcher.merge;
             let plan = |t: &AttachedTarget| {
                 let state =
@@ -196,7 +196,7 @@ impl World {
             self.note_table(what, index);
             self.apply(TableEvent::Changed { proof, table: table.into(), notes: notes.into(), statement, plans })?;
         }
-        Ok(self.dispatcher.pass(held)?)
+        Ok(self.dispatcher.finish_statement(held)?)
     }
 
     /// Writes a marker row. The reply may be lost.
@@ -224,13 +224,15 @@ impl World {
     pub(super) fn resume(&mut self) -> Checked {
         let dispatcher = &self.dispatcher;
         let stop = self.random.choice(Vec::from_iter(dispatcher.topology.all_resumable()));
-        let Some(stop) = stop.filter(|_| !dispatcher.is_inside() && !dispatcher.is_held()) else { return Ok(()) };
+        let Some(stop) = stop.filter(|_| !dispatcher.is_inside() && !dispatcher.statement_awaits_commits()) else {
+            return Ok(());
+        };
         let no = stop.target;
         let mut progress = stop.point.progress.clone();
         let is_visible =
             |label: &str| self.doris.txns.iter().any(|txn| txn.label == label && txn.fact == TxnFact::Visible);
         progress.advance(progress.loads.iter().take_while(|load| is_visible(&load.label)).count());
-        let siblings = BTreeSet::from_iter(dispatcher.served(dispatcher.topology.source_of(no)?));
+        let siblings = BTreeSet::from_iter(dispatcher.table_index(dispatcher.topology.source_of(no)?));
         self.park(&siblings)?;
         siblings.iter().for_each(|table| self.dispatcher.note_displaced(*table));
         self.note("resumed", format!("{no:?} at {}", progress.offset().passed));

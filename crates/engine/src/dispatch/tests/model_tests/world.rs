@@ -135,7 +135,10 @@ impl World {
 
     /// Notes an event with the table's position.
     pub(super) fn note_table(&mut self, what: &'static str, table: TableIndex) {
-        self.note(what, format!("{} at {}", self.dispatcher.table_name(table), self.dispatcher.here(table).passed));
+        self.note(
+            what,
+            format!("{} at {}", self.dispatcher.table_name(table), self.dispatcher.offset_of(table).passed),
+        );
     }
 
     pub(super) fn any_target(&mut self) -> TargetNo {

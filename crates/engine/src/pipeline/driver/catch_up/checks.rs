@@ -89,10 +89,10 @@ impl Checks {
         let before = open.len();
         // The columns are compared with those that the table has after its steps.
         let is_ready = |run: &Lifecycle<'_>, no| {
-            run.dispatcher.numbered(no).is_some()
+            run.dispatcher.target_by_number(no).is_some()
                 && run.dispatcher.topology().source_of(no).is_ok_and(|name| run.dispatcher.is_ready(name))
         };
-        for (no, _) in open.extract_if(.., |no, _| run.dispatcher.numbered(*no).is_none()) {
+        for (no, _) in open.extract_if(.., |no, _| run.dispatcher.target_by_number(*no).is_none()) {
             tasks.remove(no);
         }
         while let Some((no, result)) = tasks.try_next() {

@@ -1,6 +1,6 @@
 //! One pass: its binlog connection, its events and statements, and the pause in which its tables rejoin.
 
-use crate::offset::history::History;
+use crate::offset::history::BinlogFingerprint;
 use crate::pipeline::driver::lifecycle::Lifecycle;
 use crate::sink::index::TableIndex;
 use std::collections::BTreeSet;
@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 use super::{CatchUp, later};
 use crate::delivery::SourceOffset;
-use crate::dispatch::{CursorId, Flow};
+use crate::dispatch::{CursorId, TransactionState};
 use crate::error::{RunError, chain};
 use crate::key::weight_cache::Weights;
 use crate::pipeline::driver::questions::{Answer, Questions, answered};
@@ -143,7 +143,7 @@ pub(super) fn admit_statement(run: &mut Lifecycle<'_>) -> Option<AllCommitted> {
     let is_committed = dispatcher.is_ready_for_held()
         && dispatcher.statement_tables(CursorId::CatchUp).all(|table| dispatcher.is_committed(table));
     let is_passed = dispatcher.is_held_before(run.reporter.freshness.settled())
-        || dispatcher.is_held() && dispatcher.held_tables().is_empty();
+        || dispatcher.statement_awaits_commits() && dispatcher.statement_changes().is_empty();
     AllCommitted::when(is_committed && is_passed).inspect(|_| run.verifier.note_late_statement(dispatcher))
 }
 
@@ -225,7 +225,7 @@ impl CatchUp {
             .dispatcher
             .partly_caught_up()
             .chain(questioned.iter().copied())
-            .map(|table| self.discards.get(&run.dispatcher.qualified(table).ok()?).map(|(count, _)| *count))
+            .map(|table| self.discards.get(&run.dispatcher.qualified_name(table).ok()?).map(|(count, _)| *count))
             .max();
         let (is_free, is_paused) = run.dispatcher.catch_up_state();
         let Some(pass) = &mut self.pass else { return Ok(()) };
@@ -262,8 +262,13 @@ impl CatchUp {
             let replica_uuid = format!("00000000-0000-4000-8001-{:012x}", fastrand::u64(..1 << 48));
             let plan = StreamPlan { server_id: 0, replica_uuid, ..plan.clone() };
             let unwanted = Unwanted::but(run.preparer.config.source.tables.clone(), run.preparer.case);
-            pass.source =
-                Some(SourceReader::open_without(plan, (from, History::default()), packets, Some(unwanted), None));
+            pass.source = Some(SourceReader::open_without(
+                plan,
+                (from, BinlogFingerprint::default()),
+                packets,
+                Some(unwanted),
+                None,
+            ));
         }
         Ok(())
     }
@@ -272,13 +277,13 @@ impl CatchUp {
 fn process_past_events(run: &mut Lifecycle<'_>, pass: &mut Pass, yields: bool) -> Result<(), RunError> {
     let mut turn = 0..EVENTS_PER_TURN;
     while turn.next().is_some() {
-        let flow = if run.dispatcher.is_paused() {
+        let flow = if run.dispatcher.has_unfinished_event() {
             run.dispatcher.resume()?
         } else {
             let Some(raw) = pass.backlog.pop() else { break };
             run.dispatcher.handle_event(raw)?
         };
-        if let Some(changed) = run.dispatcher.take_proposed() {
+        if let Some(changed) = run.dispatcher.proposed_change() {
             let is_applied = run.evolve_in_place(&changed)?;
             run.dispatcher.proposed(is_applied);
             // The table must not be parked with its new schema before the statement is passed.
@@ -291,9 +296,13 @@ fn process_past_events(run: &mut Lifecycle<'_>, pass: &mut Pass, yields: bool) -
         } else if dispatcher.weights_wanted() > 0 {
             ask_for_weights(dispatcher, &pass.backlog, &mut pass.weights);
         }
-        let ends_turn =
-            flow == Flow::Boundary && (yields || dispatcher.is_held() || dispatcher.outputs().wants_close());
-        if ends_turn || dispatcher.is_waiting() || dispatcher.outputs().has_uploads() || dispatcher.has_events() {
+        let ends_turn = flow == TransactionState::Boundary
+            && (yields || dispatcher.statement_awaits_commits() || dispatcher.outputs().wants_close());
+        if ends_turn
+            || dispatcher.awaits_source_query()
+            || dispatcher.outputs().has_uploads()
+            || dispatcher.has_events()
+        {
             break;
         }
     }

@@ -21,7 +21,7 @@ use crate::sink::Sink;
 use crate::sink::batch::attached_target::AttachedTarget;
 use crate::sink::batch::schedule::{Turns, millis};
 use crate::sink::doris::claims::{History, Ledger, TableOwners, Wanted, obstacles};
-use crate::sink::evolve::run::Work;
+use crate::sink::evolve::run::StepJob;
 use crate::tasks::{Spec, Tasks};
 use crate::topology::{Outcome, TableEvent};
 
@@ -102,7 +102,7 @@ async fn other_writer(
 pub(super) async fn forbidden(
     preparer: &TablePreparer,
     source: &QualifiedName,
-    work: &Work,
+    work: &StepJob,
 ) -> Result<Option<Outcome>, String> {
     let only_adds = |step: &Step| matches!(step, Step::Describe | Step::Add { .. } | Step::Modify { .. } | Step::Adopt);
     let table = &work.destination.name;
@@ -153,7 +153,7 @@ impl Lifecycle<'_> {
             let table = QualifiedName::new(&database, &notice.target);
             let why =
                 format!("another pipeline has replaced {table} or created it again, so it may lack rows of this shard");
-            let members = self.dispatcher.topology().members(&table).map(|(no, _)| (no, why.clone())).collect();
+            let members = self.dispatcher.topology().shards_of(&table).map(|(no, _)| (no, why.clone())).collect();
             self.apply(TableEvent::Damaged(members))?;
             self.store.flush()?;
             let ledger = Arc::clone(&ledger);

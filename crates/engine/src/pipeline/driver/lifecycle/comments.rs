@@ -160,7 +160,7 @@ impl Lifecycle<'_> {
     fn comment_job(&self, no: TargetNo) -> Option<Job> {
         let destination =
             self.dispatcher.topology().destination(no).ok().filter(|d| !d.is_held() && d.shard.is_none())?;
-        let target = self.dispatcher.numbered(no)?;
+        let target = self.dispatcher.target_by_number(no)?;
         let (Writer::Doris { plan, .. }, schema) = (&target.writer, &self.dispatcher.table(target.source)?.schema)
         else {
             return None;

@@ -174,7 +174,7 @@ impl Lifecycle<'_> {
         let topology = self.dispatcher.topology();
         let creations = &self.background.creations;
         let mut ready = Vec::from_iter(topology.creatable(self.dispatcher.merge().position()));
-        if ready.is_empty() || self.dispatcher.is_held() {
+        if ready.is_empty() || self.dispatcher.statement_awaits_commits() {
             return Ok(());
         }
         let mut reserved = Writers::default();
@@ -302,7 +302,7 @@ impl Lifecycle<'_> {
 }
 
 pub(super) fn members(dispatcher: &Dispatcher, table: &QualifiedName) -> Members {
-    Members::of(dispatcher.topology(), table, |no| match &dispatcher.numbered(no)?.writer {
+    Members::of(dispatcher.topology(), table, |no| match &dispatcher.target_by_number(no)?.writer {
         Writer::Doris { plan, .. } => Some(Arc::clone(plan)),
         Writer::Jsonl { .. } => None,
     })

@@ -18,7 +18,8 @@ impl Lifecycle<'_> {
         let delivery = self.dispatcher.delivery();
         // A load that is shared with other shards may still have rows of the table.
         let late = delivery.late_lanes();
-        let is_late = |table: &QualifiedName| topology.members(table).any(|(no, _)| late.contains(&delivery.lane(no)));
+        let is_late =
+            |table: &QualifiedName| topology.shards_of(table).any(|(no, _)| late.contains(&delivery.lane(no)));
         let due = topology
             .due_departures()
             .find(|(name, _)| !topology.upserts_of(name).iter().any(|(_, table, _)| is_late(table)));
@@ -44,7 +45,8 @@ impl Lifecycle<'_> {
         let fate = if is_dropped { Fate::Dropped } else { Fate::Renamed(renamed) };
         let statement = seen.statement.clone();
         let mut departure = Departure::plan((config, *case), dispatcher.topology(), (name, fate), |no, table| {
-            let lane = dispatcher.numbered(no).map_or_else(|| dispatcher.delivery().lane(no), AttachedTarget::lane);
+            let lane =
+                dispatcher.target_by_number(no).map_or_else(|| dispatcher.delivery().lane(no), AttachedTarget::lane);
             self.sink.last_label(lane).or_else(|| self.inherited.last_loads.of(table))
         });
         let mut heir = departure.inheritance((config, *case), self.store, &statement)?;
@@ -85,7 +87,7 @@ fn pass_on(
     let mut histories = Vec::from_iter(topology.as_detached(name).into_iter().flat_map(|table| table.detached));
     // A history keeps its gap under the new name.
     let gap = |sink: &QualifiedName| {
-        let earlier = topology.source(name).ok().and_then(|source| source.past().gap_of(sink));
+        let earlier = topology.source(name).ok().and_then(|source| source.current_or_detached_notes().gap_of(sink));
         earlier.or_else(|| departed.has_unread_changes.then_some(GapCause::Unread))
     };
     histories.retain(|it| {

@@ -232,7 +232,7 @@ impl Lifecycle<'_> {
     }
 
     fn target(&self, no: TargetNo) -> Result<&AttachedTarget, RunError> {
-        self.dispatcher.numbered(no).ok_or_else(|| impossible(format_args!("target {} is not attached", no.0)))
+        self.dispatcher.target_by_number(no).ok_or_else(|| impossible(format_args!("target {} is not attached", no.0)))
     }
 
     fn attach(&mut self, name: &QualifiedName, targets: Vec<(TargetNo, TargetState)>) -> Result<(), RunError> {
@@ -256,7 +256,7 @@ impl Lifecycle<'_> {
             }
             outputs.push(target);
         }
-        let index = if let Some(index) = self.dispatcher.served(name) {
+        let index = if let Some(index) = self.dispatcher.table_index(name) {
             index
         } else {
             let version = table.version(&self.preparer.config, self.preparer.case, self.collations);
@@ -275,7 +275,9 @@ impl Lifecycle<'_> {
         }
         self.dispatcher.attach(index, outputs);
         self.reporter.report_parked(self.dispatcher, index);
-        for target in self.dispatcher.of_table(index).into_iter().filter_map(|index| self.dispatcher.target(index)) {
+        for target in
+            self.dispatcher.target_indexes(index).into_iter().filter_map(|index| self.dispatcher.target(index))
+        {
             let last = self.inherited.last_loads.of(&QualifiedName::new(&target.database, &target.table));
             if let (Sink::Doris(sink), Some(label)) = (&mut *self.sink, last) {
                 sink.inherit(target, label, self.era);

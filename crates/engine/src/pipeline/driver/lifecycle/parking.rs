@@ -24,7 +24,7 @@ impl Lifecycle<'_> {
         let mut records = Vec::new();
         let mut departures = Vec::new();
         for &table in &tables {
-            let name = self.dispatcher.qualified(table)?;
+            let name = self.dispatcher.qualified_name(table)?;
             let stored = self.dispatcher.topology().parking(&name);
             let mut parking = stored.cloned().unwrap_or_else(|| {
                 tracing::info!(table = %name, reason = cause, "table parked: it will catch up from the binlog, and the others continue");
@@ -77,13 +77,15 @@ impl Lifecycle<'_> {
     }
 
     fn discard(&mut self, table: TableIndex) -> Result<(), RunError> {
-        let name = self.dispatcher.qualified(table)?;
+        let name = self.dispatcher.qualified_name(table)?;
         let offset = self.dispatcher.closed_offset(table);
         let is_scanned = self.dispatcher.table(table).is_some_and(|table| table.access.is_whole());
         let mut states = Vec::new();
         for no in self.dispatcher.numbers_of(table) {
             let (labels, open) = self.dispatcher.delivery_mut().discard_open(no);
-            let (Some(target), delivery) = (self.dispatcher.numbered(no), self.dispatcher.delivery()) else { continue };
+            let (Some(target), delivery) = (self.dispatcher.target_by_number(no), self.dispatcher.delivery()) else {
+                continue;
+            };
             if let Sink::Doris(doris) = &mut *self.sink {
                 doris.forget(labels.iter().map(String::as_str));
                 doris.abort_loads(target, open, |id| delivery.has(id));
@@ -106,7 +108,7 @@ impl Lifecycle<'_> {
         }
         self.dispatcher.park_at(table, offset);
         self.reconfigure(states, false)?;
-        let targets = self.dispatcher.of_table(table);
+        let targets = self.dispatcher.target_indexes(table);
         targets.iter().for_each(|index| self.dispatcher.outputs_mut().write_off(*index));
         let gone = self.dispatcher.regroup(table, &targets);
         self.forget_groups(gone);
@@ -117,14 +119,14 @@ impl Lifecycle<'_> {
     pub(crate) fn resume(&mut self, no: TargetNo, state: Box<TargetState>) -> Result<(), RunError> {
         let name = self.dispatcher.topology().source_of(no)?.clone();
         // A table has one schema, so its other targets follow the same cursor.
-        self.park(&BTreeSet::from_iter(self.dispatcher.served(&name)), Some("one of its targets resumes"))?;
-        self.dispatcher.served(&name).into_iter().for_each(|table| self.dispatcher.note_displaced(table));
+        self.park(&BTreeSet::from_iter(self.dispatcher.table_index(&name)), Some("one of its targets resumes"))?;
+        self.dispatcher.table_index(&name).into_iter().for_each(|table| self.dispatcher.note_displaced(table));
         self.apply(TableEvent::Resumed(no, state))?;
         self.background.detached_in.remove(&no);
-        if let Some(table) = self.dispatcher.served(&name)
+        if let Some(table) = self.dispatcher.table_index(&name)
             && self
                 .store
-                .as_of(&name, &self.dispatcher.here(table).passed)?
+                .as_of(&name, &self.dispatcher.offset_of(table).passed)?
                 .is_some_and(|earlier| earlier.table.is_some())
         {
             self.rewind([table].into(), None)?;
@@ -137,7 +139,7 @@ impl Lifecycle<'_> {
         let reached = self.dispatcher.take_reached();
         let mut records = Vec::new();
         for (table, milestone) in reached.iter().cloned() {
-            let name = self.dispatcher.qualified(table)?;
+            let name = self.dispatcher.qualified_name(table)?;
             let parking = milestone.zip(self.dispatcher.topology().parking(&name)).map(|(milestone, stored)| {
                 let as_of = milestone
                     .time
@@ -168,7 +170,7 @@ impl Lifecycle<'_> {
 impl Reporter {
     /// Lets the lag show a parked table's stored progress.
     pub(super) fn report_parked(&mut self, dispatcher: &Dispatcher, table: TableIndex) {
-        let name = dispatcher.qualified(table).ok();
+        let name = dispatcher.qualified_name(table).ok();
         let Some(Parking { xa, as_of, .. }) = name.and_then(|name| dispatcher.topology().parking(&name)) else {
             return;
         };

@@ -51,7 +51,7 @@ impl RenameCheck {
         let is_due = self.answer.as_ref().is_none_or(|answer| now.saturating_duration_since(answer.at) >= PAUSE);
         if let Some(table) = next.filter(|_| is_due && self.task.is_empty()).cloned() {
             let ledger = Arc::clone(ledger);
-            let shards = topology.members(&table).map(|(no, _)| no);
+            let shards = topology.shards_of(&table).map(|(no, _)| no);
             self.task.spawn(Spec::optional("the claims of its merged table").for_targets(shards), async move {
                 Answer { may_be_shared: may_be_shared(&ledger, &table).await, table, at: Instant::now() }
             });

@@ -15,7 +15,7 @@ use crate::config::Reread;
 use crate::config::SchemaPolicy;
 use crate::delivery::{TableMode, TargetNo, TargetOffset, TargetState};
 use crate::dispatch::Dispatcher;
-use crate::dispatch::{ChangedTable, Held, TableVersion};
+use crate::dispatch::{ChangedTable, PendingStatement, TableVersion};
 use crate::error::RunError;
 use crate::merge::GroupId;
 use crate::mutants::Broken;
@@ -30,7 +30,7 @@ use crate::schema::ddl::{Evolution, Follow, Rows};
 use crate::schema::ident::QualifiedName;
 use crate::sink::batch::attached_target::{AttachedTarget, Writer};
 use crate::sink::evolve::columns::Shape;
-use crate::sink::evolve::plan::{Change, Plan, Read, Standing};
+use crate::sink::evolve::plan::{Change, Plan, Read, TargetBefore};
 use crate::sink::index::TableIndex;
 use crate::topology::{AllCommitted, TableEvent, TargetPlan};
 
@@ -45,8 +45,8 @@ struct Evolved {
 
 impl Lifecycle<'_> {
     /// Applies the pending statement to each of its tables.
-    pub(crate) fn apply_statement(&mut self, held: &Held, proof: AllCommitted) -> Result<(), RunError> {
-        let behind = self.dispatcher.behind(held);
+    pub(crate) fn apply_statement(&mut self, held: &PendingStatement, proof: AllCommitted) -> Result<(), RunError> {
+        let behind = self.dispatcher.offset_after(held);
         if let Some(history) = self.dispatcher.history_with(&behind) {
             self.store.set_metadata(MetadataKey::History, &history)?;
         }
@@ -57,7 +57,7 @@ impl Lifecycle<'_> {
         for changed in &held.tables {
             // The table's targets may have been quarantined or detached while the statement waited for earlier loads to
             // commit.
-            match (&changed.follow, self.dispatcher.served(&changed.name)) {
+            match (&changed.follow, self.dispatcher.table_index(&changed.name)) {
                 (Follow::Replace | Follow::Drop, _) => {
                     self.depart(&changed.name, &changed.departure(), changed.gone, proof)?
                 }
@@ -134,7 +134,7 @@ impl Lifecycle<'_> {
     /// Applies a schema change without pausing the stream. Returns `false` and changes nothing if any target needs work.
     pub(crate) fn evolve_in_place(&mut self, changed: &ChangedTable) -> Result<bool, RunError> {
         let (Follow::Evolve(evolution), Some(txn), Some(index)) =
-            (&changed.follow, self.dispatcher.open_transaction(), self.dispatcher.served(&changed.name))
+            (&changed.follow, self.dispatcher.open_transaction(), self.dispatcher.table_index(&changed.name))
         else {
             return Ok(false);
         };
@@ -177,14 +177,14 @@ impl Lifecycle<'_> {
     /// Sends the batched rows that were encoded with the old column order or names. Returns `false` if they must wait
     /// for the end of the epoch.
     fn seal_old_rows(&mut self, table: TableIndex) -> Result<bool, RunError> {
-        for index in self.dispatcher.of_table(table) {
+        for index in self.dispatcher.target_indexes(table) {
             let waits =
                 self.dispatcher.target(index).is_some_and(|target| target.partial_updates || target.gate.holds_loads());
             if waits && self.dispatcher.outputs().batch_bytes(index) > 0 {
                 return Ok(false);
             }
         }
-        for index in self.dispatcher.of_table(table) {
+        for index in self.dispatcher.target_indexes(table) {
             self.dispatcher.seal_load(index)?;
         }
         self.commits.send_uploads(self.dispatcher, self.sink, self.verifier)?;
@@ -224,7 +224,7 @@ impl Lifecycle<'_> {
         let aliases = notes.aliases.len();
         for shard in self
             .dispatcher
-            .of_table(index)
+            .target_indexes(index)
             .into_iter()
             .filter_map(|index| self.dispatcher.target(index))
             .filter(|target| target.shard().is_some())
@@ -237,8 +237,11 @@ impl Lifecycle<'_> {
         }
         let version = table.version(config, case, self.collations).map_err(|e| e.to_string())?;
         // An upsert target needs a key, so the table waits for a statement that adds one, regardless of `sink.keyless`.
-        let mut modes =
-            self.dispatcher.of_table(index).into_iter().filter_map(|index| Some(self.dispatcher.target(index)?.mode));
+        let mut modes = self
+            .dispatcher
+            .target_indexes(index)
+            .into_iter()
+            .filter_map(|index| Some(self.dispatcher.target(index)?.mode));
         if schema.key.is_empty() && modes.any(|mode| mode == TableMode::Upsert) {
             return Err("it has no key any more".to_owned());
         }
@@ -252,7 +255,8 @@ impl Lifecycle<'_> {
             whole: table.is_whole(),
             skips_backfill: config.skips_backfill(),
         };
-        let targets = self.dispatcher.of_table(index).into_iter().filter_map(|index| self.dispatcher.target(index));
+        let targets =
+            self.dispatcher.target_indexes(index).into_iter().filter_map(|index| self.dispatcher.target(index));
         let plans = targets
             .map(|target| {
                 let mut plan = plan_target(self.dispatcher, self.preparer, &change, target, &table, &mut notes);
@@ -284,7 +288,7 @@ impl Lifecycle<'_> {
             &evolution.schema,
             notes,
         )?;
-        let Some(index) = self.dispatcher.served(name) else { return Ok(()) };
+        let Some(index) = self.dispatcher.table_index(name) else { return Ok(()) };
         for group in self.dispatcher.groups_of(index) {
             self.chunks.abandon_all(group).into_iter().for_each(|chunk| self.dispatcher.abandon_chunk(chunk));
             self.chunks.altered.remove(&group);
@@ -327,7 +331,7 @@ fn summary(dispatcher: &Dispatcher, plans: &[(TargetNo, Result<Plan, String>)], 
     let targets = plans
         .iter()
         .filter(|(no, _)| !dispatcher.topology().is_feed(*no))
-        .filter_map(|(no, plan)| Some((dispatcher.numbered(*no)?, plan.as_ref().ok()?.done)));
+        .filter_map(|(no, plan)| Some((dispatcher.target_by_number(*no)?, plan.as_ref().ok()?.done)));
     let done: Vec<String> = targets.map(|(target, done)| format!("{} {done}", target.name())).collect();
     let done = if done.is_empty() { "not applied to any target".to_owned() } else { done.join(", and ") };
     format!("schema change {statement:?}: {done}")
@@ -366,7 +370,7 @@ fn plan_target(
         }
         Writer::Jsonl { .. } => None,
     };
-    let standing = Standing {
+    let standing = TargetBefore {
         mode: target.mode,
         shapes,
         partly_read: !merge.is_live(target.group)

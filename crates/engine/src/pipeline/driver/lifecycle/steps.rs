@@ -15,7 +15,7 @@ use crate::schema::shape::deletion_mark;
 use crate::sink::Sink;
 use crate::sink::batch::attached_target::Writer;
 use crate::sink::doris::versions::Question;
-use crate::sink::evolve::run::{StepEnd, StepResult, Work};
+use crate::sink::evolve::run::{StepEnd, StepJob, StepResult};
 use crate::sink::mapping::layout::ColumnNames;
 use crate::tasks::{Spec, StepError};
 use crate::topology::{AllCommitted, Destination, DestinationState, Outcome, TableEvent};
@@ -90,7 +90,7 @@ impl Lifecycle<'_> {
     /// the stream is paused with all loads committed.
     fn rests(&self, no: TargetNo, settled: Option<AllCommitted>) -> bool {
         let delivery = self.dispatcher.delivery();
-        self.dispatcher.numbered(no).is_some_and(|target| match target.staging {
+        self.dispatcher.target_by_number(no).is_some_and(|target| match target.staging {
             Some(_) => settled.is_some(),
             None => target.loads == 0 && !delivery.has_uncommitted(no) && !self.sink.is_sending(target),
         })
@@ -109,7 +109,7 @@ impl Lifecycle<'_> {
         }
         for index in [self.index_of(no)?, self.index_of(feed)?] {
             if let Some(target) = self.dispatcher.outputs_mut().target_mut(index) {
-                (target.filled, target.dirty) = (true, true);
+                (target.has_just_finished_snapshot, target.dirty) = (true, true);
             }
         }
         Ok(false)
@@ -119,7 +119,7 @@ impl Lifecycle<'_> {
     pub(crate) fn finish_rebuilds(&mut self, settled: Option<AllCommitted>) -> Result<(), RunError> {
         let rebuilt = self.dispatcher.topology().changing().filter(|(_, destination)| destination.has_last_step());
         for no in rebuilt.map(|(no, _)| no).collect::<Vec<_>>() {
-            let Some(target) = self.dispatcher.numbered(no) else { continue };
+            let Some(target) = self.dispatcher.target_by_number(no) else { continue };
             let is_filled = target.last.done == [KeyRange::default()]
                 && self.dispatcher.merge().ahead(target.group).is_none()
                 && self.dispatcher.role(target.source).is_none();
@@ -174,7 +174,7 @@ impl Lifecycle<'_> {
                 owner == no
                     && !self.background.creations.changes(name)
                     && (topology.removal_in(name).is_none() || topology.is_being_copied(name, &|_| false))
-                    && topology.members(name).all(is_quiet)
+                    && topology.shards_of(name).all(is_quiet)
             })
         };
         let due = self.background.steps.due(now, |no| self.rests(no, settled) && !waits(no) && has_turn(no));
@@ -209,7 +209,7 @@ impl Lifecycle<'_> {
                 {
                     names.annotate(&mut work.layout, all.get(&source));
                 }
-                work.take(&hooks).await
+                work.execute(&hooks).await
             });
         }
         Ok(())
@@ -217,7 +217,7 @@ impl Lifecycle<'_> {
 
     /// Collects the inputs for a target's next schema change step. Returns `None` for the JSON Lines sink, which has no
     /// table to change.
-    fn work(&self, no: TargetNo) -> Result<Option<(Work, ColumnNames)>, RunError> {
+    fn work(&self, no: TargetNo) -> Result<Option<(StepJob, ColumnNames)>, RunError> {
         let target = self.target(no)?;
         let topology = self.dispatcher.topology();
         let destination = topology.destination(no)?;
@@ -237,7 +237,7 @@ impl Lifecycle<'_> {
         let mut layout = self.preparer.config.layout(source, sink, self.preparer.case);
         layout.partition = target.mapping.partition_by();
         Ok(Some((
-            Work {
+            StepJob {
                 is_overdue: self.background.steps.last_failure(no).is_some()
                     && (notes.parked.is_some()
                         || self.dispatcher.statement_tables(CursorId::Main).any(|table| table == target.source)),

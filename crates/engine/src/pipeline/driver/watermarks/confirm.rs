@@ -148,7 +148,7 @@ impl Tracking<'_> {
         }
         let has_notices = preparer.claims.as_ref().is_some_and(|ledger| ledger.has_notices());
         for (name, no) in targets.into_iter().filter(|(_, no)| !reporter.detached.contains(no)) {
-            let Some((progress, target)) = tracker.targets.get_mut(&name).zip(dispatcher.numbered(no)) else {
+            let Some((progress, target)) = tracker.targets.get_mut(&name).zip(dispatcher.target_by_number(no)) else {
                 continue;
             };
             let matter = TableRole::Target(target.lane());

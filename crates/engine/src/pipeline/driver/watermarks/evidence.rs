@@ -101,7 +101,7 @@ impl Tracking<'_> {
             let waiting = task.map(|task| Retrying { since: now, reason: format!("it is waiting for {}", task.what) });
             return self.background.last_failure(self.dispatcher.topology(), (table, source)).cloned().or(waiting);
         };
-        let (target, topology) = (self.dispatcher.numbered(no)?, self.dispatcher.topology());
+        let (target, topology) = (self.dispatcher.target_by_number(no)?, self.dispatcher.topology());
         let cascades = self.dispatcher.cascades();
         let table = self
             .dispatcher

@@ -69,7 +69,9 @@ impl WatermarkTracker {
     /// are applied.
     pub(super) fn pass(&mut self, dispatcher: &Dispatcher) {
         let (merge, cascades) = (dispatcher.merge(), dispatcher.cascades());
-        if let Some(position) = merge.position().filter(|_| !dispatcher.is_held() && !cascades.is_waiting()) {
+        if let Some(position) =
+            merge.position().filter(|_| !dispatcher.statement_awaits_commits() && !cascades.is_waiting())
+        {
             self.marks.pass(position, merge.processed(), dispatcher.activity().origin_time, cascades.now());
         }
     }

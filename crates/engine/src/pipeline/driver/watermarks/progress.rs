@@ -96,7 +96,7 @@ impl View<'_> {
         destination: &Destination,
     ) -> Option<Hold> {
         let (dispatcher, notes) = (self.dispatcher, &source.notes);
-        let Some(target) = dispatcher.numbered(no) else {
+        let Some(target) = dispatcher.target_by_number(no) else {
             let code = destination.quarantine().and_then(|why| StopReason::of_marked(&why.reason));
             let is_incomplete = code == Some(StopReason::TargetChanged);
             return Some(Hold {
@@ -147,7 +147,7 @@ impl View<'_> {
 impl Progress {
     /// The target that loads the visible table, if that receives changes.
     pub(super) fn fed<'d>(&self, dispatcher: &'d Dispatcher) -> Option<&'d AttachedTarget> {
-        dispatcher.numbered(self.feed.or(self.no)?).filter(|_| self.hold.is_none_or(|hold| !hold.is_frozen))
+        dispatcher.target_by_number(self.feed.or(self.no)?).filter(|_| self.hold.is_none_or(|hold| !hold.is_frozen))
     }
 
     pub(super) fn activity(&self) -> Activity {

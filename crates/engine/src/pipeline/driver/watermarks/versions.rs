@@ -78,7 +78,7 @@ impl Tracking<'_> {
     /// The lanes whose tables our own statements may have changed since the last check began.
     pub(super) fn altered_lanes(&self) -> BTreeSet<TargetNo> {
         let held = self.dispatcher.topology().changing().filter(|(_, it)| it.is_held());
-        let held = held.filter_map(|(no, _)| Some(self.dispatcher.numbered(no)?.lane()));
+        let held = held.filter_map(|(no, _)| Some(self.dispatcher.target_by_number(no)?.lane()));
         held.chain(self.reporter.altered.iter().copied()).collect()
     }
 
@@ -150,7 +150,7 @@ impl Tracking<'_> {
                     if verdict == Verdict::WentBack
                         || verdict == Verdict::Copied && self.last_change(target) != question.last
                     {
-                        let members = self.dispatcher.topology().members(&question.table).map(|(no, _)| no);
+                        let members = self.dispatcher.topology().shards_of(&question.table).map(|(no, _)| no);
                         self.watermarks.versions.went_back.extend(members.chain([target.no]));
                         doubts.insert(lane, Doubt::WentBack);
                     }

@@ -139,7 +139,7 @@ impl Batcher {
             let Some(table) = all.get_mut(&t.lane()) else { continue };
             table.bytes = table.bytes.saturating_add(self.batch_bytes(index));
             table.is_urgent |= !t.may_be_held()
-                || t.filled && t.shared_lane.is_none()
+                || t.has_just_finished_snapshot && t.shared_lane.is_none()
                 || t.throttle.is_hurried()
                 || t.partial_updates && self.close_soon;
         }

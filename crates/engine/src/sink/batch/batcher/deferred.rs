@@ -11,14 +11,14 @@ use crate::error::RunError;
 use crate::reason::StopReason;
 use crate::sink::batch::attached_target::Writer;
 use crate::sink::batch::deferred::MEMORY_LIMIT;
-use crate::sink::batch::spill::lost;
+use crate::sink::batch::spill::spill_error;
 use crate::sink::index::TargetIndex;
 use crate::topology::{FailureScope, TargetFailure};
 
 impl Batcher {
     /// Whether the rows of a full table scan are held back too. JSON Lines output cannot be undone, so it gets all of
     /// them or none.
-    pub(crate) fn keeps_rows(&self, target: TargetIndex) -> bool {
+    pub(crate) fn defers_scan_rows(&self, target: TargetIndex) -> bool {
         self.targets.get(target).is_some_and(|t| matches!(t.writer, Writer::Jsonl { .. }))
     }
 
@@ -60,13 +60,13 @@ impl Batcher {
                 let lines = t.deferred.lines(meta.op);
                 let encoded = encoder.encode(before, after, meta, &mut lines.here);
                 lines.count = lines.count.saturating_add(u64::from(encoded.is_ok()));
-                lines.make_room(spill_file).map_err(lost)?;
+                lines.make_room(spill_file).map_err(spill_error)?;
                 encoded.map(|()| Pushed::Whole)
             }
         };
 
         if t.deferred.batch.as_ref().is_some_and(|batch| batch.bytes() >= MEMORY_LIMIT) {
-            t.deferred.spill(spill_file, t.mode, load).map_err(lost)?;
+            t.deferred.spill(spill_file, t.mode, load).map_err(spill_error)?;
         }
         decrease(batches, held);
         *batches = batches.saturating_add(t.deferred.memory());
@@ -108,7 +108,7 @@ impl Batcher {
         let Some(t) = self.targets.get_mut(target) else { return Ok(false) };
         if !t.deferred.loads.is_empty() {
             decrease(&mut self.batches, t.deferred.memory());
-            t.deferred.spill(&mut self.spill_file, t.mode, load).map_err(lost)?;
+            t.deferred.spill(&mut self.spill_file, t.mode, load).map_err(spill_error)?;
         }
 
         if let Some(spilled) = t.deferred.loads.pop_front() {

@@ -42,7 +42,7 @@ impl Batcher {
     pub(crate) fn companions(&mut self, target: TargetIndex) -> Vec<TargetIndex> {
         let Some(lane) = self.target(target).and_then(|t| t.shared_lane) else { return Vec::new() };
         self.loads = self.loads.saturating_add(1);
-        let may_be_cut = |t: &AttachedTarget| !(t.gate.holds_loads() || t.gathered || t.partial_updates);
+        let may_be_cut = |t: &AttachedTarget| !(t.gate.holds_loads() || t.has_rows_from_alter || t.partial_updates);
         let others =
             self.active().filter(|(index, t)| *index != target && t.shared_lane == Some(lane) && may_be_cut(t));
         others.map(|(index, _)| index).collect()

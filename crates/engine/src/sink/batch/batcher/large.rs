@@ -10,7 +10,7 @@ use crate::counter::decrease;
 use crate::error::RunError;
 use crate::reason::StopReason;
 use crate::sink::batch::attached_target::{AttachedTarget, Writer};
-use crate::sink::batch::spill::lost;
+use crate::sink::batch::spill::spill_error;
 use crate::sink::index::TargetIndex;
 
 /// For rows of at least this size, the batch reserves capacity in advance.
@@ -118,7 +118,7 @@ impl Batcher {
         let Some(t) = self.targets.get_mut(target) else { return Ok(true) };
 
         if let Some(line) = event {
-            t.deferred.lines(meta.op).push_stored(line, &mut self.spill_file).map_err(lost)?;
+            t.deferred.lines(meta.op).push_stored(line, &mut self.spill_file).map_err(spill_error)?;
             return Ok(true);
         }
 
@@ -129,12 +129,12 @@ impl Batcher {
         let Writer::Doris { encoder, .. } = &mut t.writer else { return Ok(false) };
 
         decrease(&mut self.batches, t.deferred.memory());
-        t.deferred.spill(&mut self.spill_file, t.mode, load).map_err(lost)?;
-        match self.spill_file.write_pieces(|write| encoder.encode_in_pieces(&row, meta, write)).map_err(lost)? {
+        t.deferred.spill(&mut self.spill_file, t.mode, load).map_err(spill_error)?;
+        match self.spill_file.write_pieces(|write| encoder.encode_in_pieces(&row, meta, write)).map_err(spill_error)? {
             Ok((line, told)) => {
                 t.deferred
                     .push_load(load, |last| self.spill_file.put_pieces(line, told, meta.seq, last))
-                    .map_err(lost)?;
+                    .map_err(spill_error)?;
             }
             Err(e) => self.fail_for_refused_row(target, &e, &describe_origin(meta), None),
         }
@@ -155,7 +155,7 @@ impl Batcher {
         let [before, after] = images.map(|image| Some(mapped_row(t, image?).into_iter()));
         let written = self.spill_file.write_pieces(|write| encoder.encode_in_pieces(before, after, meta, write));
         let refused = |e| StopReason::ValueRefused.stopped(self.refusal_message(&e, &describe_origin(meta)));
-        let (line, ()) = written.map_err(lost)?.map_err(refused)?;
+        let (line, ()) = written.map_err(spill_error)?.map_err(refused)?;
         Ok(Some(line.into()))
     }
 
@@ -169,8 +169,8 @@ impl Batcher {
         };
 
         *created |= matches!(meta.op, Op::Create | Op::Read);
-        match self.spill_file.write_pieces(|write| encoder.encode_in_pieces(row, meta, write)).map_err(lost)? {
-            Ok((line, told)) => self.spill_file.put_pieces(line, told, meta.seq, spilled).map_err(lost),
+        match self.spill_file.write_pieces(|write| encoder.encode_in_pieces(row, meta, write)).map_err(spill_error)? {
+            Ok((line, told)) => self.spill_file.put_pieces(line, told, meta.seq, spilled).map_err(spill_error),
             Err(e) => {
                 self.fail_for_refused_row(target, &e, &describe_origin(meta), None);
                 Ok(())
@@ -198,7 +198,7 @@ impl Batcher {
         decrease(&mut self.batches, held);
         self.batches = self.batches.saturating_add(batch.memory());
 
-        let pushed = written.map_err(lost)?.map(|(values, pushed)| {
+        let pushed = written.map_err(spill_error)?.map(|(values, pushed)| {
             long.push(values);
             pushed
         });

@@ -12,7 +12,7 @@ use crate::key::KeyRange;
 use crate::reason::StopReason;
 use crate::sink::batch::attached_target::{AttachedTarget, Upload, Writer};
 use crate::sink::batch::pending::Load;
-use crate::sink::batch::spill::{MOST_ROWS, Sums, grows_when_sealed, lost, replaced_in};
+use crate::sink::batch::spill::{MOST_ROWS, Sums, grows_when_sealed, replaced_in, spill_error};
 use crate::sink::index::TargetIndex;
 
 /// A load sealed from a batch.
@@ -104,7 +104,7 @@ impl Batcher {
         decrease(&mut self.batches, full.memory());
         t.created |= full.creates();
         t.repeats_keys = repeats_keys(&full).unwrap_or(t.repeats_keys);
-        self.spill_file.put_later(full, sink_mode(t.mode), &mut t.spilled).map_err(lost)?;
+        self.spill_file.put_later(full, sink_mode(t.mode), &mut t.spilled).map_err(spill_error)?;
         Ok(true)
     }
 
@@ -153,12 +153,12 @@ impl Batcher {
             }
             bodies.into_iter().map(SealedBody::from).collect()
         } else {
-            self.spill_file.put(&full, sink_mode(t.mode), &mut t.spilled).map_err(lost)?;
+            self.spill_file.put(&full, sink_mode(t.mode), &mut t.spilled).map_err(spill_error)?;
             drop(full);
             let spilled = core::mem::take(&mut t.spilled);
             let huge = spilled.huge;
-            sums = self.spill_file.sums(&spilled).map_err(lost)?;
-            let load = self.spill_file.load(spilled, sink_mode(t.mode)).map_err(lost)?;
+            sums = self.spill_file.sums(&spilled).map_err(spill_error)?;
+            let load = self.spill_file.load(spilled, sink_mode(t.mode)).map_err(spill_error)?;
             replaced = load.as_ref().map_or(0, |load| load.replaced);
             match load {
                 Some(load) => vec![SealedBody { body: load.body, rows: load.rows, seq: load.seq, columns: None, huge }],
@@ -169,7 +169,7 @@ impl Batcher {
         let long = core::mem::take(&mut t.long);
         if long.size() > 0 {
             for cut in &mut bodies {
-                let resolved = self.spill_file.resolved(encoder, &cut.body, &long).map_err(lost)?;
+                let resolved = self.spill_file.resolved(encoder, &cut.body, &long).map_err(spill_error)?;
                 cut.huge = resolved.len();
                 cut.body = resolved.into();
             }
@@ -222,12 +222,16 @@ impl Batcher {
                 || bulk.is_ordered
                     && bulk.pending.should_spill(memory, self.flush_bytes, self.room)
                     && !self.spill_file.is_in_memory();
-            let body_of = if spills { self.spill_file.spill(body.body).map_err(lost)? } else { body.body };
+            let body_of = if spills { self.spill_file.spill(body.body).map_err(spill_error)? } else { body.body };
 
             let sums = sums.take();
             let huge = if is_bulk || t.throttle.is_behind() { 0 } else { body.huge };
             let load = bulk.load(lane, usize::try_from(body_of.size()).unwrap_or(usize::MAX));
-            bulk.sealed(id, Load { is_bulk, is_on_disk: body_of.memory() == 0, ..load }, is_in_snapshot || t.filled);
+            bulk.sealed(
+                id,
+                Load { is_bulk, is_on_disk: body_of.memory() == 0, ..load },
+                is_in_snapshot || t.has_just_finished_snapshot,
+            );
             self.uploads_memory = waiting.saturating_add(body_of.memory());
 
             let follows = index > 0;

@@ -134,7 +134,7 @@ impl Batcher {
     }
 
     /// Writes a repair: a row that is already shaped, or a source row if the target has no shape.
-    pub(crate) fn emit_as_it_is(
+    pub(crate) fn emit_unshaped(
         &mut self,
         target: TargetIndex,
         meta: &RowMeta<'_>,

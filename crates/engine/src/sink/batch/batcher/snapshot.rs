@@ -141,7 +141,8 @@ impl Batcher {
         self.join_encoders()?;
         self.accept(target, count(rows.sizes().len()));
 
-        let is_ordinary = self.takes_lines(target) && rows.sizes().iter().max().is_some_and(|size| *size < LARGE_ROW);
+        let is_ordinary =
+            self.may_use_encoder_pool(target) && rows.sizes().iter().max().is_some_and(|size| *size < LARGE_ROW);
         let Some(AttachedTarget { writer: Writer::Doris { encoder, .. }, mapping, .. }) =
             self.targets.get(target).filter(|t| is_ordinary && t.gate.takes_rows())
         else {

@@ -2,12 +2,12 @@
 
 use millstream_doris_sink::SinkError;
 
-use super::{JOB_WAIT, Work};
+use super::{JOB_WAIT, StepJob};
 use crate::checkpoint::Step;
 use crate::error::chain;
 use crate::topology::Outcome;
 
-impl Work {
+impl StepJob {
     pub(super) async fn run_with_job(&self) -> Result<Option<Outcome>, SinkError> {
         let client = &self.client;
         let table = (&*self.plan.database, &*self.plan.table);

@@ -6,7 +6,7 @@ use millstream_doris_sink::table::APPEND_SEQ;
 use millstream_doris_sink::table::ExistingColumn;
 use millstream_doris_sink::{SinkError, TargetTable};
 
-use super::Work;
+use super::StepJob;
 use crate::checkpoint::{Altering, Step, Sweep};
 use crate::delivery::ModeQuestions;
 use crate::schema::shape::DELETED_AT;
@@ -22,7 +22,7 @@ use crate::topology::names::rebuild_name;
 const NOT_COPIED: i64 = -1;
 const COPIED: i64 = i64::MAX;
 
-impl Work {
+impl StepJob {
     /// Determines which rows exist only in Doris, for a table with these columns.
     pub(super) fn archive(&self, columns: &[ExistingColumn]) -> Archive<'_> {
         let has_marks = columns.iter().any(|column| column.name == DELETED_AT);

@@ -7,7 +7,7 @@ use millstream_doris_sink::client::{Carried, Copied, RowSet, limiting_unknown_er
 use millstream_doris_sink::table::{ExistingColumn, quote_name};
 use millstream_doris_sink::{DorisType, SinkError, TargetTable};
 
-use super::Work;
+use super::StepJob;
 use crate::checkpoint::{Altering, Step};
 use crate::delivery::ModeQuestions;
 use crate::error::chain;
@@ -39,7 +39,7 @@ fn pairs<'c>([old, new]: [&'c [ExistingColumn]; 2], change: Option<&Step>) -> Ve
     old.iter().filter_map(pair).collect()
 }
 
-impl Work {
+impl StepJob {
     pub(super) async fn rewrite(&self, into: &str, change: Option<&Step>, attempt: u32) -> Result<Outcome, SinkError> {
         let client = &self.client;
         let table = (&*self.plan.database, &*self.plan.table);

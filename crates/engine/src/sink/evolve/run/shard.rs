@@ -3,7 +3,7 @@
 use millstream_doris_sink::SinkError;
 
 use super::rewrite::is_about_layout;
-use super::{JOB_WAIT, Work};
+use super::{JOB_WAIT, StepJob};
 use crate::checkpoint::Step;
 use crate::error::chain;
 
@@ -11,7 +11,7 @@ use crate::sink::evolve::fit::definition_after;
 use crate::sink::shards::does_not_fit;
 use crate::topology::Outcome;
 
-impl Work {
+impl StepJob {
     /// Executes the shard-specific part of a step. Returns `None` if the target is not a shard, or if the caller must
     /// continue with the normal handling.
     pub(super) async fn run_for_shard(&self, step: &Step) -> Result<Option<Outcome>, SinkError> {

@@ -6,10 +6,10 @@ use millstream_doris_sink::table::ExistingTable;
 use millstream_doris_sink::table::SEQUENCE_COL;
 use millstream_doris_sink::{DorisClient, SinkError};
 
-use super::{Work, kept_table};
+use super::{StepJob, kept_table};
 use crate::checkpoint::{Altering, SwapProof};
 use crate::error::chain;
-use crate::schema::hidden::is_among;
+use crate::schema::hidden::has_column_name;
 use crate::schema::ident::QualifiedName;
 use crate::schema::shape::DELETED_AT;
 use crate::sink::doris::copy::columns;
@@ -33,7 +33,7 @@ pub(crate) async fn is_swapped(
     })
 }
 
-impl Work {
+impl StepJob {
     /// The ID of the partition that a retention drops last.
     async fn last_partition_id(&self, table: &str) -> Result<Option<u64>, SinkError> {
         let partitions = self.client.partition_versions(&self.plan.database, table).await?.unwrap_or_default();
@@ -144,7 +144,7 @@ impl Work {
 
             let mut carried = extra.carried();
             carried.retain(|name| name != DELETED_AT);
-            let reuses_name = self.plan.columns.iter().any(|column| is_among(&column.name, &carried));
+            let reuses_name = self.plan.columns.iter().any(|column| has_column_name(&column.name, &carried));
             if let Some(permit) = grant(Reason::ReadAgain, archive).filter(|permit| permit.full().is_none())
                 && !reuses_name
                 && self.can_copy_kept_rows(&old, new).await?
