@@ -138,7 +138,8 @@ impl ClearTextSearch {
             if left != self.exposures() {
                 store.set_metadata(MetadataKey::Exposures, &left)?;
             }
-            (self.exposures, self.ended) = (Some(left), Some(Instant::now()));
+            self.exposures = Some(left);
+            self.ended = Some(Instant::now());
         }
         let is_due =
             self.changing != self.changing_now(topology) || self.ended.is_none_or(|ended| ended.elapsed() >= INTERVAL);
@@ -164,7 +165,8 @@ impl ClearTextSearch {
             };
             let spec = Spec::required("a search for clear text in Doris");
             self.running.spawn(spec, search_all(Arc::clone(client), self.exposures().iter().map(job).collect()));
-            (self.ended, self.changing) = (None, self.changing_now(topology));
+            self.ended = None;
+            self.changing = self.changing_now(topology);
         }
         Ok(())
     }
@@ -172,7 +174,8 @@ impl ClearTextSearch {
 
 /// Returns an exposure for each shard with old rows that is not among `known_shards`, and clears that list.
 async fn unknown_shards(client: &DorisClient, exposure: &mut Exposure) -> Result<Vec<Exposure>, SinkError> {
-    let (Some(known), table) = (&exposure.known_shards, exposure.sink.parts()) else { return Ok(Vec::new()) };
+    let Some(known) = &exposure.known_shards else { return Ok(Vec::new()) };
+    let table = exposure.sink.parts();
     let rows = RowSet::new(table, crate::delivery::sink_mode(exposure.mode), None).up_to(Some(exposure.up_to));
     let exists = client.describe_table(table.0, table.1).await?.is_some();
     let mut shards = if exists { client.shards_of(rows).await? } else { Vec::new() };

@@ -181,8 +181,8 @@ pub(super) async fn advance(preparer: &TablePreparer, removal: Removal) -> Resul
 
 /// Copies the next part of the rows that only Doris has, and returns the progress. After the last part, removes the rows.
 async fn remove(client: &DorisClient, removal: &Removal) -> Result<Option<i64>, SinkError> {
-    let (Removal { table: QualifiedName { database, table }, cause, empties, .. }, shard) =
-        (removal, removal.shard.as_deref());
+    let Removal { table: QualifiedName { database, table }, cause, empties, .. } = removal;
+    let shard = removal.shard.as_deref();
     let rows = RowSet::new((database, table), Mode::Upsert, shard);
     let Some(found) = client.describe_table(database, table).await? else { return Ok(None) };
     let heir = removal.heir.as_ref().map(|(_, shard)| &**shard);

@@ -61,7 +61,8 @@ impl MaskCopier {
         }
         let mut ancestry = inherited_protection((config, case), &Lineage::default(), table, Some(notes));
         ancestry.origins.extend(notes.shaped.origins.iter().cloned());
-        (ancestry.before_gap, ancestry.needs_consent) = (columns, false);
+        ancestry.before_gap = columns;
+        ancestry.needs_consent = false;
         let is_exposed = exposures.iter().any(|exposure| exposure.source == *source);
         ancestry.clean = protection.hidden().into_iter().filter(|_| !is_exposed).collect();
         let targets = config.routes.targets(table.0, table.1, case);
@@ -77,7 +78,9 @@ impl MaskCopier {
             let captured = tables.filter(|(database, table)| config.source.tables.captures(database, table, *case));
             let targets = captured.flat_map(|(database, table)| config.routes.targets(database, table, *case));
             let mut ancestry = ancestry.clone();
-            (ancestry.before_gap, ancestry.clean, ancestry.needs_consent) = (Vec::new(), Vec::new(), false);
+            ancestry.before_gap = Vec::new();
+            ancestry.clean = Vec::new();
+            ancestry.needs_consent = false;
             let source = QualifiedName::new(table.0, table.1);
             self.queue(config, (LINEAGE_TARGET, &source), &(table, ancestry), targets.map(|target| target.database));
         }
@@ -91,8 +94,11 @@ impl MaskCopier {
         databases: impl Iterator<Item = String>,
     ) {
         let mut row = Claim::default();
-        (row.target, row.pipeline, row.state) = (target.to_owned(), NO_PIPELINE, ClaimState::Released);
-        (row.name, row.source) = (config.name.clone(), source.to_string());
+        row.target = target.to_owned();
+        row.pipeline = NO_PIPELINE;
+        row.state = ClaimState::Released;
+        row.name = config.name.clone();
+        row.source = source.to_string();
         row.shard = format!("{:016x}{:016x}", name_hash(&row.name), name_hash(&row.source));
         row.fingerprint = serde_json::to_string(content).unwrap_or_default();
         row.version = i64::try_from(crate::sink::mapping::shaper::now()).unwrap_or(i64::MAX);

@@ -84,7 +84,8 @@ impl Blocking {
         }
 
         let hoarder = largest(|rows| rows.memory).filter(|_| all.memory > max_bytes / 2).map(|(_, table)| table);
-        let [held, past] = [CursorId::Main, CursorId::CatchUp].map(|cursor| statement_blockers(run, ending, cursor));
+        let held = statement_blockers(run, ending, CursorId::Main);
+        let past = statement_blockers(run, ending, CursorId::CatchUp);
         let (main, cause) = if held.is_empty() && !ending {
             (run.dispatcher.questioned_tables(CursorId::Main), UNANSWERED)
         } else {
@@ -140,7 +141,8 @@ impl Blocking {
     /// Parks a table about twice a second while changes arrive, and at every other statement.
     #[cfg(feature = "mutants")]
     fn park_at_random(&mut self, run: &mut Lifecycle<'_>, ending: bool, now: Instant) -> Result<(), RunError> {
-        let (dispatcher, Some((random, due))) = (&*run.dispatcher, &mut self.random) else { return Ok(()) };
+        let dispatcher = &*run.dispatcher;
+        let Some((random, due)) = &mut self.random else { return Ok(()) };
         let busy = Vec::from_iter(
             dispatcher.outputs().active().filter(|(_, t)| t.loads > 0 || !t.account.balances(0)).map(|(_, t)| t.source),
         );
@@ -173,7 +175,8 @@ struct Waiting {
 
 impl Waiting {
     const fn add(&mut self, memory: usize, total: usize) {
-        (self.memory, self.total) = (self.memory.saturating_add(memory), self.total.saturating_add(total));
+        self.memory = self.memory.saturating_add(memory);
+        self.total = self.total.saturating_add(total);
     }
 }
 

@@ -85,7 +85,9 @@ impl CatchUp {
 
     /// Ends all pauses, for `millstream retry`.
     pub(super) fn retry(&mut self, max_delay: Option<Duration>) {
-        (self.failure, self.discards, self.max_delay) = (None, BTreeMap::new(), max_delay.or(self.max_delay));
+        self.failure = None;
+        self.discards = BTreeMap::new();
+        self.max_delay = max_delay.or(self.max_delay);
     }
 
     /// Cancel-safe.
@@ -124,7 +126,8 @@ impl CatchUp {
         let retrying = Retrying::after(self.last_failure(), reason, now);
         let pause =
             now.saturating_duration_since(retrying.since).div_f32(4.0).clamp(Duration::from_millis(200), PAUSES.0);
-        (self.failure, self.binlogs) = (Some((retrying, later(now, pause))), None);
+        self.failure = Some((retrying, later(now, pause)));
+        self.binlogs = None;
     }
 
     pub(super) fn discarded(&mut self, dispatcher: &Dispatcher, tables: &BTreeSet<TableIndex>, now: Instant) {
@@ -173,7 +176,10 @@ impl CatchUp {
         match input {
             Input::Pass(input) => return self.on_pass_input(run, input),
             Input::Binlogs(listed) => match *listed {
-                Ok(facts) => (self.binlogs, self.is_due) = (Some((Instant::now(), facts)), true),
+                Ok(facts) => {
+                    self.binlogs = Some((Instant::now(), facts));
+                    self.is_due = true;
+                }
                 Err(why) => self.failed(&why, Instant::now()),
             },
         }

@@ -160,10 +160,8 @@ impl ChunkScheduler {
         range: &KeyRange,
         read: &mut ChunkRows,
     ) {
-        let (Some((_, table, _)), Some(row_bytes)) = (dispatcher.group(id), read.bytes.checked_div(read.rows.len()))
-        else {
-            return;
-        };
+        let Some((_, table, _)) = dispatcher.group(id) else { return };
+        let Some(row_bytes) = read.bytes.checked_div(read.rows.len()) else { return };
         let per_load = dispatcher.rows_per_load(id, &read.rows);
         read.truncate(table.access.table(dialect), per_load, range.hi.as_ref());
         self.row_sizes.insert(id, (row_bytes, per_load));

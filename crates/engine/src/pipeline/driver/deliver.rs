@@ -210,7 +210,8 @@ impl CommitState {
 
 /// Adapts the number and size of loads to the cluster and the disk. Runs at every tick.
 pub(super) fn follow_capacity(dispatcher: &mut Dispatcher, sink: &mut Sink) {
-    let (Sink::Doris(doris), outputs) = (sink, dispatcher.outputs_mut()) else { return };
+    let Sink::Doris(doris) = sink else { return };
+    let outputs = dispatcher.outputs_mut();
     if doris.flights.is_saturated() {
         doris.count_backends();
     }

@@ -540,7 +540,8 @@ impl Driver<'_> {
         }
         self.lifecycle().apply_found()?;
         if self.stream.backlog.is_empty() && !self.dispatcher.has_unfinished_event() {
-            (self.stream.backlog, self.stream.memory) = Default::default();
+            self.stream.backlog = Events::default();
+            self.stream.memory = None;
         }
         processed
     }

@@ -137,7 +137,8 @@ impl Reporter {
         let rows = table.snapshot_rows.saturating_sub(*from);
         let source = name.clone();
         let now = Instant::now();
-        (*from, *before) = (table.snapshot_rows, 0);
+        *from = table.snapshot_rows;
+        *before = 0;
         board.snapshots(|snapshots| snapshots.read(name.clone(), 0, false));
         board.proofs(|proofs| {
             [rows, 0].into_iter().for_each(|rows| proofs.reads.read(source.clone(), rows, now));

@@ -75,7 +75,8 @@ impl Resumer {
         catch_up.retry(request.max_delay);
         for no in request.targets {
             let wanted = self.wanted.entry(no).or_default();
-            (wanted.is_manual, wanted.postponed) = (request.is_manual, None);
+            wanted.is_manual = request.is_manual;
+            wanted.postponed = None;
         }
         self.examine_quarantined(run, ending, Instant::now())
     }
@@ -105,8 +106,9 @@ impl Resumer {
         now: Instant,
     ) -> Result<(), RunError> {
         self.prune_requests(run)?;
-        let (topology, delivery, Self { wanted, tasks, .. }) =
-            (run.dispatcher.topology(), run.dispatcher.delivery(), self);
+        let topology = run.dispatcher.topology();
+        let delivery = run.dispatcher.delivery();
+        let Self { wanted, tasks, .. } = self;
         // A table has one schema, so its targets must apply a statement together.
         for stop in topology.due_replays(unix_seconds()) {
             for sibling in topology.resumable_of(topology.source_of(stop.target)?) {
@@ -158,9 +160,8 @@ impl Resumer {
         all.sort_by_key(|(_, verdict, _)| matches!(verdict, Verdict::Never(_)));
         for (Stop { target: no, point, .. }, verdict, content) in all {
             run.settle_output()?;
-            let (topology, Some(wanted)) = (run.dispatcher.topology(), self.wanted.get_mut(&no)) else {
-                continue;
-            };
+            let topology = run.dispatcher.topology();
+            let Some(wanted) = self.wanted.get_mut(&no) else { continue };
             wanted.is_examined = false;
             if topology.resumable(no).is_none_or(|stop| stop.point != point) {
                 continue;

@@ -16,7 +16,8 @@ pub(super) fn unaffected_by_barrier(run: &Lifecycle<'_>) -> BTreeSet<TargetNo> {
 
 /// Postpones the slow tables of the closed epoch, if another table or a barrier waits for it. Runs at every tick.
 pub(super) fn postpone_slow_loads(run: &mut Lifecycle<'_>) {
-    let (dispatcher, Some(doris)) = (&*run.dispatcher, run.sink.doris()) else { return };
+    let dispatcher = &*run.dispatcher;
+    let Some(doris) = run.sink.doris() else { return };
     let delivery = dispatcher.delivery();
     let topology = dispatcher.topology();
     let loads = doris.flights.slow_loads();

@@ -71,7 +71,8 @@ impl Driver<'_> {
                 self.stream.lost_at = None;
                 self.dispatcher.prefetch(&events);
                 // The previous batch is fully processed.
-                (self.stream.backlog, self.stream.memory) = (events, Some(memory));
+                self.stream.backlog = events;
+                self.stream.memory = Some(memory);
                 Ok(())
             }
             Some(Err(StreamEnd::OtherServer(uuid))) => Err(RunError::retryable(format!(

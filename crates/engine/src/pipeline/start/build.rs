@@ -79,7 +79,8 @@ pub(crate) async fn build<'r>(
         unanswered,
         ..
     } = layout;
-    let (StartPlan { tables, appeared, routing, .. }, topology) = (plan, executor.into_topology());
+    let StartPlan { tables, appeared, routing, .. } = plan;
+    let topology = executor.into_topology();
     let targets = Vec::from_iter(routing.targets.into_iter().filter(|t| recovered.contains_key(&t.target)));
     let Known { control, facts, state, config, .. } = &mut known;
     let dialect = ChunkReadMode::choose(&dialect_facts(control, facts.kind).await.map_err(unread)?);

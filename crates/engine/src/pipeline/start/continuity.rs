@@ -129,7 +129,8 @@ async fn by_gtids(
     stored: &Stored,
     binlog: Option<Binlog>,
 ) -> Result<Result<Continuation, Unfit>, RunError> {
-    let (Candidate { control, connect, facts, .. }, at) = (server, &stored.positions);
+    let Candidate { control, connect, facts, .. } = server;
+    let at = &stored.positions;
     identity::wait_until_listed(control, at, facts).await?;
     if let Some(to) = with_accepted(stored, facts) {
         return Ok(Ok(Continuation::Relocated(Box::new(to))));

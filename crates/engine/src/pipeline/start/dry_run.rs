@@ -200,8 +200,8 @@ impl DryRun<'_> {
 
     /// Returns whether the stream continues, rather than skipping the binlog because of `source.on_purged`.
     async fn check_binlog(&mut self, known: &mut Known, layout: &mut Layout) -> Result<bool, RunError> {
-        let (Self { config, store, hosts, checks_binlog, .. }, Known { control, connect, facts, state, .. }) =
-            (self, known);
+        let Self { config, store, hosts, checks_binlog, .. } = self;
+        let Known { control, connect, facts, state, .. } = known;
         let mut places = layout.recovered.clone();
         let begin = parking::begin(state, &mut places, &mut layout.executor, store)?;
         let stored = Stored::read(store, state, &begin, &places)?;
@@ -239,7 +239,8 @@ impl DryRun<'_> {
         mut layout: Layout,
         predictions: &mut Predictions,
     ) -> Result<(), RunError> {
-        let (Self { config, store, trace, .. }, Known { control, facts, state, past, .. }) = (self, &mut *known);
+        let Self { config, store, trace, .. } = self;
+        let Known { control, facts, state, past, .. } = &mut *known;
         for target in layout.survey.reshaped(config, store)?.into_iter().flat_map(|(_, targets)| targets) {
             let phrase = target.plan.and_then(Result::ok).map(|it| format!("{} (changed: {})", it.action, it.changed));
             trace.reshaped.extend(phrase.map(|phrase| (target.no, phrase)));
@@ -251,7 +252,8 @@ impl DryRun<'_> {
             facts.now()
         };
         let source = SourceState::followed(None, &facts.server_uuid, &facts.end);
-        let (xa, history) = Default::default();
+        let xa = Default::default();
+        let history = Default::default();
         let stream = TargetOffset::boundary(begin.clone());
         store_tables((config, *past), &mut layout, &Offset { begin, source, xa, history }, store, || ())?;
         let Layout { era, survey: Survey { plan, pending, .. }, mut executor, recovered, .. } = layout;

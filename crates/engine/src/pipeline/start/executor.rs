@@ -35,8 +35,14 @@ impl Executor {
     ) -> Self {
         let wants = |name: &QualifiedName| config.source.tables.captures(&name.database, &name.table, case);
         let topology = Topology::restore(Policy::of(config, case, rules), stored, &wants, fastrand::Rng::new());
-        let (committed, stream, writes) = Default::default();
-        let mut this = Self { topology, committed, stream, points: BTreeMap::new(), era: 0, writes };
+        let mut this = Self {
+            topology,
+            committed: BTreeMap::new(),
+            stream: TargetOffset::default(),
+            points: BTreeMap::new(),
+            era: 0,
+            writes: Vec::new(),
+        };
         this.read_positions(stored.0);
         this
     }
@@ -62,7 +68,8 @@ impl Executor {
                 self.points.entry(load.id.target).or_insert_with(new).progress.loads.push(load.clone());
             }
         }
-        (self.stream, self.era) = (state.stream.clone(), state.era);
+        self.stream = state.stream.clone();
+        self.era = state.era;
     }
 
     /// Sets the positions of the stream and the targets after the last checkpoint is recovered.

@@ -56,7 +56,8 @@ pub(super) fn skip_on_request(error: &RunError, store: &mut DynStore<'_>) -> Res
 
 /// Withdraws the requests of [`request_each`], because histories continue in their tables after a gap.
 fn continue_histories(store: &mut DynStore<'_>) -> Result<(), RunError> {
-    let (era, mut requests) = (store.read()?.map_or(0, |state| state.era), store.pending_changes()?.requests);
+    let era = store.read()?.map_or(0, |state| state.era);
+    let mut requests = store.pending_changes()?.requests;
     requests.retain(|_, request| *request == Request::REBUILD);
     store.write_table(era, &TableWrite::RequestsDone(requests.keys().cloned().collect()))?;
     Ok(store

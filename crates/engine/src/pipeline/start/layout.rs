@@ -139,7 +139,10 @@ pub(crate) async fn lay_out(
 
 /// An established pipeline can start without any table that can be parked.
 pub(super) fn patience(config: &Config, state: &StoredState, past: StartMode) -> Patience {
-    let (Sink::Doris(doris), StartMode::Kept) = (&config.sink, past) else { return Patience::default() };
+    let Sink::Doris(doris) = &config.sink else { return Patience::default() };
+    if past != StartMode::Kept {
+        return Patience::default();
+    }
     let atomic = BTreeSet::from_iter(state.targets.iter().filter(|t| doris.is_atomic(&t.sink.0)).map(|t| &t.source));
     let tables = |is_atomic| {
         BTreeSet::from_iter(

@@ -142,7 +142,9 @@ async fn attempt(
     let claims = layout.claims.clone();
     let driver = Box::pin(build(known, (layout, new), offset, store, (options, stop), session, carried)).await?;
     let Ended { result, report, paces, partial_updates } = Box::pin(driver.run()).await;
-    (carried.total, carried.paces, carried.partial_updates) = (report, paces, partial_updates);
+    carried.total = report;
+    carried.paces = paces;
+    carried.partial_updates = partial_updates;
     // Loads also fail if this pipeline was retired and another one now owns its tables. Check the claims to report that
     // cause.
     let is_of_table = |e: &RunError| matches!(e.reason(), Some(StopReason::LoadRefused | StopReason::TargetChanged));

@@ -76,7 +76,8 @@ pub(crate) async fn find_offset(
         match check(&mut Candidate { control, connect, facts, config }, &stored).await? {
             Ok(Continuation::Same(history)) => {
                 parking::stop_purged((config, facts), &stored, &mut layout.executor)?;
-                (offset.history, offset.xa) = (history, stored.positions.xa);
+                offset.history = history;
+                offset.xa = stored.positions.xa;
                 if layout.executor.persist(store)? {
                     return Ok(None);
                 }

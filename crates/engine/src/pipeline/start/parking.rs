@@ -81,7 +81,9 @@ pub(super) fn end_replay(
         to.stream.passed.union(&head.offset);
         head.history.gtids.append(&mut to.history.gtids);
         let read_from = head.xa.read_from.or_else(|| (!head.offset.is_superset(begin)).then_some(head.offset));
-        (to.xa, to.history, to.notes) = (XaCheckpoint { read_from, ..head.xa }, head.history, BTreeMap::new());
+        to.xa = XaCheckpoint { read_from, ..head.xa };
+        to.history = head.history;
+        to.notes = BTreeMap::new();
         store.relocate(layout.era, &to)?;
     }
     store.end_replay(layout.era)?;
@@ -164,7 +166,8 @@ pub(super) async fn relocate(
     while let Some(mut tables) = batches.pop().filter(|tables| !tables.is_empty()) {
         let topology = executor.topology();
         let mut from = stored.positions.clone();
-        (from.xa, from.targets) = (XaCheckpoint::default(), stored.parked.clone());
+        from.xa = XaCheckpoint::default();
+        from.targets = stored.parked.clone();
         let own = targets_of(topology, &tables);
         from.targets.retain(|no, _| own.contains(no));
         tables.iter().filter_map(|name| topology.parking(name)).for_each(|parking| from.xa.join(&parking.xa));

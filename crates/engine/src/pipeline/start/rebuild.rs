@@ -28,8 +28,9 @@ pub(super) async fn rebuild_all(
     }
     let is_automatic = store.metadata(MetadataKey::RebuildIsAutomatic)?.unwrap_or(false);
     store.set_lineage(layout.era, &layout.survey.pending.lineage)?;
-    let (Known { facts, state, .. }, Layout { era, executor, removal, recovered, .. }) = (&*known, &mut *layout);
-    let era = *era;
+    let Known { facts, state, .. } = &*known;
+    let era = layout.era;
+    let Layout { executor, removal, recovered, .. } = &mut *layout;
     let from = resume(&state.stream, recovered);
     let now = facts.now();
     store.write_tables(era, removal, Vec::new())?;

@@ -242,7 +242,8 @@ impl Resender<'_> {
     /// Prepares to resend a load under its label, unless it is already committed.
     fn upload<'u>(&'u self, load: &'u LoadRecord, target: &'u StoredTarget, record: &EpochRecord) -> Upload<'u> {
         let (database, table) = &target.sink;
-        let (turn, refused) = <(Turn, Turn)>::default();
+        let turn = Turn::default();
+        let refused = Turn::default();
         let before = record.loads.iter().rfind(|it| it.id.target == load.id.target && it.id < load.id);
         let before = before.and_then(|it| Some((database.clone(), it.label.parse().ok()?)));
         let log =

@@ -47,7 +47,8 @@ pub(super) fn apply(
         executor.apply(TableEvent::Changed { proof, table, notes, statement, plans })?;
         // A feed has no snapshot to take, and a new one starts at the position of its target.
         for (no, destination) in executor.topology().targets_of(executor.topology().source(&name)?) {
-            let (Some(feed), Some(state)) = (destination.feed(), recovered.get(&no).cloned()) else { continue };
+            let Some(feed) = destination.feed() else { continue };
+            let Some(state) = recovered.get(&no).cloned() else { continue };
             recovered.entry(feed).or_insert(state).done = vec![KeyRange::default()];
         }
     }

@@ -39,8 +39,9 @@ pub(super) fn in_other_binlog(mut to: Relocation, facts: &SourceFacts) -> Reloca
     to.source = SourceState::followed(None, &facts.server_uuid, &facts.end);
     // A schema that was read from the catalog cannot be newer than the current end of this binlog.
     for place in to.notes.values_mut().filter_map(|notes| notes.from_catalog.as_mut()) {
-        (place.server, place.file, place.offset) =
-            (facts.server_uuid.clone(), facts.end.file.to_string(), facts.end.offset);
+        place.server = facts.server_uuid.clone();
+        place.file = facts.end.file.to_string();
+        place.offset = facts.end.offset;
     }
     to.history.read = None;
     to

@@ -82,10 +82,8 @@ impl Checks {
                 tasks.retry(*no, &StepError::Failed("Doris has not answered the check of its table yet".into()), now);
             }
         }
-        let (Some(open), Some(client)) = (open.as_mut().filter(|open| !open.is_empty()), run.preparer.client.clone())
-        else {
-            return Ok(());
-        };
+        let Some(open) = open.as_mut().filter(|open| !open.is_empty()) else { return Ok(()) };
+        let Some(client) = run.preparer.client.clone() else { return Ok(()) };
         let before = open.len();
         // The columns are compared with those that the table has after its steps.
         let is_ready = |run: &Lifecycle<'_>, no| {

@@ -121,16 +121,19 @@ impl Driver<'_> {
 
     /// Processes buffered events until other work is due.
     pub(crate) fn catch_up_events(&mut self) -> Result<(), RunError> {
-        let (yields, Some(mut pass)) = (self.dispatcher.is_inside(), self.catch_up.pass.take()) else { return Ok(()) };
+        let yields = self.dispatcher.is_inside();
+        let Some(mut pass) = self.catch_up.pass.take() else { return Ok(()) };
         let processed = self.lifecycle().on_cursor(CursorId::CatchUp, |run| {
             process_past_events(run, &mut pass, yields)?;
             run.dispatcher.collect_encoded()
         });
         if pass.backlog.is_empty() && !self.dispatcher.catch_up_state().1 {
-            (pass.backlog, pass.memory) = Default::default();
+            pass.backlog = Events::default();
+            pass.memory = None;
         }
         pass.active = Instant::now();
-        (self.catch_up.pass, self.catch_up.has_turn) = (Some(pass), false);
+        self.catch_up.pass = Some(pass);
+        self.catch_up.has_turn = false;
         processed.or_else(|error| self.pass_failed(error))?;
         self.lifecycle().on_cursor(CursorId::CatchUp, Lifecycle::apply_found)
     }
@@ -175,12 +178,14 @@ impl CatchUp {
         pass.active = Instant::now();
         let result = match input {
             PassInput::Batch(Some(Ok((events, memory)))) => {
-                (pass.backlog, pass.memory) = (events, Some(memory));
+                pass.backlog = events;
+                pass.memory = Some(memory);
                 self.failure.take_if(|_| pass.began.elapsed() > MILESTONES);
                 Ok(())
             }
             PassInput::Batch(None) => {
-                (pass.source, pass.is_at_end) = (None, true);
+                pass.source = None;
+                pass.is_at_end = true;
                 pass.reopen =
                     run.dispatcher.catch_up_again(stream_decoder()).map(|from| (from, later(pass.active, POLL)));
                 pass.reopen.as_ref().map(drop).ok_or_else(|| "the source has closed it".to_owned())

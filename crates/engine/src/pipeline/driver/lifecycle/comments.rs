@@ -161,10 +161,8 @@ impl Lifecycle<'_> {
         let destination =
             self.dispatcher.topology().destination(no).ok().filter(|d| !d.is_held() && d.shard.is_none())?;
         let target = self.dispatcher.target_by_number(no)?;
-        let (Writer::Doris { plan, .. }, schema) = (&target.writer, &self.dispatcher.table(target.source)?.schema)
-        else {
-            return None;
-        };
+        let schema = &self.dispatcher.table(target.source)?.schema;
+        let Writer::Doris { plan, .. } = &target.writer else { return None };
         Some(Job {
             no,
             source: QualifiedName::of(schema),

@@ -78,8 +78,12 @@ pub(crate) struct Creations {
 
 impl Default for Creations {
     fn default() -> Self {
-        let (running, claiming, tasks) = Default::default();
-        Self { running, claiming, tasks, slots: Arc::new(Semaphore::new(CONCURRENT_TABLES)) }
+        Self {
+            running: BTreeMap::new(),
+            claiming: BTreeSet::new(),
+            tasks: Tasks::default(),
+            slots: Arc::new(Semaphore::new(CONCURRENT_TABLES)),
+        }
     }
 }
 
@@ -118,7 +122,8 @@ async fn claim(
     claims: &NewClaims,
     (mut marks, mut unmarked, eras): (Marks, BTreeSet<String>, Claims),
 ) -> Result<Claimed, RunError> {
-    let (Some(ledger), Some(client)) = (&preparer.claims, &preparer.client) else { return Ok(Claimed::default()) };
+    let Some(ledger) = &preparer.claims else { return Ok(Claimed::default()) };
+    let Some(client) = &preparer.client else { return Ok(Claimed::default()) };
     for database in &unmarked {
         if client.missing_grant(database, &[Right::Select, Right::Load]).await.map_err(unanswered)?.is_some()
             && let Some(advice) = preparer.missing_privileges(unmarked.clone()).await
@@ -126,7 +131,8 @@ async fn claim(
             return Err(StopReason::DorisRefuses.refused(advice));
         }
     }
-    let (acquired, wanted) = (claims.acquire().await?, claims.wanted());
+    let acquired = claims.acquire().await?;
+    let wanted = claims.wanted();
     // `millstream retire` stops a pipeline through its marker tables, so each database with a claim needs one.
     unmarked.retain(|database| ledger.has_claims_in(database));
     marks.add_databases(&eras, &unmarked).await?;

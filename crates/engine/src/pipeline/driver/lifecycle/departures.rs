@@ -38,7 +38,8 @@ impl Lifecycle<'_> {
         proof: AllCommitted,
     ) -> Result<(), RunError> {
         let preparer = self.preparer;
-        let (TablePreparer { config, case, .. }, dispatcher) = (&**preparer, &*self.dispatcher);
+        let TablePreparer { config, case, .. } = &**preparer;
+        let dispatcher = &*self.dispatcher;
         let departed = dispatcher.topology().departure(name).unwrap_or(seen).clone();
         let renamed = departed.name.as_ref().filter(|new| *new != name && dispatcher.wants(&new.database, &new.table));
         let is_dropped = gone && departed.is_dropped && departed.name.as_ref().is_none_or(|new| new == name);
@@ -83,7 +84,8 @@ fn pass_on(
     departed: &Departed,
     heir: &mut Option<(DetachedTable, Vec<QualifiedName>)>,
 ) -> Result<(), RunError> {
-    let (TablePreparer { config, case, .. }, topology) = (&**run.preparer, run.dispatcher.topology());
+    let TablePreparer { config, case, .. } = &**run.preparer;
+    let topology = run.dispatcher.topology();
     let mut histories = Vec::from_iter(topology.as_detached(name).into_iter().flat_map(|table| table.detached));
     // A history keeps its gap under the new name.
     let gap = |sink: &QualifiedName| {

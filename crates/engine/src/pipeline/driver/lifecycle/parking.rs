@@ -83,9 +83,8 @@ impl Lifecycle<'_> {
         let mut states = Vec::new();
         for no in self.dispatcher.numbers_of(table) {
             let (labels, open) = self.dispatcher.delivery_mut().discard_open(no);
-            let (Some(target), delivery) = (self.dispatcher.target_by_number(no), self.dispatcher.delivery()) else {
-                continue;
-            };
+            let Some(target) = self.dispatcher.target_by_number(no) else { continue };
+            let delivery = self.dispatcher.delivery();
             if let Sink::Doris(doris) = &mut *self.sink {
                 doris.forget(labels.iter().map(String::as_str));
                 doris.abort_loads(target, open, |id| delivery.has(id));

@@ -133,11 +133,9 @@ impl Lifecycle<'_> {
 
     /// Applies a schema change without pausing the stream. Returns `false` and changes nothing if any target needs work.
     pub(crate) fn evolve_in_place(&mut self, changed: &ChangedTable) -> Result<bool, RunError> {
-        let (Follow::Evolve(evolution), Some(txn), Some(index)) =
-            (&changed.follow, self.dispatcher.open_transaction(), self.dispatcher.table_index(&changed.name))
-        else {
-            return Ok(false);
-        };
+        let Follow::Evolve(evolution) = &changed.follow else { return Ok(false) };
+        let Some(txn) = self.dispatcher.open_transaction() else { return Ok(false) };
+        let Some(index) = self.dispatcher.table_index(&changed.name) else { return Ok(false) };
         let (before, known) = self.store.table(&changed.name.database, &changed.name.table)?;
         let Ok(Evolved { table, version, mut notes, plans }) =
             self.plan(index, Marker::default(), evolution, &before, known.clone())

@@ -109,7 +109,8 @@ impl Lifecycle<'_> {
         }
         for index in [self.index_of(no)?, self.index_of(feed)?] {
             if let Some(target) = self.dispatcher.outputs_mut().target_mut(index) {
-                (target.has_just_finished_snapshot, target.dirty) = (true, true);
+                target.has_just_finished_snapshot = true;
+                target.dirty = true;
             }
         }
         Ok(false)
@@ -221,11 +222,9 @@ impl Lifecycle<'_> {
         let target = self.target(no)?;
         let topology = self.dispatcher.topology();
         let destination = topology.destination(no)?;
-        let (Writer::Doris { plan, .. }, Some(client), Some(change)) =
-            (&target.writer, &self.preparer.client, destination.altering())
-        else {
-            return Ok(None);
-        };
+        let Writer::Doris { plan, .. } = &target.writer else { return Ok(None) };
+        let Some(client) = &self.preparer.client else { return Ok(None) };
+        let Some(change) = destination.altering() else { return Ok(None) };
         let (table, mut notes) = self.stored(topology.source_of(no)?)?;
         notes.supersede(table.excluded_names());
         let continues = destination.mode == TableMode::Append
