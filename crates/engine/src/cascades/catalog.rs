@@ -41,7 +41,8 @@ pub(crate) fn are_logged(native: &str) -> bool {
 /// taken from `SHOW CREATE TABLE`.
 pub(crate) async fn read(
     connection: &mut Connection,
-    (case, is_captured): (NameCase, impl Fn(&QualifiedName) -> bool),
+    case: NameCase,
+    is_captured: impl Fn(&QualifiedName) -> bool,
     tables: BTreeSet<QualifiedName>,
     known: &BTreeSet<QualifiedName>,
 ) -> Result<BTreeMap<QualifiedName, Definition>, CatalogError> {

@@ -70,8 +70,10 @@ impl Cascades {
     /// earlier runs may have seen cascades.
     pub(crate) fn new(
         scope: Scope,
-        (tables, end): (BTreeMap<QualifiedName, Definition>, Position),
-        (stored, unions): (Stored, Unions),
+        tables: BTreeMap<QualifiedName, Definition>,
+        end: Position,
+        stored: Stored,
+        unions: Unions,
         is_resumed: bool,
     ) -> Self {
         let mut cascades = Self { scope: Some(scope), unions, suspects: Suspects::restore(stored), ..Self::default() };

@@ -77,7 +77,7 @@ fn committed(state: &StoredState) -> SourceOffset {
 }
 
 fn stored_topology(state: &StoredState, pending: &PendingChanges) -> Topology {
-    Topology::restore(Policy::default(), (state, pending), &|_| true, fastrand::Rng::new())
+    Topology::restore(Policy::default(), state, pending, &|_| true, fastrand::Rng::new())
 }
 
 /// Like [`stored_status`], including the data that is stored outside `StoredState`.

@@ -109,7 +109,8 @@ impl TablePreparer {
         name: &QualifiedName,
         renewal: Option<&DetachedTable>,
         request: Request,
-        (siblings, ancestry): (&Siblings, &Ancestry),
+        siblings: &Siblings,
+        ancestry: &Ancestry,
     ) -> Result<(Description, Collations), PrepareError> {
         let key = name;
         let empties = request.starts_over();
@@ -151,10 +152,10 @@ impl TablePreparer {
         }
         let mut notes = renewal.map(DetachedTable::next_notes).unwrap_or_default();
         notes.has_late_key = routes.iter().any(|(sink, mode)| {
-            *mode == TableMode::Append && prefers_upsert((&self.config, self.case), &table.schema, sink.parts())
+            *mode == TableMode::Append && prefers_upsert(&self.config, self.case, &table.schema, sink.parts())
         });
         let (before, has_gap) = renewal.map_or((&[][..], false), |renewal| (&*renewal.columns, renewal.has_gap));
-        protection::reload((&self.config, self.case), (before, &table.schema), (ancestry, has_gap), &mut notes);
+        protection::reload(&self.config, self.case, before, &table.schema, ancestry, has_gap, &mut notes);
         // Learn from the other shards which columns must be masked or excluded. Metadata left by a dropped or renamed
         // table with this name is not enough: it lacks the column renames that those shards have made since.
         if renewal.is_none_or(|renewal| renewal.gone) {
@@ -165,7 +166,7 @@ impl TablePreparer {
         for (route, _) in &routes {
             let source = QualifiedName::new(database, name);
             let has_rows = renewal.is_some_and(|renewal| renewal.owns(route));
-            name_shard((&self.config, self.case), (&source, route), (has_rows, empties), &mut notes)
+            name_shard(&self.config, self.case, &source, route, has_rows, empties, &mut notes)
                 .map_err(PrepareError::Refused)?;
         }
         let table = TableSpec::new(&self.config, self.case, table.into(), &notes)?;
@@ -178,7 +179,7 @@ impl TablePreparer {
                 continue;
             };
             let is_plausible = |name: &str| renewal.is_some_and(|renewal| renewal.owns(route)) || siblings.have(name);
-            table.adopt_key_names((sink, *mode), &found, is_plausible, &mut notes);
+            table.adopt_key_names(sink, *mode, &found, is_plausible, &mut notes);
             if self.config.table_rules.capture().replaces
                 && renewal.is_none_or(|renewal| !renewal.owns(route))
                 && found.columns.iter().any(|column| column.name == SHARD)
@@ -269,12 +270,14 @@ impl TablePreparer {
             };
             facts.definitions.insert(name.clone(), found);
         }
-        let source = (self.server(), connection.version().is_mariadb(), self.case);
+        let is_mariadb = connection.version().is_mariadb();
         connection.close().await;
         let ends = facts.definitions.values().flatten().map(|found| found.log_end.clone());
         let end = ends.reduce(|_, last| last);
-        if let Some(range) = question.at.as_ref().zip(end.as_ref()).filter(|(at, end)| at < end) {
-            let unfit = match altered_after_rows(source, &question.definitions, range).await {
+        if let Some((from, to)) = question.at.as_ref().zip(end.as_ref()).filter(|(at, end)| at < end) {
+            let unfit = match altered_after_rows(self.server(), is_mariadb, self.case, &question.definitions, from, to)
+                .await
+            {
                 Err(ScanError::Wire(e)) if e.is_retryable() || e.is_transport() || e.is_connect() => {
                     return Err(e.into());
                 }
@@ -362,14 +365,13 @@ impl TablePreparer {
             if spec.shard((database, table)).is_none() {
                 let mapping = spec.mapping((database, table))?;
                 let plan = spec.plan(&mapping, (database, table), *mode)?;
-                let layout = spec.layout(&self.config, (&mapping, &plan), &annotations);
-                unused.update((client, pipeline), &plan, layout).await.map_err(failed)?;
+                let layout = spec.layout(&self.config, &mapping, &plan, &annotations);
+                unused.update(client, pipeline, &plan, layout).await.map_err(failed)?;
             }
         }
         let mut all_notes = BTreeMap::from([(source.clone(), notes.clone())]);
         let (floor, unfit) =
-            prepare_targets((&self.config, client, &Patience::default()), (&targets, &annotations), &mut all_notes)
-                .await?;
+            prepare_targets(&self.config, client, &Patience::default(), &targets, &annotations, &mut all_notes).await?;
         if let Some((_, problem)) = unfit.into_iter().next() {
             return Err(PrepareError::Refused(problem));
         }

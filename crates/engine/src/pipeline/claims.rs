@@ -76,6 +76,15 @@ fn remember(store: &mut DynStore<'_>, wanted: &[Wanted]) -> Result<BTreeSet<Stri
     Ok(databases)
 }
 
+/// A source table with one of its Doris tables, at startup.
+pub(super) struct StartRoute {
+    pub(super) source: QualifiedName,
+    pub(super) sink: QualifiedName,
+    pub(super) mode: TableMode,
+    /// Whether the target is in the state.
+    pub(super) is_stored: bool,
+}
+
 /// The claims that are checked and acquired at startup.
 pub(super) struct StartClaims {
     ledger: Arc<Ledger>,
@@ -92,13 +101,15 @@ impl StartClaims {
         self.ledger.is_unchecked() || self.ledger.is_shared(table)
     }
 
-    /// Checks the claims on the stored targets. This must precede any commit of their loads. Each of the `routes` is a
-    /// tuple: whether the target is in the state, source table, Doris table, mode.
+    /// Checks the claims on the stored targets. This must precede any commit of their loads.
     pub(super) async fn resume(
-        (config, client, claimant): (&Config, &Arc<DorisClient>, Claimant),
+        config: &Config,
+        client: &Arc<DorisClient>,
+        claimant: Claimant,
         store: &mut DynStore<'_>,
-        (past, era): (StartMode, u32),
-        routes: Vec<(bool, QualifiedName, QualifiedName, TableMode)>,
+        past: StartMode,
+        era: u32,
+        routes: Vec<StartRoute>,
     ) -> Result<Self, RunError> {
         let history = match past {
             StartMode::Kept if store.claims()?.behind => History::OldCopy,
@@ -107,7 +118,7 @@ impl StartClaims {
             // them.
             StartMode::New | StartMode::Dropped => History::Emptied,
         };
-        let wants = |(is_stored, source, sink, mode)| {
+        let wants = |StartRoute { source, sink, mode, is_stored }| {
             claimant.wants(config, &source, &sink, mode, if is_stored { history } else { History::New })
         };
         let wanted: Vec<Wanted> = routes.into_iter().map(wants).collect();
@@ -180,7 +191,8 @@ impl StartClaims {
     /// returns is raised above the eras of the targets' earlier owners.
     pub(super) async fn claim_and_prepare<T>(
         &mut self,
-        (config, source): (&Config, SourceServer<'_>),
+        config: &Config,
+        source: SourceServer<'_>,
         mut prepare: impl AsyncFnMut() -> Result<(u32, T), RunError>,
     ) -> Result<(u32, T), RunError> {
         let prepared = async {

@@ -34,6 +34,13 @@ pub(crate) struct ClearTextSearch {
     running: Tasks<Vec<Exposure>>,
 }
 
+/// An exposure to search for, with the state of its target.
+struct Job {
+    exposure: Exposure,
+    is_changing: bool,
+    is_gone: bool,
+}
+
 /// Whether the target with the clear text is still to be rebuilt or altered. `status` reports that separately.
 fn is_changing(exposure: &Exposure, topology: &Topology) -> bool {
     topology.source(&exposure.source).is_ok_and(|source| {
@@ -127,7 +134,8 @@ impl ClearTextSearch {
     /// Runs at every tick: stores a result, and starts the next search when it is due.
     pub(crate) fn tick(
         &mut self,
-        (client, claims): (&Arc<DorisClient>, Option<&Ledger>),
+        client: &Arc<DorisClient>,
+        claims: Option<&Ledger>,
         topology: &Topology,
         store: &mut DynStore<'_>,
     ) -> Result<(), StoreError> {
@@ -161,7 +169,11 @@ impl ClearTextSearch {
                             .filter_map(|other| other.shard.clone()),
                     );
                 }
-                (Exposure { known_shards, ..it.clone() }, is_changing(it, topology), is_gone(it, topology))
+                Job {
+                    exposure: Exposure { known_shards, ..it.clone() },
+                    is_changing: is_changing(it, topology),
+                    is_gone: is_gone(it, topology),
+                }
             };
             let spec = Spec::required("a search for clear text in Doris");
             self.running.spawn(spec, search_all(Arc::clone(client), self.exposures().iter().map(job).collect()));
@@ -185,15 +197,15 @@ async fn unknown_shards(client: &DorisClient, exposure: &mut Exposure) -> Result
     Ok(shards.into_iter().map(of_shard).collect())
 }
 
-/// Returns the exposures that may still have clear text. Each job is a tuple: the exposure, whether its target is being
-/// changed, and whether it is no longer part of the pipeline.
-async fn search_all(client: Arc<DorisClient>, jobs: Vec<(Exposure, bool, bool)>) -> Vec<Exposure> {
+/// Returns the exposures that may still have clear text.
+async fn search_all(client: Arc<DorisClient>, jobs: Vec<Job>) -> Vec<Exposure> {
     let mut left = Vec::new();
     let mut jobs = std::collections::VecDeque::from(jobs);
-    while let Some((mut exposure, is_changing, is_gone)) = jobs.pop_front() {
+    while let Some(Job { mut exposure, is_changing, is_gone }) = jobs.pop_front() {
         if !is_changing {
             let found = async {
-                jobs.extend(unknown_shards(&client, &mut exposure).await?.into_iter().map(|it| (it, false, true)));
+                let unknown = unknown_shards(&client, &mut exposure).await?;
+                jobs.extend(unknown.into_iter().map(|exposure| Job { exposure, is_changing: false, is_gone: true }));
                 search(&client, &mut exposure, is_gone).await
             };
             match found.await {

@@ -47,9 +47,11 @@ pub(super) struct Departure {
 
 impl Departure {
     pub(super) fn plan(
-        (config, case): (&Config, NameCase),
+        config: &Config,
+        case: NameCase,
         topology: &Topology,
-        (source, fate): (&QualifiedName, Fate<'_>),
+        source: &QualifiedName,
+        fate: Fate<'_>,
         last_load: impl Fn(TargetNo, &QualifiedName) -> Option<Label>,
     ) -> Self {
         let notes = topology.source(source).ok().map(SourceTable::current_or_detached_notes);
@@ -100,7 +102,8 @@ impl Departure {
     /// the removals.
     pub(super) fn inheritance(
         &mut self,
-        (config, case): (&Config, NameCase),
+        config: &Config,
+        case: NameCase,
         store: &DynStore<'_>,
         statement: &str,
     ) -> Result<Option<(DetachedTable, Vec<QualifiedName>)>, RunError> {

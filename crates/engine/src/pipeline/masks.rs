@@ -49,9 +49,11 @@ impl MaskCopier {
     /// Queues the row of a table with these `columns`, if it is protected.
     pub(crate) fn add(
         &mut self,
-        (config, case): (&Config, NameCase),
+        config: &Config,
+        case: NameCase,
         source: &QualifiedName,
-        (columns, exposures): (Vec<String>, &[Exposure]),
+        columns: Vec<String>,
+        exposures: &[Exposure],
         notes: &TableNotes,
     ) {
         let table = (&*source.database, &*source.table);
@@ -59,14 +61,14 @@ impl MaskCopier {
         if !protection.exists() {
             return;
         }
-        let mut ancestry = inherited_protection((config, case), &Lineage::default(), table, Some(notes));
+        let mut ancestry = inherited_protection(config, case, &Lineage::default(), table, Some(notes));
         ancestry.origins.extend(notes.shaped.origins.iter().cloned());
         ancestry.before_gap = columns;
         ancestry.needs_consent = false;
         let is_exposed = exposures.iter().any(|exposure| exposure.source == *source);
         ancestry.clean = protection.hidden().into_iter().filter(|_| !is_exposed).collect();
         let targets = config.routes.targets(table.0, table.1, case);
-        self.queue(config, (TARGET, source), &ancestry, targets.into_iter().map(|target| target.database));
+        self.queue(config, TARGET, source, &ancestry, targets.into_iter().map(|target| target.database));
     }
 
     /// Queues the rows of the changed entries, in the Doris databases of each table and its origins.
@@ -82,14 +84,15 @@ impl MaskCopier {
             ancestry.clean = Vec::new();
             ancestry.needs_consent = false;
             let source = QualifiedName::new(table.0, table.1);
-            self.queue(config, (LINEAGE_TARGET, &source), &(table, ancestry), targets.map(|target| target.database));
+            self.queue(config, LINEAGE_TARGET, &source, &(table, ancestry), targets.map(|target| target.database));
         }
     }
 
     fn queue(
         &mut self,
         config: &Config,
-        (target, source): (&str, &QualifiedName),
+        target: &str,
+        source: &QualifiedName,
         content: &impl serde::Serialize,
         databases: impl Iterator<Item = String>,
     ) {
@@ -150,11 +153,11 @@ pub(super) async fn restore(config: &Config, catalog: &Catalog, lineage: &mut Li
         if let Ok((QualifiedName { database, table }, ancestry)) =
             serde_json::from_str::<(QualifiedName, Ancestry)>(&row.fingerprint)
         {
-            lineage.add((config, catalog.case), (&database, &table), ancestry);
+            lineage.add(config, catalog.case, (&database, &table), ancestry);
         } else if let (Some(table), Ok(ancestry)) =
             (tables.get(&row.source), serde_json::from_str::<Ancestry>(&row.fingerprint))
         {
-            lineage.add((config, catalog.case), *table, ancestry);
+            lineage.add(config, catalog.case, *table, ancestry);
         }
     }
     Ok(())

@@ -49,8 +49,11 @@ fn log_progress(done: usize, of: usize) {
 
 /// The stored `targets` whose Doris tables are missing or incompatible, each with the reason. Changes nothing.
 pub(crate) async fn unfit_targets(
-    (config, client, patience): (&Config, &DorisClient, &Patience),
-    (tables, pending): (&[TableSpec], &PendingChanges),
+    config: &Config,
+    client: &DorisClient,
+    patience: &Patience,
+    tables: &[TableSpec],
+    pending: &PendingChanges,
     targets: &[&StoredTarget],
 ) -> Result<Vec<(TargetNo, String)>, RunError> {
     let mut unfit = Vec::new();
@@ -88,8 +91,11 @@ pub(crate) struct NewRoute<'t> {
 /// Returns the lowest era whose sequence numbers exceed those of existing rows. Also returns the shards that do not fit
 /// their merged table, each as its index in `targets` and the reason.
 pub(crate) async fn prepare_targets(
-    (config, client, patience): (&Config, &DorisClient, &Patience),
-    (targets, annotations): (&[NewRoute<'_>], &Annotations),
+    config: &Config,
+    client: &DorisClient,
+    patience: &Patience,
+    targets: &[NewRoute<'_>],
+    annotations: &Annotations,
     all_notes: &mut BTreeMap<QualifiedName, TableNotes>,
 ) -> Result<(u32, Vec<(usize, String)>), RunError> {
     let mut floor = 0;
@@ -105,7 +111,7 @@ pub(crate) async fn prepare_targets(
         let QualifiedName { database, table } = &target.sink;
         let mapping = spec.mapping((database, table))?;
         let plan = spec.plan(&mapping, (database, table), target.mode)?;
-        let layout = spec.layout(config, (&mapping, &plan), annotations);
+        let layout = spec.layout(config, &mapping, &plan, annotations);
         let replicas = match replicas.entry(database) {
             Entry::Occupied(known) => known.into_mut(),
             Entry::Vacant(new) => {
@@ -152,7 +158,7 @@ pub(crate) async fn prepare_targets(
             Decision::Use { rows, further_keys } => {
                 let notes = all_notes.entry(source).or_default();
                 notes.adopt_key(planned.sink, further_keys);
-                let greatest = use_table((config, client), target, rows).await?;
+                let greatest = use_table(config, client, target, rows).await?;
                 if rows == Rows::Keep && target.mode == TableMode::Upsert {
                     notes.keep_rows(greatest.unwrap_or_default());
                 }
@@ -167,7 +173,7 @@ pub(crate) async fn prepare_targets(
     for QualifiedName { database, table } in BTreeSet::from_iter(merged) {
         reset_freshness(config, &format!("{database}.{table}")).await?;
     }
-    let shard_floor = shards::prepare((config, client, patience), &shards, all_notes, &mut unfit).await?;
+    let shard_floor = shards::prepare(config, client, patience, &shards, all_notes, &mut unfit).await?;
     for NewRoute { spec, sink, .. } in targets {
         let notes = all_notes.entry(QualifiedName::of(&spec.schema));
         if patience.has_failed(sink) {
@@ -209,7 +215,8 @@ pub(super) fn changed_in_doris(
 /// Empties an existing Doris table or keeps its rows, as `rows` says. Returns the highest sequence number among the
 /// kept rows.
 async fn use_table(
-    (config, client): (&Config, &DorisClient),
+    config: &Config,
+    client: &DorisClient,
     target: &NewRoute<'_>,
     rows: Rows,
 ) -> Result<Option<i64>, RunError> {

@@ -33,7 +33,8 @@ impl Pruner {
         &mut self,
         store: &DynStore<'_>,
         ledger: &Arc<Ledger>,
-        (config, case): (&Config, NameCase),
+        config: &Config,
+        case: NameCase,
     ) -> Result<(), StoreError> {
         if !self.task.is_empty() || !core::mem::take(&mut self.is_due) {
             return Ok(());

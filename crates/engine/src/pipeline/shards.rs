@@ -52,7 +52,9 @@ pub(super) fn permit_to_truncate() -> Result<Permit<'static>, RunError> {
 /// Creates the merged tables, or adds and widens their columns. Returns the lowest era allowed, and adds the shards
 /// that do not fit to `unfit`.
 pub(super) async fn prepare(
-    (config, client, patience): (&Config, &DorisClient, &Patience),
+    config: &Config,
+    client: &DorisClient,
+    patience: &Patience,
     shards: &[PlannedShard<'_>],
     notes: &mut BTreeMap<QualifiedName, TableNotes>,
     unfit: &mut Vec<(usize, String)>,
@@ -79,10 +81,10 @@ pub(super) async fn prepare(
             };
         for (shard, misfit) in new.into_iter().zip(misfits) {
             let misfit =
-                if misfit.is_some() { misfit } else { grow((client, patience), &shard.plan, &mut found).await? };
+                if misfit.is_some() { misfit } else { grow(client, patience, &shard.plan, &mut found).await? };
             match misfit {
                 Some(problem) => unfit.push((shard.index, problem)),
-                None => floor = floor.max(existing_rows((config, client), shard, has_rows, notes).await?),
+                None => floor = floor.max(existing_rows(config, client, shard, has_rows, notes).await?),
             }
         }
     }
@@ -116,7 +118,8 @@ async fn describe(client: &DorisClient, plan: &TargetTable) -> Result<FoundTable
 
 /// Adds or widens the columns that a new shard needs. Returns the reason if that is not possible.
 async fn grow(
-    (client, patience): (&DorisClient, &Patience),
+    client: &DorisClient,
+    patience: &Patience,
     plan: &TargetTable,
     found: &mut FoundTable,
 ) -> Result<Option<String>, RunError> {
@@ -137,7 +140,8 @@ async fn grow(
 /// Applies `sink.on_existing` to a new shard. Returns the lowest era whose sequence numbers exceed those of the shard's
 /// existing rows.
 async fn existing_rows(
-    (config, client): (&Config, &DorisClient),
+    config: &Config,
+    client: &DorisClient,
     PlannedShard { name, plan, spec, .. }: &PlannedShard<'_>,
     table_has_rows: bool,
     notes: &mut BTreeMap<QualifiedName, TableNotes>,

@@ -81,7 +81,8 @@ pub(crate) fn output(
     config: &Config,
     pipeline: u64,
     table: &TableSpec,
-    (no, topology): (TargetNo, &Topology),
+    no: TargetNo,
+    topology: &Topology,
     at: TargetState,
     errors: Option<&ErrorLog>,
 ) -> Result<AttachedTarget, RunError> {

@@ -62,7 +62,8 @@ impl UnusedTables {
     /// Lists a table that is about to be created, or replaces a listed one whose definition is outdated.
     pub(super) async fn update(
         &mut self,
-        (client, pipeline): (&DorisClient, u64),
+        client: &DorisClient,
+        pipeline: u64,
         plan @ TargetTable { database, table, .. }: &TargetTable,
         layout: TableLayout,
     ) -> Result<(), SinkError> {

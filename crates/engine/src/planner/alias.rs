@@ -10,8 +10,6 @@ use crate::delivery::TableMode;
 use crate::schema::ident::QualifiedName;
 use crate::sink::mapping::RowMapping;
 
-type Route<'r> = ((&'r str, &'r str), TableMode);
-
 /// The columns that every row of the merged table must have.
 fn required(mapping: &RowMapping, mode: TableMode) -> Vec<usize> {
     match mode {
@@ -44,7 +42,8 @@ impl TableSpec {
     /// returns a column's name in Doris.
     fn set_aliases(
         &mut self,
-        (sink, mode): Route<'_>,
+        sink: (&str, &str),
+        mode: TableMode,
         notes: &mut TableNotes,
         mut stored: impl FnMut(&RowMapping, usize) -> Option<String>,
     ) {
@@ -63,13 +62,15 @@ impl TableSpec {
     /// ordinal.
     pub(crate) fn follow_key_renames(
         &mut self,
-        route: Route<'_>,
-        (old, was): (&RowMapping, &[Option<usize>]),
+        sink: (&str, &str),
+        mode: TableMode,
+        old: &RowMapping,
+        was: &[Option<usize>],
         notes: &mut TableNotes,
     ) {
-        self.set_aliases(route, notes, |new, at| {
+        self.set_aliases(sink, mode, notes, |new, at| {
             let (_, was) = was.iter().enumerate().find(|(ordinal, _)| new.ordinal(*ordinal) == Some(at))?;
-            name(old, old.ordinal((*was)?).filter(|at| required(old, route.1).contains(at))?).cloned()
+            name(old, old.ordinal((*was)?).filter(|at| required(old, mode).contains(at))?).cloned()
         });
     }
 
@@ -79,14 +80,15 @@ impl TableSpec {
     /// that column is mapped to a key or NOT NULL column of `table` that the shard lacks.
     pub(crate) fn adopt_key_names(
         &mut self,
-        route: Route<'_>,
+        sink: (&str, &str),
+        mode: TableMode,
         table: &ExistingTable,
         is_plausible: impl Fn(&str) -> bool,
         notes: &mut TableNotes,
     ) {
         let mut stored =
             table.columns.iter().filter(|c| (c.key || !c.nullable) && ![SHARD, APPEND_SEQ].contains(&&*c.name));
-        self.set_aliases(route, notes, |mapping, at| {
+        self.set_aliases(sink, mode, notes, |mapping, at| {
             name(mapping, at).filter(|name| {
                 is_plausible(name) && !table.columns.iter().any(|c| c.name.eq_ignore_ascii_case(name))
             })?;

@@ -22,8 +22,10 @@ impl StartPlan {
     /// know of.
     pub(crate) fn to_store<'t>(
         &self,
-        (config, past): (&Config, StartMode),
-        (pending, stored_notes): (&PendingChanges, &BTreeMap<QualifiedName, TableNotes>),
+        config: &Config,
+        past: StartMode,
+        pending: &PendingChanges,
+        stored_notes: &BTreeMap<QualifiedName, TableNotes>,
         new_targets: impl Iterator<Item = &'t StoredTarget>,
         holds_more: &dyn Fn(&StoredTarget) -> bool,
     ) -> Vec<Planned> {

@@ -38,7 +38,8 @@ pub(crate) fn newly_hidden(
 /// written under the first configuration.
 pub(crate) fn all<'r>(
     configs: [&Config; 2],
-    (plan, pending): (&StartPlan, &PendingChanges),
+    plan: &StartPlan,
+    pending: &PendingChanges,
     reshaped: impl Iterator<Item = &'r Reshaped>,
     up_to: i64,
 ) -> Vec<Exposure> {

@@ -11,8 +11,6 @@ use crate::schema::hidden::{has_column_name, renamed_after};
 use crate::schema::lineage::{Ancestry, Lineage};
 use crate::sink::mapping::partition::is_dated;
 
-type Settings<'c> = (&'c Config, NameCase);
-
 fn position(name: &str, names: &[String]) -> Option<usize> {
     names.iter().position(|other| other.to_lowercase() == name.to_lowercase())
 }
@@ -24,9 +22,12 @@ fn column_names(table: &TableSchema) -> Vec<String> {
 /// Updates the protection after the columns `before` have changed to `now`. `was` has each column's old ordinal. If
 /// `exact` is false, any new column may be a masked or excluded column under a new name.
 pub(crate) fn follow(
-    (config, case): Settings<'_>,
-    (before, now): (&[String], &TableSchema),
-    (was, exact): (&[Option<usize>], bool),
+    config: &Config,
+    case: NameCase,
+    before: &[String],
+    now: &TableSchema,
+    was: &[Option<usize>],
+    exact: bool,
     notes: &mut TableNotes,
 ) {
     let protection = config.protection(name(now), &notes.shaped.origins, case);
@@ -38,9 +39,12 @@ pub(crate) fn follow(
 /// Updates the protection of a table that is reloaded from the catalog. `before` has its old columns, if it was
 /// captured. With `has_gap`, `ancestry` lacks the statements of a lost part of the binlog.
 pub(crate) fn reload(
-    settings @ (config, case): Settings<'_>,
-    (before, now): (&[String], &TableSchema),
-    (ancestry, has_gap): (&Ancestry, bool),
+    config: &Config,
+    case: NameCase,
+    before: &[String],
+    now: &TableSchema,
+    ancestry: &Ancestry,
+    has_gap: bool,
     notes: &mut TableNotes,
 ) {
     notes.shaped.origins.extend(ancestry.origins.iter().cloned());
@@ -74,7 +78,7 @@ pub(crate) fn reload(
         }
     }
     if !before.is_empty() {
-        follow(settings, (before, now), (&was, false), notes);
+        follow(config, case, before, now, &was, false, notes);
     }
     let replaced = Vec::from_iter(protection.sections().iter().flat_map(|s| &s.columns).map(|(name, _)| name.clone()));
     for name in &named {
@@ -126,7 +130,8 @@ fn rename_candidates(name: &str, named: &[String], before: &[String], now: &[Str
 
 /// The masks, exclusions and filters that a renamed or copied table inherits from `table`.
 pub(crate) fn inherited_protection(
-    (config, case): Settings<'_>,
+    config: &Config,
+    case: NameCase,
     lineage: &Lineage,
     table: (&str, &str),
     notes: Option<&TableNotes>,
@@ -168,11 +173,11 @@ pub(super) fn guess_origins(config: &Config, state: &StoredState, catalog: &Cata
         for (old, before) in alike.into_iter().filter(|((_, old), _)| Some(prefix(old)) >= longest) {
             let renewal = pending.renewals.iter().find(|renewal| (&*renewal.database, &*renewal.table) == *old);
             let notes = renewal.map_or_else(|| pending.notes(old.0, old.1), |renewal| renewal.notes.clone());
-            let mut ancestry = inherited_protection((config, catalog.case), &pending.lineage, *old, Some(&notes));
+            let mut ancestry = inherited_protection(config, catalog.case, &pending.lineage, *old, Some(&notes));
             if !config.protection(*old, &ancestry.origins, catalog.case).hidden().is_empty() {
                 ancestry.before_gap.clone_from(before);
             }
-            pending.lineage.add((config, catalog.case), name(new), ancestry);
+            pending.lineage.add(config, catalog.case, name(new), ancestry);
         }
     }
 }

@@ -148,8 +148,10 @@ fn form(config: &Config, table: &TableSpec, sink: (&str, &str), mode: TableMode)
 /// The new configuration does not fit a table that is replicated.
 pub(crate) fn plan<'p>(
     configs: [&Config; 2],
-    (state, pending): (&StoredState, &PendingChanges),
-    (start, planned): (&'p StartPlan, &BTreeMap<QualifiedName, TableNotes>),
+    state: &StoredState,
+    pending: &PendingChanges,
+    start: &'p StartPlan,
+    planned: &BTreeMap<QualifiedName, TableNotes>,
 ) -> Result<Vec<(&'p TableSpec, Vec<Reshaped>)>, RunError> {
     let released: HashSet<TargetNo> = start.routing.released.iter().map(|t| t.target).collect();
     let mut targets: HashMap<(&str, &str), Vec<&StoredTarget>> = HashMap::new();

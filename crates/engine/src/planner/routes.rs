@@ -57,7 +57,7 @@ impl Routing {
             let targets = targets_of(config, table, case, is_history);
             let has_late_key = targets
                 .iter()
-                .any(|(sink, mode)| !mode.replaces_by_key() && prefers_upsert((config, case), table, sink.parts()));
+                .any(|(sink, mode)| !mode.replaces_by_key() && prefers_upsert(config, case, table, sink.parts()));
             if has_late_key || pending.notes.contains_key(&source) {
                 pending.notes.entry(source.clone()).or_default().has_late_key = has_late_key;
             }
@@ -65,7 +65,7 @@ impl Routing {
                 let stored = stored(&sink);
                 let mut notes = pending.notes(&source.database, &source.table);
                 let shards = notes.shards.clone();
-                name_shard((config, case), (&source, &sink), (stored.is_some(), empties), &mut notes)
+                name_shard(config, case, &source, &sink, stored.is_some(), empties, &mut notes)
                     .map_err(|why| StopReason::TargetChanged.refused(why))?;
                 let is_shard = notes.shard(sink.parts()).is_some();
                 if notes.shards != shards {

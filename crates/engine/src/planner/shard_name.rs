@@ -13,9 +13,12 @@ use crate::text::advice::argument;
 /// # Errors
 /// The name is invalid, or the rows in Doris have a different shard name, so every row would be duplicated.
 pub(crate) fn name_shard(
-    (config, case): (&Config, NameCase),
-    (source, sink): (&QualifiedName, &QualifiedName),
-    (has_rows, empties): (bool, bool),
+    config: &Config,
+    case: NameCase,
+    source: &QualifiedName,
+    sink: &QualifiedName,
+    has_rows: bool,
+    empties: bool,
     notes: &mut TableNotes,
 ) -> Result<(), String> {
     let wanted = config.routes.shard_of((&source.database, &source.table), sink.parts(), case);

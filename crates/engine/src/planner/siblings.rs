@@ -95,6 +95,6 @@ impl Siblings {
         for Sibling { shaped, excluded, .. } in &self.0 {
             ancestry.learn(shaped, config.table_rules.excluded_names(table.0, table.1, case), excluded);
         }
-        super::protection::reload((config, case), (&[], schema), (&ancestry, false), notes);
+        super::protection::reload(config, case, &[], schema, &ancestry, false, notes);
     }
 }

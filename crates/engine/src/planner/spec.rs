@@ -162,7 +162,8 @@ impl TableSpec {
     pub(crate) fn layout(
         &self,
         config: &Config,
-        (mapping, plan): (&RowMapping, &TargetTable),
+        mapping: &RowMapping,
+        plan: &TargetTable,
         annotations: &Annotations,
     ) -> TableLayout {
         let mut layout = config.layout(name(&self.schema), (&plan.database, &plan.table), self.case);
@@ -296,7 +297,7 @@ pub(crate) fn targets_of(
 }
 
 /// Whether the table `sink` would be an upsert target if it were created now. A merged table never changes its mode.
-pub(crate) fn prefers_upsert((config, case): (&Config, NameCase), schema: &TableSchema, sink: (&str, &str)) -> bool {
+pub(crate) fn prefers_upsert(config: &Config, case: NameCase, schema: &TableSchema, sink: (&str, &str)) -> bool {
     config.routes.shard_of(name(schema), sink, case).is_none()
         && targets_of(config, schema, case, |_| false)
             .iter()

@@ -226,7 +226,7 @@ impl StartPlan {
             follow_configuration(config, catalog.case, (&key.database, &key.table), &mut notes);
             let columns = before.map(|before| before.column_names()).unwrap_or_default();
             let ancestry = pending.lineage.of(name(&table.schema), catalog.case);
-            protection::reload((config, catalog.case), (&columns, &table.schema), (&ancestry, true), &mut notes);
+            protection::reload(config, catalog.case, &columns, &table.schema, &ancestry, true, &mut notes);
             if before.is_some() {
                 let former = columns.into_iter().chain(core::mem::take(&mut notes.frozen_columns));
                 notes.supersede(former.filter(|name| table.schema.columns.iter().all(|c| c.name != *name)));
@@ -251,7 +251,8 @@ impl StartPlan {
     pub(crate) fn rewind(
         &mut self,
         config: &Config,
-        (index, earlier): (usize, &StoredTable),
+        index: usize,
+        earlier: &StoredTable,
         pending: &mut PendingChanges,
     ) -> Result<(), RunError> {
         let Some(table) = self.tables.get_mut(index) else {

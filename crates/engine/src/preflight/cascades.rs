@@ -29,7 +29,7 @@ pub(super) async fn look(
     let scope = Scope::new(config, captured.case, !found.ignores_cascades);
     let names = found.to_try(captured).into_iter().map(|(database, table)| scope.name(database, table)).collect();
     let is_captured = |name: &QualifiedName| scope.captures(name);
-    match catalog::read(connection, (scope.case(), is_captured), names, &BTreeSet::new()).await {
+    match catalog::read(connection, scope.case(), is_captured, names, &BTreeSet::new()).await {
         Ok(tables) => {
             found.warnings.extend(scope.unfollowed(&tables).warning(account));
             for schema in captured.tables.iter().map(|table| &table.schema) {

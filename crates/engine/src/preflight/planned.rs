@@ -48,7 +48,7 @@ impl<'c> Planned<'c> {
         partitions::images(&mapping, found);
         let target = spec.plan(&mapping, sink, mode);
         let target = target.map_err(|refused| found.shape_problem(source.0, source.1, refused.to_string())).ok()?;
-        let layout = spec.layout(config, (&mapping, &target), &found.annotations);
+        let layout = spec.layout(config, &mapping, &target, &found.annotations);
         found.warn_once(partitions::placeholder_warning(config, catalog.case, source, &layout));
         properties::check(&layout, found);
         Some(Self { schema: &table.schema, spec, notes, mode, target, layout })

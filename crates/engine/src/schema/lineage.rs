@@ -85,7 +85,7 @@ impl Lineage {
 
     /// Merges `more` into a table's ancestry, skipping origin tables with no settings to inherit. Returns whether the
     /// ancestry changed.
-    pub(crate) fn add(&mut self, (config, case): (&Config, NameCase), table: (&str, &str), more: Ancestry) -> bool {
+    pub(crate) fn add(&mut self, config: &Config, case: NameCase, table: (&str, &str), more: Ancestry) -> bool {
         let before = self.of(table, case);
         let matters =
             |origin: &(String, String)| config.protection(table, &Origins::from([origin.clone()]), case).inherits_any();

@@ -123,7 +123,8 @@ impl Workers {
         count: usize,
         sessions: Sessions,
         large: LargePackets,
-        (fence, backfill): (WatermarkReader, Backfill),
+        fence: WatermarkReader,
+        backfill: Backfill,
         hooks: &Hooks,
         rules: Rules,
     ) -> Self {

@@ -58,7 +58,8 @@ pub(crate) async fn compare(
 /// inconclusive.
 pub(crate) async fn has_same(
     server: SourceServer<'_>,
-    (executed, purged): (&GtidSet, &GtidSet),
+    executed: &GtidSet,
+    purged: &GtidSet,
     last: &Fingerprint,
 ) -> Result<Option<bool>, ScanError> {
     let gtid = last.gtid.parse::<Gtid>().ok().filter(|gtid| executed.contains(gtid) && !purged.contains(gtid));

@@ -14,9 +14,12 @@ use crate::schema::ident::QualifiedName;
 
 /// Returns the `tables` that have row events after `from`, and are then altered or replaced before `to`.
 pub(crate) async fn altered_after_rows<'t>(
-    (source, is_mariadb, case): (SourceServer<'_>, bool, NameCase),
+    source: SourceServer<'_>,
+    is_mariadb: bool,
+    case: NameCase,
     tables: &'t BTreeSet<QualifiedName>,
-    (from, to): (&Position, &Position),
+    from: &Position,
+    to: &Position,
 ) -> Result<BTreeSet<&'t QualifiedName>, ScanError> {
     let find = |database: &str, table: &str| {
         tables.iter().find(|it| case.same(&it.database, database) && case.same(&it.table, table))

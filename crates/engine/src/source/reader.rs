@@ -110,7 +110,7 @@ impl SourceReader {
     /// events that were read and not yet dropped. A single event may exceed it.
     #[must_use]
     pub fn open(plan: StreamPlan, processed: SourceOffset, memory: usize) -> Self {
-        Self::open_without(plan, (processed, BinlogFingerprint::default()), memory, None, None)
+        Self::open_without(plan, processed, BinlogFingerprint::default(), memory, None, None)
     }
 
     /// Like [`open`](Self::open), but first checks that the server's binlog still matches the fingerprints in
@@ -120,7 +120,8 @@ impl SourceReader {
     /// `pipeline` is running.
     pub(crate) fn open_without(
         plan: StreamPlan,
-        (processed, history): (SourceOffset, BinlogFingerprint),
+        processed: SourceOffset,
+        history: BinlogFingerprint,
         memory: usize,
         unwanted: Option<Unwanted>,
         pipeline: Option<u64>,

@@ -21,7 +21,8 @@ impl Topology {
     /// [`TableEvent::Started`](super::TableEvent::Started) then resumes unfinished work.
     pub(crate) fn restore(
         policy: Policy,
-        (state, pending): (&StoredState, &PendingChanges),
+        state: &StoredState,
+        pending: &PendingChanges,
         wants: &dyn Fn(&QualifiedName) -> bool,
         rng: fastrand::Rng,
     ) -> Self {

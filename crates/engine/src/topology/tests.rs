@@ -62,10 +62,12 @@ pub(super) fn new_store() -> Store<MemoryBackend> {
 }
 
 pub(crate) fn restored(store: &Store<MemoryBackend>, seed: u64) -> Topology {
-    let stored = (&store.read().unwrap().unwrap(), &store.pending_changes().unwrap());
+    let state = store.read().unwrap().unwrap();
+    let pending = store.pending_changes().unwrap();
     Topology::restore(
         Policy { first_retry: Some(60), ..Policy::default() },
-        stored,
+        &state,
+        &pending,
         &|_| true,
         fastrand::Rng::with_seed(seed),
     )

@@ -35,11 +35,11 @@ impl Dispatcher {
     pub(super) fn notice_lineage(&mut self, statement: &Statement, database: &str) {
         let LineageTracker { config: Some(config), lineage, is_unsaved } = &mut self.statements.lineage else { return };
         let case = self.names.case;
-        let settings = (&**config, case);
+        let config = &**config;
         let inheritance = |lineage: &Lineage, name: &QualifiedName| {
             let source = self.topology.find(name).and_then(|name| self.topology.source(name).ok());
             let notes = source.map(|source| source.renewal.as_ref().map_or(&source.notes, |renewal| &renewal.notes));
-            inherited_protection(settings, lineage, name.parts(), notes)
+            inherited_protection(config, case, lineage, name.parts(), notes)
         };
 
         if let Statement::Alter(alter) = statement
@@ -49,13 +49,13 @@ impl Dispatcher {
             let mut ancestry = inheritance(lineage, &name);
             let protection = config.protection((&name.database, &name.table), &ancestry.origins, case);
             ancestry.rename_columns(renames, &[protection.named(), protection.partition_columns()].concat());
-            *is_unsaved |= lineage.add(settings, (&name.database, &name.table), ancestry);
+            *is_unsaved |= lineage.add(config, case, (&name.database, &name.table), ancestry);
         }
 
         for (from, to) in statement.derivations() {
             let ancestry = inheritance(lineage, &from.in_database(database));
             let to = to.in_database(database);
-            *is_unsaved |= lineage.add(settings, (&to.database, &to.table), ancestry);
+            *is_unsaved |= lineage.add(config, case, (&to.database, &to.table), ancestry);
         }
     }
 

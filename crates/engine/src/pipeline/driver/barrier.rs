@@ -163,7 +163,8 @@ impl Driver<'_> {
         self.lifecycle().copy_comments(now)?;
         if let Some(client) = &self.preparer.client {
             self.background.clear_text.tick(
-                (client, self.preparer.claims.as_deref()),
+                client,
+                self.preparer.claims.as_deref(),
                 self.dispatcher.topology(),
                 self.store,
             )?;

@@ -56,7 +56,8 @@ fn unix_millis() -> u64 {
 pub(crate) async fn start(
     connection: &mut Connection,
     stored: Stored,
-    (scope, tables): (Scope, Vec<QualifiedName>),
+    scope: Scope,
+    tables: Vec<QualifiedName>,
     is_resumed: bool,
 ) -> Result<Cascades, RunError> {
     let followed = BTreeSet::from_iter(
@@ -64,7 +65,7 @@ pub(crate) async fn start(
     );
     let none = BTreeSet::new();
     let mut overdue = BTreeSet::new();
-    let (definitions, are_logged) = match read(connection, &scope, followed.clone(), &none).await {
+    let ((definitions, end), are_logged) = match read(connection, &scope, followed.clone(), &none).await {
         Ok(all) => all,
         Err(failure) if failure.is_outage || !is_resumed => return Err(unread(&failure.reason)),
         Err(_) => {
@@ -86,7 +87,7 @@ pub(crate) async fn start(
         }
     };
     let unions = Unions::read(connection, &scope).await.map_err(|e| unread(&chain(&e)))?;
-    let mut cascades = Cascades::new(scope, definitions, (stored, unions), is_resumed && !are_logged);
+    let mut cascades = Cascades::new(scope, definitions, end, stored, unions, is_resumed && !are_logged);
     cascades.set_time(unix_millis());
     cascades.continue_without(overdue);
     Ok(cascades)

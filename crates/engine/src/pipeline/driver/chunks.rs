@@ -155,7 +155,8 @@ impl ChunkScheduler {
     /// Measures a chunk's rows, and removes those that would not fit into one load.
     fn fit_into_load(
         &mut self,
-        (dispatcher, dialect): (&Dispatcher, ChunkReadMode),
+        dispatcher: &Dispatcher,
+        dialect: ChunkReadMode,
         id: GroupId,
         range: &KeyRange,
         read: &mut ChunkRows,
@@ -211,12 +212,7 @@ impl Driver<'_> {
                 }
                 self.chunks.backoff.reset();
                 if let Some(&table) = self.chunks.tables.get(&chunk) {
-                    self.chunks.fit_into_load(
-                        (&self.dispatcher, self.workers.fence().dialect),
-                        table,
-                        &range,
-                        &mut read,
-                    );
+                    self.chunks.fit_into_load(&self.dispatcher, self.workers.fence().dialect, table, &range, &mut read);
                 }
                 let ChunkRows { rows, covered, bytes, .. } = read;
                 if let Some(table) = self.chunks.tables.get(&chunk) {
@@ -354,7 +350,7 @@ impl Driver<'_> {
             self.chunks.pause_until = now.checked_add(self.chunks.backoff.next(&mut fastrand::Rng::new()));
         }
         if let Some(group) = group.filter(|_| !is_of_connection || code.is_some()) {
-            self.chunks.failures.add(group, (code, reason), now);
+            self.chunks.failures.add(group, code, reason, now);
         }
     }
 

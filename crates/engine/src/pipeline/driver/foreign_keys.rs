@@ -64,7 +64,7 @@ pub(super) async fn read(
     known: &BTreeSet<QualifiedName>,
 ) -> Result<Definitions, LookupError> {
     let is_captured = |name: &QualifiedName| scope.captures(name);
-    let tables = catalog::read(connection, (scope.case(), is_captured), tables, known).await.map_err(|e| {
+    let tables = catalog::read(connection, scope.case(), is_captured, tables, known).await.map_err(|e| {
         let is_outage =
             e.connection().is_some_and(|e| !is_locked(e) && (e.is_retryable() || e.server_error().is_none()));
         LookupError { reason: chain(&e), is_outage }
@@ -78,7 +78,8 @@ pub(super) async fn read(
 async fn look_up(
     preparer: Arc<TablePreparer>,
     scope: Scope,
-    (tables, known): (BTreeSet<QualifiedName>, BTreeSet<QualifiedName>),
+    tables: BTreeSet<QualifiedName>,
+    known: BTreeSet<QualifiedName>,
 ) -> Result<Definitions, LookupError> {
     let mut connection = preparer.connection().await.map_err(|e| match e {
         PrepareError::Later(reason) | PrepareError::Refused(reason) | PrepareError::Denied(reason) => {
@@ -99,8 +100,9 @@ impl ForeignKeyReader {
     pub(super) fn ask(&mut self, preparer: &Arc<TablePreparer>, cascades: &Cascades) {
         let Some(scope) = cascades.scope() else { return };
         if cascades.is_waiting() && self.awaited.is_empty() {
-            let result = look_up(Arc::clone(preparer), scope.clone(), cascades.question());
-            let spec = Spec::optional(LOOKUP).for_tables(&cascades.question().0);
+            let (tables, known) = cascades.question();
+            let spec = Spec::optional(LOOKUP).for_tables(&tables);
+            let result = look_up(Arc::clone(preparer), scope.clone(), tables, known);
             self.awaited.spawn(spec, async move { Answer { result: Box::pin(result).await, overdue_at: None } });
         }
         if !self.overdue.is_empty() {
@@ -110,7 +112,7 @@ impl ForeignKeyReader {
             self.failure = None;
             return;
         };
-        let result = look_up(Arc::clone(preparer), scope.clone(), ([table.clone()].into(), known));
+        let result = look_up(Arc::clone(preparer), scope.clone(), [table.clone()].into(), known);
         let pause = if self.has_failed { PAUSE } else { Duration::ZERO };
         let overdue_at = Some(cascades.changes());
         self.last_overdue = Some(table);

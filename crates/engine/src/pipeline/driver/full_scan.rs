@@ -168,7 +168,7 @@ impl Driver<'_> {
             FullScanEvent::Failed(failure) => {
                 let Reading { name, hw, .. } = state.reading.remove(at);
                 read_failed(&self.dispatcher, &self.session.board, Some(id), &failure.to_string());
-                return self.whole_failed((id, &name), hw.is_some(), &failure, now);
+                return self.whole_failed(id, &name, hw.is_some(), &failure, now);
             }
         }
         Ok(())
@@ -176,7 +176,8 @@ impl Driver<'_> {
 
     fn whole_failed(
         &mut self,
-        (id, name): (GroupId, &str),
+        id: GroupId,
+        name: &str,
         begun: bool,
         failure: &JobError,
         now: Instant,

@@ -53,7 +53,7 @@ pub(super) fn give_up(driver: &Driver<'_>, now: Instant) -> Option<RunError> {
         }
         let targets = config.routes.targets(&name.database, &name.table, *case);
         let mut targets = targets.iter().map(|to| QualifiedName::new(&to.database, &to.table));
-        overdue(name, targets.find_map(|target| background.last_failure(topology, (&target, name)))?)
+        overdue(name, targets.find_map(|target| background.last_failure(topology, &target, name))?)
     });
     let suspects = dispatcher.cascades().suspect_tables().into_iter();
     let cascades = suspects

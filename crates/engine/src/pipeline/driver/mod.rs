@@ -623,16 +623,14 @@ impl Driver<'_> {
             && (!self.shutdown.has_begun() || self.dispatcher.is_inside())
         {
             self.stream.reconnect_at = None;
-            let processed = (
-                self.dispatcher.xa_tracker().read_from(self.dispatcher.merge().processed()),
-                self.dispatcher.history(),
-            );
-
+            let processed = self.dispatcher.xa_tracker().read_from(self.dispatcher.merge().processed());
+            let history = self.dispatcher.history();
             let unwanted = Unwanted::but(self.preparer.config.source.tables.clone(), self.preparer.case)
                 .with_parents(self.dispatcher.cascades().other_parents());
             self.stream.source = Some(SourceReader::open_without(
                 self.plan.clone(),
                 processed,
+                history,
                 self.limits.packets,
                 Some(unwanted),
                 Some(self.dispatcher.outputs().pipeline()),

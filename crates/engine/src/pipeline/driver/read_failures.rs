@@ -32,7 +32,7 @@ pub(super) struct ReadFailures {
 }
 
 impl ReadFailures {
-    pub(super) fn add(&mut self, group: GroupId, (code, reason): (Option<StopReason>, String), now: Instant) {
+    pub(super) fn add(&mut self, group: GroupId, code: Option<StopReason>, reason: String, now: Instant) {
         let earlier = self.groups.remove(&group);
         let retrying = Retrying::after(earlier.as_ref().map(|it| &it.retrying), reason, now);
         let mut backoff = earlier.map_or_else(|| Backoff::new(PAUSES.0, PAUSES.1), |it| it.backoff);

@@ -136,10 +136,8 @@ impl Resumer {
                 candidates.push(Candidate {
                     stop: stop.clone(),
                     destination: topology.destination(target)?.clone(),
-                    sequences: (
-                        run.store.last_sequence(target)?,
-                        emptied.iter().find(|(no, _)| *no == target).map(|(_, at)| *at),
-                    ),
+                    last_sequence: run.store.last_sequence(target)?,
+                    emptied_at: emptied.iter().find(|(no, _)| *no == target).map(|(_, at)| *at),
                     may_rebuild: !wanted.is_manual && topology.is_rebuilt_automatically(target),
                 });
             }

@@ -39,7 +39,7 @@ impl Driver<'_> {
     /// whose transactions can still be aborted. One that could not be checked is checked again before its commit.
     pub(crate) fn looked(&mut self, checked: Checked) -> Result<(), RunError> {
         self.commits.looking = false;
-        checked.unconfirmed.keys().try_for_each(|table| note_held((&self.dispatcher, self.store), *table, true))?;
+        checked.unconfirmed.keys().try_for_each(|table| note_held(&self.dispatcher, self.store, *table, true))?;
         if let Sink::Doris(doris) = &mut self.sink {
             checked.unconfirmed.into_iter().for_each(|(table, reason)| doris.hold_commits(table, reason));
         }
@@ -74,13 +74,14 @@ impl Driver<'_> {
             self.sink.expect(changed);
         }
         failed.into_iter().try_for_each(|(no, reason)| self.fail(no, StopReason::TargetChanged, reason))?;
-        if is_recorded { note_held((&self.dispatcher, self.store), changed.matter, false) } else { Ok(()) }
+        if is_recorded { note_held(&self.dispatcher, self.store, changed.matter, false) } else { Ok(()) }
     }
 }
 
 /// Stores whether a table has a load that a restart would commit without its check.
 fn note_held(
-    (dispatcher, store): (&Dispatcher, &mut DynStore<'_>),
+    dispatcher: &Dispatcher,
+    store: &mut DynStore<'_>,
     table: TableRole,
     is_held: bool,
 ) -> Result<(), RunError> {

@@ -23,8 +23,10 @@ const FAILURES_BEFORE_REBUILD: u32 = 3;
 pub(super) struct Candidate {
     pub(super) stop: Stop,
     pub(super) destination: Destination,
-    /// See [`content`].
-    pub(super) sequences: (Option<i64>, Option<i64>),
+    /// The highest sequence number that a checkpoint has listed for the target.
+    pub(super) last_sequence: Option<i64>,
+    /// The sequence number at which the pipeline last emptied the target.
+    pub(super) emptied_at: Option<i64>,
     pub(super) may_rebuild: bool,
 }
 
@@ -52,7 +54,7 @@ impl Candidate {
         {
             return never("the source no longer has those binlogs".to_owned());
         }
-        let found = content(client, destination, stop, self.sequences).await?;
+        let found = content(client, destination, stop, self.last_sequence, self.emptied_at).await?;
         Ok((settle(client, destination, stop, found).await?, found))
     }
 }
@@ -74,13 +76,13 @@ pub(super) enum Content {
     Lost,
 }
 
-/// `last` is the highest sequence number that a checkpoint has listed for the target, and `emptied_at` the one at which
-/// the pipeline last emptied it.
+/// Finds out whether the target still has its rows. `last` and `emptied_at` are as in [`Candidate`].
 async fn content(
     client: &DorisClient,
     destination: &Destination,
     stop: &Stop,
-    (last, emptied_at): (Option<i64>, Option<i64>),
+    last: Option<i64>,
+    emptied_at: Option<i64>,
 ) -> Result<Content, SinkError> {
     let table = (&*destination.name.database, &*destination.name.table);
     let progress = &stop.point.progress;

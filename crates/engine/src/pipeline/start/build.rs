@@ -61,10 +61,12 @@ use crate::topology::{TableEvent, Topology};
 /// Builds the main loop from the results of the earlier startup steps.
 pub(crate) async fn build<'r>(
     mut known: Known,
-    (layout, new): (Layout, BTreeSet<TargetNo>),
+    layout: Layout,
+    new: BTreeSet<TargetNo>,
     offset: Offset,
     store: &'r mut DynStore<'r>,
-    (options, stop): (&RunOptions, watch::Receiver<bool>),
+    options: &RunOptions,
+    stop: watch::Receiver<bool>,
     session: &'r mut RunContext,
     carried: &mut RetryState,
 ) -> Result<Driver<'r>, RunError> {
@@ -89,11 +91,10 @@ pub(crate) async fn build<'r>(
     let collations = Collations::read(control, tables.iter().map(|t| &*t.schema)).await.map_err(unavailable)?;
     let resumed = targets.iter().filter(|t| !topology.request(&t.source_name()).refill);
     check_bounds(control, &tables, &Vec::from_iter(resumed.cloned()), &recovered, &collations).await?;
-    let older = super::selection::without_snapshot((config, facts.case), &appeared, store)?;
+    let older = super::selection::without_snapshot(config, facts.case, &appeared, store)?;
     let scope = Scope::new(config, facts.case, store.follows_cascades()?);
     let names = tables.iter().map(|t| QualifiedName::of(&t.schema)).chain(appeared.iter().cloned());
-    let cascades =
-        cascades::start(control, store.suspects()?, (scope, names.collect()), state.record.is_some()).await?;
+    let cascades = cascades::start(control, store.suspects()?, scope, names.collect(), state.record.is_some()).await?;
     let failover_after = carried.hosts.are_several().then_some(FAILOVER_AFTER);
     let limits = Limits { failover_after, ..limits(config, session.workers) };
     let dialect = fencing.dialect;
@@ -113,8 +114,10 @@ pub(crate) async fn build<'r>(
         CommitStrategy::of(&config, store.lease()),
         hooks,
         marks.zip(Some(sink::Labels::stored(store, &state, &targets, era)?)),
-        (&state, store.metadata(MetadataKey::Unpublished)?.unwrap_or_default()),
-        (&targets, dispatcher.topology()),
+        &state,
+        store.metadata(MetadataKey::Unpublished)?.unwrap_or_default(),
+        &targets,
+        dispatcher.topology(),
         era,
     )
     .await?;
@@ -133,13 +136,20 @@ pub(crate) async fn build<'r>(
     // The snapshot readers may hold only one oversized row in memory at a time. Such a row exceeds the chunk size and
     // ends its chunk, so no reader waits for a second one while it holds the first.
     let large = LargePackets::over(chunk_bytes(limits.chunks, 1));
-    let reads = (fencing, config.snapshot.backfill);
     let sessions = Sessions::new(connect.clone(), server_uuid.clone(), fencing.dialect);
     let status_connection =
         StatusConnection::new(connect.clone(), server_uuid.clone(), sessions.clone(), Account::of(&config));
     let mut driver = Driver::new(Parts {
         monitor: Monitor::start(carried.hosts.watched(), status_connection, &upstream, session.board.clone()),
-        workers: Workers::start(session.workers, sessions.clone(), large, reads, hooks, rules),
+        workers: Workers::start(
+            session.workers,
+            sessions.clone(),
+            large,
+            fencing,
+            config.snapshot.backfill,
+            hooks,
+            rules,
+        ),
         xa_poller: XaPoller::start(sessions.clone()),
         weight_fetcher: WeightFetcher::start(sessions, collations.clone(), hooks.clone(), failover_after),
         plan: StreamPlan {
@@ -314,8 +324,10 @@ async fn sink(
     strategy: CommitStrategy,
     hooks: &Hooks,
     marks: Option<(Marks, sink::Labels)>,
-    (state, unpublished): (&StoredState, Vec<(TargetNo, String, String)>),
-    (targets, topology): (&[StoredTarget], &Topology),
+    state: &StoredState,
+    unpublished: Vec<(TargetNo, String, String)>,
+    targets: &[StoredTarget],
+    topology: &Topology,
     era: u32,
 ) -> Result<Sink, RunError> {
     let keep = state.record.as_ref().and_then(|r| r.output_bytes).unwrap_or(0);

@@ -146,7 +146,7 @@ async fn by_gtids(
     let mut is_same = None;
     if let Some(last) = &at.history.last {
         let connect = facts.at(connect);
-        is_same = has_same(connect, (&facts.executed, &facts.purged), last).await.map_err(unscanned)?;
+        is_same = has_same(connect, &facts.executed, &facts.purged, last).await.map_err(unscanned)?;
         if is_same == Some(false) {
             let how =
                 format!("the source's transaction {} is not the one that was replicated under this GTID", last.gtid);
@@ -219,7 +219,7 @@ async fn by_position(
     let is_other = is_renamed || was_replica && matches!(binlog, Some(Binlog::Changed(_)));
     if is_other && server.control.version().is_mariadb() && !at.history.gtids.is_empty() {
         let Candidate { control, connect, facts, config } = server;
-        let to = Box::pin(translate::to_mariadb((control, connect), (facts, config), at, &stored.accepted)).await;
+        let to = Box::pin(translate::to_mariadb(control, connect, facts, config, at, &stored.accepted)).await;
         return Ok(to.map_err(unscanned)?.map(|to| Continuation::Relocated(Box::new(to))));
     }
     let Candidate { control, connect, facts, config } = server;
@@ -228,9 +228,8 @@ async fn by_position(
         if matches!(&unfit, Unfit::Other(e) if e.reason() == Some(StopReason::LogPurged))
             && !matches!(binlog, Some(Binlog::Changed(_)))
             && !at.history.gtids.is_empty()
-            && let Ok(to) = Box::pin(translate::to_mariadb((control, connect), (facts, config), at, &[]))
-                .await
-                .map_err(unscanned)?
+            && let Ok(to) =
+                Box::pin(translate::to_mariadb(control, connect, facts, config, at, &[])).await.map_err(unscanned)?
         {
             return Ok(Ok(Continuation::Relocated(Box::new(Relocation { keeps_ids: true, completes: None, ..to }))));
         }

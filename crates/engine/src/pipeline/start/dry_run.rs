@@ -155,8 +155,7 @@ impl DryRun<'_> {
         if store.adopt_orphans(state)? {
             *state = store.read()?.unwrap_or_else(|| state.clone());
         }
-        let mut executor =
-            Executor::restore(config, facts.case, Rules::NONE_BROKEN, (state, &store.pending_changes()?));
+        let mut executor = Executor::restore(config, facts.case, Rules::NONE_BROKEN, state, &store.pending_changes()?);
         let patience = &patience(config, state, *past);
         if let Some(client) = doris {
             swaps::complete(client, patience, &mut executor).await?;
@@ -170,11 +169,11 @@ impl DryRun<'_> {
                 trace.stored.entry((target.name.clone(), name.clone())).or_insert_with(|| target.is_quarantined());
             }
         }
-        let survey = Survey::new(config, (control, facts), (store, state, *past), executor.topology()).await?;
+        let survey = Survey::new(config, control, facts, store, state, *past, executor.topology()).await?;
         let removal = survey.unroute(&mut executor)?;
         survey.stop_unfit(&mut executor)?;
         if let Some(client) = doris {
-            survey.stop_changed((config, client, patience), (state, &|_| false), &mut executor).await?;
+            survey.stop_changed(config, client, patience, state, &|_| false, &mut executor).await?;
             // A running process may have replaced a table since it sent its state.
             if *checks_binlog && *past == StartMode::Kept {
                 went_back.extend(Box::pin(super::versions::check(client, store, &mut executor, &|_| false)).await?);
@@ -208,13 +207,13 @@ impl DryRun<'_> {
         if !*checks_binlog {
             // This needs no dump, which would disturb a running process.
             if stored.positions.source.server_uuid == facts.server_uuid {
-                parking::stop_purged((config, facts), &stored, &mut layout.executor)?;
+                parking::stop_purged(config, facts, &stored, &mut layout.executor)?;
             }
             return layout.executor.persist(store).map(|_| true);
         }
         let error = match continuity::check(&mut Candidate { control, connect, facts, config }, &stored).await? {
             Ok(continuity::Continuation::Same(_)) => {
-                parking::stop_purged((config, facts), &stored, &mut layout.executor)?;
+                parking::stop_purged(config, facts, &stored, &mut layout.executor)?;
                 return layout.executor.persist(store).map(|_| true);
             }
             Ok(_) => return Ok(true),
@@ -225,11 +224,14 @@ impl DryRun<'_> {
             Err(Unfit::Other(e)) if e.reason() == Some(StopReason::LogPurged) => e,
             Err(Unfit::Behind(e) | Unfit::Other(e)) => return Err(e),
         };
-        let positions = (&state.stream, &stored.positions);
-        if gap::stop_late_targets((config, facts), positions, &mut layout.executor)?.is_some() {
+        if gap::stop_late_targets(config, facts, &state.stream, &stored.positions, &mut layout.executor)?.is_some() {
             return layout.executor.persist(store).map(|_| true);
         }
-        if gap::skip_automatically(config, (control, facts), positions, store).await? { Ok(false) } else { Err(error) }
+        if gap::skip_automatically(config, control, facts, &state.stream, &stored.positions, store).await? {
+            Ok(false)
+        } else {
+            Err(error)
+        }
     }
 
     /// Applies the plan and the stored requests to the topology, and reads the predictions from it.
@@ -255,7 +257,7 @@ impl DryRun<'_> {
         let xa = Default::default();
         let history = Default::default();
         let stream = TargetOffset::boundary(begin.clone());
-        store_tables((config, *past), &mut layout, &Offset { begin, source, xa, history }, store, || ())?;
+        store_tables(config, *past, &mut layout, &Offset { begin, source, xa, history }, store, || ())?;
         let Layout { era, survey: Survey { plan, pending, .. }, mut executor, recovered, .. } = layout;
         trace.requested.extend(pending.requests.keys().cloned());
         if *past == StartMode::Dropped {
@@ -286,7 +288,7 @@ impl DryRun<'_> {
         let new_targets = &*predictions;
         let end = known.fence.clone();
         let rehearsal = Rehearsal { topology, trace, store, preparer, lineage, new_targets, era, stream, end };
-        let topology = rehearsal.run((recovered, new), returned).await?;
+        let topology = rehearsal.run(recovered, new, returned).await?;
         predictions.add_stored(&plan, trace, &topology);
         Ok(())
     }

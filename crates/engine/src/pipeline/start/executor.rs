@@ -31,10 +31,11 @@ impl Executor {
         config: &Config,
         case: NameCase,
         rules: Rules,
-        stored: (&StoredState, &PendingChanges),
+        state: &StoredState,
+        pending: &PendingChanges,
     ) -> Self {
         let wants = |name: &QualifiedName| config.source.tables.captures(&name.database, &name.table, case);
-        let topology = Topology::restore(Policy::of(config, case, rules), stored, &wants, fastrand::Rng::new());
+        let topology = Topology::restore(Policy::of(config, case, rules), state, pending, &wants, fastrand::Rng::new());
         let mut this = Self {
             topology,
             committed: BTreeMap::new(),
@@ -43,7 +44,7 @@ impl Executor {
             era: 0,
             writes: Vec::new(),
         };
-        this.read_positions(stored.0);
+        this.read_positions(state);
         this
     }
 

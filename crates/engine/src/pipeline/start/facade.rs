@@ -71,7 +71,7 @@ impl Startup {
         rules: Rules,
     ) -> Result<Self, RunError> {
         let mut pending = store.pending_changes()?;
-        let executor = Executor::restore(&config, catalog.case, rules, (state, &pending));
+        let executor = Executor::restore(&config, catalog.case, rules, state, &pending);
         let past = StartMode::of(&config, Some(state), catalog.case);
         let stored_notes = pending.notes.clone();
         let start =
@@ -125,7 +125,7 @@ impl Startup {
     pub fn add_planned(&mut self, states: &mut BTreeMap<TargetNo, TargetState>) -> Result<Vec<Write>, RunError> {
         let Survey { plan, pending, stored_notes, .. } = &self.survey;
         let new = self.survey.new_targets();
-        for planned in plan.to_store((&self.config, self.mode), (pending, stored_notes), new, &|_| false) {
+        for planned in plan.to_store(&self.config, self.mode, pending, stored_notes, new, &|_| false) {
             states.extend(planned.targets.iter().map(|target| (target.no, target.state.clone())));
             self.executor.apply(TableEvent::Planned(Box::new(planned)))?;
         }

@@ -67,8 +67,10 @@ fn continue_histories(store: &mut DynStore<'_>) -> Result<(), RunError> {
 /// Quarantines the targets that are behind a purge which the `stream` has passed. If there are any, returns the
 /// positions from which the others continue.
 pub(super) fn stop_late_targets(
-    (config, facts): (&Config, &SourceFacts),
-    (stream, at): (&TargetOffset, &Relocation),
+    config: &Config,
+    facts: &SourceFacts,
+    stream: &TargetOffset,
+    at: &Relocation,
     executor: &mut Executor,
 ) -> Result<Option<Relocation>, RunError> {
     let mut to = Relocation { stream: stream.clone(), ..at.clone() };
@@ -100,11 +102,15 @@ pub(super) fn stop_late_targets(
 /// Makes the next start skip a purged binlog if `source.on_purged` applies, and no resync does. Returns whether it did.
 pub(super) async fn skip_automatically(
     config: &Config,
-    source: (&mut Connection, &SourceFacts),
-    positions: (&TargetOffset, &Relocation),
+    control: &mut Connection,
+    facts: &SourceFacts,
+    stream: &TargetOffset,
+    at: &Relocation,
     store: &mut DynStore<'_>,
 ) -> Result<bool, RunError> {
-    if store.metadata::<RebuildWhen>(MetadataKey::Rebuild)?.is_some() || !may_skip(config, source, positions).await? {
+    if store.metadata::<RebuildWhen>(MetadataKey::Rebuild)?.is_some()
+        || !may_skip(config, control, facts, stream, at).await?
+    {
         return Ok(false);
     }
     tracing::error!(
@@ -119,8 +125,10 @@ pub(super) async fn skip_automatically(
 /// the binlog can then still be read, and `millstream accept` loses nothing.
 async fn may_skip(
     config: &Config,
-    (control, facts): (&mut Connection, &SourceFacts),
-    (stream, at): (&TargetOffset, &Relocation),
+    control: &mut Connection,
+    facts: &SourceFacts,
+    stream: &TargetOffset,
+    at: &Relocation,
 ) -> Result<bool, RunError> {
     if !config.recovery().rebuilds_if_purged {
         return Ok(false);

@@ -21,7 +21,7 @@ use crate::config::{Config, Sink};
 use crate::delivery::{TableMode, TargetNo, TargetState};
 use crate::error::RunError;
 use crate::pipeline::RunOptions;
-use crate::pipeline::claims::{StartClaims, routes};
+use crate::pipeline::claims::{StartClaims, StartRoute, routes};
 use crate::pipeline::prepare::{NewRoute, prepare_targets, with_sources};
 use crate::pipeline::start::resend::Resender;
 use crate::planner::StartMode;
@@ -60,33 +60,23 @@ pub(crate) async fn lay_out(
     known: &mut Known,
     options: &RunOptions,
     store: &mut DynStore<'_>,
-    (hold, told): (&mut Hold, &mut bool),
+    hold: &mut Hold,
+    told: &mut bool,
 ) -> Result<Layout, RunError> {
     let patience = &patience(&known.config, &known.state, known.past);
     let mut executor = restore(known, options, store, patience).await?;
-    let Known { control, facts, state, doris, config, past, .. } = known;
-    let survey = Survey::new(config, (control, facts), (store, state, *past), executor.topology()).await?;
-    let (era, marks, found) = match doris {
-        Some(client) => {
-            let targets = (&*survey.plan.tables, &*survey.plan.routing.targets, *past);
-            own(
-                config,
-                store,
-                (client, patience),
-                (state, &survey.pending),
-                targets,
-                (facts, known.partial_row_images),
-                hold,
-            )
-            .await?
-        }
+    let Known { control, facts, state, config, past, .. } = &mut *known;
+    let survey = Survey::new(config, control, facts, store, state, *past, executor.topology()).await?;
+    let (era, marks, found) = match &known.doris {
+        Some(client) => own(known, &survey, client, patience, store, hold).await?,
         None => {
-            if *past == StartMode::Dropped && store.is_worn_out()? {
+            if known.past == StartMode::Dropped && store.is_worn_out()? {
                 store.renew(u64::from_be_bytes(random_bits()?))?;
             }
             (store.next_era()?, None, Found::default())
         }
     };
+    let Known { state, doris, config, past, .. } = known;
     // Read the state again: until the era was raised, the previous process could still write a checkpoint.
     if let Some(now) = store.read()? {
         *state = now;
@@ -125,8 +115,8 @@ pub(crate) async fn lay_out(
             Box::pin(super::versions::check(&client, store, &mut layout.executor, &|table| claims.is_shared(table)))
                 .await?;
         }
-        Box::pin(layout.recover(known, (&client, patience, options), store, &found)).await?;
-        let least_era = Box::pin(layout.prepare(known, (&client, patience), store, &mut claims)).await?;
+        Box::pin(layout.recover(known, &client, patience, options, store, &found)).await?;
+        let least_era = Box::pin(layout.prepare(known, &client, patience, store, &mut claims)).await?;
         layout.mark(known, store, least_era, told).await?;
         layout.postpone_checks(patience, found.postponed, store)?;
         layout.claims = Some(claims.into_ledger(layout.era));
@@ -165,7 +155,7 @@ async fn restore(
     {
         *state = now;
     }
-    let mut executor = Executor::restore(config, facts.case, options.rules(), (state, &store.pending_changes()?));
+    let mut executor = Executor::restore(config, facts.case, options.rules(), state, &store.pending_changes()?);
     if let Some(client) = doris {
         // Changed settings are planned against the table that has the target's name.
         let patience =
@@ -200,19 +190,23 @@ impl Layout {
         let feeds = pending.feeds();
         let captured = plan.routing.targets.iter().filter(|t| !feeds.contains_key(&t.target)).map(|t| {
             let is_stored = numbers.contains(&t.target) || plan.routing.remoded.contains(&t.target);
-            (is_stored, t.source_name(), pending.visible(t), t.mode)
+            StartRoute { source: t.source_name(), sink: pending.visible(t), mode: t.mode, is_stored }
         });
         let detached = routes(self.executor.topology()).filter(|(no, ..)| no.is_none());
-        let all = captured.chain(detached.map(|(_, source, sink, mode)| (true, source, sink, mode))).collect();
+        let all = captured
+            .chain(detached.map(|(_, source, sink, mode)| StartRoute { source, sink, mode, is_stored: true }))
+            .collect();
         let claimant = Claimant { pipeline: state.pipeline, server: facts.server_uuid.clone(), case: facts.case };
-        StartClaims::resume((config, client, claimant), store, (*past, self.era), all).await
+        StartClaims::resume(config, client, claimant, store, *past, self.era, all).await
     }
 
     /// Finishes the last epoch, and finds each stored target's position.
     async fn recover(
         &mut self,
         Known { state, config, past, partial_row_images, .. }: &mut Known,
-        (client, patience, options): (&DorisClient, &Patience, &RunOptions),
+        client: &DorisClient,
+        patience: &Patience,
+        options: &RunOptions,
         store: &mut DynStore<'_>,
         found: &Found,
     ) -> Result<(), RunError> {
@@ -258,7 +252,8 @@ impl Layout {
     async fn prepare(
         &mut self,
         Known { control, state, config, connect, past, facts, .. }: &mut Known,
-        (client, patience): (&DorisClient, &Patience),
+        client: &DorisClient,
+        patience: &Patience,
         store: &mut DynStore<'_>,
         claims: &mut StartClaims,
     ) -> Result<u32, RunError> {
@@ -267,7 +262,7 @@ impl Layout {
         let routing = &survey.plan.routing;
         let checked = store.metadata(MetadataKey::CheckedTargets)?;
         let unchanged = Unchanged::find(client, checked, &survey.plan.tables, &routing.targets).await;
-        survey.stop_changed((config, client, patience), (state, &|no| unchanged.has(no)), executor).await?;
+        survey.stop_changed(config, client, patience, state, &|no| unchanged.has(no), executor).await?;
         let is_left = |t: &&StoredTarget| match survey.continued.contains(&t.target) {
             true => survey.is_changing(t) || executor.is_out(t.target) || patience.has_failed(&(&t.sink).into()),
             false => t.emptying || routing.remoded.contains(&t.target),
@@ -290,9 +285,9 @@ impl Layout {
             patience.postpone(&removal.table);
         }
         let prepare =
-            async || prepare_targets((config, client, patience), (&routes, &annotations), &mut pending.notes).await;
+            async || prepare_targets(config, client, patience, &routes, &annotations, &mut pending.notes).await;
         let source = SourceServer::new(connect, &facts.server_uuid);
-        let (least_era, unfit) = Box::pin(claims.claim_and_prepare((config, source), prepare)).await?;
+        let (least_era, unfit) = Box::pin(claims.claim_and_prepare(config, source, prepare)).await?;
         self.unfit = unfit.into_iter().filter_map(|(index, why)| Some((new.get(index)?.target, why))).collect();
         left.extend(self.unfit.iter().map(|(no, _)| *no));
         left.extend(new.iter().filter(|t| patience.has_failed(&t.sink_name())).map(|t| t.target));
@@ -335,7 +330,7 @@ impl Layout {
         if least_era >= self.era {
             self.era = marks.free(least_era);
         }
-        let databases = owner::databases((config, facts.case), &self.survey.plan.routing.targets, &self.survey.pending);
+        let databases = owner::databases(config, facts.case, &self.survey.plan.routing.targets, &self.survey.pending);
         let unmarked = marks.continue_in_era(store, self.era, &databases).await?;
         if !unmarked.is_empty() && !core::mem::replace(told, true) {
             tracing::warn!(

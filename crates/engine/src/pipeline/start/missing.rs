@@ -14,12 +14,13 @@ pub(super) async fn remove_rows(
     layout: &mut Layout,
     table: &QualifiedName,
 ) -> Result<bool, RunError> {
-    let settings = (&known.config, known.facts.case);
     let topology = layout.executor.topology();
     let mut new = layout.survey.plan.appeared.clone();
     new.retain(|name| !topology.is_idle(name));
     let Departure { removals, empties } =
-        Departure::plan(settings, topology, (table, Fate::Unknown(&new)), |_, target| layout.last_loads.of(target));
+        Departure::plan(&known.config, known.facts.case, topology, table, Fate::Unknown(&new), |_, target| {
+            layout.last_loads.of(target)
+        });
     if removals.is_empty() || !is_absent(&mut known.control, table).await.map_err(unavailable)? {
         return Ok(false);
     }

@@ -126,10 +126,10 @@ async fn attempt(
         session.board.starting("connecting to the source and the sink");
         let mut known = identify(config, store, &mut carried.hosts).await?;
         session.board.starting("finishing the loads of the last run and preparing the targets");
-        let mut layout = Box::pin(lay_out(&mut known, options, store, (&mut carried.hold, &mut carried.told))).await?;
+        let mut layout = Box::pin(lay_out(&mut known, options, store, &mut carried.hold, &mut carried.told)).await?;
         session.board.starting("finding the binlog position");
         if let Some(offset) =
-            Box::pin(find_offset(&mut known, &mut layout, store, (&mut carried.hosts, carried.is_purged))).await?
+            Box::pin(find_offset(&mut known, &mut layout, store, &mut carried.hosts, carried.is_purged)).await?
         {
             break (known, layout, offset);
         }
@@ -140,7 +140,7 @@ async fn attempt(
     let new = persist(&mut known, &mut layout, &offset, store, &mut carried.hold).await?;
     session.board.starting("aborting loads that earlier runs left open");
     let claims = layout.claims.clone();
-    let driver = Box::pin(build(known, (layout, new), offset, store, (options, stop), session, carried)).await?;
+    let driver = Box::pin(build(known, layout, new, offset, store, options, stop, session, carried)).await?;
     let Ended { result, report, paces, partial_updates } = Box::pin(driver.run()).await;
     carried.total = report;
     carried.paces = paces;

@@ -37,7 +37,8 @@ pub(crate) async fn find_offset(
     known: &mut Known,
     layout: &mut Layout,
     store: &mut DynStore<'_>,
-    (hosts, is_purged): (&mut Hosts, bool),
+    hosts: &mut Hosts,
+    is_purged: bool,
 ) -> Result<Option<Offset>, RunError> {
     if known.past == StartMode::Kept && store.metadata(MetadataKey::Rebuild)? == Some(RebuildWhen::Always) {
         return rebuild_all(known, layout, store).await.map(|()| None);
@@ -75,7 +76,7 @@ pub(crate) async fn find_offset(
         let Known { state, control, connect, facts, config, .. } = known;
         match check(&mut Candidate { control, connect, facts, config }, &stored).await? {
             Ok(Continuation::Same(history)) => {
-                parking::stop_purged((config, facts), &stored, &mut layout.executor)?;
+                parking::stop_purged(config, facts, &stored, &mut layout.executor)?;
                 offset.history = history;
                 offset.xa = stored.positions.xa;
                 if layout.executor.persist(store)? {
@@ -108,13 +109,14 @@ pub(crate) async fn find_offset(
                 if e.reason() != Some(StopReason::LogPurged) || hosts.are_several() && !is_purged {
                     return Err(hosts.refuse(e));
                 }
-                let positions = (&state.stream, &stored.positions);
-                if let Some(mut to) = gap::stop_late_targets((config, facts), positions, &mut layout.executor)? {
+                if let Some(mut to) =
+                    gap::stop_late_targets(config, facts, &state.stream, &stored.positions, &mut layout.executor)?
+                {
                     to.targets.extend(stored.parked);
                     store.relocate(era, &to)?;
                     return layout.executor.persist(store).map(|_| None);
                 }
-                if !gap::skip_automatically(config, (control, facts), positions, store).await? {
+                if !gap::skip_automatically(config, control, facts, &state.stream, &stored.positions, store).await? {
                     return Err(e);
                 }
                 return Ok(None);
@@ -160,7 +162,7 @@ fn rewind(
         }
         let Some(rewind) = store.as_of(name, &place)? else { continue };
         if let Some(earlier) = &rewind.table {
-            survey.plan.rewind(config, (index, earlier), &mut survey.pending)?;
+            survey.plan.rewind(config, index, earlier, &mut survey.pending)?;
         }
         executor.apply(TableEvent::Rewound(Box::new(rewind)))?;
     }

@@ -5,6 +5,8 @@ use std::sync::Arc;
 
 use millstream_doris_sink::client::DorisClient;
 
+use super::identify::Known;
+use super::survey::Survey;
 use crate::checkpoint::{DynStore, PendingChanges, StoredState, StoredTarget};
 use crate::config::{self, Config, Delivery, NameCase};
 use crate::delivery::TargetNo;
@@ -16,22 +18,23 @@ use crate::reason::StopReason;
 use crate::sink;
 use crate::sink::doris::patience::Patience;
 use crate::sink::doris::takeover::{Found, Hold, Marks, Search};
-use crate::source::identity::SourceFacts;
 
-/// Takes ownership of the pipeline. Called at every start and restart. `partial_row_images`: the source may log partial
-/// row images.
+/// Takes ownership of the pipeline. Called at every start and restart.
 pub(crate) async fn own(
-    config: &Config,
+    known: &Known,
+    survey: &Survey,
+    client: &Arc<DorisClient>,
+    patience: &Patience,
     store: &mut DynStore<'_>,
-    (client, patience): (&Arc<DorisClient>, &Patience),
-    (state, pending): (&StoredState, &PendingChanges),
-    (tables, targets, past): (&[TableSpec], &[StoredTarget], StartMode),
-    (facts, partial_row_images): (&SourceFacts, bool),
     hold: &mut Hold,
 ) -> Result<(u32, Option<Marks>, Found), RunError> {
+    let Known { config, facts, state, .. } = known;
+    let Survey { plan, pending, .. } = survey;
+    let targets = &plan.routing.targets;
+    let past = known.past;
     let config::Sink::Doris(doris) = &config.sink else { return Err(StopReason::Fault.stopped("no Doris to ask")) };
-    let known = databases((config, facts.case), &state.targets, pending);
-    let all: BTreeSet<String> = targets.iter().map(|t| t.sink.0.clone()).chain(known.iter().cloned()).collect();
+    let marked = databases(config, facts.case, &state.targets, pending);
+    let all: BTreeSet<String> = targets.iter().map(|t| t.sink.0.clone()).chain(marked.iter().cloned()).collect();
     if let (Hold::Known, Delivery::ExactlyOnce, Some(database)) = (&*hold, doris.delivery, all.first())
         && let Some(error) = Box::pin(client.removed_header(database)).await
     {
@@ -49,23 +52,24 @@ pub(crate) async fn own(
     }
     let routed: HashSet<TargetNo> = targets.iter().map(|t| t.target).collect();
     let search = Search {
-        targets: if past == StartMode::Kept { kept((state, pending), &routed, tables) } else { Vec::new() },
+        targets: if past == StartMode::Kept { kept(state, pending, &routed, &plan.tables) } else { Vec::new() },
         pending,
         continues: past == StartMode::Kept && state.targets.iter().all(|target| routed.contains(&target.target)),
-        live_too: partial_row_images,
+        live_too: known.partial_row_images,
         early: doris.delivery == Delivery::AtLeastOnce,
         ahead: doris.delivery == Delivery::Label,
         servers: facts.servers(),
         patience,
     };
-    let (era, found) = marks.take_over(store, &known, &search, hold).await?;
+    let (era, found) = marks.take_over(store, &marked, &search, hold).await?;
     Ok((era, Some(marks), found))
 }
 
 /// The Doris databases that need a marker table (`ms_mark_*`): those of `targets`, and of tables that are about to be
 /// captured again. After `resync --all --rebuild`, every table is one of the latter.
 pub(super) fn databases(
-    (config, case): (&Config, NameCase),
+    config: &Config,
+    case: NameCase,
     targets: &[StoredTarget],
     pending: &PendingChanges,
 ) -> BTreeSet<String> {
@@ -77,7 +81,8 @@ pub(super) fn databases(
 
 /// The targets whose rows must match the state. Excludes quarantined targets and those that are emptied before loading.
 fn kept<'t>(
-    (state, pending): (&'t StoredState, &PendingChanges),
+    state: &'t StoredState,
+    pending: &PendingChanges,
     routed: &HashSet<TargetNo>,
     tables: &[TableSpec],
 ) -> Vec<&'t StoredTarget> {

@@ -128,7 +128,8 @@ fn stop(tables: &[QualifiedName], failure: &TargetFailure, executor: &mut Execut
 /// Quarantines the targets of parked tables whose binlogs the source has purged. A target that has reached the stream
 /// continues with the stream's XA state, unless that may lack its rows.
 pub(super) fn stop_purged(
-    (config, facts): (&Config, &SourceFacts),
+    config: &Config,
+    facts: &SourceFacts,
     stored: &Stored,
     executor: &mut Executor,
 ) -> Result<(), RunError> {

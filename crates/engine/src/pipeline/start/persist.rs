@@ -44,7 +44,7 @@ pub(crate) async fn persist(
         check_xa(&mut known.control).await?;
     }
     store.set_lineage(era, &layout.survey.pending.lineage)?;
-    store_tables((config, past), layout, offset, store, || delete_repairs(config))?;
+    store_tables(config, past, layout, offset, store, || delete_repairs(config))?;
     store.begin_new()?;
     if let Some(marks) = &layout.marks {
         store.accept(era, is_early(config), &marks.left())?;
@@ -126,7 +126,8 @@ fn delete_repairs(config: &Config) {
 ///
 /// `check` runs this on a copy of the state, so it must change nothing else.
 pub(super) fn store_tables(
-    (config, past): (&Config, StartMode),
+    config: &Config,
+    past: StartMode,
     layout: &mut Layout,
     offset: &Offset,
     store: &mut DynStore<'_>,
@@ -165,8 +166,7 @@ pub(super) fn store_tables(
         store.forget_past(*era, stream)?;
         store_source(offset, *era, store)?;
     }
-    for mut planned in plan.to_store((config, past), (pending, &survey.stored_notes), survey.new_targets(), &holds_more)
-    {
+    for mut planned in plan.to_store(config, past, pending, &survey.stored_notes, survey.new_targets(), &holds_more) {
         if let Some(at) =
             rerouted.get(&QualifiedName::of(&planned.table.schema)).filter(|_| !planned.is_reset && !planned.is_new)
         {
@@ -180,7 +180,7 @@ pub(super) fn store_tables(
     if let Some(former) = former {
         let changed = reshaped.iter().flat_map(|(_, targets)| targets);
         let up_to = first_number(*era).saturating_sub(1);
-        let mut exposures = exposure::all([former, config], (plan, pending), changed, up_to);
+        let mut exposures = exposure::all([former, config], plan, pending, changed, up_to);
         if !exposures.is_empty() && matches!(config.sink, config::Sink::Doris(_)) {
             exposures.extend(store.metadata::<Vec<Exposure>>(MetadataKey::Exposures)?.unwrap_or_default());
             store.set_metadata(MetadataKey::Exposures, &exposures)?;

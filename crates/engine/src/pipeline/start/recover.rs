@@ -65,7 +65,7 @@ pub(crate) async fn recover(
     };
     // A transaction can change state between the lookup and the commit. All lookups are then repeated.
     for _ in 0..5 {
-        let fates = fates(&without(record, executor), (state, pending), client, staged).await?;
+        let fates = fates(&without(record, executor), state, pending, client, staged).await?;
         let plan = loop {
             let e = match plan_shared(&without(record, executor), &fates) {
                 Ok(plan) => break plan,
@@ -121,7 +121,8 @@ fn without(record: &EpochRecord, executor: &Executor) -> EpochRecord {
 
 async fn fates(
     record: &EpochRecord,
-    (state, pending): (&StoredState, &PendingChanges),
+    state: &StoredState,
+    pending: &PendingChanges,
     client: &DorisClient,
     staged: LoadFate,
 ) -> Result<BTreeMap<u64, LoadFate>, RunError> {

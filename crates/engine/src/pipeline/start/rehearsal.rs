@@ -41,7 +41,8 @@ impl Rehearsal<'_> {
     /// Starts the topology with the targets at `states`. `returned` lists the dropped tables that exist again.
     pub(super) async fn run(
         mut self,
-        (states, new): (BTreeMap<TargetNo, TargetState>, BTreeSet<TargetNo>),
+        states: BTreeMap<TargetNo, TargetState>,
+        new: BTreeSet<TargetNo>,
         returned: Vec<QualifiedName>,
     ) -> Result<Topology, RunError> {
         let targets = self.topology.sources().flat_map(|(_, source)| self.topology.targets_of(source));
@@ -156,7 +157,7 @@ impl Rehearsal<'_> {
         let siblings = Siblings::of(&self.preparer.config, self.preparer.case, &self.topology, &table);
         let ancestry = self.lineage.of((&table.database, &table.table), self.preparer.case);
         let request = self.topology.request(&table);
-        let found = match self.preparer.describe(&table, Some(&renewal), request, (&siblings, &ancestry)).await {
+        let found = match self.preparer.describe(&table, Some(&renewal), request, &siblings, &ancestry).await {
             Ok((found, _)) => Described::Table(Box::new(Description { fence: self.end.clone(), ..found })),
             Err(PrepareError::Refused(why) | PrepareError::Denied(why)) => Described::Refused(why),
             Err(PrepareError::Later(_)) if !self.topology.source(&table)?.is_captured() => return Ok(None),

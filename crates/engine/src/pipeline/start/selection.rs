@@ -20,7 +20,8 @@ struct Selection {
 
 /// Returns those of the tables that have `appeared` which get no snapshot.
 pub(super) fn without_snapshot(
-    (config, case): (&Config, NameCase),
+    config: &Config,
+    case: NameCase,
     appeared: &[QualifiedName],
     store: &mut DynStore<'_>,
 ) -> Result<BTreeSet<QualifiedName>, RunError> {

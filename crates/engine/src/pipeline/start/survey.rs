@@ -38,8 +38,10 @@ pub(crate) struct Survey {
 
 async fn read_catalog(
     config: &Config,
-    (control, facts): (&mut Connection, &SourceFacts),
-    (state, past): (&StoredState, StartMode),
+    control: &mut Connection,
+    facts: &SourceFacts,
+    state: &StoredState,
+    past: StartMode,
 ) -> Result<Catalog, RunError> {
     let stored = state.tables.iter().map(|t| name(&t.schema)).collect::<HashSet<_>>();
     let left_out = state.left_out();
@@ -76,8 +78,11 @@ impl Survey {
     /// Reads the catalog, and plans the start.
     pub(super) async fn new<B: Backend + ?Sized>(
         config: &Config,
-        (control, facts): (&mut Connection, &SourceFacts),
-        (store, state, past): (&Store<B>, &StoredState, StartMode),
+        control: &mut Connection,
+        facts: &SourceFacts,
+        store: &Store<B>,
+        state: &StoredState,
+        past: StartMode,
         topology: &Topology,
     ) -> Result<Self, RunError> {
         let mut pending = store.pending_changes()?;
@@ -86,7 +91,7 @@ impl Survey {
         pending.notes = noted.map(|(name, source)| (name.clone(), source.notes.clone())).collect();
         let stored_notes = pending.notes.clone();
         let former = if past == StartMode::Kept { reshape::former(config, store)? } else { None };
-        let catalog = &read_catalog(config, (control, facts), (state, past)).await?;
+        let catalog = &read_catalog(config, control, facts, state, past).await?;
         if past == StartMode::New && config.protects_any() {
             Box::pin(masks::restore(config, catalog, &mut pending.lineage)).await?;
         }
@@ -169,7 +174,7 @@ impl Survey {
     ) -> Result<Vec<(&TableSpec, Vec<reshape::Reshaped>)>, RunError> {
         let Some(former) = &self.former else { return Ok(Vec::new()) };
         let state = store.read()?.ok_or_else(|| impossible("the state is gone"))?;
-        reshape::plan([former, config], (&state, &store.pending_changes()?), (&self.plan, &self.pending.notes))
+        reshape::plan([former, config], &state, &store.pending_changes()?, &self.plan, &self.pending.notes)
     }
 
     /// Whether a target's Doris table is about to be altered or emptied. Its definition is then checked in that step.
@@ -181,8 +186,11 @@ impl Survey {
     /// returns `true` are not checked.
     pub(super) async fn stop_changed(
         &self,
-        (config, client, patience): (&Config, &DorisClient, &Patience),
-        (state, trusted): (&StoredState, &(dyn Fn(TargetNo) -> bool + Sync)),
+        config: &Config,
+        client: &DorisClient,
+        patience: &Patience,
+        state: &StoredState,
+        trusted: &(dyn Fn(TargetNo) -> bool + Sync),
         executor: &mut Executor,
     ) -> Result<(), RunError> {
         let is_due = |t: &&StoredTarget| {
@@ -194,7 +202,7 @@ impl Survey {
         };
         let due: Vec<&StoredTarget> = self.plan.routing.targets.iter().filter(is_due).collect();
         let unfit = match &self.former {
-            None => unfit_targets((config, client, patience), (&self.plan.tables, &self.pending), &due).await?,
+            None => unfit_targets(config, client, patience, &self.plan.tables, &self.pending, &due).await?,
             // The Doris tables still have the shape of the last run.
             Some(former) => {
                 let pending = PendingChanges { notes: self.stored_notes.clone(), ..self.pending.clone() };
@@ -208,8 +216,8 @@ impl Survey {
                     )
                 };
                 let tables = state.tables.iter().filter(|t| sources.contains(&name(&t.schema))).map(before);
-                unfit_targets((former, client, patience), (&tables.collect::<Result<Vec<_>, _>>()?, &pending), &due)
-                    .await?
+                let tables = tables.collect::<Result<Vec<_>, _>>()?;
+                unfit_targets(former, client, patience, &tables, &pending, &due).await?
             }
         };
         unfit.iter().try_for_each(|(no, reason)| executor.fail(*no, StopReason::TargetChanged, reason))

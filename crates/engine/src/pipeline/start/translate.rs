@@ -82,8 +82,10 @@ fn unusable(why: StopReason, text: &str) -> Unfit {
 
 /// Translates the positions of one MariaDB server to those of another.
 pub(super) async fn to_mariadb(
-    (control, connect): (&mut Connection, &ConnectOptions),
-    (facts, config): (&SourceFacts, &Config),
+    control: &mut Connection,
+    connect: &ConnectOptions,
+    facts: &SourceFacts,
+    config: &Config,
     stored: &Relocation,
     accepted: &[String],
 ) -> Result<Result<Relocation, Unfit>, ScanError> {

@@ -63,7 +63,7 @@ pub(crate) struct Turns {
 
 impl Turns {
     /// `wall` is the Unix time at `now`.
-    pub(crate) fn new((rank, owners): (usize, usize), now: u64, wall: u64) -> Self {
+    pub(crate) fn new(rank: usize, owners: usize, now: u64, wall: u64) -> Self {
         let [start, period] = [rank, owners].map(|turns| u64::try_from(turns).unwrap_or(0).saturating_mul(TURN));
         Self { period, offset: wall.saturating_sub(now).saturating_sub(start) }
     }
@@ -283,7 +283,7 @@ mod tests {
             let mut throttle = Throttle::every(tick);
             let start = 1_700_000_000_000 + 777 * rank as u64;
             for now in (0..11 * MINUTE).step_by(2000) {
-                schedule.share(BTreeMap::new(), [(no, Turns::new((rank, owners), now, start + now))]);
+                schedule.share(BTreeMap::new(), [(no, Turns::new(rank, owners, now, start + now))]);
                 schedule.observe(now, FxHashMap::default());
                 if throttle.is_due(Close::Regular, now, tick, schedule.gap("d", no)) {
                     throttle.taken(now);

@@ -255,8 +255,9 @@ impl World {
         let mut merge = Merge::new(place(at), None, Rules::default());
         merge.add_table(GROUP, &state.done, state.may_hold_more, ahead);
         merge.advance(position(at));
-        let stored = (&self.store.read().unwrap().unwrap(), &self.store.pending_changes().unwrap());
-        let topology = Topology::restore(Policy::default(), stored, &|_| true, self.rng.fork());
+        let stored = self.store.read().unwrap().unwrap();
+        let pending = self.store.pending_changes().unwrap();
+        let topology = Topology::restore(Policy::default(), &stored, &pending, &|_| true, self.rng.fork());
         Run { table, topology, merge, at, batch: Vec::new() }
     }
 

@@ -65,7 +65,7 @@ impl World {
         let tables = plan.forgotten.clone();
         let targets = plan.routing.released.iter().map(|t| t.target).collect();
         let mut writes = self.writes_of(TableEvent::Unrouted { tables, targets });
-        for planned in plan.to_store((config, past), (&pending, &stored_notes), new.iter().copied(), &|_| false) {
+        for planned in plan.to_store(config, past, &pending, &stored_notes, new.iter().copied(), &|_| false) {
             writes.extend(self.writes_of(TableEvent::Planned(Box::new(planned))));
         }
         if core::mem::take(&mut self.has_new_settings) {

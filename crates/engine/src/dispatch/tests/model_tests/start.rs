@@ -97,7 +97,7 @@ impl World {
         self.era = self.store.next_era()?;
         let state = self.store.read()?.unwrap();
         let pending = self.store.pending_changes()?;
-        let mut topology = Topology::restore(Policy::default(), (&state, &pending), &|_| true, self.random.fork());
+        let mut topology = Topology::restore(Policy::default(), &state, &pending, &|_| true, self.random.fork());
         let mut states = self.recover(&state)?;
         let begin = self.find_offset(&state, &mut states, &mut topology)?;
         // The start itself can crash between its writes.

@@ -68,7 +68,7 @@ impl Pass {
     }
 
     /// Begins or ends the main cursor's wait.
-    fn hold_main(&mut self, (is_close, is_level): (bool, bool), limit: Duration, now: Instant) {
+    fn hold_main(&mut self, is_close: bool, is_level: bool, limit: Duration, now: Instant) {
         let (due, length) = self.next_wait;
         if self.main_waits_until.take_if(|until| is_level || now >= *until).is_some() {
             self.next_wait = if is_level {
@@ -255,7 +255,7 @@ impl CatchUp {
             return self.connection_failed(run, why);
         }
         let is_close = core::mem::take(&mut pass.is_at_end) || is_close;
-        pass.hold_main((is_close, is_level), limit, now);
+        pass.hold_main(is_close, is_level, limit, now);
         if now.duration_since(pass.milestone) > MILESTONES {
             pass.milestone = now;
             run.dispatcher.set_milestones();
@@ -269,7 +269,8 @@ impl CatchUp {
             let unwanted = Unwanted::but(run.preparer.config.source.tables.clone(), run.preparer.case);
             pass.source = Some(SourceReader::open_without(
                 plan,
-                (from, BinlogFingerprint::default()),
+                from,
+                BinlogFingerprint::default(),
                 packets,
                 Some(unwanted),
                 None,

@@ -211,7 +211,8 @@ impl Background {
     pub(crate) fn last_failure(
         &self,
         topology: &Topology,
-        (target, source): (&QualifiedName, &QualifiedName),
+        target: &QualifiedName,
+        source: &QualifiedName,
     ) -> Option<&Retrying> {
         self.not_added.get(source).or_else(|| self.removals.last_failure(topology.removal_in(target)?))
     }
@@ -275,7 +276,7 @@ impl Lifecycle<'_> {
             let siblings = Siblings::of(&preparer.config, preparer.case, self.dispatcher.topology(), &table);
             let spec = Spec::optional("the source to describe it").for_tables([&table]);
             self.background.describing.spawn(spec, async move {
-                let found = preparer.describe(&table, renewal.as_deref(), request, (&siblings, &ancestry)).await;
+                let found = preparer.describe(&table, renewal.as_deref(), request, &siblings, &ancestry).await;
                 let absence = if matches!(found, Err(PrepareError::Gone(_))) {
                     Box::pin(is_absent(&preparer, &table)).await
                 } else {

@@ -66,7 +66,8 @@ impl ClaimKeeper {
 pub(super) fn unclaimed(
     config: &Config,
     ledger: &Ledger,
-    (source, routes): (&QualifiedName, &[(QualifiedName, TableMode)]),
+    source: &QualifiedName,
+    routes: &[(QualifiedName, TableMode)],
 ) -> Vec<Wanted> {
     let wants = |(sink, mode): &_| ledger.claimant.wants(config, source, sink, *mode, History::New);
     routes.iter().map(wants).filter(|wanted| !ledger.has_won(wanted)).collect()
@@ -172,10 +173,12 @@ impl Lifecycle<'_> {
         let (last, interval) = *keeper.schedule.get_or_insert_with(|| (now, first()));
         if keeper.refreshing.is_empty() && now.saturating_duration_since(last) >= interval {
             let awaited = self.dispatcher.topology().sources().map(|(name, source)| (name, source.awaited()));
-            let waiting = Vec::from_iter(awaited.flat_map(|routes| unclaimed(&self.preparer.config, &ledger, routes)));
+            let waiting = Vec::from_iter(
+                awaited.flat_map(|(name, routes)| unclaimed(&self.preparer.config, &ledger, name, routes)),
+            );
             let longest = if waiting.is_empty() { INTERVAL } else { WAITING_INTERVAL };
             keeper.schedule = Some((now, interval.saturating_mul(2).min(longest)));
-            keeper.pruner.start(self.store, &ledger, (&self.preparer.config, self.preparer.case))?;
+            keeper.pruner.start(self.store, &ledger, &self.preparer.config, self.preparer.case)?;
             keeper.refreshing.spawn(Spec::optional("the claims"), refresh(Arc::clone(self.preparer), ledger, waiting));
         }
         Ok(())
@@ -184,7 +187,7 @@ impl Lifecycle<'_> {
     /// Updates the load schedule with the number of pipelines that load into each database and merged table.
     fn share_loads(&mut self, ledger: &Ledger, now: Instant) {
         let wall = millis(SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default());
-        let turns = |of: &TableOwners| Turns::new((of.rank, of.names.len()), self.commits.clock(now), wall);
+        let turns = |of: &TableOwners| Turns::new(of.rank, of.names.len(), self.commits.clock(now), wall);
         let shared = ledger.tables().into_iter().filter(|of| of.is_merged && of.names.len() > 1);
         let mut tables: BTreeMap<_, _> = shared.map(|of| (of.table.clone(), turns(&of))).collect();
         if tables.is_empty() {

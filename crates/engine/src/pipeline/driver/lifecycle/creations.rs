@@ -120,7 +120,9 @@ fn restart_in(store: &mut DynStore<'_>, era: u32, why: &str) -> RunError {
 async fn claim(
     preparer: &TablePreparer,
     claims: &NewClaims,
-    (mut marks, mut unmarked, eras): (Marks, BTreeSet<String>, Claims),
+    mut marks: Marks,
+    mut unmarked: BTreeSet<String>,
+    eras: Claims,
 ) -> Result<Claimed, RunError> {
     let Some(ledger) = &preparer.claims else { return Ok(Claimed::default()) };
     let Some(client) = &preparer.client else { return Ok(Claimed::default()) };
@@ -160,7 +162,8 @@ async fn claim(
 async fn prepare(
     preparer: &TablePreparer,
     Creation { description, destinations }: Creation,
-    (members, annotations): (Vec<Members>, Option<Arc<Annotations>>),
+    members: Vec<Members>,
+    annotations: Option<Arc<Annotations>>,
     unused: &mut UnusedTables,
 ) -> Result<Prepared, PrepareError> {
     for ((table, _), members) in destinations.iter().zip(members) {
@@ -205,15 +208,16 @@ impl Lifecycle<'_> {
             };
             let routes =
                 tables.iter().filter_map(|name| Some((name, &*creations.running.get(name)?.description.routes)));
-            let wanted = Vec::from_iter(routes.flat_map(|routes| unclaimed(&preparer.config, ledger, routes)));
+            let wanted =
+                Vec::from_iter(routes.flat_map(|(name, routes)| unclaimed(&preparer.config, ledger, name, routes)));
             let claims = NewClaims::record(self.store, ledger, wanted)?;
             let (marks, unmarked) = sink.marks().unmarked(&databases);
-            let marks = (marks, unmarked, self.store.claims()?);
+            let eras = self.store.claims()?;
             creations.claiming.extend(databases.iter().cloned());
             creations
                 .tasks
                 .spawn(Spec::required("Doris to record the claims of its targets").for_tables(&tables), async move {
-                    Progress::Claimed(tables, databases, claim(&preparer, &claims, marks).await)
+                    Progress::Claimed(tables, databases, claim(&preparer, &claims, marks, unmarked, eras).await)
                 });
         }
         Ok(())
@@ -254,14 +258,14 @@ impl Lifecycle<'_> {
                 NotCreated::Later
             } else {
                 let members = creation.destinations.iter().map(|(to, _)| members(self.dispatcher, to)).collect();
-                let known = (members, annotations.clone().filter(|all| all.contains_key(&table)));
+                let annotations = annotations.clone().filter(|all| all.contains_key(&table));
                 let creations = &mut self.background.creations;
                 let mut unused = unused.of(&creation.destinations);
                 let preparer = Arc::clone(self.preparer);
                 let slots = Arc::clone(&creations.slots);
                 creations.tasks.spawn(Spec::required("Doris to create its targets").for_tables([&table]), async move {
                     let _slot = slots.acquire().await;
-                    let result = Box::pin(prepare(&preparer, creation, known, &mut unused)).await;
+                    let result = Box::pin(prepare(&preparer, creation, members, annotations, &mut unused)).await;
                     let result = preparer.with_advice(&table, result).await;
                     Progress::Prepared(table, unused, result)
                 });

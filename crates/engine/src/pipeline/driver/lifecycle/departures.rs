@@ -45,14 +45,14 @@ impl Lifecycle<'_> {
         let is_dropped = gone && departed.is_dropped && departed.name.as_ref().is_none_or(|new| new == name);
         let fate = if is_dropped { Fate::Dropped } else { Fate::Renamed(renamed) };
         let statement = seen.statement.clone();
-        let mut departure = Departure::plan((config, *case), dispatcher.topology(), (name, fate), |no, table| {
+        let mut departure = Departure::plan(config, *case, dispatcher.topology(), name, fate, |no, table| {
             let lane =
                 dispatcher.target_by_number(no).map_or_else(|| dispatcher.delivery().lane(no), AttachedTarget::lane);
             self.sink.last_label(lane).or_else(|| self.inherited.last_loads.of(table))
         });
-        let mut heir = departure.inheritance((config, *case), self.store, &statement)?;
+        let mut heir = departure.inheritance(config, *case, self.store, &statement)?;
         if let Some(new) = renamed {
-            pass_on(self, (name, new), &departed, &mut heir)?;
+            pass_on(self, name, new, &departed, &mut heir)?;
         }
         if let Some((renewal, tables)) = heir {
             self.apply(TableEvent::Inherits(Box::new(renewal), tables))?;
@@ -80,7 +80,8 @@ impl Lifecycle<'_> {
 /// Tells the `heir` of a shard what has happened under its `new` name while it was parked.
 fn pass_on(
     run: &Lifecycle<'_>,
-    (name, new): (&QualifiedName, &QualifiedName),
+    name: &QualifiedName,
+    new: &QualifiedName,
     departed: &Departed,
     heir: &mut Option<(DetachedTable, Vec<QualifiedName>)>,
 ) -> Result<(), RunError> {

@@ -215,7 +215,8 @@ impl Lifecycle<'_> {
             &self.preparer.config,
             self.dispatcher.outputs().pipeline(),
             table,
-            (no, self.dispatcher.topology()),
+            no,
+            self.dispatcher.topology(),
             state,
             self.sink.errors(),
         )?;
@@ -239,11 +240,14 @@ impl Lifecycle<'_> {
         let (table, notes) = self.stored(name)?;
         protection::search_taken_over(
             &mut self.background.clear_text,
-            (self.dispatcher, self.preparer),
-            (self.store, self.era),
-            (&table.schema, &notes),
+            self.dispatcher,
+            self.preparer,
+            self.store,
+            self.era,
+            &table.schema,
+            &notes,
         )?;
-        protection::copy_masks(&mut self.background.claims, (self.preparer, self.store), &table.schema, &notes)?;
+        protection::copy_masks(&mut self.background.claims, self.preparer, self.store, &table.schema, &notes)?;
         let mut outputs = Vec::new();
         for (no, state) in targets {
             let mut target = self.output(no, &table, state)?;

@@ -18,14 +18,21 @@ fn columns(schema: &TableSchema) -> Vec<String> {
 
 pub(super) fn copy_masks(
     claims: &mut ClaimKeeper,
-    (preparer, store): (&TablePreparer, &DynStore<'_>),
+    preparer: &TablePreparer,
+    store: &DynStore<'_>,
     schema: &TableSchema,
     notes: &TableNotes,
 ) -> Result<(), RunError> {
     if preparer.claims.is_some() && preparer.config.protects_any() {
-        let settings = (&preparer.config, preparer.case);
         let exposures: Vec<Exposure> = store.metadata(MetadataKey::Exposures)?.unwrap_or_default();
-        claims.masks.add(settings, &QualifiedName::of(schema), (columns(schema), &exposures), notes);
+        claims.masks.add(
+            &preparer.config,
+            preparer.case,
+            &QualifiedName::of(schema),
+            columns(schema),
+            &exposures,
+            notes,
+        );
     }
     Ok(())
 }
@@ -33,9 +40,12 @@ pub(super) fn copy_masks(
 /// Has the tables that are taken over searched for clear text, unless an earlier pipeline has left none.
 pub(super) fn search_taken_over(
     search: &mut ClearTextSearch,
-    (dispatcher, preparer): (&Dispatcher, &TablePreparer),
-    (store, era): (&mut DynStore<'_>, u32),
-    (schema, notes): (&TableSchema, &TableNotes),
+    dispatcher: &Dispatcher,
+    preparer: &TablePreparer,
+    store: &mut DynStore<'_>,
+    era: u32,
+    schema: &TableSchema,
+    notes: &TableNotes,
 ) -> Result<(), RunError> {
     let source = QualifiedName::of(schema);
     let topology = dispatcher.topology();

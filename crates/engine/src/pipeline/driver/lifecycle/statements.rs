@@ -205,8 +205,8 @@ impl Lifecycle<'_> {
         if evolution.rows == Rows::Exchanged && !origins.is_subset(&notes.shaped.origins) {
             return Err("it gets the rows of a table with a mask, an exclusion or a filter".to_owned());
         }
-        let was = (&*evolution.was, evolution.catalog.is_none());
-        protection::follow((config, case), (&before.column_names(), schema), was, &mut notes);
+        let is_exact = evolution.catalog.is_none();
+        protection::follow(config, case, &before.column_names(), schema, &evolution.was, is_exact, &mut notes);
         if let Some(end) = evolution.catalog.as_ref().map(|catalog| &catalog.log_end) {
             let server = self.preparer.server_uuid.clone();
             notes.from_catalog = Some(LogPlace { server, file: end.file.to_string(), offset: end.offset });
@@ -228,8 +228,10 @@ impl Lifecycle<'_> {
             .filter(|target| target.shard().is_some())
         {
             table.follow_key_renames(
-                ((&shard.database, &shard.visible), shard.mode),
-                (&shard.mapping, &evolution.was),
+                (&shard.database, &shard.visible),
+                shard.mode,
+                &shard.mapping,
+                &evolution.was,
                 &mut notes,
             );
         }
@@ -282,7 +284,8 @@ impl Lifecycle<'_> {
         tracing::info!(table = %name, "{}", notes.last.as_deref().unwrap_or_default());
         super::protection::copy_masks(
             &mut self.background.claims,
-            (self.preparer, self.store),
+            self.preparer,
+            self.store,
             &evolution.schema,
             notes,
         )?;
@@ -379,7 +382,7 @@ fn plan_target(
     let mut plan = change.plan(&standing, notes)?;
     if target.mode == TableMode::Append
         && change.before.key.is_empty()
-        && prefers_upsert((&preparer.config, preparer.case), &table.schema, (&target.database, &target.visible))
+        && prefers_upsert(&preparer.config, preparer.case, &table.schema, (&target.database, &target.visible))
     {
         if notes.expects_key(change.marker.time / 1_000_000) && change.policy.reread != Reread::Ask {
             return Ok(Plan {

@@ -99,7 +99,7 @@ impl Tracking<'_> {
                 .oldest(&[Scope::Table(source.clone())])
                 .filter(|task| is_old(Some(task.since), now));
             let waiting = task.map(|task| Retrying { since: now, reason: format!("it is waiting for {}", task.what) });
-            return self.background.last_failure(self.dispatcher.topology(), (table, source)).cloned().or(waiting);
+            return self.background.last_failure(self.dispatcher.topology(), table, source).cloned().or(waiting);
         };
         let (target, topology) = (self.dispatcher.target_by_number(no)?, self.dispatcher.topology());
         let cascades = self.dispatcher.cascades();
