@@ -67,8 +67,10 @@ impl Dispatcher {
         };
 
         let policy = &|name: &QualifiedName| rules.schema(&name.database, &name.table, names.case);
-        topology
-            .apply(event, &Context { now, sequence: outputs.sequence().upcoming().1, committed, resume_point, policy })
+        topology.apply(
+            event,
+            &Context { now, sequence: outputs.sequence().upcoming().change, committed, resume_point, policy },
+        )
     }
 
     /// Queues table events for a statement that creates, alters, renames or drops tables which match the configuration

@@ -359,13 +359,13 @@ impl Topology {
                     Resumption::Rebuild { requested } if destination.shard.is_some() => {
                         let refill = ShardRefill {
                             is_scanned: table.whole,
-                            next_sequence: barrier.sequence.1,
+                            next_sequence: barrier.sequence.change,
                             missed_deletes: true,
                             // An heir has missed the deletes since the rename, so only earlier kept rows stay in it.
                             has_gap: !(renewal.is_heir() && notes.keeps_rows) || renewal.altered,
                         };
                         destination.refill_shard(refill, RebuildCause { requested, statement: &renewal.statement });
-                        lasts.push((no, Some(barrier.sequence.1.saturating_sub(1))));
+                        lasts.push((no, Some(barrier.sequence.change.saturating_sub(1))));
                     }
                     Resumption::Rebuild { requested } => {
                         let cause = RebuildCause { requested, statement: &renewal.statement };
@@ -380,7 +380,7 @@ impl Topology {
                         notes.history_lacks_marker = wants_marker && !marks;
 
                         let marker = Marker {
-                            sequence: barrier.sequence.1.saturating_sub(1),
+                            sequence: barrier.sequence.change.saturating_sub(1),
                             time: context.now.saturating_mul(1_000_000),
                         };
                         let steps = if marks { vec![Step::Mark(marker), Step::Adopt] } else { vec![Step::Adopt] };
@@ -389,10 +389,10 @@ impl Topology {
                         if !table.whole {
                             continued.push(no);
                         }
-                        notes.history_end = table.whole.then_some(barrier.sequence);
+                        notes.history_end = table.whole.then_some((barrier.sequence.scan_row, barrier.sequence.change));
                         let last = match detached {
                             Some(target) => target.last,
-                            None => Some(barrier.sequence.1.saturating_sub(1)),
+                            None => Some(barrier.sequence.change.saturating_sub(1)),
                         };
                         lasts.push((no, last));
                     }
@@ -424,8 +424,8 @@ impl Topology {
             if is_loaded_as_it_is && notes.replaces.contains(&destination.name) {
                 self.begin_replacement(&mut destination);
             } else if old.is_none() && notes.taken_over.contains(&destination.name) {
-                destination.take_shard_over(table.whole, barrier.sequence.1);
-                lasts.push((no, Some(barrier.sequence.1.saturating_sub(1))));
+                destination.take_shard_over(table.whole, barrier.sequence.change);
+                lasts.push((no, Some(barrier.sequence.change.saturating_sub(1))));
             }
 
             self.add_target(name, no, destination);

@@ -41,6 +41,15 @@ impl AllCommitted {
     }
 }
 
+/// The sequence numbers that are assigned next.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct NextNumbers {
+    /// For the next row of a full table scan.
+    pub(crate) scan_row: i64,
+    /// For the next change.
+    pub(crate) change: i64,
+}
+
 /// A point between transactions where the loads are committed, so that tables can be added or resynced.
 #[derive(Clone, Debug)]
 pub(crate) struct Barrier {
@@ -53,9 +62,8 @@ pub(crate) struct Barrier {
     pub(crate) may_add: bool,
     /// Whether preexisting tables get no snapshot (`snapshot.mode = "never"`).
     pub(crate) skips_snapshot: bool,
-    /// The next sequence number for full table scan rows, and the next one for changes. The number just below the
-    /// latter is unused.
-    pub(crate) sequence: (i64, i64),
+    /// The number just below that of the next change is unused.
+    pub(crate) sequence: NextNumbers,
     /// Targets with a filter or extra key columns. Their refills always end with a sweep, because a missed change can
     /// leave a duplicate or a row that no longer matches the filter.
     pub(crate) always_swept: Arc<BTreeSet<TargetNo>>,

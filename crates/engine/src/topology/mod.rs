@@ -71,8 +71,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 pub(crate) use change::MUST_ASK;
 pub(crate) use event::{
-    AllCommitted, Barrier, CheckResult, Context, Described, Description, FailureScope, NewTarget, NotCreated, Origin,
-    Outcome, Planned, TableAction, TableEvent, TargetFailure, TargetPlan,
+    AllCommitted, Barrier, CheckResult, Context, Described, Description, FailureScope, NewTarget, NextNumbers,
+    NotCreated, Origin, Outcome, Planned, TableAction, TableEvent, TargetFailure, TargetPlan,
 };
 pub(crate) use names::{dated_prefix, is_copy_by_other};
 pub(crate) use removal::BEING_REMOVED;

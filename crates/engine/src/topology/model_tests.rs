@@ -420,7 +420,10 @@ impl World {
                 let ready = self.run.topology.creatable(Some(&position(self.at))).next().map(|(name, _)| name.clone());
                 ready.map_or(Ok(()), |name| self.apply(TableEvent::Create(name)))?;
                 let TableEvent::Barrier(barrier) = barrier(self.at) else { unreachable!() };
-                self.apply(TableEvent::Barrier(Barrier { sequence: (0, self.sequence + 1), ..barrier }))?;
+                self.apply(TableEvent::Barrier(Barrier {
+                    sequence: NextNumbers { scan_row: 0, change: self.sequence + 1 },
+                    ..barrier
+                }))?;
             }
             (32, _) => {
                 if let Some(ticket) = self.run.log_ends.pop() {

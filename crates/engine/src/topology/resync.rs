@@ -184,7 +184,7 @@ impl Topology {
             CaptureState::Prepared { description, keeps_rows } => {
                 let mut description = (**description).clone();
                 if *keeps_rows {
-                    description.notes.keep_rows(barrier.sequence.1.saturating_sub(1));
+                    description.notes.keep_rows(barrier.sequence.change.saturating_sub(1));
                 }
                 self.attach(&name, description, barrier, context)
             }
@@ -253,7 +253,7 @@ impl Topology {
             } else if request.refill && mode.replaces_by_key() && !whole {
                 if sweeps {
                     let reshaped = false;
-                    destination.add_sweep(Sweep::before(barrier.sequence.1, reshaped));
+                    destination.add_sweep(Sweep::before(barrier.sequence.change, reshaped));
                 }
                 let steps = if request.layout { vec![Step::Adopt, Step::Layout] } else { vec![Step::Adopt] };
                 destination.alter(steps, "resync");
@@ -288,7 +288,7 @@ impl Topology {
         for target in update.targets.iter_mut().filter(|t| self.destination(t.no).is_ok_and(Destination::is_replaced)) {
             // Account for all sequence numbers used so far. A load shared with other shards may have written rows of a
             // quarantined shard that no checkpoint lists.
-            target.last = target.rebuild.is_none().then(|| barrier.sequence.1.saturating_sub(1));
+            target.last = target.rebuild.is_none().then(|| barrier.sequence.change.saturating_sub(1));
         }
 
         self.store_update(TableUpdate { leftovers, ..update });

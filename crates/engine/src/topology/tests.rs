@@ -45,7 +45,7 @@ pub(super) fn barrier(at: usize) -> TableEvent {
         offset,
         may_add: true,
         skips_snapshot: false,
-        sequence: (1, 2),
+        sequence: NextNumbers { scan_row: 1, change: 2 },
         always_swept: Default::default(),
         shared: Default::default(),
     })

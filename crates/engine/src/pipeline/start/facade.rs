@@ -21,7 +21,8 @@ use crate::planner::{Start, StartMode, StartPlan};
 use crate::schema::catalog::Catalog;
 use crate::schema::ident::QualifiedName;
 use crate::topology::{
-    AllCommitted, Barrier, Context, Described, Description, Outcome, TableAction, TableEvent, Topology, impossible,
+    AllCommitted, Barrier, Context, Described, Description, NextNumbers, Outcome, TableAction, TableEvent, Topology,
+    impossible,
 };
 
 /// A database name and a table name.
@@ -182,7 +183,7 @@ impl Event {
                 offset: *offset,
                 may_add: true,
                 skips_snapshot: false,
-                sequence,
+                sequence: NextNumbers { scan_row: sequence.0, change: sequence.1 },
                 always_swept: Arc::default(),
                 shared: Arc::default(),
             }),

@@ -19,7 +19,8 @@ use crate::planner::siblings::Siblings;
 use crate::schema::ident::QualifiedName;
 use crate::schema::lineage::Lineage;
 use crate::topology::{
-    AllCommitted, Barrier, Context, Described, Description, NotCreated, Outcome, TableAction, TableEvent, Topology,
+    AllCommitted, Barrier, Context, Described, Description, NextNumbers, NotCreated, Outcome, TableAction, TableEvent,
+    Topology,
 };
 
 pub(super) struct Rehearsal<'r> {
@@ -69,7 +70,7 @@ impl Rehearsal<'_> {
                 offset: self.stream.clone(),
                 may_add: true,
                 skips_snapshot: self.preparer.config.snapshot.mode == SnapshotMode::Never,
-                sequence: (self.sequence(), self.sequence()),
+                sequence: NextNumbers { scan_row: self.sequence(), change: self.sequence() },
                 always_swept: Arc::default(),
                 // Whether a key column is renamed depends on the claims of other pipelines at that time.
                 shared: Arc::new(topology.renamable().cloned().collect()),

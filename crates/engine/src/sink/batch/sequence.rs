@@ -1,6 +1,7 @@
 //! Assigns sequence numbers to rows.
 
 use crate::error::RunError;
+use crate::topology::NextNumbers;
 
 /// Bits of a sequence number below the era.
 const SEQUENCE_BITS: u32 = 44;
@@ -43,14 +44,18 @@ impl Sequence {
     }
 
     /// The next numbers for full scan rows and for changes.
-    pub(crate) fn upcoming(&self) -> (i64, i64) {
+    pub(crate) fn upcoming(&self) -> NextNumbers {
         let first = (i64::from(self.era) << SEQUENCE_BITS).saturating_add(1);
-        (first.saturating_add(self.below).saturating_sub(HALF), first.saturating_add(self.n))
+        NextNumbers {
+            scan_row: first.saturating_add(self.below).saturating_sub(HALF),
+            change: first.saturating_add(self.n),
+        }
     }
 
-    /// The inclusive ranges of numbers issued since [`upcoming`](Self::upcoming) returned this pair.
-    pub(crate) fn given_since(&self, (row, change): (i64, i64)) -> Vec<(i64, i64)> {
-        let (next_row, next_change) = self.upcoming();
+    /// The inclusive ranges of numbers issued since [`upcoming`](Self::upcoming) returned `earlier`.
+    pub(crate) fn given_since(&self, earlier: NextNumbers) -> Vec<(i64, i64)> {
+        let NextNumbers { scan_row: row, change } = earlier;
+        let NextNumbers { scan_row: next_row, change: next_change } = self.upcoming();
         let [then, now] = [change, next_change].map(|number| staged_range(number).0);
         let ranges = [(row, next_row.min(then)), (change, next_row), (change.max(now), next_change)];
         ranges

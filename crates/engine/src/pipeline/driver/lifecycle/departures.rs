@@ -103,7 +103,7 @@ fn pass_on(
         *heir = Some((run.store.renewal(&new.database, &new.table)?.unwrap_or_else(empty), Vec::new()));
     }
     let Some((DetachedTable { notes, .. }, _)) = heir else { return Ok(()) };
-    let sequence = run.dispatcher.outputs().sequence().upcoming().1;
+    let sequence = run.dispatcher.outputs().sequence().upcoming().change;
     for (cause, sink) in histories.into_iter().filter_map(|it| Some((gap(&it.sink)?, it.sink))) {
         notes.add_gap(sink, cause, sequence);
     }

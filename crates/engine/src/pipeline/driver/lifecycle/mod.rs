@@ -148,7 +148,7 @@ impl Lifecycle<'_> {
                 self.background.is_due = true;
             }
             TableAction::ForgetChecksums(history) => {
-                let loaded = self.dispatcher.outputs().sequence().upcoming().1.saturating_sub(1);
+                let loaded = self.dispatcher.outputs().sequence().upcoming().change.saturating_sub(1);
                 crate::verify::kept::write(&self.preparer.config, &history.to_string(), Some(loaded))?;
                 self.verifier.forget(&[], &[history].into());
             }

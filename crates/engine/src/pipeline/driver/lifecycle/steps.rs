@@ -18,7 +18,7 @@ use crate::sink::doris::versions::Question;
 use crate::sink::evolve::run::{StepEnd, StepJob, StepResult};
 use crate::sink::mapping::layout::ColumnNames;
 use crate::tasks::{Spec, StepError};
-use crate::topology::{AllCommitted, Destination, DestinationState, Outcome, TableEvent};
+use crate::topology::{AllCommitted, Destination, DestinationState, NextNumbers, Outcome, TableEvent};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -256,7 +256,10 @@ impl Lifecycle<'_> {
                 destination: destination.clone(),
                 change: change.clone(),
                 plan: (**plan).clone(),
-                present_rows: notes.history_end.filter(|_| continues).map(|end| outputs.sequence().given_since(end)),
+                present_rows: notes
+                    .history_end
+                    .filter(|_| continues)
+                    .map(|(scan_row, change)| outputs.sequence().given_since(NextNumbers { scan_row, change })),
                 notes,
                 versions: Question::of(no, topology, self.store)?,
                 members: members(self.dispatcher, &destination.name),
@@ -264,7 +267,7 @@ impl Lifecycle<'_> {
                 last: self.sink.last_label(target.lane()),
                 has_leftover: topology.has_leftover(topology.source_of(no)?),
                 has_source_key: !table.schema.key.is_empty(),
-                next_scan_row: table.is_whole().then(|| outputs.sequence().upcoming().0),
+                next_scan_row: table.is_whole().then(|| outputs.sequence().upcoming().scan_row),
                 layout,
             },
             ColumnNames::of(&table.schema, &target.mapping, plan),
