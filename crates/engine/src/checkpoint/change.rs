@@ -243,8 +243,13 @@ pub(crate) struct Sweep {
 
 impl Sweep {
     /// Creates the sweep for a refill whose sequence numbers start at `next`.
-    pub(crate) const fn before(next: i64, reshaped: bool) -> Self {
-        Self { up_to: next.saturating_sub(1), reshaped, missed_deletes: false, has_gap: false }
+    pub(crate) const fn before(next: i64) -> Self {
+        Self { up_to: next.saturating_sub(1), reshaped: false, missed_deletes: false, has_gap: false }
+    }
+
+    /// Like [`Self::before`], for a refill after the target's shape has changed.
+    pub(crate) const fn after_reshape(next: i64) -> Self {
+        Self { reshaped: true, ..Self::before(next) }
     }
 }
 

@@ -210,9 +210,14 @@ impl Dispatcher {
         }
     }
 
-    /// Holds or releases a chunk that waits for an XA COMMIT to appear in the binlog.
-    pub(crate) fn hold_chunk(&mut self, chunk: ChunkId, held: bool) {
-        self.merge.hold_back(chunk, held);
+    /// Holds a chunk that waits for an XA COMMIT to appear in the binlog.
+    pub(crate) fn hold_chunk(&mut self, chunk: ChunkId) {
+        self.merge.hold_back(chunk, true);
+    }
+
+    /// Ends the wait that [`Self::hold_chunk`] began.
+    pub(crate) fn release_chunk(&mut self, chunk: ChunkId) {
+        self.merge.hold_back(chunk, false);
     }
 
     pub(crate) fn abandon_chunk(&mut self, chunk: ChunkId) {

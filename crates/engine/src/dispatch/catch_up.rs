@@ -83,10 +83,15 @@ impl Dispatcher {
                 || !self.questioned_tables(CursorId::CatchUp).is_empty())
     }
 
-    /// Whether the cursor can process events, and whether it has a pending one.
-    pub(crate) fn catch_up_state(&self) -> (bool, bool) {
+    /// Whether the catch-up cursor can process events.
+    pub(crate) fn can_catch_up(&self) -> bool {
         let cursor = self.cursor_of(CursorId::CatchUp).0;
-        (!cursor.awaits_source_query() && cursor.statements.held.is_none(), cursor.has_unfinished_event())
+        !cursor.awaits_source_query() && cursor.statements.held.is_none()
+    }
+
+    /// Whether the catch-up cursor has an event that it has not processed completely.
+    pub(crate) fn catch_up_has_unfinished_event(&self) -> bool {
+        self.cursor_of(CursorId::CatchUp).0.has_unfinished_event()
     }
 
     /// Lets the cursor continue if the main one has advanced. Returns whether it was waiting for that.

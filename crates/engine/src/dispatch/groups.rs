@@ -253,22 +253,27 @@ impl Dispatcher {
         })
     }
 
-    /// The groups that are not live and may be read now: by a full table scan (`whole`), or in chunks.
-    pub(crate) fn to_read(&self, whole: bool) -> impl Iterator<Item = (&Captured, GroupId)> {
-        let begun = self.merge.is_start_passed();
-        let chunked = begun && !whole && self.merge.not_live().len() > self.full_scans.len();
-        let scans = (begun && whole).then(|| self.full_scans.iter().copied());
-        let chunks = chunked.then(|| self.merge.not_live());
-
-        let candidates = scans.into_iter().flatten().chain(chunks.into_iter().flatten());
-        candidates.filter_map(move |id| {
+    /// The groups that are not live and may be read now by a full table scan.
+    pub(crate) fn groups_to_scan(&self) -> impl Iterator<Item = (&Captured, GroupId)> {
+        let candidates = self.merge.is_start_passed().then(|| self.full_scans.iter().copied());
+        candidates.into_iter().flatten().filter_map(|id| {
             let (_, table, group) = self.group(id)?;
-            let is_ready = table.access.is_whole() == whole
-                && self.may_fill(group)
-                && self.merge.may_open(id)
-                && self.cursor.xa.tracker.may_open(id);
-            is_ready.then_some((table, id))
+            (table.access.is_whole() && self.may_read_group(id, group)).then_some((table, id))
         })
+    }
+
+    /// The groups that are not live and may be read now in chunks.
+    pub(crate) fn groups_to_read_in_chunks(&self) -> impl Iterator<Item = (&Captured, GroupId)> {
+        let has_any = self.merge.is_start_passed() && self.merge.not_live().len() > self.full_scans.len();
+        let candidates = has_any.then(|| self.merge.not_live());
+        candidates.into_iter().flatten().filter_map(|id| {
+            let (_, table, group) = self.group(id)?;
+            (!table.access.is_whole() && self.may_read_group(id, group)).then_some((table, id))
+        })
+    }
+
+    fn may_read_group(&self, id: GroupId, group: &Group) -> bool {
+        self.may_fill(group) && self.merge.may_open(id) && self.cursor.xa.tracker.may_open(id)
     }
 
     /// Records that a group's snapshot is fully emitted. Its targets are flushed without waiting for their intervals.

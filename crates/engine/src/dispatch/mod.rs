@@ -318,9 +318,14 @@ impl Dispatcher {
         self.cursor.is_inside()
     }
 
-    /// Whether all processed changes are in a closed epoch. `but_altering` ignores targets whose tables are being altered.
-    pub(crate) fn is_clean(&self, but_altering: bool) -> bool {
-        self.is_clean_but(|target| but_altering && target.gate.holds_loads())
+    /// Whether all processed changes are in a closed epoch.
+    pub(crate) fn is_clean(&self) -> bool {
+        self.is_clean_but(|_| false)
+    }
+
+    /// Like [`Self::is_clean`], but ignores targets whose tables are being altered.
+    pub(crate) fn is_clean_except_altering(&self) -> bool {
+        self.is_clean_but(|target| target.gate.holds_loads())
     }
 
     fn is_clean_but(&self, may_have_rows: impl Fn(&AttachedTarget) -> bool) -> bool {

@@ -567,11 +567,17 @@ impl Dispatcher {
         if let Some(Proposal::Made(left)) = &self.cursor.statements.proposal { Some(left.clone()) } else { None }
     }
 
-    /// Reports whether the proposed schema change was applied.
-    pub(crate) fn proposed(&mut self, followed: bool) {
+    /// Reports that the proposed schema change was applied.
+    pub(crate) fn proposal_applied(&mut self) {
+        self.cursor.statements.waits = false;
+        self.cursor.statements.proposal = Some(Proposal::Followed);
+    }
+
+    /// Reports that the proposed schema change cannot be applied without pausing the stream.
+    pub(crate) fn proposal_needs_pause(&mut self) {
         self.cursor.statements.waits = false;
         self.cursor.statements.proposal = match self.cursor.statements.proposal.take() {
-            Some(Proposal::Made(left)) if !followed => Some(Proposal::NeedsPause(left)),
+            Some(Proposal::Made(left)) => Some(Proposal::NeedsPause(left)),
             _ => Some(Proposal::Followed),
         };
     }

@@ -351,7 +351,7 @@ fn a_held_target_keeps_its_position_until_it_is_loaded() {
     assert_eq!(first.targets.iter().map(|c| (&c.previous.ahead, &c.next)).collect::<Vec<_>>(), [(&None, &stays)]);
     // Without new events, no further checkpoint is written.
     select(&mut dispatcher, 2, Close::Regular);
-    assert!(!dispatcher.close_epoch(None).unwrap() && !dispatcher.is_clean(false));
+    assert!(!dispatcher.close_epoch(None).unwrap() && !dispatcher.is_clean());
     // The stream advances. The target's position is already stored.
     transaction(&mut dispatcher, 2, 0..1);
     select(&mut dispatcher, 3, Close::Regular);
@@ -368,7 +368,7 @@ fn a_held_target_keeps_its_position_until_it_is_loaded() {
     let change = &last.targets[0];
     assert_eq!((change.previous.ahead.as_ref(), &change.next.ahead), (Some(&begin), &None));
     assert_eq!(last.loads[0].end.coordinate, last.next);
-    assert!(dispatcher.is_clean(false));
+    assert!(dispatcher.is_clean());
 }
 
 /// With more tables than Doris allows open transactions per database, epochs rotate through the tables until all are
@@ -392,7 +392,7 @@ fn an_epoch_loads_no_more_targets_than_doris_allows() {
         loaded.extend(record.loads.iter().map(|load| load.id.target));
         assert_eq!(loaded.len(), expected);
     }
-    while !dispatcher.is_clean(false) {
+    while !dispatcher.is_clean() {
         select(&mut dispatcher, 0, Close::Flush);
         assert!(dispatcher.close_epoch(None).unwrap());
         record(&mut dispatcher);

@@ -293,10 +293,21 @@ impl TablePreparer {
         Ok((facts, collations))
     }
 
-    /// Reads the comments of `tables` from the source and, if `sizes` is set, their estimated sizes.
-    pub(crate) async fn annotations(&self, tables: &[(&str, &str)], sizes: bool) -> Result<Annotations, PrepareError> {
+    /// Reads the comments of `tables` from the source.
+    pub(crate) async fn comments(&self, tables: &[(&str, &str)]) -> Result<Annotations, PrepareError> {
+        let with_sizes = false;
+        self.annotations(tables, with_sizes).await
+    }
+
+    /// Reads the comments and the estimated sizes of `tables` from the source.
+    pub(crate) async fn comments_and_sizes(&self, tables: &[(&str, &str)]) -> Result<Annotations, PrepareError> {
+        let with_sizes = true;
+        self.annotations(tables, with_sizes).await
+    }
+
+    async fn annotations(&self, tables: &[(&str, &str)], with_sizes: bool) -> Result<Annotations, PrepareError> {
         let mut connection = self.connection().await?;
-        let annotations = annotations::read(&mut connection, tables, sizes).await?;
+        let annotations = annotations::read(&mut connection, tables, with_sizes).await?;
         connection.close().await;
         Ok(annotations)
     }
@@ -358,7 +369,7 @@ impl TablePreparer {
         let Some(client) = self.client.as_deref().filter(|_| !targets.is_empty()) else { return Ok((0, false)) };
         let annotations = match annotations {
             Some(known) => known,
-            None => Arc::new(self.annotations(&[source.parts()], true).await?),
+            None => Arc::new(self.comments_and_sizes(&[source.parts()]).await?),
         };
         let pipeline = self.claims.as_ref().map_or(0, |ledger| ledger.claimant.pipeline);
         for NewRoute { sink: QualifiedName { database, table }, mode, .. } in &targets {

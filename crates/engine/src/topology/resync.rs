@@ -253,7 +253,7 @@ impl Topology {
             } else if request.refill && mode.replaces_by_key() && !whole {
                 if sweeps {
                     let reshaped = false;
-                    destination.add_sweep(Sweep::before(barrier.sequence.change, reshaped));
+                    destination.add_sweep(Sweep { reshaped, ..Sweep::before(barrier.sequence.change) });
                 }
                 let steps = if request.layout { vec![Step::Adopt, Step::Layout] } else { vec![Step::Adopt] };
                 destination.alter(steps, "resync");

@@ -36,7 +36,7 @@ impl Destination {
         let ShardRefill { is_scanned, next_sequence, missed_deletes, has_gap } = refill;
         let reshaped = true;
         self.interrupted = false;
-        self.add_sweep(Sweep { missed_deletes, has_gap, ..Sweep::before(next_sequence, reshaped) });
+        self.add_sweep(Sweep { missed_deletes, has_gap, reshaped, ..Sweep::before(next_sequence) });
 
         self.alter(vec![if is_scanned { Step::Reset } else { Step::Adopt }], cause.statement);
         if let DestinationState::Altering(change) = &mut self.state {

@@ -70,7 +70,7 @@ impl World {
             && topology.parked().next().is_none()
             && topology.all_resumable().next().is_none()
             && dispatcher.delivery().is_at_rest()
-            && dispatcher.is_clean(false)
+            && dispatcher.is_clean()
     }
 
     fn drain(&mut self) -> Checked {

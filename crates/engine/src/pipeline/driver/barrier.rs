@@ -79,7 +79,7 @@ impl Driver<'_> {
             self.pausing
                 && !dispatcher.is_inside()
                 && dispatcher.delivery().is_at_rest()
-                && dispatcher.is_clean(true)
+                && dispatcher.is_clean_except_altering()
                 && sink.memory() == 0,
         )
     }

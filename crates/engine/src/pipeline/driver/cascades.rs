@@ -32,10 +32,16 @@ pub(super) struct CascadeState {
 }
 
 impl CascadeState {
-    /// Logs the queued warning about unreplicated cascades, if its delay has passed or the run is ending.
-    pub(super) fn warn(&mut self, ends: bool, account: &Account) {
-        let due = self.unreported.take_if(|(_, since)| ends || since.elapsed() >= QUIET);
-        if let Some(warning) = due.and_then(|(unfollowed, _)| unfollowed.warning(account)) {
+    /// Logs the queued warning about unreplicated cascades, if its delay has passed.
+    fn warn_if_due(&mut self, account: &Account) {
+        if self.unreported.as_ref().is_some_and(|(_, since)| since.elapsed() >= QUIET) {
+            self.warn_now(account);
+        }
+    }
+
+    /// Logs the queued warning about unreplicated cascades.
+    pub(super) fn warn_now(&mut self, account: &Account) {
+        if let Some(warning) = self.unreported.take().and_then(|(unfollowed, _)| unfollowed.warning(account)) {
             tracing::warn!("{warning}");
         }
     }
@@ -98,7 +104,7 @@ impl Driver<'_> {
     /// changes are applied.
     pub(super) fn serve_cascades(&mut self) -> Result<(), RunError> {
         self.dispatcher.cascades_mut().set_time(unix_millis());
-        self.cascades.warn(false, self.dispatcher.topology().account());
+        self.cascades.warn_if_due(self.dispatcher.topology().account());
         if !self.dispatcher.cascades().has_suspects() {
             return Ok(());
         }
@@ -109,14 +115,23 @@ impl Driver<'_> {
         let (has_ended, repaired) = verifier.serve_rounds(stream, cascades.goal_since.is_some())?;
         self.session.cascades.add(has_ended.into(), repaired);
         self.lifecycle().apply_found()?;
-        if has_ended { self.save_suspects(false) } else { Ok(()) }
+        if has_ended { self.save_suspects() } else { Ok(()) }
     }
 
-    /// Saves the parent key values whose child rows may need a repair, if that set has changed.
-    ///
-    /// The values must be durable no later than the checkpoint that covers the parent change, and before a repair
-    /// overwrites the only copy of such a value in Doris.
-    pub(super) fn save_suspects(&mut self, at_once: bool) -> Result<(), RunError> {
+    /// Saves the parent key values whose child rows may need a repair, if that set has changed. They are durable no later
+    /// than the next checkpoint, which may cover the parent change.
+    pub(super) fn save_suspects(&mut self) -> Result<(), RunError> {
+        let at_once = false;
+        self.write_suspects(at_once)
+    }
+
+    /// Like [`Self::save_suspects`], but makes the values durable now, before a load can overwrite their only copy in Doris.
+    pub(super) fn save_suspects_now(&mut self) -> Result<(), RunError> {
+        let at_once = true;
+        self.write_suspects(at_once)
+    }
+
+    fn write_suspects(&mut self, at_once: bool) -> Result<(), RunError> {
         let Some(suspects) = self.dispatcher.cascades_mut().take_unsaved() else { return Ok(()) };
         Ok(self.store.set_suspects(self.era, &suspects, at_once)?)
     }

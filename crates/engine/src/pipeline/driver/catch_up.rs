@@ -217,7 +217,7 @@ impl Driver<'_> {
             self.dispatcher.undo_displacement(table);
         }
         if self.catch_up.is_running() {
-            if !self.dispatcher.catch_up_state().0 && !self.dispatcher.is_inside() && !self.shutdown.has_begun() {
+            if !self.dispatcher.can_catch_up() && !self.dispatcher.is_inside() && !self.shutdown.has_begun() {
                 self.lifecycle().settle_output()?;
                 if let Some(proof) = self.lifecycle().on_cursor(CursorId::CatchUp, pass::admit_statement) {
                     self.apply_held(CursorId::CatchUp, proof).await?;

@@ -229,7 +229,7 @@ impl Driver<'_> {
                     }
                 }
                 if let Some(hw) = hw.as_ref().filter(|_| !unlogged.is_empty()) {
-                    self.dispatcher.hold_chunk(chunk, true);
+                    self.dispatcher.hold_chunk(chunk);
                     self.xa.unlogged.wait(chunk, hw.clone(), unlogged);
                 }
                 if !self.dispatcher.chunk_read(chunk, ReadChunk { lw, rows, covered, hw }) {
@@ -250,7 +250,8 @@ impl Driver<'_> {
                 read_failed(&self.dispatcher, &self.session.board, table, &error.to_string());
                 if let Some(id) = id {
                     // The split failed, so a single reader reads the range chunk by chunk.
-                    self.chunks.end_cut(id, false);
+                    let is_split = false;
+                    self.chunks.end_cut(id, is_split);
                 }
                 if let Some(chunk) = chunk {
                     self.abandon_chunk(chunk);
@@ -386,7 +387,7 @@ impl Driver<'_> {
         let idle = self.workers.count().saturating_sub(self.workers.running());
         let mut ranges = 0usize;
         let mut first: Option<(GroupId, Arc<TableReader>, KeyRange, bool)> = None;
-        for (captured, id) in self.dispatcher.to_read(false) {
+        for (captured, id) in self.dispatcher.groups_to_read_in_chunks() {
             if self.chunks.failures.delays(id, now, || self.chunks.tables.values().any(|read| *read == id))
                 || self.chunks.altered.get(&id).is_some_and(|(_, until, _)| now < *until)
                 || self.dispatcher.waits_for_bulk_loads(id, |no| self.commits.stuck.contains_key(&no))

@@ -248,7 +248,7 @@ impl Driver<'_> {
             && self.dispatcher.make_room()?
         {
             if self.sink.is_visible_before_checkpoint() {
-                self.save_suspects(true)?;
+                self.save_suspects_now()?;
             }
             self.commits.send_uploads(&mut self.dispatcher, &mut self.sink, &mut self.verifier)?;
         }
@@ -370,7 +370,8 @@ impl Driver<'_> {
             SinkEvent::ColumnsChecked(result) => self.looked(result?)?,
             SinkEvent::TableChecked(id, changed) => {
                 if self.dispatcher.delivery().has(id) {
-                    self.looked_at(&changed, true)?;
+                    let is_recorded = true;
+                    self.looked_at(&changed, is_recorded)?;
                 }
             }
             SinkEvent::JobsChecked(Some(deadlock)) => break_deadlock(&self.dispatcher, deadlock)?,
@@ -394,7 +395,7 @@ impl Driver<'_> {
                         self.dispatcher.target_by_number(no).map(|t| (t.database.clone(), t.table.clone()))
                     })?;
                     let here = Subject::Record { epoch: record.epoch };
-                    self.save_suspects(false)?;
+                    self.save_suspects()?;
                     self.store_unanswered()?;
                     self.verifier.before_checkpoint(&record, &self.dispatcher).await;
                     self.hooks.at(Point::BeforeRecord, here).await?;
@@ -474,7 +475,7 @@ impl Driver<'_> {
         let idle = self.shutdown.has_begun()
             && !self.dispatcher.is_inside()
             && self.dispatcher.delivery().is_at_rest()
-            && self.dispatcher.is_clean(false)
+            && self.dispatcher.is_clean()
             && !self.dispatcher.has_events()
             && (self.shutdown.is_requested() || !self.dispatcher.topology().is_altering())
             && !self.sink.doris().is_some_and(|doris| doris.is_aborting())

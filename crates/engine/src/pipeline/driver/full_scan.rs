@@ -101,7 +101,7 @@ impl Driver<'_> {
         let merge = self.dispatcher.merge();
         let state = &mut self.chunks;
         let range = KeyRange::default();
-        for (table, id) in self.dispatcher.to_read(true) {
+        for (table, id) in self.dispatcher.groups_to_scan() {
             if state.in_one_piece.count() >= self.workers.count() {
                 return;
             }
@@ -212,8 +212,10 @@ impl Driver<'_> {
         }
         if !failure.is_transient() && !matches!(failure, JobError::OtherServer(_)) {
             // Each attempt after the scan has begun would lock the table and empty its targets again.
-            if let ((Some(code), text), Some((table, ..)), true) =
-                (explain(failure, false, &self.dispatcher, Some(id)), self.dispatcher.group(id), begun)
+            let locks_rows = false;
+            if let (Some(code), text) = explain(failure, locks_rows, &self.dispatcher, Some(id))
+                && let Some((table, ..)) = self.dispatcher.group(id)
+                && begun
             {
                 self.dispatcher.fail_table(table, code, &text);
                 return self.lifecycle().apply_found();

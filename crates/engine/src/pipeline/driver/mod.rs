@@ -344,7 +344,7 @@ impl<'r> Driver<'r> {
         }
         Tracking::of(&mut self).withdraw_watermarks_if_retired(&result).await;
         self.monitor.connection.close().await;
-        self.cascades.warn(true, self.dispatcher.topology().account());
+        self.cascades.warn_now(self.dispatcher.topology().account());
         self.warn_of_pending_cascades();
         self.dispatcher.finish_report();
         self.reporter.refresh_quarantines(&mut self.dispatcher);
@@ -411,7 +411,7 @@ impl Driver<'_> {
             }
             self.make_room()?;
             if self.sink.is_visible_before_checkpoint() && self.dispatcher.outputs().has_uploads() {
-                self.save_suspects(true)?;
+                self.save_suspects_now()?;
             }
             self.commits.send_uploads(&mut self.dispatcher, &mut self.sink, &mut self.verifier)?;
             self.deliver().await?;
@@ -425,8 +425,9 @@ impl Driver<'_> {
             }
             if self.is_finished().await? && !self.postpone_switch() {
                 self.check_before_stop().await;
-                self.report_snapshots(now, true)?;
-                self.announce_live(self.shutdown.is_patient());
+                self.report_snapshots(now)?;
+                let is_all_visible = self.shutdown.is_patient();
+                self.announce_live(is_all_visible);
                 self.restart_for_gtids()?;
                 if !self.shutdown.is_requested() {
                     Box::pin(Tracking::of(self).publish_last_watermarks()).await;
@@ -577,8 +578,11 @@ impl Driver<'_> {
                 self.reporter.freshness.began_at(self.dispatcher.position());
             }
             if let Some(changed) = self.dispatcher.proposed_change() {
-                let is_applied = self.lifecycle().evolve_in_place(&changed)?;
-                self.dispatcher.proposed(is_applied);
+                if self.lifecycle().evolve_in_place(&changed)? {
+                    self.dispatcher.proposal_applied();
+                } else {
+                    self.dispatcher.proposal_needs_pause();
+                }
                 // The table must not be parked with its new schema before the statement is passed.
                 turn.start = turn.start.saturating_sub(1);
                 continue;
@@ -668,8 +672,9 @@ impl Driver<'_> {
         }
         self.report_xa(now);
         self.pulse(now);
-        self.announce_live(false);
-        self.report_snapshots(now, false)
+        let is_all_visible = false;
+        self.announce_live(is_all_visible);
+        self.report_snapshots_if_due(now)
     }
 
     /// Does the work that is only allowed between transactions.

@@ -139,7 +139,8 @@ impl Reporter {
         let now = Instant::now();
         *from = table.snapshot_rows;
         *before = 0;
-        board.snapshots(|snapshots| snapshots.read(name.clone(), 0, false));
+        let is_complete = false;
+        board.snapshots(|snapshots| snapshots.read(name.clone(), 0, is_complete));
         board.proofs(|proofs| {
             [rows, 0].into_iter().for_each(|rows| proofs.reads.read(source.clone(), rows, now));
             proofs.reads.failed(source, why, now);
@@ -153,7 +154,8 @@ impl Reporter {
         if let Some((name, ..)) = self.reading.remove(&index) {
             board.proofs(|proofs| proofs.reads.ended(&name, Instant::now()));
             board.snapshots(|snapshots| {
-                snapshots.read(name, rows, true);
+                let is_complete = true;
+                snapshots.read(name, rows, is_complete);
                 snapshots.sample(Time::now());
             });
         }
@@ -336,11 +338,18 @@ impl Driver<'_> {
         at_end
     }
 
-    /// Updates the row counts of running snapshots, if an update is due or `asked` is set.
-    pub(super) fn report_snapshots(&mut self, now: Instant, asked: bool) -> Result<(), RunError> {
+    /// Calls [`Self::report_snapshots`], unless that was done recently.
+    pub(super) fn report_snapshots_if_due(&mut self, now: Instant) -> Result<(), RunError> {
+        if self.reporter.counted.is_some_and(|at| now.saturating_duration_since(at) < COUNT) {
+            return Ok(());
+        }
+        self.report_snapshots(now)
+    }
+
+    /// Updates the row counts of running snapshots.
+    pub(super) fn report_snapshots(&mut self, now: Instant) -> Result<(), RunError> {
         let Self { dispatcher, reporter, store, session, .. } = self;
-        let due = asked || reporter.counted.is_none_or(|at| now.saturating_duration_since(at) >= COUNT);
-        if !due || reporter.reading.is_empty() && dispatcher.is_live() {
+        if reporter.reading.is_empty() && dispatcher.is_live() {
             return Ok(());
         }
         let is_first = reporter.counted.replace(now).is_none();
@@ -394,7 +403,7 @@ impl Driver<'_> {
     /// Updates all shared status data, including the per-table status.
     pub(super) fn report_tables(&mut self, now: Instant) -> Result<(), RunError> {
         self.pulse(now);
-        self.report_snapshots(now, true)?;
+        self.report_snapshots(now)?;
         let reporter = &self.reporter;
         let board = &self.session.board;
         let mut tables = Tables::from(self.status());

@@ -62,7 +62,8 @@ impl Resumer {
                 topology.all_resumable().map(|stop| stop.target).filter(|no| topology.resumes_at_start(*no)).collect();
             add_request(run.store, ResumeRequest { targets, ..ResumeRequest::default() })?;
         }
-        self.read_resume_request(run, catch_up, false)
+        let is_ending = false;
+        self.read_resume_request(run, catch_up, is_ending)
     }
 
     pub(super) fn read_resume_request(

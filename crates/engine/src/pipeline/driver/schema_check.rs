@@ -39,11 +39,17 @@ impl Driver<'_> {
     /// whose transactions can still be aborted. One that could not be checked is checked again before its commit.
     pub(crate) fn looked(&mut self, checked: Checked) -> Result<(), RunError> {
         self.commits.looking = false;
-        checked.unconfirmed.keys().try_for_each(|table| note_held(&self.dispatcher, self.store, *table, true))?;
+        for table in checked.unconfirmed.keys() {
+            note_held(&self.dispatcher, self.store, *table, Commits::Held)?;
+        }
         if let Sink::Doris(doris) = &mut self.sink {
             checked.unconfirmed.into_iter().for_each(|(table, reason)| doris.hold_commits(table, reason));
         }
-        checked.changed.values().try_for_each(|changed| self.looked_at(changed, false))
+        let is_recorded = false;
+        for changed in checked.changed.values() {
+            self.looked_at(changed, is_recorded)?;
+        }
+        Ok(())
     }
 
     /// Handles the description of one table. `is_recorded` says whether a checkpoint already lists its loads.
@@ -74,8 +80,15 @@ impl Driver<'_> {
             self.sink.expect(changed);
         }
         failed.into_iter().try_for_each(|(no, reason)| self.fail(no, StopReason::TargetChanged, reason))?;
-        if is_recorded { note_held(&self.dispatcher, self.store, changed.matter, false) } else { Ok(()) }
+        if is_recorded { note_held(&self.dispatcher, self.store, changed.matter, Commits::Checked) } else { Ok(()) }
     }
+}
+
+/// Whether a table's commits wait for its column check.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Commits {
+    Held,
+    Checked,
 }
 
 /// Stores whether a table has a load that a restart would commit without its check.
@@ -83,8 +96,9 @@ fn note_held(
     dispatcher: &Dispatcher,
     store: &mut DynStore<'_>,
     table: TableRole,
-    is_held: bool,
+    commits: Commits,
 ) -> Result<(), RunError> {
+    let is_held = commits == Commits::Held;
     let before: BTreeSet<TargetNo> = store.metadata(MetadataKey::HeldCommits)?.unwrap_or_default();
     let own = dispatcher.targets().filter(|it| it.mode == TableMode::Upsert && TableRole::Target(it.lane()) == table);
     let own = own.map(|it| it.no).filter(|no| !is_held || dispatcher.delivery().has_uncommitted(*no)).collect();

@@ -26,7 +26,8 @@ impl Driver<'_> {
         }
 
         let committing = self.sink.doris().map_or(0, |doris| doris.committing().count());
-        let awaited = match self.sink.doris().and_then(|doris| doris.outage(true, now)) {
+        let reports_single_tables = true;
+        let awaited = match self.sink.doris().and_then(|doris| doris.outage(reports_single_tables, now)) {
             Some((_, reason)) => format!("Doris ({reason})"),
             None if self.dispatcher.is_inside() => "the end of the source's open transaction".to_owned(),
             None if committing == 1 => "Doris to commit 1 load".to_owned(),

@@ -106,7 +106,7 @@ impl Driver<'_> {
                 return true;
             }
             let Some(xid) = dispatcher.prepared_for(table, waiting.seen.iter()) else {
-                dispatcher.hold_chunk(*chunk, false);
+                dispatcher.release_chunk(*chunk);
                 return false;
             };
             if now.duration_since(*waiting.since.get_or_insert(now)) < UNLOGGED_TIMEOUT {

@@ -265,7 +265,8 @@ impl Tables {
 
     /// Calls `Topology::wants_barrier`. The model also creates its tables at a barrier.
     pub fn wants_barrier(&self, here: Option<&Position>) -> bool {
-        self.0.wants_barrier(here, true) || self.0.creatable(here).next().is_some()
+        let may_add = true;
+        self.0.wants_barrier(here, may_add) || self.0.creatable(here).next().is_some()
     }
 
     /// Calls `Topology::is_busy`.

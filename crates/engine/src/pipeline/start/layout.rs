@@ -134,12 +134,10 @@ pub(super) fn patience(config: &Config, state: &StoredState, past: StartMode) ->
         return Patience::default();
     }
     let atomic = BTreeSet::from_iter(state.targets.iter().filter(|t| doris.is_atomic(&t.sink.0)).map(|t| &t.source));
-    let tables = |is_atomic| {
-        BTreeSet::from_iter(
-            state.targets.iter().filter(|t| atomic.contains(&t.source) == is_atomic).map(|t| t.sink_name()),
-        )
-    };
-    Patience::new(tables(false).difference(&tables(true)).cloned().collect())
+    let (in_atomic, others): (Vec<_>, Vec<_>) = state.targets.iter().partition(|t| atomic.contains(&t.source));
+    let required = BTreeSet::from_iter(in_atomic.into_iter().map(StoredTarget::sink_name));
+    let optional = others.into_iter().map(StoredTarget::sink_name).filter(|table| !required.contains(table));
+    Patience::new(optional.collect())
 }
 
 /// Restores the topology from the stored state.
@@ -233,7 +231,8 @@ impl Layout {
             let lacks =
                 more && *partial_row_images && !plan.tables.iter().any(|t| t.is_whole() && t.is_source_of(target));
             if lacks || found.emptied.contains(&target.target) {
-                *state = restarted(target.mode, state, false);
+                let is_empty = false;
+                *state = restarted(target.mode, state, is_empty);
             }
         }
         if store.was_emptied()? {
@@ -270,7 +269,8 @@ impl Layout {
         let mut left: BTreeSet<TargetNo> = routing.targets.iter().filter(is_left).map(|t| t.target).collect();
         let new: Vec<StoredTarget> = survey.new_targets().filter(|t| !left.contains(&t.target)).cloned().collect();
         let sources: Vec<(&str, &str)> = new.iter().map(|t| (&*t.source.0, &*t.source.1)).collect();
-        let annotations = annotations::read(control, &sources, true)
+        let with_sizes = true;
+        let annotations = annotations::read(control, &sources, with_sizes)
             .await
             .map_err(|e| RunError::retryable(format!("cannot read the comments of the source's tables: {e}")))?;
         let Survey { plan, pending, former, .. } = survey;

@@ -63,12 +63,13 @@ impl Rehearsal<'_> {
     fn next_event(&self) -> Option<TableEvent> {
         let topology = &self.topology;
         let here = Some(&self.end);
-        if topology.wants_barrier(here, true) {
+        let may_add = true;
+        if topology.wants_barrier(here, may_add) {
             return Some(TableEvent::Barrier(Barrier {
                 proof: AllCommitted::when(true)?,
                 here: here.cloned(),
                 offset: self.stream.clone(),
-                may_add: true,
+                may_add,
                 skips_snapshot: self.preparer.config.snapshot.mode == SnapshotMode::Never,
                 sequence: NextNumbers { scan_row: self.sequence(), change: self.sequence() },
                 always_swept: Arc::default(),

@@ -111,7 +111,7 @@ fn place(
     };
     let state = recovered.get_mut(&target.no).filter(|_| !plan.is_idle())?;
     *state = plan.state(target.mode, state.clone());
-    let sweep = sweep.then(|| Sweep::before(first_number(era), true));
+    let sweep = sweep.then(|| Sweep::after_reshape(first_number(era)));
     Some(Ok(TargetPlan {
         state: state.clone(),
         reread: plan.read != Read::No,

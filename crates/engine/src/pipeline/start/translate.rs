@@ -21,6 +21,15 @@ use crate::source::{ScanError, SourceServer};
 const TRIES: u32 = 30;
 const PAUSE: Duration = Duration::from_millis(100);
 
+/// What a stored position marks.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Place {
+    /// The end of a transaction.
+    Boundary,
+    /// The start of a partly delivered transaction.
+    PartialStart,
+}
+
 /// All stored positions that are transaction boundaries.
 pub(super) fn offsets(of: &mut Relocation) -> impl Iterator<Item = &mut SourceOffset> {
     let targets = of.targets.values_mut().filter_map(|state| state.ahead.as_mut()).map(|ahead| &mut ahead.passed);
@@ -93,15 +102,15 @@ pub(super) async fn to_mariadb(
 
     to.notes.values_mut().for_each(|notes| drop(notes.since.take_if(|since| stored.stream.passed.is_superset(since))));
     let known: BTreeMap<&Position, &GtidsAt> = stored.history.gtids.iter().map(|at| (&at.position, at)).collect();
-    // The positions to translate, each with whether it is the start of a partly delivered transaction.
-    let mut needed: Vec<(Position, bool)> =
-        offsets(&mut to).filter_map(|at| Some((at.place()?.position.clone(), false))).collect();
-    needed.extend(partial_starts(&mut to).map(|start| (start.clone(), true)));
+    // The positions to translate.
+    let mut needed: Vec<(Position, Place)> =
+        offsets(&mut to).filter_map(|at| Some((at.place()?.position.clone(), Place::Boundary))).collect();
+    needed.extend(partial_starts(&mut to).map(|start| (start.clone(), Place::PartialStart)));
     needed.sort_unstable();
     needed.dedup();
-    let want = |(position, is_start): &(Position, bool)| match (known.get(position)?, is_start) {
-        (at, false) => at.state.parse().ok().map(Wanted::After),
-        (at, true) => at.next.as_ref()?.parse().ok().map(Wanted::Start),
+    let want = |(position, kind): &(Position, Place)| match (known.get(position)?, kind) {
+        (at, Place::Boundary) => at.state.parse().ok().map(Wanted::After),
+        (at, Place::PartialStart) => at.next.as_ref()?.parse().ok().map(Wanted::Start),
     };
     let Some(wanted) = needed.iter().map(want).collect::<Option<Vec<_>>>() else {
         let text = "the source is a different server, and the GTIDs of the last checkpoint are not known";
@@ -132,14 +141,14 @@ pub(super) async fn to_mariadb(
     };
     let new: BTreeMap<_, _> = needed.iter().cloned().zip(found).collect();
     for offset in offsets(&mut to) {
-        let place = offset.place().and_then(|old| new.get(&(old.position.clone(), false)));
+        let place = offset.place().and_then(|old| new.get(&(old.position.clone(), Place::Boundary)));
         place.into_iter().for_each(|place| *offset = SourceOffset::Position(place.clone()));
     }
     for start in partial_starts(&mut to) {
-        new.get(&(start.clone(), true)).into_iter().for_each(|place| *start = place.position.clone());
+        new.get(&(start.clone(), Place::PartialStart)).into_iter().for_each(|place| *start = place.position.clone());
     }
     let mut gtids: BTreeMap<Position, GtidsAt> = BTreeMap::new();
-    for ((old, is_start), place) in &new {
+    for ((old, kind), place) in &new {
         let Some(old) = known.get(old) else { continue };
         // Omit accepted GTIDs, which the new server never had, so that the next failover does not search for them.
         let state: MariaGtidList = old
@@ -150,7 +159,8 @@ pub(super) async fn to_mariadb(
             .filter(|gtid| !accepted.contains(*gtid))
             .collect();
         let at = || GtidsAt { position: place.position.clone(), state: state.to_string(), next: None };
-        gtids.entry(place.position.clone()).or_insert_with(at).next = old.next.clone().filter(|_| *is_start);
+        gtids.entry(place.position.clone()).or_insert_with(at).next =
+            old.next.clone().filter(|_| *kind == Place::PartialStart);
     }
     to.history.gtids = gtids.into_values().collect();
     tracing::info!(position = %to.stream.passed, "found the last checkpoint in this server's binlog by its GTIDs");

@@ -131,7 +131,7 @@ impl World {
     fn reshape(&mut self, source: &str) -> Vec<TableWrite> {
         let upsert = self.served(source).into_iter().find(|(_, it)| it.mode == TableMode::Upsert && !it.is_reset());
         let Some((no, destination)) = upsert else { return Vec::new() };
-        let sweep = (!destination.is_held()).then(|| Sweep::before(self.sequence + 1, true));
+        let sweep = (!destination.is_held()).then(|| Sweep::after_reshape(self.sequence + 1));
         let steps = Vec::from_iter(sweep.is_none().then_some(Step::Create));
         let state = TargetState { may_hold_more: sweep.is_some(), ..TargetState::default() };
         let plans = vec![(no, Ok(TargetPlan { steps, reread: true, sweep, state, ..TargetPlan::default() }))];

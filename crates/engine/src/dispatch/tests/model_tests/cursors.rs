@@ -28,7 +28,7 @@ impl World {
                 dispatcher.event(&raw)?;
             }
             if dispatcher.proposed_change().is_some() {
-                dispatcher.proposed(false);
+                dispatcher.proposal_needs_pause();
                 dispatcher.resume()?;
             }
             while let Some((event, _)) = self.dispatcher.next_event() {
@@ -100,7 +100,7 @@ impl World {
         if self.pass.is_none() {
             return Ok(());
         }
-        if !self.dispatcher.catch_up_state().0 && !self.dispatcher.is_inside() {
+        if !self.dispatcher.can_catch_up() && !self.dispatcher.is_inside() {
             self.settle_output()?;
             self.on_catch_up_cursor(Self::apply_past_statement)?;
         }
@@ -150,7 +150,7 @@ impl World {
         }
         dispatcher.drain_encoders()?;
         dispatcher.supersede_checkpoint();
-        let is_settled = dispatcher.delivery.is_at_rest() && dispatcher.is_clean(true);
+        let is_settled = dispatcher.delivery.is_at_rest() && dispatcher.is_clean_except_altering();
         let is_committed = is_settled || dispatcher.holds_only_committed() || dispatcher.awaits_only_late();
         if is_committed && dispatcher.is_ready_for_held() { self.apply_held("statement") } else { Ok(()) }
     }

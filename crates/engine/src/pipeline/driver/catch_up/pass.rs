@@ -110,8 +110,8 @@ impl Driver<'_> {
     /// Whether the pass needs its next batch, and whether it has events that may be processed now.
     pub(crate) fn catch_up_wants(&self) -> (bool, bool) {
         let Some(pass) = &self.catch_up.pass else { return (false, false) };
-        let (is_free, is_paused) = self.dispatcher.catch_up_state();
-        let has_backlog = is_paused || !pass.backlog.is_empty();
+        let is_free = self.dispatcher.can_catch_up();
+        let has_backlog = self.dispatcher.catch_up_has_unfinished_event() || !pass.backlog.is_empty();
         // A quarter of the memory is left for the main cursor's next transactions.
         let may_begin = || !self.is_closing() && self.output_bytes() < (self.limits.output / 4).saturating_mul(3);
         let may_read =
@@ -127,7 +127,7 @@ impl Driver<'_> {
             process_past_events(run, &mut pass, yields)?;
             run.dispatcher.collect_encoded()
         });
-        if pass.backlog.is_empty() && !self.dispatcher.catch_up_state().1 {
+        if pass.backlog.is_empty() && !self.dispatcher.catch_up_has_unfinished_event() {
             pass.backlog = Events::default();
             pass.memory = None;
         }
@@ -232,9 +232,9 @@ impl CatchUp {
             .chain(questioned.iter().copied())
             .map(|table| self.discards.get(&run.dispatcher.qualified_name(table).ok()?).map(|(count, _)| *count))
             .max();
-        let (is_free, is_paused) = run.dispatcher.catch_up_state();
         let Some(pass) = &mut self.pass else { return Ok(()) };
-        if is_free && (is_paused || !pass.backlog.is_empty()) {
+        if run.dispatcher.can_catch_up() && (run.dispatcher.catch_up_has_unfinished_event() || !pass.backlog.is_empty())
+        {
             pass.active = now;
         }
         if run.dispatcher.is_rereading() {
@@ -290,8 +290,11 @@ fn process_past_events(run: &mut Lifecycle<'_>, pass: &mut Pass, yields: bool) -
             run.dispatcher.handle_event(raw)?
         };
         if let Some(changed) = run.dispatcher.proposed_change() {
-            let is_applied = run.evolve_in_place(&changed)?;
-            run.dispatcher.proposed(is_applied);
+            if run.evolve_in_place(&changed)? {
+                run.dispatcher.proposal_applied();
+            } else {
+                run.dispatcher.proposal_needs_pause();
+            }
             // The table must not be parked with its new schema before the statement is passed.
             turn.start = turn.start.saturating_sub(1);
             continue;

@@ -196,7 +196,8 @@ impl Background {
         for id in self.removals.due(Instant::now(), is_next) {
             let Some(removal) = first.get(&id).copied().cloned() else { continue };
             let preparer = Arc::clone(preparer);
-            let stored = store.lease().map(|lease| lease.write_soon(false));
+            let force = false;
+            let stored = store.lease().map(|lease| lease.write_soon(force));
             let what = format!("cannot remove the rows of {} from {} yet", removal.source, removal.table);
             self.removals.spawn(id, async move {
                 if let Some(stored) = stored {

@@ -95,7 +95,7 @@ async fn copy_all(preparer: Arc<TablePreparer>, client: Arc<DorisClient>, jobs: 
     let mut ended = Ended::default();
     let sources: Vec<_> = jobs.iter().map(|job| (&*job.source.database, &*job.source.table)).collect();
     let timed_out = |_| Err(PrepareError::Later("timed out".to_owned()));
-    let annotations = match timeout(TIMEOUT, preparer.annotations(&sources, false)).await.unwrap_or_else(timed_out) {
+    let annotations = match timeout(TIMEOUT, preparer.comments(&sources)).await.unwrap_or_else(timed_out) {
         Ok(annotations) => annotations,
         Err(error) => {
             let reason =

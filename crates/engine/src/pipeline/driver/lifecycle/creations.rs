@@ -141,7 +141,7 @@ async fn claim(
     let sources = BTreeSet::from_iter(wanted.iter().map(|it| (&*it.source.database, &*it.source.table)));
     let mut annotations = None;
     if sources.len() > 1
-        && let Ok(Ok(all)) = timeout(SOURCE_TIMEOUT, preparer.annotations(&Vec::from_iter(sources), true)).await
+        && let Ok(Ok(all)) = timeout(SOURCE_TIMEOUT, preparer.comments_and_sizes(&Vec::from_iter(sources))).await
     {
         annotations = Some(Arc::new(all));
     }

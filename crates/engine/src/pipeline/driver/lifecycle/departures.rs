@@ -26,7 +26,8 @@ impl Lifecycle<'_> {
         let Some((name, departed)) = due.map(|(name, departed)| (name.clone(), departed.clone())) else {
             return Ok(());
         };
-        self.depart(&name, &departed, true, proof)
+        let is_gone = true;
+        self.depart(&name, &departed, is_gone, proof)
     }
 
     /// `seen` is what the statement itself does. Unless the table is `gone`, the statement gives its name to another one.

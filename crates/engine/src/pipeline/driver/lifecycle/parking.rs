@@ -62,7 +62,8 @@ impl Lifecycle<'_> {
             && self.dispatcher.outputs().has_uploads()
             && let Some(suspects) = self.dispatcher.cascades_mut().take_unsaved()
         {
-            self.store.set_suspects(self.era, &suspects, true)?;
+            let at_once = true;
+            self.store.set_suspects(self.era, &suspects, at_once)?;
         }
         self.commits.send_uploads(self.dispatcher, self.sink, self.verifier)
     }
@@ -106,7 +107,8 @@ impl Lifecycle<'_> {
             self.apply_one(TableEvent::ChangedInPlace { schema: spec.schema, notes: Box::new(notes) })?;
         }
         self.dispatcher.park_at(table, offset);
-        self.reconfigure(states, false)?;
+        let reread = false;
+        self.reconfigure(states, reread)?;
         let targets = self.dispatcher.target_indexes(table);
         targets.iter().for_each(|index| self.dispatcher.outputs_mut().write_off(*index));
         let gone = self.dispatcher.regroup(table, &targets);

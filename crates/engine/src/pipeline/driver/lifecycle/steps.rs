@@ -184,7 +184,8 @@ impl Lifecycle<'_> {
             let hooks = self.hooks.clone();
             let preparer = Arc::clone(self.preparer);
             let source = self.dispatcher.topology().source_of(no)?.clone();
-            let stored = self.store.lease().map(|lease| lease.write_soon(false));
+            let force = false;
+            let stored = self.store.lease().map(|lease| lease.write_soon(force));
             let destination = self.dispatcher.topology().destination(no)?;
             let reset = self
                 .sink
@@ -206,7 +207,7 @@ impl Lifecycle<'_> {
                 // is optional.
                 if work.may_create()
                     && let Ok(Ok(all)) =
-                        timeout(SOURCE_TIMEOUT, preparer.annotations(&[(&source.database, &source.table)], true)).await
+                        timeout(SOURCE_TIMEOUT, preparer.comments_and_sizes(&[(&source.database, &source.table)])).await
                 {
                     names.annotate(&mut work.layout, all.get(&source));
                 }
