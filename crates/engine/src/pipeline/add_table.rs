@@ -204,9 +204,8 @@ impl TablePreparer {
             let may_replace = self.config.table_rules.capture().replaces && table.shard(sink).is_none();
             let Some(client) = self.client.as_ref().filter(|_| may_replace) else { continue };
             let observed = Observed::read(client, sink).await.map_err(crate::sink::unanswered)?;
-            match (Target { config: &self.config, spec: &table, notes: &notes, sink, mode: *mode })
-                .replacement(&observed)?
-            {
+            let target = Target { config: &self.config, spec: &table, notes: &notes, sink, mode: *mode };
+            match target.replacement(&observed)? {
                 Some(Decision::Reject { code, why }) => return Err(code.refused(why).into()),
                 Some(Decision::Replace { columns, further_keys, .. }) => {
                     notes.adopt_key(sink, further_keys);
@@ -272,8 +271,7 @@ impl TablePreparer {
         }
         let is_mariadb = connection.version().is_mariadb();
         connection.close().await;
-        let ends = facts.definitions.values().flatten().map(|found| found.log_end.clone());
-        let end = ends.reduce(|_, last| last);
+        let end = facts.definitions.values().flatten().next_back().map(|found| found.log_end.clone());
         if let Some((from, to)) = question.at.as_ref().zip(end.as_ref()).filter(|(at, end)| at < end) {
             let unfit = match altered_after_rows(self.server(), is_mariadb, self.case, &question.definitions, from, to)
                 .await

@@ -178,7 +178,9 @@ impl StartClaims {
                 "retiring an earlier pipeline with the same name and source"
             );
             let done = retire(&self.client, pipeline).await?;
-            done.warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
+            for warning in &done.warnings {
+                tracing::warn!("{warning}");
+            }
             self.keep_unfinished(pipeline).await?;
         }
         if self.acquire().await?.is_empty() {

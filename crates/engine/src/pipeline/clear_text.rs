@@ -79,7 +79,9 @@ async fn search(
                 _ if column.key && is_old => format!("DROP TABLE {name} FORCE"),
                 _ => format!("ALTER TABLE {name} DROP COLUMN {}", quote_name(&column.name)),
             };
-            found.extend(has_any.then(|| (format!("{database}.{table}"), fix)));
+            if has_any {
+                found.push((format!("{database}.{table}"), fix));
+            }
         }
     }
     Ok(found)

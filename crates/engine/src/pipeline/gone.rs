@@ -113,13 +113,19 @@ impl Departure {
         // Do not move the rows if an earlier shard had the new name: its rows or deletes could have higher sequence
         // numbers than the moved rows.
         if renewal.gone || !renewal.columns.is_empty() || renewal.statement != statement {
-            self.removals.iter_mut().for_each(|removal| removal.heir = None);
+            for removal in &mut self.removals {
+                removal.heir = None;
+            }
             return Ok(None);
         }
-        let source =
-            self.removals.first().map(|it| store.renewal(&it.source.database, &it.source.table)).transpose()?.flatten();
-        renewal.altered |= source.is_some_and(|source| source.altered);
-        kept_up_to.iter().for_each(|up_to| renewal.notes.keep_rows(*up_to));
+        if let Some(Removal { source, .. }) = self.removals.first()
+            && let Some(old) = store.renewal(&source.database, &source.table)?
+        {
+            renewal.altered |= old.altered;
+        }
+        if let Some(up_to) = kept_up_to {
+            renewal.notes.keep_rows(*up_to);
+        }
         renewal.notes.keeps_deleted = config.keeps_deleted((&heir.database, &heir.table), case);
         for Removal { table, heir, .. } in &self.removals {
             if !renewal.owns(table) {

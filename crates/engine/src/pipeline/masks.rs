@@ -66,7 +66,7 @@ impl MaskCopier {
         ancestry.before_gap = columns;
         ancestry.needs_consent = false;
         let is_exposed = exposures.iter().any(|exposure| exposure.source == *source);
-        ancestry.clean = protection.hidden().into_iter().filter(|_| !is_exposed).collect();
+        ancestry.clean = if is_exposed { Vec::new() } else { protection.hidden().into_iter().collect() };
         let targets = config.routes.targets(table.0, table.1, case);
         self.queue(config, TARGET, source, &ancestry, targets.into_iter().map(|target| target.database));
     }
@@ -115,7 +115,9 @@ impl MaskCopier {
     pub(crate) fn tick(&mut self, client: &Arc<DorisClient>, now: Instant) {
         if let Some(failed) = self.writing.try_next() {
             self.failed_at = (!failed.is_empty()).then_some(now);
-            failed.into_iter().for_each(|(database, rows)| self.waiting.entry(database).or_default().extend(rows));
+            for (database, rows) in failed {
+                self.waiting.entry(database).or_default().extend(rows);
+            }
         }
         let is_due = self.failed_at.is_none_or(|at| now.saturating_duration_since(at) >= RETRY);
         if is_due && self.writing.is_empty() && !self.waiting.is_empty() {
@@ -134,7 +136,9 @@ async fn write(client: Arc<DorisClient>, all: Rows) -> Rows {
             reason = chain(&e),
             "cannot record the hidden columns in ms_claims; after a lost state, check that the configuration has their present names"
         );
-        failed.extend(e.is_retryable().then_some((database, rows)));
+        if e.is_retryable() {
+            failed.insert(database, rows);
+        }
     }
     failed
 }

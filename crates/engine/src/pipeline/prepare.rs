@@ -71,7 +71,9 @@ pub(crate) async fn unfit_targets(
         let Some(found) = answer else { continue };
         let notes = &pending.notes(&target.source.0, &target.source.1);
         let planned = Target { config, spec, notes, sink: (database, &visible), mode: target.mode };
-        unfit.extend(changed_in_doris(&planned, table, found.as_ref())?.map(|why| (target.target, why)));
+        if let Some(why) = changed_in_doris(&planned, table, found.as_ref())? {
+            unfit.push((target.target, why));
+        }
         if spec.shard((database, table)).is_some() {
             merged.insert(&target.sink, found);
         }

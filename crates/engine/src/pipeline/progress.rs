@@ -61,7 +61,8 @@ pub(super) async fn tell(observer: Observer, terminal: bool) -> Infallible {
             }
             bar.set_message(one_line(&board.overview().progress_line(Time::now())).into_owned());
             bar.tick();
-        } else if core::mem::replace(&mut phase, summary.state) != phase {
+        } else if summary.state != phase {
+            phase = summary.state;
             told = Instant::now();
         } else if told.elapsed() >= every(phase) {
             told = Instant::now();

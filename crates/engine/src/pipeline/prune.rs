@@ -99,7 +99,9 @@ async fn without_targets(
     let mut existing = BTreeMap::new();
     for database in databases {
         match ledger.prune(&database).await {
-            Ok(names) => drop(existing.insert(database, names)),
+            Ok(names) => {
+                existing.insert(database, names);
+            }
             Err(reason) => tracing::warn!(database, %reason, "cannot remove the records of dropped tables"),
         }
     }

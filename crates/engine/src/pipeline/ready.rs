@@ -44,8 +44,11 @@ pub(super) async fn wait(
         };
         let refused = match checked {
             Ok(checked) => {
-                [Side::Source, Side::Doris].into_iter().for_each(|side| board.connected(side));
-                checked.warnings().iter().for_each(|warning| tracing::warn!("{warning}"));
+                board.connected(Side::Source);
+                board.connected(Side::Doris);
+                for warning in checked.warnings() {
+                    tracing::warn!("{warning}");
+                }
                 return Ok(());
             }
             Err(refused) => refused,

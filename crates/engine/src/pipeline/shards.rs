@@ -60,7 +60,9 @@ pub(super) async fn prepare(
     unfit: &mut Vec<(usize, String)>,
 ) -> Result<u32, RunError> {
     let mut tables: BTreeMap<_, Vec<&PlannedShard<'_>>> = BTreeMap::new();
-    shards.iter().for_each(|shard| tables.entry((&shard.plan.database, &shard.plan.table)).or_default().push(shard));
+    for shard in shards {
+        tables.entry((&shard.plan.database, &shard.plan.table)).or_default().push(shard);
+    }
     let mut floor = 0;
     for ((database, table), new) in tables {
         let found = client.find_table(database, table).await.map_err(crate::sink::unanswered)?;

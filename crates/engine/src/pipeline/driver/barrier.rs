@@ -27,7 +27,9 @@ impl Driver<'_> {
     /// Applies the table events found at startup, then adds and resyncs the tables that are ready. No pause is needed,
     /// because no binlog event has been read yet.
     pub(crate) fn begin(&mut self, events: Vec<TableEvent>) -> Result<(), RunError> {
-        events.into_iter().try_for_each(|event| self.lifecycle().apply(event))?;
+        for event in events {
+            self.lifecycle().apply(event)?;
+        }
         // The start has committed these loads, and a column that they lack may have its name back by now.
         for no in self.store.metadata::<Vec<TargetNo>>(MetadataKey::HeldCommits)?.unwrap_or_default() {
             self.lifecycle().apply(TableEvent::Doubted(no))?;
@@ -57,9 +59,12 @@ impl Driver<'_> {
         if self.dispatcher.topology().has_pending() {
             let slow = slow::unaffected_by_barrier(&self.lifecycle());
             let stuck = self.commits.stuck_lanes(&self.dispatcher, slow);
-            let targets =
-                self.dispatcher.targets().take_while(|_| !stuck.is_empty()).filter(|t| stuck.contains(&t.lane()));
-            let tables = targets.filter_map(|t| self.dispatcher.qualified_name(t.source).ok()).collect();
+            let tables = if stuck.is_empty() {
+                BTreeSet::new()
+            } else {
+                let targets = self.dispatcher.targets().filter(|t| stuck.contains(&t.lane()));
+                targets.filter_map(|t| self.dispatcher.qualified_name(t.source).ok()).collect()
+            };
             self.lifecycle().apply(TableEvent::Stuck(tables))?;
         }
         let wants_barrier = !self.background.postpones_barrier()
@@ -102,7 +107,7 @@ impl Driver<'_> {
                             && (self.dispatcher.statement_awaits_commits() || are_late_tables_stuck(&self.dispatcher))),
             )
         });
-        if let Some(proof) = proof.filter(|_| may_change) {
+        if may_change && let Some(proof) = proof {
             if self.dispatcher.statement_awaits_commits() {
                 self.apply_held(CursorId::Main, proof).await?;
             } else {
@@ -144,10 +149,14 @@ impl Driver<'_> {
     pub(super) fn advance_changes(&mut self, now: Instant) -> Result<(), RunError> {
         if self.pausing || !self.stream.backlog.is_empty() {
             // Restart the timeout: the DDL statement that a table's readers wait for may still be far ahead in the binlog.
-            self.chunks.altered.values_mut().for_each(|(since, ..)| *since = now);
+            for (since, ..) in self.chunks.altered.values_mut() {
+                *since = now;
+            }
         }
         let seconds = unix_seconds();
-        while let Some(no) = self.dispatcher.topology().due_retry(seconds).filter(|_| !self.shutdown.has_begun()) {
+        while !self.shutdown.has_begun()
+            && let Some(no) = self.dispatcher.topology().due_retry(seconds)
+        {
             self.lifecycle().apply(TableEvent::Retry(no))?;
         }
         self.background.is_due = true;
@@ -176,8 +185,12 @@ impl Driver<'_> {
 /// Whether a barrier would leave out every table with postponed loads. It waits for bulk loads, without a pause.
 fn are_late_tables_stuck(dispatcher: &Dispatcher) -> bool {
     let late = dispatcher.delivery().late_lanes();
+    if late.is_empty() {
+        return true;
+    }
+
     let topology = dispatcher.topology();
-    let mut targets = dispatcher.targets().take_while(|_| !late.is_empty()).filter(|t| late.contains(&t.lane()));
+    let mut targets = dispatcher.targets().filter(|t| late.contains(&t.lane()));
     targets.all(|t| topology.source_of(t.no).is_ok_and(|name| topology.misses_barriers(name)))
 }
 
@@ -185,6 +198,7 @@ impl CommitState {
     /// The Doris tables with postponed loads that Doris does not accept, or that are among the `slow` ones.
     fn stuck_lanes(&self, dispatcher: &Dispatcher, slow: BTreeSet<TargetNo>) -> BTreeSet<TargetNo> {
         let delivery = dispatcher.delivery();
-        &delivery.late_lanes() & &self.refused.keys().map(|no| delivery.lane(*no)).chain(slow).collect()
+        let failing: BTreeSet<TargetNo> = self.refused.keys().map(|no| delivery.lane(*no)).chain(slow).collect();
+        delivery.late_lanes().intersection(&failing).copied().collect()
     }
 }

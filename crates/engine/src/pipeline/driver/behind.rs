@@ -28,10 +28,15 @@ const SILENT: &str = "no response";
 impl CommitState {
     /// Clears the retry state of every target with rows in a load that Doris has now committed.
     pub(super) fn accepted(&mut self, target: &AttachedTarget, parts: impl Iterator<Item = LoadId>) {
-        if !self.refused.is_empty()
-            && parts.filter_map(|part| self.refused.remove(&part.target)).count() > 0
-            && self.refused.len() < NAMED
-        {
+        if self.refused.is_empty() {
+            return;
+        }
+
+        let mut was_refused = false;
+        for part in parts {
+            was_refused |= self.refused.remove(&part.target).is_some();
+        }
+        if was_refused && self.refused.len() < NAMED {
             tracing::info!(table = target.name(), "Doris accepts loads of this table again");
         }
     }
@@ -84,10 +89,9 @@ impl Driver<'_> {
         if stuck.is_empty() {
             return Ok(());
         }
-        stuck
-            .iter()
-            .filter_map(|stuck| stuck.reason.as_deref())
-            .for_each(|reason| self.commits.schedule.refused(reason));
+        for reason in stuck.iter().filter_map(|stuck| stuck.reason.as_deref()) {
+            self.commits.schedule.refused(reason);
+        }
         if let Sink::Doris(doris) = &mut self.sink {
             let dispatcher = &self.dispatcher;
             // Their transactions and slots may be what the stuck load waits for.
@@ -158,10 +162,12 @@ impl Driver<'_> {
     /// Fails every target that has rows in a load.
     fn fail_load(&mut self, id: LoadId, text: &str) -> Result<(), RunError> {
         let parts: Vec<LoadId> = self.dispatcher.delivery().parts(id).collect();
-        parts.into_iter().try_for_each(|part| match self.dispatcher.target_by_number(part.target) {
-            Some(_) => self.fail(part.target, StopReason::LoadRefused, text.to_owned()),
-            None => Ok(()),
-        })
+        for part in parts {
+            if self.dispatcher.target_by_number(part.target).is_some() {
+                self.fail(part.target, StopReason::LoadRefused, text.to_owned())?;
+            }
+        }
+        Ok(())
     }
 
     /// Quarantines a target whose Doris table rejects its rows, or stops the run.
@@ -174,7 +180,7 @@ impl Driver<'_> {
         let Some(index) = self.dispatcher.find_target(no) else { return Ok(()) };
         // The target may already have been postponed while it was only slow.
         let is_postponed = self.dispatcher.postpone_loads(no).is_some() || self.dispatcher.delivery().is_late(no);
-        if let Some(target) = self.dispatcher.target(index).filter(|_| is_postponed) {
+        if is_postponed && let Some(target) = self.dispatcher.target(index) {
             self.commits.awaits_commits = false;
             if !self.dispatcher.outputs().is_bulk(index) && self.commits.reported_late.insert(no) {
                 tracing::info!(

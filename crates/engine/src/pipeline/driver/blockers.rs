@@ -70,10 +70,14 @@ impl Blocking {
         self.park_at_random(run, ending, now)?;
         let waiting = waiting_rows(run);
         let mut all = Waiting::default();
-        waiting.values().for_each(|rows| all.add(rows.memory, rows.total));
+        for rows in waiting.values() {
+            all.add(rows.memory, rows.total);
+        }
         let largest = |of: fn(&Waiting) -> usize| waiting.iter().map(|(table, rows)| (of(rows), *table)).max();
         self.lacks_disk = false;
-        if let Some((bytes, table)) = largest(|rows| rows.total).filter(|_| all.total > FEW_BYTES) {
+        if all.total > FEW_BYTES
+            && let Some((bytes, table)) = largest(|rows| rows.total)
+        {
             // Sealing copies the spilled rows, and the memory's content may be spilled at any time.
             let needed = all.total.saturating_add(all.memory.saturating_mul(3)).saturating_add(16 << 20) as u64;
             if bytes > MAX_WAITING_BYTES
@@ -99,19 +103,20 @@ impl Blocking {
                     || run.dispatcher.tables().any(|(table, _)| !main.contains(&table) && hoarder != Some(table)))
         };
         let is_blocked = (hoarder.is_some() || !main.is_empty()) && helps();
-        let [of_main, of_past] = &mut self.budgets;
-        let exceeded = [of_main.is_exceeded(is_blocked, now), of_past.is_exceeded(!past.is_empty(), now)];
-        for ((tables, cause), is_exceeded) in [(main, cause), (past, UNCOMMITTED)].into_iter().zip(exceeded) {
-            if is_exceeded && !tables.is_empty() {
-                run.park(&tables, Some(cause))?;
-            }
+        let [main_budget, past_budget] = &mut self.budgets;
+        let main_is_overdue = main_budget.is_exceeded(is_blocked, now);
+        let past_is_overdue = past_budget.is_exceeded(!past.is_empty(), now);
+
+        if main_is_overdue && !main.is_empty() {
+            run.park(&main, Some(cause))?;
         }
-        match (hoarder, exceeded) {
-            (Some(table), [true, _]) => {
-                discard(run, catch_up, table, "its waiting rows filled the memory", now).map(drop)
-            }
-            _ => Ok(()),
+        if past_is_overdue && !past.is_empty() {
+            run.park(&past, Some(UNCOMMITTED))?;
         }
+        if main_is_overdue && let Some(table) = hoarder {
+            discard(run, catch_up, table, "its waiting rows filled the memory", now)?;
+        }
+        Ok(())
     }
 
     /// Has the next epoch flush the parked tables that wait for one. Returns whether it should close early.
@@ -132,7 +137,9 @@ impl Blocking {
         let targets = Vec::from_iter(all.flatten());
         for index in &targets {
             run.commits.hurry(run.dispatcher, *index, clock);
-            run.dispatcher.target_mut(*index).into_iter().for_each(|target| target.dirty = true);
+            if let Some(target) = run.dispatcher.target_mut(*index) {
+                target.dirty = true;
+            }
         }
         self.hurried = Some(now);
         !targets.is_empty()
@@ -158,11 +165,10 @@ impl Blocking {
         run.settle_output()?;
         let tables = run.dispatcher.with_shared_loads([table].into());
         let cause = Some("a test has parked it");
-        match (tables.iter().all(|table| run.dispatcher.may_park(*table)), discards) {
-            (false, _) => Ok(()),
-            (true, true) => run.rewind(tables, cause),
-            (true, false) => run.park(&[table].into(), cause),
+        if !tables.iter().all(|table| run.dispatcher.may_park(*table)) {
+            return Ok(());
         }
+        if discards { run.rewind(tables, cause) } else { run.park(&[table].into(), cause) }
     }
 }
 
@@ -195,7 +201,9 @@ fn waiting_rows(run: &Lifecycle<'_>) -> BTreeMap<TableIndex, Waiting> {
     let mut lanes = BTreeMap::new();
     for (index, target) in blocked_targets(run) {
         tables.entry(target.source).or_default().add(outputs.memory_of(index), outputs.batch_bytes(index));
-        lanes.extend((target.loads > 0).then(|| (target.lane(), target.source)));
+        if target.loads > 0 {
+            lanes.insert(target.lane(), target.source);
+        }
     }
     let Some(doris) = run.sink.doris().filter(|_| !lanes.is_empty()) else { return tables };
     for upload in doris.uploads().filter(|upload| upload.id.epoch == run.dispatcher.delivery().filling()) {

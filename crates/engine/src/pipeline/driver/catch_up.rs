@@ -253,10 +253,14 @@ impl Driver<'_> {
         let Some(binlogs) = self.catch_up.binlogs(&self.preparer, dispatcher, now) else { return Ok(()) };
         // GTIDs that the main cursor lacks too were added to `gtid_purged`, and never were in the binlog.
         let mut unlogged = binlogs.purged.clone();
-        dispatcher.merge().processed().gtids().into_iter().for_each(|read| unlogged.subtract(read));
+        if let Some(read) = dispatcher.merge().processed().gtids() {
+            unlogged.subtract(read);
+        }
         if !unlogged.is_empty() {
             let accepted: Vec<String> = self.store.metadata(MetadataKey::Accepted)?.unwrap_or_default();
-            accepted.iter().filter_map(|text| text.parse().ok()).for_each(|set| unlogged.subtract(&set));
+            for set in accepted.iter().filter_map(|text| text.parse().ok()) {
+                unlogged.subtract(&set);
+            }
             if unlogged.is_empty() {
                 return Err(RunError::retryable("parked tables need the accepted transactions in their positions"));
             }

@@ -123,19 +123,28 @@ impl ChunkScheduler {
     /// Begins an attempt to split a range, if one is due. Returns whether it repeats an earlier attempt. A table is read
     /// once first, because most tables need no more than that.
     fn begin_cut(&mut self, group: GroupId, range: &KeyRange) -> Option<bool> {
-        let mut uncut = self.uncut.iter().enumerate();
-        let earlier = uncut
-            .find_map(|(at, (id, uncut, chunks))| (*id == group && is_within(range, uncut)).then_some((at, *chunks)));
-        if *range == KeyRange::default() || self.cutting.contains_key(&group) || matches!(earlier, Some((_, 1..))) {
+        if *range == KeyRange::default() || self.cutting.contains_key(&group) {
             return None;
         }
+
+        let earlier = self.uncut.iter().position(|(id, uncut, _)| *id == group && is_within(range, uncut));
+        if let Some(at) = earlier {
+            if self.uncut.get(at).is_some_and(|(.., chunks_left)| *chunks_left > 0) {
+                return None;
+            }
+            self.uncut.swap_remove(at);
+        }
+
         self.cutting.insert(group, range.clone());
-        Some(earlier.map(|(at, _)| self.uncut.swap_remove(at)).is_some())
+        Some(earlier.is_some())
     }
 
     fn end_cut(&mut self, group: GroupId, is_split: bool) {
-        let range = self.cutting.remove(&group).filter(|_| !is_split);
-        self.uncut.extend(range.map(|range| (group, range, CHUNKS_BETWEEN_SPLITS)));
+        if let Some(range) = self.cutting.remove(&group)
+            && !is_split
+        {
+            self.uncut.push((group, range, CHUNKS_BETWEEN_SPLITS));
+        }
     }
 
     /// The row limit of a table's next chunk. It stays just below the byte limits of a chunk and of a load. Hitting either
@@ -228,7 +237,9 @@ impl Driver<'_> {
                         *rows = rows.saturating_add(rows.div_ceil(4)).min(self.limits.chunk_rows);
                     }
                 }
-                if let Some(hw) = hw.as_ref().filter(|_| !unlogged.is_empty()) {
+                if !unlogged.is_empty()
+                    && let Some(hw) = &hw
+                {
                     self.dispatcher.hold_chunk(chunk);
                     self.xa.unlogged.wait(chunk, hw.clone(), unlogged);
                 }
@@ -350,7 +361,9 @@ impl Driver<'_> {
         if is_of_connection {
             self.chunks.pause_until = now.checked_add(self.chunks.backoff.next(&mut fastrand::Rng::new()));
         }
-        if let Some(group) = group.filter(|_| !is_of_connection || code.is_some()) {
+        if (!is_of_connection || code.is_some())
+            && let Some(group) = group
+        {
             self.chunks.failures.add(group, code, reason, now);
         }
     }
@@ -428,7 +441,9 @@ impl Driver<'_> {
         self.chunks.paid.insert(opening.chunk, rows);
         self.chunks.tables.insert(opening.chunk, id);
         self.chunks.uncut.retain_mut(|(group, uncut, chunks)| {
-            *chunks = chunks.saturating_sub((*group == id && is_within(&range, uncut)).into());
+            if *group == id && is_within(&range, uncut) {
+                *chunks = chunks.saturating_sub(1);
+            }
             !self.dispatcher.merge().is_live(*group)
         });
         self.chunks.large.remove(&id);

@@ -37,7 +37,9 @@ impl Driver<'_> {
             }
             Asked::Retry(retry, reply) => {
                 let mut answer = retry.store(self.store, self.dispatcher.topology(), self.preparer.case, "now");
-                if let (Ok(text), true) = (&mut answer, self.dispatcher.has_parked()) {
+                if let Ok(text) = &mut answer
+                    && self.dispatcher.has_parked()
+                {
                     text.push_str(" Parked tables catch up automatically.");
                 }
                 reply.send(answer).ok();
@@ -151,15 +153,18 @@ impl Driver<'_> {
         let is_swept = topology.targets_of(source).any(|(_, destination)| destination.sweep.is_some());
         let targets = || groups().flat_map(|group| &group.targets).filter_map(|index| self.dispatcher.target(*index));
         let is_visible = targets().all(|target| self.sink.shows_snapshot(target, self.dispatcher.delivery()));
-        let state = match (
-            groups().all(|g| merge.is_live(g.id)) && !is_rebuilt && is_visible,
-            groups().any(|g| merge.keeps_emitting(g.id)) && !is_rebuilt,
-        ) {
-            _ if topology.request(name).is_any() => TableState::Requested,
-            _ if is_swept => TableState::Resync,
-            (true, _) => TableState::Live,
-            (false, true) => TableState::Resync,
-            (false, false) => TableState::Snapshot,
+        let is_live = groups().all(|g| merge.is_live(g.id)) && !is_rebuilt && is_visible;
+        let is_refilled = groups().any(|g| merge.keeps_emitting(g.id)) && !is_rebuilt;
+        let state = if topology.request(name).is_any() {
+            TableState::Requested
+        } else if is_swept {
+            TableState::Resync
+        } else if is_live {
+            TableState::Live
+        } else if is_refilled {
+            TableState::Resync
+        } else {
+            TableState::Snapshot
         };
         let reason = targets()
             .find_map(|target| self.commits.why_stuck(target))

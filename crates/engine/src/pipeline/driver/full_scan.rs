@@ -53,11 +53,12 @@ impl FullScans {
     /// Waits for the next event of any scan. Never completes if none is running. Cancel-safe.
     pub(crate) async fn next(&mut self) -> (GroupId, FullScanEvent) {
         core::future::poll_fn(|context| {
-            let next = self.reading.iter_mut().find_map(|reading| match reading.reader.poll_next(context) {
-                Poll::Ready(event) => Some((reading.id, event)),
-                Poll::Pending => None,
-            });
-            next.map_or(Poll::Pending, Poll::Ready)
+            for reading in &mut self.reading {
+                if let Poll::Ready(event) = reading.reader.poll_next(context) {
+                    return Poll::Ready((reading.id, event));
+                }
+            }
+            Poll::Pending
         })
         .await
     }

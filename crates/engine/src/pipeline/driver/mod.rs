@@ -333,7 +333,9 @@ impl<'r> Driver<'r> {
             if self.session.board.is_retrying_doris() { "trying Doris again" } else { "running" }
         );
         self.preparer.config.retry_denied_logins(true);
-        self.session.without_bulk.iter().for_each(|lane| self.dispatcher.outputs_mut().bulk.exclude(*lane));
+        for lane in &self.session.without_bulk {
+            self.dispatcher.outputs_mut().bulk.exclude(*lane);
+        }
         self.session.began_to_run(&self.monitor.connection);
         let result = self.turn().await;
         if let Some(doris) = self.sink.doris_mut()
@@ -699,7 +701,7 @@ impl Driver<'_> {
         let room = self.limits.output.saturating_sub(self.sink.memory());
         let pausing = pausing || self.sink.errors().is_some_and(ErrorLog::is_full);
         let entered = if pausing { 0 } else { self.dispatcher.emit_ready_chunks(room)? };
-        let finished = if pausing { false } else { self.advance_full_scans(now)? };
+        let finished = !pausing && self.advance_full_scans(now)?;
         self.write_pieces().await?;
         let open = self.dispatcher.merge();
         // A resync discards open chunks without notifying the chunk scheduler, so remove their entries here.

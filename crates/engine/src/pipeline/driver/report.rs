@@ -142,7 +142,8 @@ impl Reporter {
         let is_complete = false;
         board.snapshots(|snapshots| snapshots.read(name.clone(), 0, is_complete));
         board.proofs(|proofs| {
-            [rows, 0].into_iter().for_each(|rows| proofs.reads.read(source.clone(), rows, now));
+            proofs.reads.read(source.clone(), rows, now);
+            proofs.reads.read(source.clone(), 0, now);
             proofs.reads.failed(source, why, now);
         });
     }
@@ -248,7 +249,9 @@ impl Driver<'_> {
         let dispatcher = &self.dispatcher;
         let reporter = &mut self.reporter;
         let first = dispatcher.activity().times().map(|(first, _)| reporter.local(first)).or(as_of);
-        first.into_iter().for_each(|first| reporter.freshness.began(first));
+        if let Some(first) = first {
+            reporter.freshness.began(first);
+        }
         let nothing_new =
             !dispatcher.outputs().has_emitted() && !dispatcher.is_inside() && !dispatcher.statement_awaits_commits();
         if nothing_new {
@@ -433,9 +436,13 @@ impl Driver<'_> {
             table.snapshot_percent =
                 reporter.reading.get(&index).and_then(|(name, ..)| board.snapshots(|all| all.percent_of(name)));
         }
-        self.dispatcher.topology().quarantined().into_iter().for_each(|target| tables.quarantine(target));
+        for target in self.dispatcher.topology().quarantined() {
+            tables.quarantine(target);
+        }
         for (name, count) in self.sink.errors().into_iter().flat_map(ErrorLog::counts) {
-            tables.find(&name).into_iter().for_each(|table| table.bad_values = Some(count));
+            if let Some(table) = tables.find(&name) {
+                table.bad_values = Some(count);
+            }
             tables.bad_values = tables.bad_values.saturating_add(count);
         }
         tables.verified(self.verifier.summaries());
@@ -449,20 +456,18 @@ impl Driver<'_> {
             tables.warnings = doris.tablets.warnings();
         }
         tables.warnings.extend(self.watermarks.problem().or_else(|| self.sink.freshness()?.rejection()));
-        tables.warnings.extend(self.stream.missing_privilege.map(|(privilege, object)| {
-            format!(
-                "the lag omits the source's own delay. Run: {}",
-                self.dispatcher.topology().account().grant(privilege, object)
-            )
-        }));
+        if let Some((privilege, object)) = self.stream.missing_privilege {
+            let grant = self.dispatcher.topology().account().grant(privilege, object);
+            tables.warnings.push(format!("the lag omits the source's own delay. Run: {grant}"));
+        }
+        let tracker = self.dispatcher.xa_tracker();
         tables.warnings.extend(
-            self.dispatcher.xa_tracker().blocking().map(|xid| {
+            tracker.blocking().map(|xid| {
                 format!("snapshots wait until the prepared XA transaction {xid} is committed or rolled back")
             }),
         );
-        tables
-            .warnings
-            .extend(self.dispatcher.xa_tracker().missed().map(super::xa::missed_warning).chain(self.xa.warning()));
+        tables.warnings.extend(tracker.missed().map(super::xa::missed_warning));
+        tables.warnings.extend(self.xa.warning());
         tables.throttled = self.throttle.reason();
         tables.concurrency = self.sink.doris().map(|doris| doris.flights.concurrency().bulk());
         tables.bottleneck = super::bottleneck::find(self);

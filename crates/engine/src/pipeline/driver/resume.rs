@@ -92,11 +92,12 @@ impl Resumer {
         run.background.detached_in.retain(|no, _| topology.resumable(*no).is_some());
         let mut stored: ResumeRequest = run.store.metadata(MetadataKey::Resume)?.unwrap_or_default();
         stored.targets.retain(|no| wanted.contains_key(no));
-        Ok(if stored.targets.is_empty() {
-            run.store.clear_metadata(MetadataKey::Resume)
+        if stored.targets.is_empty() {
+            run.store.clear_metadata(MetadataKey::Resume)?;
         } else {
-            run.store.set_metadata(MetadataKey::Resume, &stored)
-        }?)
+            run.store.set_metadata(MetadataKey::Resume, &stored)?;
+        }
+        Ok(())
     }
 
     /// Starts to examine the targets that are due.

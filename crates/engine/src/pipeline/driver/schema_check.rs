@@ -43,7 +43,9 @@ impl Driver<'_> {
             note_held(&self.dispatcher, self.store, *table, Commits::Held)?;
         }
         if let Sink::Doris(doris) = &mut self.sink {
-            checked.unconfirmed.into_iter().for_each(|(table, reason)| doris.hold_commits(table, reason));
+            for (table, reason) in checked.unconfirmed {
+                doris.hold_commits(table, reason);
+            }
         }
         let is_recorded = false;
         for changed in checked.changed.values() {
@@ -60,8 +62,10 @@ impl Driver<'_> {
         let is_loaded = |t: &&AttachedTarget| {
             t.shared_lane == Some(lane) && (!t.gate.holds_loads() || self.dispatcher.delivery().has_uncommitted(t.no))
         };
-        let targets: Vec<&AttachedTarget> =
-            own.map_or_else(|| self.dispatcher.targets().filter(is_loaded).collect(), |t| vec![t]);
+        let targets: Vec<&AttachedTarget> = match own {
+            Some(target) => vec![target],
+            None => self.dispatcher.targets().filter(is_loaded).collect(),
+        };
         if let (Some(client), Some(now), Some(target)) = (&self.preparer.client, &changed.now, targets.first())
             && client.has_misspelled(&target.database, &target.table, now)
         {
@@ -70,16 +74,22 @@ impl Driver<'_> {
                 return Err(RunError::retryable(text));
             }
             let targets = Vec::from_iter(targets.iter().map(|t| t.no));
-            return targets.into_iter().try_for_each(|no| self.fail(no, StopReason::LoadRefused, text.clone()));
+            for no in targets {
+                self.fail(no, StopReason::LoadRefused, text.clone())?;
+            }
+            return Ok(());
         }
         let failed = |t: &&AttachedTarget| {
-            Some((t.no, wrong(t, changed.now.as_ref(), !self.sink.uses_two_phase_commit() || t.shared_lane.is_some())?))
+            let is_late = !self.sink.uses_two_phase_commit() || t.shared_lane.is_some();
+            Some((t.no, wrong(t, changed.now.as_ref(), is_late)?))
         };
         let failed: Vec<_> = targets.iter().filter_map(failed).collect();
         if failed.len() < targets.len() {
             self.sink.expect(changed);
         }
-        failed.into_iter().try_for_each(|(no, reason)| self.fail(no, StopReason::TargetChanged, reason))?;
+        for (no, reason) in failed {
+            self.fail(no, StopReason::TargetChanged, reason)?;
+        }
         if is_recorded { note_held(&self.dispatcher, self.store, changed.matter, Commits::Checked) } else { Ok(()) }
     }
 }

@@ -8,10 +8,18 @@ use crate::sink::batch::attached_target::AttachedTarget;
 
 /// The slow Doris tables that the next barrier does not change, so that it need not wait for them.
 pub(super) fn unaffected_by_barrier(run: &Lifecycle<'_>) -> BTreeSet<TargetNo> {
-    let slow = run.sink.doris().map(|doris| doris.flights.slow_lanes()).unwrap_or_default();
-    let targets = run.dispatcher.targets().take_while(|_| !slow.is_empty()).filter(|t| slow.contains(&t.lane()));
-    let affected = targets.filter(|t| run.dispatcher.topology().awaits_barrier(t.no)).map(|t| t.lane()).collect();
-    slow.difference(&affected).copied().collect()
+    let mut slow = run.sink.doris().map(|doris| doris.flights.slow_lanes()).unwrap_or_default();
+    if slow.is_empty() {
+        return slow;
+    }
+
+    let topology = run.dispatcher.topology();
+    for target in run.dispatcher.targets() {
+        if slow.contains(&target.lane()) && topology.awaits_barrier(target.no) {
+            slow.remove(&target.lane());
+        }
+    }
+    slow
 }
 
 /// Postpones the slow tables of the closed epoch, if another table or a barrier waits for it. Runs at every tick.

@@ -44,14 +44,8 @@ impl Candidate {
                 return never(format!("{} attempts to resume have failed at the same position", stop.failures));
             }
         }
-        if stop
-            .point
-            .xa
-            .read_from
-            .iter()
-            .chain([&stop.point.progress.offset().passed])
-            .any(|from| binlogs.has_purged(from))
-        {
+        let passed = &stop.point.progress.offset().passed;
+        if stop.point.xa.read_from.as_ref().is_some_and(|from| binlogs.has_purged(from)) || binlogs.has_purged(passed) {
             return never("the source no longer has those binlogs".to_owned());
         }
         let found = content(client, destination, stop, self.last_sequence, self.emptied_at).await?;
@@ -156,9 +150,8 @@ async fn settle(
     if destination.mode == TableMode::Upsert {
         // Advance past the visible loads, except for a shard: its merged table's load may have been resent under the
         // same label without this shard's rows.
-        progress.advance(
-            statuses.iter().take_while(|status| **status == TxnStatus::Visible && destination.shard.is_none()).count(),
-        );
+        let visible = statuses.iter().take_while(|status| **status == TxnStatus::Visible).count();
+        progress.advance(if destination.shard.is_none() { visible } else { 0 });
         progress.state.may_hold_more |= !progress.loads.is_empty()
             || stop.point.progress.loads.last().is_some_and(|load| load.seq.1 < stop.last_sequence);
         return Ok(Verdict::Resume(Box::new(progress.state)));

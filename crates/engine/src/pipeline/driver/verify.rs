@@ -49,8 +49,10 @@ impl Driver<'_> {
         let (at_boundary, has_room) = self.verifier_may();
         let Self { dispatcher, sink, collations, verifier, .. } = self;
         verifier.serve(&mut Stream { dispatcher, sink, collations, at_boundary, has_room })?;
-        let checked = at_boundary.then(|| verifier.check_copies(dispatcher)).flatten();
-        checked.map_or(Ok(()), |event| self.lifecycle().apply(event))
+        if at_boundary && let Some(event) = verifier.check_copies(dispatcher) {
+            self.lifecycle().apply(event)?;
+        }
+        Ok(())
     }
 
     pub(super) fn on_verify_request(&mut self, request: Value) -> Value {
@@ -64,13 +66,11 @@ impl Driver<'_> {
     /// Requests an early load for the targets that `verify` is waiting for. Returns whether the epoch should close
     /// early.
     pub(super) fn hurry_for_verifier(&mut self, clock: u64) -> bool {
-        self.verifier
-            .awaited()
-            .into_iter()
-            .flatten()
-            .filter(|index| self.commits.hurry(&mut self.dispatcher, *index, clock))
-            .count()
-            > 0
+        let mut is_hurried = false;
+        for index in self.verifier.awaited().into_iter().flatten() {
+            is_hurried |= self.commits.hurry(&mut self.dispatcher, index, clock);
+        }
+        is_hurried
     }
 
     /// Whether a run that has reached its end position has no `verify` pass left to wait for.

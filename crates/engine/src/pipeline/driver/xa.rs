@@ -171,7 +171,9 @@ impl Driver<'_> {
                 "the snapshot waits for XA transactions that were prepared before this pipeline started. List \
                  them with XA RECOVER, then commit them or roll them back"
             );
-            self.dispatcher.xa_tracker().missed().for_each(|xid| tracing::warn!("{}", missed_warning(xid)));
+            for xid in self.dispatcher.xa_tracker().missed() {
+                tracing::warn!("{}", missed_warning(xid));
+            }
         }
         Ok(())
     }

@@ -109,11 +109,13 @@ pub(crate) async fn build<'r>(
 
     let Known { control, connect, facts, upstream, partial_row_images, state, doris: client, config, .. } = known;
     control.close().await;
+    let strategy = CommitStrategy::of(&config, store.lease());
+    let labels = sink::Labels::stored(store, &state, &targets, era)?;
     let mut sink = sink(
         &config,
-        CommitStrategy::of(&config, store.lease()),
+        strategy,
         hooks,
-        marks.zip(Some(sink::Labels::stored(store, &state, &targets, era)?)),
+        marks.map(|marks| (marks, labels)),
         &state,
         store.metadata(MetadataKey::Unpublished)?.unwrap_or_default(),
         &targets,
@@ -342,10 +344,9 @@ async fn sink(
                         path.display()
                     )));
                 }
-                let is_rewritten = lines::is_from_later_era(path, keep, era);
-                if is_rewritten
-                    .map_err(|e| StopReason::OutputFile.refused(format!("{} cannot be read: {e}", path.display())))?
-                {
+                let is_rewritten = lines::is_from_later_era(path, keep, era)
+                    .map_err(|e| StopReason::OutputFile.refused(format!("{} cannot be read: {e}", path.display())))?;
+                if is_rewritten {
                     return Err(StopReason::OldState.stopped(format!(
                         "{} was rewritten after this state was saved, so the state directory is an old copy. Restore \
                          the latest state directory, or {RESYNC_HINT}",
@@ -365,12 +366,14 @@ async fn sink(
             let targets = Vec::from_iter(
                 targets.iter().chain(state.targets.iter().filter(|t| topology.resumable(t.target).is_some())),
             );
-            let mut last = BTreeMap::from_iter(
-                unpublished
-                    .into_iter()
-                    .filter(|(no, ..)| targets.iter().any(|t| t.target == *no))
-                    .filter_map(|(no, database, label)| Some((no, (database, label.parse().ok()?)))),
-            );
+            let mut last = BTreeMap::new();
+            for (no, database, label) in unpublished {
+                if targets.iter().any(|t| t.target == no)
+                    && let Ok(label) = label.parse()
+                {
+                    last.insert(no, (database, label));
+                }
+            }
             // The checkpoint lists a merged table's load once for each shard, so deduplicate by label.
             let mut seen = BTreeSet::new();
             for load in state.record.iter().flat_map(|r| &r.loads).filter(|l| !l.staged && seen.insert(&l.label)) {

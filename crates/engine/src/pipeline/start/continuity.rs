@@ -172,7 +172,9 @@ async fn by_gtids(
 /// ones that it has purged. Returns `None` if there are neither.
 fn with_accepted(stored: &Stored, facts: &SourceFacts) -> Option<Relocation> {
     let mut accepted = GtidSet::new();
-    stored.accepted.iter().filter_map(|text| text.parse().ok()).for_each(|set| accepted.union(&set));
+    for set in stored.accepted.iter().filter_map(|text| text.parse().ok()) {
+        accepted.union(&set);
+    }
     let mut lacking = identity::replicated(&stored.positions);
     let mut purged = facts.purged.clone();
     lacking.subtract(&facts.executed);
@@ -208,10 +210,11 @@ async fn by_position(
         tracing::info!("the source has a new host name or port, but the same binlog");
         let mut to = at.clone();
         to.source.server_uuid.clone_from(&server.facts.server_uuid);
-        let of_server = to.notes.values_mut().filter_map(|notes| notes.from_catalog.as_mut());
-        of_server
-            .filter(|place| place.server == at.source.server_uuid)
-            .for_each(|place| place.server.clone_from(&to.source.server_uuid));
+        for place in to.notes.values_mut().filter_map(|notes| notes.from_catalog.as_mut()) {
+            if place.server == at.source.server_uuid {
+                place.server.clone_from(&to.source.server_uuid);
+            }
+        }
         return Ok(Ok(Continuation::Relocated(Box::new(to))));
     }
     let own_id = server.facts.server_uuid.split('@').next();

@@ -209,12 +209,14 @@ impl DryRun<'_> {
             if stored.positions.source.server_uuid == facts.server_uuid {
                 parking::stop_purged(config, facts, &stored, &mut layout.executor)?;
             }
-            return layout.executor.persist(store).map(|_| true);
+            layout.executor.persist(store)?;
+            return Ok(true);
         }
         let error = match continuity::check(&mut Candidate { control, connect, facts, config }, &stored).await? {
             Ok(continuity::Continuation::Same(_)) => {
                 parking::stop_purged(config, facts, &stored, &mut layout.executor)?;
-                return layout.executor.persist(store).map(|_| true);
+                layout.executor.persist(store)?;
+                return Ok(true);
             }
             Ok(_) => return Ok(true),
             // With several hosts, a run selects a suitable one.
@@ -225,7 +227,8 @@ impl DryRun<'_> {
             Err(Unfit::Behind(e) | Unfit::Other(e)) => return Err(e),
         };
         if gap::stop_late_targets(config, facts, &state.stream, &stored.positions, &mut layout.executor)?.is_some() {
-            return layout.executor.persist(store).map(|_| true);
+            layout.executor.persist(store)?;
+            return Ok(true);
         }
         if gap::skip_automatically(config, control, facts, &state.stream, &stored.positions, store).await? {
             Ok(false)
@@ -244,8 +247,9 @@ impl DryRun<'_> {
         let Self { config, store, trace, .. } = self;
         let Known { control, facts, state, past, .. } = &mut *known;
         for target in layout.survey.reshaped(config, store)?.into_iter().flat_map(|(_, targets)| targets) {
-            let phrase = target.plan.and_then(Result::ok).map(|it| format!("{} (changed: {})", it.action, it.changed));
-            trace.reshaped.extend(phrase.map(|phrase| (target.no, phrase)));
+            if let Some(Ok(plan)) = target.plan {
+                trace.reshaped.insert(target.no, format!("{} (changed: {})", plan.action, plan.changed));
+            }
         }
         let new = layout.survey.new_targets().map(|target| target.target).collect();
         let begin = if *past == StartMode::Kept {
@@ -270,10 +274,15 @@ impl DryRun<'_> {
         for renewal @ DetachedTable { database, table, .. } in &pending.renewals {
             let name = QualifiedName::new(database, table);
             let is_known = topology.find(&name).is_some();
-            for target in renewal.targets.iter().filter(|_| is_known || appeared.contains(&name)) {
+            if !is_known && !appeared.contains(&name) {
+                continue;
+            }
+            for target in &renewal.targets {
                 trace.stored.entry((target.clone(), name.clone())).or_insert(true);
             }
-            returned.extend((!is_known && appeared.contains(&name)).then_some(name));
+            if !is_known {
+                returned.push(name);
+            }
         }
         let preparer = TablePreparer {
             dialect: ChunkReadMode::choose(&dialect_facts(control, facts.kind).await.map_err(unread)?),

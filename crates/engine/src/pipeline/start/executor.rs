@@ -54,7 +54,9 @@ impl Executor {
         self.points.clear();
         // A checkpoint is written before its loads are committed. Until it is marked as committed, only the positions
         // from before its epoch are certain.
-        for record in state.record.iter().filter(|record| !record.committed) {
+        if let Some(record) = &state.record
+            && !record.committed
+        {
             for change in &record.targets {
                 let ahead = change.previous.ahead.clone().unwrap_or_else(|| record.previous.clone());
                 self.committed.insert(change.target, TargetState { ahead: Some(ahead), ..change.previous.clone() });
@@ -132,7 +134,9 @@ impl Executor {
     /// Saves the collected state writes. Returns whether there were any.
     pub(crate) fn persist(&mut self, store: &mut DynStore<'_>) -> Result<bool, RunError> {
         let writes = self.take_writes();
-        writes.iter().try_for_each(|write| store.write_table(self.era, write))?;
+        for write in &writes {
+            store.write_table(self.era, write)?;
+        }
         Ok(!writes.is_empty())
     }
 }

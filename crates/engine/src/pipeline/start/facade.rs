@@ -256,11 +256,11 @@ impl Tables {
         };
         let here = if let Event::Barrier { here, .. } = &event { here.as_ref() } else { None };
         let creation = self.0.creatable(here).next().map(|(name, _)| TableEvent::Create(name.clone()));
-        self.0
-            .apply(creation.map_or_else(|| event.convert(store, sequence), Ok)?, &context)?
-            .into_iter()
-            .map(Action::of)
-            .collect()
+        let event = match creation {
+            Some(creation) => creation,
+            None => event.convert(store, sequence)?,
+        };
+        self.0.apply(event, &context)?.into_iter().map(Action::of).collect()
     }
 
     /// Calls `Topology::wants_barrier`. The model also creates its tables at a barrier.

@@ -19,8 +19,8 @@ pub(super) fn request_each(topology: &Topology, era: u32, store: &mut DynStore<'
         return Ok(false);
     }
     let loaded = topology.sources().filter(|(_, source)| source.is_captured() || source.renewal.is_some());
-    store
-        .write_table(era, &TableWrite::Requests(loaded.map(|(name, _)| (name.clone(), Request::REBUILD)).collect()))?;
+    let requests = loaded.map(|(name, _)| (name.clone(), Request::REBUILD)).collect();
+    store.write_table(era, &TableWrite::Requests(requests))?;
     store.set_metadata(MetadataKey::Rebuild, &RebuildWhen::Blocked)?;
     Ok(true)
 }
@@ -60,8 +60,8 @@ fn continue_histories(store: &mut DynStore<'_>) -> Result<(), RunError> {
     let mut requests = store.pending_changes()?.requests;
     requests.retain(|_, request| *request == Request::REBUILD);
     store.write_table(era, &TableWrite::RequestsDone(requests.keys().cloned().collect()))?;
-    Ok(store
-        .write_table(era, &TableWrite::Requests(requests.into_keys().map(|name| (name, Request::REFILL)).collect()))?)
+    let refills = requests.into_keys().map(|name| (name, Request::REFILL)).collect();
+    Ok(store.write_table(era, &TableWrite::Requests(refills))?)
 }
 
 /// Quarantines the targets that are behind a purge which the `stream` has passed. If there are any, returns the
@@ -76,7 +76,10 @@ pub(super) fn stop_late_targets(
     let mut to = Relocation { stream: stream.clone(), ..at.clone() };
     let mut late = Vec::new();
     for (no, state) in &mut to.targets {
-        late.extend(facts.has_purged(&state.ahead.get_or_insert_with(|| at.stream.clone()).passed).then_some(*no));
+        let offset = state.ahead.get_or_insert_with(|| at.stream.clone());
+        if facts.has_purged(&offset.passed) {
+            late.push(*no);
+        }
     }
     let failure = TargetFailure::purged(config);
     if facts.has_purged(&stream.passed)

@@ -103,7 +103,9 @@ pub(crate) async fn identify(config: &Config, store: &mut DynStore<'_>, hosts: &
     config.routes.added.source_account = Some(Account::current_user(&mut control).await.map_err(unavailable)?);
     let row_image = control.query_all("SELECT @@GLOBAL.binlog_row_image").await.map_err(unavailable)?;
     let partial_row_images = row_image.scalar().is_some_and(|image| !image.eq_ignore_ascii_case("FULL"));
-    doris.iter().for_each(|client| client.expect_partial_rows(partial_row_images));
+    if let Some(client) = &doris {
+        client.expect_partial_rows(partial_row_images);
+    }
     Ok(Known { control, connect, facts, upstream, fence, partial_row_images, past, state, doris, config })
 }
 

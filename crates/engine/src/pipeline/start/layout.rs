@@ -262,9 +262,12 @@ impl Layout {
         let checked = store.metadata(MetadataKey::CheckedTargets)?;
         let unchanged = Unchanged::find(client, checked, &survey.plan.tables, &routing.targets).await;
         survey.stop_changed(config, client, patience, state, &|no| unchanged.has(no), executor).await?;
-        let is_left = |t: &&StoredTarget| match survey.continued.contains(&t.target) {
-            true => survey.is_changing(t) || executor.is_out(t.target) || patience.has_failed(&(&t.sink).into()),
-            false => t.emptying || routing.remoded.contains(&t.target),
+        let is_left = |t: &&StoredTarget| {
+            if survey.continued.contains(&t.target) {
+                survey.is_changing(t) || executor.is_out(t.target) || patience.has_failed(&(&t.sink).into())
+            } else {
+                t.emptying || routing.remoded.contains(&t.target)
+            }
         };
         let mut left: BTreeSet<TargetNo> = routing.targets.iter().filter(is_left).map(|t| t.target).collect();
         let new: Vec<StoredTarget> = survey.new_targets().filter(|t| !left.contains(&t.target)).cloned().collect();
@@ -281,8 +284,10 @@ impl Layout {
             |table: &QualifiedName| matches!(&config.sink, Sink::Doris(doris) if doris.is_atomic(&table.database));
         let sinks = routes.iter().map(|route| route.sink.clone());
         let patience = &Patience::new(sinks.filter(|sink| *past == StartMode::Kept && !is_atomic(sink)).collect());
-        for (_, removal) in executor.topology().removals().filter(|_| config.existing_rows() == ExistingRows::Fail) {
-            patience.postpone(&removal.table);
+        if config.existing_rows() == ExistingRows::Fail {
+            for (_, removal) in executor.topology().removals() {
+                patience.postpone(&removal.table);
+            }
         }
         let prepare =
             async || prepare_targets(config, client, patience, &routes, &annotations, &mut pending.notes).await;

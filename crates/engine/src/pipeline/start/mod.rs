@@ -148,7 +148,9 @@ async fn attempt(
     // Loads also fail if this pipeline was retired and another one now owns its tables. Check the claims to report that
     // cause.
     let is_of_table = |e: &RunError| matches!(e.reason(), Some(StopReason::LoadRefused | StopReason::TargetChanged));
-    if let Some(claims) = claims.filter(|_| result.as_ref().is_err_and(is_of_table)) {
+    if let Some(claims) = claims
+        && result.as_ref().is_err_and(is_of_table)
+    {
         Box::pin(claims.look_everywhere()).await?;
     }
     result

@@ -41,7 +41,8 @@ pub(crate) async fn find_offset(
     is_purged: bool,
 ) -> Result<Option<Offset>, RunError> {
     if known.past == StartMode::Kept && store.metadata(MetadataKey::Rebuild)? == Some(RebuildWhen::Always) {
-        return rebuild_all(known, layout, store).await.map(|()| None);
+        rebuild_all(known, layout, store).await?;
+        return Ok(None);
     }
     let Known { connect, facts, fence, state, config, .. } = known;
     let past = known.past;
@@ -90,13 +91,15 @@ pub(crate) async fn find_offset(
                 if layout.executor.persist(store)? {
                     return Ok(None);
                 }
-                for departed in to.notes.values_mut().flat_map(|notes| &mut notes.departed) {
-                    departed.txn.take_if(|_| !to.keeps_ids);
+                if !to.keeps_ids {
+                    for departed in to.notes.values_mut().flat_map(|notes| &mut notes.departed) {
+                        departed.txn = None;
+                    }
                 }
                 if !to.keeps_ids || to.stream != stored.positions.stream {
-                    to.notes
-                        .values_mut()
-                        .for_each(|notes| notes.forbid_resuming("binlog positions have changed in a failover"));
+                    for notes in to.notes.values_mut() {
+                        notes.forbid_resuming("binlog positions have changed in a failover");
+                    }
                 }
                 store.relocate(era, &to)?;
                 return Ok(None);
@@ -114,7 +117,8 @@ pub(crate) async fn find_offset(
                 {
                     to.targets.extend(stored.parked);
                     store.relocate(era, &to)?;
-                    return layout.executor.persist(store).map(|_| None);
+                    layout.executor.persist(store)?;
+                    return Ok(None);
                 }
                 if !gap::skip_automatically(config, control, facts, &state.stream, &stored.positions, store).await? {
                     return Err(e);
@@ -132,8 +136,9 @@ pub(crate) async fn find_offset(
         && known.control.version().is_mariadb()
         && gtids.iter().all(|at| at.position != *position)
     {
-        let state = mariadb::state_at(&mut known.control, position).await.map_err(unavailable)?;
-        gtids.extend(state.map(|state| GtidsAt { position: position.clone(), state: state.to_string(), next: None }));
+        if let Some(state) = mariadb::state_at(&mut known.control, position).await.map_err(unavailable)? {
+            gtids.push(GtidsAt { position: position.clone(), state: state.to_string(), next: None });
+        }
     }
     Ok(Some(offset))
 }
@@ -166,5 +171,6 @@ fn rewind(
         }
         executor.apply(TableEvent::Rewound(Box::new(rewind)))?;
     }
-    executor.persist(store).map(drop)
+    executor.persist(store)?;
+    Ok(())
 }

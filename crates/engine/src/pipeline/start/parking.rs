@@ -75,7 +75,9 @@ pub(super) fn end_replay(
     if !begin.is_superset(&head.offset) || !known.state.stream.passed.is_superset(&head.offset) {
         let Stored { positions: mut to, parked, .. } = Stored::read(store, &known.state, begin, &layout.recovered)?;
         // Targets that were added during the replay have no position of their own, and start at the head.
-        to.targets.values_mut().for_each(|state| drop(state.ahead.take_if(|at| !at.passed.is_superset(&head.offset))));
+        for state in to.targets.values_mut() {
+            state.ahead.take_if(|at| !at.passed.is_superset(&head.offset));
+        }
         to.targets.extend(parked);
         to.stream = TargetOffset::boundary(begin.clone());
         to.stream.passed.union(&head.offset);
@@ -120,9 +122,10 @@ fn targets_of(topology: &Topology, tables: &[QualifiedName]) -> BTreeSet<TargetN
 }
 
 fn stop(tables: &[QualifiedName], failure: &TargetFailure, executor: &mut Executor) -> Result<(), RunError> {
-    targets_of(executor.topology(), tables)
-        .into_iter()
-        .try_for_each(|no| executor.apply(TableEvent::Failed(no, failure.clone())))
+    for no in targets_of(executor.topology(), tables) {
+        executor.apply(TableEvent::Failed(no, failure.clone()))?;
+    }
+    Ok(())
 }
 
 /// Quarantines the targets of parked tables whose binlogs the source has purged. A target that has reached the stream
@@ -143,9 +146,10 @@ pub(super) fn stop_purged(
         .parked()
         .filter(|(_, parking)| parking.xa.read_from.iter().any(|from| facts.has_purged(from)));
     for name in Vec::from_iter(purged.map(|(name, _)| name.clone())) {
-        for no in targets_of(executor.topology(), core::slice::from_ref(&name)).into_iter().filter(|no| !is_current(no))
-        {
-            executor.apply(TableEvent::Failed(no, TargetFailure::purged(config)))?;
+        for no in targets_of(executor.topology(), core::slice::from_ref(&name)) {
+            if !is_current(&no) {
+                executor.apply(TableEvent::Failed(no, TargetFailure::purged(config)))?;
+            }
         }
         if let Some(parking) = executor.topology().parking(&name) {
             let parking = Parking { xa: xa.clone().anchored(&stream.passed), ..parking.clone() };
@@ -171,7 +175,9 @@ pub(super) async fn relocate(
         from.targets = stored.parked.clone();
         let own = targets_of(topology, &tables);
         from.targets.retain(|no, _| own.contains(no));
-        tables.iter().filter_map(|name| topology.parking(name)).for_each(|parking| from.xa.join(&parking.xa));
+        for parking in tables.iter().filter_map(|name| topology.parking(name)) {
+            from.xa.join(&parking.xa);
+        }
         let found = match check(server, &stored.with(from.clone())).await? {
             Ok(Continuation::Same(_)) => from,
             Ok(Continuation::Relocated(found)) => *found,
@@ -187,11 +193,11 @@ pub(super) async fn relocate(
             }
         };
         for name in &tables {
-            to.notes
-                .get_mut(name)
-                .into_iter()
-                .flat_map(|notes| &mut notes.parked)
-                .for_each(|parking| parking.xa.clone_from(&found.xa));
+            if let Some(notes) = to.notes.get_mut(name)
+                && let Some(parking) = &mut notes.parked
+            {
+                parking.xa.clone_from(&found.xa);
+            }
         }
         to.targets.extend(found.targets);
         to.history.gtids.splice(..0, found.history.gtids);
@@ -204,13 +210,10 @@ pub(super) async fn relocate(
 pub(super) fn forget_outdated_points(layout: &mut Layout, store: &DynStore<'_>) -> Result<(), RunError> {
     let points = layout.executor.topology().all_resumable().map(|stop| (stop.target, stop.point.progress.offset()));
     for (no, at) in Vec::from_iter(points) {
-        if store
-            .as_of(layout.executor.topology().source_of(no)?, &at.passed)?
-            .is_some_and(|rewind| rewind.table.is_some())
-        {
-            layout
-                .executor
-                .apply(TableEvent::CannotResume(no, "its table was altered while its loads were waiting".to_owned()))?;
+        let source = layout.executor.topology().source_of(no)?;
+        if store.as_of(source, &at.passed)?.is_some_and(|rewind| rewind.table.is_some()) {
+            let why = "its table was altered while its loads were waiting".to_owned();
+            layout.executor.apply(TableEvent::CannotResume(no, why))?;
         }
     }
     Ok(())

@@ -148,7 +148,9 @@ pub(super) fn store_tables(
     for no in plan.routing.targets.iter().filter(|t| holds_more(t)).map(|t| t.target) {
         let Some(state) = recovered.get_mut(&no) else { continue };
         let is_first = !core::mem::replace(&mut state.may_hold_more, true) || earlier.contains(&no);
-        first_snapshots.extend((is_first && state.done != [crate::key::KeyRange::default()]).then_some(no));
+        if is_first && state.done != [crate::key::KeyRange::default()] {
+            first_snapshots.insert(no);
+        }
     }
     if first_snapshots != earlier {
         store.set_metadata(MetadataKey::FirstSnapshots, &first_snapshots)?;
@@ -167,16 +169,21 @@ pub(super) fn store_tables(
         store_source(offset, *era, store)?;
     }
     for mut planned in plan.to_store(config, past, pending, &survey.stored_notes, survey.new_targets(), &holds_more) {
-        if let Some(at) =
-            rerouted.get(&QualifiedName::of(&planned.table.schema)).filter(|_| !planned.is_reset && !planned.is_new)
+        if !planned.is_reset
+            && !planned.is_new
+            && let Some(at) = rerouted.get(&QualifiedName::of(&planned.table.schema))
         {
-            planned.targets.iter_mut().for_each(|target| target.state.ahead = Some(TargetOffset::boundary(at.clone())));
+            for target in &mut planned.targets {
+                target.state.ahead = Some(TargetOffset::boundary(at.clone()));
+            }
         }
         recovered.extend(planned.targets.iter().map(|target| (target.no, target.state.clone())));
         executor.apply(TableEvent::Planned(Box::new(planned)))?;
     }
     executor.recovered(stream, recovered);
-    unfit.iter().try_for_each(|(no, reason)| executor.fail(*no, StopReason::TargetChanged, reason))?;
+    for (no, reason) in &*unfit {
+        executor.fail(*no, StopReason::TargetChanged, reason)?;
+    }
     if let Some(former) = former {
         let changed = reshaped.iter().flat_map(|(_, targets)| targets);
         let up_to = first_number(*era).saturating_sub(1);
@@ -187,18 +194,15 @@ pub(super) fn store_tables(
             on_hidden();
         }
         reshape::apply(reshaped, *era, executor, recovered)?;
-        let case = plan.case;
-        let ended =
-            pending.renewals.iter().filter_map(|renewal| reshape::end_histories([former, config], case, renewal));
-        ended.into_iter().try_for_each(|renewal| executor.apply(TableEvent::RenewalChanged(Box::new(renewal))))?;
+        for renewal in &pending.renewals {
+            if let Some(ended) = reshape::end_histories([former, config], plan.case, renewal) {
+                executor.apply(TableEvent::RenewalChanged(Box::new(ended)))?;
+            }
+        }
     }
     recovered.retain(|no, _| !executor.is_out(*no));
-    Ok(store.reshape(
-        *era,
-        config.shaping(),
-        config.shapes().hash_version,
-        &[core::mem::take(removal), executor.take_writes()].concat(),
-    )?)
+    let writes = [core::mem::take(removal), executor.take_writes()].concat();
+    Ok(store.reshape(*era, config.shaping(), config.shapes().hash_version, &writes)?)
 }
 
 fn log_removal(Survey { plan, pending, .. }: &Survey) {

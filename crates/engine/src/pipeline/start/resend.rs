@@ -145,9 +145,10 @@ impl Resender<'_> {
         results.buffer_unordered(concurrency.at_start()).try_collect::<()>().await?;
         let mut resent = record.clone();
         let abandoned = progress.into_inner().abandoned;
-        for load in resent.loads.iter_mut().filter(|l| abandoned.get(&l.id.target).is_some_and(|first| l.id >= *first))
-        {
-            load.txn = if load.mode == TableMode::Append { REJECTED } else { ABANDONED };
+        for load in &mut resent.loads {
+            if abandoned.get(&load.id.target).is_some_and(|first| load.id >= *first) {
+                load.txn = if load.mode == TableMode::Append { REJECTED } else { ABANDONED };
+            }
         }
         Ok(resent)
     }

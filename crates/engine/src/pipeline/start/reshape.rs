@@ -85,8 +85,12 @@ fn note(notes: &mut TableNotes, changed: &[Reshaped]) {
     let mut done = Vec::new();
     for target in changed {
         notes.supersede(target.columns.iter().cloned());
-        notes.outdated.extend(target.is_outdated.then(|| target.name.clone()));
-        notes.unmasked.extend(target.is_unmasked.then(|| target.name.clone()));
+        if target.is_outdated {
+            notes.outdated.insert(target.name.clone());
+        }
+        if target.is_unmasked {
+            notes.unmasked.insert(target.name.clone());
+        }
         notes.add_renames(target.renames.iter().cloned());
         let Some(Ok(plan)) = &target.plan else { continue };
         tracing::warn!(table = %target.name, "the configuration has changed: this target {} (changed: {})", plan.action, plan.changed);
@@ -144,12 +148,16 @@ pub(super) fn end_histories(
     let [kept, keeps] = [old, new].map(|config| config.keeps_deleted((&renewal.database, &renewal.table), case));
     if kept != keeps {
         renewal.notes.kept_columns.retain(|name| name != DELETED_AT);
-        renewal.notes.kept_columns.extend(kept.then(|| DELETED_AT.to_owned()));
+        if kept {
+            renewal.notes.kept_columns.push(DELETED_AT.to_owned());
+        }
     }
     let is_unmasked =
         !newly_hidden([new, old], case, (&renewal.database, &renewal.table), &renewal.notes, &renewal.columns)
             .is_empty();
-    renewal.notes.unmasked.extend(renewal.targets.iter().filter(|_| is_unmasked).cloned());
+    if is_unmasked {
+        renewal.notes.unmasked.extend(renewal.targets.iter().cloned());
+    }
     for target in
         renewal.detached.iter_mut().filter(|t| (is_unmasked || t.mode == TableMode::Append) && t.quarantine.is_none())
     {

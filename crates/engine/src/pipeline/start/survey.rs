@@ -66,8 +66,11 @@ async fn read_catalog(
 
 /// Computes [`Survey::continued`].
 pub(super) fn continued(state: &StoredState, past: StartMode, plan: &StartPlan) -> HashSet<TargetNo> {
-    let mut continued: HashSet<_> =
-        state.targets.iter().filter(|_| past != StartMode::Dropped).map(|t| t.target).collect();
+    if past == StartMode::Dropped {
+        return HashSet::new();
+    }
+
+    let mut continued: HashSet<_> = state.targets.iter().map(|t| t.target).collect();
     for target in &plan.routing.released {
         continued.remove(&target.target);
     }
@@ -108,7 +111,9 @@ impl Survey {
         let plan = StartPlan::new(start, &mut pending)?;
         for table in &plan.unproved {
             let problem = trusted_key::problem(control, table).await.map_err(|e| RunError::retryable(e.to_string()))?;
-            problem.map_or(Ok(()), |problem| Err(StopReason::TableRefused.refused(problem)))?;
+            if let Some(problem) = problem {
+                return Err(StopReason::TableRefused.refused(problem));
+            }
         }
         let former = former.or_else(|| plan.changes_keys().then(|| config.clone()));
         let continued = continued(state, past, &plan);
@@ -220,6 +225,9 @@ impl Survey {
                 unfit_targets(former, client, patience, &tables, &pending, &due).await?
             }
         };
-        unfit.iter().try_for_each(|(no, reason)| executor.fail(*no, StopReason::TargetChanged, reason))
+        for (no, reason) in &unfit {
+            executor.fail(*no, StopReason::TargetChanged, reason)?;
+        }
+        Ok(())
     }
 }

@@ -43,6 +43,13 @@ fn partial_starts(of: &mut Relocation) -> impl Iterator<Item = &mut Position> {
     partial.filter_map(|partial| if let TxnId::At(start) = &mut partial.txn { Some(start) } else { None })
 }
 
+/// Forgets the positions since which tables have their schemas, if the stream has passed them.
+fn forget_passed_schemas(of: &mut Relocation) {
+    for notes in of.notes.values_mut() {
+        notes.since.take_if(|since| of.stream.passed.is_superset(since));
+    }
+}
+
 /// Resets the file positions that are valid only in the previously read binlog. The server itself may be the same.
 pub(super) fn in_other_binlog(mut to: Relocation, facts: &SourceFacts) -> Relocation {
     to.source = SourceState::followed(None, &facts.server_uuid, &facts.end);
@@ -71,7 +78,7 @@ pub(super) async fn to_gtids(
     {
         return Ok(None);
     }
-    to.notes.values_mut().for_each(|notes| drop(notes.since.take_if(|since| stored.stream.passed.is_superset(since))));
+    forget_passed_schemas(&mut to);
     let positions = offsets(&mut to).filter_map(|at| Some(at.place()?.position.clone())).collect();
     let Some(sets) = gtid_sets(control, connect, positions).await? else { return Ok(None) };
     for offset in offsets(&mut to) {
@@ -99,8 +106,7 @@ pub(super) async fn to_mariadb(
     accepted: &[String],
 ) -> Result<Result<Relocation, Unfit>, ScanError> {
     let mut to = Relocation { keeps_ids: false, completes: Some(MetadataKey::Accepted), ..stored.clone() };
-
-    to.notes.values_mut().for_each(|notes| drop(notes.since.take_if(|since| stored.stream.passed.is_superset(since))));
+    forget_passed_schemas(&mut to);
     let known: BTreeMap<&Position, &GtidsAt> = stored.history.gtids.iter().map(|at| (&at.position, at)).collect();
     // The positions to translate.
     let mut needed: Vec<(Position, Place)> =
@@ -141,23 +147,21 @@ pub(super) async fn to_mariadb(
     };
     let new: BTreeMap<_, _> = needed.iter().cloned().zip(found).collect();
     for offset in offsets(&mut to) {
-        let place = offset.place().and_then(|old| new.get(&(old.position.clone(), Place::Boundary)));
-        place.into_iter().for_each(|place| *offset = SourceOffset::Position(place.clone()));
+        if let Some(place) = offset.place().and_then(|old| new.get(&(old.position.clone(), Place::Boundary))) {
+            *offset = SourceOffset::Position(place.clone());
+        }
     }
     for start in partial_starts(&mut to) {
-        new.get(&(start.clone(), Place::PartialStart)).into_iter().for_each(|place| *start = place.position.clone());
+        if let Some(place) = new.get(&(start.clone(), Place::PartialStart)) {
+            *start = place.position.clone();
+        }
     }
     let mut gtids: BTreeMap<Position, GtidsAt> = BTreeMap::new();
     for ((old, kind), place) in &new {
         let Some(old) = known.get(old) else { continue };
         // Omit accepted GTIDs, which the new server never had, so that the next failover does not search for them.
-        let state: MariaGtidList = old
-            .state
-            .parse::<MariaGtidList>()
-            .unwrap_or_default()
-            .iter()
-            .filter(|gtid| !accepted.contains(*gtid))
-            .collect();
+        let state = old.state.parse::<MariaGtidList>().unwrap_or_default();
+        let state: MariaGtidList = state.iter().filter(|gtid| !accepted.contains(*gtid)).collect();
         let at = || GtidsAt { position: place.position.clone(), state: state.to_string(), next: None };
         gtids.entry(place.position.clone()).or_insert_with(at).next =
             old.next.clone().filter(|_| *kind == Place::PartialStart);

@@ -77,7 +77,8 @@ impl Checks {
         let Self { open, tasks } = self;
         let spec = |no| Spec::optional("Doris to answer the check of its table").for_targets([no]);
         if open.is_none() {
-            for no in open.insert(run.store.metadata(MetadataKey::PostponedChecks)?.unwrap_or_default()).keys() {
+            let stored = run.store.metadata(MetadataKey::PostponedChecks)?.unwrap_or_default();
+            for no in open.insert(stored).keys() {
                 tasks.add(*no, spec(*no), now);
                 tasks.retry(*no, &StepError::Failed("Doris has not answered the check of its table yet".into()), now);
             }
@@ -96,7 +97,9 @@ impl Checks {
         while let Some((no, result)) = tasks.try_next() {
             match result {
                 Ok(answer) if is_ready(run, no) => {
-                    consequence(run, no, &answer)?.map_or(Ok(()), |event| run.apply(event))?;
+                    if let Some(event) = consequence(run, no, &answer)? {
+                        run.apply(event)?;
+                    }
                     open.remove(&no);
                     tasks.remove(no);
                 }

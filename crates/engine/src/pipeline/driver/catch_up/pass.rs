@@ -147,7 +147,10 @@ pub(super) fn admit_statement(run: &mut Lifecycle<'_>) -> Option<AllCommitted> {
         && dispatcher.statement_tables(CursorId::CatchUp).all(|table| dispatcher.is_committed(table));
     let is_passed = dispatcher.is_held_before(run.reporter.freshness.settled())
         || dispatcher.statement_awaits_commits() && dispatcher.statement_changes().is_empty();
-    AllCommitted::when(is_committed && is_passed).inspect(|_| run.verifier.note_late_statement(dispatcher))
+    if is_committed && is_passed {
+        run.verifier.note_late_statement(dispatcher);
+    }
+    AllCommitted::when(is_committed && is_passed)
 }
 
 impl CatchUp {
@@ -155,11 +158,8 @@ impl CatchUp {
     pub(super) fn end_pass(&mut self, run: &mut Lifecycle<'_>) -> Result<(), RunError> {
         let partly = BTreeSet::from_iter(run.dispatcher.partly_caught_up());
         // These tables pause, so that the next pass gets further without them.
-        self.discarded(
-            run.dispatcher,
-            &(&partly | &run.dispatcher.questioned_tables(CursorId::CatchUp)),
-            Instant::now(),
-        );
+        let questioned = run.dispatcher.questioned_tables(CursorId::CatchUp);
+        self.discarded(run.dispatcher, &(&partly | &questioned), Instant::now());
         run.rewind(partly, None)?;
         let rest = run.dispatcher.catching_up().collect();
         run.park(&rest, None)?;
@@ -180,7 +180,9 @@ impl CatchUp {
             PassInput::Batch(Some(Ok((events, memory)))) => {
                 pass.backlog = events;
                 pass.memory = Some(memory);
-                self.failure.take_if(|_| pass.began.elapsed() > MILESTONES);
+                if pass.began.elapsed() > MILESTONES {
+                    self.failure = None;
+                }
                 Ok(())
             }
             PassInput::Batch(None) => {
@@ -188,7 +190,7 @@ impl CatchUp {
                 pass.is_at_end = true;
                 pass.reopen =
                     run.dispatcher.catch_up_again(stream_decoder()).map(|from| (from, later(pass.active, POLL)));
-                pass.reopen.as_ref().map(drop).ok_or_else(|| "the source has closed it".to_owned())
+                if pass.reopen.is_some() { Ok(()) } else { Err("the source has closed it".to_owned()) }
             }
             PassInput::Batch(Some(Err(end))) => Err(match end {
                 StreamEnd::Wire(e) => chain(&e),
@@ -197,7 +199,9 @@ impl CatchUp {
                 StreamEnd::BinlogChanged(how) => how,
             }),
             PassInput::Answer(answer) => {
-                answer.iter().for_each(|(_, collations)| pass.weights.learn(collations.clone()));
+                if let Ok((_, collations)) = &answer {
+                    pass.weights.learn(collations.clone());
+                }
                 run.on_cursor(CursorId::CatchUp, |run| answered(run, answer)).map_err(|e| e.to_string())
             }
             PassInput::Weights(answers) => {

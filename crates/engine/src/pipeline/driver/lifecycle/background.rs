@@ -156,7 +156,9 @@ impl Background {
         let retrying = Retrying::after(self.not_added.get(table), reason.to_owned(), now);
         let pause = now.saturating_duration_since(retrying.since).div_f32(4.0).clamp(PAUSE, LONGEST_PAUSE);
         self.not_added.insert(table.clone(), retrying);
-        self.postponed.extend(now.checked_add(pause).map(|at| (table.clone(), at)));
+        if let Some(at) = now.checked_add(pause) {
+            self.postponed.insert(table.clone(), at);
+        }
     }
 
     pub(super) fn drop_leftover(&mut self, client: Option<Arc<DorisClient>>, leftover: Leftover, sink: &Sink) {
@@ -236,10 +238,15 @@ impl Lifecycle<'_> {
         let denied = &mut self.background.denied;
         let topology = self.dispatcher.topology();
         denied.retain(|table, _| topology.source(table).is_ok_and(|source| !source.is_captured()));
-        let refused = denied.iter_mut().filter(|(table, _)| topology.source(table).is_ok_and(SourceTable::is_refused));
-        for table in Vec::from_iter(
-            refused.filter_map(|(table, (_, due))| due.take_if(|due| *due <= now).map(|_| table.clone())),
-        ) {
+        let mut due_tables = Vec::new();
+        for (table, (_, due)) in denied {
+            let is_refused = topology.source(table).is_ok_and(SourceTable::is_refused);
+            if is_refused && due.is_some_and(|due| due <= now) {
+                *due = None;
+                due_tables.push(table.clone());
+            }
+        }
+        for table in due_tables {
             self.apply(TableEvent::RetryRefused(table))?;
         }
         let is_waiting =

@@ -140,7 +140,9 @@ impl Lifecycle<'_> {
         let Some(ledger) = self.preparer.claims.clone() else { return Ok(()) };
         ledger.is_active()?;
         self.background.claims.renames.tick(&ledger, self.dispatcher.topology(), now);
-        self.preparer.client.iter().for_each(|client| self.background.claims.masks.tick(client, now));
+        if let Some(client) = &self.preparer.client {
+            self.background.claims.masks.tick(client, now);
+        }
         if let Some(free) = self.background.claims.refreshing.try_next() {
             self.background.claims.touch();
             self.share_loads(&ledger, now);
@@ -218,7 +220,9 @@ impl Lifecycle<'_> {
         let slot = |(_, source, sink, _)| ledger.claimant.slot(&self.preparer.config, &source, &sink);
         let needed: BTreeSet<_> = routes(topology).map(slot).collect();
         let writes = ledger.give_up(|slot| needed.contains(slot));
-        if let (Sink::Doris(sink), false) = (&*self.sink, writes.is_empty()) {
+        if let Sink::Doris(sink) = &*self.sink
+            && !writes.is_empty()
+        {
             // Flush the state first, so that a restart cannot find a stored target whose claim was released.
             self.store.flush()?;
             keeper.pruner.request();

@@ -66,7 +66,7 @@ impl Job {
     fn digest(&self, wanted: &Comments) -> u32 {
         let columns = wanted.columns.iter().flat_map(|(name, text)| [&**name, text]);
         let all = [&*self.table.table, &wanted.table].into_iter().chain(columns);
-        wanted.texts().next().map_or(0, |_| hash(all).max(1))
+        if wanted.texts().next().is_some() { hash(all).max(1) } else { 0 }
     }
 
     async fn copy(&self, client: &DorisClient, wanted: &Comments) -> Result<CopiedComments, SinkError> {
@@ -140,14 +140,18 @@ impl Lifecycle<'_> {
                 copier.postponed.get_or_insert((again, Vec::new())).1.extend(failed);
             }
         }
-        copier.due.extend(copier.postponed.take_if(|(again, _)| now >= *again).into_iter().flat_map(|(_, all)| all));
+        if let Some((_, targets)) = copier.postponed.take_if(|(again, _)| now >= *again) {
+            copier.due.extend(targets);
+        }
         if !copier.running.is_empty() {
             return Ok(());
         }
         let mut due = core::mem::take(&mut copier.due).into_iter();
         let jobs: Vec<Job> = due.by_ref().filter_map(|no| self.comment_job(no)).take(AT_ONCE).collect();
         self.background.comments.due.extend(due);
-        if let Some(client) = self.preparer.client.clone().filter(|_| !jobs.is_empty()) {
+        if !jobs.is_empty()
+            && let Some(client) = self.preparer.client.clone()
+        {
             let spec = Spec::required("comments to be copied");
             self.background.comments.running.spawn(spec, copy_all(Arc::clone(self.preparer), client, jobs));
         }

@@ -101,7 +101,9 @@ impl Creations {
 fn reserve(reserved: &mut Writers<()>, Description { routes, notes, .. }: &Description) -> bool {
     let targets = || routes.iter().map(|(to, _)| (to.to_string(), notes.shard((&to.database, &to.table))));
     let is_free = targets().all(|(table, shard)| reserved.clash(&table, shard).is_none());
-    targets().for_each(|(table, shard)| reserved.add(&table, shard, ()));
+    for (table, shard) in targets() {
+        reserved.add(&table, shard, ());
+    }
     is_free
 }
 
@@ -193,18 +195,25 @@ impl Lifecycle<'_> {
         ready
             .retain(|(name, description)| !creations.running.contains_key(name) && reserve(&mut reserved, description));
         let mut batches: BTreeMap<_, Vec<_>> = BTreeMap::new();
-        ready.into_iter().for_each(|(name, found)| batches.entry(databases(found)).or_default().push(name.clone()));
+        for (name, description) in ready {
+            batches.entry(databases(description)).or_default().push(name.clone());
+        }
         for (databases, mut tables) in batches {
             if !databases.is_disjoint(&self.background.creations.claiming) {
                 continue;
             }
-            tables.iter().try_for_each(|table| self.apply(TableEvent::Create(table.clone())))?;
+            for table in &tables {
+                self.apply(TableEvent::Create(table.clone()))?;
+            }
             let creations = &mut self.background.creations;
             let preparer = Arc::clone(self.preparer);
             tables.retain(|table| creations.running.contains_key(table));
-            let (Some(ledger), Sink::Doris(sink), false) = (&preparer.claims, &*self.sink, tables.is_empty()) else {
-                self.claimed(tables, Ok(Claimed::default()))?;
-                continue;
+            let (ledger, sink) = match (&preparer.claims, &*self.sink) {
+                (Some(ledger), Sink::Doris(sink)) if !tables.is_empty() => (ledger, sink),
+                _ => {
+                    self.claimed(tables, Ok(Claimed::default()))?;
+                    continue;
+                }
             };
             let routes =
                 tables.iter().filter_map(|name| Some((name, &*creations.running.get(name)?.description.routes)));

@@ -105,8 +105,10 @@ fn pass_on(
     }
     let Some((DetachedTable { notes, .. }, _)) = heir else { return Ok(()) };
     let sequence = run.dispatcher.outputs().sequence().upcoming().change;
-    for (cause, sink) in histories.into_iter().filter_map(|it| Some((gap(&it.sink)?, it.sink))) {
-        notes.add_gap(sink, cause, sequence);
+    for history in histories {
+        if let Some(cause) = gap(&history.sink) {
+            notes.add_gap(history.sink, cause, sequence);
+        }
     }
     if departed.is_dropped {
         // A request for the old name has accepted the loss already.

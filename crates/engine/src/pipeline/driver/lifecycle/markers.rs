@@ -84,7 +84,11 @@ impl MarkRenewal {
             return Err(error);
         }
         let reason = format!("cannot update the marker table before a target is emptied: {error}").into();
-        if self.running.union(&self.queued).filter(|no| steps.retry(**no, &reason, Instant::now())).count() > 0 {
+        let mut is_news = false;
+        for no in self.running.union(&self.queued) {
+            is_news |= steps.retry(*no, &reason, Instant::now());
+        }
+        if is_news {
             tracing::warn!("{reason}; retrying");
         }
         // The mark stays the same. The state remembers only a few, and must not forget the one that Doris still has.

@@ -109,10 +109,11 @@ impl Lifecycle<'_> {
     }
 
     fn apply_one(&mut self, event: TableEvent) -> Result<(), RunError> {
-        self.dispatcher
-            .transition(event, unix_seconds(), &|no| self.reporter.as_of(no))?
-            .into_iter()
-            .try_for_each(|action| self.perform(action))
+        let actions = self.dispatcher.transition(event, unix_seconds(), &|no| self.reporter.as_of(no))?;
+        for action in actions {
+            self.perform(action)?;
+        }
+        Ok(())
     }
 
     fn perform(&mut self, action: TableAction) -> Result<(), RunError> {
@@ -296,7 +297,9 @@ impl Lifecycle<'_> {
         let Detached { target, open, group, table } = detached;
         self.background.steps.remove(no);
         let delivery = self.dispatcher.delivery();
-        self.background.detached_in.extend(self.dispatcher.topology().resumable(no).map(|_| (no, delivery.filling())));
+        if self.dispatcher.topology().resumable(no).is_some() {
+            self.background.detached_in.insert(no, delivery.filling());
+        }
         if let Some(doris) = self.sink.doris_mut() {
             doris.detach(&target, open, |id| delivery.has(id));
         }
@@ -313,7 +316,9 @@ impl Lifecycle<'_> {
     }
 
     fn forget_groups(&mut self, groups: impl IntoIterator<Item = GroupId>) {
-        groups.into_iter().for_each(|group| self.chunks.forget(group));
+        for group in groups {
+            self.chunks.forget(group);
+        }
     }
 
     fn reconfigure(&mut self, targets: Vec<(TargetNo, TargetState)>, reread: bool) -> Result<(), RunError> {

@@ -31,20 +31,31 @@ impl Lifecycle<'_> {
                 let as_of = self.dispatcher.numbers_of(table).into_iter().filter_map(|no| self.reporter.as_of(no)).min();
                 Parking { xa: self.dispatcher.restart_point(table), as_of: as_of.unwrap_or_else(unix_seconds), ..Parking::default() }
             });
-            cause.into_iter().for_each(|cause| cause.clone_into(&mut parking.cause));
-            let departed =
-                self.dispatcher.held_departure(&name).filter(|_| self.dispatcher.topology().departure(&name).is_none());
-            departures.extend(departed.map(|departed| TableEvent::Departed(name.clone(), Box::new(departed))));
-            records.extend((stored != Some(&parking)).then_some((name, Some(parking))));
+            if let Some(cause) = cause {
+                cause.clone_into(&mut parking.cause);
+            }
+
+            if let Some(departed) = self.dispatcher.held_departure(&name)
+                && self.dispatcher.topology().departure(&name).is_none()
+            {
+                departures.push(TableEvent::Departed(name.clone(), Box::new(departed)));
+            }
+            if stored != Some(&parking) {
+                records.push((name, Some(parking)));
+            }
         }
         self.apply_one(TableEvent::Parked(records))?;
-        departures.into_iter().try_for_each(|event| self.apply_one(event))?;
+        for event in departures {
+            self.apply_one(event)?;
+        }
         for table in tables {
             if self.dispatcher.follows_main(table) {
                 self.interrupt_scans(&self.chunks.full_scans_of(self.dispatcher, table), "the table was parked")?;
             }
             for group in self.dispatcher.groups_of(table) {
-                self.chunks.abandon_all(group).into_iter().for_each(|chunk| self.dispatcher.abandon_chunk(chunk));
+                for chunk in self.chunks.abandon_all(group) {
+                    self.dispatcher.abandon_chunk(chunk);
+                }
                 self.chunks.altered.remove(&group);
             }
             self.dispatcher.park(table);
@@ -74,7 +85,10 @@ impl Lifecycle<'_> {
         let mut tables = self.dispatcher.with_shared_loads(tables);
         tables.retain(|table| self.dispatcher.table(*table).is_some());
         self.park(&tables, cause)?;
-        tables.into_iter().try_for_each(|table| self.discard(table))
+        for table in tables {
+            self.discard(table)?;
+        }
+        Ok(())
     }
 
     fn discard(&mut self, table: TableIndex) -> Result<(), RunError> {
@@ -110,7 +124,9 @@ impl Lifecycle<'_> {
         let reread = false;
         self.reconfigure(states, reread)?;
         let targets = self.dispatcher.target_indexes(table);
-        targets.iter().for_each(|index| self.dispatcher.outputs_mut().write_off(*index));
+        for index in &targets {
+            self.dispatcher.outputs_mut().write_off(*index);
+        }
         let gone = self.dispatcher.regroup(table, &targets);
         self.forget_groups(gone);
         Ok(())
@@ -121,7 +137,9 @@ impl Lifecycle<'_> {
         let name = self.dispatcher.topology().source_of(no)?.clone();
         // A table has one schema, so its other targets follow the same cursor.
         self.park(&BTreeSet::from_iter(self.dispatcher.table_index(&name)), Some("one of its targets resumes"))?;
-        self.dispatcher.table_index(&name).into_iter().for_each(|table| self.dispatcher.note_displaced(table));
+        if let Some(table) = self.dispatcher.table_index(&name) {
+            self.dispatcher.note_displaced(table);
+        }
         self.apply(TableEvent::Resumed(no, state))?;
         self.background.detached_in.remove(&no);
         if let Some(table) = self.dispatcher.table_index(&name)
@@ -163,7 +181,9 @@ impl Lifecycle<'_> {
         if !records.is_empty() {
             self.apply(TableEvent::Parked(records))?;
         }
-        reached.into_iter().for_each(|(table, _)| self.reporter.report_parked(self.dispatcher, table));
+        for (table, _) in reached {
+            self.reporter.report_parked(self.dispatcher, table);
+        }
         Ok(())
     }
 }

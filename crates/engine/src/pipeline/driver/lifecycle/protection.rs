@@ -58,7 +58,10 @@ pub(super) fn search_taken_over(
     let up_to = crate::checkpoint::first_number(era).saturating_sub(1);
     for (_, target) in topology.targets_of(topology.source(&source)?) {
         let sink = target.name.clone();
-        for column in hidden.iter().filter(|_| notes.replaces.contains(&sink) || notes.taken_over.contains(&sink)) {
+        if !notes.replaces.contains(&sink) && !notes.taken_over.contains(&sink) {
+            continue;
+        }
+        for column in &hidden {
             let exposure = Exposure::new(source.clone(), notes, sink.clone(), target.mode, column.clone(), up_to);
             search.add(exposure, store)?;
         }

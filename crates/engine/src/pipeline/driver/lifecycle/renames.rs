@@ -49,7 +49,10 @@ impl RenameCheck {
         let latest = self.task.try_next().or_else(|| self.answer.take());
         self.answer = latest.filter(|answer| Some(&answer.table) == next);
         let is_due = self.answer.as_ref().is_none_or(|answer| now.saturating_duration_since(answer.at) >= PAUSE);
-        if let Some(table) = next.filter(|_| is_due && self.task.is_empty()).cloned() {
+        if is_due
+            && self.task.is_empty()
+            && let Some(table) = next.cloned()
+        {
             let ledger = Arc::clone(ledger);
             let shards = topology.shards_of(&table).map(|(no, _)| no);
             self.task.spawn(Spec::optional("the claims of its merged table").for_targets(shards), async move {
@@ -65,6 +68,9 @@ impl RenameCheck {
 
     /// Uses up the answer, for `Barrier::shared`.
     pub(super) fn take_shared(&mut self) -> BTreeSet<QualifiedName> {
-        self.answer.take().into_iter().filter(|it| it.may_be_shared).map(|it| it.table).collect()
+        match self.answer.take() {
+            Some(answer) if answer.may_be_shared => BTreeSet::from([answer.table]),
+            _ => BTreeSet::new(),
+        }
     }
 }

@@ -220,13 +220,8 @@ impl Lifecycle<'_> {
         }
         let mut table = TableSpec::new(config, case, before.evolved(evolution), &notes).map_err(|e| e.to_string())?;
         let aliases = notes.aliases.len();
-        for shard in self
-            .dispatcher
-            .target_indexes(index)
-            .into_iter()
-            .filter_map(|index| self.dispatcher.target(index))
-            .filter(|target| target.shard().is_some())
-        {
+        for index in self.dispatcher.target_indexes(index) {
+            let Some(shard) = self.dispatcher.target(index).filter(|target| target.shard().is_some()) else { continue };
             table.follow_key_renames(
                 (&shard.database, &shard.visible),
                 shard.mode,
@@ -255,20 +250,18 @@ impl Lifecycle<'_> {
             whole: table.is_whole(),
             skips_backfill: config.skips_backfill(),
         };
-        let targets =
-            self.dispatcher.target_indexes(index).into_iter().filter_map(|index| self.dispatcher.target(index));
-        let plans = targets
-            .map(|target| {
-                let mut plan = plan_target(self.dispatcher, self.preparer, &change, target, &table, &mut notes);
-                if let Ok(Plan { done, read: Read::No, .. }) = &mut plan
-                    && target.shard().is_some()
-                    && notes.aliases.len() > aliases
-                {
-                    *done = "gets the column's new name once all of its shards have renamed it";
-                }
-                (target.no, plan)
-            })
-            .collect();
+        let mut plans = Vec::new();
+        for index in self.dispatcher.target_indexes(index) {
+            let Some(target) = self.dispatcher.target(index) else { continue };
+            let mut plan = plan_target(self.dispatcher, self.preparer, &change, target, &table, &mut notes);
+            if let Ok(Plan { done, read: Read::No, .. }) = &mut plan
+                && target.shard().is_some()
+                && notes.aliases.len() > aliases
+            {
+                *done = "gets the column's new name once all of its shards have renamed it";
+            }
+            plans.push((target.no, plan));
+        }
         Ok(Evolved { table, version, notes, plans })
     }
 
@@ -291,7 +284,9 @@ impl Lifecycle<'_> {
         )?;
         let Some(index) = self.dispatcher.table_index(name) else { return Ok(()) };
         for group in self.dispatcher.groups_of(index) {
-            self.chunks.abandon_all(group).into_iter().for_each(|chunk| self.dispatcher.abandon_chunk(chunk));
+            for chunk in self.chunks.abandon_all(group) {
+                self.dispatcher.abandon_chunk(chunk);
+            }
             self.chunks.altered.remove(&group);
         }
         self.dispatcher.evolve(index, version);
@@ -313,15 +308,11 @@ impl Lifecycle<'_> {
             );
             self.reporter.scan_interrupted(self.dispatcher, group, why, self.board);
             self.chunks.in_one_piece.forget(group);
-            let targets = self
-                .dispatcher
-                .targets_of(group)
-                .into_iter()
-                .filter_map(|index| Some(self.dispatcher.target(index)?.no));
-            targets
-                .collect::<Vec<_>>()
-                .into_iter()
-                .try_for_each(|no| self.apply_one(TableEvent::ScanInterrupted(no)))?;
+            let indexes = self.dispatcher.targets_of(group).into_iter();
+            let targets = Vec::from_iter(indexes.filter_map(|index| Some(self.dispatcher.target(index)?.no)));
+            for no in targets {
+                self.apply_one(TableEvent::ScanInterrupted(no))?;
+            }
         }
         Ok(())
     }

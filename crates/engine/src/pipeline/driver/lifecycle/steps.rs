@@ -304,7 +304,7 @@ impl Lifecycle<'_> {
                 self.apply(TableEvent::StepEnded(no, outcome))?;
                 let is_open =
                     self.dispatcher.topology().destination(no).is_ok_and(|it| it.state == DestinationState::Open);
-                if let Some((table, versions)) = baseline.filter(|_| is_open) {
+                if is_open && let Some((table, versions)) = baseline {
                     self.store.set_versions(&[(table, Some(versions))])?;
                 }
             }
