@@ -11,6 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use millstream_doris_sink::retry::Backoff;
 use tokio::time::Instant;
 
 use super::Driver;
@@ -47,8 +48,8 @@ pub(super) struct CatchUp {
     checks: checks::Checks,
     /// Why the last attempts to read the binlog have failed, and when the next one is due.
     failure: Option<(Retrying, Instant)>,
-    /// How often a table's rows were discarded since it was parked, and when it may catch up.
-    discards: BTreeMap<QualifiedName, (u32, Instant)>,
+    /// The pauses of each table whose rows were discarded since it was parked, and when it may catch up.
+    discards: BTreeMap<QualifiedName, (Backoff, Instant)>,
     /// How many passes in a row have given way. Each doubles the next turn.
     turns: u32,
     /// The last `retry --max-delay`.
@@ -133,9 +134,9 @@ impl CatchUp {
     pub(super) fn discarded(&mut self, dispatcher: &Dispatcher, tables: &BTreeSet<TableIndex>, now: Instant) {
         self.discards.retain(|name, _| dispatcher.topology().parking(name).is_some());
         for name in tables.iter().filter_map(|table| dispatcher.qualified_name(*table).ok()) {
-            let (count, due) = self.discards.entry(name).or_insert((0, now));
-            *due = later(now, Duration::from_secs(2_u64.saturating_pow(*count)).min(PAUSES.1));
-            *count = count.saturating_add(1);
+            let (backoff, due) =
+                self.discards.entry(name).or_insert((Backoff::new(Duration::from_secs(1), PAUSES.1), now));
+            *due = later(now, backoff.next_exact());
         }
     }
 

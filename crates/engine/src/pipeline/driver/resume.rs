@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use millstream_doris_sink::retry::Backoff;
 use tokio::time::Instant;
 
 use super::catch_up::CatchUp;
@@ -31,8 +32,8 @@ type Examined = Vec<(Stop, Verdict, Content)>;
 struct Wanted {
     is_manual: bool,
     is_examined: bool,
-    /// The last pause, and its end.
-    postponed: Option<(Duration, Instant)>,
+    /// The pauses so far, and the end of the last one.
+    postponed: Option<(Backoff, Instant)>,
 }
 
 #[derive(Default)]
@@ -117,7 +118,9 @@ impl Resumer {
                 wanted.entry(sibling.target).or_default();
             }
         }
-        let due = wanted.iter().filter(|(_, it)| !it.is_examined && it.postponed.is_none_or(|(_, until)| now >= until));
+        let due = wanted
+            .iter()
+            .filter(|(_, it)| !it.is_examined && it.postponed.as_ref().is_none_or(|(_, until)| now >= *until));
         for table in BTreeSet::from_iter(due.filter_map(|(no, _)| topology.source_of(*no).ok())) {
             // The examination aborts open loads, which other shards may share, and it must see the last reply.
             let is_loading = |stop: &Stop| {
@@ -186,8 +189,10 @@ impl Resumer {
                 }
                 Verdict::Later(reason) => {
                     tracing::warn!(%table, reason, "this target cannot resume yet; retrying later");
-                    let pause = wanted.postponed.map_or(PAUSES.0, |(last, _)| last.saturating_mul(2).min(PAUSES.1));
-                    wanted.postponed = Instant::now().checked_add(pause).map(|until| (pause, until));
+                    let mut backoff =
+                        wanted.postponed.take().map_or(Backoff::new(PAUSES.0, PAUSES.1), |(backoff, _)| backoff);
+                    let pause = backoff.next_exact();
+                    wanted.postponed = Instant::now().checked_add(pause).map(|until| (backoff, until));
                 }
                 Verdict::Never(why) => run.apply(TableEvent::CannotResume(no, why))?,
             }

@@ -234,7 +234,9 @@ impl CatchUp {
             .dispatcher
             .partly_caught_up()
             .chain(questioned.iter().copied())
-            .map(|table| self.discards.get(&run.dispatcher.qualified_name(table).ok()?).map(|(count, _)| *count))
+            .map(|table| {
+                self.discards.get(&run.dispatcher.qualified_name(table).ok()?).map(|(backoff, _)| backoff.tries())
+            })
             .max();
         let Some(pass) = &mut self.pass else { return Ok(()) };
         if run.dispatcher.can_catch_up() && (run.dispatcher.catch_up_has_unfinished_event() || !pass.backlog.is_empty())
