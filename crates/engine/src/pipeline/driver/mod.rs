@@ -213,9 +213,8 @@ pub(crate) struct Ended {
 /// 5. It applies a held statement, and adds or resyncs tables, if their earlier rows are committed.
 /// 6. It advances resumed targets and parked tables.
 ///
-/// It then waits for one input in [`poll_once`](Self::poll_once). Replies and requests go before binlog events, so a
-/// backlog delays neither commits nor commands. Work that waits for a server on behalf of one table belongs in a task,
-/// whose result is such an input.
+/// It then waits for one input in [`poll_once`](Self::poll_once). Work that waits for a server on behalf of one table
+/// belongs in a task, whose result is such an input.
 pub(crate) struct Driver<'r> {
     dispatcher: Dispatcher,
     sink: Sink,
@@ -376,28 +375,20 @@ fn ask_for_weights(dispatcher: &mut Dispatcher, backlog: &Events, fetcher: &mut 
 impl Driver<'_> {
     /// Runs the main loop until the stop condition is met, a stop is requested, or an error occurs.
     async fn turn(&mut self) -> Result<(), RunError> {
-        super::ending::remember_start(self.store)?;
-        // Most runs with an end position finish before the first regular probe, and need none.
-        if matches!(self.goal, StopCondition::None) || self.sink.freshness().is_some() {
-            self.monitor.request(None);
-        }
-        self.watermarks.read_accepted(self.store)?;
-        Tracking::of(self).update_watermarks(Instant::now());
-        self.report_tables(Instant::now())?;
-        self.session.board.enter(Phase::Running, None);
-        self.resumer.resume_at_start(
-            &mut lifecycle_of!(self),
-            &mut self.catch_up,
-            !core::mem::replace(&mut self.session.has_retried, true),
-        )?;
+        self.prepare_loop()?;
+
         let mut ticks = Ticks::new();
         loop {
             self.write_pieces().await?;
             let now = Instant::now();
             self.reporter.waits.resume(now);
+
+            // 1. Apply table events, so that a quarantine is stored before any checkpoint.
             self.watermarks.versions.store(&mut lifecycle_of!(self))?;
             self.lifecycle().apply_found()?;
             self.reporter.refresh_quarantines(&mut self.dispatcher);
+
+            // 2. Serve `verify` and the cascade rounds, and park the tables that block the stream.
             self.serve_verifier()?;
             self.serve_cascades()?;
             self.blocking.park_blockers(
@@ -407,10 +398,14 @@ impl Driver<'_> {
                 self.shutdown.has_begun(),
                 now,
             )?;
+
+            // 3. Between transactions: emit finished chunks, start new ones, and close the epoch.
             if !self.dispatcher.is_inside() {
                 self.at(Point::Boundary).await?;
                 self.boundary(now).await?;
             }
+
+            // 4. Send the sealed loads, and take the next step of the closed epoch.
             self.make_room()?;
             if self.sink.is_visible_before_checkpoint() && self.dispatcher.outputs().has_uploads() {
                 self.save_suspects_now()?;
@@ -420,29 +415,58 @@ impl Driver<'_> {
             let drains = self.dispatcher.outputs().bulk.is_active() && self.lifecycle().wants_barrier();
             self.dispatcher.update_bulk(|no| self.commits.stuck.contains_key(&no), drains);
             self.reporter.report_commits(&self.dispatcher);
+
+            // 5. Apply a pending statement, and add or resync tables, if their earlier rows are committed.
             self.make_changes().await?;
+
+            // 6. Advance resumed targets and parked tables.
             self.resumer.resume_examined(&mut lifecycle_of!(self), self.shutdown.has_begun())?;
             if self.dispatcher.has_parked() || self.catch_up.is_running() {
                 Box::pin(self.advance_parked(now)).await?;
             }
+
             if self.is_finished().await? && !self.postpone_switch() {
-                self.check_before_stop().await;
-                self.report_snapshots(now)?;
-                let is_all_visible = self.shutdown.is_patient();
-                self.announce_live(is_all_visible);
-                self.restart_for_gtids()?;
-                if !self.shutdown.is_requested() {
-                    Box::pin(Tracking::of(self).publish_last_watermarks()).await;
-                }
-                self.watermarks.versions.store(&mut lifecycle_of!(self))?;
-                Box::pin(Tracking::of(self).read_last_versions()).await;
-                self.watermarks.versions.store(&mut lifecycle_of!(self))?;
-                return self.shutdown.finish();
+                return self.finish_loop(now).await;
             }
+
             self.cascades.reader.ask(&self.preparer, self.dispatcher.cascades());
             self.pace_reader();
             self.poll_once(&mut ticks).await?;
         }
+    }
+
+    /// Publishes the first status, and requests the quarantined targets that resume.
+    fn prepare_loop(&mut self) -> Result<(), RunError> {
+        super::ending::remember_start(self.store)?;
+        // Most runs with an end position finish before the first regular probe, and need none.
+        if matches!(self.goal, StopCondition::None) || self.sink.freshness().is_some() {
+            self.monitor.request(None);
+        }
+        self.watermarks.read_accepted(self.store)?;
+        Tracking::of(self).update_watermarks(Instant::now());
+        self.report_tables(Instant::now())?;
+        self.session.board.enter(Phase::Running, None);
+
+        let is_new_process = !core::mem::replace(&mut self.session.has_retried, true);
+        self.resumer.resume_at_start(&mut lifecycle_of!(self), &mut self.catch_up, is_new_process)
+    }
+
+    /// Makes the last reports once everything is delivered, and returns the loop's result.
+    async fn finish_loop(&mut self, now: Instant) -> Result<(), RunError> {
+        self.check_before_stop().await;
+        self.report_snapshots(now)?;
+        let is_all_visible = self.shutdown.is_patient();
+        self.announce_live(is_all_visible);
+        self.restart_for_gtids()?;
+
+        if !self.shutdown.is_requested() {
+            Box::pin(Tracking::of(self).publish_last_watermarks()).await;
+        }
+        self.watermarks.versions.store(&mut lifecycle_of!(self))?;
+        Box::pin(Tracking::of(self).read_last_versions()).await;
+        self.watermarks.versions.store(&mut lifecycle_of!(self))?;
+
+        self.shutdown.finish()
     }
 
     /// Triggers a failpoint of the driver.
@@ -450,6 +474,7 @@ impl Driver<'_> {
         Ok(self.hooks.at(point, Subject::Stream { position: self.dispatcher.merge().position() }).await?)
     }
 
+    /// Waits for one input, and handles it.
     async fn poll_once(&mut self, ticks: &mut Ticks) -> Result<(), RunError> {
         let may_read = self.may_read();
         let has_backlog = !self.stream.backlog.is_empty() || self.dispatcher.has_unfinished_event();
@@ -458,20 +483,28 @@ impl Driver<'_> {
         let (wants_past_batch, has_past_events) = self.catch_up_wants();
         let is_its_turn = self.catch_up.has_turn;
         let awaits_answer = self.questions.is_awaited(&self.dispatcher);
-        let wait = if has_events || has_past_events { TickWait::No } else { self.next_wait(ticks) };
+        let has_work = has_events || has_past_events;
+        let wait = if has_work { TickWait::No } else { self.next_wait(ticks) };
         let mut ticked = false;
         if matches!(wait, TickWait::Traffic(_)) {
             // Update the status now, because no tick follows soon.
             self.pulse(Instant::now());
         }
-        bottleneck::before_wait(self, has_events || has_past_events);
+        bottleneck::before_wait(self, has_work);
+        // The first arm that is ready wins. Binlog events are always ready during a backlog, so they come last.
         tokio::select! {
             biased;
+
+            // A full table scan may hold a table lock on the source until its event is handled.
             (table, event) = self.chunks.in_one_piece.next(), if self.chunks.in_one_piece.count() > 0 => {
                 self.on_scan_event(table, event)?;
             }
+
+            // A written checkpoint and Doris' replies advance the epoch, and free the memory that new rows need.
             permit = self.commits.permit() => self.recorded(permit?).await?,
             event = self.sink.next(), if self.sink.is_busy() => self.sink_event(event)?,
+
+            // Results of tasks, and commands. A backlog must not delay them, and the stream may be waiting for one.
             outcome = self.workers.next() => self.chunks.outcomes.push_back(outcome),
             answers = self.weight_fetcher.next(), if self.weight_fetcher.is_busy() => on_weights(&mut self.dispatcher, answers)?,
             asked = self.session.control.next() => self.on_request(asked)?,
@@ -481,14 +514,23 @@ impl Driver<'_> {
             answer = self.cascades.reader.next() => self.on_foreign_keys(answer)?,
             () = self.verifier.next(), if self.verifier.is_busy() => {}
             examined = self.resumer.tasks.next() => self.resumer.examined.push(examined),
+
+            // An idle loop has no regular ticks, so the end of any other task must wake it.
             () = self.tasks.task_ended(), if wait == TickWait::Rest => {}
+
+            // Ticks precede events, so that stops and timeouts take effect during a backlog. To keep a slow loop from
+            // starving the binlog, `Ticks::next` yields between two overdue ticks.
             () = ticks.next(wait, &mut self.shutdown.request) => {
                 ticked = true;
                 self.on_tick()?;
             }
+
+            // The two cursors take turns: the catch-up cursor goes first only if the main cursor went last.
             input = self.catch_up.next(wants_past_batch) => self.catch_up.on_input(&mut lifecycle_of!(self), input)?,
             () = core::future::ready(()), if has_past_events && is_its_turn => self.catch_up_events()?,
             () = core::future::ready(()), if has_events => self.events()?,
+
+            // The next batch is wanted only after the previous one is processed.
             batch = source::next_batch(&mut self.stream.source), if wants_batch => {
                 if wait == TickWait::Rest {
                     // The source was idle until now. Record that, so that the lag is measured from this moment.
@@ -496,6 +538,8 @@ impl Driver<'_> {
                 }
                 self.batch(batch).await?;
             }
+
+            // The catch-up cursor also continues out of turn while the main cursor has nothing to do.
             () = core::future::ready(()), if has_past_events => self.catch_up_events()?,
         }
         ticks.end_wait(ticked);
