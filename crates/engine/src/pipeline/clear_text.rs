@@ -118,7 +118,8 @@ impl ClearTextSearch {
         self.exposures.as_deref().unwrap_or_default()
     }
 
-    /// Stores an exposure, unless its column is already searched for.
+    /// Adds an exposure to the stored list and restarts the search. Does nothing if the list already has an entry for the
+    /// same Doris table, shard and column.
     pub(crate) fn add(&mut self, new: Exposure, store: &mut DynStore<'_>) -> Result<(), StoreError> {
         let mut all: Vec<Exposure> = store.metadata(MetadataKey::Exposures)?.unwrap_or_default();
         if all.iter().all(|it| (&it.sink, &it.shard, &it.column) != (&new.sink, &new.shard, &new.column)) {

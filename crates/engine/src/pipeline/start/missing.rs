@@ -1,4 +1,6 @@
 //! Handles source tables that no longer exist, when the stream will not deliver their DROP or RENAME statement.
+//!
+//! That happens if the binlog is skipped, or if the table was quarantined when it disappeared.
 
 use super::identify::Known;
 use super::layout::Layout;
@@ -8,20 +10,27 @@ use crate::schema::ident::QualifiedName;
 use crate::source::identity::unavailable;
 use crate::topology::TableEvent;
 
-/// Treats a table that the catalog lacks as dropped or renamed. Returns whether its upsert targets are to be emptied.
+/// Plans the removal from Doris of the rows of a table that the catalog lacks. Returns whether all of its upsert targets
+/// will be emptied.
 pub(super) async fn remove_rows(
     known: &mut Known,
     layout: &mut Layout,
     table: &QualifiedName,
 ) -> Result<bool, RunError> {
+    // Without the statement, the table may have been dropped, or renamed to any table that is about to be added.
     let topology = layout.executor.topology();
-    let mut new = layout.survey.plan.appeared.clone();
-    new.retain(|name| !topology.is_idle(name));
+    let mut new_tables = layout.survey.plan.appeared.clone();
+    new_tables.retain(|name| !topology.is_idle(name));
     let Departure { removals, empties } =
-        Departure::plan(&known.config, known.facts.case, topology, table, Fate::Unknown(&new), |_, target| {
+        Departure::plan(&known.config, known.facts.case, topology, table, Fate::Unknown(&new_tables), |_, target| {
             layout.last_loads.of(target)
         });
-    if removals.is_empty() || !is_absent(&mut known.control, table).await.map_err(unavailable)? {
+    if removals.is_empty() {
+        return Ok(false);
+    }
+
+    // The catalog also omits tables that the user may not see. Their rows must stay.
+    if !is_absent(&mut known.control, table).await.map_err(unavailable)? {
         return Ok(false);
     }
     layout.executor.apply(TableEvent::RemovalsPlanned(removals))?;
