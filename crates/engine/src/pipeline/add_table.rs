@@ -114,6 +114,7 @@ impl TablePreparer {
     ) -> Result<(Description, Collations), PrepareError> {
         let key = name;
         let empties = request.starts_over();
+
         let mut connection = self.connection().await?;
         let (before, _) = self.look(&mut connection, key).await?;
         let fence = reader::high_watermark(&mut connection).await?;
@@ -121,6 +122,7 @@ impl TablePreparer {
         if before != table {
             return Err(PrepareError::Later("the table changed while its schema was being read".to_owned()));
         }
+
         let database = &table.schema.database;
         let name = &table.schema.table;
         // `sink.keyless` skips only new tables. A keyless table that was replicated before is never skipped silently.
@@ -136,6 +138,7 @@ impl TablePreparer {
         {
             return Err(PrepareError::Refused(problem));
         }
+
         let is_history = |sink: &QualifiedName| {
             !empties
                 && renewal
@@ -150,6 +153,7 @@ impl TablePreparer {
                        loaded in clear text. Restore the setting, or confirm its removal with a resync";
             return Err(PrepareError::Refused(why.to_owned()));
         }
+
         let mut notes = renewal.map(DetachedTable::next_notes).unwrap_or_default();
         notes.has_late_key = routes.iter().any(|(sink, mode)| {
             *mode == TableMode::Append && prefers_upsert(&self.config, self.case, &table.schema, sink.parts())
@@ -169,9 +173,11 @@ impl TablePreparer {
             name_shard(&self.config, self.case, &source, route, has_rows, empties, &mut notes)
                 .map_err(PrepareError::Refused)?;
         }
+
         let table = TableSpec::new(&self.config, self.case, table.into(), &notes)?;
         let mut notes = self.adopt_keys(&table, &routes, renewal, notes).await?;
         let mut table = TableSpec::new(&self.config, self.case, table.stored(), &notes)?;
+
         for (route, mode) in &routes {
             let sink = (&*route.database, &*route.table);
             let Some(client) = self.client.as_ref().filter(|_| table.shard(sink).is_some()) else { continue };
@@ -189,6 +195,7 @@ impl TablePreparer {
                 notes.taken_over.insert(route.clone());
             }
         }
+
         table.check_shapes()?;
         let version =
             table.version(&self.config, self.case, &collations).map_err(|e| PrepareError::Refused(e.to_string()))?;
@@ -199,6 +206,7 @@ impl TablePreparer {
             lock_wait::query(&mut connection, &tried).await?;
         }
         connection.close().await;
+
         for (route, mode) in routes.iter().filter(|(route, _)| renewal.is_none_or(|renewal| !renewal.owns(route))) {
             let sink = (&*route.database, &*route.table);
             let may_replace = self.config.table_rules.capture().replaces && table.shard(sink).is_none();
@@ -214,6 +222,7 @@ impl TablePreparer {
                 _ => {}
             }
         }
+
         Ok((Description { table: table.stored(), notes, fence, routes, excluded: table.excluded_names() }, collations))
     }
 
@@ -233,6 +242,7 @@ impl TablePreparer {
         for (route, _) in routes.iter().filter(|(route, mode)| *mode == TableMode::Upsert && !is_merged(route)) {
             let sink = (&*route.database, &*route.table);
             let is_new = renewal.is_none_or(|renewal| !renewal.owns(route));
+
             let further = async {
                 let Some(found) = client.find_table(sink.0, sink.1).await? else { return Ok(Vec::new()) };
                 let further = table.further_keys(sink, &found).unwrap_or_default();
@@ -241,6 +251,7 @@ impl TablePreparer {
                     || found.partitions != Partitions::None && !client.has_rows(sink.0, sink.1).await?;
                 Ok::<_, SinkError>(if is_users { further } else { Vec::new() })
             };
+
             match further.await {
                 Ok(further) if !further.is_empty() => notes.adopt_key(sink, further),
                 Err(e) if e.is_retryable() => return Err(PrepareError::Later(e.to_string())),
@@ -257,6 +268,7 @@ impl TablePreparer {
         let mut facts = reach::answer(&mut connection, question).await?;
         let collations = Collations::read_ids(&mut connection, question.key_collations.clone()).await?;
         facts.key_collations.clone_from(&question.key_collations);
+
         for name in &question.definitions {
             let found = match self.look(&mut connection, name).await {
                 Ok((table, _)) if table.engine_problem(&self.config, self.case).is_none() => {
@@ -269,8 +281,10 @@ impl TablePreparer {
             };
             facts.definitions.insert(name.clone(), found);
         }
+
         let is_mariadb = connection.version().is_mariadb();
         connection.close().await;
+
         let end = facts.definitions.values().flatten().next_back().map(|found| found.log_end.clone());
         if let Some((from, to)) = question.at.as_ref().zip(end.as_ref()).filter(|(at, end)| at < end) {
             let unfit = match altered_after_rows(self.server(), is_mariadb, self.case, &question.definitions, from, to)
@@ -288,6 +302,7 @@ impl TablePreparer {
             };
             facts.definitions.extend(unfit.into_iter().map(|name| (name.clone(), None)));
         }
+
         Ok((facts, collations))
     }
 
@@ -365,10 +380,12 @@ impl TablePreparer {
         let routes = destinations.into_iter().map(|(sink, mode)| NewRoute { spec, sink, mode });
         let targets = Vec::from_iter(routes.filter(|route| !notes.replaces.contains(&route.sink)));
         let Some(client) = self.client.as_deref().filter(|_| !targets.is_empty()) else { return Ok((0, false)) };
+
         let annotations = match annotations {
             Some(known) => known,
             None => Arc::new(self.comments_and_sizes(&[source.parts()]).await?),
         };
+
         let pipeline = self.claims.as_ref().map_or(0, |ledger| ledger.claimant.pipeline);
         for NewRoute { sink: QualifiedName { database, table }, mode, .. } in &targets {
             if spec.shard((database, table)).is_none() {
@@ -378,12 +395,14 @@ impl TablePreparer {
                 unused.update(client, pipeline, &plan, layout).await.map_err(failed)?;
             }
         }
+
         let mut all_notes = BTreeMap::from([(source.clone(), notes.clone())]);
         let (floor, unfit) =
             prepare_targets(&self.config, client, &Patience::default(), &targets, &annotations, &mut all_notes).await?;
         if let Some((_, problem)) = unfit.into_iter().next() {
             return Err(PrepareError::Refused(problem));
         }
+
         let found = all_notes.remove(&source).unwrap_or_default();
         if found.replaces != notes.replaces || found.taken_over != notes.taken_over {
             return Err(PrepareError::Later(
@@ -430,11 +449,13 @@ impl TablePreparer {
         let pattern = format!("{}.{}", key.database, key.table);
         let patterns = TablePatterns::parse(&[&pattern])
             .map_err(|e| PrepareError::Refused(e.into_iter().map(|(_, message)| message).collect()))?;
+
         match catalog::is_table(connection, &key.database, &key.table, self.case).await? {
             Some(true) => {}
             Some(false) => return Err(PrepareError::NoTable),
             None => return Err(PrepareError::Gone(reader::high_watermark(connection).await?)),
         }
+
         let read = catalog::read_with(connection, &patterns, &self.config.table_rules).await;
         let Catalog { tables, collations, .. } = match read {
             Ok(mut catalog) => {
@@ -451,6 +472,7 @@ impl TablePreparer {
                 });
             }
         };
+
         // The catalog lookup treats `*` in a name as a wildcard and may return other tables too, so compare the names.
         let same = |t: &CatalogTable| {
             self.case.same(&t.schema.database, &key.database) && self.case.same(&t.schema.table, &key.table)

@@ -118,12 +118,15 @@ impl StartClaims {
             // them.
             StartMode::New | StartMode::Dropped => History::Emptied,
         };
+
         let wants = |StartRoute { source, sink, mode, is_stored }| {
             claimant.wants(config, &source, &sink, mode, if is_stored { history } else { History::New })
         };
         let wanted: Vec<Wanted> = routes.into_iter().map(wants).collect();
+
         let databases = remember(store, &wanted)?;
         let unstored = wanted.iter().filter(|wanted| wanted.history == History::New).map(Wanted::slot).collect();
+
         let (new, loaded): (Vec<_>, Vec<_>) =
             wanted.into_iter().partition(|wanted| matches!(wanted.history, History::New | History::Emptied));
         let read_later: BTreeSet<&str> = new.iter().map(|wanted| &*wanted.sink.database).collect();
@@ -140,6 +143,7 @@ impl StartClaims {
     async fn acquire(&mut self) -> Result<BTreeSet<u64>, RunError> {
         let mut acquired = self.new.acquire().await?;
         self.least_era = self.least_era.max(acquired.least_era);
+
         let predecessor = |(wanted, obstacle): &(Wanted, Obstacle)| match obstacle {
             Obstacle::Owner(other) if wanted.succeeds(other) => Some(other.pipeline),
             _ => None,
@@ -157,6 +161,7 @@ impl StartClaims {
                     it.sink.database == *database && table.starts_with(&rebuild_prefix(pipeline, &it.sink.table))
                 };
                 let Some(Wanted { source, sink, .. }) = self.new.wanted.iter().find(is_its) else { continue };
+
                 let dated = dated_name(&sink.table, unix_seconds(), &mut fastrand::Rng::new());
                 let leftover = Leftover {
                     table: QualifiedName::new(database, &table),
@@ -183,6 +188,7 @@ impl StartClaims {
             }
             self.keep_unfinished(pipeline).await?;
         }
+
         if self.acquire().await?.is_empty() {
             return Ok(());
         }
@@ -212,6 +218,7 @@ impl StartClaims {
             }
             prepare().await
         };
+
         let prepared = prepared.await;
         if prepared.as_ref().is_err_and(|e| e.kind() != RunErrorKind::Away) {
             // Startup has failed, so release the new claims, which would block other pipelines.

@@ -59,6 +59,7 @@ async fn search(
     let (database, target) = sink.parts();
     let mode = if exposure.mode == TableMode::Upsert { Mode::Upsert } else { Mode::Append };
     let mut found = Vec::from_iter(search_errors(client, exposure).await?);
+
     for table in client.tables(database, &dated_prefix(target)).await?.iter().map(String::as_str).chain([target]) {
         let columns = client.describe_table(database, table).await?.map(|table| table.columns).unwrap_or_default();
         let is_old = is_gone || table != target;
@@ -73,6 +74,7 @@ async fn search(
                 Err(e) if !e.is_retryable() && table != target => client.has_any(rows.matching(&has_value)).await?,
                 result => result?,
             };
+
             let fix = match (rows.shard, mode) {
                 (Some(_), Mode::Append) => format!("DELETE FROM {}", rows.up_to(Some(*up_to)).sql()),
                 (Some(_), _) if is_gone => format!("DELETE FROM {}", rows.sql()),
@@ -93,6 +95,7 @@ async fn search_errors(client: &DorisClient, exposure: &Exposure) -> Result<Opti
     if client.describe_table(database, "ms_errors").await?.is_none() {
         return Ok(None);
     }
+
     let escaped = |text: &str| text.replace('\\', "\\\\").replace('\'', "''");
     let names = exposure
         .earlier_names
@@ -102,6 +105,7 @@ async fn search_errors(client: &DorisClient, exposure: &Exposure) -> Result<Opti
     let has_name =
         Vec::from_iter(names.map(|name| format!("`row_key` LIKE '{0}=%' OR `row_key` LIKE '%, {0}=%'", escaped(name))));
     let condition = format!("`target_table` = '{}' AND ({})", escaped(target), has_name.join(" OR "));
+
     let rows = RowSet::new((database, "ms_errors"), Mode::Upsert, None).matching(&condition);
     Ok(client.has_any(rows).await?.then(|| (format!("{database}.ms_errors"), format!("DELETE FROM {}", rows.sql()))))
 }
@@ -145,6 +149,7 @@ impl ClearTextSearch {
         if self.exposures.is_none() {
             self.exposures = Some(store.metadata(MetadataKey::Exposures)?.unwrap_or_default());
         }
+
         if let Some(left) = self.running.try_next() {
             if left != self.exposures() {
                 store.set_metadata(MetadataKey::Exposures, &left)?;
@@ -152,6 +157,7 @@ impl ClearTextSearch {
             self.exposures = Some(left);
             self.ended = Some(Instant::now());
         }
+
         let is_due =
             self.changing != self.changing_now(topology) || self.ended.is_none_or(|ended| ended.elapsed() >= INTERVAL);
         if is_due && self.running.is_empty() && !self.exposures().is_empty() {
@@ -178,6 +184,7 @@ impl ClearTextSearch {
                     is_gone: is_gone(it, topology),
                 }
             };
+
             let spec = Spec::required("a search for clear text in Doris");
             self.running.spawn(spec, search_all(Arc::clone(client), self.exposures().iter().map(job).collect()));
             self.ended = None;
@@ -192,9 +199,11 @@ async fn unknown_shards(client: &DorisClient, exposure: &mut Exposure) -> Result
     let Some(known) = &exposure.known_shards else { return Ok(Vec::new()) };
     let table = exposure.sink.parts();
     let rows = RowSet::new(table, crate::delivery::sink_mode(exposure.mode), None).up_to(Some(exposure.up_to));
+
     let exists = client.describe_table(table.0, table.1).await?.is_some();
     let mut shards = if exists { client.shards_of(rows).await? } else { Vec::new() };
     shards.retain(|shard| !known.contains(shard));
+
     exposure.known_shards = None;
     let of_shard = |shard| Exposure { source: QualifiedName::new("", ""), shard: Some(shard), ..exposure.clone() };
     Ok(shards.into_iter().map(of_shard).collect())
@@ -230,6 +239,7 @@ async fn search_all(client: Arc<DorisClient>, jobs: Vec<Job>) -> Vec<Exposure> {
                 ),
             }
         }
+
         left.push(exposure);
     }
     left

@@ -58,9 +58,11 @@ impl Departure {
         let keeps_any = notes.is_some_and(|notes| {
             notes.keeps_rows || notes.keeps_deleted || notes.kept_columns.iter().any(|name| name == DELETED_AT)
         });
+
         let follows =
             |name: &QualifiedName| config.table_rules.schema(&name.database, &name.table, case).drops == Drops::Follow;
         let empties = !matches!(fate, Fate::Renamed(_)) && follows(source);
+
         let shard_of = |new: &QualifiedName, table: &QualifiedName| {
             config.routes.shard_of((&new.database, &new.table), (&table.database, &table.table), case)
         };
@@ -69,6 +71,7 @@ impl Departure {
             Fate::Renamed(new) => new.is_some_and(|new| shard_of(new, table).is_some()),
             Fate::Unknown(new) => new.iter().any(|new| shard_of(new, table).is_some()),
         };
+
         let (cause, heir) = match fate {
             Fate::Dropped => (RemovalCause::Dropped, None),
             Fate::Renamed(new) => (RemovalCause::Renamed, new),
@@ -78,6 +81,7 @@ impl Departure {
             heir.is_some_and(|new| !follows(new) || config.keeps_deleted((&new.database, &new.table), case));
         let heir =
             heir.filter(|new| (keeps_all || keeps_any) && !topology.source(new).is_ok_and(SourceTable::is_captured));
+
         let settings = config.expression_settings((&source.database, &source.table), case);
         let targets = topology.upserts_of(source).into_iter().filter(|_| matches!(config.sink, Sink::Doris(_)));
         let targets = targets.filter(|(_, table, shard)| empties || shard.is_some() && moves_within(table));
@@ -110,6 +114,7 @@ impl Departure {
         let Some(Removal { heir: Some((heir, _)), kept_up_to, .. }) = self.removals.first() else { return Ok(None) };
         let new = || DetachedTable::new(heir, Vec::new(), TableNotes::default(), statement);
         let mut renewal = store.renewal(&heir.database, &heir.table)?.unwrap_or_else(new);
+
         // Do not move the rows if an earlier shard had the new name: its rows or deletes could have higher sequence
         // numbers than the moved rows.
         if renewal.gone || !renewal.columns.is_empty() || renewal.statement != statement {
@@ -118,6 +123,7 @@ impl Departure {
             }
             return Ok(None);
         }
+
         if let Some(Removal { source, .. }) = self.removals.first()
             && let Some(old) = store.renewal(&source.database, &source.table)?
         {
@@ -127,11 +133,13 @@ impl Departure {
             renewal.notes.keep_rows(*up_to);
         }
         renewal.notes.keeps_deleted = config.keeps_deleted((&heir.database, &heir.table), case);
+
         for Removal { table, heir, .. } in &self.removals {
             if !renewal.owns(table) {
                 renewal.notes.shards.extend(heir.clone().map(|(_, shard)| (table.clone(), shard)));
             }
         }
+
         let tables = self.removals.iter().map(|removal| removal.table.clone()).collect();
         Ok(Some((renewal, tables)))
     }
@@ -155,16 +163,19 @@ pub(super) async fn advance(preparer: &TablePreparer, removal: Removal) -> Resul
     let TablePreparer { config, client: Some(client), claims: Some(claims), .. } = preparer else { return Ok(None) };
     let table = &removal.table;
     let shard = removal.shard.as_deref();
+
     let slot = claims.claimant.slot(config, &removal.source, table);
     if let Some(pipeline) = claims.sharer(&slot).await.map_err(|e| chain(&e))?.filter(|_| shard.is_none()) {
         tracing::warn!(%table, pipeline, "the target of a dropped table keeps its rows, because another pipeline also writes to it");
         return Ok(None);
     }
+
     if let Some(label) = removal.last.as_ref().and_then(|label| label.parse().ok())
         && client.label_status(&table.database, label).await.map_err(|e| chain(&e))? == TxnStatus::Committed
     {
         return Err("the last rows are committed but not visible yet".to_owned());
     }
+
     if let Some((heir, _)) = &removal.heir {
         let wanted = [claims.claimant.wants(config, heir, table, TableMode::Upsert, History::New)];
         if !obstacles(client, &wanted, |_| false).await.map_err(|e| chain(&e))?.is_empty() {
@@ -172,14 +183,17 @@ pub(super) async fn advance(preparer: &TablePreparer, removal: Removal) -> Resul
             return Ok(Some(Removal { heir: None, copied: None, ..removal }));
         }
     }
+
     // Reset the table's freshness unless the binlog shows a DROP. After a rename, the rows are incomplete until they are
     // loaded again under the new name.
     if removal.cause != RemovalCause::Dropped {
         Box::pin(reset_freshness(config, &table.to_string())).await.map_err(|e| chain(&e))?;
     }
+
     if let copied @ Some(_) = remove(client, &removal).await.map_err(|e| chain(&e))? {
         return Ok(Some(Removal { copied, ..removal }));
     }
+
     if removal.copied.is_some() && removal.heir.is_none() {
         let table = format!("{}.{}", table.database, removal.dated);
         tracing::warn!(table, shard, "moved rows to this table, because the source may no longer have them");
@@ -198,6 +212,7 @@ async fn remove(client: &DorisClient, removal: &Removal) -> Result<Option<i64>, 
     if heir.is_some() && heir == shard {
         return Ok(None);
     }
+
     let has_marks = found.columns.iter().any(|column| column.name == DELETED_AT);
     let is_dropped = *empties && !(*cause == RemovalCause::Unknown { has_new_tables: true } && shard.is_some());
     let reason = if is_dropped { Reason::RemovedInSource } else { Reason::Reshaped };
@@ -205,6 +220,7 @@ async fn remove(client: &DorisClient, removal: &Removal) -> Result<Option<i64>, 
     let may_be_dropped = matches!(cause, RemovalCause::Unknown { .. }) && !is_dropped && (has_marks || !empties);
     let kept_up_to = if may_be_dropped { Some(i64::MAX) } else { removal.kept_up_to };
     let mut archive = Archive { has_marks, mark: has_marks.then_some(&removal.mark), kept_up_to, ..Archive::MIRROR };
+
     let is_kept = format!("{DELETED_AT} IS NOT NULL OR {SEQUENCE_COL} <= {}", kept_up_to.unwrap_or(-1));
     let is_live = format!("{DELETED_AT} IS NULL");
     let kept = if removal.keeps_all {
@@ -219,6 +235,7 @@ async fn remove(client: &DorisClient, removal: &Removal) -> Result<Option<i64>, 
     } else {
         None
     };
+
     if let Some(kept) = kept.map(|kept| kept.after(removal.copied))
         && client.has_any(kept).await?
     {
@@ -233,6 +250,7 @@ async fn remove(client: &DorisClient, removal: &Removal) -> Result<Option<i64>, 
             return Ok(copied);
         }
     }
+
     let Some(permit) = grant(reason, archive) else { return Ok(None) };
     if shard.is_none() {
         match empty(client, database, table, permit).await {

@@ -61,12 +61,14 @@ impl MaskCopier {
         if !protection.exists() {
             return;
         }
+
         let mut ancestry = inherited_protection(config, case, &Lineage::default(), table, Some(notes));
         ancestry.origins.extend(notes.shaped.origins.iter().cloned());
         ancestry.before_gap = columns;
         ancestry.needs_consent = false;
         let is_exposed = exposures.iter().any(|exposure| exposure.source == *source);
         ancestry.clean = if is_exposed { Vec::new() } else { protection.hidden().into_iter().collect() };
+
         let targets = config.routes.targets(table.0, table.1, case);
         self.queue(config, TARGET, source, &ancestry, targets.into_iter().map(|target| target.database));
     }
@@ -79,6 +81,7 @@ impl MaskCopier {
             let tables = ancestry.origins.iter().map(|(database, table)| (&**database, &**table)).chain([table]);
             let captured = tables.filter(|(database, table)| config.source.tables.captures(database, table, *case));
             let targets = captured.flat_map(|(database, table)| config.routes.targets(database, table, *case));
+
             let mut ancestry = ancestry.clone();
             ancestry.before_gap = Vec::new();
             ancestry.clean = Vec::new();
@@ -105,6 +108,7 @@ impl MaskCopier {
         row.shard = format!("{:016x}{:016x}", name_hash(&row.name), name_hash(&row.source));
         row.fingerprint = serde_json::to_string(content).unwrap_or_default();
         row.version = i64::try_from(crate::sink::mapping::shaper::now()).unwrap_or(i64::MAX);
+
         for database in databases {
             let rows = self.waiting.entry(database).or_default();
             rows.retain(|other| (&other.target, &other.shard) != (&row.target, &row.shard));
@@ -119,6 +123,7 @@ impl MaskCopier {
                 self.waiting.entry(database).or_default().extend(rows);
             }
         }
+
         let is_due = self.failed_at.is_none_or(|at| now.saturating_duration_since(at) >= RETRY);
         if is_due && self.writing.is_empty() && !self.waiting.is_empty() {
             let spec = Spec::required_if(self.failed_at.is_none(), "Doris to record the hidden columns");
@@ -148,11 +153,13 @@ pub(super) async fn restore(config: &Config, catalog: &Catalog, lineage: &mut Li
     let Some(client) = config.doris_client().map_err(|e| StopReason::Preflight.refused(e.to_string()))? else {
         return Ok(());
     };
+
     let tables = BTreeMap::from_iter(
         catalog.tables.iter().map(|table| (QualifiedName::of(&table.schema).to_string(), name(&table.schema))),
     );
     let targets = tables.values().flat_map(|(database, table)| config.routes.targets(database, table, catalog.case));
     let databases = BTreeSet::from_iter(targets.map(|target| target.database));
+
     for row in read(&client, databases).await.map_err(unanswered)? {
         if let Ok((QualifiedName { database, table }, ancestry)) =
             serde_json::from_str::<(QualifiedName, Ancestry)>(&row.fingerprint)

@@ -38,6 +38,7 @@ async fn open_and_wait(
     for (database, table) in &tables {
         storage::open(&mut connection, database, table).await?;
     }
+
     if let Some(seen) = last_seen.filter(|_| !tables.is_empty() && storage::may_empty_silently(connection.version())) {
         let status = connection.query_all("SHOW GLOBAL STATUS LIKE 'Uptime'").await?;
         let uptime = status.text(0, "Value").and_then(|seconds| seconds.parse().ok()).unwrap_or(0);
@@ -45,6 +46,7 @@ async fn open_and_wait(
             return Ok(());
         }
     }
+
     board.note(Task::MemoryTables, Ok::<_, CatalogError>(()));
     loop {
         *last_seen = Some(Instant::now());

@@ -176,14 +176,17 @@ pub(crate) async fn check_and_run(
     if let Some(remote) = config.remote_state().cloned() {
         return Box::pin(shared::run(config, &remote, options, request, terminal)).await;
     }
+
     let dir = &config.state_dir;
     let had_dir = dir.exists();
     let had_file = FileBackend::exists(dir);
     let mut store = Store::new(open_state(config).await?);
+
     let mut session = RunContext::open(config);
     let limit = options.connect_limit(config);
     let observer = session.control.observer().clone();
     let (sender, stop) = watch::channel(false);
+
     show_stored(&store, &session.board);
     let work = async {
         ready::wait(config, &mut store, &session.board, limit, stop.clone()).await?;
@@ -191,6 +194,7 @@ pub(crate) async fn check_and_run(
     };
     let ended = beside(config, Box::pin(work), observer, request, sender, terminal).await;
     drop(session);
+
     match &ended {
         // Remove the state file if the pipeline never started.
         Err(_) if !had_file && matches!(store.read(), Ok(None)) => {
@@ -225,6 +229,7 @@ async fn watched(
     if !ending::has_run(store) {
         config.fetch_passwords().await.map_err(|e| StopReason::Preflight.refused(e.to_string()))?;
     }
+
     let mut session = RunContext::open(config);
     let observer = session.control.observer().clone();
     let (sender, stop) = watch::channel(false);
@@ -267,16 +272,19 @@ fn report_retry(board: &Board, error: &RunError, pause: Duration) {
         (error.is_source_lost() || causes.any(|cause| cause.is::<millstream_wire::Error>()))
             .then_some((Side::Source, Side::Doris))
     };
+
     if sides.is_none() || board.phase() != Phase::Starting {
         let retry_in_ms = u64::try_from(pause.as_millis()).unwrap_or(u64::MAX);
         tracing::warn!(reason = %error, retry_in_ms, "restarting from the last checkpoint");
     }
+
     match sides {
         // Startup connects to the source before Doris, so a Doris error means that the source was reachable.
         Some((Side::Doris, other)) => board.connected(other),
         Some((Side::Source, other)) => board.not_asked(other),
         _ => {}
     }
+
     if let Some((side, _)) = sides {
         if side == Side::Doris {
             board.restarted_by_doris();
@@ -284,6 +292,7 @@ fn report_retry(board: &Board, error: &RunError, pause: Duration) {
         let cause = error.source().filter(|_| side == Side::Doris).unwrap_or(error);
         board.outage(side, Duration::ZERO, &chain(cause), Fix::of(error));
     }
+
     board.enter(Phase::Waiting, Some(format!("preparing to restart from the last checkpoint ({error})")));
 }
 
@@ -298,6 +307,7 @@ async fn attempts(
     let mut carried = start::RetryState::new(&config.source);
     carried.hosts.is_patient = options.connect_limit(config).is_none();
     carried.total.guarantee = config.guarantee();
+
     // The transaction that cannot be replicated, and why.
     let mut barrier: Option<(TxnId, RunError)> = None;
     loop {
@@ -308,11 +318,13 @@ async fn attempts(
             ended = Box::pin(attempt) => ended,
             () = options.hooks.death() => return Err(StopReason::Fault.stopped("a hook ended the run")),
         };
+
         let is_retried = |e: &RunError| {
             e.reason().is_some_and(|reason| !ending::ends_pipeline(reason))
                 && options.connect_limit(config).is_none()
                 && ending::has_run(store)
         };
+
         let error = match (ended, barrier.take()) {
             (Err(e), barred) if e.kind() == RunErrorKind::Away || is_retried(&e) => {
                 barrier = barred;
@@ -332,20 +344,24 @@ async fn attempts(
                 continue;
             }
         };
+
         if core::mem::take(&mut session.is_switching_to_gtids) {
             session.board.interrupted((&carried.total).into());
             // The pause prevents a busy loop if the pipeline keeps restarting for a switch that cannot be made.
             tokio::time::sleep(Duration::from_millis(100)).await;
             continue;
         }
+
         if *stop.borrow() {
             return Err(error.into_fatal());
         }
+
         if let Some(index) = error.better_host() {
             carried.hosts.switch_to(index);
         } else if error.is_source_lost() {
             carried.hosts.next();
         }
+
         if began.elapsed() > Duration::from_secs(60) {
             backoff.reset();
         }
@@ -354,6 +370,7 @@ async fn attempts(
         let pause = backoff.next(&mut fastrand::Rng::new());
         session.board.interrupted((&carried.total).into());
         report_retry(&session.board, &error, pause);
+
         let mut stop = stop.clone();
         tokio::select! {
             () = tokio::time::sleep(pause) => {}
@@ -365,6 +382,7 @@ async fn attempts(
 /// Opens the state. `millstream status` and `resync` lock it briefly while the pipeline is stopped.
 async fn open_state(config: &Config) -> Result<FileBackend, RunError> {
     Locator::from(config).require_own_state().map_err(|why| StopReason::StateDirectory.refused(why))?;
+
     let mut tries = 0u32;
     loop {
         match FileBackend::open_to_run(config) {

@@ -60,6 +60,7 @@ pub(crate) async fn unfit_targets(
     let mut merged = HashMap::new();
     for (done, (target, spec)) in with_sources(tables, targets.iter().copied())?.into_iter().enumerate() {
         log_progress(done, targets.len());
+
         let (database, table) = &target.sink;
         let QualifiedName { table: visible, .. } = pending.visible(target);
         let answer = match merged.remove(&target.sink) {
@@ -69,6 +70,7 @@ pub(crate) async fn unfit_targets(
             known => known,
         };
         let Some(found) = answer else { continue };
+
         let notes = &pending.notes(&target.source.0, &target.source.1);
         let planned = Target { config, spec, notes, sink: (database, &visible), mode: target.mode };
         if let Some(why) = changed_in_doris(&planned, table, found.as_ref())? {
@@ -106,14 +108,17 @@ pub(crate) async fn prepare_targets(
     let mut shards = Vec::new();
     let logs_each = targets.len() <= crate::dispatch::LOGGED_TABLES;
     let mut created = 0usize;
+
     for (index, target) in targets.iter().enumerate() {
         log_progress(index, targets.len());
+
         let spec = target.spec;
         let source = QualifiedName::of(&target.spec.schema);
         let QualifiedName { database, table } = &target.sink;
         let mapping = spec.mapping((database, table))?;
         let plan = spec.plan(&mapping, (database, table), target.mode)?;
         let layout = spec.layout(config, &mapping, &plan, annotations);
+
         let replicas = match replicas.entry(database) {
             Entry::Occupied(known) => known.into_mut(),
             Entry::Vacant(new) => {
@@ -123,10 +128,12 @@ pub(crate) async fn prepare_targets(
                 new.insert(client.replication(database).await.map_err(failed)?)
             }
         };
+
         if let Some(name) = spec.shard((database, table)) {
             shards.push(PlannedShard { index, name, plan, layout, spec });
             continue;
         }
+
         let notes = all_notes.get(&source).cloned().unwrap_or_default();
         let planned = Target { config, spec, notes: &notes, sink: (database, table), mode: target.mode };
         let name = format!("{database}.{table}");
@@ -135,6 +142,7 @@ pub(crate) async fn prepare_targets(
             kept::note(config, &name, None)?;
             continue;
         };
+
         match planned.decide(&layout, &observed)? {
             Decision::Reject { code, why } => return Err(code.refused(why)),
             Decision::Create => {
@@ -168,14 +176,17 @@ pub(crate) async fn prepare_targets(
             }
         }
     }
+
     if !logs_each && created > 0 {
         tracing::info!(tables = created, "created target tables");
     }
+
     let merged = shards.iter().filter_map(|shard| Some(&targets.get(shard.index)?.sink));
     for QualifiedName { database, table } in BTreeSet::from_iter(merged) {
         reset_freshness(config, &format!("{database}.{table}")).await?;
     }
     let shard_floor = shards::prepare(config, client, patience, &shards, all_notes, &mut unfit).await?;
+
     for NewRoute { spec, sink, .. } in targets {
         let notes = all_notes.entry(QualifiedName::of(&spec.schema));
         if patience.has_failed(sink) {
@@ -206,9 +217,11 @@ pub(super) fn changed_in_doris(
     if spec.shard(sink).is_some() {
         return Ok(shards::changed(&spec.plan(&spec.mapping(sink)?, sink, mode)?, found));
     }
+
     let Some(found) = found else {
         return Ok(Some(format!("{database}.{table} no longer exists in Doris")));
     };
+
     let differences = target.differences(found)?;
     Ok((!differences.is_empty())
         .then(|| format!("{database}.{table} was changed in Doris: {}", differences.join("; "))))
@@ -239,6 +252,7 @@ async fn use_table(
             );
         }
     }
+
     kept::note(config, &name, (rows == Rows::Keep).then(|| greatest.unwrap_or_default()))?;
     Ok(greatest)
 }

@@ -40,6 +40,7 @@ pub(super) async fn tell(observer: Observer, terminal: bool) -> Infallible {
             .with_finish(ProgressFinish::AndClear)
     });
     let bar = bar.filter(|bar| !bar.is_hidden());
+
     let mut phase = Phase::Starting;
     let mut told = Instant::now();
     let mut probed = Instant::now();
@@ -49,11 +50,13 @@ pub(super) async fn tell(observer: Observer, terminal: bool) -> Infallible {
         board.tick(Time::now());
         let summary = board.summary();
         is_quiet = bar.is_none() && summary.state == Phase::Running && summary.snapshot.is_none();
+
         let lacks_sizes = summary.snapshot.as_ref().is_some_and(|progress| progress.percent.is_none());
         if lacks_sizes && probed.elapsed() >= PROBE {
             probed = Instant::now();
             drop(observer.probe());
         }
+
         if let Some(bar) = &bar {
             if told.elapsed() >= REFRESH {
                 told = Instant::now();

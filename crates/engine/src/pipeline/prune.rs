@@ -39,11 +39,13 @@ impl Pruner {
         if !self.task.is_empty() || !core::mem::take(&mut self.is_due) {
             return Ok(());
         }
+
         let pending = store.pending_changes()?;
         let mut dropped = pending.renewals;
         dropped.retain(|table| table.gone);
         let databases =
             BTreeSet::from_iter(dropped.iter().flat_map(|table| &table.targets).map(|sink| sink.database.to_string()));
+
         // Never prune the table with the highest target number, so that no number is used twice.
         dropped.sort_by_key(|table| table.detached.iter().map(|target| target.no).max());
         dropped.pop();
@@ -53,6 +55,7 @@ impl Pruner {
             let protection = config.protection(name, &pending.lineage.of(name, case).origins, case);
             table.notes.unmasked.is_empty() && !protection.exists()
         });
+
         self.task.spawn(Spec::optional("a list of tables"), without_targets(Arc::clone(ledger), databases, dropped));
         Ok(())
     }
@@ -76,6 +79,7 @@ impl Pruner {
                 names.push(name);
             }
         }
+
         if !names.is_empty() {
             let tables = names.len();
             // Another source table may have taken a target's name since the search.
@@ -105,6 +109,7 @@ async fn without_targets(
             Err(reason) => tracing::warn!(database, %reason, "cannot remove the records of dropped tables"),
         }
     }
+
     let is_absent = |QualifiedName { database, table }: &QualifiedName| {
         let prefix = dated_prefix(table).to_lowercase();
         existing.get(&**database).is_some_and(|names| {

@@ -24,6 +24,7 @@ pub(super) async fn wait(
 ) -> Result<(), RunError> {
     let began = Instant::now();
     let mut backoff = Backoff::new(Duration::from_millis(200), Duration::from_secs(5));
+
     board.starting("checking the source, its tables and the sink");
     let has_run = super::ending::has_run(store);
     let mut pauses = Backoff::new(Duration::from_secs(1), Duration::from_secs(30));
@@ -31,6 +32,7 @@ pub(super) async fn wait(
         // The preflight reports a state that cannot be written.
         super::ending::remember_start(store).ok();
     }
+
     loop {
         let passwords = match config.fetch_source_password().await {
             Ok(()) => config.fetch_doris_password().await.map_err(|e| (Side::Doris, e.to_string())),
@@ -42,6 +44,7 @@ pub(super) async fn wait(
             Err((side, why)) if has_run => Err(Refused::by_outage(side, why)),
             Err((_, why)) => return Err(StopReason::Preflight.refused(why)),
         };
+
         let refused = match checked {
             Ok(checked) => {
                 board.connected(Side::Source);
@@ -53,6 +56,7 @@ pub(super) async fn wait(
             }
             Err(refused) => refused,
         };
+
         let Some(outages) = refused.outages().or_else(|| refused.of_servers().filter(|_| has_run && limit.is_none()))
         else {
             return Err(StopReason::Preflight.refused(refused.problems().join("; ")).with_source(refused));
@@ -62,6 +66,7 @@ pub(super) async fn wait(
             let limit = humantime::format_duration(limit);
             return Err(StopReason::Unreachable.stopped(format!("{why}; gave up after connect_timeout = \"{limit}\"")));
         }
+
         for side in [Side::Source, Side::Doris] {
             match outages.iter().find(|(of, _)| *of == side) {
                 Some((_, reason)) => {
@@ -75,6 +80,7 @@ pub(super) async fn wait(
                 None => board.connected(side),
             }
         }
+
         let left = limit.map_or(Duration::MAX, |limit| limit.saturating_sub(began.elapsed()));
         // A server that answers gets fewer logins.
         let backoff = if refused.outages().is_some() { &mut backoff } else { &mut pauses };

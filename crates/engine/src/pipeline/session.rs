@@ -62,11 +62,13 @@ impl RunContext {
         let board = Board::new(config);
         let (control, wishes) = Control::open(&config.state_dir, board.clone());
         let (source, host) = watch::channel(None);
+
         let mut services = Tasks::default();
         services.spawn(Spec::optional("the binlog status"), preflight::probe::serve(board.clone(), host, wishes));
         if let Some(address) = config.operation().listen {
             services.spawn(Spec::optional("HTTP requests"), http::serve(address, control.observer().clone()));
         }
+
         let rate = RowRate::new(config.snapshot.rows_per_second, Duration::ZERO);
         let workers = config.snapshot.workers;
         Self {

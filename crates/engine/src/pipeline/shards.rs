@@ -63,16 +63,19 @@ pub(super) async fn prepare(
     for shard in shards {
         tables.entry((&shard.plan.database, &shard.plan.table)).or_default().push(shard);
     }
+
     let mut floor = 0;
     for ((database, table), new) in tables {
         let found = client.find_table(database, table).await.map_err(crate::sink::unanswered)?;
         let Some(merged) = MergedTable::of(new.iter().map(|shard| (&shard.plan, &shard.layout))) else { continue };
         let cluster = client.cluster().await.map_err(failed)?;
         let misfits = merged.decide(cluster, found.as_ref()).map_err(|(code, why)| code.refused(why))?;
+
         let mut found = match found {
             Some(found) => found,
             None => create(client, merged, new.len()).await?,
         };
+
         let mode = if found.table.sequence_type.is_some() { Mode::Upsert } else { Mode::Append };
         // This scan of the whole table can save one for each shard. It fails for a table without sequence numbers, which
         // is incompatible with every shard anyway.
@@ -81,6 +84,7 @@ pub(super) async fn prepare(
                 Err(e) if e.is_retryable() => return Err(failed(e)),
                 greatest => greatest.is_ok_and(|greatest| greatest.is_some()),
             };
+
         for (shard, misfit) in new.into_iter().zip(misfits) {
             let misfit =
                 if misfit.is_some() { misfit } else { grow(client, patience, &shard.plan, &mut found).await? };
@@ -135,6 +139,7 @@ async fn grow(
         },
         Err(differences) => differences,
     };
+
     *found = describe(client, plan).await?;
     Ok((!differences.is_empty()).then(|| does_not_fit(plan, &differences)))
 }
@@ -151,6 +156,7 @@ async fn existing_rows(
     let shard = Shard::new((&plan.database, &plan.table), name);
     let greatest =
         if table_has_rows { client.max_shard_sequence(shard, plan.mode).await.map_err(failed)? } else { None };
+
     let mut kept = None;
     if let Some(greatest) = greatest
         && has_live_rows(client, (&plan.database, &plan.table), name).await.map_err(failed)?
@@ -178,6 +184,7 @@ async fn existing_rows(
             }
         }
     }
+
     kept::note(config, &rows_name((shard.database, shard.table), Some(name)), kept)?;
     Ok(greatest.map_or(0, |greatest| era_of(greatest).saturating_add(1)))
 }

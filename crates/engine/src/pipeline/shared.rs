@@ -35,13 +35,16 @@ pub(super) async fn run(
     let given = config.clone();
     let dir = seat.dir.clone();
     config.state_dir = dir;
+
     let session = RunContext::open(config);
     session.board.starting("checking the state store");
     let member = Member::new(&given, head, seat, session.board.clone());
     let observer = session.control.observer().clone();
     let (sender, stop) = watch::channel(false);
+
     let mut run = Run { config, options, session, member, stop, lease: None };
     let ended = beside(config, Box::pin(run.terms()), observer, request, sender, terminal).await;
+
     if let Some(lease) = run.lease {
         tokio::time::timeout(RELEASE_TIMEOUT, blocking(move || lease.release())).await.ok();
     }
@@ -66,10 +69,12 @@ impl Run<'_> {
                 _ = self.stop.wait_for(|stop| *stop) => return Ok(Report { guarantee: self.config.guarantee(), ..Report::default() }),
                 lease = self.member.wait(limit) => lease?,
             };
+
             self.lease = Some(lease.clone());
             let ended = self.work(&lease).await;
             let released = blocking(move || lease.release()).await?;
             self.lease = None;
+
             match (ended, released) {
                 (Some(ended), Ok(())) | (Some(ended @ Ok(_)), _) => return ended,
                 // Ignore the run's result: errors of a process that was replaced say nothing about the pipeline.
@@ -89,11 +94,13 @@ impl Run<'_> {
         let Self { config, options, session, member, stop, .. } = self;
         let mut store = Store::new(lease.clone());
         let moved_in = move_in(member.seat(), &mut store);
+
         let work = async {
             moved_in?;
             ready::wait(config, &mut store, &session.board, options.connect_limit(config), stop.clone()).await?;
             attempts(config, options, &mut store, session, stop.clone()).await
         };
+
         let ended = tokio::select! {
             biased;
             () = member.own(lease) => return None,
@@ -112,5 +119,6 @@ fn move_in(seat: &DirectoryLock, store: &mut Store<Lease>) -> Result<(), RunErro
         let failed = |e| StopReason::StateDirectory.stopped(format!("cannot clean up {}: {e}", seat.dir.display()));
         crate::verify::files::forget(&seat.dir).map_err(failed)?;
     }
+
     Ok(store.set_metadata(MetadataKey::Worker, &seat.engine.id)?)
 }

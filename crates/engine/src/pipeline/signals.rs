@@ -67,11 +67,13 @@ pub(super) async fn overdue(
 ) -> RunError {
     request.await;
     stop.send_replace(true);
+
     let timeout = timeout.saturating_sub(timeout.div_f32(5.0).min(Duration::from_secs(1)));
     sleep(timeout.min(START_GRACE)).await;
     if matches!(board.phase(), Phase::Running | Phase::Stopping) {
         sleep(timeout.saturating_sub(START_GRACE)).await;
     }
+
     let doing = board.summary().doing.unwrap_or_else(|| "waiting for the source or the sink".to_owned());
     StopReason::StoppedInside.stopped(format!("stopped while {doing}; the next start resumes from the last checkpoint"))
 }

@@ -89,11 +89,13 @@ pub(crate) fn output(
     let destination = topology.destination(no)?;
     let mode = destination.mode;
     let (database, visible) = destination.name.pair();
+
     let mut mapping = table.mapping((&database, &visible))?;
     if errors.is_some() {
         mapping.tolerate_faults();
     }
     let schema = mapping.schema();
+
     // The snapshot does not remove rows that Doris already had, so a delete must be sent even if the snapshot has not
     // reached its key. With `keep_deleted`, the delete also has the row's last values, which a rebuild cannot read.
     let keeps_deleted =
@@ -103,6 +105,7 @@ pub(crate) fn output(
         && !table.is_whole()
         && (keeps_deleted || topology.source(topology.source_of(no)?)?.notes.keeps_rows);
     let stays_current = at.done != [KeyRange::default()] && topology.takes_every_change(no)?;
+
     let mut staging = None;
     let (writer, columns) = match &config.sink {
         config::Sink::Jsonl(_) => {
@@ -125,6 +128,7 @@ pub(crate) fn output(
             (Writer::Doris { encoder, batch: Batch::new(sink_mode(mode)), plan: Arc::new(plan) }, columns)
         }
     };
+
     Ok(AttachedTarget {
         no,
         shared_lane: None,

@@ -41,6 +41,7 @@ impl UnusedTables {
         if self.0.iter().all(|entry| all.contains(entry)) {
             return Ok(());
         }
+
         all.retain(|(table, _)| self.0.iter().all(|(new, _)| new != table));
         all.extend(self.0);
         all.drain(..all.len().saturating_sub(MAX_TABLES));
@@ -69,6 +70,7 @@ impl UnusedTables {
     ) -> Result<(), SinkError> {
         let name = QualifiedName::new(database, table);
         let hash = name_hash(&format!("{} {:?}", plan.key_columns, plan.columns));
+
         if client.describe_table(database, table).await?.is_some() {
             let is_outdated = self.0.iter().any(|(listed, old)| *listed == name && *old != hash);
             let is_foreign = !is_outdated || client.has_rows(database, table).await?;
@@ -79,6 +81,7 @@ impl UnusedTables {
             client.create_table_with(&new, &layout.replicated(&client.replication(database).await?)).await?;
             replace(client, (database, table), &new.table, OldTable::Dropped(permit)).await?;
         }
+
         self.0.retain(|(listed, _)| *listed != name);
         self.0.push((name.clone(), hash));
         Ok(())

@@ -30,11 +30,13 @@ impl Driver<'_> {
         for event in events {
             self.lifecycle().apply(event)?;
         }
+
         // The start has committed these loads, and a column that they lack may have its name back by now.
         for no in self.store.metadata::<Vec<TargetNo>>(MetadataKey::HeldCommits)?.unwrap_or_default() {
             self.lifecycle().apply(TableEvent::Doubted(no))?;
         }
         self.store.clear_metadata(MetadataKey::HeldCommits)?;
+
         match AllCommitted::when(self.dispatcher.delivery().is_at_rest()) {
             Some(proof) => self.lifecycle().barrier(proof),
             None => Ok(()),
@@ -50,12 +52,14 @@ impl Driver<'_> {
         if let Some(migrations) = self.dispatcher.take_migrations() {
             self.store.set_migrations(self.era, migrations)?;
         }
+
         let topology = self.dispatcher.topology();
         if let Some(here) =
             self.dispatcher.merge().position().filter(|here| topology.hidden_at(here).next().is_some()).cloned()
         {
             self.lifecycle().apply(TableEvent::Passed(here))?;
         }
+
         if self.dispatcher.topology().has_pending() {
             let slow = slow::unaffected_by_barrier(&self.lifecycle());
             let stuck = self.commits.stuck_lanes(&self.dispatcher, slow);
@@ -67,6 +71,7 @@ impl Driver<'_> {
             };
             self.lifecycle().apply(TableEvent::Stuck(tables))?;
         }
+
         let wants_barrier = !self.background.postpones_barrier()
             && self.lifecycle().wants_barrier()
             && are_late_tables_stuck(&self.dispatcher);
@@ -98,6 +103,7 @@ impl Driver<'_> {
         if self.pausing {
             self.dispatcher.supersede_checkpoint();
         }
+
         let may_change = !self.dispatcher.topology().is_altering_atomic() && self.dispatcher.is_ready_for_held();
         let proof = self.settled().or_else(|| {
             AllCommitted::when(
@@ -116,6 +122,7 @@ impl Driver<'_> {
             }
             self.pausing = self.dispatcher.topology().is_altering_atomic();
         }
+
         if self.dispatcher.topology().has_departures()
             && let Some(proof) = AllCommitted::when(
                 self.dispatcher.delivery().is_idle()
@@ -125,6 +132,7 @@ impl Driver<'_> {
         {
             self.lifecycle().apply_departure(proof)?;
         }
+
         if self.background.is_due {
             let settled = self.settled();
             self.lifecycle().begin_work(settled)?;
@@ -153,12 +161,14 @@ impl Driver<'_> {
                 *since = now;
             }
         }
+
         let seconds = unix_seconds();
         while !self.shutdown.has_begun()
             && let Some(no) = self.dispatcher.topology().due_retry(seconds)
         {
             self.lifecycle().apply(TableEvent::Retry(no))?;
         }
+
         self.background.is_due = true;
         let settled = self.settled();
         self.lifecycle().finish_rebuilds(settled)?;

@@ -52,6 +52,7 @@ impl CommitState {
         self.reported_late.retain(|no| self.refused.contains_key(no));
         let target = |stuck: &Stuck| dispatcher.target_of(stuck.load);
         let is_new = |stuck: &Stuck| target(stuck).is_some_and(|t| !self.refused.contains_key(&t.no));
+
         // A table may have many loads in flight. The oldest stands for them.
         let mut seen = BTreeSet::new();
         let oldest = stuck.iter().filter(|stuck| seen.insert(stuck.load.target));
@@ -63,6 +64,7 @@ impl CommitState {
                 "Doris does not take loads of this table; retrying"
             );
         }
+
         for target in self.stuck.keys().filter_map(|no| dispatcher.target_by_number(*no)) {
             let reason = self.why_stuck(target).unwrap_or_default();
             self.refused.insert(target.no, Retrying::after(self.refused.get(&target.no), reason, now));
@@ -86,6 +88,7 @@ impl Driver<'_> {
             stuck.iter().flat_map(|stuck| delivery.parts(stuck.load).map(|part| (part.target, stuck.reason.clone())));
         self.commits.stuck = parts.collect();
         self.commits.report_stuck(&self.dispatcher, &stuck, now);
+
         if stuck.is_empty() {
             return Ok(());
         }
@@ -103,6 +106,7 @@ impl Driver<'_> {
                 |load| Some((dispatcher.target_of(load)?, load, dispatcher.delivery().oldest_waiting_for(load)?));
             doris.find_deadlock(stuck.iter().filter(|s| s.reason.is_some()).map(|s| s.load).filter_map(waiting));
         }
+
         let targets: Vec<TargetNo> = self.commits.stuck.keys().copied().collect();
         let others = self.dispatcher.targets().any(|t| !self.commits.stuck.contains_key(&t.no));
         // Let the epoch commit without the stuck targets, unless all targets are stuck, in which case that gains
@@ -127,6 +131,7 @@ impl Driver<'_> {
         let Some(index) = parts.iter().find_map(|part| self.dispatcher.find_target(part.target)) else {
             return Ok(());
         };
+
         if let (Some(load), Failed::OfRows(reason) | Failed::TooLarge(reason)) = (&rejected, &failed) {
             let halves = shared_load::halves(load, &parts, self.dispatcher.outputs_mut().spill_file())?;
             if !halves.is_empty() {
@@ -139,6 +144,7 @@ impl Driver<'_> {
                 return Ok(());
             }
         }
+
         let text = match failed {
             Failed::Run(e) | Failed::GaveUp(_, e) | Failed::LabelUsedUp(e) => return Err(e),
             Failed::TooLarge(text) => match self.dispatcher.target_mut(index).and_then(|t| t.throttle.too_large(bytes))
@@ -178,6 +184,7 @@ impl Driver<'_> {
     /// Lets the epoch commit without a stuck target, and moves its loads to disk, also those of an open transaction.
     fn go_on_without(&mut self, no: TargetNo) -> Result<(), RunError> {
         let Some(index) = self.dispatcher.find_target(no) else { return Ok(()) };
+
         // The target may already have been postponed while it was only slow.
         let is_postponed = self.dispatcher.postpone_loads(no).is_some() || self.dispatcher.delivery().is_late(no);
         if is_postponed && let Some(target) = self.dispatcher.target(index) {
@@ -189,6 +196,7 @@ impl Driver<'_> {
                 );
             }
         }
+
         let Some(target) = self.dispatcher.target_mut(index).filter(|target| target.staging.is_none()) else {
             return Ok(());
         };

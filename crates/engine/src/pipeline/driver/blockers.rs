@@ -68,12 +68,14 @@ impl Blocking {
     ) -> Result<(), RunError> {
         #[cfg(feature = "mutants")]
         self.park_at_random(run, ending, now)?;
+
         let waiting = waiting_rows(run);
         let mut all = Waiting::default();
         for rows in waiting.values() {
             all.add(rows.memory, rows.total);
         }
         let largest = |of: fn(&Waiting) -> usize| waiting.iter().map(|(table, rows)| (of(rows), *table)).max();
+
         self.lacks_disk = false;
         if all.total > FEW_BYTES
             && let Some((bytes, table)) = largest(|rows| rows.total)
@@ -95,6 +97,7 @@ impl Blocking {
         } else {
             (held, UNCOMMITTED)
         };
+
         // Parking helps nobody while Doris is unreachable, or if there is no other table.
         let helps = || {
             let topology = run.dispatcher.topology();
@@ -103,6 +106,7 @@ impl Blocking {
                     || run.dispatcher.tables().any(|(table, _)| !main.contains(&table) && hoarder != Some(table)))
         };
         let is_blocked = (hoarder.is_some() || !main.is_empty()) && helps();
+
         let [main_budget, past_budget] = &mut self.budgets;
         let main_is_overdue = main_budget.is_exceeded(is_blocked, now);
         let past_is_overdue = past_budget.is_exceeded(!past.is_empty(), now);
@@ -127,6 +131,7 @@ impl Blocking {
         {
             return false;
         }
+
         let dispatcher = &*run.dispatcher;
         let clock = run.commits.clock(now);
         let tables = dispatcher.parked().map(|(table, _)| table).filter(|table| dispatcher.awaits_checkpoint(*table));
@@ -135,12 +140,14 @@ impl Blocking {
         };
         let all = tables.map(|table| dispatcher.target_indexes(table)).filter(|targets| targets.iter().all(may_commit));
         let targets = Vec::from_iter(all.flatten());
+
         for index in &targets {
             run.commits.hurry(run.dispatcher, *index, clock);
             if let Some(target) = run.dispatcher.target_mut(*index) {
                 target.dirty = true;
             }
         }
+
         self.hurried = Some(now);
         !targets.is_empty()
     }
@@ -153,15 +160,18 @@ impl Blocking {
         let busy = Vec::from_iter(
             dispatcher.outputs().active().filter(|(_, t)| t.loads > 0 || !t.account.balances(0)).map(|(_, t)| t.source),
         );
+
         let candidates = match Vec::from_iter(dispatcher.statement_tables(CursorId::Main)) {
             _ if ending || random.u8(..4) > 0 => return Ok(()),
             held if !held.is_empty() => held,
             _ if now < *due => return Ok(()),
             _ => busy.into_iter().filter(|table| dispatcher.role(*table).is_none() || random.u8(..32) == 0).collect(),
         };
+
         let Some(table) = random.choice(candidates) else { return Ok(()) };
         *due = now.checked_add(Duration::from_millis(random.u64(..1000))).unwrap_or(now);
         let discards = dispatcher.is_partly_changed(table) || random.bool();
+
         run.settle_output()?;
         let tables = run.dispatcher.with_shared_loads([table].into());
         let cause = Some("a test has parked it");
@@ -205,6 +215,7 @@ fn waiting_rows(run: &Lifecycle<'_>) -> BTreeMap<TableIndex, Waiting> {
             lanes.insert(target.lane(), target.source);
         }
     }
+
     let Some(doris) = run.sink.doris().filter(|_| !lanes.is_empty()) else { return tables };
     for upload in doris.uploads().filter(|upload| upload.id.epoch == run.dispatcher.delivery().filling()) {
         if let Some(table) = lanes.get(&upload.lane) {
@@ -225,12 +236,14 @@ fn statement_blockers(run: &Lifecycle<'_>, ending: bool, cursor: CursorId) -> BT
         dispatcher.is_committed(*table)
             && dispatcher.qualified_name(*table).is_ok_and(|name| dispatcher.is_ready(&name))
     };
+
     if tables.is_empty()
         || ending
         || tables.iter().all(is_ready) && (cursor == CursorId::CatchUp || dispatcher.holds_only_committed())
     {
         return BTreeSet::new();
     }
+
     tables.retain(|table| dispatcher.may_park(*table));
     tables
 }
@@ -247,10 +260,12 @@ fn discard(
     let dispatcher = &*run.dispatcher;
     let tables = run.dispatcher.with_shared_loads([table].into());
     let Some(binlogs) = catch_up.binlogs(run.preparer, dispatcher, now) else { return Ok(false) };
+
     let is_logged = |table: &TableIndex| {
         dispatcher.may_park(*table)
             && !dispatcher.restart_point(*table).read_from.is_some_and(|from| binlogs.has_purged(&from))
     };
+
     if tables.iter().all(is_logged) {
         catch_up.discarded(dispatcher, &tables, now);
         run.rewind(tables, Some(cause))?;
@@ -269,6 +284,7 @@ impl Lifecycle<'_> {
             self.reporter.freshness.behind_since(t.no).is_some_and(|since| Time::now().since(since) > LONG_WAIT)
         };
         let waiting = Vec::from_iter(blocked_targets(self).map(|(_, t)| t).filter(is_old));
+
         let as_of = waiting
             .iter()
             .filter_map(|t| Duration::try_from_secs_f64(self.reporter.freshness.behind_since(t.no)?.0).ok())

@@ -17,6 +17,7 @@ pub(super) fn before_wait(driver: &mut Driver<'_>, has_events: bool) {
     let is_saturated = driver.sink.doris().is_some_and(|doris| doris.flights.is_saturated());
     let is_paused = bulk.pressure.pauses_snapshots || !driver.may_read();
     let has_read_all = dispatcher.is_live() && !is_old(driver, driver.read_as_of());
+
     let resource = if is_saturated {
         Resource::Doris
     } else if has_events {
@@ -28,6 +29,7 @@ pub(super) fn before_wait(driver: &mut Driver<'_>, has_events: bool) {
     } else {
         Resource::Source
     };
+
     let waits = &mut driver.reporter.waits;
     waits.waited_for_disk(disk_time);
     let is_idle = resource == Resource::Source && has_read_all && !dispatcher.is_inside() && !dispatcher.has_parked();
@@ -54,6 +56,7 @@ pub(super) fn find(driver: &Driver<'_>) -> Option<Bottleneck> {
     if !is_behind || driver.reporter.paused().is_any() || !driver.commits.stuck.is_empty() {
         return None;
     }
+
     let resource = driver.reporter.waits.longest()?;
     let advice = match resource {
         Resource::Source if dispatcher.is_live() => "on a slow network, set source.compression",

@@ -69,6 +69,7 @@ pub(crate) async fn start(
     let followed = BTreeSet::from_iter(
         tables.iter().map(|name| scope.name(&name.database, &name.table)).filter(|name| scope.follows(name)),
     );
+
     let none = BTreeSet::new();
     let mut overdue = BTreeSet::new();
     let ((definitions, end), are_logged) = match read(connection, &scope, followed.clone(), &none).await {
@@ -92,6 +93,7 @@ pub(crate) async fn start(
             ((readable, end), are_logged)
         }
     };
+
     let unions = Unions::read(connection, &scope).await.map_err(|e| unread(&chain(&e)))?;
     let mut cascades = Cascades::new(scope, definitions, end, stored, unions, is_resumed && !are_logged);
     cascades.set_time(unix_millis());
@@ -108,11 +110,13 @@ impl Driver<'_> {
         if !self.dispatcher.cascades().has_suspects() {
             return Ok(());
         }
+
         let (at_boundary, has_room) = self.verifier_may();
         let at_boundary = at_boundary && !self.reporter.paused().stream;
         let Self { dispatcher, sink, collations, verifier, cascades, .. } = self;
         let stream = &mut Stream { dispatcher, sink, collations, at_boundary, has_room };
         let (has_ended, repaired) = verifier.serve_rounds(stream, cascades.goal_since.is_some())?;
+
         self.session.cascades.add(has_ended.into(), repaired);
         self.lifecycle().apply_found()?;
         if has_ended { self.save_suspects() } else { Ok(()) }
@@ -151,9 +155,11 @@ impl Driver<'_> {
     pub(super) fn on_foreign_keys(&mut self, answer: Answer) -> Result<(), RunError> {
         let cascades = self.dispatcher.cascades_mut();
         let Some(((tables, end), are_logged)) = self.cascades.reader.answered(cascades, answer)? else { return Ok(()) };
+
         // Preflight has already warned about the tables that existed at startup.
         self.cascades.reported.get_or_insert_with(|| cascades.unfollowed());
         self.dispatcher.cascades_mut().learn(tables, end);
+
         if !are_logged {
             let news = self.cascades.reported.get_or_insert_default().news(self.dispatcher.cascades().unfollowed());
             let mut unreported = self.cascades.unreported.take().map(|(earlier, _)| earlier).unwrap_or_default();

@@ -108,6 +108,7 @@ impl CatchUp {
         now: Instant,
     ) -> Option<&SourceFacts> {
         self.binlogs.take_if(|(time, _)| now.saturating_duration_since(*time) > FRESH);
+
         if self.binlogs.is_none() && self.listing.is_empty() && self.failure.as_ref().is_none_or(|(_, due)| now >= *due)
         {
             let preparer = Arc::clone(preparer);
@@ -124,6 +125,7 @@ impl CatchUp {
         if self.last_failure().is_none_or(|earlier| earlier.reason != reason) {
             tracing::warn!(reason = why, "parked tables cannot read the binlog; retrying");
         }
+
         let retrying = Retrying::after(self.last_failure(), reason, now);
         let pause =
             now.saturating_duration_since(retrying.since).div_f32(4.0).clamp(Duration::from_millis(200), PAUSES.0);
@@ -150,12 +152,14 @@ impl CatchUp {
     ) -> Option<String> {
         let parking = dispatcher.topology().parking(name)?;
         let table = dispatcher.table_index(name)?;
+
         let state = match (dispatcher.role(table)?, detail, self.last_failure()) {
             (Role::Waiting | Role::CatchingUp, None, Some(failure)) => &failure.reason,
             (_, Some(detail), _) => detail,
             (Role::Waiting, ..) => "it is about to catch up",
             (Role::CatchingUp | Role::Rejoined, ..) => "it is catching up",
         };
+
         let age = unix_seconds().saturating_sub(parking.as_of);
         let kept = match board.source_log(|log| log.retention_seconds).map(|kept| kept.saturating_sub(age)) {
             _ if self.purges.has_hit(dispatcher, table) => {
@@ -166,6 +170,7 @@ impl CatchUp {
             Some(left) => format!("the source keeps its binlogs for another {}", span(left as f64)),
             None => "the source reports no time limit for its binlogs".to_owned(),
         };
+
         Some(format!(
             "it is parked, because {}; {state}. Its data is {} old, and {kept}",
             parking.cause,
@@ -213,10 +218,12 @@ impl Driver<'_> {
         }
         self.catch_up.checks.advance(&mut lifecycle_of!(self), now)?;
         self.catch_up.purges.poll(&self.preparer, &self.dispatcher, now);
+
         for table in self.dispatcher.needlessly_displaced() {
             self.lifecycle().park(&[table].into(), None)?;
             self.dispatcher.undo_displacement(table);
         }
+
         if self.catch_up.is_running() {
             if !self.dispatcher.can_catch_up() && !self.dispatcher.is_inside() && !self.shutdown.has_begun() {
                 self.lifecycle().settle_output()?;
@@ -233,6 +240,7 @@ impl Driver<'_> {
                 now,
             )?;
         }
+
         let turn = TURN.saturating_mul(1 << self.catch_up.turns.min(4));
         let is_free = self
             .catch_up
@@ -246,12 +254,14 @@ impl Driver<'_> {
         {
             return Ok(());
         }
+
         let ready = self.catch_up.ready_tables(&lifecycle_of!(self), now);
         let dispatcher = &self.dispatcher;
         if ready.is_empty() {
             return Ok(());
         }
         let Some(binlogs) = self.catch_up.binlogs(&self.preparer, dispatcher, now) else { return Ok(()) };
+
         // GTIDs that the main cursor lacks too were added to `gtid_purged`, and never were in the binlog.
         let mut unlogged = binlogs.purged.clone();
         if let Some(read) = dispatcher.merge().processed().gtids() {
@@ -268,12 +278,14 @@ impl Driver<'_> {
             self.catch_up.failed(&format!("the source has transactions that are not in its binlog ({unlogged})"), now);
             return Ok(());
         }
+
         let (purged, mut ready): (Vec<TableIndex>, Vec<TableIndex>) =
             ready.into_iter().partition(|table| purges::is_purged(dispatcher, binlogs, *table));
         let behind = Vec::from_iter(
             purged.into_iter().flat_map(|table| dispatcher.behind_purge(table, |from| binlogs.has_purged(from))),
         );
         fail_targets(&mut lifecycle_of!(self), behind, &TargetFailure::purged(&self.preparer.config))?;
+
         self.catch_up.turns = if self.catch_up.is_running() { self.catch_up.turns.saturating_add(1) } else { 0 };
         self.catch_up.end_pass(&mut lifecycle_of!(self))?;
         ready.retain(|table| self.dispatcher.role(*table) == Some(Role::Waiting));
@@ -292,8 +304,10 @@ impl Driver<'_> {
         {
             return self.catch_up.connection_failed(&mut lifecycle_of!(self), &error.to_string());
         }
+
         let targets = Vec::from_iter(self.dispatcher.catching_up().flat_map(|table| self.dispatcher.numbers_of(table)));
         self.catch_up.end_pass(&mut lifecycle_of!(self))?;
+
         if matches!(why, StopReason::UnreadableLog | StopReason::PreparedXa | StopReason::OtherSource)
             && self.session.barrier.is_none()
         {
@@ -304,6 +318,7 @@ impl Driver<'_> {
                 &TargetFailure { why, text, cause: FailureScope::Decision },
             );
         }
+
         self.shutdown.fail(error);
         Ok(())
     }

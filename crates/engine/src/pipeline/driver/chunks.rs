@@ -208,6 +208,7 @@ impl Driver<'_> {
         if let Some(paid) = read.and_then(|chunk| self.chunks.paid.remove(&chunk)) {
             self.session.rate.give_back(paid.saturating_sub(rows));
         }
+
         match outcome {
             Outcome::Cut { id, .. } | Outcome::Failed { id: Some(id), .. } if self.dispatcher.group(id).is_none() => {}
             // The chunk's table has been altered or detached meanwhile.
@@ -219,10 +220,12 @@ impl Driver<'_> {
                 if !self.dispatcher.merge().is_open(chunk) {
                     return Ok(());
                 }
+
                 self.chunks.backoff.reset();
                 if let Some(&table) = self.chunks.tables.get(&chunk) {
                     self.chunks.fit_into_load(&self.dispatcher, self.workers.fence().dialect, table, &range, &mut read);
                 }
+
                 let ChunkRows { rows, covered, bytes, .. } = read;
                 if let Some(table) = self.chunks.tables.get(&chunk) {
                     self.chunks.altered.remove(table);
@@ -237,6 +240,7 @@ impl Driver<'_> {
                         *rows = rows.saturating_add(rows.div_ceil(4)).min(self.limits.chunk_rows);
                     }
                 }
+
                 if !unlogged.is_empty()
                     && let Some(hw) = &hw
                 {
@@ -247,6 +251,7 @@ impl Driver<'_> {
                     self.abandon_chunk(chunk);
                     return Ok(());
                 }
+
                 self.chunks.pending.insert(chunk, bytes);
                 self.chunks.size = bytes.max(self.chunks.size / 2);
             }
@@ -259,6 +264,7 @@ impl Driver<'_> {
             Outcome::Failed { chunk, id, error } => {
                 let table = id.or_else(|| self.chunks.tables.get(&chunk?).copied());
                 read_failed(&self.dispatcher, &self.session.board, table, &error.to_string());
+
                 if let Some(id) = id {
                     // The split failed, so a single reader reads the range chunk by chunk.
                     let is_split = false;
@@ -267,6 +273,7 @@ impl Driver<'_> {
                 if let Some(chunk) = chunk {
                     self.abandon_chunk(chunk);
                 }
+
                 match table {
                     Some(table) if error.is_altered() => self.table_altered(table, &error, now)?,
                     // The stream has already processed the DDL statement.
@@ -284,6 +291,7 @@ impl Driver<'_> {
         let (since, until, why) = self.chunks.altered.entry(id).or_insert_with(|| (now, now, String::new()));
         *why = error.to_string();
         *until = now.checked_add(AGAIN).unwrap_or(now);
+
         let waited = now.duration_since(*since);
         let name = self.dispatcher.table_name(table);
         if waited.is_zero() {
@@ -304,6 +312,7 @@ impl Driver<'_> {
         if !error.is_connection_limit() {
             return false;
         }
+
         let before = self.workers.count();
         if before > 1 {
             self.session.workers = before.saturating_sub(1);
@@ -324,6 +333,7 @@ impl Driver<'_> {
                 );
             }
         }
+
         self.workers.running() > 0
     }
 
@@ -333,6 +343,7 @@ impl Driver<'_> {
         let Some(fewer) = self.chunks.fewer.as_mut().filter(|f| readers < f.wanted && now >= f.again_at) else {
             return;
         };
+
         fewer.again_at = now.checked_add(fewer.backoff.next(&mut fastrand::Rng::new())).unwrap_or(now);
         self.session.workers = readers.saturating_add(1);
         self.workers.resize(self.session.workers);
@@ -349,6 +360,7 @@ impl Driver<'_> {
         if self.fewer_readers(error, now) {
             return;
         }
+
         let (code, reason) = explain(error, self.workers.locks(), &self.dispatcher, group);
         tracing::warn!(
             table = group.map(|id| self.dispatcher.name_of(id)),
@@ -357,6 +369,7 @@ impl Driver<'_> {
         );
         read_failed(&self.dispatcher, &self.session.board, group, &reason);
         self.chunks.failures.note(&reason, now);
+
         let is_of_connection = matches!(error, JobError::Wire(_) | JobError::Busy | JobError::OtherServer(_));
         if is_of_connection {
             self.chunks.pause_until = now.checked_add(self.chunks.backoff.next(&mut fastrand::Rng::new()));
@@ -373,6 +386,7 @@ impl Driver<'_> {
         if self.chunks.pause_until.is_some_and(|until| now < until) || self.stream.source.is_none() {
             return;
         }
+
         self.chunks.pause_until = None;
         self.more_readers(now);
         while let Some(worker) = self.workers.idle() {
@@ -386,6 +400,7 @@ impl Driver<'_> {
             if need > self.limits.chunks && running > 1 || pending > self.limits.chunks {
                 return;
             }
+
             let Some(job) = self.next_job(now) else { return };
             if !self.workers.give(worker, job) {
                 return;
@@ -408,6 +423,7 @@ impl Driver<'_> {
             {
                 continue;
             }
+
             let mut unread = self.dispatcher.merge().unread(id);
             unread.retain(|range| self.chunks.cutting.get(&id) != Some(range));
             ranges = ranges.saturating_add(unread.len());
@@ -423,8 +439,10 @@ impl Driver<'_> {
                 break;
             }
         }
+
         let (id, access, range, is_tail) = first?;
         let rows = self.chunks.chunk_rows(&self.dispatcher, &self.limits, id);
+
         if !is_tail
             && ranges < idle
             && let Some(is_repeated) = self.chunks.begin_cut(id, &range)
@@ -432,12 +450,14 @@ impl Driver<'_> {
             let pieces = idle.saturating_sub(ranges).saturating_add(1);
             return Some(Job::Cut { id, access, range, pieces, rows: (!is_repeated).then_some(rows) });
         }
+
         // Reserve rows from the rate limiter before opening the chunk, or its changes would be held needlessly.
         let rows = if is_tail { 0 } else { self.session.rate.take(Reads::Ranges, rows, self.session.clock(now))? };
         let Some(opening) = self.dispatcher.open_chunk(id, range.clone()) else {
             self.session.rate.give_back(rows);
             return None;
         };
+
         self.chunks.paid.insert(opening.chunk, rows);
         self.chunks.tables.insert(opening.chunk, id);
         self.chunks.uncut.retain_mut(|(group, uncut, chunks)| {
@@ -447,6 +467,7 @@ impl Driver<'_> {
             !self.dispatcher.merge().is_live(*group)
         });
         self.chunks.large.remove(&id);
+
         Some(Job::Chunk {
             chunk: opening.chunk,
             access,

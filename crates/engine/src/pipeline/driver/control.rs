@@ -42,6 +42,7 @@ impl Driver<'_> {
                 {
                     text.push_str(" Parked tables catch up automatically.");
                 }
+
                 reply.send(answer).ok();
                 self.catch_up.retry(retry.max_delay);
                 self.resumer.read_resume_request(
@@ -67,9 +68,11 @@ impl Driver<'_> {
                 return Ok(());
             }
         };
+
         if reply.is_closed() {
             return Ok(());
         }
+
         let answer = match request {
             Request::Status => Reply::Status(Box::new(self.status())),
             Request::Set(speed) => self.set_speed(speed),
@@ -93,6 +96,7 @@ impl Driver<'_> {
             self.workers.resize(workers);
             self.limits.chunk_bytes = chunk_bytes(self.limits.chunks, workers);
         }
+
         let readers = if self.session.workers == 1 { "reader" } else { "readers" };
         let text = match self.session.rate.rows_per_second() {
             0 => format!("{} {readers}, no rate limit", self.session.workers),
@@ -109,6 +113,7 @@ impl Driver<'_> {
         if self.shutdown.has_begun() && self.shutdown.switching_since().is_none() {
             return Ok(Err("millstream is stopping; try again after it has stopped".to_owned()));
         }
+
         let asked = Asking { resync, kind, running: true };
         let known = resync::known(self.dispatcher.topology(), &[]);
         let is_doris = matches!(self.preparer.config.sink, crate::config::Sink::Doris(_));
@@ -116,12 +121,14 @@ impl Driver<'_> {
             Ok(accepted) => accepted,
             Err(problem) => return Ok(Err(problem)),
         };
+
         for (table, request) in &requests {
             tracing::info!(%table, truncate = request.truncate || request.discard, "resync requested");
         }
         if requests.iter().any(|(table, _)| self.dispatcher.topology().parking(table).is_some()) {
             answer.push_str(" A parked table may have to wait; `millstream status` shows why.");
         }
+
         self.lifecycle().apply(TableEvent::ResyncRequested(requests))?;
         if let Some(when) = asked.permission() {
             crate::control::recovery::permit_skipping(self.store, when)?;
@@ -137,6 +144,7 @@ impl Driver<'_> {
         let captured = index.and_then(|index| self.dispatcher.table(index));
         let counts = index.map(|index| self.reporter.counts(&self.dispatcher, index, &self.session.totals));
         let groups = || captured.into_iter().flat_map(|captured| &captured.groups);
+
         let mut ranges = [0usize; 3];
         for (_, state) in groups().filter_map(|group| merge.ranges(group.id)).flat_map(|ranges| ranges.iter()) {
             let [done, reading, unread] = &mut ranges;
@@ -147,6 +155,7 @@ impl Driver<'_> {
             };
             *count = count.saturating_add(1);
         }
+
         let is_rebuilt = topology
             .targets_of(source)
             .any(|(_, destination)| destination.rebuild.is_some() || topology.has_overlap(&destination.name));
@@ -166,6 +175,7 @@ impl Driver<'_> {
         } else {
             TableState::Snapshot
         };
+
         let reason = targets()
             .find_map(|target| self.commits.why_stuck(target))
             .or_else(|| {
@@ -180,6 +190,7 @@ impl Driver<'_> {
             .describe(&self.dispatcher, &self.session.board, name, reason.as_deref())
             .or(reason)
             .or_else(|| source.notes.summary(name, self.dispatcher.migrations()));
+
         TableStatus {
             table: name.to_string(),
             state,
@@ -199,6 +210,7 @@ impl Driver<'_> {
         let mut tables: Vec<TableStatus> = captured.map(|(name, source)| self.table_status(name, source)).collect();
         tables.extend(uncaptured(topology));
         tables.sort_by(|a, b| a.table.cmp(&b.table));
+
         Status {
             pipeline: self.preparer.config.name.clone(),
             running: true,

@@ -104,6 +104,7 @@ impl CommitState {
         let mut new = Vec::new();
         let mut sharing = Sharing::default();
         let mut uploads = dispatcher.outputs_mut().take_uploads();
+
         for upload in uploads.drain(..) {
             let Some(target) = dispatcher.target(upload.target) else { continue };
             if !dispatcher.topology().is_feed(target.no) {
@@ -116,6 +117,7 @@ impl CommitState {
                 new.push(upload);
             }
         }
+
         dispatcher.outputs_mut().reuse_uploads(uploads);
         new.extend(sharing.finish(dispatcher.outputs_mut().spill_file())?);
         self.send(new, dispatcher, sink);
@@ -181,6 +183,7 @@ impl CommitState {
         if core::mem::replace(&mut self.precommit_checked, clock / 1000) == clock / 1000 {
             return Ok(());
         }
+
         self.awaits_commits = false;
         match dispatcher.delivery().precommit_age(clock) {
             PrecommitAge::Fine => self.precommit_warned = false,
@@ -215,6 +218,7 @@ pub(super) fn follow_capacity(dispatcher: &mut Dispatcher, sink: &mut Sink) {
     if doris.flights.is_saturated() {
         doris.count_backends();
     }
+
     outputs.bulk.network_limit = doris.flights.max_load_bytes(Instant::now());
     outputs.bulk.pending.concurrency = doris.flights.concurrency().normal();
     if outputs.bulk.is_active() || !outputs.bulk.pending.is_empty() {
@@ -252,6 +256,7 @@ impl Driver<'_> {
             }
             self.commits.send_uploads(&mut self.dispatcher, &mut self.sink, &mut self.verifier)?;
         }
+
         // Uploads in memory must not stop the rows that can wait on disk.
         let unused = self.limits.output.saturating_sub(self.sink.memory());
         if !self.blocking.lacks_disk {
@@ -259,6 +264,7 @@ impl Driver<'_> {
         }
         let free = self.limits.output.saturating_sub(self.output_bytes());
         self.dispatcher.outputs_mut().spill_file().limit_unwritten(free).map_err(spill_error)?;
+
         if self.dispatcher.outputs().has_full_lines() {
             self.sink.flush_lines(self.dispatcher.outputs_mut().lines_mut())?;
         }
@@ -270,6 +276,7 @@ impl Driver<'_> {
         let clock = self.commits.clock(now);
         let is_hurried = self.blocking.hurry_for_parked(&mut lifecycle_of!(self), now);
         self.dispatcher.seal_bulk_loads()?;
+
         let bulk = &self.dispatcher.outputs().bulk;
         let delivery = self.dispatcher.delivery();
         let has_waiting_loads =
@@ -282,6 +289,7 @@ impl Driver<'_> {
             None if has_waiting_loads || is_hurried || self.hurry_for_verifier(clock) => Close::Overflow,
             None => return Ok(()),
         };
+
         self.sink.flush_lines(self.dispatcher.outputs_mut().lines_mut())?;
         if matches!(self.sink, Sink::Jsonl(_)) && self.dispatcher.outputs().has_emitted() {
             self.session.board.committed();
@@ -291,6 +299,7 @@ impl Driver<'_> {
         // The encoders may have rejected a row just now. The target's quarantine must be durable before a checkpoint
         // advances past that row.
         self.lifecycle().apply_found()?;
+
         self.observe_strain(clock);
         let overflow = self.dispatcher.select_throttled(&self.commits.schedule, close, clock);
         let closed = self.dispatcher.close_epoch(self.sink.output_bytes())?;
@@ -298,6 +307,7 @@ impl Driver<'_> {
             self.commits.awaits_commits = false;
             self.report_close();
         }
+
         // Restart the flush timer only if an epoch was closed or rows are still waiting. The first change after an idle
         // period is then sent at once, and waiting rows are checked again a tick later.
         if closed || close == Close::Overflow || self.dispatcher.outputs().active().any(|(_, t)| t.is_skipped_by_epoch)
@@ -312,6 +322,7 @@ impl Driver<'_> {
         let is_reduced = self.sink.doris().is_some_and(|doris| doris.flights.concurrency().is_reduced());
         let reduced = is_reduced.then_some("sending fewer loads at a time because Doris was overloaded");
         let strain = self.commits.schedule.strain().or(reduced);
+
         if core::mem::replace(&mut self.commits.strain, strain) != strain && !self.shutdown.has_begun() {
             tracing::info!("{}", strain.unwrap_or("loading at the configured interval again"));
             self.session.board.enter(Phase::Running, strain.map(str::to_owned));
@@ -339,6 +350,7 @@ impl Driver<'_> {
                 if let Err(failed) = result {
                     return self.sink_failed(id, failed, 0);
                 }
+
                 let target = self.dispatcher.target_of(id).or_else(|| self.dispatcher.target_by_number(id.target));
                 if let Some(target) = target {
                     if let Some(doris) = self.sink.doris_mut() {
@@ -346,6 +358,7 @@ impl Driver<'_> {
                     }
                     self.commits.accepted(target, self.dispatcher.delivery().parts(id));
                 }
+
                 self.session.board.committed();
                 self.verifier.committed(id, self.dispatcher.delivery());
                 self.dispatcher.delivery_mut().committed(id);
@@ -388,17 +401,20 @@ impl Driver<'_> {
         if self.commits.looking || self.commits.awaits_commits {
             return Ok(());
         }
+
         loop {
             match self.dispatcher.delivery_mut().step() {
                 Step::Write(record) => {
                     self.commits.group = Group::of(&record, self.dispatcher.outputs().pipeline(), |no| {
                         self.dispatcher.target_by_number(no).map(|t| (t.database.clone(), t.table.clone()))
                     })?;
+
                     let here = Subject::Record { epoch: record.epoch };
                     self.save_suspects()?;
                     self.store_unanswered()?;
                     self.verifier.before_checkpoint(&record, &self.dispatcher).await;
                     self.hooks.at(Point::BeforeRecord, here).await?;
+
                     let floor = self.lifecycle().floor(&record);
                     let history = self.dispatcher.history_for(&record, floor.as_ref());
                     let unseen = self.sink.unseen_loads();
@@ -407,6 +423,7 @@ impl Driver<'_> {
                     self.commits.recording =
                         Some(self.store.begin_record(self.era, &record, &history, floor, &unseen, &postponed)?);
                     self.reporter.waits.resume(Instant::now());
+
                     if let Some(permit) = self.commits.permit().now_or_never() {
                         self.recorded(permit?).await?;
                     }
@@ -480,6 +497,7 @@ impl Driver<'_> {
             && (self.shutdown.is_requested() || !self.dispatcher.topology().is_altering())
             && !self.sink.doris().is_some_and(|doris| doris.is_aborting())
             && self.sink.memory() == 0;
+
         let patience = LATE_LOAD_TIMEOUT.min(self.preparer.config.operation().shutdown_timeout.div_f32(4.0));
         if idle && self.shutdown.is_patient() {
             self.sink.wait_visible().await?;
@@ -487,6 +505,7 @@ impl Driver<'_> {
             // A timeout is harmless: committed loads become visible without further action.
             tokio::time::timeout(patience, self.sink.wait_visible()).await.unwrap_or(Ok(()))?;
         }
+
         let stopped = self.shutdown.requested_at.is_some_and(|seen| seen.elapsed() > patience);
         if !idle && stopped && is_only_late(&self.dispatcher) {
             tracing::warn!("stopped before Doris accepted all rows; the next start sends the rest");
@@ -504,6 +523,7 @@ fn is_only_late(dispatcher: &Dispatcher) -> bool {
         dispatcher.target_by_number(no).is_some_and(|t| t.gate.holds_loads() && dispatcher.role(t.source).is_some())
     };
     let late = |no| lanes.contains(&dispatcher.delivery().lane(no)) || is_held(no);
+
     dispatcher.delivery().may_close()
         && !dispatcher.is_inside()
         && !dispatcher.outputs().has_emitted()

@@ -69,6 +69,7 @@ pub(super) async fn read(
             e.connection().is_some_and(|e| !is_locked(e) && (e.is_retryable() || e.server_error().is_none()));
         LookupError { reason: chain(&e), is_outage }
     })?;
+
     let end = reader::high_watermark(connection).await.map_err(outage)?;
     let native =
         connection.query_all("SHOW GLOBAL VARIABLES LIKE 'innodb_native_foreign_keys'").await.map_err(outage)?;
@@ -87,6 +88,7 @@ async fn look_up(
         }
         other => LookupError { reason: format!("{other:?}"), is_outage: true },
     })?;
+
     let limit = PATIENCE.0.saturating_add(PATIENCE.1.saturating_mul(u32::try_from(tables.len()).unwrap_or(u32::MAX)));
     let Ok(result) = timeout(limit, read(&mut connection, &scope, tables, &known)).await else {
         return Err(LookupError { reason: format!("no answer within {} s", limit.as_secs()), is_outage: false });
@@ -105,6 +107,7 @@ impl ForeignKeyReader {
             let result = look_up(Arc::clone(preparer), scope.clone(), tables, known);
             self.awaited.spawn(spec, async move { Answer { result: Box::pin(result).await, overdue_at: None } });
         }
+
         if !self.overdue.is_empty() {
             return;
         }
@@ -112,6 +115,7 @@ impl ForeignKeyReader {
             self.failure = None;
             return;
         };
+
         let result = look_up(Arc::clone(preparer), scope.clone(), [table.clone()].into(), known);
         let pause = if self.has_failed { PAUSE } else { Duration::ZERO };
         let overdue_at = Some(cascades.changes());
@@ -142,6 +146,7 @@ impl ForeignKeyReader {
             Err(LookupError { reason, is_outage: true }) if overdue_at.is_none() => return Err(unread(&reason)),
             Err(LookupError { reason, .. }) => reason,
         };
+
         if overdue_at.is_none() {
             let tables = Vec::from_iter(cascades.question().0.iter().take(20).map(ToString::to_string)).join(", ");
             tracing::warn!(
@@ -151,6 +156,7 @@ impl ForeignKeyReader {
             );
             cascades.continue_without_definitions();
         }
+
         self.failure = Some(Retrying::after(self.failure.as_ref(), reason, Instant::now()));
         Ok(None)
     }

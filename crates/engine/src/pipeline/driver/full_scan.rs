@@ -99,6 +99,7 @@ impl Driver<'_> {
         if self.stream.source.is_none() {
             return;
         }
+
         let merge = self.dispatcher.merge();
         let state = &mut self.chunks;
         let range = KeyRange::default();
@@ -114,6 +115,7 @@ impl Driver<'_> {
             if !is_next {
                 continue;
             }
+
             let config = &self.preparer.config;
             let schema = &table.schema;
             let may_lock =
@@ -138,6 +140,7 @@ impl Driver<'_> {
         let state = &mut self.chunks.in_one_piece;
         let Some(at) = state.reading.iter().position(|reading| reading.id == id) else { return Ok(()) };
         let Some(reading) = state.reading.get_mut(at) else { return Ok(()) };
+
         match event {
             FullScanEvent::Locked { hw, seen, noted } => {
                 if noted.send(()).is_err() {
@@ -145,6 +148,7 @@ impl Driver<'_> {
                     // event.
                     return Ok(());
                 }
+
                 // No binlog event may be processed between the acknowledgement above, which lets the scan unlock the
                 // table, and this call.
                 if self.dispatcher.open_full_scan(id, hw.clone(), seen) {
@@ -195,6 +199,7 @@ impl Driver<'_> {
             self.dispatcher.fail_table(table, StopReason::SourceRefuses, &text);
             return self.lifecycle().apply_found();
         }
+
         if let (JobError::Data(problem), Some((table, ..))) = (failure, self.dispatcher.group(id)) {
             self.dispatcher.fail_table(
                 table,
@@ -203,6 +208,7 @@ impl Driver<'_> {
             );
             return self.lifecycle().apply_found();
         }
+
         if failure.is_altered() {
             if begun {
                 self.lifecycle().interrupt_scans(&[id], &failure.to_string())?;
@@ -211,6 +217,7 @@ impl Driver<'_> {
             self.chunks.in_one_piece.paused.insert(id, (until, Backoff::new(PAUSES.0, PAUSES.1)));
             return self.table_altered(id, failure, now);
         }
+
         if !failure.is_transient() && !matches!(failure, JobError::OtherServer(_)) {
             // Each attempt after the scan has begun would lock the table and empty its targets again.
             let locks_rows = false;
@@ -223,13 +230,16 @@ impl Driver<'_> {
             }
             self.chunk_failed(Some(id), failure, now);
         }
+
         if begun {
             return self.lifecycle().interrupt_scans(&[id], &failure.to_string());
         }
+
         let (until, backoff) =
             self.chunks.in_one_piece.paused.entry(id).or_insert_with(|| (now, Backoff::new(PAUSES.0, PAUSES.1)));
         let pause = backoff.next(&mut fastrand::Rng::new());
         *until = now.checked_add(pause).unwrap_or(now);
+
         let retry_in_ms = u64::try_from(pause.as_millis()).unwrap_or(u64::MAX);
         if matches!(failure, JobError::Locked(_)) {
             tracing::warn!(
@@ -249,6 +259,7 @@ impl Driver<'_> {
     pub(crate) fn advance_full_scans(&mut self, now: Instant) -> Result<bool, RunError> {
         // Until the stream has reached a scan, a statement may still show that its rows belong to another table.
         let ahead = Vec::from_iter(self.dispatcher.merge().whole_ahead());
+
         let mut at = 0;
         while at < self.chunks.in_one_piece.count() {
             let has_room = self.output_bytes() < self.limits.output / 2;
@@ -257,6 +268,7 @@ impl Driver<'_> {
                 at = at.saturating_add(1);
                 continue;
             };
+
             // False if the table's targets were quarantined, or the scan must restart.
             let mut goes_on = self.dispatcher.merge().reads_whole(reading.id);
             if goes_on && let Some(piece) = reading.piece.take() {
@@ -274,12 +286,14 @@ impl Driver<'_> {
                 let asked = reading.reader.ask(Quota { rows, bytes: self.limits.chunk_bytes });
                 reading.asked = asked.then_some(rows);
             }
+
             if goes_on {
                 at = at.saturating_add(1);
             } else {
                 self.chunks.in_one_piece.reading.remove(at);
             }
         }
+
         self.dispatcher.finish_full_scans()
     }
 

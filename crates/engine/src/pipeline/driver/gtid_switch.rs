@@ -19,6 +19,7 @@ impl Driver<'_> {
             let is_overdue = now.duration_since(since) > FLUSH_TIME && !self.dispatcher.is_inside();
             return if is_overdue && !self.postpone_switch() { self.restart_for_gtids() } else { Ok(()) };
         }
+
         if self.session.gtid_switch.is_offered
             && self.dispatcher.merge().processed().place().is_some()
             && !self.shutdown.has_begun()

@@ -51,6 +51,7 @@ impl Ticks {
                 core::future::pending().await
             }
         };
+
         let is_due = Instant::now() >= self.due;
         match wait {
             // Ticks have priority. If each pass of the loop takes longer than a tick, the binlog would never be read.
@@ -66,6 +67,7 @@ impl Ticks {
                 sleep_until(self.due).await;
             }
         }
+
         // Missed ticks are skipped.
         let now = Instant::now();
         let following = |tick: Instant| tick.checked_add(TICK).filter(|next| *next > now);
@@ -81,6 +83,7 @@ impl Driver<'_> {
         // source is idle.
         let follows_traffic = !dispatcher.activity().is_at_end() && !self.is_stream_awaited();
         let until_close = Duration::from_millis(self.commits.schedule.until_due(self.commits.clock(Instant::now())));
+
         if ticks.in_a_row >= SETTLING && self.is_settled() && is_all_closed(&self.dispatcher) {
             TickWait::Rest
         } else if follows_traffic && !until_close.is_zero() && self.is_settled() {
@@ -107,6 +110,7 @@ impl Driver<'_> {
             || self.verifier.is_busy()
             || self.session.snapshot_read.is_some()
             || self.tasks.blocks_goal();
+
         read && delivered && !changing && dispatcher.is_live() && !self.shutdown.has_begun() && self.may_read()
     }
 }

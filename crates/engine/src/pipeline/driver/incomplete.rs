@@ -16,6 +16,7 @@ pub(super) fn give_up(driver: &Driver<'_>, now: Instant) -> Option<RunError> {
     let TablePreparer { config, case, .. } = &*driver.preparer;
     let topology = dispatcher.topology();
     let limit = config.operation().connect_timeout;
+
     let overdue = |table: &dyn core::fmt::Display, Retrying { since, reason }: &Retrying| {
         (now.saturating_duration_since(*since) >= limit).then(|| {
             let limit = humantime::format_duration(limit);
@@ -23,6 +24,7 @@ pub(super) fn give_up(driver: &Driver<'_>, now: Instant) -> Option<RunError> {
                 .stopped(format!("{table} is incomplete: {reason}; gave up after connect_timeout = \"{limit}\""))
         })
     };
+
     // Everything else of a table waits for its failing step or binlog connection.
     let blocked = |table: TableIndex| {
         let task = tasks.failing(&Vec::from_iter(dispatcher.numbers_of(table).into_iter().map(Scope::Target)));
@@ -34,6 +36,7 @@ pub(super) fn give_up(driver: &Driver<'_>, now: Instant) -> Option<RunError> {
         .filter_map(|(no, _)| dispatcher.target_by_number(no))
         .filter(|target| dispatcher.merge().is_live(target.group));
     let waiting = dispatcher.parked().map(|(table, _)| table).chain(changing.map(|target| target.source)).map(blocked);
+
     let snapshots = dispatcher.merge().not_live().map(|group| {
         if let Some(error) = blocked(dispatcher.group(group)?.0) {
             return Some(error);
@@ -43,10 +46,12 @@ pub(super) fn give_up(driver: &Driver<'_>, now: Instant) -> Option<RunError> {
         let rejected = failing.code.map(|code| code.stopped(format!("{table}: {}", failing.retrying.reason)));
         rejected.or_else(|| overdue(&table, &failing.retrying))
     });
+
     let removals = topology.removals().map(|(_, removal)| {
         let table = removal.table.clone();
         overdue(&table, background.removals.last_failure(topology.removal_in(&table)?)?)
     });
+
     let additions = topology.pending().map(|name| {
         if let Some(table) = dispatcher.table_index(name) {
             return blocked(table);
@@ -55,9 +60,11 @@ pub(super) fn give_up(driver: &Driver<'_>, now: Instant) -> Option<RunError> {
         let mut targets = targets.iter().map(|to| QualifiedName::new(&to.database, &to.table));
         overdue(name, targets.find_map(|target| background.last_failure(topology, &target, name))?)
     });
+
     let suspects = dispatcher.cascades().suspect_tables().into_iter();
     let cascades = suspects
         .filter_map(|name| Some(overdue(name, &driver.cascades.reader.last_failure(dispatcher.cascades(), name)?)));
+
     let errors: Vec<RunError> =
         snapshots.chain(removals).chain(additions).chain(waiting).chain(cascades).collect::<Option<_>>()?;
     errors.into_iter().next()

@@ -273,15 +273,18 @@ impl<'r> Driver<'r> {
             session,
             ..
         } = parts;
+
         let config = &parts.preparer.config;
         dispatcher.outputs_mut().use_encoder_threads(config.operation().threads.unwrap_or(1));
         if let Some(client) = parts.preparer.client.clone() {
             dispatcher.outputs_mut().accepts_flexible =
                 Box::new(move |database, table| client.accepts_flexible_updates(database, table));
         }
+
         let throttle = ReadThrottle::start(workers.sessions(), &config.routes.added.read_limits, session.board.clone());
         let stream = StreamState::new(now, config.shortest_interval());
         let schedule = Schedule::new(millis(config.shortest_interval()), config.loads_per_minute());
+
         Self {
             verifier: verify::verifier(&parts.preparer, &workers, throttle.clone(), era),
             throttle,
@@ -331,12 +334,15 @@ impl<'r> Driver<'r> {
             "{}",
             if self.session.board.is_retrying_doris() { "trying Doris again" } else { "running" }
         );
+
         self.preparer.config.retry_denied_logins(true);
         for lane in &self.session.without_bulk {
             self.dispatcher.outputs_mut().bulk.exclude(*lane);
         }
         self.session.began_to_run(&self.monitor.connection);
+
         let result = self.turn().await;
+
         if let Some(doris) = self.sink.doris_mut()
             && let Err(error) = doris.close(self.store, self.era).await
         {
@@ -345,12 +351,14 @@ impl<'r> Driver<'r> {
         }
         Tracking::of(&mut self).withdraw_watermarks_if_retired(&result).await;
         self.monitor.connection.close().await;
+
         self.cascades.warn_now(self.dispatcher.topology().account());
         self.warn_of_pending_cascades();
         self.dispatcher.finish_report();
         self.reporter.refresh_quarantines(&mut self.dispatcher);
         self.reporter.carry_counts(&self.dispatcher, &mut self.session.totals);
         self.session.board.begin_rereading(self.dispatcher.report().into());
+
         let paces = self.dispatcher.targets().map(|t| (t.no, t.throttle.carried())).collect();
         let partial_updates = self.dispatcher.targets().filter(|t| t.partial_updates).map(|t| t.no).collect();
         Ended { result, report: core::mem::take(self.dispatcher.report_mut()), paces, partial_updates }
@@ -369,6 +377,7 @@ fn ask_for_weights(dispatcher: &mut Dispatcher, backlog: &Events, fetcher: &mut 
         }
         dispatcher.look_ahead(raw);
     }
+
     fetcher.ask(|| dispatcher.weight_questions());
 }
 
@@ -442,6 +451,7 @@ impl Driver<'_> {
         if matches!(self.goal, StopCondition::None) || self.sink.freshness().is_some() {
             self.monitor.request(None);
         }
+
         self.watermarks.read_accepted(self.store)?;
         Tracking::of(self).update_watermarks(Instant::now());
         self.report_tables(Instant::now())?;
@@ -483,6 +493,7 @@ impl Driver<'_> {
         let (wants_past_batch, has_past_events) = self.catch_up_wants();
         let is_its_turn = self.catch_up.has_turn;
         let awaits_answer = self.questions.is_awaited(&self.dispatcher);
+
         let has_work = has_events || has_past_events;
         let wait = if has_work { TickWait::No } else { self.next_wait(ticks) };
         let mut ticked = false;
@@ -491,6 +502,7 @@ impl Driver<'_> {
             self.pulse(Instant::now());
         }
         bottleneck::before_wait(self, has_work);
+
         // The first arm that is ready wins. Binlog events are always ready during a backlog, so they come last.
         tokio::select! {
             biased;
@@ -542,6 +554,7 @@ impl Driver<'_> {
             // The catch-up cursor also continues out of turn while the main cursor has nothing to do.
             () = core::future::ready(()), if has_past_events => self.catch_up_events()?,
         }
+
         ticks.end_wait(ticked);
         Ok(())
     }
@@ -579,12 +592,14 @@ impl Driver<'_> {
     fn events(&mut self) -> Result<(), RunError> {
         let processed = self.process_events();
         self.catch_up.has_turn = true;
+
         if processed.is_err() || self.shutdown.failed_at().is_some() {
             // Report an encoding error of an earlier row before the error of this event.
             self.dispatcher.drain_encoders()?;
         } else {
             self.dispatcher.collect_encoded()?;
         }
+
         self.lifecycle().apply_found()?;
         if self.stream.backlog.is_empty() && !self.dispatcher.has_unfinished_event() {
             self.stream.backlog = Events::default();
@@ -599,6 +614,7 @@ impl Driver<'_> {
         let yields = self.dispatcher.is_cursor_inside()
             && (self.catch_up.is_running() || self.commits.awaits_boundary(&self.dispatcher));
         let held = if self.catch_up.is_running() { self.limits.held / 4 } else { self.limits.held };
+
         let mut turn = 0..EVENTS_PER_TURN;
         while turn.next().is_some() {
             let next = if self.dispatcher.has_unfinished_event() {
@@ -607,6 +623,7 @@ impl Driver<'_> {
                 let Some(raw) = self.stream.backlog.pop() else { break };
                 self.dispatcher.handle_event(raw)
             };
+
             let flow = match next {
                 Ok(flow) => flow,
                 Err(e) if e.kind() == RunErrorKind::Stopped && self.dispatcher.discard_open_txn() => {
@@ -617,12 +634,14 @@ impl Driver<'_> {
                 }
                 Err(e) => return Err(e.in_transaction(self.dispatcher.open_transaction())),
             };
+
             if self.session.totals.counted.is_some() && !self.dispatcher.is_cursor_inside() {
                 self.resume_counting();
             }
             if self.reporter.freshness.lacks_position() && self.dispatcher.is_cursor_inside() {
                 self.reporter.freshness.began_at(self.dispatcher.position());
             }
+
             if let Some(changed) = self.dispatcher.proposed_change() {
                 if self.lifecycle().evolve_in_place(&changed)? {
                     self.dispatcher.proposal_applied();
@@ -633,6 +652,7 @@ impl Driver<'_> {
                 turn.start = turn.start.saturating_sub(1);
                 continue;
             }
+
             if let Some(question) = self.dispatcher.take_question() {
                 self.questions.ask(&self.preparer, question);
                 break;
@@ -641,6 +661,7 @@ impl Driver<'_> {
                 ask_for_weights(&mut self.dispatcher, &self.stream.backlog, &mut self.weight_fetcher);
                 break;
             }
+
             let outputs = self.dispatcher.outputs();
             if outputs.has_uploads()
                 || outputs.has_pieces()
@@ -660,6 +681,7 @@ impl Driver<'_> {
             {
                 break;
             }
+
             if self.dispatcher.merge().held_bytes() > held {
                 self.give_up_youngest();
             }
@@ -669,6 +691,7 @@ impl Driver<'_> {
 
     fn on_tick(&mut self) -> Result<(), RunError> {
         let now = Instant::now();
+
         if self.stream.reconnect_at.is_some_and(|at| now >= at)
             && (!self.shutdown.has_begun() || self.dispatcher.is_inside())
         {
@@ -686,29 +709,35 @@ impl Driver<'_> {
                 Some(self.dispatcher.outputs().pipeline()),
             ));
         }
+
         if let (Some(since), Some(limit)) = (self.stream.lost_at, self.limits.failover_after)
             && now.duration_since(since) > limit
         {
             return Err(RunError::retryable("the source is unreachable; trying the next host").source_lost());
         }
+
         self.check_monitor()?;
         self.handle_stop(now)?;
         self.handle_stuck_loads(now)?;
         self.store_unanswered()?;
+
         if !self.shutdown.has_begun() {
             slow::postpone_slow_loads(&mut self.lifecycle());
         }
         deliver::follow_capacity(&mut self.dispatcher, &mut self.sink);
+
         self.advance_changes(now)?;
         self.resumer.examine_quarantined(&mut lifecycle_of!(self), self.shutdown.has_begun(), now)?;
         self.consider_gtids(now)?;
         self.catch_up.is_due = true;
+
         let is_ending = self.shutdown.has_begun();
         for (no, damage) in Tracking::of(self).tick(now, is_ending) {
             if self.dispatcher.target_by_number(no).is_some() {
                 self.fail(no, StopReason::TargetChanged, damage)?;
             }
         }
+
         self.commits.check_precommit_age(&self.dispatcher, now)?;
         if now >= self.commits.leftovers_at {
             self.commits.leftovers_at = now.checked_add(Duration::from_secs(600)).unwrap_or(now);
@@ -716,6 +745,7 @@ impl Driver<'_> {
                 doris.abort_leftovers();
             }
         }
+
         self.report_xa(now);
         self.pulse(now);
         let is_all_visible = false;
@@ -730,6 +760,7 @@ impl Driver<'_> {
             self.at(Point::Read).await?;
         }
         self.release_xa_chunks(now);
+
         self.consider_pause()?;
         if self.dispatcher.holds_only_committed() {
             self.make_changes().await?;
@@ -737,16 +768,19 @@ impl Driver<'_> {
                 return Ok(());
             }
         }
+
         let pausing = self.pausing;
         if !pausing && self.dispatcher.merge().entry_due().is_some() {
             self.at(Point::BeforeEntry).await?;
         }
+
         let was_live = self.dispatcher.is_live();
         let room = self.limits.output.saturating_sub(self.sink.memory());
         let pausing = pausing || self.sink.errors().is_some_and(ErrorLog::is_full);
         let entered = if pausing { 0 } else { self.dispatcher.emit_ready_chunks(room)? };
         let finished = !pausing && self.advance_full_scans(now)?;
         self.write_pieces().await?;
+
         let open = self.dispatcher.merge();
         // A resync discards open chunks without notifying the chunk scheduler, so remove their entries here.
         self.chunks.pending.retain(|chunk, _| open.is_open(*chunk));
@@ -761,6 +795,7 @@ impl Driver<'_> {
             }
             self.at(Point::AfterEntry).await?;
         }
+
         self.lifecycle().apply_found()?;
         if !self.shutdown.has_begun() {
             if self.goal_reached(now)?
@@ -781,10 +816,12 @@ impl Driver<'_> {
                 }
             }
         }
+
         if self.shutdown.has_begun() {
             // The next start empties the targets of unfinished full table scans.
             self.chunks.in_one_piece.give_up();
         }
+
         self.watermarks.pass(&self.dispatcher);
         self.close_epoch(now)
     }
@@ -793,6 +830,7 @@ impl Driver<'_> {
         if !self.goal.is_passed(&self.dispatcher) || !self.dispatcher.is_live() || self.dispatcher.has_parked() {
             return Ok(false);
         }
+
         // The registry knows only of work that has started.
         self.advance_tasks(now)?;
         let topology = self.dispatcher.topology();

@@ -81,6 +81,7 @@ pub(super) fn explain(
     let rejected =
         |why: String| (Some(StopReason::SourceRefuses), format!("the source rejected a snapshot query{why}"));
     let grant = "; to read tables without locks, grant XA_RECOVER_ADMIN (and BACKUP_ADMIN if GTIDs are off)";
+
     match error {
         JobError::Data(text) => unreadable(text.clone()),
         JobError::Read(e) => match e.connection() {

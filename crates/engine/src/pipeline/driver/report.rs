@@ -134,11 +134,13 @@ impl Reporter {
     pub(super) fn scan_interrupted(&mut self, dispatcher: &Dispatcher, group: GroupId, why: &str, board: &Board) {
         let Some((index, table, _)) = dispatcher.group(group) else { return };
         let Some((name, from, before)) = self.reading.get_mut(&index) else { return };
+
         let rows = table.snapshot_rows.saturating_sub(*from);
         let source = name.clone();
         let now = Instant::now();
         *from = table.snapshot_rows;
         *before = 0;
+
         let is_complete = false;
         board.snapshots(|snapshots| snapshots.read(name.clone(), 0, is_complete));
         board.proofs(|proofs| {
@@ -189,6 +191,7 @@ impl Reporter {
                 .parked()
                 .filter(|(_, role)| *role != Role::Rejoined)
                 .flat_map(|(table, _)| dispatcher.numbers_of(table));
+
             let without: Vec<_> =
                 if freshness.is_closed() { without.map(|t| t.no).chain(parked).collect() } else { Vec::new() };
             if !without.is_empty() {
@@ -223,6 +226,7 @@ impl Driver<'_> {
         let passed = Arc::new(self.dispatcher.closed_at().passed.clone());
         let position = self.dispatcher.merge().position().cloned();
         self.reporter.freshness.closed(Reached { passed, position, as_of: self.read_as_of() });
+
         let epoch = self.dispatcher.delivery().filling().saturating_sub(1);
         for target in self.dispatcher.delivery().loaded_in(epoch).filter_map(|no| self.dispatcher.target_by_number(no))
         {
@@ -242,8 +246,10 @@ impl Driver<'_> {
             }
             None => self.session.board.connected(Side::Doris),
         }
+
         let lag = self.read_as_of().map_or(0.0, |as_of| Time::now().since(as_of));
         self.dispatcher.outputs_mut().bulk.observe(self.commits.clock(now), lag);
+
         let wait = self.wait();
         let as_of = self.read_as_of();
         let dispatcher = &self.dispatcher;
@@ -252,11 +258,13 @@ impl Driver<'_> {
         if let Some(first) = first {
             reporter.freshness.began(first);
         }
+
         let nothing_new =
             !dispatcher.outputs().has_emitted() && !dispatcher.is_inside() && !dispatcher.statement_awaits_commits();
         if nothing_new {
             reporter.freshness.nothing_new(dispatcher.merge().position(), as_of);
         }
+
         let latest = dispatcher.activity().times().map(|(_, latest)| reporter.local(latest));
         let is_recent = !at_end || latest.is_some_and(|latest| Time::now().since(latest) < TRANSIT_HOLDS);
         let committed = reporter.freshness.committed();
@@ -306,6 +314,7 @@ impl Driver<'_> {
                 && (is_all_visible
                     || dispatcher.targets().all(|target| self.sink.shows_snapshot(target, dispatcher.delivery())))
         };
+
         let Some((seconds, read_at)) = self.session.snapshot_read.take_if(is_live) else { return };
         let seconds = ((seconds + read_at.elapsed().as_secs_f64()) * 10.0).round() / 10.0;
         let rows = dispatcher.report().snapshot_rows;
@@ -328,11 +337,13 @@ impl Driver<'_> {
             self.reporter.busy = now;
             return false;
         }
+
         let reporter = &mut self.reporter;
         let silent = now.saturating_duration_since(reporter.heard.max(reporter.busy));
         if silent >= SILENCE && self.stream.lost_at.is_none() {
             self.session.board.report_outage(Side::Source, silent, "no binlog events or heartbeats received");
         }
+
         let at_end =
             self.dispatcher.activity().is_at_end() && now.saturating_duration_since(reporter.heard) < HEARTBEAT;
         if at_end && silent >= DRAINED && self.stream.backlog.is_empty() {
@@ -355,10 +366,12 @@ impl Driver<'_> {
         if reporter.reading.is_empty() && dispatcher.is_live() {
             return Ok(());
         }
+
         let is_first = reporter.counted.replace(now).is_none();
         let earlier: Option<Vec<(QualifiedName, u64)>> =
             if is_first { store.metadata(MetadataKey::SnapshotRows).unwrap_or_default() } else { None };
         let earlier: BTreeMap<QualifiedName, u64> = earlier.into_iter().flatten().collect();
+
         let progressed = dispatcher.take_progressed();
         let mut counts = Vec::new();
         session.board.snapshots(|snapshots| {
@@ -367,6 +380,7 @@ impl Driver<'_> {
                 if live && !reporter.reading.contains_key(&index) {
                     continue;
                 }
+
                 let (name, from, before) = reporter.reading.entry(index).or_insert_with(|| {
                     let name = QualifiedName::of(&table.schema);
                     let resumed =
@@ -374,9 +388,11 @@ impl Driver<'_> {
                     let before = earlier.get(&name).copied().filter(|_| resumed).unwrap_or(0);
                     (name, reporter.read_before.get(&index).copied().unwrap_or(0), before)
                 });
+
                 let rows = table.snapshot_rows.saturating_sub(*from).saturating_add(*before);
                 snapshots.read(name.clone(), rows, live);
                 counts.push((name.clone(), rows, live));
+
                 if !live && rows > 0 {
                     reporter.begun.insert(index, (name.clone(), rows));
                 } else {
@@ -389,11 +405,13 @@ impl Driver<'_> {
             }
             snapshots.sample(Time::now());
         });
+
         session.board.proofs(|proofs| {
             for (table, rows, live) in counts {
                 if live { proofs.reads.ended(&table, now) } else { proofs.reads.read(table, rows, now) }
             }
         });
+
         if !reporter.begun.is_empty()
             && (now.saturating_duration_since(reporter.kept) >= KEEP || self.shutdown.has_begun())
         {
@@ -407,9 +425,11 @@ impl Driver<'_> {
     pub(super) fn report_tables(&mut self, now: Instant) -> Result<(), RunError> {
         self.pulse(now);
         self.report_snapshots(now)?;
+
         let reporter = &self.reporter;
         let board = &self.session.board;
         let mut tables = Tables::from(self.status());
+
         let first_snapshots: Vec<_> = self.store.metadata(MetadataKey::FirstSnapshots)?.unwrap_or_default();
         tables.note_states(self.dispatcher.topology(), &first_snapshots);
         tables.note_shards(self.dispatcher.topology());
@@ -419,9 +439,11 @@ impl Driver<'_> {
             }
         }
         tables.note_waits(self.dispatcher.topology(), &self.tasks, now);
+
         let mut gaps: Vec<_> = self.store.metadata(MetadataKey::AcceptedGaps)?.unwrap_or_default();
         gaps.extend(self.watermarks.marks.gap());
         tables.gaps = Gap::with_histories(self.dispatcher.topology(), gaps);
+
         for (index, captured) in self.dispatcher.tables() {
             let Some(table) = tables.find(&self.dispatcher.table_name(index)) else { continue };
             let counts = reporter.counts(&self.dispatcher, index, &self.session.totals);
@@ -436,6 +458,7 @@ impl Driver<'_> {
             table.snapshot_percent =
                 reporter.reading.get(&index).and_then(|(name, ..)| board.snapshots(|all| all.percent_of(name)));
         }
+
         for target in self.dispatcher.topology().quarantined() {
             tables.quarantine(target);
         }
@@ -445,6 +468,7 @@ impl Driver<'_> {
             }
             tables.bad_values = tables.bad_values.saturating_add(count);
         }
+
         tables.verified(self.verifier.summaries());
         tables.cascades = self.cascade_status();
         tables.note_clear_text(self.background.clear_text.exposures(), self.dispatcher.topology());
@@ -452,6 +476,7 @@ impl Driver<'_> {
         tables.target_owners = owners
             .map(|of| TargetOwners { target: of.table.to_string(), pipelines: of.names, conflict: of.conflict })
             .collect();
+
         if let Sink::Doris(doris) = &mut self.sink {
             tables.warnings = doris.tablets.warnings();
         }
@@ -468,6 +493,7 @@ impl Driver<'_> {
         );
         tables.warnings.extend(tracker.missed().map(super::xa::missed_warning));
         tables.warnings.extend(self.xa.warning());
+
         tables.throttled = self.throttle.reason();
         tables.concurrency = self.sink.doris().map(|doris| doris.flights.concurrency().bulk());
         tables.bottleneck = super::bottleneck::find(self);

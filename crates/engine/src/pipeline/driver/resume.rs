@@ -75,6 +75,7 @@ impl Resumer {
     ) -> Result<(), RunError> {
         let request: ResumeRequest = run.store.metadata(MetadataKey::Resume)?.unwrap_or_default();
         catch_up.retry(request.max_delay);
+
         for no in request.targets {
             let wanted = self.wanted.entry(no).or_default();
             wanted.is_manual = request.is_manual;
@@ -90,6 +91,7 @@ impl Resumer {
         if wanted.extract_if(.., |no, _| topology.resumable(*no).is_none()).count() == 0 {
             return Ok(());
         }
+
         run.background.detached_in.retain(|no, _| topology.resumable(*no).is_some());
         let mut stored: ResumeRequest = run.store.metadata(MetadataKey::Resume)?.unwrap_or_default();
         stored.targets.retain(|no| wanted.contains_key(no));
@@ -112,12 +114,14 @@ impl Resumer {
         let topology = run.dispatcher.topology();
         let delivery = run.dispatcher.delivery();
         let Self { wanted, tasks, .. } = self;
+
         // A table has one schema, so its targets must apply a statement together.
         for stop in topology.due_replays(unix_seconds()) {
             for sibling in topology.resumable_of(topology.source_of(stop.target)?) {
                 wanted.entry(sibling.target).or_default();
             }
         }
+
         let due = wanted
             .iter()
             .filter(|(_, it)| !it.is_examined && it.postponed.as_ref().is_none_or(|(_, until)| now >= *until));
@@ -133,6 +137,7 @@ impl Resumer {
             if ending || tasks.len() >= CONCURRENT_TABLES || topology.resumable_of(table).any(is_loading) {
                 continue;
             }
+
             let emptied = &topology.source(table)?.notes.emptied_at;
             let mut candidates = Vec::new();
             for stop @ &Stop { target, .. } in topology.resumable_of(table) {
@@ -146,6 +151,7 @@ impl Resumer {
                     may_rebuild: !wanted.is_manual && topology.is_rebuilt_automatically(target),
                 });
             }
+
             let spec = Spec::optional("Doris to show which of its loads have arrived").for_tables([table]);
             tasks.spawn(spec, examine(Arc::clone(run.preparer), run.dispatcher.merge().processed().kind(), candidates));
         }
@@ -158,9 +164,11 @@ impl Resumer {
         {
             return Ok(());
         }
+
         let mut all = Vec::from_iter(self.examined.drain(..).flatten());
         // A target that cannot resume may have its table reloaded, unless a sibling has resumed.
         all.sort_by_key(|(_, verdict, _)| matches!(verdict, Verdict::Never(_)));
+
         for (Stop { target: no, point, .. }, verdict, content) in all {
             run.settle_output()?;
             let topology = run.dispatcher.topology();
@@ -169,6 +177,7 @@ impl Resumer {
             if topology.resumable(no).is_none_or(|stop| stop.point != point) {
                 continue;
             }
+
             let table = &topology.destination(no)?.name;
             match verdict {
                 Verdict::Resume(_)
@@ -197,6 +206,7 @@ impl Resumer {
                 Verdict::Never(why) => run.apply(TableEvent::CannotResume(no, why))?,
             }
         }
+
         self.prune_requests(run)
     }
 }

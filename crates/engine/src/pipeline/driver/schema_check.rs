@@ -20,13 +20,16 @@ impl Driver<'_> {
     pub(crate) fn look(&mut self, targets: &[TargetNo]) {
         let delivery = self.dispatcher.delivery();
         let topology = self.dispatcher.topology();
+
         // While a target's commit is in flight, checkpoints only repeat its earlier loads.
         let parts = self.sink.doris().into_iter().flat_map(DorisSink::committing).flat_map(|id| delivery.parts(id));
         let committing = BTreeSet::from_iter(parts.map(|part| part.target));
         let targets = || targets.iter().filter(|no| !committing.contains(no));
+
         // Once the checkpoint is written, only a quarantine keeps the next start from committing a load.
         let required = targets().filter(|no| !topology.may_quarantine(&[**no], FailureScope::Rejection));
         let required = BTreeSet::from_iter(required.map(|no| delivery.lane(*no)));
+
         let mut lanes = BTreeSet::new();
         let tables =
             targets().filter_map(|no| self.dispatcher.target_by_number(*no)).filter(|t| lanes.insert(t.lane()));
@@ -42,11 +45,13 @@ impl Driver<'_> {
         for table in checked.unconfirmed.keys() {
             note_held(&self.dispatcher, self.store, *table, Commits::Held)?;
         }
+
         if let Sink::Doris(doris) = &mut self.sink {
             for (table, reason) in checked.unconfirmed {
                 doris.hold_commits(table, reason);
             }
         }
+
         let is_recorded = false;
         for changed in checked.changed.values() {
             self.looked_at(changed, is_recorded)?;
@@ -57,6 +62,7 @@ impl Driver<'_> {
     /// Handles the description of one table. `is_recorded` says whether a checkpoint already lists its loads.
     pub(super) fn looked_at(&mut self, changed: &Changed, is_recorded: bool) -> Result<(), RunError> {
         let TableRole::Target(lane) = changed.matter else { return self.sink.is_owned(changed) };
+
         let own = self.dispatcher.target_by_number(lane).filter(|t| t.shared_lane.is_none());
         // Skip a shard whose loads are held back, because its new columns may not have been added yet.
         let is_loaded = |t: &&AttachedTarget| {
@@ -66,6 +72,7 @@ impl Driver<'_> {
             Some(target) => vec![target],
             None => self.dispatcher.targets().filter(is_loaded).collect(),
         };
+
         if let (Some(client), Some(now), Some(target)) = (&self.preparer.client, &changed.now, targets.first())
             && client.has_misspelled(&target.database, &target.table, now)
         {
@@ -79,6 +86,7 @@ impl Driver<'_> {
             }
             return Ok(());
         }
+
         let failed = |t: &&AttachedTarget| {
             let is_late = !self.sink.uses_two_phase_commit() || t.shared_lane.is_some();
             Some((t.no, wrong(t, changed.now.as_ref(), is_late)?))
@@ -87,6 +95,7 @@ impl Driver<'_> {
         if failed.len() < targets.len() {
             self.sink.expect(changed);
         }
+
         for (no, reason) in failed {
             self.fail(no, StopReason::TargetChanged, reason)?;
         }
@@ -113,6 +122,7 @@ fn note_held(
     let own = dispatcher.targets().filter(|it| it.mode == TableMode::Upsert && TableRole::Target(it.lane()) == table);
     let own = own.map(|it| it.no).filter(|no| !is_held || dispatcher.delivery().has_uncommitted(*no)).collect();
     let now = if is_held { &before | &own } else { before.difference(&own).copied().collect() };
+
     if now == before { Ok(()) } else { Ok(store.set_metadata(MetadataKey::HeldCommits, &now)?) }
 }
 
@@ -132,6 +142,7 @@ pub(super) fn damage(target: &AttachedTarget, now: Option<&ExistingTable>) -> Op
     let name = format!("{}.{}", target.database, target.table);
     let Some(now) = now else { return Some(format!("{name} no longer exists in Doris")) };
     let Writer::Doris { plan, .. } = &target.writer else { return None };
+
     let there = |name: &str| now.columns.iter().any(|column| column.name.eq_ignore_ascii_case(name));
     let missing: Vec<String> =
         plan.columns.iter().filter(|c| !there(&c.name)).map(|c| format!("`{}` {}", c.name, c.doris_type)).collect();

@@ -32,16 +32,19 @@ pub(super) fn postpone_slow_loads(run: &mut Lifecycle<'_>) {
     if loads.is_empty() || delivery.is_idle() {
         return;
     }
+
     let slow = doris.flights.slow_lanes();
     let uncommitted = delivery.first_uncommitted();
     let is_delayed = |t: &AttachedTarget| {
         let has_rows = !t.account.balances(0) || uncommitted.contains_key(&t.no);
         has_rows && !slow.contains(&t.lane()) && !t.gate.holds_loads() && !run.commits.stuck.contains_key(&t.no)
     };
+
     let left_out = run.wants_barrier().then(|| unaffected_by_barrier(run));
     if left_out.is_none() && !dispatcher.outputs().active().any(|(_, t)| is_delayed(t)) {
         return;
     }
+
     // A rebuild ends when one epoch flushes its new and its old table.
     let ends_rebuild = |t: &AttachedTarget| {
         t.filled_in.saturating_add(1) == delivery.filling()

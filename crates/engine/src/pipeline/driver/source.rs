@@ -110,6 +110,7 @@ impl Driver<'_> {
     /// the host that it connects to.
     pub(super) fn check_monitor(&mut self) -> Result<(), RunError> {
         let Some(finding) = self.monitor.take() else { return Ok(()) };
+
         let result = match finding {
             Finding::Moved(server) => Err(RunError::retryable(format!(
                 "the source's address now leads to a different server ({server} instead of {})",
@@ -132,6 +133,7 @@ impl Driver<'_> {
                     self.watermarks.marks.add(probe);
                     return self.check_monitor();
                 };
+
                 tracing::error!(
                     "the source's replication settings have changed, so changes of the last seconds may be missing. \
                      Run `millstream verify -c FILE --repair` when replication has resumed"
@@ -139,6 +141,7 @@ impl Driver<'_> {
                 Err(RunError::retryable(problem))
             }
         };
+
         // A run that is ending needs no other host.
         if self.shutdown.has_begun() { Ok(()) } else { result }
     }
@@ -178,6 +181,7 @@ impl Driver<'_> {
             ))
             .with_source(e));
         }
+
         if e.is_position_lost() {
             if self.limits.failover_after.is_some()
                 || self.preparer.config.recovery().rebuilds_if_purged
@@ -188,6 +192,7 @@ impl Driver<'_> {
                 ))
                 .source_lost());
             }
+
             let from = self.dispatcher.xa_tracker().read_from(self.dispatcher.merge().processed());
             let missing = crate::source::identity::missing_set(&self.plan, &from).await;
             return Err(StopReason::LogPurged
@@ -198,6 +203,7 @@ impl Driver<'_> {
                 ))
                 .with_source(e));
         }
+
         if e.is_auth() || e.is_access_denied() {
             return Err(StopReason::SourceRefuses
                 .stopped(format!(
@@ -206,6 +212,7 @@ impl Driver<'_> {
                 ))
                 .with_source(e));
         }
+
         if e.is_duplicate_replica() {
             tracing::warn!(
                 server_id = self.plan.server_id,
@@ -214,6 +221,7 @@ impl Driver<'_> {
                  one process. Otherwise set source.server_id"
             );
         }
+
         if is_permanent(&e) {
             return Err(StopReason::SourceRefuses
                 .stopped(format!("the source closed the binlog stream: {e}"))
@@ -232,12 +240,14 @@ impl Driver<'_> {
         // A full scan that the stream has not reached may have seen transactions that the server has since lost.
         let ahead: Vec<_> = self.dispatcher.merge().whole_ahead().collect();
         self.lifecycle().interrupt_scans(&ahead, why)?;
+
         self.stream.source = None;
         self.dispatcher.connection_lost(stream_decoder());
         for chunk in self.dispatcher.abandon_chunks() {
             self.abandon_chunk(chunk);
             self.dispatcher.count(|report| &mut report.chunks_abandoned);
         }
+
         // Two replicas with the same server ID disconnect each other, so limit the reconnection rate.
         let least = if fix == Fix::ServerId { Duration::from_secs(5) } else { Duration::ZERO };
         let pause = self.stream.backoff.next(&mut fastrand::Rng::new()).max(least);

@@ -37,6 +37,7 @@ impl Driver<'_> {
             None => "the last rows to become visible".to_owned(),
         };
         self.session.board.enter(Phase::Stopping, Some(format!("waiting for {awaited}")));
+
         // After the timeout, return the error without waiting for the rows that precede the failed event. The next
         // start reads the uncommitted rows again.
         if self.shutdown.failed_at().is_some_and(|since| now.duration_since(since) > timeout) {

@@ -38,16 +38,19 @@ impl Candidate {
     ) -> Result<(Verdict, Content), SinkError> {
         let Self { stop, destination, .. } = self;
         let never = |why| Ok((Verdict::Never(why), Content::Intact));
+
         if self.may_rebuild && stop.failures >= FAILURES_BEFORE_REBUILD {
             let sizes = client.partition_sizes(&destination.name.database, &destination.name.table).await?;
             if sizes.iter().map(|size| size.bytes).sum::<u64>() < SMALL_TABLE {
                 return never(format!("{} attempts to resume have failed at the same position", stop.failures));
             }
         }
+
         let passed = &stop.point.progress.offset().passed;
         if stop.point.xa.read_from.as_ref().is_some_and(|from| binlogs.has_purged(from)) || binlogs.has_purged(passed) {
             return never("the source no longer has those binlogs".to_owned());
         }
+
         let found = content(client, destination, stop, self.last_sequence, self.emptied_at).await?;
         Ok((settle(client, destination, stop, found).await?, found))
     }
@@ -81,16 +84,19 @@ async fn content(
     let table = (&*destination.name.database, &*destination.name.table);
     let progress = &stop.point.progress;
     let rows = RowSet::new(table, sink_mode(destination.mode), destination.shard.as_deref());
+
     if client.describe_table(table.0, table.1).await?.is_none() {
         return Ok(Content::Lost);
     }
     if last.is_none() || progress.state.done.is_empty() || client.has_any(rows).await? {
         return Ok(Content::Intact);
     }
+
     let is_uncertain = progress.loads.iter().any(|load| Some(load.seq.1) == last);
     if last < emptied_at || is_uncertain && emptied_at.is_some() {
         return Ok(Content::Emptied);
     }
+
     // A deleted row leaves a delete marker until a base compaction. TRUNCATE leaves none.
     let deleted = match rows.shard {
         Some(name) => client.max_shard_sequence(Shard::new(table, name), rows.mode).await?,
@@ -125,6 +131,7 @@ async fn settle(
     let table = &*destination.name.table;
     let rows = RowSet::new((database, table), sink_mode(destination.mode), destination.shard.as_deref());
     let mut progress = stop.point.progress.clone();
+
     if content == Content::Lost {
         return Ok(Verdict::Never("its table in Doris was dropped or emptied".to_owned()));
     }
@@ -134,6 +141,7 @@ async fn settle(
         let was_answered = StopReason::of_marked(&why.reason) == Some(StopReason::LoadRefused) && stop.slice.is_none();
         !was_answered && unix_seconds() < why.since.saturating_add(request_lifetime().as_secs())
     });
+
     let mut statuses = Vec::new();
     for load in &progress.loads {
         if let Ok(label) = load.label.parse() {
@@ -147,6 +155,7 @@ async fn settle(
         }
         statuses.push(status);
     }
+
     if destination.mode == TableMode::Upsert {
         // Advance past the visible loads, except for a shard: its merged table's load may have been resent under the
         // same label without this shard's rows.
@@ -156,6 +165,7 @@ async fn settle(
             || stop.point.progress.loads.last().is_some_and(|load| load.seq.1 < stop.last_sequence);
         return Ok(Verdict::Resume(Box::new(progress.state)));
     }
+
     // Doris expires old labels, but the sequence numbers in an append target still show which loads arrived.
     let mut after = None;
     while let Some((first, last)) = progress.loads.first().map(|load| load.seq) {
@@ -165,6 +175,7 @@ async fn settle(
         }
         progress.advance(1);
     }
+
     if after.is_some_and(|after| after < stop.last_sequence)
         && client.has_any(rows.after(after).up_to(Some(stop.last_sequence))).await?
     {

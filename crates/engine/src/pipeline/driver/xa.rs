@@ -98,6 +98,7 @@ impl Driver<'_> {
         let Self { dispatcher, chunks: scheduler, xa, .. } = self;
         let of_table = &scheduler.tables;
         let Unlogged { chunks, tables } = &mut xa.unlogged;
+
         chunks.retain(|chunk, waiting| {
             let Some(table) = of_table.get(chunk).copied().filter(|_| dispatcher.merge().is_open(*chunk)) else {
                 return false;
@@ -109,9 +110,11 @@ impl Driver<'_> {
                 dispatcher.release_chunk(*chunk);
                 return false;
             };
+
             if now.duration_since(*waiting.since.get_or_insert(now)) < UNLOGGED_TIMEOUT {
                 return true;
             }
+
             if !tables.contains_key(&table) {
                 tracing::warn!(
                     xid = %xid,
@@ -123,6 +126,7 @@ impl Driver<'_> {
             given_up.push((*chunk, table, core::mem::take(&mut waiting.seen)));
             false
         });
+
         tables.retain(|table, xids| dispatcher.prepared_for(*table, xids.iter()).is_some());
         for (chunk, table, seen) in given_up {
             self.xa.unlogged.tables.entry(table).or_default().extend(seen);
@@ -160,10 +164,12 @@ impl Driver<'_> {
                 return Err(StopReason::PreparedXa.stopped(format!("cannot list prepared XA transactions: {failure}")));
             }
         };
+
         let prepared = answer.as_ref().map_or(0, |(xids, _)| xids.len());
         if let Some(awaited) = self.dispatcher.xa_listed(answer) {
             self.store.set_awaited_xa(self.era, &awaited)?;
         }
+
         if self.dispatcher.xa_tracker().wants_list() && !self.xa.told {
             self.xa.told = true;
             tracing::warn!(
@@ -184,6 +190,7 @@ impl Driver<'_> {
         let with_rows = tracker.undecided().filter(|xid| tracker.decision(xid) == crate::merge::Decision::Kept);
         self.xa.prepared =
             with_rows.map(|xid| (xid.clone(), self.xa.prepared.get(xid).copied().unwrap_or(now))).collect();
+
         if now < self.xa.old_at || self.dispatcher.xa_tracker().undecided().next().is_none() {
             return;
         }

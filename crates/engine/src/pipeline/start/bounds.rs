@@ -29,14 +29,17 @@ pub(crate) async fn check_bounds(
     let has_bounds = |state: &TargetState| state.done.iter().any(|range| range.lo.is_some() || range.hi.is_some());
     let targets: Vec<&StoredTarget> =
         targets.iter().filter(|t| states.get(&t.target).is_some_and(has_bounds)).collect();
+
     for table in tables.iter().filter(|t| !t.is_whole()).map(|t| &t.schema) {
         let codec = KeyCodec::new(table, collations).map_err(|e| StopReason::TableRefused.refused(e.to_string()))?;
         if codec.weighed().next().is_none() {
             continue;
         }
+
         let of_table = targets.iter().filter(|t| t.source.0 == table.database && t.source.1 == table.table);
         let done = of_table.filter_map(|t| states.get(&t.target)).flat_map(|state| &state.done);
         let bounds: BTreeSet<&Key> = done.flat_map(|range| [&range.lo, &range.hi]).flatten().collect();
+
         let mut texts = Vec::new();
         let mut keys = Vec::new();
         for bound in bounds {
@@ -56,6 +59,7 @@ pub(crate) async fn check_bounds(
             }
             keys.push((bound, values));
         }
+
         let mut weights: Vec<Box<[u8]>> = Vec::with_capacity(texts.len());
         while let Some(rest) = texts.get(weights.len()..).filter(|rest| !rest.is_empty()) {
             let some = fetch_weights(control, collations, batch(rest)).await.map_err(|e| {
@@ -64,6 +68,7 @@ pub(crate) async fn check_bounds(
             })?;
             weights.extend(some);
         }
+
         let mut weights = weights.iter();
         for (bound, values) in &keys {
             let value = |at: usize| codec.ordinals().zip(values).find(|(i, _)| *i == at).map(|(_, v)| v.as_value());

@@ -84,22 +84,27 @@ pub(crate) async fn build<'r>(
     let StartPlan { tables, appeared, routing, .. } = plan;
     let topology = executor.into_topology();
     let targets = Vec::from_iter(routing.targets.into_iter().filter(|t| recovered.contains_key(&t.target)));
+
     let Known { control, facts, state, config, .. } = &mut known;
     let dialect = ChunkReadMode::choose(&dialect_facts(control, facts.kind).await.map_err(unread)?);
     let fencing = options.fence(WatermarkReader::new(dialect, facts.kind));
     let goal = stop_condition(config, options, carried, facts)?;
+
     let collations = Collations::read(control, tables.iter().map(|t| &*t.schema)).await.map_err(unavailable)?;
     let resumed = targets.iter().filter(|t| !topology.request(&t.source_name()).refill);
     check_bounds(control, &tables, &Vec::from_iter(resumed.cloned()), &recovered, &collations).await?;
+
     let older = super::selection::without_snapshot(config, facts.case, &appeared, store)?;
     let scope = Scope::new(config, facts.case, store.follows_cascades()?);
     let names = tables.iter().map(|t| QualifiedName::of(&t.schema)).chain(appeared.iter().cloned());
     let cascades = cascades::start(control, store.suspects()?, scope, names.collect(), state.record.is_some()).await?;
+
     let failover_after = carried.hosts.are_several().then_some(FAILOVER_AFTER);
     let limits = Limits { failover_after, ..limits(config, session.workers) };
     let dialect = fencing.dialect;
     let rules = options.rules();
     let hooks = &options.hooks;
+
     let stream = Stream { offset, awaited_xa: store.awaited_xa()?, era, dialect, rules, limits: &limits };
     let mut dispatcher = Box::pin(stream.dispatcher(&mut known, topology, session, &mut carried.total)).await?;
 
@@ -109,6 +114,7 @@ pub(crate) async fn build<'r>(
 
     let Known { control, connect, facts, upstream, partial_row_images, state, doris: client, config, .. } = known;
     control.close().await;
+
     let strategy = CommitStrategy::of(&config, store.lease());
     let labels = sink::Labels::stored(store, &state, &targets, era)?;
     let mut sink = sink(
@@ -123,6 +129,7 @@ pub(crate) async fn build<'r>(
         era,
     )
     .await?;
+
     if let (Sink::Doris(doris), Some(client)) = (&mut sink, &client) {
         doris.unanswered = unanswered;
         let recovery = config.recovery();
@@ -134,6 +141,7 @@ pub(crate) async fn build<'r>(
             .clone()
             .map(|database| FreshnessTable::new(Arc::clone(client), database, config.name.clone()));
     }
+
     let SourceFacts { server_uuid, case, .. } = facts;
     // The snapshot readers may hold only one oversized row in memory at a time. Such a row exceeds the chunk size and
     // ends its chunk, so no reader waits for a second one while it holds the first.
@@ -141,6 +149,7 @@ pub(crate) async fn build<'r>(
     let sessions = Sessions::new(connect.clone(), server_uuid.clone(), fencing.dialect);
     let status_connection =
         StatusConnection::new(connect.clone(), server_uuid.clone(), sessions.clone(), Account::of(&config));
+
     let mut driver = Driver::new(Parts {
         monitor: Monitor::start(carried.hosts.watched(), status_connection, &upstream, session.board.clone()),
         workers: Workers::start(
@@ -180,6 +189,7 @@ pub(crate) async fn build<'r>(
         goal,
         stop,
     });
+
     let mut events = vec![TableEvent::Preexisting(older), TableEvent::Started { states: recovered, new }];
     events.extend(appeared.iter().map(|table| TableEvent::Appeared(table.clone())));
     driver.begin(events)?;
@@ -207,6 +217,7 @@ impl Stream<'_> {
     ) -> Result<Dispatcher, RunError> {
         let Self { offset: Offset { begin, source, xa: xa_place, history }, awaited_xa, era, dialect, rules, limits } =
             self;
+
         let listed = if dialect.covers_xa() { BTreeSet::new() } else { prepared_xa(control).await.map_err(unread)? };
         let start_fence = if listed.is_empty() {
             source.fence()
@@ -214,6 +225,7 @@ impl Stream<'_> {
             Some(reader::high_watermark(control).await.map_err(unread)?)
         };
         let plain_doubles = prints_plain_doubles(control).await.map_err(unavailable)?;
+
         let mut last_epoch = state.record.as_ref().map_or(0, |r| r.epoch);
         if let (config::Sink::Doris(config::Doris { atomic: Some(database), .. }), Some(client)) = (&config.sink, doris)
         {
@@ -222,15 +234,18 @@ impl Stream<'_> {
             last_epoch = last_epoch.max(shown.unwrap_or(0));
         }
         let delivery = Delivery::new(era, last_epoch.saturating_add(1));
+
         let flush_bytes = usize::try_from(config.sink.flush().bytes).unwrap_or(usize::MAX);
         let mut outputs = Batcher::new(state.pipeline, era, flush_bytes, config.state_dir.clone());
         outputs.bulk = Bulk::of(config);
         outputs.set_room(limits.output);
         outputs.set_log_values(config.operation().log_values);
+
         let mut merge = Merge::new(begin.clone(), start_fence, rules);
         if !dialect.covers_xa() {
             merge.lw_lacks_xa();
         }
+
         let buffer = XaBuffer::new(&config.state_dir, limits.xa).map_err(|e| {
             StopReason::StateDirectory.stopped(format!("{} cannot be read: {e}", config.state_dir.display()))
         })?;
@@ -240,14 +255,17 @@ impl Stream<'_> {
             XaTracker::new(xa_place.clone(), fence.clone(), logs_prepare(control.version())).with_awaited(awaited_xa);
         let decided = RecentXaDecisions::new(!dialect.covers_xa(), &listed, &xa_place);
         let xa = Xa::new(tracker, buffer, begin, xa_place, decided);
+
         let case = facts.case;
         let weights = Weights::new(limits.weights);
         let wanted = Box::new(Patterns { patterns: config.source.tables.clone(), case });
         let mut dispatcher =
             Dispatcher::new(stream_decoder(), topology, merge, delivery, outputs, xa, stream, wanted, case, weights);
+
         if let config::Sink::Doris(doris) = &config.sink {
             report.delivery = Some(doris.delivery.describe());
         }
+
         dispatcher.initialize(StartSettings {
             report: core::mem::take(report),
             barrier: session.barrier.clone(),
@@ -344,6 +362,7 @@ async fn sink(
                         path.display()
                     )));
                 }
+
                 let is_rewritten = lines::is_from_later_era(path, keep, era)
                     .map_err(|e| StopReason::OutputFile.refused(format!("{} cannot be read: {e}", path.display())))?;
                 if is_rewritten {
@@ -353,6 +372,7 @@ async fn sink(
                         path.display()
                     )));
                 }
+
                 let file = JsonlSink::file(path, keep).map_err(|e| {
                     StopReason::OutputFile.refused(format!("{} cannot be written: {e}", path.display()))
                 })?;
@@ -361,6 +381,7 @@ async fn sink(
         },
         (config::Sink::Doris(_), Some((marks, labels))) => {
             sink::sweep(marks.client(), &labels, &[]).await?;
+
             // Include resumable quarantined targets: when they resume, they must know which committed loads are not
             // visible yet.
             let targets = Vec::from_iter(
@@ -374,6 +395,7 @@ async fn sink(
                     last.insert(no, (database, label));
                 }
             }
+
             // The checkpoint lists a merged table's load once for each shard, so deduplicate by label.
             let mut seen = BTreeSet::new();
             for load in state.record.iter().flat_map(|r| &r.loads).filter(|l| !l.staged && seen.insert(&l.label)) {
@@ -382,6 +404,7 @@ async fn sink(
                     last.insert(target.target, (target.sink.0.clone(), label));
                 }
             }
+
             if let config::Sink::Doris(doris) = &config.sink {
                 tracing::info!(delivery = doris.delivery.describe(), "loading into Doris");
             }

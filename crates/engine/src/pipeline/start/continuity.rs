@@ -54,6 +54,7 @@ impl Stored {
             let position = place.position.clone();
             history.read = place.created.map(|created| ReadPosition { position, created, last_offset: None });
         }
+
         let notes = store.pending_changes()?.notes;
         let mut targets = targets.clone();
         let is_parked = |table| notes.get(&table).is_some_and(|notes| notes.parked.is_some());
@@ -63,6 +64,7 @@ impl Stored {
             .filter(|t| is_parked(t.source_name()))
             .filter_map(|t| targets.remove_entry(&t.target))
             .collect();
+
         let floor = store.floor(state)?.filter(|floor| begin.is_superset(&floor.offset));
         let positions = Relocation {
             source: state.source.clone().unwrap_or(SourceState { server_uuid: String::new(), fence: None }),
@@ -102,6 +104,7 @@ pub(super) async fn check(
     } else {
         None
     };
+
     match server.facts.kind {
         SourceKind::Gtid => by_gtids(server, stored, binlog).await,
         SourceKind::Position => by_position(server, stored, binlog).await,
@@ -132,6 +135,7 @@ async fn by_gtids(
     let Candidate { control, connect, facts, .. } = server;
     let at = &stored.positions;
     identity::wait_until_listed(control, at, facts).await?;
+
     if let Some(to) = with_accepted(stored, facts) {
         return Ok(Ok(Continuation::Relocated(Box::new(to))));
     }
@@ -140,9 +144,11 @@ async fn by_gtids(
     {
         return Ok(Err(unfit));
     }
+
     if binlog == Some(Binlog::Same) {
         return Ok(Ok(Continuation::Same(at.history.clone())));
     }
+
     let mut is_same = None;
     if let Some(last) = &at.history.last {
         let connect = facts.at(connect);
@@ -153,8 +159,10 @@ async fn by_gtids(
             return Ok(Err(lost(&how)));
         }
     }
+
     let history = BinlogFingerprint { read: None, ..at.history.clone() };
     let Some(Binlog::Changed(how)) = binlog else { return Ok(Ok(Continuation::Same(history))) };
+
     // A replica that loses the end of its binlog fetches the same transactions again. A primary cannot.
     let is_own = |gtid: &str| gtid.starts_with(&facts.server_uuid);
     let was_primary = match &at.history.last {
@@ -175,15 +183,18 @@ fn with_accepted(stored: &Stored, facts: &SourceFacts) -> Option<Relocation> {
     for set in stored.accepted.iter().filter_map(|text| text.parse().ok()) {
         accepted.union(&set);
     }
+
     let mut lacking = identity::replicated(&stored.positions);
     let mut purged = facts.purged.clone();
     lacking.subtract(&facts.executed);
     lacking.intersect(&accepted);
     purged.subtract(stored.positions.stream.passed.gtids()?);
     purged.intersect(&accepted);
+
     if lacking.is_empty() && purged.is_empty() {
         return None;
     }
+
     tracing::warn!(not_on_this_server = %lacking, not_in_its_binlog = %purged, "ignoring the accepted transactions");
     let mut to = Relocation { completes: Some(MetadataKey::Accepted), ..stored.positions.clone() };
     for offset in translate::offsets(&mut to) {
@@ -192,6 +203,7 @@ fn with_accepted(stored: &Stored, facts: &SourceFacts) -> Option<Relocation> {
             set.union(&purged);
         }
     }
+
     if to.history.last.as_ref().is_some_and(|last| last.gtid.parse::<Gtid>().is_ok_and(|gtid| lacking.contains(&gtid)))
     {
         to.history = BinlogFingerprint::default();
@@ -205,6 +217,7 @@ async fn by_position(
     binlog: Option<Binlog>,
 ) -> Result<Result<Continuation, Unfit>, RunError> {
     let at = &stored.positions;
+
     let is_renamed = at.source.server_uuid != server.facts.server_uuid;
     if is_renamed && binlog == Some(Binlog::Same) && at.history.read.is_some() {
         tracing::info!("the source has a new host name or port, but the same binlog");
@@ -217,6 +230,7 @@ async fn by_position(
         }
         return Ok(Ok(Continuation::Relocated(Box::new(to))));
     }
+
     let own_id = server.facts.server_uuid.split('@').next();
     let was_replica = at.history.last.as_ref().is_some_and(|last| last.gtid.split('-').nth(1) != own_id);
     let is_other = is_renamed || was_replica && matches!(binlog, Some(Binlog::Changed(_)));
@@ -225,6 +239,7 @@ async fn by_position(
         let to = Box::pin(translate::to_mariadb(control, connect, facts, config, at, &stored.accepted)).await;
         return Ok(to.map_err(unscanned)?.map(|to| Continuation::Relocated(Box::new(to))));
     }
+
     let Candidate { control, connect, facts, config } = server;
     if let Err(unfit) = identity::check_history(at, facts) {
         // MariaDB's GTIDs can prove that the purged files had no further transaction.
@@ -238,11 +253,13 @@ async fn by_position(
         }
         return Ok(Err(unfit));
     }
+
     if binlog == Some(Binlog::Same)
         && let Some(to) = Box::pin(translate::to_gtids(control, facts.at(connect), at)).await.map_err(unscanned)?
     {
         return Ok(Ok(Continuation::Relocated(Box::new(to))));
     }
+
     Ok(match (binlog, identity::retains(&at.xa, server.facts)) {
         (Some(Binlog::Changed(how)), _) => Err(lost(&how)),
         (_, Err(e)) => Err(Unfit::Other(e)),

@@ -52,6 +52,7 @@ pub fn check(config: &Config) -> impl Future<Output = Result<Checked, Refused>> 
             let config = config.clone();
             blocking(move || describe_restart(&config)).await.flatten().map(|lines| checked.extend(lines))
         };
+
         result.map_err(|e| Refused::by(e.to_string()))?;
         checked.describe_targets();
         Ok(checked)
@@ -73,10 +74,12 @@ fn describe_restart(config: &Config) -> Result<Vec<String>, RunError> {
 
 async fn dry_run(config: &Config, store: Store<MemoryBackend>, checked: &mut Checked) -> Result<(), RunError> {
     let config = &config.clone().with_default_hash_version(store.semantics()?.1);
+
     // A running process has checked the binlog itself, and has moved on since it sent its state.
     let hosts = Hosts::new(&config.source);
     let checks_binlog = !checked.is_running;
     let mut run = DryRun { config, store, hosts, checks_binlog, went_back: Vec::new(), trace: Trace::default() };
+
     while let Some(state) = run.store.read()?.filter(|state| state.source.is_some()) {
         match Box::pin(run.attempt(state, &mut checked.predictions)).await {
             Ok(true) => {
@@ -90,6 +93,7 @@ async fn dry_run(config: &Config, store: Store<MemoryBackend>, checked: &mut Che
             Ok(false) | Err(_) => {}
         }
     }
+
     let (mut control, connect) = run.hosts.connect().await?;
     let facts = identity::source_facts(&mut control, |_| None).await?;
     if config.snapshot.mode == SnapshotMode::Never && checks_binlog {
@@ -116,6 +120,7 @@ impl DryRun<'_> {
         let skips_binlog = self.store.metadata(MetadataKey::Rebuild)? == Some(RebuildWhen::Always);
         let mut known = self.identify(state, skips_binlog).await?;
         let mut layout = self.lay_out(&mut known).await?;
+
         let is_ready = if known.past != StartMode::Kept {
             true
         } else if skips_binlog {
@@ -125,6 +130,7 @@ impl DryRun<'_> {
             self.check_binlog(&mut known, &mut layout).await?
                 && !gap::request_each(layout.executor.topology(), layout.era, &mut self.store)?
         };
+
         self.checks_binlog = false;
         if is_ready {
             Box::pin(self.start(&mut known, layout, predictions)).await?;
@@ -141,6 +147,7 @@ impl DryRun<'_> {
         let facts = identity::source_facts(&mut control, kind).await?;
         let past = past(facts.case);
         let fence = facts.end.clone();
+
         let upstream = Upstream::read(&mut control).await.map_err(unavailable)?;
         let doris = config.doris_client().map_err(|e| StopReason::Preflight.refused(e.to_string()))?.map(Arc::new);
         Ok(Known { control, connect, facts, upstream, fence, partial_row_images: false, past, state, doris, config })
@@ -155,20 +162,24 @@ impl DryRun<'_> {
         if store.adopt_orphans(state)? {
             *state = store.read()?.unwrap_or_else(|| state.clone());
         }
+
         let mut executor = Executor::restore(config, facts.case, Rules::NONE_BROKEN, state, &store.pending_changes()?);
         let patience = &patience(config, state, *past);
         if let Some(client) = doris {
             swaps::complete(client, patience, &mut executor).await?;
             reshape::restart_layout_copies(config, facts.case, store, &mut executor)?;
         }
+
         if executor.persist(store)? {
             *state = store.read()?.unwrap_or_else(|| state.clone());
         }
+
         for (name, source) in executor.topology().sources() {
             for (_, target) in executor.topology().targets_of(source) {
                 trace.stored.entry((target.name.clone(), name.clone())).or_insert_with(|| target.is_quarantined());
             }
         }
+
         let survey = Survey::new(config, control, facts, store, state, *past, executor.topology()).await?;
         let removal = survey.unroute(&mut executor)?;
         survey.stop_unfit(&mut executor)?;
@@ -180,9 +191,11 @@ impl DryRun<'_> {
             }
         }
         executor.persist(store)?;
+
         let served =
             state.targets.iter().filter(|t| survey.continued.contains(&t.target) && !executor.is_out(t.target));
         let recovered = served.map(|t| (t.target, t.state.clone())).collect();
+
         Ok(Layout {
             era: state.era,
             marks: None,
@@ -201,9 +214,11 @@ impl DryRun<'_> {
     async fn check_binlog(&mut self, known: &mut Known, layout: &mut Layout) -> Result<bool, RunError> {
         let Self { config, store, hosts, checks_binlog, .. } = self;
         let Known { control, connect, facts, state, .. } = known;
+
         let mut places = layout.recovered.clone();
         let begin = parking::begin(state, &mut places, &mut layout.executor, store)?;
         let stored = Stored::read(store, state, &begin, &places)?;
+
         if !*checks_binlog {
             // This needs no dump, which would disturb a running process.
             if stored.positions.source.server_uuid == facts.server_uuid {
@@ -212,6 +227,7 @@ impl DryRun<'_> {
             layout.executor.persist(store)?;
             return Ok(true);
         }
+
         let error = match continuity::check(&mut Candidate { control, connect, facts, config }, &stored).await? {
             Ok(continuity::Continuation::Same(_)) => {
                 parking::stop_purged(config, facts, &stored, &mut layout.executor)?;
@@ -226,6 +242,7 @@ impl DryRun<'_> {
             Err(Unfit::Other(e)) if e.reason() == Some(StopReason::LogPurged) => e,
             Err(Unfit::Behind(e) | Unfit::Other(e)) => return Err(e),
         };
+
         if gap::stop_late_targets(config, facts, &state.stream, &stored.positions, &mut layout.executor)?.is_some() {
             layout.executor.persist(store)?;
             return Ok(true);
@@ -246,11 +263,13 @@ impl DryRun<'_> {
     ) -> Result<(), RunError> {
         let Self { config, store, trace, .. } = self;
         let Known { control, facts, state, past, .. } = &mut *known;
+
         for target in layout.survey.reshaped(config, store)?.into_iter().flat_map(|(_, targets)| targets) {
             if let Some(Ok(plan)) = target.plan {
                 trace.reshaped.insert(target.no, format!("{} (changed: {})", plan.action, plan.changed));
             }
         }
+
         let new = layout.survey.new_targets().map(|target| target.target).collect();
         let begin = if *past == StartMode::Kept {
             parking::begin(state, &mut layout.recovered, &mut layout.executor, store)?
@@ -262,12 +281,14 @@ impl DryRun<'_> {
         let history = Default::default();
         let stream = TargetOffset::boundary(begin.clone());
         store_tables(config, *past, &mut layout, &Offset { begin, source, xa, history }, store, || ())?;
+
         let Layout { era, survey: Survey { plan, pending, .. }, mut executor, recovered, .. } = layout;
         trace.requested.extend(pending.requests.keys().cloned());
         if *past == StartMode::Dropped {
             executor.apply(plan.resync_begun(&pending))?;
             executor.persist(store)?;
         }
+
         let topology = executor.into_topology();
         let mut returned = Vec::new();
         let appeared = BTreeSet::from_iter(plan.appeared.iter().cloned());
@@ -284,6 +305,7 @@ impl DryRun<'_> {
                 returned.push(name);
             }
         }
+
         let preparer = TablePreparer {
             dialect: ChunkReadMode::choose(&dialect_facts(control, facts.kind).await.map_err(unread)?),
             config: config.clone(),
@@ -293,6 +315,7 @@ impl DryRun<'_> {
             server_uuid: known.facts.server_uuid.clone(),
             case: plan.case,
         };
+
         let lineage = &pending.lineage;
         let new_targets = &*predictions;
         let end = known.fence.clone();

@@ -52,6 +52,7 @@ impl Executor {
     pub(crate) fn read_positions(&mut self, state: &StoredState) {
         self.committed = state.targets.iter().map(|t| (t.target, t.state.clone())).collect();
         self.points.clear();
+
         // A checkpoint is written before its loads are committed. Until it is marked as committed, only the positions
         // from before its epoch are certain.
         if let Some(record) = &state.record
@@ -71,6 +72,7 @@ impl Executor {
                 self.points.entry(load.id.target).or_insert_with(new).progress.loads.push(load.clone());
             }
         }
+
         self.stream = state.stream.clone();
         self.era = state.era;
     }
@@ -116,6 +118,7 @@ impl Executor {
         let sequence = first_number(self.era);
         let resume_point = &|no| self.points.get(&no).cloned();
         let context = Context { now, sequence, committed, resume_point, policy: &|_| SchemaPolicy::default() };
+
         // Only state writes matter here. No target is attached yet, and the `Started` event produces the other actions
         // again.
         for action in self.topology.apply(event, &context)? {

@@ -75,6 +75,7 @@ impl Startup {
         let executor = Executor::restore(&config, catalog.case, rules, state, &pending);
         let past = StartMode::of(&config, Some(state), catalog.case);
         let stored_notes = pending.notes.clone();
+
         let start =
             Start { config: &config, former: None, state, past, catalog, is_behind: false, empties_silently: false };
         let plan = StartPlan::new(start, &mut pending)?;
@@ -254,6 +255,7 @@ impl Tables {
             resume_point: &|_| None,
             policy: &|_| SchemaPolicy::default(),
         };
+
         let here = if let Event::Barrier { here, .. } = &event { here.as_ref() } else { None };
         let creation = self.0.creatable(here).next().map(|(name, _)| TableEvent::Create(name.clone()));
         let event = match creation {

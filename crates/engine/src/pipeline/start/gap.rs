@@ -18,6 +18,7 @@ pub(super) fn request_each(topology: &Topology, era: u32, store: &mut DynStore<'
     if store.metadata(MetadataKey::Rebuild)? != Some(RebuildWhen::Requested) {
         return Ok(false);
     }
+
     let loaded = topology.sources().filter(|(_, source)| source.is_captured() || source.renewal.is_some());
     let requests = loaded.map(|(name, _)| (name.clone(), Request::REBUILD)).collect();
     store.write_table(era, &TableWrite::Requests(requests))?;
@@ -40,12 +41,14 @@ pub(super) fn skip_on_request(error: &RunError, store: &mut DynStore<'_>) -> Res
     if !is_lost {
         return Ok(false);
     }
+
     match store.metadata(MetadataKey::Rebuild)? {
         Some(RebuildWhen::Requested) => {}
         Some(RebuildWhen::Purged) if error.reason() == Some(StopReason::LogPurged) => {}
         Some(RebuildWhen::Blocked) => continue_histories(store)?,
         _ => return Ok(false),
     }
+
     tracing::warn!(
         reason = error.reason().map(StopReason::title),
         "the stream cannot continue, so the resync skips the rest of the binlog"
@@ -59,6 +62,7 @@ fn continue_histories(store: &mut DynStore<'_>) -> Result<(), RunError> {
     let era = store.read()?.map_or(0, |state| state.era);
     let mut requests = store.pending_changes()?.requests;
     requests.retain(|_, request| *request == Request::REBUILD);
+
     store.write_table(era, &TableWrite::RequestsDone(requests.keys().cloned().collect()))?;
     let refills = requests.into_keys().map(|name| (name, Request::REFILL)).collect();
     Ok(store.write_table(era, &TableWrite::Requests(refills))?)
@@ -81,6 +85,7 @@ pub(super) fn stop_late_targets(
             late.push(*no);
         }
     }
+
     let failure = TargetFailure::purged(config);
     if facts.has_purged(&stream.passed)
         || late.is_empty()
@@ -89,9 +94,11 @@ pub(super) fn stop_late_targets(
     {
         return Ok(None);
     }
+
     for no in &late {
         executor.apply(TableEvent::Failed(*no, failure.clone()))?;
     }
+
     // The search for prepared XA transactions went back to the late targets. A commit whose rows it now misses stops
     // the stream.
     match (&mut to.xa.read_from, facts.files.first()) {
@@ -116,6 +123,7 @@ pub(super) async fn skip_automatically(
     {
         return Ok(false);
     }
+
     tracing::error!(
         "the source has purged binlogs that this pipeline still needs; rebuilding the upsert targets (source.on_purged)"
     );
@@ -136,6 +144,7 @@ async fn may_skip(
     if !config.recovery().rebuilds_if_purged {
         return Ok(false);
     }
+
     let is_plain = at.source.server_uuid == facts.server_uuid
         && at.stream.passed.gtids().is_some()
         && facts.has_purged(&stream.passed);

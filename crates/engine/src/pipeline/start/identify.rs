@@ -46,6 +46,7 @@ pub(crate) struct Known {
 pub(crate) async fn identify(config: &Config, store: &mut DynStore<'_>, hosts: &mut Hosts) -> Result<Known, RunError> {
     let (mut control, connect) = hosts.connect().await?;
     reader::session_setup(&mut control, ChunkReadMode::ExecutedSet).await.map_err(unread)?;
+
     let stored = store.read()?;
     let past = |case| StartMode::of(config, stored.as_ref(), case);
     let is_rebuilt = store.metadata(MetadataKey::Rebuild)? == Some(RebuildWhen::Always);
@@ -54,10 +55,12 @@ pub(crate) async fn identify(config: &Config, store: &mut DynStore<'_>, hosts: &
     let facts = source_facts(&mut control, known).await?;
     let past = past(facts.case);
     let fence = facts.end.clone();
+
     if stored.as_ref().is_none_or(|s| s.source.is_none()) {
         // Check before the state is written, or the next start would treat the file as this pipeline's output.
         output_is_new(config)?;
     }
+
     let state = match stored {
         Some(state) => state,
         None => {
@@ -75,6 +78,7 @@ pub(crate) async fn identify(config: &Config, store: &mut DynStore<'_>, hosts: &
             config.name
         )));
     }
+
     if state.source.as_ref().is_some_and(|s| s.server_uuid != facts.server_uuid) {
         tracing::warn!(host = %hosts, server_uuid = facts.server_uuid, "the source is now a different server");
         // Check this host too: a wrong setting or missing privilege must not lose changes that the previous host would have sent.
@@ -87,6 +91,7 @@ pub(crate) async fn identify(config: &Config, store: &mut DynStore<'_>, hosts: &
             Err(problems) => return Err(hosts.refuse(StopReason::Preflight.stopped(problems.to_string()))),
         }
     }
+
     // Replication settings can change while a server runs.
     let upstream = Upstream::read(&mut control).await.map_err(unavailable)?;
     let tables = state.tables.iter().map(|table| name(&table.schema));
@@ -94,18 +99,21 @@ pub(crate) async fn identify(config: &Config, store: &mut DynStore<'_>, hosts: &
     if let Some(problem) = upstream.hides(tables, facts.case) {
         return Err(hosts.refuse(StopReason::Preflight.stopped(problem)));
     }
+
     let doris = doris_client(config, store.lease())?;
     let config = with_cluster_defaults(config, doris.as_deref(), store, &state)
         .await?
         .with_default_format(store.has_auto_format()?);
     let mut config =
         config.with_default_for_zero_dates(store.nulls_zero_dates()?).with_default_hash_version(store.semantics()?.1);
+
     config.routes.added.source_account = Some(Account::current_user(&mut control).await.map_err(unavailable)?);
     let row_image = control.query_all("SELECT @@GLOBAL.binlog_row_image").await.map_err(unavailable)?;
     let partial_row_images = row_image.scalar().is_some_and(|image| !image.eq_ignore_ascii_case("FULL"));
     if let Some(client) = &doris {
         client.expect_partial_rows(partial_row_images);
     }
+
     Ok(Known { control, connect, facts, upstream, fence, partial_row_images, past, state, doris, config })
 }
 

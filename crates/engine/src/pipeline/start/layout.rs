@@ -65,6 +65,7 @@ pub(crate) async fn lay_out(
 ) -> Result<Layout, RunError> {
     let patience = &patience(&known.config, &known.state, known.past);
     let mut executor = restore(known, options, store, patience).await?;
+
     let Known { control, facts, state, config, past, .. } = &mut *known;
     let survey = Survey::new(config, control, facts, store, state, *past, executor.topology()).await?;
     let (era, marks, found) = match &known.doris {
@@ -76,12 +77,14 @@ pub(crate) async fn lay_out(
             (store.next_era()?, None, Found::default())
         }
     };
+
     let Known { state, doris, config, past, .. } = known;
     // Read the state again: until the era was raised, the previous process could still write a checkpoint.
     if let Some(now) = store.read()? {
         *state = now;
     }
     executor.read_positions(state);
+
     let removal = survey.unroute(&mut executor)?;
     if *past != StartMode::Dropped {
         for stopped in executor.topology().quarantined() {
@@ -95,6 +98,7 @@ pub(crate) async fn lay_out(
         }
     }
     survey.stop_unfit(&mut executor)?;
+
     let stored = state.targets.iter().filter(|t| survey.continued.contains(&t.target));
     let recovered = stored.map(|t| (t.target, t.state.clone())).collect();
     let mut layout = Layout {
@@ -109,6 +113,7 @@ pub(crate) async fn lay_out(
         last_loads: LastLoads::default(),
         unanswered: StoredUnanswered::default(),
     };
+
     if let Some(client) = doris.clone() {
         let mut claims = Box::pin(layout.resume_claims(known, &client, store)).await?;
         if known.past == StartMode::Kept {
@@ -121,6 +126,7 @@ pub(crate) async fn lay_out(
         layout.postpone_checks(patience, found.postponed, store)?;
         layout.claims = Some(claims.into_ledger(layout.era));
     }
+
     layout.recovered.retain(|no, _| !layout.executor.is_out(*no));
     layout.executor.set_era(layout.era);
     layout.executor.persist(store)?;
@@ -133,6 +139,7 @@ pub(super) fn patience(config: &Config, state: &StoredState, past: StartMode) ->
     if past != StartMode::Kept {
         return Patience::default();
     }
+
     let atomic = BTreeSet::from_iter(state.targets.iter().filter(|t| doris.is_atomic(&t.sink.0)).map(|t| &t.source));
     let (in_atomic, others): (Vec<_>, Vec<_>) = state.targets.iter().partition(|t| atomic.contains(&t.source));
     let required = BTreeSet::from_iter(in_atomic.into_iter().map(StoredTarget::sink_name));
@@ -153,6 +160,7 @@ async fn restore(
     {
         *state = now;
     }
+
     let mut executor = Executor::restore(config, facts.case, options.rules(), state, &store.pending_changes()?);
     if let Some(client) = doris {
         // Changed settings are planned against the table that has the target's name.
@@ -161,6 +169,7 @@ async fn restore(
         swaps::complete(client, patience, &mut executor).await?;
         reshape::restart_layout_copies(config, facts.case, store, &mut executor)?;
     }
+
     if executor.persist(store)?
         && let Some(now) = store.read()?
     {
@@ -177,6 +186,7 @@ impl Layout {
         store: &mut DynStore<'_>,
     ) -> Result<StartClaims, RunError> {
         let Survey { plan, pending, .. } = &self.survey;
+
         let databases: BTreeSet<&str> = plan.routing.targets.iter().map(|t| t.sink.0.as_str()).collect();
         if databases.len() > 1 {
             tracing::info!(
@@ -184,6 +194,7 @@ impl Layout {
                 "the targets are in several Doris databases; commits are sent together, but are not atomic across databases"
             );
         }
+
         let numbers: BTreeSet<TargetNo> = state.targets.iter().map(|target| target.target).collect();
         let feeds = pending.feeds();
         let captured = plan.routing.targets.iter().filter(|t| !feeds.contains_key(&t.target)).map(|t| {
@@ -194,6 +205,7 @@ impl Layout {
         let all = captured
             .chain(detached.map(|(_, source, sink, mode)| StartRoute { source, sink, mode, is_stored: true }))
             .collect();
+
         let claimant = Claimant { pipeline: state.pipeline, server: facts.server_uuid.clone(), case: facts.case };
         StartClaims::resume(config, client, claimant, store, *past, self.era, all).await
     }
@@ -222,6 +234,7 @@ impl Layout {
             self.recovered.retain(|no, _| continued.contains(no));
             self.unanswered.update(store, client)?;
         }
+
         for target in &plan.routing.targets {
             let Some(state) = self.recovered.get_mut(&target.target) else { continue };
             let more = found.more.contains(&target.target);
@@ -235,9 +248,11 @@ impl Layout {
                 *state = restarted(target.mode, state, is_empty);
             }
         }
+
         if store.was_emptied()? {
             nothing_is_lost(client, &plan.routing.targets, pending, &config.state_dir).await?;
         }
+
         self.executor.recovered(&state.stream, &self.recovered);
         self.last_loads = LastLoads::read(store, state, pending)?;
         if state.record.as_ref().is_some_and(|record| !record.committed) {
@@ -258,10 +273,12 @@ impl Layout {
     ) -> Result<u32, RunError> {
         let Self { survey, executor, .. } = self;
         swaps::forget_dropped(client, &mut survey.pending).await;
+
         let routing = &survey.plan.routing;
         let checked = store.metadata(MetadataKey::CheckedTargets)?;
         let unchanged = Unchanged::find(client, checked, &survey.plan.tables, &routing.targets).await;
         survey.stop_changed(config, client, patience, state, &|no| unchanged.has(no), executor).await?;
+
         let is_left = |t: &&StoredTarget| {
             if survey.continued.contains(&t.target) {
                 survey.is_changing(t) || executor.is_out(t.target) || patience.has_failed(&(&t.sink).into())
@@ -276,9 +293,11 @@ impl Layout {
         let annotations = annotations::read(control, &sources, with_sizes)
             .await
             .map_err(|e| RunError::retryable(format!("cannot read the comments of the source's tables: {e}")))?;
+
         let Survey { plan, pending, former, .. } = survey;
         let routes = with_sources(&plan.tables, new.iter())?.into_iter();
         let routes = Vec::from_iter(routes.map(|(to, spec)| NewRoute { spec, sink: to.sink_name(), mode: to.mode }));
+
         // The other tables of an established pipeline start without a new target, which the main loop then prepares.
         let is_atomic =
             |table: &QualifiedName| matches!(&config.sink, Sink::Doris(doris) if doris.is_atomic(&table.database));
@@ -289,13 +308,16 @@ impl Layout {
                 patience.postpone(&removal.table);
             }
         }
+
         let prepare =
             async || prepare_targets(config, client, patience, &routes, &annotations, &mut pending.notes).await;
         let source = SourceServer::new(connect, &facts.server_uuid);
         let (least_era, unfit) = Box::pin(claims.claim_and_prepare(config, source, prepare)).await?;
+
         self.unfit = unfit.into_iter().filter_map(|(index, why)| Some((new.get(index)?.target, why))).collect();
         left.extend(self.unfit.iter().map(|(no, _)| *no));
         left.extend(new.iter().filter(|t| patience.has_failed(&t.sink_name())).map(|t| t.target));
+
         unchanged.keep(client, store, |no| former.is_none() && !left.contains(&no)).await?;
         Ok(least_era.max(store.metadata(MetadataKey::LeastEra)?.unwrap_or(0)))
     }
@@ -313,6 +335,7 @@ impl Layout {
         for target in self.survey.plan.routing.targets.iter().filter(|t| patience.has_failed(&(&t.sink).into())) {
             checks.entry(target.target).or_default();
         }
+
         checks.retain(|no, _| self.recovered.contains_key(no));
         if !checks.is_empty() {
             store.set_metadata(MetadataKey::PostponedChecks, &checks)?;
@@ -335,6 +358,7 @@ impl Layout {
         if least_era >= self.era {
             self.era = marks.free(least_era);
         }
+
         let databases = owner::databases(config, facts.case, &self.survey.plan.routing.targets, &self.survey.pending);
         let unmarked = marks.continue_in_era(store, self.era, &databases).await?;
         if !unmarked.is_empty() && !core::mem::replace(told, true) {

@@ -14,11 +14,13 @@ pub(crate) fn is_from_later_era(path: &Path, keep: u64, era: u32) -> io::Result<
     if keep == 0 {
         return Ok(false);
     }
+
     let mut file = File::open(path)?;
     let from = keep.saturating_sub(TAIL);
     file.seek(SeekFrom::Start(from))?;
     let mut tail = Vec::new();
     file.take(keep.saturating_sub(from)).read_to_end(&mut tail)?;
+
     let Some(lines) = tail.strip_suffix(b"\n") else { return Ok(true) };
     let last = lines.rsplit(|byte| *byte == b'\n').next().unwrap_or_default();
     let seq =

@@ -33,6 +33,7 @@ pub(super) async fn remove_rows(
     if !is_absent(&mut known.control, table).await.map_err(unavailable)? {
         return Ok(false);
     }
+
     layout.executor.apply(TableEvent::RemovalsPlanned(removals))?;
     Ok(empties)
 }

@@ -104,6 +104,7 @@ pub(crate) async fn run_once(
         let Err(error) = Box::pin(attempt(config, options, store, session, carried, stop.clone())).await else {
             return Ok(());
         };
+
         // The response to a purge needs a connection, so one more attempt follows when all hosts are rejected.
         let responds = error.reason() == Some(StopReason::LogPurged)
             && carried.hosts.are_several()
@@ -125,8 +126,10 @@ async fn attempt(
     let (mut known, mut layout, offset) = loop {
         session.board.starting("connecting to the source and the sink");
         let mut known = identify(config, store, &mut carried.hosts).await?;
+
         session.board.starting("finishing the loads of the last run and preparing the targets");
         let mut layout = Box::pin(lay_out(&mut known, options, store, &mut carried.hold, &mut carried.told)).await?;
+
         session.board.starting("finding the binlog position");
         if let Some(offset) =
             Box::pin(find_offset(&mut known, &mut layout, store, &mut carried.hosts, carried.is_purged)).await?
@@ -135,16 +138,20 @@ async fn attempt(
         }
         known.control.close().await;
     };
+
     carried.is_purged = false;
     session.board.starting("writing the state");
     let new = persist(&mut known, &mut layout, &offset, store, &mut carried.hold).await?;
+
     session.board.starting("aborting loads that earlier runs left open");
     let claims = layout.claims.clone();
     let driver = Box::pin(build(known, layout, new, offset, store, options, stop, session, carried)).await?;
+
     let Ended { result, report, paces, partial_updates } = Box::pin(driver.run()).await;
     carried.total = report;
     carried.paces = paces;
     carried.partial_updates = partial_updates;
+
     // Loads also fail if this pipeline was retired and another one now owns its tables. Check the claims to report that
     // cause.
     let is_of_table = |e: &RunError| matches!(e.reason(), Some(StopReason::LoadRefused | StopReason::TargetChanged));

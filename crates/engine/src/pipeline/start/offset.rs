@@ -44,11 +44,13 @@ pub(crate) async fn find_offset(
         rebuild_all(known, layout, store).await?;
         return Ok(None);
     }
+
     let Known { connect, facts, fence, state, config, .. } = known;
     let past = known.past;
     let era = layout.era;
     let before = state.source.as_ref().filter(|_| past == StartMode::Kept);
     let source = SourceState::followed(before, &facts.server_uuid, fence);
+
     let begin = if past != StartMode::Kept {
         let asked = past == StartMode::New && config.snapshot.mode == SnapshotMode::Never;
         let start = if asked { &config.source.start } else { &config::Start::Current };
@@ -58,6 +60,7 @@ pub(crate) async fn find_offset(
     } else {
         parking::begin(state, &mut layout.recovered, &mut layout.executor, store)?
     };
+
     if past == StartMode::Kept {
         if parking::end_replay(known, layout, store, &begin)? {
             return Ok(None);
@@ -66,6 +69,7 @@ pub(crate) async fn find_offset(
     } else if store.metadata::<ReplayHead>(MetadataKey::ReplayHead)?.is_some() {
         store.end_replay(era)?;
     }
+
     let Known { state, config, .. } = known;
     if past != StartMode::Dropped {
         rewind(config, layout, &begin, store)?;
@@ -126,11 +130,13 @@ pub(crate) async fn find_offset(
                 return Ok(None);
             }
         }
+
         hosts.accept();
         if gap::request_each(layout.executor.topology(), era, store)? {
             return Ok(None);
         }
     }
+
     let gtids = &mut offset.history.gtids;
     if let Some(BinlogOffset { position, .. }) = offset.begin.place()
         && known.control.version().is_mariadb()
@@ -159,6 +165,7 @@ fn rewind(
             .and_modify(|all| all.intersect(at))
             .or_insert_with(|| at.clone());
     }
+
     let names: Vec<QualifiedName> = survey.plan.tables.iter().map(|table| QualifiedName::of(&table.schema)).collect();
     for (index, name) in names.iter().enumerate() {
         let mut place = stands.remove(name).unwrap_or_else(|| begin.clone());
@@ -171,6 +178,7 @@ fn rewind(
         }
         executor.apply(TableEvent::Rewound(Box::new(rewind)))?;
     }
+
     executor.persist(store)?;
     Ok(())
 }

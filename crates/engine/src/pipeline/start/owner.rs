@@ -35,6 +35,7 @@ pub(crate) async fn own(
     let config::Sink::Doris(doris) = &config.sink else { return Err(StopReason::Fault.stopped("no Doris to ask")) };
     let marked = databases(config, facts.case, &state.targets, pending);
     let all: BTreeSet<String> = targets.iter().map(|t| t.sink.0.clone()).chain(marked.iter().cloned()).collect();
+
     if let (Hold::Known, Delivery::ExactlyOnce, Some(database)) = (&*hold, doris.delivery, all.first())
         && let Some(error) = Box::pin(client.removed_header(database)).await
     {
@@ -42,6 +43,7 @@ pub(crate) async fn own(
         *hold = Hold::Marked;
         return Err(RunError::retryable(error.to_string()).with_source(error));
     }
+
     let mut marks = Marks::find(client, state.pipeline, &all).await?;
     if past == StartMode::Dropped && marks.is_worn_out(store)? {
         sink::sweep(client, &sink::Labels::of(state, &state.targets, u32::MAX), &[]).await?;
@@ -50,6 +52,7 @@ pub(crate) async fn own(
         store.renew(pipeline)?;
         marks = Marks::find(client, pipeline, &all).await?;
     }
+
     let routed: HashSet<TargetNo> = targets.iter().map(|t| t.target).collect();
     let search = Search {
         targets: if past == StartMode::Kept { kept(state, pending, &routed, &plan.tables) } else { Vec::new() },
@@ -61,6 +64,7 @@ pub(crate) async fn own(
         servers: facts.servers(),
         patience,
     };
+
     let (era, found) = marks.take_over(store, &marked, &search, hold).await?;
     Ok((era, Some(marks), found))
 }

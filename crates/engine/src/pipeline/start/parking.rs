@@ -30,6 +30,7 @@ pub(super) fn begin(
     let floor = store.floor(state)?;
     let head = store.metadata::<ReplayHead>(MetadataKey::ReplayHead)?;
     let postponed: PostponedChecks = store.metadata(MetadataKey::PostponedChecks)?.unwrap_or_default();
+
     let topology = executor.topology();
     let mut behind = BTreeMap::<QualifiedName, Parking>::new();
     for (no, target) in &mut *targets {
@@ -46,6 +47,7 @@ pub(super) fn begin(
             _ if postponed.contains_key(no) => ("its table in Doris could not be checked at the start", unix_seconds()),
             _ => continue,
         };
+
         let parking = behind.entry(name.clone()).or_insert_with(|| Parking {
             cause: cause.to_owned(),
             as_of,
@@ -53,8 +55,10 @@ pub(super) fn begin(
         });
         parking.xa.join(&state.xa_at(at).clone().anchored(at));
     }
+
     executor.apply(TableEvent::Parked(behind.into_iter().map(|(name, parking)| (name, Some(parking))).collect()))?;
     executor.persist(store)?;
+
     let topology = executor.topology();
     let parked = Vec::from_iter(
         targets.extract_if(.., |no, _| topology.source_of(*no).is_ok_and(|name| topology.parking(name).is_some())),
@@ -72,6 +76,7 @@ pub(super) fn end_replay(
     begin: &SourceOffset,
 ) -> Result<bool, RunError> {
     let Some(mut head) = store.metadata::<ReplayHead>(MetadataKey::ReplayHead)? else { return Ok(false) };
+
     if !begin.is_superset(&head.offset) || !known.state.stream.passed.is_superset(&head.offset) {
         let Stored { positions: mut to, parked, .. } = Stored::read(store, &known.state, begin, &layout.recovered)?;
         // Targets that were added during the replay have no position of their own, and start at the head.
@@ -88,6 +93,7 @@ pub(super) fn end_replay(
         to.notes = BTreeMap::new();
         store.relocate(layout.era, &to)?;
     }
+
     store.end_replay(layout.era)?;
     Ok(true)
 }
@@ -104,6 +110,7 @@ pub(super) fn rerouted(
         topology.parking(name).is_some()
             && targets_of(topology, core::slice::from_ref(name)).iter().all(|no| !continued.contains(no))
     };
+
     if topology.parked().any(|(name, _)| is_rerouted(name))
         && let Some(state) = store.read()?
     {
@@ -141,6 +148,7 @@ pub(super) fn stop_purged(
         let at = stored.parked.get(no).and_then(|state| state.ahead.as_ref());
         xa.without_rows.is_empty() && at.is_some_and(|at| at.passed.is_superset(&stream.passed))
     };
+
     let purged = executor
         .topology()
         .parked()
@@ -178,6 +186,7 @@ pub(super) async fn relocate(
         for parking in tables.iter().filter_map(|name| topology.parking(name)) {
             from.xa.join(&parking.xa);
         }
+
         let found = match check(server, &stored.with(from.clone())).await? {
             Ok(Continuation::Same(_)) => from,
             Ok(Continuation::Relocated(found)) => *found,
@@ -192,6 +201,7 @@ pub(super) async fn relocate(
                 continue;
             }
         };
+
         for name in &tables {
             if let Some(notes) = to.notes.get_mut(name)
                 && let Some(parking) = &mut notes.parked
@@ -199,6 +209,7 @@ pub(super) async fn relocate(
                 parking.xa.clone_from(&found.xa);
             }
         }
+
         to.targets.extend(found.targets);
         to.history.gtids.splice(..0, found.history.gtids);
     }

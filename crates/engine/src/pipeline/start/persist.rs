@@ -40,9 +40,11 @@ pub(crate) async fn persist(
     let past = known.past;
     let era = layout.era;
     let new: BTreeSet<TargetNo> = layout.survey.new_targets().map(|target| target.target).collect();
+
     if config.snapshot.mode == SnapshotMode::Never && (past == StartMode::New || !new.is_empty()) {
         check_xa(&mut known.control).await?;
     }
+
     store.set_lineage(era, &layout.survey.pending.lineage)?;
     store_tables(config, past, layout, offset, store, || delete_repairs(config))?;
     store.begin_new()?;
@@ -50,6 +52,7 @@ pub(crate) async fn persist(
         store.accept(era, is_early(config), &marks.left())?;
         *hold = Hold::Known;
     }
+
     // The load log is no longer needed: each load in it is either committed or belongs to an epoch that was never
     // checkpointed.
     LoadLog::new(&config.state_dir).shared(store.lease()).clear().map_err(|e| {
@@ -57,6 +60,7 @@ pub(crate) async fn persist(
             .stopped(format!("cannot clean up {}: {e}", config.state_dir.display()))
             .with_source(e)
     })?;
+
     if past != StartMode::Dropped {
         store_source(offset, era, store)?;
     }
@@ -64,12 +68,14 @@ pub(crate) async fn persist(
         store.clear_metadata(MetadataKey::Rebuild)?;
     }
     store.clear_metadata(MetadataKey::RebuildIsAutomatic)?;
+
     if store.begins_to_follow(era)? && past == StartMode::Kept {
         tracing::info!(
             "schema changes are now applied to the targets. To stop at a schema change as before, set schema.changes \
              = \"stop\""
         );
     }
+
     release_vanished(known, layout).await?;
     if past == StartMode::Dropped {
         // The resync requests stay stored until all of this is durable, so a crash repeats the resync.
@@ -78,10 +84,12 @@ pub(crate) async fn persist(
         tracing::warn!("resyncing all tables into emptied targets, starting from the current binlog position");
     }
     log_removal(&layout.survey);
+
     let protected = known.config.table_rules.protected_tables();
     if store.metadata::<Vec<String>>(MetadataKey::ProtectedTables)?.unwrap_or_default() != protected {
         store.set_metadata(MetadataKey::ProtectedTables, &protected)?;
     }
+
     layout.executor.persist(store)?;
     Ok(new)
 }
@@ -136,13 +144,16 @@ pub(super) fn store_tables(
     let Layout { era, survey, executor, removal, recovered, unfit, .. } = layout;
     let Survey { plan, pending, former, .. } = &*survey;
     let stream = &TargetOffset::boundary(offset.begin.clone());
+
     let reshaped = survey.reshaped(config, store)?;
+
     // With at-least-once delivery, targets may contain rows beyond the checkpoint. Targets of full table scans are
     // exempt, because an interrupted scan empties them.
     let whole: HashSet<_> = plan.tables.iter().filter(|t| t.is_whole()).map(|t| name(&t.schema)).collect();
     let holds_more = |t: &StoredTarget| {
         is_early(config) && !whole.contains(&(&*t.source.0, &*t.source.1)) && !pending.begins_empty(t)
     };
+
     let earlier: BTreeSet<TargetNo> = store.metadata(MetadataKey::FirstSnapshots)?.unwrap_or_default();
     let mut first_snapshots = BTreeSet::new();
     for no in plan.routing.targets.iter().filter(|t| holds_more(t)).map(|t| t.target) {
@@ -155,12 +166,14 @@ pub(super) fn store_tables(
     if first_snapshots != earlier {
         store.set_metadata(MetadataKey::FirstSnapshots, &first_snapshots)?;
     }
+
     let rerouted = parking::rerouted(executor.topology(), &survey.continued, store)?;
     // Remove targets that are no longer configured before marking the checkpoint as committed, because recovery skipped
     // their loads.
     if survey.removes_first(past) {
         store.write_tables(*era, &core::mem::take(removal), Vec::new())?;
     }
+
     store.settle(*era, stream, &Vec::from_iter(recovered.clone()))?;
     if past == StartMode::Dropped {
         // A new table has no resync request. Once it is stored, a restart continues from `stream` instead of repeating
@@ -168,6 +181,7 @@ pub(super) fn store_tables(
         store.forget_past(*era, stream)?;
         store_source(offset, *era, store)?;
     }
+
     for mut planned in plan.to_store(config, past, pending, &survey.stored_notes, survey.new_targets(), &holds_more) {
         if !planned.is_reset
             && !planned.is_new
@@ -180,10 +194,12 @@ pub(super) fn store_tables(
         recovered.extend(planned.targets.iter().map(|target| (target.no, target.state.clone())));
         executor.apply(TableEvent::Planned(Box::new(planned)))?;
     }
+
     executor.recovered(stream, recovered);
     for (no, reason) in &*unfit {
         executor.fail(*no, StopReason::TargetChanged, reason)?;
     }
+
     if let Some(former) = former {
         let changed = reshaped.iter().flat_map(|(_, targets)| targets);
         let up_to = first_number(*era).saturating_sub(1);
@@ -200,6 +216,7 @@ pub(super) fn store_tables(
             }
         }
     }
+
     recovered.retain(|no, _| !executor.is_out(*no));
     let writes = [core::mem::take(removal), executor.take_writes()].concat();
     Ok(store.reshape(*era, config.shaping(), config.shapes().hash_version, &writes)?)
@@ -212,6 +229,7 @@ fn log_removal(Survey { plan, pending, .. }: &Survey) {
             "table dropped or no longer matched by source.tables: capture stopped, target tables kept"
         );
     }
+
     let forgotten: HashSet<_> = plan.forgotten.iter().collect();
     for target in plan.routing.ended(pending).filter(|target| !forgotten.contains(&target.source_name())) {
         tracing::warn!(

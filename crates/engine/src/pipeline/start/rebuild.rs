@@ -26,16 +26,20 @@ pub(super) async fn rebuild_all(
     if store.metadata::<ReplayHead>(MetadataKey::ReplayHead)?.is_some() {
         store.end_replay(layout.era)?;
     }
+
     let is_automatic = store.metadata(MetadataKey::RebuildIsAutomatic)?.unwrap_or(false);
     store.set_lineage(layout.era, &layout.survey.pending.lineage)?;
+
     let Known { facts, state, .. } = &*known;
     let era = layout.era;
     let Layout { executor, removal, recovered, .. } = &mut *layout;
     let from = resume(&state.stream, recovered);
     let now = facts.now();
+
     store.write_tables(era, removal, Vec::new())?;
     store.settle(era, &from, &Vec::from_iter(recovered.clone()))?;
     executor.recovered(&from, recovered);
+
     let gap =
         format!("{} (from {} to {now})", humantime::format_rfc3339_seconds(std::time::SystemTime::now()), from.passed);
     let loaded = executor.topology().sources().filter(|(_, source)| source.is_captured() || source.renewal.is_some());
@@ -45,8 +49,10 @@ pub(super) async fn rebuild_all(
         let emptied = gone && missing::remove_rows(known, layout, &table).await?;
         layout.executor.apply(TableEvent::ChangesLost { table, gap: gap.clone(), gone, emptied, is_automatic })?;
     }
+
     layout.executor.persist(store)?;
     store.clear_metadata(MetadataKey::AwaitedXa)?;
+
     store.relocate(
         era,
         &Relocation {
@@ -60,6 +66,7 @@ pub(super) async fn rebuild_all(
             completes: Some(MetadataKey::Rebuild),
         },
     )?;
+
     tracing::warn!(
         gap,
         "continuing from the current binlog position. Upsert targets show their old rows until they are rebuilt. \

@@ -31,7 +31,9 @@ pub(crate) async fn recover(
     let included = state.targets.iter().filter(|t| t.quarantine.is_none());
     let mut targets: BTreeMap<TargetNo, TargetState> = included.map(|t| (t.target, t.state.clone())).collect();
     let Some(record) = state.record.as_ref().filter(|r| !r.committed) else { return Ok(targets) };
+
     let record = &without(record, executor);
+
     // The loads of a dropped table cannot be checked, so its target is quarantined.
     let mut exists = BTreeMap::new();
     for change in &record.targets {
@@ -49,10 +51,12 @@ pub(crate) async fn recover(
             )?;
         }
     }
+
     let record = &without(record, executor);
     tracing::info!(epoch = record.epoch, loads = record.loads.len(), "finishing the loads of the last run");
     let record = &resender.resend(record, executor).await?;
     let record = &without(record, executor);
+
     let sink = |no| state.targets.iter().find(|t| t.target == no).map(|t| t.sink.clone());
     let staged = match Group::of(record, state.pipeline, sink)? {
         Some(group) => {
@@ -63,6 +67,7 @@ pub(crate) async fn recover(
         }
         None => LoadFate::Done,
     };
+
     // A transaction can change state between the lookup and the commit. All lookups are then repeated.
     for _ in 0..5 {
         let fates = fates(&without(record, executor), state, pending, client, staged).await?;
@@ -81,6 +86,7 @@ pub(crate) async fn recover(
                 executor.fail(load.id.target, StopReason::TransactionsChanged, &text)?;
             }
         };
+
         let mut again = false;
         for (no, txn, action) in in_order(&plan) {
             let Some(stored) = state.targets.iter().find(|t| t.target == no) else { continue };
@@ -94,6 +100,7 @@ pub(crate) async fn recover(
                 break;
             }
         }
+
         let stored: BTreeSet<TargetNo> = state.targets.iter().map(|t| t.target).collect();
         targets.extend(plan.targets.into_iter().filter(|t| stored.contains(&t.target)).map(|t| (t.target, t.resume)));
         if !again {
@@ -129,6 +136,7 @@ async fn fates(
     let mut fates = BTreeMap::new();
     for load in &record.loads {
         let Some(target) = state.targets.iter().find(|t| t.target == load.id.target) else { continue };
+
         if load.staged {
             fates.insert(load.txn, staged);
             continue;
@@ -146,6 +154,7 @@ async fn fates(
         if fates.contains_key(&load.txn) {
             continue;
         }
+
         let database = &target.sink.0;
         let fact = sink::fact(client, database, &load.label, load.txn).await?;
         let mut found = fate(load.mode, fact, None);

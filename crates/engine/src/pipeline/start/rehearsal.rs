@@ -53,6 +53,7 @@ impl Rehearsal<'_> {
         for table in returned {
             self.settle(TableEvent::Appeared(table)).await?;
         }
+
         while let Some(event) = self.next_event() {
             self.settle(event).await?;
         }
@@ -63,6 +64,7 @@ impl Rehearsal<'_> {
     fn next_event(&self) -> Option<TableEvent> {
         let topology = &self.topology;
         let here = Some(&self.end);
+
         let may_add = true;
         if topology.wants_barrier(here, may_add) {
             return Some(TableEvent::Barrier(Barrier {
@@ -77,9 +79,11 @@ impl Rehearsal<'_> {
                 shared: Arc::new(topology.renamable().cloned().collect()),
             }));
         }
+
         if let Some((table, _)) = topology.creatable(here).next() {
             return Some(TableEvent::Create(table.clone()));
         }
+
         let is_requested = |no| topology.source_of(no).is_ok_and(|name| topology.request(name).is_any());
         // A request waits for its table's earlier steps, and for a last replay, whose result does not change it.
         let is_next = |no, table| topology.exclusive_shard(table).is_none_or(|owner| owner == no);
@@ -91,6 +95,7 @@ impl Rehearsal<'_> {
                 if change.step() == Some(&Step::Replace) { swapped } else { Outcome::Done },
             ));
         }
+
         if let Some((name, _)) = topology.parked().find(|(name, _)| topology.request(name).is_any()) {
             return Some(TableEvent::Parked(vec![(name.clone(), None)]));
         }
@@ -119,6 +124,7 @@ impl Rehearsal<'_> {
             TargetState { ahead: Some(state.ahead.unwrap_or_else(|| self.stream.clone())), ..state }
         };
         let TablePreparer { config, case, .. } = &self.preparer;
+
         let policy = &|name: &QualifiedName| config.table_rules.schema(&name.database, &name.table, *case);
         let now = unix_seconds();
         let sequence = self.sequence();
@@ -156,9 +162,11 @@ impl Rehearsal<'_> {
         let renewal = self.store.renewal(&table.database, &table.table)?.or_else(|| self.topology.as_detached(&table));
         // The preflight checks have already planned the tables that never had a target.
         let Some(renewal) = renewal.filter(|_| self.topology.awaits(&table, ticket)) else { return Ok(None) };
+
         let siblings = Siblings::of(&self.preparer.config, self.preparer.case, &self.topology, &table);
         let ancestry = self.lineage.of((&table.database, &table.table), self.preparer.case);
         let request = self.topology.request(&table);
+
         let found = match self.preparer.describe(&table, Some(&renewal), request, &siblings, &ancestry).await {
             Ok((found, _)) => Described::Table(Box::new(Description { fence: self.end.clone(), ..found })),
             Err(PrepareError::Refused(why) | PrepareError::Denied(why)) => Described::Refused(why),

@@ -94,6 +94,7 @@ impl Upload<'_> {
         let refused = self.refused.clone();
         let stalls =
             async { while timeout(patience, progressed.notified()).await.is_ok() && refused.pending().is_some() {} };
+
         tokio::select! {
             biased;
             result = self.finish(early) => result,
@@ -110,6 +111,7 @@ impl Upload<'_> {
             () = self.refused.wait() => true,
             never = others => never,
         };
+
         if is_refused {
             // Their transactions may be what an ALTER job or a quota makes this load wait for.
             early.clear();
@@ -128,21 +130,26 @@ impl Resender<'_> {
         for load in &loads {
             tables.entry(self.target(load.id.target).map(|target| &target.sink)).or_default().push(*load);
         }
+
         // Tables with delayed loads from earlier epochs come last, so that the other loads first show whether Doris works.
         let mut tables = Vec::from_iter(tables.into_values());
         tables.sort_by_key(|loads| loads.iter().any(|load| load.id.epoch < record.epoch));
+
         // A download blocks, so none may happen once a load is in flight.
         for label in BTreeSet::from_iter(loads.iter().map(|load| &load.label)) {
             self.load_log.download(label)?;
         }
+
         let mut concurrency = self.concurrency;
         if loads.len() > concurrency.normal() {
             concurrency.set_backends(self.client.usable_backends().await.unwrap_or(0));
         }
         let slots = concurrency.normal().checked_div(tables.iter().filter(|it| it.len() > 1).count()).unwrap_or(1);
+
         let progress = RefCell::new(Progress { executor, loaded: BTreeSet::new(), abandoned: BTreeMap::new() });
         let results = stream::iter(&tables).map(|loads| self.resend_table(loads, record, slots, &progress));
         results.buffer_unordered(concurrency.at_start()).try_collect::<()>().await?;
+
         let mut resent = record.clone();
         let abandoned = progress.into_inner().abandoned;
         for load in &mut resent.loads {
@@ -168,12 +175,14 @@ impl Resender<'_> {
             let abandoned = &progress.borrow().abandoned;
             !abandoned.is_empty() && loads.iter().any(|it| it.label == label && abandoned.contains_key(&it.id.target))
         };
+
         let mut early = VecDeque::new();
         // The committed loads. The shards of a merged table share loads, and each is sent once.
         let mut done = BTreeSet::from_iter(self.committed.iter().map(String::as_str));
         for (index, load) in loads.iter().enumerate() {
             let no = load.id.target;
             let Some(target) = self.target(no).filter(|_| !is_out(no)) else { continue };
+
             let sent = if done.contains(&*load.label) {
                 Some(Ok(()))
             } else if is_abandoned(&load.label) {
@@ -197,9 +206,11 @@ impl Resender<'_> {
                 }
                 upload.commit(&mut early, self.patience(load)?).await
             };
+
             if !matches!(sent, Some(Ok(()))) {
                 early.clear();
             }
+
             let Progress { executor, loaded, abandoned } = &mut *progress.borrow_mut();
             match sent {
                 Some(Ok(())) => {
@@ -245,6 +256,7 @@ impl Resender<'_> {
         let (database, table) = &target.sink;
         let turn = Turn::default();
         let refused = Turn::default();
+
         let before = record.loads.iter().rfind(|it| it.id.target == load.id.target && it.id < load.id);
         let before = before.and_then(|it| Some((database.clone(), it.label.parse().ok()?)));
         let log =

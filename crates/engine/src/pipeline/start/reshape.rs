@@ -36,15 +36,18 @@ pub(super) fn apply(
                 executor.apply(TableEvent::RetryCancelled(target.no))?;
             }
         }
+
         let mut notes = executor.topology().source(&QualifiedName::of(&table.schema))?.notes.clone();
         note(&mut notes, &changed);
         let plans =
             changed.into_iter().filter_map(|target| Some((target.no, place(target, era, recovered)?))).collect();
+
         let name = QualifiedName::of(&table.schema);
         let table = Box::new(table.stored());
         let notes = Box::new(notes);
         let statement = CAUSE.to_owned();
         executor.apply(TableEvent::Changed { proof, table, notes, statement, plans })?;
+
         // A feed has no snapshot to take, and a new one starts at the position of its target.
         for (no, destination) in executor.topology().targets_of(executor.topology().source(&name)?) {
             let Some(feed) = destination.feed() else { continue };
@@ -92,12 +95,14 @@ fn note(notes: &mut TableNotes, changed: &[Reshaped]) {
             notes.unmasked.insert(target.name.clone());
         }
         notes.add_renames(target.renames.iter().cloned());
+
         let Some(Ok(plan)) = &target.plan else { continue };
         tracing::warn!(table = %target.name, "the configuration has changed: this target {} (changed: {})", plan.action, plan.changed);
         notes.kept_mut(target.mode).clone_from(&plan.kept);
         // `status` keeps showing this text after the change has been applied.
         done.push(format!("{} ({})", target.name, plan.changed));
     }
+
     if !done.is_empty() {
         notes.last = Some(format!("{CAUSE} affected {}", done.join(", and ")));
     }
@@ -113,6 +118,7 @@ fn place(
         Ok(plan) => (Plan { steps: plan.steps, read: plan.read, done: "", fits: target.fits }, plan.sweep),
         Err(why) => return Some(Err(why)),
     };
+
     let state = recovered.get_mut(&target.no).filter(|_| !plan.is_idle())?;
     *state = plan.state(target.mode, state.clone());
     let sweep = sweep.then(|| Sweep::after_reshape(first_number(era)));
@@ -137,6 +143,7 @@ pub(super) fn end_histories(
     if !settings_differ([old, new], case, (&renewal.database, &renewal.table)) {
         return None;
     }
+
     let mut renewal = renewal.clone();
     renewal.notes.outdated.extend(renewal.targets.clone());
     for section in old.shapes().of_table((&renewal.database, &renewal.table), case) {
@@ -144,6 +151,7 @@ pub(super) fn end_histories(
         let renamed = section.rename.iter().flat_map(|(from, to)| [from, to]);
         renewal.notes.supersede(renamed.chain(section.columns.iter().map(|(name, _)| name)).cloned());
     }
+
     // The column with the deletion time stays when `keep_deleted` is removed.
     let [kept, keeps] = [old, new].map(|config| config.keeps_deleted((&renewal.database, &renewal.table), case));
     if kept != keeps {
@@ -152,12 +160,14 @@ pub(super) fn end_histories(
             renewal.notes.kept_columns.push(DELETED_AT.to_owned());
         }
     }
+
     let is_unmasked =
         !newly_hidden([new, old], case, (&renewal.database, &renewal.table), &renewal.notes, &renewal.columns)
             .is_empty();
     if is_unmasked {
         renewal.notes.unmasked.extend(renewal.targets.iter().cloned());
     }
+
     for target in
         renewal.detached.iter_mut().filter(|t| (is_unmasked || t.mode == TableMode::Append) && t.quarantine.is_none())
     {

@@ -28,6 +28,7 @@ pub(super) fn without_snapshot(
     if config.snapshot.mode != SnapshotMode::Never {
         return Ok(BTreeSet::new());
     }
+
     let before: Selection = store.metadata(MetadataKey::Selection)?.unwrap_or_default();
     let tables = &config.source.tables;
     let earlier = TablePatterns::parse(&before.patterns).ok();
@@ -35,11 +36,13 @@ pub(super) fn without_snapshot(
         before.added.contains(*table)
             || earlier.as_ref().is_none_or(|earlier| !earlier.captures(&table.database, &table.table, case))
     };
+
     let excluded = tables.exclude().iter().map(|pattern| format!("!{pattern}"));
     let now = Selection {
         patterns: tables.include().iter().map(ToString::to_string).chain(excluded).collect(),
         added: appeared.iter().filter(is_added).cloned().collect(),
     };
+
     if now != before {
         store.set_metadata(MetadataKey::Selection, &now)?;
     }

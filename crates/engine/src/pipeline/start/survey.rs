@@ -45,6 +45,7 @@ async fn read_catalog(
 ) -> Result<Catalog, RunError> {
     let stored = state.tables.iter().map(|t| name(&t.schema)).collect::<HashSet<_>>();
     let left_out = state.left_out();
+
     // The start fails if a required table cannot be replicated.
     let is_required = |database: &str, table: &str| match past {
         StartMode::New => true,
@@ -55,6 +56,7 @@ async fn read_catalog(
         }
         StartMode::Dropped => stored.contains(&(database, table)),
     };
+
     let read = catalog::read_known(control, &config.source.tables, &config.table_rules, is_required);
     let mut catalog = read.await.map_err(|e| match e.connection() {
         Some(_) => RunError::retryable(e.to_string()),
@@ -93,11 +95,13 @@ impl Survey {
         let noted = captured.filter(|(_, source)| source.notes != TableNotes::default());
         pending.notes = noted.map(|(name, source)| (name.clone(), source.notes.clone())).collect();
         let stored_notes = pending.notes.clone();
+
         let former = if past == StartMode::Kept { reshape::former(config, store)? } else { None };
         let catalog = &read_catalog(config, control, facts, state, past).await?;
         if past == StartMode::New && config.protects_any() {
             Box::pin(masks::restore(config, catalog, &mut pending.lineage)).await?;
         }
+
         let start = Start {
             config,
             former: former.as_ref(),
@@ -109,12 +113,14 @@ impl Survey {
             empties_silently: storage::may_empty_silently(control.version()),
         };
         let plan = StartPlan::new(start, &mut pending)?;
+
         for table in &plan.unproved {
             let problem = trusted_key::problem(control, table).await.map_err(|e| RunError::retryable(e.to_string()))?;
             if let Some(problem) = problem {
                 return Err(StopReason::TableRefused.refused(problem));
             }
         }
+
         let former = former.or_else(|| plan.changes_keys().then(|| config.clone()));
         let continued = continued(state, past, &plan);
         Ok(Self { plan, pending, stored_notes, former, continued })
@@ -147,6 +153,7 @@ impl Survey {
             executor
                 .apply(TableEvent::Unrouted { tables, targets: routing.released.iter().map(|t| t.target).collect() })?;
         }
+
         let Some(Destination { name, .. }) = executor.topology().quarantined_atomic_target() else {
             return Ok(executor.take_writes());
         };
@@ -205,6 +212,7 @@ impl Survey {
                 && self.continued.contains(&t.target)
                 && !(executor.is_out(t.target) || self.is_changing(t) || trusted(t.target))
         };
+
         let due: Vec<&StoredTarget> = self.plan.routing.targets.iter().filter(is_due).collect();
         let unfit = match &self.former {
             None => unfit_targets(config, client, patience, &self.plan.tables, &self.pending, &due).await?,
@@ -225,6 +233,7 @@ impl Survey {
                 unfit_targets(former, client, patience, &tables, &pending, &due).await?
             }
         };
+
         for (no, reason) in &unfit {
             executor.fail(*no, StopReason::TargetChanged, reason)?;
         }

@@ -24,6 +24,7 @@ pub(super) async fn complete(
         else {
             continue;
         };
+
         let QualifiedName { database, table } = &destination.name;
         let new = QualifiedName::new(database, destination.loads_into());
         let swapped = || async {
@@ -36,6 +37,7 @@ pub(super) async fn complete(
             let columns = client.describe_table(database, table).await?.into_iter().flat_map(|table| table.columns);
             Ok(Some(Outcome::Swapped { extra: columns.map(|column| column.name).collect(), old }))
         };
+
         // Without an answer, the main loop repeats the step.
         if let Some(Some(outcome)) = patience.ask(&new, swapped).await.map_err(unanswered)? {
             executor.apply(TableEvent::StepEnded(no, outcome))?;

@@ -78,14 +78,17 @@ pub(super) async fn to_gtids(
     {
         return Ok(None);
     }
+
     forget_passed_schemas(&mut to);
     let positions = offsets(&mut to).filter_map(|at| Some(at.place()?.position.clone())).collect();
     let Some(sets) = gtid_sets(control, connect, positions).await? else { return Ok(None) };
+
     for offset in offsets(&mut to) {
         if let Some(set) = offset.place().and_then(|place| sets.get(&place.position)) {
             *offset = set.clone().into();
         }
     }
+
     // The last transaction may lack a GTID, or be in a file that a dump by GTID cannot read.
     to.history.last = None;
     tracing::info!(position = %to.stream.passed, "the source has GTIDs now; switching from binlog positions to GTIDs");
@@ -107,7 +110,9 @@ pub(super) async fn to_mariadb(
 ) -> Result<Result<Relocation, Unfit>, ScanError> {
     let mut to = Relocation { keeps_ids: false, completes: Some(MetadataKey::Accepted), ..stored.clone() };
     forget_passed_schemas(&mut to);
+
     let known: BTreeMap<&Position, &GtidsAt> = stored.history.gtids.iter().map(|at| (&at.position, at)).collect();
+
     // The positions to translate.
     let mut needed: Vec<(Position, Place)> =
         offsets(&mut to).filter_map(|at| Some((at.place()?.position.clone(), Place::Boundary))).collect();
@@ -122,6 +127,7 @@ pub(super) async fn to_mariadb(
         let text = "the source is a different server, and the GTIDs of the last checkpoint are not known";
         return Ok(Err(unusable(StopReason::OtherSource, text)));
     };
+
     let accepted: MariaGtidList = accepted
         .iter()
         .filter_map(|text| text.parse::<MariaGtidList>().ok())
@@ -131,6 +137,7 @@ pub(super) async fn to_mariadb(
         Ok(server) => server,
         Err(unfit) => return Ok(Err(unfit)),
     };
+
     let connect = facts.at(connect);
     let captured = &(&config.source.tables, facts.case);
     let search = Search {
@@ -145,6 +152,7 @@ pub(super) async fn to_mariadb(
         Ok(found) => found,
         Err(why) => return explain(why).map(Err),
     };
+
     let new: BTreeMap<_, _> = needed.iter().cloned().zip(found).collect();
     for offset in offsets(&mut to) {
         if let Some(place) = offset.place().and_then(|old| new.get(&(old.position.clone(), Place::Boundary))) {
@@ -156,6 +164,7 @@ pub(super) async fn to_mariadb(
             *start = place.position.clone();
         }
     }
+
     let mut gtids: BTreeMap<Position, GtidsAt> = BTreeMap::new();
     for ((old, kind), place) in &new {
         let Some(old) = known.get(old) else { continue };
@@ -167,6 +176,7 @@ pub(super) async fn to_mariadb(
             old.next.clone().filter(|_| *kind == Place::PartialStart);
     }
     to.history.gtids = gtids.into_values().collect();
+
     tracing::info!(position = %to.stream.passed, "found the last checkpoint in this server's binlog by its GTIDs");
     Ok(Ok(in_other_binlog(to, facts)))
 }
@@ -205,6 +215,7 @@ async fn wait_for(
             let text = "the source is a different Galera node, and failover between nodes needs wsrep_gtid_mode = ON";
             return Ok(Err(unusable(StopReason::OtherSource, text)));
         }
+
         let lacks = |wanted: &Wanted| -> Vec<MariaGtid> {
             match wanted {
                 Wanted::After(state) => server.lacks(state).collect(),
@@ -215,11 +226,13 @@ async fn wait_for(
         if lacking.is_empty() {
             return Ok(Ok(server));
         }
+
         let is_behind = lacking.iter().all(|gtid| server.may_get(gtid));
         if is_behind && tries.next().is_some() {
             tokio::time::sleep(PAUSE).await;
             continue;
         }
+
         let error = StopReason::OtherSource.stopped(format!(
             "the source is not the server that this pipeline replicated from, and lacks transactions that were \
              already replicated (up to {lacking}). If they changed no captured table, {}. Otherwise point source.url \

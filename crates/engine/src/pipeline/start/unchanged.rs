@@ -30,11 +30,13 @@ impl Unchanged {
         if targets.len() <= FEW_TARGETS {
             return Self::default();
         }
+
         let by_name = by_name(tables);
         let plan = |t: &StoredTarget| {
             Some((t.target, planned(tables.get(*by_name.get(&(&*t.source.0, &*t.source.1))?), t, None).ok()?))
         };
         let mut others: Vec<_> = targets.iter().filter_map(plan).collect();
+
         let mut same = digests(client, &others).await;
         same.retain(|no, digest| before.as_ref().and_then(|before| before.get(no)) == Some(digest));
         others.retain(|(no, _)| !same.contains_key(no));

@@ -48,6 +48,7 @@ fn consequence(run: &Lifecycle<'_>, no: TargetNo, answer: &Answer) -> Result<Opt
     let source = topology.source_of(no)?;
     let target @ Destination { name, mode, .. } = topology.destination(no)?;
     let (spec, notes) = &run.stored(source)?;
+
     let planned =
         Target { config: &run.preparer.config, spec, notes, sink: (&name.database, &name.table), mode: *mode };
     let failed = |why, text, cause| Some(TableEvent::Failed(no, TargetFailure { why, text, cause }));
@@ -76,6 +77,7 @@ impl Checks {
     pub(super) fn advance(&mut self, run: &mut Lifecycle<'_>, now: Instant) -> Result<(), RunError> {
         let Self { open, tasks } = self;
         let spec = |no| Spec::optional("Doris to answer the check of its table").for_targets([no]);
+
         if open.is_none() {
             let stored = run.store.metadata(MetadataKey::PostponedChecks)?.unwrap_or_default();
             for no in open.insert(stored).keys() {
@@ -83,6 +85,7 @@ impl Checks {
                 tasks.retry(*no, &StepError::Failed("Doris has not answered the check of its table yet".into()), now);
             }
         }
+
         let Some(open) = open.as_mut().filter(|open| !open.is_empty()) else { return Ok(()) };
         let Some(client) = run.preparer.client.clone() else { return Ok(()) };
         let before = open.len();
@@ -91,9 +94,11 @@ impl Checks {
             run.dispatcher.target_by_number(no).is_some()
                 && run.dispatcher.topology().source_of(no).is_ok_and(|name| run.dispatcher.is_ready(name))
         };
+
         for (no, _) in open.extract_if(.., |no, _| run.dispatcher.target_by_number(*no).is_none()) {
             tasks.remove(no);
         }
+
         while let Some((no, result)) = tasks.try_next() {
             match result {
                 Ok(answer) if is_ready(run, no) => {
@@ -108,6 +113,7 @@ impl Checks {
                 Err(_) => {}
             }
         }
+
         for no in tasks.due(now, |no| is_ready(run, no)) {
             let client = Arc::clone(&client);
             let check = open.get(&no).cloned().unwrap_or_default();
@@ -118,6 +124,7 @@ impl Checks {
                     .map_err(|e| format!("cannot check {}: {}", target.name, chain(&e)).into())
             });
         }
+
         if open.len() < before {
             run.store.set_metadata(MetadataKey::PostponedChecks, open)?;
         }

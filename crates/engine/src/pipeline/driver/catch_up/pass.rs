@@ -112,6 +112,7 @@ impl Driver<'_> {
         let Some(pass) = &self.catch_up.pass else { return (false, false) };
         let is_free = self.dispatcher.can_catch_up();
         let has_backlog = self.dispatcher.catch_up_has_unfinished_event() || !pass.backlog.is_empty();
+
         // A quarter of the memory is left for the main cursor's next transactions.
         let may_begin = || !self.is_closing() && self.output_bytes() < (self.limits.output / 4).saturating_mul(3);
         let may_read =
@@ -123,10 +124,12 @@ impl Driver<'_> {
     pub(crate) fn catch_up_events(&mut self) -> Result<(), RunError> {
         let yields = self.dispatcher.is_inside();
         let Some(mut pass) = self.catch_up.pass.take() else { return Ok(()) };
+
         let processed = self.lifecycle().on_cursor(CursorId::CatchUp, |run| {
             process_past_events(run, &mut pass, yields)?;
             run.dispatcher.collect_encoded()
         });
+
         if pass.backlog.is_empty() && !self.dispatcher.catch_up_has_unfinished_event() {
             pass.backlog = Events::default();
             pass.memory = None;
@@ -134,6 +137,7 @@ impl Driver<'_> {
         pass.active = Instant::now();
         self.catch_up.pass = Some(pass);
         self.catch_up.has_turn = false;
+
         processed.or_else(|error| self.pass_failed(error))?;
         self.lifecycle().on_cursor(CursorId::CatchUp, Lifecycle::apply_found)
     }
@@ -160,9 +164,11 @@ impl CatchUp {
         // These tables pause, so that the next pass gets further without them.
         let questioned = run.dispatcher.questioned_tables(CursorId::CatchUp);
         self.discarded(run.dispatcher, &(&partly | &questioned), Instant::now());
+
         run.rewind(partly, None)?;
         let rest = run.dispatcher.catching_up().collect();
         run.park(&rest, None)?;
+
         run.dispatcher.end_catch_up();
         self.pass = None;
         Ok(())
@@ -176,6 +182,7 @@ impl CatchUp {
     pub(super) fn on_pass_input(&mut self, run: &mut Lifecycle<'_>, input: PassInput) -> Result<(), RunError> {
         let Some(pass) = &mut self.pass else { return Ok(()) };
         pass.active = Instant::now();
+
         let result = match input {
             PassInput::Batch(Some(Ok((events, memory)))) => {
                 pass.backlog = events;
@@ -208,6 +215,7 @@ impl CatchUp {
                 run.on_cursor(CursorId::CatchUp, |run| on_weights(run.dispatcher, answers)).map_err(|e| e.to_string())
             }
         };
+
         result.or_else(|why| self.connection_failed(run, &why))
     }
 
@@ -225,6 +233,7 @@ impl CatchUp {
             self.failure = None;
             return self.end_pass(run);
         }
+
         let limit = self.max_delay.unwrap_or_else(|| run.preparer.config.recovery().retry_max_delay);
         let mut questioned = run.dispatcher.questioned_tables(CursorId::CatchUp);
         if run.dispatcher.catching_up().all(|table| questioned.contains(&table)) {
@@ -238,6 +247,7 @@ impl CatchUp {
                 self.discards.get(&run.dispatcher.qualified_name(table).ok()?).map(|(backoff, _)| backoff.tries())
             })
             .max();
+
         let Some(pass) = &mut self.pass else { return Ok(()) };
         if run.dispatcher.can_catch_up() && (run.dispatcher.catch_up_has_unfinished_event() || !pass.backlog.is_empty())
         {
@@ -246,6 +256,7 @@ impl CatchUp {
         if run.dispatcher.is_rereading() {
             pass.began = now;
         }
+
         // No epoch can close while a table has half of a transaction, and a catalog query holds up the other tables.
         let patience = discards.map(|count| {
             budget::PER_MINUTE
@@ -260,12 +271,15 @@ impl CatchUp {
             };
             return self.connection_failed(run, why);
         }
+
         let is_close = core::mem::take(&mut pass.is_at_end) || is_close;
         pass.hold_main(is_close, is_level, limit, now);
+
         if now.duration_since(pass.milestone) > MILESTONES {
             pass.milestone = now;
             run.dispatcher.set_milestones();
         }
+
         if let Some((from, _)) =
             pass.reopen.take_if(|(_, due)| !is_level && (now >= *due || pass.main_waits_until.is_some()))
         {
@@ -295,6 +309,7 @@ fn process_past_events(run: &mut Lifecycle<'_>, pass: &mut Pass, yields: bool) -
             let Some(raw) = pass.backlog.pop() else { break };
             run.dispatcher.handle_event(raw)?
         };
+
         if let Some(changed) = run.dispatcher.proposed_change() {
             if run.evolve_in_place(&changed)? {
                 run.dispatcher.proposal_applied();
@@ -305,12 +320,14 @@ fn process_past_events(run: &mut Lifecycle<'_>, pass: &mut Pass, yields: bool) -
             turn.start = turn.start.saturating_sub(1);
             continue;
         }
+
         let dispatcher = &mut *run.dispatcher;
         if let Some(question) = dispatcher.take_question() {
             pass.questions.ask(run.preparer, question);
         } else if dispatcher.weights_wanted() > 0 {
             ask_for_weights(dispatcher, &pass.backlog, &mut pass.weights);
         }
+
         let ends_turn = flow == TransactionState::Boundary
             && (yields || dispatcher.statement_awaits_commits() || dispatcher.outputs().wants_close());
         if ends_turn

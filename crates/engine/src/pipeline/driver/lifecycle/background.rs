@@ -152,6 +152,7 @@ impl Background {
         if self.not_added.get(table).is_none_or(|earlier| earlier.reason != reason) {
             tracing::warn!(%table, reason, "new table cannot be added yet; retrying");
         }
+
         let now = Instant::now();
         let retrying = Retrying::after(self.not_added.get(table), reason.to_owned(), now);
         let pause = now.saturating_duration_since(retrying.since).div_f32(4.0).clamp(PAUSE, LONGEST_PAUSE);
@@ -164,6 +165,7 @@ impl Background {
     pub(super) fn drop_leftover(&mut self, client: Option<Arc<DorisClient>>, leftover: Leftover, sink: &Sink) {
         let unseen = sink.unseen_loads().into_iter().filter(|(_, database, _)| **database == *leftover.table.database);
         let unseen = Vec::from_iter(unseen.filter_map(|(.., label)| label.parse().ok()));
+
         self.others.spawn(Spec::optional("Doris to drop the table of an abandoned rebuild"), async move {
             let kept = match client {
                 Some(client) => dispose(&client, &leftover, &unseen).await,
@@ -189,12 +191,14 @@ impl Background {
     pub(super) fn begin_removals(&mut self, topology: &Topology, preparer: &Arc<TablePreparer>, store: &DynStore<'_>) {
         let mut tables = BTreeSet::new();
         let first = BTreeMap::from_iter(topology.removals().filter(|(_, removal)| tables.insert(&removal.table)));
+
         // A copy of the table that began earlier would bring the rows back.
         let is_next = |id| {
             first
                 .get(&id)
                 .is_some_and(|removal| !topology.is_being_copied(&removal.table, &|no| self.steps.is_running(no)))
         };
+
         for id in self.removals.due(Instant::now(), is_next) {
             let Some(removal) = first.get(&id).copied().cloned() else { continue };
             let preparer = Arc::clone(preparer);
@@ -238,6 +242,7 @@ impl Lifecycle<'_> {
         let denied = &mut self.background.denied;
         let topology = self.dispatcher.topology();
         denied.retain(|table, _| topology.source(table).is_ok_and(|source| !source.is_captured()));
+
         let mut due_tables = Vec::new();
         for (table, (_, due)) in denied {
             let is_refused = topology.source(table).is_ok_and(SourceTable::is_refused);
@@ -249,9 +254,11 @@ impl Lifecycle<'_> {
         for table in due_tables {
             self.apply(TableEvent::RetryRefused(table))?;
         }
+
         let is_waiting =
             |source: &SourceTable| !source.is_captured() && !matches!(source.state, CaptureState::Refused { .. });
         self.background.not_added.retain(|table, _| self.dispatcher.topology().source(table).is_ok_and(is_waiting));
+
         if self.background.watching.is_empty() && self.preparer.config.table_rules.capture().allows_any_read_lock() {
             let preparer = Arc::clone(self.preparer);
             let board = self.board.clone();
@@ -260,6 +267,7 @@ impl Lifecycle<'_> {
                 Finished::SourceRestarted
             });
         }
+
         while self.background.describing.len() < CONCURRENT_DESCRIPTIONS {
             let waiting = &mut self.background.waiting;
             let next = waiting.iter().position(|(_, _, at)| *at <= now).and_then(|at| waiting.remove(at));
@@ -267,12 +275,14 @@ impl Lifecycle<'_> {
             if !self.dispatcher.topology().awaits(&table, ticket) {
                 continue;
             }
+
             // Skip the helper table of an online schema migration. It may have been queued before the table being
             // migrated appeared.
             if self.dispatcher.leaves_to_migration(&table.database, &table.table) {
                 self.apply(TableEvent::Described { table, ticket, renewal: None, found: Described::NoTable })?;
                 continue;
             }
+
             let preparer = Arc::clone(self.preparer);
             let renewal = self
                 .store
@@ -282,6 +292,7 @@ impl Lifecycle<'_> {
             let request = self.dispatcher.topology().request(&table);
             let ancestry = self.dispatcher.ancestry(&table);
             let siblings = Siblings::of(&preparer.config, preparer.case, self.dispatcher.topology(), &table);
+
             let spec = Spec::optional("the source to describe it").for_tables([&table]);
             self.background.describing.spawn(spec, async move {
                 let found = preparer.describe(&table, renewal.as_deref(), request, &siblings, &ancestry).await;
@@ -354,6 +365,7 @@ impl Lifecycle<'_> {
                 return Ok(());
             }
         };
+
         self.apply(TableEvent::Described { table, ticket, renewal, found })
     }
 }

@@ -79,11 +79,13 @@ async fn refresh(
     waiting: Vec<Wanted>,
 ) -> Result<Vec<QualifiedName>, RunError> {
     ledger.refresh().await?;
+
     let Some(client) = &preparer.client else { return Ok(Vec::new()) };
     let blocked = obstacles(client, &waiting, |_| false).await.inspect_err(|reason| {
         tracing::warn!(%reason, "cannot check whether another pipeline has released a target; retrying");
     });
     let Ok(blocked) = blocked else { return Ok(Vec::new()) };
+
     let blocked: BTreeSet<_> = blocked.into_iter().map(|(wanted, _)| &wanted.source).collect();
     Ok(waiting.iter().map(|wanted| &wanted.source).filter(|table| !blocked.contains(table)).cloned().collect())
 }
@@ -111,6 +113,7 @@ pub(super) async fn forbidden(
     if work.change.step().is_none_or(only_adds) && !(work.destination.awaits_refill() && is_shared()) {
         return Ok(None);
     }
+
     let other = other_writer(preparer, source, table).await.map_err(|e| e.to_string())?;
     if preparer.claims.as_ref().is_some_and(|ledger| ledger.has_notices()) {
         return Err("another pipeline has replaced a merged table".to_owned());
@@ -125,6 +128,7 @@ pub(super) async fn forbidden(
                    makes that copy, and those pipelines then read their shards again";
         return Ok(Some(Outcome::Shared(why.to_owned())));
     }
+
     Ok(other.map(|name| {
 Outcome::Shared(format!(
             "pipeline {name:?} also writes to it, and would lose its data. Merge the tables into a new one with `shard`, \
@@ -143,6 +147,7 @@ impl Lifecycle<'_> {
         if let Some(client) = &self.preparer.client {
             self.background.claims.masks.tick(client, now);
         }
+
         if let Some(free) = self.background.claims.refreshing.try_next() {
             self.background.claims.touch();
             self.share_loads(&ledger, now);
@@ -152,6 +157,7 @@ impl Lifecycle<'_> {
                 }
             }
         }
+
         for (database, notice) in ledger.take_notices() {
             let table = QualifiedName::new(&database, &notice.target);
             let why =
@@ -163,6 +169,7 @@ impl Lifecycle<'_> {
             let release = async move { ledger.release([(database, vec![notice])].into(), Vec::new()).await };
             self.background.claims.releasing.spawn(Spec::required(RELEASE), release);
         }
+
         self.release_claims(&ledger)?;
         if self.background.claims.schedule.is_none() {
             // The claims were already read at startup.
@@ -171,6 +178,7 @@ impl Lifecycle<'_> {
 
         let keeper = &mut self.background.claims;
         keeper.pruner.finish(self.store, self.era, self.dispatcher.topology(), self.verifier)?;
+
         let first = || if ledger.has_merged_tables() || ledger.is_unchecked() { FIRST_INTERVAL } else { INTERVAL };
         let (last, interval) = *keeper.schedule.get_or_insert_with(|| (now, first()));
         if keeper.refreshing.is_empty() && now.saturating_duration_since(last) >= interval {
@@ -196,12 +204,14 @@ impl Lifecycle<'_> {
             self.commits.schedule.share(ledger.pipelines(), core::iter::empty());
             return;
         }
+
         let TablePreparer { config, case, .. } = &**self.preparer;
         for (_, source, sink, _) in routes(self.dispatcher.topology()) {
             if config.own_interval((&source.database, &source.table), (&sink.database, &sink.table), *case).is_some() {
                 tables.remove(&sink);
             }
         }
+
         let of_target =
             |t: &AttachedTarget| Some((t.lane(), *tables.get(&QualifiedName::new(&t.database, &t.visible))?));
         self.commits.schedule.share(ledger.pipelines(), self.dispatcher.targets().filter_map(of_target));
@@ -216,6 +226,7 @@ impl Lifecycle<'_> {
         if keeper.is_tidy || topology.is_busy() || self.background.creations.is_busy() || !keeper.releasing.is_empty() {
             return Ok(());
         }
+
         keeper.is_tidy = true;
         let slot = |(_, source, sink, _)| ledger.claimant.slot(&self.preparer.config, &source, &sink);
         let needed: BTreeSet<_> = routes(topology).map(slot).collect();

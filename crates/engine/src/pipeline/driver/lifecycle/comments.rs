@@ -79,6 +79,7 @@ impl Job {
             let is_equal = now.trim() == wanted.trim() || now == cluster.storable_comment(wanted);
             !is_equal && (now.trim().is_empty() || is_copy(now))
         };
+
         let place = (&*self.table.database, &*self.table.table);
         if let Some(now) = client.comments(place.0, place.1).await? {
             let is_column_outdated =
@@ -87,6 +88,7 @@ impl Job {
             let table = Some(&*wanted.table).filter(|text| is_outdated(&now.table, text));
             client.set_comments(place, table, &columns).await?;
         }
+
         Ok(CopiedComments { digest: self.digest(wanted), texts })
     }
 }
@@ -104,10 +106,12 @@ async fn copy_all(preparer: Arc<TablePreparer>, client: Arc<DorisClient>, jobs: 
             return Ended { failed: jobs.iter().map(|job| job.no).collect(), ..ended };
         }
     };
+
     let mut is_unreachable = false;
     for job in &jobs {
         let wanted = annotations.get(&job.source).map(|source| job.names.comments(source));
         let Some(wanted) = wanted.filter(|wanted| job.digest(wanted) != job.copied.digest) else { continue };
+
         let result = if is_unreachable { None } else { timeout(TIMEOUT, job.copy(&client, &wanted)).await.ok() };
         match result {
             Some(Ok(copied)) => ended.copied.push((job.no, copied)),
@@ -125,6 +129,7 @@ async fn copy_all(preparer: Arc<TablePreparer>, client: Arc<DorisClient>, jobs: 
             }
         }
     }
+
     ended
 }
 
@@ -133,6 +138,7 @@ impl Lifecycle<'_> {
     pub(crate) fn copy_comments(&mut self, now: Instant) -> Result<(), RunError> {
         let copier = &mut self.background.comments;
         copier.due.extend(self.dispatcher.take_altered_targets());
+
         if let Some(Ended { copied, failed }) = copier.running.try_next() {
             self.store.set_copied_comments(&copied)?;
             if !failed.is_empty() {
@@ -146,6 +152,7 @@ impl Lifecycle<'_> {
         if !copier.running.is_empty() {
             return Ok(());
         }
+
         let mut due = core::mem::take(&mut copier.due).into_iter();
         let jobs: Vec<Job> = due.by_ref().filter_map(|no| self.comment_job(no)).take(AT_ONCE).collect();
         self.background.comments.due.extend(due);
@@ -167,6 +174,7 @@ impl Lifecycle<'_> {
         let target = self.dispatcher.target_by_number(no)?;
         let schema = &self.dispatcher.table(target.source)?.schema;
         let Writer::Doris { plan, .. } = &target.writer else { return None };
+
         Some(Job {
             no,
             source: QualifiedName::of(schema),

@@ -128,6 +128,7 @@ async fn claim(
 ) -> Result<Claimed, RunError> {
     let Some(ledger) = &preparer.claims else { return Ok(Claimed::default()) };
     let Some(client) = &preparer.client else { return Ok(Claimed::default()) };
+
     for database in &unmarked {
         if client.missing_grant(database, &[Right::Select, Right::Load]).await.map_err(unanswered)?.is_some()
             && let Some(advice) = preparer.missing_privileges(unmarked.clone()).await
@@ -135,11 +136,13 @@ async fn claim(
             return Err(StopReason::DorisRefuses.refused(advice));
         }
     }
+
     let acquired = claims.acquire().await?;
     let wanted = claims.wanted();
     // `millstream retire` stops a pipeline through its marker tables, so each database with a claim needs one.
     unmarked.retain(|database| ledger.has_claims_in(database));
     marks.add_databases(&eras, &unmarked).await?;
+
     let sources = BTreeSet::from_iter(wanted.iter().map(|it| (&*it.source.database, &*it.source.table)));
     let mut annotations = None;
     if sources.len() > 1
@@ -147,6 +150,7 @@ async fn claim(
     {
         annotations = Some(Arc::new(all));
     }
+
     let mut absent =
         Vec::from_iter(wanted.iter().filter(|it| it.claim.shard.is_empty() && ledger.has_won(it)).cloned());
     for database in BTreeSet::from_iter(absent.iter().map(|it| it.sink.database.clone())) {
@@ -158,6 +162,7 @@ async fn claim(
                 || existing.as_ref().is_ok_and(|all| !all.contains(&it.sink.table.to_lowercase()))
         });
     }
+
     Ok(Claimed { acquired, marks: Some(marks), annotations, absent })
 }
 
@@ -175,6 +180,7 @@ async fn prepare(
             return Ok(Prepared::Damaged(damaged));
         }
     }
+
     let (least_era, keeps_rows) = preparer.make_targets(&description, destinations, annotations, unused).await?;
     Ok(Prepared::Ready { least_era, keeps_rows })
 }
@@ -188,12 +194,14 @@ impl Lifecycle<'_> {
         if ready.is_empty() || self.dispatcher.statement_awaits_commits() {
             return Ok(());
         }
+
         let mut reserved = Writers::default();
         for description in creations.running.values().map(|it| &*it.description).chain(topology.joining()) {
             reserve(&mut reserved, description);
         }
         ready
             .retain(|(name, description)| !creations.running.contains_key(name) && reserve(&mut reserved, description));
+
         let mut batches: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for (name, description) in ready {
             batches.entry(databases(description)).or_default().push(name.clone());
@@ -202,6 +210,7 @@ impl Lifecycle<'_> {
             if !databases.is_disjoint(&self.background.creations.claiming) {
                 continue;
             }
+
             for table in &tables {
                 self.apply(TableEvent::Create(table.clone()))?;
             }
@@ -215,6 +224,7 @@ impl Lifecycle<'_> {
                     continue;
                 }
             };
+
             let routes =
                 tables.iter().filter_map(|name| Some((name, &*creations.running.get(name)?.description.routes)));
             let wanted =
@@ -222,6 +232,7 @@ impl Lifecycle<'_> {
             let claims = NewClaims::record(self.store, ledger, wanted)?;
             let (marks, unmarked) = sink.marks().unmarked(&databases);
             let eras = self.store.claims()?;
+
             creations.claiming.extend(databases.iter().cloned());
             creations
                 .tasks
@@ -240,18 +251,21 @@ impl Lifecycle<'_> {
             Err(e) if e.reason().is_some() => (Claimed::default(), Some(PrepareError::Denied(e.to_string()))),
             Err(e) => (Claimed::default(), Some(e.into())),
         };
+
         if acquired.least_era > self.era {
             return Err(restart_in(self.store, acquired.least_era, "a new target had another owner"));
         }
         if let (Sink::Doris(sink), Some(marks)) = (&mut *self.sink, marks) {
             sink.add_marks(marks);
         }
+
         let unused = UnusedTables::read(self.store)?;
         absent.retain(|it| {
             acquired.refused.iter().all(|(other, _)| other.source != it.source)
                 && self.dispatcher.topology().is_creating(&it.source)
         });
         UnusedTables::planned(absent.iter().map(|it| it.sink.clone())).add_to(self.store)?;
+
         for table in tables {
             let Some(creation) = self.background.creations.running.get(&table).cloned() else { continue };
             let refused = Vec::from_iter(acquired.refused.iter().filter(|(wanted, _)| wanted.source == table));
@@ -280,6 +294,7 @@ impl Lifecycle<'_> {
                 });
                 continue;
             };
+
             self.background.creations.running.remove(&table);
             self.apply(TableEvent::Created { table, result: Err(why) })?;
         }
@@ -295,6 +310,7 @@ impl Lifecycle<'_> {
             }
             Progress::Prepared(table, unused, result) => (table, unused, result),
         };
+
         let creation = self.background.creations.running.remove(&table);
         if matches!(result, Ok(_) | Err(PrepareError::Later(_))) {
             unused.add_to(self.store)?;
@@ -304,6 +320,7 @@ impl Lifecycle<'_> {
                 creation.iter().flat_map(|it| &it.destinations).any(|(to, _)| to == name)
             })?;
         }
+
         let result = match result {
             Ok(Prepared::Ready { least_era, .. }) if least_era > self.era => {
                 return Err(restart_in(self.store, least_era, &format!("a target of {table} already has rows")));

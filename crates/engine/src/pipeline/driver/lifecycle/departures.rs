@@ -20,12 +20,14 @@ impl Lifecycle<'_> {
         let late = delivery.late_lanes();
         let is_late =
             |table: &QualifiedName| topology.shards_of(table).any(|(no, _)| late.contains(&delivery.lane(no)));
+
         let due = topology
             .due_departures()
             .find(|(name, _)| !topology.upserts_of(name).iter().any(|(_, table, _)| is_late(table)));
         let Some((name, departed)) = due.map(|(name, departed)| (name.clone(), departed.clone())) else {
             return Ok(());
         };
+
         let is_gone = true;
         self.depart(&name, &departed, is_gone, proof)
     }
@@ -46,11 +48,13 @@ impl Lifecycle<'_> {
         let is_dropped = gone && departed.is_dropped && departed.name.as_ref().is_none_or(|new| new == name);
         let fate = if is_dropped { Fate::Dropped } else { Fate::Renamed(renamed) };
         let statement = seen.statement.clone();
+
         let mut departure = Departure::plan(config, *case, dispatcher.topology(), name, fate, |no, table| {
             let lane =
                 dispatcher.target_by_number(no).map_or_else(|| dispatcher.delivery().lane(no), AttachedTarget::lane);
             self.sink.last_label(lane).or_else(|| self.inherited.last_loads.of(table))
         });
+
         let mut heir = departure.inheritance(config, *case, self.store, &statement)?;
         if let Some(new) = renamed {
             pass_on(self, name, new, &departed, &mut heir)?;
@@ -58,8 +62,10 @@ impl Lifecycle<'_> {
         if let Some((renewal, tables)) = heir {
             self.apply(TableEvent::Inherits(Box::new(renewal), tables))?;
         }
+
         let emptied = departure.empties;
         self.apply(TableEvent::RemovalsPlanned(departure.removals))?;
+
         let done = if !gone {
             "another table now has this name: upsert targets are rebuilt, and histories continue with its rows"
         } else if emptied {
@@ -71,6 +77,7 @@ impl Lifecycle<'_> {
         };
         tracing::warn!(table = %name, statement, "{done}");
         self.dispatcher.report_mut().followed();
+
         if let Some(new) = departed.name {
             self.apply(TableEvent::Renamed(name.clone(), new))?;
         }
@@ -89,6 +96,7 @@ fn pass_on(
     let TablePreparer { config, case, .. } = &**run.preparer;
     let topology = run.dispatcher.topology();
     let mut histories = Vec::from_iter(topology.as_detached(name).into_iter().flat_map(|table| table.detached));
+
     // A history keeps its gap under the new name.
     let gap = |sink: &QualifiedName| {
         let earlier = topology.source(name).ok().and_then(|source| source.current_or_detached_notes().gap_of(sink));
@@ -99,10 +107,12 @@ fn pass_on(
             && it.mode == TableMode::Append
             && config.routes.shard_of(new.parts(), it.sink.parts(), *case).is_some()
     });
+
     if heir.is_none() && !histories.is_empty() && !topology.source(new).is_ok_and(SourceTable::is_captured) {
         let empty = || DetachedTable::new(new, Vec::new(), TableNotes::default(), &departed.statement);
         *heir = Some((run.store.renewal(&new.database, &new.table)?.unwrap_or_else(empty), Vec::new()));
     }
+
     let Some((DetachedTable { notes, .. }, _)) = heir else { return Ok(()) };
     let sequence = run.dispatcher.outputs().sequence().upcoming().change;
     for history in histories {

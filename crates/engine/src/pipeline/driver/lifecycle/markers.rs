@@ -46,6 +46,7 @@ impl MarkRenewal {
         if self.queued.is_empty() || !self.task.is_empty() {
             return Ok(());
         }
+
         let targets = core::mem::take(&mut self.queued);
         let Sink::Doris(sink) = sink else { return Ok(()) };
         self.running = targets;
@@ -80,9 +81,11 @@ impl MarkRenewal {
             }
             return Ok(());
         };
+
         if matches!(error.reason(), Some(StopReason::TakenOver | StopReason::Retired)) {
             return Err(error);
         }
+
         let reason = format!("cannot update the marker table before a target is emptied: {error}").into();
         let mut is_news = false;
         for no in self.running.union(&self.queued) {

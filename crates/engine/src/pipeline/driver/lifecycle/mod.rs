@@ -121,6 +121,7 @@ impl Lifecycle<'_> {
         if let TableAction::Persist(TableWrite::Released { .. } | TableWrite::Gone(_)) = action {
             self.background.claims.touch();
         }
+
         match action {
             TableAction::Persist(write) => self.store.write_table(self.era, &write)?,
             TableAction::Describe { table, ticket } => self.background.describe(table, ticket, Instant::now()),
@@ -183,6 +184,7 @@ impl Lifecycle<'_> {
             target.mapping.shape().is_some_and(|shape| shape.filter.is_some() || !shape.extra_key.is_empty())
         };
         let always_swept = Arc::new(self.dispatcher.targets().filter(places_rows).map(|target| target.no).collect());
+
         while self.wants_barrier() {
             let shared = Arc::new(self.background.claims.renames.take_shared());
             // Reserve a sequence number for the row that records a truncation in an append target.
@@ -197,8 +199,10 @@ impl Lifecycle<'_> {
                 sequence: self.dispatcher.outputs().sequence().upcoming(),
                 always_swept: Arc::clone(&always_swept),
             };
+
             self.apply(TableEvent::Barrier(barrier))?;
         }
+
         UnusedTables::forget(self.store, |table| self.dispatcher.topology().is_written(table, None))?;
         self.background.is_due = true;
         Ok(())
@@ -221,6 +225,7 @@ impl Lifecycle<'_> {
             state,
             self.sink.errors(),
         )?;
+
         if let Some(counter) = &target.writer.values().zero_dates
             && !self.dispatcher.topology().is_feed(no)
         {
@@ -239,6 +244,7 @@ impl Lifecycle<'_> {
 
     fn attach(&mut self, name: &QualifiedName, targets: Vec<(TargetNo, TargetState)>) -> Result<(), RunError> {
         let (table, notes) = self.stored(name)?;
+
         protection::search_taken_over(
             &mut self.background.clear_text,
             self.dispatcher,
@@ -249,6 +255,7 @@ impl Lifecycle<'_> {
             &notes,
         )?;
         protection::copy_masks(&mut self.background.claims, self.preparer, self.store, &table.schema, &notes)?;
+
         let mut outputs = Vec::new();
         for (no, state) in targets {
             let mut target = self.output(no, &table, state)?;
@@ -261,6 +268,7 @@ impl Lifecycle<'_> {
             }
             outputs.push(target);
         }
+
         let index = if let Some(index) = self.dispatcher.table_index(name) {
             index
         } else {
@@ -271,6 +279,7 @@ impl Lifecycle<'_> {
             self.dispatcher.note_origin(index, &notes, &self.preparer.server_uuid);
             index
         };
+
         if notes.parked.is_some() && self.dispatcher.role(index).is_none_or(|role| role == Role::Waiting) {
             self.dispatcher.note_since(index, &notes);
             for target in &outputs {
@@ -278,6 +287,7 @@ impl Lifecycle<'_> {
                 self.dispatcher.park_at(index, offset.passed.clone());
             }
         }
+
         self.dispatcher.attach(index, outputs);
         self.reporter.report_parked(self.dispatcher, index);
         for target in
@@ -295,6 +305,7 @@ impl Lifecycle<'_> {
         let detached =
             self.dispatcher.detach(no).ok_or_else(|| impossible(format_args!("target {} is detached twice", no.0)))?;
         let Detached { target, open, group, table } = detached;
+
         self.background.steps.remove(no);
         let delivery = self.dispatcher.delivery();
         if self.dispatcher.topology().resumable(no).is_some() {
@@ -303,6 +314,7 @@ impl Lifecycle<'_> {
         if let Some(doris) = self.sink.doris_mut() {
             doris.detach(&target, open, |id| delivery.has(id));
         }
+
         self.commits.forget(no);
         self.reporter.forget(no);
         let name = QualifiedName::of(target.mapping.schema()).to_string();
@@ -311,6 +323,7 @@ impl Lifecycle<'_> {
             self.totals.at_restart.remove(&name);
             self.reporter.forget_table(table, self.board);
         }
+
         self.forget_groups(group);
         Ok(())
     }
@@ -326,8 +339,10 @@ impl Lifecycle<'_> {
         let (table, _) = self.stored(self.dispatcher.topology().source_of(first)?)?;
         let source = self.target(first)?.source;
         let mut indexes = Vec::new();
+
         // No row with the old schema may reach a batch later.
         self.dispatcher.drain_encoders()?;
+
         for (no, state) in targets {
             let index = self.index_of(no)?;
             let group = self.target(no)?.group;
@@ -344,6 +359,7 @@ impl Lifecycle<'_> {
             }
             indexes.push(index);
         }
+
         if reread {
             let mut first: Vec<TargetNo> = self.store.metadata(MetadataKey::FirstSnapshots)?.unwrap_or_default();
             let own = self.dispatcher.numbers_of(source);

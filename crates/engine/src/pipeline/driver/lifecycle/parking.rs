@@ -21,6 +21,7 @@ impl Lifecycle<'_> {
     pub(crate) fn park(&mut self, tables: &BTreeSet<TableIndex>, cause: Option<&str>) -> Result<(), RunError> {
         self.settle_output()?;
         let tables = Vec::from_iter(tables.iter().copied().filter(|table| self.dispatcher.table(*table).is_some()));
+
         let mut records = Vec::new();
         let mut departures = Vec::new();
         for &table in &tables {
@@ -44,10 +45,12 @@ impl Lifecycle<'_> {
                 records.push((name, Some(parking)));
             }
         }
+
         self.apply_one(TableEvent::Parked(records))?;
         for event in departures {
             self.apply_one(event)?;
         }
+
         for table in tables {
             if self.dispatcher.follows_main(table) {
                 self.interrupt_scans(&self.chunks.full_scans_of(self.dispatcher, table), "the table was parked")?;
@@ -60,6 +63,7 @@ impl Lifecycle<'_> {
             }
             self.dispatcher.park(table);
         }
+
         self.dispatcher.check_taps();
         Ok(())
     }
@@ -68,6 +72,7 @@ impl Lifecycle<'_> {
     pub(crate) fn settle_output(&mut self) -> Result<(), RunError> {
         self.dispatcher.drain_encoders()?;
         self.apply_found()?;
+
         // With at-least-once delivery, these loads may overwrite the only copy of a parent key.
         if self.sink.is_visible_before_checkpoint()
             && self.dispatcher.outputs().has_uploads()
@@ -76,6 +81,7 @@ impl Lifecycle<'_> {
             let at_once = true;
             self.store.set_suspects(self.era, &suspects, at_once)?;
         }
+
         self.commits.send_uploads(self.dispatcher, self.sink, self.verifier)
     }
 
@@ -95,6 +101,7 @@ impl Lifecycle<'_> {
         let name = self.dispatcher.qualified_name(table)?;
         let offset = self.dispatcher.closed_offset(table);
         let is_scanned = self.dispatcher.table(table).is_some_and(|table| table.access.is_whole());
+
         let mut states = Vec::new();
         for no in self.dispatcher.numbers_of(table) {
             let (labels, open) = self.dispatcher.delivery_mut().discard_open(no);
@@ -105,6 +112,7 @@ impl Lifecycle<'_> {
                 doris.abort_loads(target, open, |id| delivery.has(id));
             }
             self.commits.awaits_commits = false;
+
             let mut state = target.last.clone();
             state.ahead.get_or_insert_with(|| self.dispatcher.closed_at().clone());
             state.may_hold_more |= self.sink.is_visible_before_checkpoint() && target.loads > 0 && !is_scanned;
@@ -113,6 +121,7 @@ impl Lifecycle<'_> {
             }
             states.push((no, state));
         }
+
         if self.store.undo_after(self.era, &name, &offset)? {
             let (spec, notes) = self.stored(&name)?;
             let version =
@@ -120,6 +129,7 @@ impl Lifecycle<'_> {
             self.dispatcher.evolve(table, version);
             self.apply_one(TableEvent::ChangedInPlace { schema: spec.schema, notes: Box::new(notes) })?;
         }
+
         self.dispatcher.park_at(table, offset);
         let reread = false;
         self.reconfigure(states, reread)?;
@@ -140,8 +150,10 @@ impl Lifecycle<'_> {
         if let Some(table) = self.dispatcher.table_index(&name) {
             self.dispatcher.note_displaced(table);
         }
+
         self.apply(TableEvent::Resumed(no, state))?;
         self.background.detached_in.remove(&no);
+
         if let Some(table) = self.dispatcher.table_index(&name)
             && self
                 .store
@@ -156,6 +168,7 @@ impl Lifecycle<'_> {
     /// Stores how far parked tables have committed.
     pub(crate) fn store_progress(&mut self) -> Result<(), RunError> {
         let reached = self.dispatcher.take_reached();
+
         let mut records = Vec::new();
         for (table, milestone) in reached.iter().cloned() {
             let name = self.dispatcher.qualified_name(table)?;
@@ -165,6 +178,7 @@ impl Lifecycle<'_> {
                     .map_or(stored.as_of, |micros| (micros / 1_000_000).min(unix_seconds()).max(stored.as_of));
                 Parking { xa: milestone.xa, as_of, ..stored.clone() }
             });
+
             if parking.is_none() {
                 let topology = self.dispatcher.topology();
                 if topology
@@ -178,6 +192,7 @@ impl Lifecycle<'_> {
             }
             records.push((name, parking));
         }
+
         if !records.is_empty() {
             self.apply(TableEvent::Parked(records))?;
         }
@@ -195,6 +210,7 @@ impl Reporter {
         let Some(Parking { xa, as_of, .. }) = name.and_then(|name| dispatcher.topology().parking(&name)) else {
             return;
         };
+
         let passed = Arc::new(xa.read_from.clone().unwrap_or_default());
         let reached = Reached {
             position: passed.place().map(|at| at.position.clone()),

@@ -52,9 +52,11 @@ pub(super) fn search_taken_over(
     if notes.replaces.is_empty() && notes.taken_over.is_empty() {
         return Ok(());
     }
+
     let mut hidden = preparer.config.protection(name(schema), &notes.shaped.origins, preparer.case).hidden();
     let earlier = dispatcher.ancestry(&source);
     hidden.retain(|column| !earlier.clean.iter().any(|name| earlier.was_called(column, name)));
+
     let up_to = crate::checkpoint::first_number(era).saturating_sub(1);
     for (_, target) in topology.targets_of(topology.source(&source)?) {
         let sink = target.name.clone();

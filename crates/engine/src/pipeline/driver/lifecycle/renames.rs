@@ -48,6 +48,7 @@ impl RenameCheck {
         let next = topology.renamable().next();
         let latest = self.task.try_next().or_else(|| self.answer.take());
         self.answer = latest.filter(|answer| Some(&answer.table) == next);
+
         let is_due = self.answer.as_ref().is_none_or(|answer| now.saturating_duration_since(answer.at) >= PAUSE);
         if is_due
             && self.task.is_empty()

@@ -50,10 +50,12 @@ impl Lifecycle<'_> {
         if let Some(history) = self.dispatcher.history_with(&behind) {
             self.store.set_metadata(MetadataKey::History, &history)?;
         }
+
         let marker = Marker {
             sequence: self.dispatcher.outputs_mut().next_seq()?,
             time: held.time().unwrap_or_else(crate::sink::mapping::shaper::now),
         };
+
         for changed in &held.tables {
             // The table's targets may have been quarantined or detached while the statement waited for earlier loads to
             // commit.
@@ -98,14 +100,17 @@ impl Lifecycle<'_> {
         // change of key order, which invalidates the chunks read so far.
         let is_read_differently = evolution.catalog.as_ref().is_some_and(|catalog| catalog.whole != before.whole);
         let evolution = &Evolution { reordered: evolution.reordered || is_read_differently, ..evolution.clone() };
+
         let Evolved { table, version, mut notes, plans } = match self.plan(index, marker, evolution, &before, notes) {
             Ok(evolved) => evolved,
             Err(why) => return self.renew(changed, &format!("{}; {why}", changed.what)),
         };
+
         self.interrupt_scans(&self.chunks.full_scans_of(self.dispatcher, index), "the table was altered")?;
         let is_placed = self.rules.hold(Broken::SchemaPlace);
         notes.since = is_placed.then(|| behind.passed.clone());
         notes.last = Some(summary(self.dispatcher, &plans, &changed.statement));
+
         let mut placed = Vec::new();
         for (no, plan) in plans {
             let target = self.target(no)?;
@@ -124,6 +129,7 @@ impl Lifecycle<'_> {
             };
             placed.push((no, plan.map(place)));
         }
+
         let table = Box::new(table.stored());
         let statement = changed.statement.clone();
         self.apply(TableEvent::Changed { proof, table, notes: Box::new(notes.clone()), statement, plans: placed })?;
@@ -136,12 +142,14 @@ impl Lifecycle<'_> {
         let Follow::Evolve(evolution) = &changed.follow else { return Ok(false) };
         let Some(txn) = self.dispatcher.open_transaction() else { return Ok(false) };
         let Some(index) = self.dispatcher.table_index(&changed.name) else { return Ok(false) };
+
         let (before, known) = self.store.table(&changed.name.database, &changed.name.table)?;
         let Ok(Evolved { table, version, mut notes, plans }) =
             self.plan(index, Marker::default(), evolution, &before, known.clone())
         else {
             return Ok(false);
         };
+
         // The `TableNotes` must be unchanged too, because a restart from a position before the statement restores only
         // the earlier schema.
         let is_idle = evolution.rows == Rows::Same
@@ -151,22 +159,26 @@ impl Lifecycle<'_> {
         {
             return Ok(false);
         }
+
         self.dispatcher.drain_encoders()?;
         let moved = evolution.schema.columns.iter().map(|column| &column.name).ne(&before.column_names());
         // After an encoding failure, the plans may include a target that is about to be quarantined.
         if self.dispatcher.outputs().has_failed() || moved && !self.seal_old_rows(index)? {
             return Ok(false);
         }
+
         notes.last = Some(summary(self.dispatcher, &plans, &changed.statement));
         notes.forbid_resuming(TableNotes::SCHEMA_CHANGED);
         if !self.store.evolve_at(self.era, &before, &table.stored(), &notes, &txn)? {
             return Ok(false);
         }
+
         for (no, _) in plans {
             let index = self.index_of(no)?;
             let fresh = self.output(no, &table, TargetState::default())?;
             self.dispatcher.outputs_mut().set_encoder(index, fresh);
         }
+
         self.apply(TableEvent::ChangedInPlace { schema: table.schema, notes: Box::new(notes.clone()) })?;
         self.switch_schema(&changed.name, evolution, version, &notes)?;
         Ok(true)
@@ -182,6 +194,7 @@ impl Lifecycle<'_> {
                 return Ok(false);
             }
         }
+
         for index in self.dispatcher.target_indexes(table) {
             self.dispatcher.seal_load(index)?;
         }
@@ -201,16 +214,19 @@ impl Lifecycle<'_> {
         let config = &self.preparer.config;
         let case = self.preparer.case;
         let schema = &evolution.schema;
+
         let origins = self.dispatcher.ancestry(&QualifiedName::of(schema)).origins;
         if evolution.rows == Rows::Exchanged && !origins.is_subset(&notes.shaped.origins) {
             return Err("it gets the rows of a table with a mask, an exclusion or a filter".to_owned());
         }
+
         let is_exact = evolution.catalog.is_none();
         protection::follow(config, case, &before.column_names(), schema, &evolution.was, is_exact, &mut notes);
         if let Some(end) = evolution.catalog.as_ref().map(|catalog| &catalog.log_end) {
             let server = self.preparer.server_uuid.clone();
             notes.from_catalog = Some(LogPlace { server, file: end.file.to_string(), offset: end.offset });
         }
+
         let name = QualifiedName::of(schema);
         if matches!(evolution.rows, Rows::Dropped | Rows::Exchanged)
             && policy(self.preparer, &name).drops == Drops::Keep
@@ -218,6 +234,7 @@ impl Lifecycle<'_> {
         {
             notes.keep_rows(marker.sequence);
         }
+
         let mut table = TableSpec::new(config, case, before.evolved(evolution), &notes).map_err(|e| e.to_string())?;
         let aliases = notes.aliases.len();
         for index in self.dispatcher.target_indexes(index) {
@@ -230,6 +247,7 @@ impl Lifecycle<'_> {
                 &mut notes,
             );
         }
+
         let version = table.version(config, case, self.collations).map_err(|e| e.to_string())?;
         // An upsert target needs a key, so the table waits for a statement that adds one, regardless of `sink.keyless`.
         let mut modes = self
@@ -241,6 +259,7 @@ impl Lifecycle<'_> {
             return Err("it has no key any more".to_owned());
         }
         notes.has_late_key &= !schema.key.is_empty();
+
         let change = Change {
             before: &before.schema,
             evolution,
@@ -250,6 +269,7 @@ impl Lifecycle<'_> {
             whole: table.is_whole(),
             skips_backfill: config.skips_backfill(),
         };
+
         let mut plans = Vec::new();
         for index in self.dispatcher.target_indexes(index) {
             let Some(target) = self.dispatcher.target(index) else { continue };
@@ -275,6 +295,7 @@ impl Lifecycle<'_> {
     ) -> Result<(), RunError> {
         self.dispatcher.report_mut().followed();
         tracing::info!(table = %name, "{}", notes.last.as_deref().unwrap_or_default());
+
         super::protection::copy_masks(
             &mut self.background.claims,
             self.preparer,
@@ -282,6 +303,7 @@ impl Lifecycle<'_> {
             &evolution.schema,
             notes,
         )?;
+
         let Some(index) = self.dispatcher.table_index(name) else { return Ok(()) };
         for group in self.dispatcher.groups_of(index) {
             for chunk in self.chunks.abandon_all(group) {
@@ -289,6 +311,7 @@ impl Lifecycle<'_> {
             }
             self.chunks.altered.remove(&group);
         }
+
         self.dispatcher.evolve(index, version);
         if evolution.reordered {
             let gone = self.dispatcher.forget_splits(index);
@@ -307,6 +330,7 @@ impl Lifecycle<'_> {
                 "full table scan interrupted; its targets will be emptied and the scan will start again"
             );
             self.reporter.scan_interrupted(self.dispatcher, group, why, self.board);
+
             self.chunks.in_one_piece.forget(group);
             let indexes = self.dispatcher.targets_of(group).into_iter();
             let targets = Vec::from_iter(indexes.filter_map(|index| Some(self.dispatcher.target(index)?.no)));
@@ -351,6 +375,7 @@ fn plan_target(
     let merge = dispatcher.merge();
     let mapping = table.mapping((&target.database, &target.visible)).map_err(|e| e.to_string())?;
     let values = table.values(&mapping);
+
     let new;
     let shapes = match &target.writer {
         Writer::Doris { plan, .. } => {
@@ -362,6 +387,7 @@ fn plan_target(
         }
         Writer::Jsonl { .. } => None,
     };
+
     let standing = TargetBefore {
         mode: target.mode,
         shapes,
@@ -371,6 +397,7 @@ fn plan_target(
         rebuilding: target.table != target.visible,
     };
     let mut plan = change.plan(&standing, notes)?;
+
     if target.mode == TableMode::Append
         && change.before.key.is_empty()
         && prefers_upsert(&preparer.config, preparer.case, &table.schema, (&target.database, &target.visible))
@@ -384,6 +411,7 @@ fn plan_target(
         }
         notes.has_late_key = true;
     }
+
     // Omit the truncation marker row while a full table scan is pending, because the scan's rows would have lower
     // sequence numbers than the marker.
     plan.steps.retain(|step| !matches!(step, Step::Mark(_)) || !change.whole || merge.is_live(target.group));

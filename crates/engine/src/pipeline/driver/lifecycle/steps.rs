@@ -39,6 +39,7 @@ impl Lifecycle<'_> {
         let topology = self.dispatcher.topology();
         let gate = topology.gate(no);
         let destination = topology.destination(no)?;
+
         self.background.markers.cancel(no);
         if destination.altering().is_some() {
             self.background.steps.add(
@@ -54,6 +55,7 @@ impl Lifecycle<'_> {
             self.background.steps.remove(no);
             self.background.comments.add(no);
         }
+
         let table = destination.loads_into().to_owned();
         if let Some(client) = &self.preparer.client {
             client.forget_columns(&destination.name.database, &table);
@@ -71,6 +73,7 @@ impl Lifecycle<'_> {
                 });
             }
         }
+
         let lane = self.target(no)?.lane();
         self.reporter.altered.insert(lane);
         if let Sink::Doris(doris) = &mut *self.sink {
@@ -81,6 +84,7 @@ impl Lifecycle<'_> {
         {
             doris.forget_names(lane);
         }
+
         self.dispatcher.outputs_mut().set_gate(index, gate, &table);
         self.dispatcher.watch_kept_keys(no);
         Ok(())
@@ -107,6 +111,7 @@ impl Lifecycle<'_> {
         if here == there {
             return Ok(new.loads == 0 && old.loads == 0);
         }
+
         for index in [self.index_of(no)?, self.index_of(feed)?] {
             if let Some(target) = self.dispatcher.outputs_mut().target_mut(index) {
                 target.has_just_finished_snapshot = true;
@@ -132,6 +137,7 @@ impl Lifecycle<'_> {
             {
                 self.apply(TableEvent::Filled(no))?;
             }
+
             let is_draining =
                 self.dispatcher.topology().destination(no).is_ok_and(|d| d.state == DestinationState::Draining);
             let has_ended = |feed| {
@@ -151,13 +157,16 @@ impl Lifecycle<'_> {
         self.background.is_due = false;
         self.begin_descriptions(now)?;
         self.begin_creations()?;
+
         // The permission lasts only until each rebuild has begun, or its table was refused or dropped.
         if self.inherited.may_skip_binlog && !self.dispatcher.topology().awaits_rebuilds() {
             self.store.clear_metadata(MetadataKey::Rebuild)?;
             self.inherited.may_skip_binlog = false;
         }
+
         self.background.begin_removals(self.dispatcher.topology(), self.preparer, self.store);
         self.background.markers.begin(self.sink, self.store)?;
+
         let waits = |no| self.background.markers.holds(no);
         let topology = self.dispatcher.topology();
         let has_turn = |no| {
@@ -178,6 +187,7 @@ impl Lifecycle<'_> {
                     && topology.shards_of(name).all(is_quiet)
             })
         };
+
         let due = self.background.steps.due(now, |no| self.rests(no, settled) && !waits(no) && has_turn(no));
         for no in due {
             let work = self.work(no)?;
@@ -192,6 +202,7 @@ impl Lifecycle<'_> {
                 .freshness()
                 .filter(|_| empties(destination))
                 .map(|table| table.reset(&destination.name.to_string()));
+
             self.background.steps.spawn(no, async move {
                 if let Some(stored) = stored {
                     stored.await.map_err(|e| e.to_string())?;
@@ -200,6 +211,7 @@ impl Lifecycle<'_> {
                 if let Some(outcome) = super::claims::forbidden(&preparer, &source, &work).await? {
                     return Ok(outcome.into());
                 }
+
                 if let Some(reset) = reset {
                     reset.await?;
                 }
@@ -211,6 +223,7 @@ impl Lifecycle<'_> {
                 {
                     names.annotate(&mut work.layout, all.get(&source));
                 }
+
                 work.execute(&hooks).await
             });
         }
@@ -226,16 +239,19 @@ impl Lifecycle<'_> {
         let Writer::Doris { plan, .. } = &target.writer else { return Ok(None) };
         let Some(client) = &self.preparer.client else { return Ok(None) };
         let Some(change) = destination.altering() else { return Ok(None) };
+
         let (table, mut notes) = self.stored(topology.source_of(no)?)?;
         notes.supersede(table.excluded_names());
         let continues = destination.mode == TableMode::Append
             && destination.rebuild.is_none()
             && !change.steps.contains(&Step::Reset);
+
         let outputs = self.dispatcher.outputs();
         let source = name(&table.schema);
         let sink = (&*destination.name.database, &*destination.name.table);
         let mut layout = self.preparer.config.layout(source, sink, self.preparer.case);
         layout.partition = target.mapping.partition_by();
+
         Ok(Some((
             StepJob {
                 is_overdue: self.background.steps.last_failure(no).is_some()
@@ -295,6 +311,7 @@ impl Lifecycle<'_> {
             }
             other => other,
         };
+
         match result {
             Ok(Outcome::JobStarted { job, reason }) => {
                 self.apply(TableEvent::StepEnded(no, Outcome::JobStarted { job, reason: reason.clone() }))?;
