@@ -144,7 +144,7 @@ impl TablePreparer {
                 && renewal
                     .filter(|renewal| !renewal.notes.expects_key(unix_seconds()))
                     .and_then(|renewal| renewal.detached(sink))
-                    .is_some_and(|t| t.mode == TableMode::Append)
+                    .is_some_and(|t| t.mode.is_history())
         };
         let routes = targets_of(&self.config, &table.schema, self.case, is_history);
 
@@ -156,7 +156,7 @@ impl TablePreparer {
 
         let mut notes = renewal.map(DetachedTable::next_notes).unwrap_or_default();
         notes.has_late_key = routes.iter().any(|(sink, mode)| {
-            *mode == TableMode::Append && prefers_upsert(&self.config, self.case, &table.schema, sink.parts())
+            mode.is_history() && prefers_upsert(&self.config, self.case, &table.schema, sink.parts())
         });
         let (before, has_gap) = renewal.map_or((&[][..], false), |renewal| (&*renewal.columns, renewal.has_gap));
         protection::reload(&self.config, self.case, before, &table.schema, ancestry, has_gap, &mut notes);
@@ -239,7 +239,7 @@ impl TablePreparer {
     ) -> Result<TableNotes, PrepareError> {
         let Some(client) = &self.client else { return Ok(notes) };
         let is_merged = |route: &QualifiedName| table.shard((&route.database, &route.table)).is_some();
-        for (route, _) in routes.iter().filter(|(route, mode)| *mode == TableMode::Upsert && !is_merged(route)) {
+        for (route, _) in routes.iter().filter(|(route, mode)| mode.replaces_by_key() && !is_merged(route)) {
             let sink = (&*route.database, &*route.table);
             let is_new = renewal.is_none_or(|renewal| !renewal.owns(route));
 

@@ -13,7 +13,7 @@ use tokio::time::Instant;
 
 use crate::checkpoint::exposure::Exposure;
 use crate::checkpoint::{DynStore, MetadataKey, StoreError};
-use crate::delivery::TableMode;
+use crate::delivery::sink_mode;
 use crate::error::chain;
 use crate::schema::hidden::has_column_name;
 use crate::schema::ident::QualifiedName;
@@ -57,7 +57,7 @@ async fn search(
 ) -> Result<Vec<(String, String)>, SinkError> {
     let Exposure { sink, shard, up_to, .. } = &exposure.clone();
     let (database, target) = sink.parts();
-    let mode = if exposure.mode == TableMode::Upsert { Mode::Upsert } else { Mode::Append };
+    let mode = sink_mode(exposure.mode);
     let mut found = Vec::from_iter(search_errors(client, exposure).await?);
 
     for table in client.tables(database, &dated_prefix(target)).await?.iter().map(String::as_str).chain([target]) {
@@ -75,9 +75,9 @@ async fn search(
                 result => result?,
             };
 
-            let fix = match (rows.shard, mode) {
-                (Some(_), Mode::Append) => format!("DELETE FROM {}", rows.up_to(Some(*up_to)).sql()),
-                (Some(_), _) if is_gone => format!("DELETE FROM {}", rows.sql()),
+            let fix = match rows.shard {
+                Some(_) if exposure.mode.is_history() => format!("DELETE FROM {}", rows.up_to(Some(*up_to)).sql()),
+                Some(_) if is_gone => format!("DELETE FROM {}", rows.sql()),
                 _ if column.key && is_old => format!("DROP TABLE {name} FORCE"),
                 _ => format!("ALTER TABLE {name} DROP COLUMN {}", quote_name(&column.name)),
             };
@@ -198,7 +198,7 @@ impl ClearTextSearch {
 async fn unknown_shards(client: &DorisClient, exposure: &mut Exposure) -> Result<Vec<Exposure>, SinkError> {
     let Some(known) = &exposure.known_shards else { return Ok(Vec::new()) };
     let table = exposure.sink.parts();
-    let rows = RowSet::new(table, crate::delivery::sink_mode(exposure.mode), None).up_to(Some(exposure.up_to));
+    let rows = RowSet::new(table, sink_mode(exposure.mode), None).up_to(Some(exposure.up_to));
 
     let exists = client.describe_table(table.0, table.1).await?.is_some();
     let mut shards = if exists { client.shards_of(rows).await? } else { Vec::new() };

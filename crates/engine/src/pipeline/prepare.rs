@@ -169,7 +169,7 @@ pub(crate) async fn prepare_targets(
                 let notes = all_notes.entry(source).or_default();
                 notes.adopt_key(planned.sink, further_keys);
                 let greatest = use_table(config, client, target, rows).await?;
-                if rows == Rows::Keep && target.mode == TableMode::Upsert {
+                if rows == Rows::Keep && target.mode.mirrors_source() {
                     notes.keep_rows(greatest.unwrap_or_default());
                 }
                 floor = floor.max(greatest.map_or(0, era_above));

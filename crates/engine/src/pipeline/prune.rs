@@ -7,7 +7,6 @@ use std::sync::Arc;
 use crate::checkpoint::{DetachedTable, DynStore, StoreError, TableWrite};
 use crate::config::Config;
 use crate::config::NameCase;
-use crate::delivery::TableMode;
 use crate::pipeline::claims::routes;
 use crate::schema::ident::QualifiedName;
 use crate::sink::doris::claims::Ledger;
@@ -74,7 +73,7 @@ impl Pruner {
             let name = QualifiedName::new(&table.database, &table.table);
             if topology.source(&name).is_err() && store.renewal(&table.database, &table.table)?.as_ref() == Some(&table)
             {
-                let targets = table.detached.iter().filter(|target| target.mode == TableMode::Append);
+                let targets = table.detached.iter().filter(|target| target.mode.is_history());
                 appended.extend(targets.map(|target| QualifiedName::new(&target.sink.database, &target.sink.table)));
                 names.push(name);
             }

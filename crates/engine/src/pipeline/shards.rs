@@ -12,6 +12,7 @@ use millstream_doris_sink::{DorisClient, Mode, SinkError, TargetTable};
 
 use crate::checkpoint::{TableNotes, era_of};
 use crate::config::Config;
+use crate::delivery::ModeQuestions as _;
 use crate::error::{RunError, chain};
 use crate::planner::merged::MergedTable;
 use crate::planner::{Rows, TableSpec, shard_rows};
@@ -172,7 +173,7 @@ async fn existing_rows(
                 sweep(client, rows, permit_to_truncate()?).await.map_err(failed)?;
             }
             Rows::Keep => {
-                if plan.mode == Mode::Upsert {
+                if plan.mode.mirrors_source() {
                     notes.entry(QualifiedName::of(&spec.schema)).or_default().keep_rows(greatest);
                 }
                 tracing::warn!(

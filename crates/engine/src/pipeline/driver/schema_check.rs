@@ -5,7 +5,7 @@ use millstream_doris_sink::client::NameSum;
 use millstream_doris_sink::table::ExistingTable;
 
 use crate::checkpoint::{DynStore, MetadataKey};
-use crate::delivery::{TableMode, TargetNo};
+use crate::delivery::TargetNo;
 use crate::dispatch::Dispatcher;
 use crate::error::RunError;
 use crate::pipeline::driver::Driver;
@@ -119,7 +119,7 @@ fn note_held(
 ) -> Result<(), RunError> {
     let is_held = commits == Commits::Held;
     let before: BTreeSet<TargetNo> = store.metadata(MetadataKey::HeldCommits)?.unwrap_or_default();
-    let own = dispatcher.targets().filter(|it| it.mode == TableMode::Upsert && TableRole::Target(it.lane()) == table);
+    let own = dispatcher.targets().filter(|it| it.mode.mirrors_source() && TableRole::Target(it.lane()) == table);
     let own = own.map(|it| it.no).filter(|no| !is_held || dispatcher.delivery().has_uncommitted(*no)).collect();
     let now = if is_held { &before | &own } else { before.difference(&own).copied().collect() };
 

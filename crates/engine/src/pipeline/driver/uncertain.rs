@@ -7,7 +7,7 @@ use millstream_doris_sink::txn::TxnStatus;
 use millstream_doris_sink::{DorisClient, Label, SinkError};
 
 use crate::checkpoint::resume::Stop;
-use crate::delivery::{LoadRecord, TableMode, TargetState, sink_mode};
+use crate::delivery::{LoadRecord, TargetState, sink_mode};
 use crate::pipeline::clock::unix_seconds;
 use crate::reason::StopReason;
 use crate::sink::doris::unanswered::request_lifetime;
@@ -156,7 +156,7 @@ async fn settle(
         statuses.push(status);
     }
 
-    if destination.mode == TableMode::Upsert {
+    if destination.mode.may_replay_loads() {
         // Advance past the visible loads, except for a shard: its merged table's load may have been resent under the
         // same label without this shard's rows.
         let visible = statuses.iter().take_while(|status| **status == TxnStatus::Visible).count();

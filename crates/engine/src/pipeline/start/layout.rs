@@ -18,7 +18,7 @@ use super::{reshape, saved, swaps};
 use crate::checkpoint::{DynStore, MetadataKey, StoredState, StoredTarget, TableWrite, restarted};
 use crate::config::on_existing::ExistingRows;
 use crate::config::{Config, Sink};
-use crate::delivery::{TableMode, TargetNo, TargetState};
+use crate::delivery::{TargetNo, TargetState};
 use crate::error::RunError;
 use crate::pipeline::RunOptions;
 use crate::pipeline::claims::{StartClaims, StartRoute, routes};
@@ -239,7 +239,7 @@ impl Layout {
             let Some(state) = self.recovered.get_mut(&target.target) else { continue };
             let more = found.more.contains(&target.target);
             state.may_hold_more |=
-                more || target.mode == TableMode::Upsert && found.postponed.contains_key(&target.target);
+                more || target.mode.may_replay_loads() && found.postponed.contains_key(&target.target);
             // Replayed partial updates may refer to rows that are deleted by now. Only a new snapshot has their missing columns.
             let lacks =
                 more && *partial_row_images && !plan.tables.iter().any(|t| t.is_whole() && t.is_source_of(target));

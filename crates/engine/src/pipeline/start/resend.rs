@@ -13,7 +13,7 @@ use tokio::sync::Notify;
 use tokio::time::timeout;
 
 use crate::checkpoint::{PendingChanges, StoredState, StoredTarget};
-use crate::delivery::{EpochRecord, LoadId, LoadRecord, TableMode, TargetNo, saved_in_order};
+use crate::delivery::{EpochRecord, LoadId, LoadRecord, TargetNo, saved_in_order};
 use crate::error::RunError;
 use crate::pipeline::start::executor::Executor;
 use crate::pipeline::start::saved::{loaded_rows, parse_label};
@@ -154,7 +154,7 @@ impl Resender<'_> {
         let abandoned = progress.into_inner().abandoned;
         for load in &mut resent.loads {
             if abandoned.get(&load.id.target).is_some_and(|first| load.id >= *first) {
-                load.txn = if load.mode == TableMode::Append { REJECTED } else { ABANDONED };
+                load.txn = if load.mode.may_replay_loads() { ABANDONED } else { REJECTED };
             }
         }
         Ok(resent)
@@ -245,10 +245,10 @@ impl Resender<'_> {
     /// Only a load for an upsert target may time out, since sending its rows twice is harmless. In an append target,
     /// a request that is still in flight could cause duplicates.
     fn patience(&self, load: &LoadRecord) -> Result<Duration, RunError> {
-        Ok(match load.mode {
-            TableMode::Upsert => PATIENCE.saturating_add(Duration::from_secs(self.load_log.size(&load.label)? >> 20)),
-            TableMode::Append => Duration::MAX,
-        })
+        if !load.mode.may_replay_loads() {
+            return Ok(Duration::MAX);
+        }
+        Ok(PATIENCE.saturating_add(Duration::from_secs(self.load_log.size(&load.label)? >> 20)))
     }
 
     /// Prepares to resend a load under its label, unless it is already committed.

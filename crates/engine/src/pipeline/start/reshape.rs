@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::executor::Executor;
 use crate::checkpoint::{Altering, DetachedTable, DynStore, Quarantine, Step, Sweep, TableNotes, first_number};
 use crate::config::{Config, NameCase};
-use crate::delivery::{TableMode, TargetNo, TargetState};
+use crate::delivery::{TargetNo, TargetState};
 use crate::error::RunError;
 use crate::key::KeyRange;
 use crate::pipeline::clock::unix_seconds;
@@ -168,8 +168,7 @@ pub(super) fn end_histories(
         renewal.notes.unmasked.extend(renewal.targets.iter().cloned());
     }
 
-    for target in
-        renewal.detached.iter_mut().filter(|t| (is_unmasked || t.mode == TableMode::Append) && t.quarantine.is_none())
+    for target in renewal.detached.iter_mut().filter(|t| (is_unmasked || t.mode.is_history()) && t.quarantine.is_none())
     {
         let what =
             if is_unmasked { "would get a hidden column in clear text since" } else { "has a history from before" };

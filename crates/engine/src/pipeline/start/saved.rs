@@ -9,7 +9,7 @@ use millstream_doris_sink::txn::TxnStatus;
 use millstream_doris_sink::{Label, SinkError};
 
 use crate::checkpoint::{DynStore, PendingChanges, StoredState, StoredTarget};
-use crate::delivery::{LoadRecord, SavedFact, TableMode, plan_saved, saved_in_order};
+use crate::delivery::{LoadRecord, SavedFact, plan_saved, saved_in_order};
 use crate::error::RunError;
 use crate::reason::StopReason;
 use crate::schema::ident::QualifiedName;
@@ -22,7 +22,7 @@ const AT_ONCE: usize = 32;
 /// The rows that show whether a history has a load. `None` for an upsert target, whose rows may be overwritten.
 pub(super) fn loaded_rows(target: &StoredTarget, pending: &PendingChanges, load: &LoadRecord) -> Option<LoadedRows> {
     let shard = pending.shard(target).map(str::to_owned);
-    (load.mode == TableMode::Append).then(|| LoadedRows::new(shard, load.seq))
+    load.mode.is_history().then(|| LoadedRows::new(shard, load.seq))
 }
 
 pub(super) fn parse_label(load: &LoadRecord) -> Result<Label, RunError> {
@@ -60,7 +60,7 @@ pub(super) async fn examine(
 
         // The rows of a history are better evidence than the order of its loads.
         for load in loads.iter().filter(|load| plan.committed.contains(load.label.as_str())) {
-            if load.mode == TableMode::Upsert || facts.get(&load.label) == Some(&SavedFact::Committed) {
+            if load.mode.mirrors_source() || facts.get(&load.label) == Some(&SavedFact::Committed) {
                 committed.insert(load.label.clone());
             }
         }

@@ -8,7 +8,7 @@ use millstream_doris_sink::{DorisClient, SinkError};
 use tokio::time::Instant;
 
 use crate::checkpoint::{MetadataKey, Request};
-use crate::delivery::{TableMode, TargetNo, sink_mode};
+use crate::delivery::{TargetNo, sink_mode};
 use crate::error::{RunError, chain};
 use crate::pipeline::driver::lifecycle::Lifecycle;
 use crate::pipeline::prepare::changed_in_doris;
@@ -55,7 +55,7 @@ fn consequence(run: &Lifecycle<'_>, no: TargetNo, answer: &Answer) -> Result<Opt
     Ok(match changed_in_doris(&planned, target.loads_into(), answer.table.as_ref())? {
         Some(text) => failed(StopReason::TargetChanged, text, FailureScope::Rejection),
         None if !answer.has_unknown_rows => None,
-        None if *mode == TableMode::Append => {
+        None if !mode.may_replay_loads() => {
             let text = format!(
                 "{name} contains changes that are newer than the checkpoint, and continuing would duplicate them. \
                  The state directory was an old copy"

@@ -3,7 +3,6 @@
 use super::Lifecycle;
 use crate::checkpoint::parking::Departed;
 use crate::checkpoint::{DetachedTable, GapCause, TableNotes};
-use crate::delivery::TableMode;
 use crate::error::RunError;
 use crate::pipeline::add_table::TablePreparer;
 use crate::pipeline::gone::{Departure, Fate};
@@ -104,7 +103,7 @@ fn pass_on(
     };
     histories.retain(|it| {
         gap(&it.sink).is_some()
-            && it.mode == TableMode::Append
+            && it.mode.is_history()
             && config.routes.shard_of(new.parts(), it.sink.parts(), *case).is_some()
     });
 

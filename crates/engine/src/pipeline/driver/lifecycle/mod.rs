@@ -25,7 +25,7 @@ use super::deliver::CommitState;
 use super::report::Reporter;
 use crate::checkpoint::{DynStore, MetadataKey, TableNotes, TableWrite};
 use crate::config::SnapshotMode;
-use crate::delivery::{TableMode, TargetNo, TargetState};
+use crate::delivery::{TargetNo, TargetState};
 use crate::dispatch::{CursorId, Detached, Dispatcher, Role};
 use crate::error::RunError;
 use crate::failpoint::Hooks;
@@ -261,7 +261,7 @@ impl Lifecycle<'_> {
             let mut target = self.output(no, &table, state)?;
             let Inherited { paces, partial_row_images, partial_updates, .. } = &mut *self.inherited;
             let gets_parts = *partial_row_images || partial_updates.contains(&no);
-            target.partial_updates = gets_parts && target.mode == TableMode::Upsert && target.staging.is_none();
+            target.partial_updates = gets_parts && target.mode.replaces_by_key() && target.staging.is_none();
             target.throttle = paces.remove(&no).unwrap_or(target.throttle);
             if target.last.done.is_empty() {
                 self.verifier.read_again(&name.to_string(), &target);

@@ -121,9 +121,7 @@ impl Lifecycle<'_> {
                 state: plan.state(target.mode, now),
                 reread: plan.read != Read::No,
                 fits: plan.fits,
-                gains_key: target.mode == TableMode::Append
-                    && plan.read == Read::Rebuild
-                    && before.schema.key.is_empty(),
+                gains_key: target.mode.is_history() && plan.read == Read::Rebuild && before.schema.key.is_empty(),
                 steps: plan.steps,
                 sweep: None,
             };
@@ -255,7 +253,7 @@ impl Lifecycle<'_> {
             .target_indexes(index)
             .into_iter()
             .filter_map(|index| Some(self.dispatcher.target(index)?.mode));
-        if schema.key.is_empty() && modes.any(|mode| mode == TableMode::Upsert) {
+        if schema.key.is_empty() && modes.any(TableMode::replaces_by_key) {
             return Err("it has no key any more".to_owned());
         }
         notes.has_late_key &= !schema.key.is_empty();
@@ -398,7 +396,7 @@ fn plan_target(
     };
     let mut plan = change.plan(&standing, notes)?;
 
-    if target.mode == TableMode::Append
+    if target.mode.is_history()
         && change.before.key.is_empty()
         && prefers_upsert(&preparer.config, preparer.case, &table.schema, (&target.database, &target.visible))
     {

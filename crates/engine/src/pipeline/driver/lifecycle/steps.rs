@@ -6,7 +6,7 @@ use super::Lifecycle;
 use super::background::Finished;
 use super::creations::members;
 use crate::checkpoint::{MetadataKey, Step};
-use crate::delivery::{TableMode, TargetNo};
+use crate::delivery::TargetNo;
 use crate::dispatch::CursorId;
 use crate::error::RunError;
 use crate::merge::KeyRange;
@@ -242,9 +242,8 @@ impl Lifecycle<'_> {
 
         let (table, mut notes) = self.stored(topology.source_of(no)?)?;
         notes.supersede(table.excluded_names());
-        let continues = destination.mode == TableMode::Append
-            && destination.rebuild.is_none()
-            && !change.steps.contains(&Step::Reset);
+        let continues =
+            destination.mode.is_history() && destination.rebuild.is_none() && !change.steps.contains(&Step::Reset);
 
         let outputs = self.dispatcher.outputs();
         let source = name(&table.schema);
