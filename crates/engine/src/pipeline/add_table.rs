@@ -116,9 +116,9 @@ impl TablePreparer {
         let empties = request.starts_over();
 
         let mut connection = self.connection().await?;
-        let (before, _) = self.look(&mut connection, key).await?;
+        let (before, _) = self.read_table(&mut connection, key).await?;
         let fence = reader::high_watermark(&mut connection).await?;
-        let (table, collations) = self.look(&mut connection, key).await?;
+        let (table, collations) = self.read_table(&mut connection, key).await?;
         if before != table {
             return Err(PrepareError::Later("the table changed while its schema was being read".to_owned()));
         }
@@ -270,7 +270,7 @@ impl TablePreparer {
         facts.key_collations.clone_from(&question.key_collations);
 
         for name in &question.definitions {
-            let found = match self.look(&mut connection, name).await {
+            let found = match self.read_table(&mut connection, name).await {
                 Ok((table, _)) if table.engine_problem(&self.config, self.case).is_none() => {
                     let CatalogTable { schema, index, defaults, whole, .. } = table;
                     let log_end = reader::high_watermark(&mut connection).await?;
@@ -441,7 +441,7 @@ impl TablePreparer {
         }
     }
 
-    async fn look(
+    async fn read_table(
         &self,
         connection: &mut Connection,
         key: &QualifiedName,

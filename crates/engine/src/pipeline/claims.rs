@@ -48,7 +48,7 @@ impl NewClaims {
         ledger: &Arc<Ledger>,
         wanted: Vec<Wanted>,
     ) -> Result<Self, RunError> {
-        remember(store, &wanted)?;
+        store_databases(store, &wanted)?;
         Ok(Self { ledger: Arc::clone(ledger), wanted })
     }
 
@@ -65,7 +65,7 @@ impl NewClaims {
 
 /// Saves the names of the databases in which claims are about to be written, so that a later start can find and release
 /// these claims. Returns all saved names.
-fn remember(store: &mut DynStore<'_>, wanted: &[Wanted]) -> Result<BTreeSet<String>, RunError> {
+fn store_databases(store: &mut DynStore<'_>, wanted: &[Wanted]) -> Result<BTreeSet<String>, RunError> {
     let mut databases: BTreeSet<String> = store.metadata(MetadataKey::ClaimDatabases)?.unwrap_or_default();
     let before = databases.len();
     databases.extend(wanted.iter().map(|wanted| wanted.sink.database.to_string()));
@@ -124,7 +124,7 @@ impl StartClaims {
         };
         let wanted: Vec<Wanted> = routes.into_iter().map(wants).collect();
 
-        let databases = remember(store, &wanted)?;
+        let databases = store_databases(store, &wanted)?;
         let unstored = wanted.iter().filter(|wanted| wanted.history == History::New).map(Wanted::slot).collect();
 
         let (new, loaded): (Vec<_>, Vec<_>) =
@@ -176,7 +176,7 @@ impl StartClaims {
     }
 
     /// Retires the predecessor pipelines, and claims the targets that they owned.
-    async fn succeed(&mut self, predecessors: BTreeSet<u64>) -> Result<(), RunError> {
+    async fn retire_predecessors(&mut self, predecessors: BTreeSet<u64>) -> Result<(), RunError> {
         for pipeline in predecessors {
             tracing::info!(
                 id = format!("{pipeline:016x}"),
@@ -214,7 +214,7 @@ impl StartClaims {
                 if !config.accepts_existing_rows() {
                     prepare().await?;
                 }
-                self.succeed(predecessors).await?;
+                self.retire_predecessors(predecessors).await?;
             }
             prepare().await
         };

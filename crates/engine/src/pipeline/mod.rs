@@ -155,12 +155,12 @@ fn run_boxed<'r>(
     Box::pin(supervise(Box::pin(async move {
         let terminal = std::io::stderr().is_terminal();
         match (store, config.remote_state()) {
-            (Some(store), _) => watched(config, options, store, request, terminal).await,
+            (Some(store), _) => run_with_store(config, options, store, request, terminal).await,
             (None, Some(remote)) => {
                 Box::pin(shared::run(&mut config.clone(), remote, options, request, terminal)).await
             }
             (None, None) => {
-                watched(config, options, &mut Store::new(open_state(config).await?), request, terminal).await
+                run_with_store(config, options, &mut Store::new(open_state(config).await?), request, terminal).await
             }
         }
     })))
@@ -192,7 +192,7 @@ pub(crate) async fn check_and_run(
         ready::wait(config, &mut store, &session.board, limit, stop.clone()).await?;
         attempts(config, options, &mut store, &mut session, stop).await
     };
-    let ended = beside(config, Box::pin(work), observer, request, sender, terminal).await;
+    let ended = with_progress_and_stop(config, Box::pin(work), observer, request, sender, terminal).await;
     drop(session);
 
     match &ended {
@@ -219,7 +219,7 @@ pub async fn run_over<B: Backend>(config: &Config, options: &RunOptions, state: 
     run_boxed(config, options, Some(&mut store), Signals::listen()?.into_request()).await
 }
 
-async fn watched(
+async fn run_with_store(
     config: &Config,
     options: &RunOptions,
     store: &mut DynStore<'_>,
@@ -233,12 +233,19 @@ async fn watched(
     let mut session = RunContext::open(config);
     let observer = session.control.observer().clone();
     let (sender, stop) = watch::channel(false);
-    beside(config, Box::pin(attempts(config, options, store, &mut session, stop)), observer, request, sender, terminal)
-        .await
+    with_progress_and_stop(
+        config,
+        Box::pin(attempts(config, options, store, &mut session, stop)),
+        observer,
+        request,
+        sender,
+        terminal,
+    )
+    .await
 }
 
 /// Runs `work` while reporting its progress and enforcing the stop timeout.
-async fn beside(
+async fn with_progress_and_stop(
     config: &Config,
     work: impl Future<Output = Result<Report, RunError>>,
     observer: control::Observer,
@@ -250,7 +257,7 @@ async fn beside(
         // A busy main loop must not starve the other futures.
         biased;
         error = signals::overdue(request, stop, observer.board(), config.operation().shutdown_timeout) => Err(error),
-        never = progress::tell(observer.clone(), terminal) => match never {},
+        never = progress::report(observer.clone(), terminal) => match never {},
         ended = work => ended,
     }
 }

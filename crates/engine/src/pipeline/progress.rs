@@ -30,7 +30,7 @@ const fn every(phase: Phase) -> Duration {
 
 /// Reports progress. Runs in the main loop's task, so that the board can detect a stalled loop. `terminal` allows a progress line on
 /// standard error.
-pub(super) async fn tell(observer: Observer, terminal: bool) -> Infallible {
+pub(super) async fn report(observer: Observer, terminal: bool) -> Infallible {
     let board = observer.board();
     let bar = terminal.then(|| {
         let style =
@@ -42,7 +42,7 @@ pub(super) async fn tell(observer: Observer, terminal: bool) -> Infallible {
     let bar = bar.filter(|bar| !bar.is_hidden());
 
     let mut phase = Phase::Starting;
-    let mut told = Instant::now();
+    let mut reported = Instant::now();
     let mut probed = Instant::now();
     let mut is_quiet = false;
     loop {
@@ -58,17 +58,17 @@ pub(super) async fn tell(observer: Observer, terminal: bool) -> Infallible {
         }
 
         if let Some(bar) = &bar {
-            if told.elapsed() >= REFRESH {
-                told = Instant::now();
+            if reported.elapsed() >= REFRESH {
+                reported = Instant::now();
                 drop(observer.request_refresh());
             }
             bar.set_message(one_line(&board.overview().progress_line(Time::now())).into_owned());
             bar.tick();
         } else if summary.state != phase {
             phase = summary.state;
-            told = Instant::now();
-        } else if told.elapsed() >= every(phase) {
-            told = Instant::now();
+            reported = Instant::now();
+        } else if reported.elapsed() >= every(phase) {
+            reported = Instant::now();
             match (phase, &summary.snapshot) {
                 (Phase::Starting | Phase::Stopping, _) => tracing::info!("{}", summary.headline()),
                 (Phase::Running, Some(progress)) if !summary.paused.is_any() => {

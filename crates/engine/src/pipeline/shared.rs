@@ -13,7 +13,7 @@ use crate::error::RunError;
 use crate::metrics::Report;
 use crate::pipeline::session::RunContext;
 use crate::pipeline::signals::StopRequest;
-use crate::pipeline::{RunOptions, attempts, beside, ending, ready};
+use crate::pipeline::{RunOptions, attempts, ending, ready, with_progress_and_stop};
 use crate::reason::StopReason;
 use crate::standby::{DirectoryLock, Member, blocking};
 use crate::status::Side;
@@ -43,7 +43,7 @@ pub(super) async fn run(
     let (sender, stop) = watch::channel(false);
 
     let mut run = Run { config, options, session, member, stop, lease: None };
-    let ended = beside(config, Box::pin(run.terms()), observer, request, sender, terminal).await;
+    let ended = with_progress_and_stop(config, Box::pin(run.terms()), observer, request, sender, terminal).await;
 
     if let Some(lease) = run.lease {
         tokio::time::timeout(RELEASE_TIMEOUT, blocking(move || lease.release())).await.ok();
@@ -93,7 +93,7 @@ impl Run<'_> {
     async fn work(&mut self, lease: &Lease) -> Option<Result<Report, RunError>> {
         let Self { config, options, session, member, stop, .. } = self;
         let mut store = Store::new(lease.clone());
-        let moved_in = move_in(member.seat(), &mut store);
+        let moved_in = forget_stale_verify_files(member.seat(), &mut store);
 
         let work = async {
             moved_in?;
@@ -111,7 +111,7 @@ impl Run<'_> {
 }
 
 /// Deletes the local files of `verify`, which are stale unless the pipeline last ran in this directory.
-fn move_in(seat: &DirectoryLock, store: &mut Store<Lease>) -> Result<(), RunError> {
+fn forget_stale_verify_files(seat: &DirectoryLock, store: &mut Store<Lease>) -> Result<(), RunError> {
     let was_here = store
         .metadata::<String>(MetadataKey::Worker)?
         .map_or_else(|| FileBackend::exists(&seat.dir), |id| seat.was_of(&id));

@@ -83,7 +83,7 @@ impl Driver<'_> {
     }
 
     /// Returns an `AllCommitted` token if the stream is paused and all changes before the pause are committed in Doris.
-    fn settled(&self) -> Option<AllCommitted> {
+    fn all_committed(&self) -> Option<AllCommitted> {
         let Self { dispatcher, sink, .. } = self;
         AllCommitted::when(
             self.pausing
@@ -96,7 +96,7 @@ impl Driver<'_> {
 
     /// Applies pending table changes once the stream is paused and its loads are committed. Also starts background work
     /// that is due.
-    pub(super) async fn make_changes(&mut self) -> Result<(), RunError> {
+    pub(super) async fn change_tables(&mut self) -> Result<(), RunError> {
         if self.dispatcher.statement_awaits_commits() {
             self.dispatcher.drain_encoders()?;
         }
@@ -105,7 +105,7 @@ impl Driver<'_> {
         }
 
         let may_change = !self.dispatcher.topology().is_altering_atomic() && self.dispatcher.is_ready_for_held();
-        let proof = self.settled().or_else(|| {
+        let proof = self.all_committed().or_else(|| {
             AllCommitted::when(
                 self.pausing
                     && (self.dispatcher.holds_only_committed()
@@ -115,7 +115,7 @@ impl Driver<'_> {
         });
         if may_change && let Some(proof) = proof {
             if self.dispatcher.statement_awaits_commits() {
-                self.apply_held(CursorId::Main, proof).await?;
+                self.apply_pending_statement(CursorId::Main, proof).await?;
             } else {
                 self.lifecycle().barrier(proof)?;
                 self.background.last_barrier = Some(Instant::now());
@@ -134,21 +134,25 @@ impl Driver<'_> {
         }
 
         if self.background.is_due {
-            let settled = self.settled();
-            self.lifecycle().begin_work(settled)?;
+            let all_committed = self.all_committed();
+            self.lifecycle().begin_work(all_committed)?;
         }
         Ok(())
     }
 
     /// Applies a cursor's pending statement, and moves past it. Its transaction may contain further events.
-    pub(super) async fn apply_held(&mut self, cursor: CursorId, proof: AllCommitted) -> Result<(), RunError> {
+    pub(super) async fn apply_pending_statement(
+        &mut self,
+        cursor: CursorId,
+        proof: AllCommitted,
+    ) -> Result<(), RunError> {
         let Some(held) = self.lifecycle().on_cursor(cursor, |run| run.dispatcher.take_statement()) else {
             return Ok(());
         };
         if !held.tables.is_empty() {
-            self.at(Point::BeforeSchemaChange).await?;
+            self.failpoint(Point::BeforeSchemaChange).await?;
             self.lifecycle().on_cursor(cursor, |run| run.apply_statement(&held, proof))?;
-            self.at(Point::AfterSchemaChange).await?;
+            self.failpoint(Point::AfterSchemaChange).await?;
         }
         self.lifecycle().on_cursor(cursor, |run| run.dispatcher.finish_statement(held))
     }
@@ -170,8 +174,8 @@ impl Driver<'_> {
         }
 
         self.background.is_due = true;
-        let settled = self.settled();
-        self.lifecycle().finish_rebuilds(settled)?;
+        let all_committed = self.all_committed();
+        self.lifecycle().finish_rebuilds(all_committed)?;
         self.advance_tasks(now)?;
         self.pausing |= !self.shutdown.has_begun() && self.dispatcher.topology().is_altering_atomic();
         Ok(())

@@ -117,7 +117,7 @@ impl Driver<'_> {
                 self.lifecycle().apply(TableEvent::Blocked(no))?;
             }
             if others && self.dispatcher.target_by_number(no).is_some_and(|t| lanes.insert(t.lane())) {
-                self.go_on_without(no)?;
+                self.postpone_stuck_target(no)?;
             }
         }
         Ok(())
@@ -182,7 +182,7 @@ impl Driver<'_> {
     }
 
     /// Lets the epoch commit without a stuck target, and moves its loads to disk, also those of an open transaction.
-    fn go_on_without(&mut self, no: TargetNo) -> Result<(), RunError> {
+    fn postpone_stuck_target(&mut self, no: TargetNo) -> Result<(), RunError> {
         let Some(index) = self.dispatcher.find_target(no) else { return Ok(()) };
 
         // The target may already have been postponed while it was only slow.

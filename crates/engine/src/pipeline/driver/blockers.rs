@@ -89,7 +89,7 @@ impl Blocking {
             }
         }
 
-        let hoarder = largest(|rows| rows.memory).filter(|_| all.memory > max_bytes / 2).map(|(_, table)| table);
+        let largest_table = largest(|rows| rows.memory).filter(|_| all.memory > max_bytes / 2).map(|(_, table)| table);
         let held = statement_blockers(run, ending, CursorId::Main);
         let past = statement_blockers(run, ending, CursorId::CatchUp);
         let (main, cause) = if held.is_empty() && !ending {
@@ -103,9 +103,9 @@ impl Blocking {
             let topology = run.dispatcher.topology();
             !run.sink.doris().is_some_and(|doris| doris.is_unreachable())
                 && (topology.has_pending()
-                    || run.dispatcher.tables().any(|(table, _)| !main.contains(&table) && hoarder != Some(table)))
+                    || run.dispatcher.tables().any(|(table, _)| !main.contains(&table) && largest_table != Some(table)))
         };
-        let is_blocked = (hoarder.is_some() || !main.is_empty()) && helps();
+        let is_blocked = (largest_table.is_some() || !main.is_empty()) && helps();
 
         let [main_budget, past_budget] = &mut self.budgets;
         let main_is_overdue = main_budget.is_exceeded(is_blocked, now);
@@ -117,7 +117,7 @@ impl Blocking {
         if past_is_overdue && !past.is_empty() {
             run.park(&past, Some(UNCOMMITTED))?;
         }
-        if main_is_overdue && let Some(table) = hoarder {
+        if main_is_overdue && let Some(table) = largest_table {
             discard(run, catch_up, table, "its waiting rows filled the memory", now)?;
         }
         Ok(())

@@ -111,14 +111,14 @@ impl Driver<'_> {
             return Ok(());
         }
 
-        let (at_boundary, has_room) = self.verifier_may();
+        let (at_boundary, has_room) = self.verifier_conditions();
         let at_boundary = at_boundary && !self.reporter.paused().stream;
         let Self { dispatcher, sink, collations, verifier, cascades, .. } = self;
         let stream = &mut Stream { dispatcher, sink, collations, at_boundary, has_room };
         let (has_ended, repaired) = verifier.serve_rounds(stream, cascades.goal_since.is_some())?;
 
         self.session.cascades.add(has_ended.into(), repaired);
-        self.lifecycle().apply_found()?;
+        self.lifecycle().apply_table_events()?;
         if has_ended { self.save_suspects() } else { Ok(()) }
     }
 

@@ -228,7 +228,7 @@ impl Driver<'_> {
             if !self.dispatcher.can_catch_up() && !self.dispatcher.is_inside() && !self.shutdown.has_begun() {
                 self.lifecycle().settle_output()?;
                 if let Some(proof) = self.lifecycle().on_cursor(CursorId::CatchUp, pass::admit_statement) {
-                    self.apply_held(CursorId::CatchUp, proof).await?;
+                    self.apply_pending_statement(CursorId::CatchUp, proof).await?;
                 }
                 self.pausing |= self.dispatcher.topology().is_altering_atomic();
             }

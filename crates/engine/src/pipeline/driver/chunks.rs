@@ -49,9 +49,9 @@ pub(crate) struct ReducedReaders {
 pub(super) struct ChunkScheduler {
     pub(super) outcomes: VecDeque<Outcome>,
     /// The range of each table that is being split. It is not read meanwhile.
-    cutting: BTreeMap<GroupId, KeyRange>,
+    splitting: BTreeMap<GroupId, KeyRange>,
     /// Ranges that an attempt has not split, each with the number of chunks to read before another attempt.
-    uncut: Vec<(GroupId, KeyRange, u32)>,
+    unsplit: Vec<(GroupId, KeyRange, u32)>,
     /// Tables whose schema changed during a read: when that was first seen, when to retry, and the source's error.
     pub(super) altered: BTreeMap<GroupId, (Instant, Instant, String)>,
     /// The reduced chunk size in rows, for tables that had too many held changes. It grows with each chunk.
@@ -68,21 +68,21 @@ pub(super) struct ChunkScheduler {
     pub(super) failures: ReadFailures,
     /// All reads wait after a failure of the connection.
     pub(super) pause_until: Option<Instant>,
-    pub(super) in_one_piece: FullScans,
+    pub(super) full_scans: FullScans,
     pub(super) backoff: Backoff,
     /// Set once the source's connection limit has reduced the number of readers.
-    pub(super) fewer: Option<ReducedReaders>,
+    pub(super) reduced_readers: Option<ReducedReaders>,
     pub(super) snapshot_began: Option<Instant>,
     /// The rows that each chunk in flight has reserved from the rate limiter.
-    pub(super) paid: BTreeMap<ChunkId, u64>,
+    pub(super) reserved_rows: BTreeMap<ChunkId, u64>,
 }
 
 impl ChunkScheduler {
     pub(super) fn new() -> Self {
         Self {
             outcomes: VecDeque::new(),
-            cutting: BTreeMap::new(),
-            uncut: Vec::new(),
+            splitting: BTreeMap::new(),
+            unsplit: Vec::new(),
             altered: BTreeMap::new(),
             rows: BTreeMap::new(),
             large: BTreeSet::new(),
@@ -92,11 +92,11 @@ impl ChunkScheduler {
             size: 0,
             failures: ReadFailures::default(),
             pause_until: None,
-            in_one_piece: FullScans::default(),
-            fewer: None,
+            full_scans: FullScans::default(),
+            reduced_readers: None,
             backoff: Backoff::new(Duration::from_millis(100), Duration::from_secs(10)),
             snapshot_began: None,
-            paid: BTreeMap::new(),
+            reserved_rows: BTreeMap::new(),
         }
     }
 
@@ -110,40 +110,40 @@ impl ChunkScheduler {
     /// Drops the snapshot scheduling state of a target group that no longer exists.
     pub(super) fn forget(&mut self, group: GroupId) {
         self.abandon_all(group);
-        self.cutting.remove(&group);
+        self.splitting.remove(&group);
         self.failures.clear(group);
-        self.uncut.retain(|(id, ..)| *id != group);
+        self.unsplit.retain(|(id, ..)| *id != group);
         self.altered.remove(&group);
         self.rows.remove(&group);
         self.large.remove(&group);
         self.row_sizes.remove(&group);
-        self.in_one_piece.forget(group);
+        self.full_scans.forget(group);
     }
 
     /// Begins an attempt to split a range, if one is due. Returns whether it repeats an earlier attempt. A table is read
     /// once first, because most tables need no more than that.
-    fn begin_cut(&mut self, group: GroupId, range: &KeyRange) -> Option<bool> {
-        if *range == KeyRange::default() || self.cutting.contains_key(&group) {
+    fn begin_split(&mut self, group: GroupId, range: &KeyRange) -> Option<bool> {
+        if *range == KeyRange::default() || self.splitting.contains_key(&group) {
             return None;
         }
 
-        let earlier = self.uncut.iter().position(|(id, uncut, _)| *id == group && is_within(range, uncut));
+        let earlier = self.unsplit.iter().position(|(id, unsplit, _)| *id == group && is_within(range, unsplit));
         if let Some(at) = earlier {
-            if self.uncut.get(at).is_some_and(|(.., chunks_left)| *chunks_left > 0) {
+            if self.unsplit.get(at).is_some_and(|(.., chunks_left)| *chunks_left > 0) {
                 return None;
             }
-            self.uncut.swap_remove(at);
+            self.unsplit.swap_remove(at);
         }
 
-        self.cutting.insert(group, range.clone());
+        self.splitting.insert(group, range.clone());
         Some(earlier.is_some())
     }
 
-    fn end_cut(&mut self, group: GroupId, is_split: bool) {
-        if let Some(range) = self.cutting.remove(&group)
+    fn end_split(&mut self, group: GroupId, is_split: bool) {
+        if let Some(range) = self.splitting.remove(&group)
             && !is_split
         {
-            self.uncut.push((group, range, CHUNKS_BETWEEN_SPLITS));
+            self.unsplit.push((group, range, CHUNKS_BETWEEN_SPLITS));
         }
     }
 
@@ -179,7 +179,7 @@ impl ChunkScheduler {
 }
 
 impl Driver<'_> {
-    pub(crate) fn give_up_youngest(&mut self) {
+    pub(crate) fn abandon_youngest_chunk(&mut self) {
         let Some(chunk) = self.dispatcher.merge().youngest_holding() else { return };
         self.smaller_chunks(chunk);
         self.abandon_chunk(chunk);
@@ -205,8 +205,8 @@ impl Driver<'_> {
             Outcome::Failed { chunk, .. } => (*chunk, 0),
             Outcome::Cut { .. } => (None, 0),
         };
-        if let Some(paid) = read.and_then(|chunk| self.chunks.paid.remove(&chunk)) {
-            self.session.rate.give_back(paid.saturating_sub(rows));
+        if let Some(reserved_rows) = read.and_then(|chunk| self.chunks.reserved_rows.remove(&chunk)) {
+            self.session.rate.give_back(reserved_rows.saturating_sub(rows));
         }
 
         match outcome {
@@ -245,7 +245,7 @@ impl Driver<'_> {
                     && let Some(hw) = &hw
                 {
                     self.dispatcher.hold_chunk(chunk);
-                    self.xa.unlogged.wait(chunk, hw.clone(), unlogged);
+                    self.xa.chunk_waits.wait(chunk, hw.clone(), unlogged);
                 }
                 if !self.dispatcher.chunk_read(chunk, ReadChunk { lw, rows, covered, hw }) {
                     self.abandon_chunk(chunk);
@@ -256,7 +256,7 @@ impl Driver<'_> {
                 self.chunks.size = bytes.max(self.chunks.size / 2);
             }
             Outcome::Cut { id, keys } => {
-                self.chunks.end_cut(id, !keys.is_empty());
+                self.chunks.end_split(id, !keys.is_empty());
                 for key in keys {
                     self.dispatcher.split_range(id, &key);
                 }
@@ -268,7 +268,7 @@ impl Driver<'_> {
                 if let Some(id) = id {
                     // The split failed, so a single reader reads the range chunk by chunk.
                     let is_split = false;
-                    self.chunks.end_cut(id, is_split);
+                    self.chunks.end_split(id, is_split);
                 }
                 if let Some(chunk) = chunk {
                     self.abandon_chunk(chunk);
@@ -302,7 +302,7 @@ impl Driver<'_> {
             );
         } else if waited > PATIENCE {
             self.dispatcher.handle_schema_mismatch(table, &format!("{name} cannot be read: {error}"))?;
-            self.lifecycle().apply_found()?;
+            self.lifecycle().apply_table_events()?;
         }
         Ok(())
     }
@@ -317,8 +317,8 @@ impl Driver<'_> {
         if before > 1 {
             self.session.workers = before.saturating_sub(1);
             self.workers.resize(self.session.workers);
-            let is_news = self.chunks.fewer.is_none();
-            let fewer = self.chunks.fewer.get_or_insert_with(|| ReducedReaders {
+            let is_news = self.chunks.reduced_readers.is_none();
+            let fewer = self.chunks.reduced_readers.get_or_insert_with(|| ReducedReaders {
                 wanted: before,
                 again_at: now,
                 backoff: Backoff::new(MORE_READERS.0, MORE_READERS.1),
@@ -340,7 +340,8 @@ impl Driver<'_> {
     /// Periodically tries to add a reader, since other clients may have closed connections.
     fn more_readers(&mut self, now: Instant) {
         let readers = self.workers.count();
-        let Some(fewer) = self.chunks.fewer.as_mut().filter(|f| readers < f.wanted && now >= f.again_at) else {
+        let Some(fewer) = self.chunks.reduced_readers.as_mut().filter(|f| readers < f.wanted && now >= f.again_at)
+        else {
             return;
         };
 
@@ -351,7 +352,7 @@ impl Driver<'_> {
 
     /// Why more readers would not speed up the snapshot now.
     pub(super) fn read_obstacle(&self, now: Instant) -> Option<&str> {
-        let is_reduced = self.chunks.fewer.as_ref().is_some_and(|fewer| self.workers.count() < fewer.wanted);
+        let is_reduced = self.chunks.reduced_readers.as_ref().is_some_and(|fewer| self.workers.count() < fewer.wanted);
         self.chunks.failures.recent(now).or_else(|| is_reduced.then_some("it allows no more connections"))
     }
 
@@ -382,7 +383,7 @@ impl Driver<'_> {
     }
 
     /// Gives idle readers their next range.
-    pub(crate) fn assign(&mut self, now: Instant) {
+    pub(crate) fn assign_readers(&mut self, now: Instant) {
         if self.chunks.pause_until.is_some_and(|until| now < until) || self.stream.source.is_none() {
             return;
         }
@@ -391,7 +392,7 @@ impl Driver<'_> {
         self.more_readers(now);
         while let Some(worker) = self.workers.idle() {
             let pending = self.chunks.pending.values().fold(0usize, |sum, b| sum.saturating_add(*b));
-            let whole = self.chunks.in_one_piece.count();
+            let whole = self.chunks.full_scans.count();
             let running = self.workers.running().saturating_add(1).saturating_add(whole);
             // A single row can exceed the chunk size limit, so expect the next chunks to be as large as the recent
             // ones.
@@ -419,13 +420,13 @@ impl Driver<'_> {
             if self.chunks.failures.delays(id, now, || self.chunks.tables.values().any(|read| *read == id))
                 || self.chunks.altered.get(&id).is_some_and(|(_, until, _)| now < *until)
                 || self.dispatcher.waits_for_bulk_loads(id, |no| self.commits.stuck.contains_key(&no))
-                || self.xa.unlogged.blocks_snapshot(id, &self.dispatcher)
+                || self.xa.chunk_waits.blocks_snapshot(id, &self.dispatcher)
             {
                 continue;
             }
 
             let mut unread = self.dispatcher.merge().unread(id);
-            unread.retain(|range| self.chunks.cutting.get(&id) != Some(range));
+            unread.retain(|range| self.chunks.splitting.get(&id) != Some(range));
             ranges = ranges.saturating_add(unread.len());
             if first.is_none() {
                 let schema = &captured.schema;
@@ -445,7 +446,7 @@ impl Driver<'_> {
 
         if !is_tail
             && ranges < idle
-            && let Some(is_repeated) = self.chunks.begin_cut(id, &range)
+            && let Some(is_repeated) = self.chunks.begin_split(id, &range)
         {
             let pieces = idle.saturating_sub(ranges).saturating_add(1);
             return Some(Job::Cut { id, access, range, pieces, rows: (!is_repeated).then_some(rows) });
@@ -458,10 +459,10 @@ impl Driver<'_> {
             return None;
         };
 
-        self.chunks.paid.insert(opening.chunk, rows);
+        self.chunks.reserved_rows.insert(opening.chunk, rows);
         self.chunks.tables.insert(opening.chunk, id);
-        self.chunks.uncut.retain_mut(|(group, uncut, chunks)| {
-            if *group == id && is_within(&range, uncut) {
+        self.chunks.unsplit.retain_mut(|(group, unsplit, chunks)| {
+            if *group == id && is_within(&range, unsplit) {
                 *chunks = chunks.saturating_sub(1);
             }
             !self.dispatcher.merge().is_live(*group)

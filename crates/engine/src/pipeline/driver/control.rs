@@ -92,7 +92,7 @@ impl Driver<'_> {
         }
         if let Some(workers) = speed.workers {
             self.session.workers = workers;
-            self.chunks.fewer = None;
+            self.chunks.reduced_readers = None;
             self.workers.resize(workers);
             self.limits.chunk_bytes = chunk_bytes(self.limits.chunks, workers);
         }

@@ -37,9 +37,9 @@ pub(super) struct CommitState {
     pub(super) awaits_commits: bool,
     /// Set while Doris is queried to confirm that the closed epoch's tables still have the loaded columns. The
     /// checkpoint waits for the result.
-    pub(super) looking: bool,
+    pub(super) is_checking_columns: bool,
     /// The checkpoint that is being written to the object store.
-    pub(super) recording: Option<Recording>,
+    pub(super) checkpoint_write: Option<Recording>,
     /// Targets with a load that Doris does not accept, each with Doris' error message.
     pub(super) stuck: BTreeMap<TargetNo, Option<String>>,
     /// Targets that were stuck, and have had no commit since.
@@ -65,8 +65,8 @@ impl CommitState {
     pub(super) fn new(now: Instant, schedule: Schedule) -> Self {
         Self {
             awaits_commits: false,
-            looking: false,
-            recording: None,
+            is_checking_columns: false,
+            checkpoint_write: None,
             stuck: BTreeMap::new(),
             refused: BTreeMap::new(),
             reported_late: BTreeSet::new(),
@@ -169,9 +169,9 @@ impl CommitState {
     }
 
     /// Waits for the checkpoint write. Never completes if there is none. Cancel-safe.
-    pub(super) async fn permit(&mut self) -> Result<CommitPermit, StoreError> {
-        match &mut self.recording {
-            Some(recording) => recording.await,
+    pub(super) async fn written_checkpoint(&mut self) -> Result<CommitPermit, StoreError> {
+        match &mut self.checkpoint_write {
+            Some(checkpoint_write) => checkpoint_write.await,
             None => core::future::pending().await,
         }
     }
@@ -298,7 +298,7 @@ impl Driver<'_> {
         self.dispatcher.drain_encoders()?;
         // The encoders may have rejected a row just now. The target's quarantine must be durable before a checkpoint
         // advances past that row.
-        self.lifecycle().apply_found()?;
+        self.lifecycle().apply_table_events()?;
 
         self.observe_strain(clock);
         let overflow = self.dispatcher.select_throttled(&self.commits.schedule, close, clock);
@@ -329,7 +329,7 @@ impl Driver<'_> {
         }
     }
 
-    pub(crate) fn sink_event(&mut self, event: SinkEvent) -> Result<(), RunError> {
+    pub(crate) fn on_sink_event(&mut self, event: SinkEvent) -> Result<(), RunError> {
         self.commits.awaits_commits = false;
         match event {
             SinkEvent::Uploaded { id, bytes, result } => {
@@ -380,11 +380,11 @@ impl Driver<'_> {
                     )));
                 }
             },
-            SinkEvent::ColumnsChecked(result) => self.looked(result?)?,
+            SinkEvent::ColumnsChecked(result) => self.on_columns_checked(result?)?,
             SinkEvent::TableChecked(id, changed) => {
                 if self.dispatcher.delivery().has(id) {
                     let is_recorded = true;
-                    self.looked_at(&changed, is_recorded)?;
+                    self.on_table_checked(&changed, is_recorded)?;
                 }
             }
             SinkEvent::JobsChecked(Some(deadlock)) => break_deadlock(&self.dispatcher, deadlock)?,
@@ -396,9 +396,9 @@ impl Driver<'_> {
     /// Runs the epoch's next step: write the checkpoint, commit the loads, or mark the checkpoint as committed.
     pub(crate) async fn deliver(&mut self) -> Result<(), RunError> {
         if let Some(targets) = self.dispatcher.delivery_mut().gather() {
-            self.look(&targets);
+            self.start_column_check(&targets);
         }
-        if self.commits.looking || self.commits.awaits_commits {
+        if self.commits.is_checking_columns || self.commits.awaits_commits {
             return Ok(());
         }
 
@@ -420,12 +420,12 @@ impl Driver<'_> {
                     let unseen = self.sink.unseen_loads();
                     let postponed = postponed_loads(&self.dispatcher, &self.sink);
                     self.reporter.waits.enter(Some(Resource::Disk), Instant::now());
-                    self.commits.recording =
+                    self.commits.checkpoint_write =
                         Some(self.store.begin_record(self.era, &record, &history, floor, &unseen, &postponed)?);
                     self.reporter.waits.resume(Instant::now());
 
-                    if let Some(permit) = self.commits.permit().now_or_never() {
-                        self.recorded(permit?).await?;
+                    if let Some(permit) = self.commits.written_checkpoint().now_or_never() {
+                        self.on_checkpoint_written(permit?).await?;
                     }
                 }
                 Step::Commit(loads) => {
@@ -479,9 +479,9 @@ impl Driver<'_> {
         Ok(has_started)
     }
 
-    pub(super) async fn recorded(&mut self, permit: CommitPermit) -> Result<(), RunError> {
+    pub(super) async fn on_checkpoint_written(&mut self, permit: CommitPermit) -> Result<(), RunError> {
         let here = Subject::Record { epoch: permit.epoch() };
-        self.commits.recording = None;
+        self.commits.checkpoint_write = None;
         self.dispatcher.delivery_mut().recorded(permit);
         self.dispatcher.put_off_bulk_loads();
         self.sink.forget(self.dispatcher.delivery().superseded());
@@ -507,7 +507,7 @@ impl Driver<'_> {
         }
 
         let stopped = self.shutdown.requested_at.is_some_and(|seen| seen.elapsed() > patience);
-        if !idle && stopped && is_only_late(&self.dispatcher) {
+        if !idle && stopped && only_late_rows_remain(&self.dispatcher) {
             tracing::warn!("stopped before Doris accepted all rows; the next start sends the rest");
             return Ok(true);
         }
@@ -517,7 +517,7 @@ impl Driver<'_> {
 
 /// Whether all undelivered rows belong to targets whose loads were postponed so that an epoch could commit without
 /// them, or to parked tables that Doris is altering.
-fn is_only_late(dispatcher: &Dispatcher) -> bool {
+fn only_late_rows_remain(dispatcher: &Dispatcher) -> bool {
     let lanes = dispatcher.delivery().late_lanes();
     let is_held = |no| {
         dispatcher.target_by_number(no).is_some_and(|t| t.gate.holds_loads() && dispatcher.role(t.source).is_some())

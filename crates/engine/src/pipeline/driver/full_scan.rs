@@ -104,12 +104,12 @@ impl Driver<'_> {
         let state = &mut self.chunks;
         let range = KeyRange::default();
         for (table, id) in self.dispatcher.groups_to_scan() {
-            if state.in_one_piece.count() >= self.workers.count() {
+            if state.full_scans.count() >= self.workers.count() {
                 return;
             }
             let is_next = !merge.reads_whole(id)
-                && !state.in_one_piece.is_reading(id)
-                && !state.in_one_piece.is_paused(id, now)
+                && !state.full_scans.is_reading(id)
+                && !state.full_scans.is_paused(id, now)
                 && !self.dispatcher.topology().request(&QualifiedName::of(&table.schema)).starts_over()
                 && self.hooks.may_open(&table.schema.database, &table.schema.table, &range);
             if !is_next {
@@ -122,7 +122,7 @@ impl Driver<'_> {
                 config.table_rules.capture().allows_read_lock(&schema.database, &schema.table, self.preparer.case);
             let sessions = self.workers.scan_sessions();
             let dir = config.state_dir.clone();
-            state.in_one_piece.reading.push(Reading {
+            state.full_scans.reading.push(Reading {
                 id,
                 name: format!("{}.{}", table.schema.database, table.schema.table),
                 reader: FullScanReader::start(sessions, Arc::clone(&table.access), dir, may_lock, self.hooks.clone()),
@@ -137,7 +137,7 @@ impl Driver<'_> {
     /// Handles a scan event immediately, even inside a transaction, because a table lock may be held until then.
     pub(crate) fn on_scan_event(&mut self, id: GroupId, event: FullScanEvent) -> Result<(), RunError> {
         let now = Instant::now();
-        let state = &mut self.chunks.in_one_piece;
+        let state = &mut self.chunks.full_scans;
         let Some(at) = state.reading.iter().position(|reading| reading.id == id) else { return Ok(()) };
         let Some(reading) = state.reading.get_mut(at) else { return Ok(()) };
 
@@ -165,21 +165,21 @@ impl Driver<'_> {
                 }
             }
             FullScanEvent::Rows(piece) => {
-                let paid = reading.asked.take().unwrap_or_default();
+                let reserved_rows = reading.asked.take().unwrap_or_default();
                 let rows = u64::try_from(piece.rows.len()).unwrap_or(u64::MAX);
                 reading.piece = Some(piece);
-                self.session.rate.give_back(paid.saturating_sub(rows));
+                self.session.rate.give_back(reserved_rows.saturating_sub(rows));
             }
             FullScanEvent::Failed(failure) => {
                 let Reading { name, hw, .. } = state.reading.remove(at);
                 read_failed(&self.dispatcher, &self.session.board, Some(id), &failure.to_string());
-                return self.whole_failed(id, &name, hw.is_some(), &failure, now);
+                return self.full_scan_failed(id, &name, hw.is_some(), &failure, now);
             }
         }
         Ok(())
     }
 
-    fn whole_failed(
+    fn full_scan_failed(
         &mut self,
         id: GroupId,
         name: &str,
@@ -197,7 +197,7 @@ impl Driver<'_> {
                 "the full table scan of {name} needs a short lock, and the source denied access: {failure}{way}"
             );
             self.dispatcher.fail_table(table, StopReason::SourceRefuses, &text);
-            return self.lifecycle().apply_found();
+            return self.lifecycle().apply_table_events();
         }
 
         if let (JobError::Data(problem), Some((table, ..))) = (failure, self.dispatcher.group(id)) {
@@ -206,7 +206,7 @@ impl Driver<'_> {
                 StopReason::TableRefused,
                 &format!("the full table scan of {name} failed: {problem}"),
             );
-            return self.lifecycle().apply_found();
+            return self.lifecycle().apply_table_events();
         }
 
         if failure.is_altered() {
@@ -214,7 +214,7 @@ impl Driver<'_> {
                 self.lifecycle().interrupt_scans(&[id], &failure.to_string())?;
             }
             let until = now.checked_add(PAUSES.0).unwrap_or(now);
-            self.chunks.in_one_piece.paused.insert(id, (until, Backoff::new(PAUSES.0, PAUSES.1)));
+            self.chunks.full_scans.paused.insert(id, (until, Backoff::new(PAUSES.0, PAUSES.1)));
             return self.table_altered(id, failure, now);
         }
 
@@ -226,7 +226,7 @@ impl Driver<'_> {
                 && begun
             {
                 self.dispatcher.fail_table(table, code, &text);
-                return self.lifecycle().apply_found();
+                return self.lifecycle().apply_table_events();
             }
             self.chunk_failed(Some(id), failure, now);
         }
@@ -236,7 +236,7 @@ impl Driver<'_> {
         }
 
         let (until, backoff) =
-            self.chunks.in_one_piece.paused.entry(id).or_insert_with(|| (now, Backoff::new(PAUSES.0, PAUSES.1)));
+            self.chunks.full_scans.paused.entry(id).or_insert_with(|| (now, Backoff::new(PAUSES.0, PAUSES.1)));
         let pause = backoff.next(&mut fastrand::Rng::new());
         *until = now.checked_add(pause).unwrap_or(now);
 
@@ -261,9 +261,9 @@ impl Driver<'_> {
         let ahead = Vec::from_iter(self.dispatcher.merge().whole_ahead());
 
         let mut at = 0;
-        while at < self.chunks.in_one_piece.count() {
+        while at < self.chunks.full_scans.count() {
             let has_room = self.output_bytes() < self.limits.output / 2;
-            let Some(reading) = self.chunks.in_one_piece.reading.get_mut(at) else { break };
+            let Some(reading) = self.chunks.full_scans.reading.get_mut(at) else { break };
             let Some(hw) = reading.hw.as_ref().filter(|_| !ahead.contains(&reading.id)) else {
                 at = at.saturating_add(1);
                 continue;
@@ -290,7 +290,7 @@ impl Driver<'_> {
             if goes_on {
                 at = at.saturating_add(1);
             } else {
-                self.chunks.in_one_piece.reading.remove(at);
+                self.chunks.full_scans.reading.remove(at);
             }
         }
 

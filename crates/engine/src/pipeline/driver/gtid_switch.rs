@@ -24,7 +24,7 @@ impl Driver<'_> {
             && self.dispatcher.merge().processed().place().is_some()
             && !self.shutdown.has_begun()
             // A restart would discard the rows of full table scans.
-            && self.chunks.in_one_piece.count() == 0
+            && self.chunks.full_scans.count() == 0
             && self.read_as_of().is_some_and(|as_of| Time::now().since(as_of) < CURRENT)
             && self.sink.unpublished().is_empty()
             && !self.dispatcher.has_parked()

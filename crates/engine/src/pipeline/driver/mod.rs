@@ -194,7 +194,7 @@ pub(crate) struct Parts<'r> {
 pub(crate) struct Ended {
     pub(crate) result: Result<(), RunError>,
     pub(crate) report: Report,
-    pub(crate) paces: Throttles,
+    pub(crate) throttles: Throttles,
     /// Targets that have received partial row images from the binlog.
     pub(crate) partial_updates: BTreeSet<TargetNo>,
 }
@@ -204,7 +204,7 @@ pub(crate) struct Ended {
 /// A start builds it with [`new`](Self::new), passes the table events of that start to [`begin`](Self::begin), and
 /// calls [`run`](Self::run). An error ends the attempt, and the next one is built from the last checkpoint.
 ///
-/// Each iteration of [`turn`](Self::turn) does what is due, in this order:
+/// Each iteration of [`run_loop`](Self::run_loop) does what is due, in this order:
 ///
 /// 1. It applies table events, so that a quarantine is stored before any checkpoint.
 /// 2. It serves `verify` and the cascade rounds, and parks the tables that block the stream.
@@ -341,7 +341,7 @@ impl<'r> Driver<'r> {
         }
         self.session.began_to_run(&self.monitor.connection);
 
-        let result = self.turn().await;
+        let result = self.run_loop().await;
 
         if let Some(doris) = self.sink.doris_mut()
             && let Err(error) = doris.close(self.store, self.era).await
@@ -359,9 +359,9 @@ impl<'r> Driver<'r> {
         self.reporter.carry_counts(&self.dispatcher, &mut self.session.totals);
         self.session.board.begin_rereading(self.dispatcher.report().into());
 
-        let paces = self.dispatcher.targets().map(|t| (t.no, t.throttle.carried())).collect();
+        let throttles = self.dispatcher.targets().map(|t| (t.no, t.throttle.carried())).collect();
         let partial_updates = self.dispatcher.targets().filter(|t| t.partial_updates).map(|t| t.no).collect();
-        Ended { result, report: core::mem::take(self.dispatcher.report_mut()), paces, partial_updates }
+        Ended { result, report: core::mem::take(self.dispatcher.report_mut()), throttles, partial_updates }
     }
 }
 
@@ -383,7 +383,7 @@ fn ask_for_weights(dispatcher: &mut Dispatcher, backlog: &Events, fetcher: &mut 
 
 impl Driver<'_> {
     /// Runs the main loop until the stop condition is met, a stop is requested, or an error occurs.
-    async fn turn(&mut self) -> Result<(), RunError> {
+    async fn run_loop(&mut self) -> Result<(), RunError> {
         self.prepare_loop()?;
 
         let mut ticks = Ticks::new();
@@ -394,7 +394,7 @@ impl Driver<'_> {
 
             // 1. Apply table events, so that a quarantine is stored before any checkpoint.
             self.watermarks.versions.store(&mut lifecycle_of!(self))?;
-            self.lifecycle().apply_found()?;
+            self.lifecycle().apply_table_events()?;
             self.reporter.refresh_quarantines(&mut self.dispatcher);
 
             // 2. Serve `verify` and the cascade rounds, and park the tables that block the stream.
@@ -410,8 +410,8 @@ impl Driver<'_> {
 
             // 3. Between transactions: emit finished chunks, start new ones, and close the epoch.
             if !self.dispatcher.is_inside() {
-                self.at(Point::Boundary).await?;
-                self.boundary(now).await?;
+                self.failpoint(Point::Boundary).await?;
+                self.between_transactions(now).await?;
             }
 
             // 4. Send the sealed loads, and take the next step of the closed epoch.
@@ -426,7 +426,7 @@ impl Driver<'_> {
             self.reporter.report_commits(&self.dispatcher);
 
             // 5. Apply a pending statement, and add or resync tables, if their earlier rows are committed.
-            self.make_changes().await?;
+            self.change_tables().await?;
 
             // 6. Advance resumed targets and parked tables.
             self.resumer.resume_examined(&mut lifecycle_of!(self), self.shutdown.has_begun())?;
@@ -480,7 +480,7 @@ impl Driver<'_> {
     }
 
     /// Triggers a failpoint of the driver.
-    pub(crate) async fn at(&self, point: Point) -> Result<(), RunError> {
+    pub(crate) async fn failpoint(&self, point: Point) -> Result<(), RunError> {
         Ok(self.hooks.at(point, Subject::Stream { position: self.dispatcher.merge().position() }).await?)
     }
 
@@ -491,7 +491,7 @@ impl Driver<'_> {
         let wants_batch = may_read && !has_backlog && self.stream.source.is_some();
         let has_events = may_read && has_backlog && !self.dispatcher.awaits_source_query();
         let (wants_past_batch, has_past_events) = self.catch_up_wants();
-        let is_its_turn = self.catch_up.has_turn;
+        let is_catch_up_turn = self.catch_up.has_turn;
         let awaits_answer = self.questions.is_awaited(&self.dispatcher);
 
         let has_work = has_events || has_past_events;
@@ -508,19 +508,19 @@ impl Driver<'_> {
             biased;
 
             // A full table scan may hold a table lock on the source until its event is handled.
-            (table, event) = self.chunks.in_one_piece.next(), if self.chunks.in_one_piece.count() > 0 => {
+            (table, event) = self.chunks.full_scans.next(), if self.chunks.full_scans.count() > 0 => {
                 self.on_scan_event(table, event)?;
             }
 
             // A written checkpoint and Doris' replies advance the epoch, and free the memory that new rows need.
-            permit = self.commits.permit() => self.recorded(permit?).await?,
-            event = self.sink.next(), if self.sink.is_busy() => self.sink_event(event)?,
+            permit = self.commits.written_checkpoint() => self.on_checkpoint_written(permit?).await?,
+            event = self.sink.next(), if self.sink.is_busy() => self.on_sink_event(event)?,
 
             // Results of tasks, and commands. A backlog must not delay them, and the stream may be waiting for one.
             outcome = self.workers.next() => self.chunks.outcomes.push_back(outcome),
             answers = self.weight_fetcher.next(), if self.weight_fetcher.is_busy() => on_weights(&mut self.dispatcher, answers)?,
             asked = self.session.control.next() => self.on_request(asked)?,
-            finished = self.background.next() => self.lifecycle().finished(finished)?,
+            finished = self.background.next() => self.lifecycle().on_task_finished(finished)?,
             answer = self.xa_poller.next(), if self.xa_poller.is_busy() => self.xa_listed(answer)?,
             answer = self.questions.next(), if awaits_answer => questions::answered_or_parked(&mut self.lifecycle(), answer)?,
             answer = self.cascades.reader.next() => self.on_foreign_keys(answer)?,
@@ -539,8 +539,8 @@ impl Driver<'_> {
 
             // The two cursors take turns: the catch-up cursor goes first only if the main cursor went last.
             input = self.catch_up.next(wants_past_batch) => self.catch_up.on_input(&mut lifecycle_of!(self), input)?,
-            () = core::future::ready(()), if has_past_events && is_its_turn => self.catch_up_events()?,
-            () = core::future::ready(()), if has_events => self.events()?,
+            () = core::future::ready(()), if has_past_events && is_catch_up_turn => self.catch_up_events()?,
+            () = core::future::ready(()), if has_events => self.process_backlog()?,
 
             // The next batch is wanted only after the previous one is processed.
             batch = source::next_batch(&mut self.stream.source), if wants_batch => {
@@ -548,7 +548,7 @@ impl Driver<'_> {
                     // The source was idle until now. Record that, so that the lag is measured from this moment.
                     self.pulse(Instant::now());
                 }
-                self.batch(batch).await?;
+                self.on_batch(batch).await?;
             }
 
             // The catch-up cursor also continues out of turn while the main cursor has nothing to do.
@@ -589,7 +589,7 @@ impl Driver<'_> {
     }
 
     /// Processes buffered events until other work is due.
-    fn events(&mut self) -> Result<(), RunError> {
+    fn process_backlog(&mut self) -> Result<(), RunError> {
         let processed = self.process_events();
         self.catch_up.has_turn = true;
 
@@ -600,7 +600,7 @@ impl Driver<'_> {
             self.dispatcher.collect_encoded()?;
         }
 
-        self.lifecycle().apply_found()?;
+        self.lifecycle().apply_table_events()?;
         if self.stream.backlog.is_empty() && !self.dispatcher.has_unfinished_event() {
             self.stream.backlog = Events::default();
             self.stream.memory = None;
@@ -683,7 +683,7 @@ impl Driver<'_> {
             }
 
             if self.dispatcher.merge().held_bytes() > held {
-                self.give_up_youngest();
+                self.abandon_youngest_chunk();
             }
         }
         Ok(())
@@ -754,16 +754,16 @@ impl Driver<'_> {
     }
 
     /// Does the work that is only allowed between transactions.
-    async fn boundary(&mut self, now: Instant) -> Result<(), RunError> {
+    async fn between_transactions(&mut self, now: Instant) -> Result<(), RunError> {
         while let Some(outcome) = self.chunks.outcomes.pop_front() {
             self.on_chunk(outcome, now)?;
-            self.at(Point::Read).await?;
+            self.failpoint(Point::Read).await?;
         }
         self.release_xa_chunks(now);
 
         self.consider_pause()?;
         if self.dispatcher.holds_only_committed() {
-            self.make_changes().await?;
+            self.change_tables().await?;
             if self.dispatcher.is_inside() {
                 return Ok(());
             }
@@ -771,7 +771,7 @@ impl Driver<'_> {
 
         let pausing = self.pausing;
         if !pausing && self.dispatcher.merge().entry_due().is_some() {
-            self.at(Point::BeforeEntry).await?;
+            self.failpoint(Point::BeforeEntry).await?;
         }
 
         let was_live = self.dispatcher.is_live();
@@ -793,10 +793,10 @@ impl Driver<'_> {
                 self.dispatcher.report_mut().snapshot_seconds += seconds;
                 self.session.snapshot_read = Some((seconds, now));
             }
-            self.at(Point::AfterEntry).await?;
+            self.failpoint(Point::AfterEntry).await?;
         }
 
-        self.lifecycle().apply_found()?;
+        self.lifecycle().apply_table_events()?;
         if !self.shutdown.has_begun() {
             if self.goal_reached(now)?
                 && self.cascades.are_cascades_followed(&self.dispatcher)
@@ -811,7 +811,7 @@ impl Driver<'_> {
             } else if !pausing && !self.reporter.paused().is_any() {
                 self.ask_for_xa(now);
                 if self.dispatcher.is_live() || self.throttle.allows_read() {
-                    self.assign(now);
+                    self.assign_readers(now);
                     self.start_full_scans(now);
                 }
             }
@@ -819,7 +819,7 @@ impl Driver<'_> {
 
         if self.shutdown.has_begun() {
             // The next start empties the targets of unfinished full table scans.
-            self.chunks.in_one_piece.give_up();
+            self.chunks.full_scans.give_up();
         }
 
         self.watermarks.pass(&self.dispatcher);

@@ -63,7 +63,7 @@ pub(super) fn answered_or_parked(run: &mut Lifecycle<'_>, answer: Answer) -> Res
 pub(super) fn answered(run: &mut Lifecycle<'_>, answer: Answer) -> Result<(), RunError> {
     match answer {
         Ok((facts, collations)) => {
-            run.learn(collations);
+            run.add_collations(collations);
             run.dispatcher.catalog_answered(facts);
         }
         Err(PrepareError::Later(reason) | PrepareError::Refused(reason) | PrepareError::Denied(reason)) => {

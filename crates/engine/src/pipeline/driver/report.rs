@@ -250,7 +250,7 @@ impl Driver<'_> {
         let lag = self.read_as_of().map_or(0.0, |as_of| Time::now().since(as_of));
         self.dispatcher.outputs_mut().bulk.observe(self.commits.clock(now), lag);
 
-        let wait = self.wait();
+        let wait = self.current_wait();
         let as_of = self.read_as_of();
         let dispatcher = &self.dispatcher;
         let reporter = &mut self.reporter;

@@ -17,7 +17,7 @@ use std::collections::BTreeSet;
 
 impl Driver<'_> {
     /// Starts the column check for these targets. The epoch's checkpoint waits for the result.
-    pub(crate) fn look(&mut self, targets: &[TargetNo]) {
+    pub(crate) fn start_column_check(&mut self, targets: &[TargetNo]) {
         let delivery = self.dispatcher.delivery();
         let topology = self.dispatcher.topology();
 
@@ -35,13 +35,14 @@ impl Driver<'_> {
             targets().filter_map(|no| self.dispatcher.target_by_number(*no)).filter(|t| lanes.insert(t.lane()));
         let watched = tables.filter_map(|target| watched(&self.sink, target)).collect();
         let optional = lanes.difference(&required).copied().map(TableRole::Target).collect();
-        self.commits.looking = self.sink.doris_mut().is_some_and(|doris| doris.start_column_check(watched, optional));
+        self.commits.is_checking_columns =
+            self.sink.doris_mut().is_some_and(|doris| doris.start_column_check(watched, optional));
     }
 
     /// Handles the result of the column check. A table that lacks a column is removed from the epoch,
     /// whose transactions can still be aborted. One that could not be checked is checked again before its commit.
-    pub(crate) fn looked(&mut self, checked: Checked) -> Result<(), RunError> {
-        self.commits.looking = false;
+    pub(crate) fn on_columns_checked(&mut self, checked: Checked) -> Result<(), RunError> {
+        self.commits.is_checking_columns = false;
         for table in checked.unconfirmed.keys() {
             note_held(&self.dispatcher, self.store, *table, Commits::Held)?;
         }
@@ -54,13 +55,13 @@ impl Driver<'_> {
 
         let is_recorded = false;
         for changed in checked.changed.values() {
-            self.looked_at(changed, is_recorded)?;
+            self.on_table_checked(changed, is_recorded)?;
         }
         Ok(())
     }
 
     /// Handles the description of one table. `is_recorded` says whether a checkpoint already lists its loads.
-    pub(super) fn looked_at(&mut self, changed: &Changed, is_recorded: bool) -> Result<(), RunError> {
+    pub(super) fn on_table_checked(&mut self, changed: &Changed, is_recorded: bool) -> Result<(), RunError> {
         let TableRole::Target(lane) = changed.matter else { return self.sink.is_owned(changed) };
 
         let own = self.dispatcher.target_by_number(lane).filter(|t| t.shared_lane.is_none());
@@ -89,7 +90,7 @@ impl Driver<'_> {
 
         let failed = |t: &&AttachedTarget| {
             let is_late = !self.sink.uses_two_phase_commit() || t.shared_lane.is_some();
-            Some((t.no, wrong(t, changed.now.as_ref(), is_late)?))
+            Some((t.no, damage_after_loads(t, changed.now.as_ref(), is_late)?))
         };
         let failed: Vec<_> = targets.iter().filter_map(failed).collect();
         if failed.len() < targets.len() {
@@ -151,7 +152,7 @@ pub(super) fn damage(target: &AttachedTarget, now: Option<&ExistingTable>) -> Op
 }
 
 /// Like [`damage`], after an epoch's loads. `late` says whether rows can become visible without a check that follows their load.
-fn wrong(target: &AttachedTarget, now: Option<&ExistingTable>, late: bool) -> Option<String> {
+fn damage_after_loads(target: &AttachedTarget, now: Option<&ExistingTable>, late: bool) -> Option<String> {
     let rows = match now {
         None => "",
         Some(_) if late => "; the latest rows may have been loaded without these values",

@@ -63,7 +63,7 @@ impl StreamState {
 }
 
 impl Driver<'_> {
-    pub(crate) async fn batch(&mut self, batch: Option<Result<ReadAhead, StreamEnd>>) -> Result<(), RunError> {
+    pub(crate) async fn on_batch(&mut self, batch: Option<Result<ReadAhead, StreamEnd>>) -> Result<(), RunError> {
         match batch {
             Some(Ok((events, memory))) => {
                 self.heard();
@@ -84,7 +84,7 @@ impl Driver<'_> {
             Some(Err(StreamEnd::Read(e))) => {
                 self.source_lost(&e.to_string(), e.connection().map_or(Fix::Server, |e| Fix::of(e)))
             }
-            Some(Err(StreamEnd::Wire(e))) => self.lost(e).await,
+            Some(Err(StreamEnd::Wire(e))) => self.on_stream_error(e).await,
             None => self.source_lost("the source closed the binlog stream", Fix::Server),
         }
     }
@@ -172,7 +172,7 @@ impl Driver<'_> {
         }
     }
 
-    async fn lost(&mut self, e: millstream_wire::Error) -> Result<(), RunError> {
+    async fn on_stream_error(&mut self, e: millstream_wire::Error) -> Result<(), RunError> {
         if e.server_error().is_some_and(|e| e.message.contains("more GTIDs than")) {
             // The source can send a transaction before adding it to `gtid_executed`. Restart the pipeline: startup
             // waits for the GTID to appear, and stops with a specific error if it never does.

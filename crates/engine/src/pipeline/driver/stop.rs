@@ -55,7 +55,7 @@ impl Driver<'_> {
 
     /// Describes what the main loop is waiting for, so that the watchdog can report a stall. `None` if no work is due,
     /// or if a slow upload makes progress.
-    pub(super) fn wait(&self) -> Option<Wait> {
+    pub(super) fn current_wait(&self) -> Option<Wait> {
         if self.sink.doris().is_some_and(|doris| doris.flights.is_uploading(Instant::now())) {
             return None;
         }
@@ -81,9 +81,9 @@ impl Driver<'_> {
             Wait::Short("pending rows to be loaded, before more of the binlog is read")
         } else if reads && dispatcher.xa_tracker().undecided().next().is_some() {
             Wait::Long("a prepared XA transaction, before a table is read")
-        } else if reads && (self.chunks.in_one_piece.waits_for_lock() || self.chunks.pause_until.is_some()) {
+        } else if reads && (self.chunks.full_scans.waits_for_lock() || self.chunks.pause_until.is_some()) {
             Wait::Long("the source to allow a snapshot query")
-        } else if reads && (self.workers.running() > 0 || self.chunks.in_one_piece.count() > 0) {
+        } else if reads && (self.workers.running() > 0 || self.chunks.full_scans.count() > 0) {
             Wait::Long("the rows of a snapshot query")
         } else if reads {
             Wait::Long("a snapshot to continue")

@@ -37,7 +37,7 @@ pub(super) fn verifier(preparer: &TablePreparer, workers: &Workers, throttle: Re
 impl Driver<'_> {
     /// Returns whether `verify` may act now ([`Stream::at_boundary`]), and whether there is memory for repaired rows
     /// ([`Stream::has_room`]).
-    pub(super) fn verifier_may(&self) -> (bool, bool) {
+    pub(super) fn verifier_conditions(&self) -> (bool, bool) {
         let at_boundary = !(self.dispatcher.is_inside()
             || self.dispatcher.statement_awaits_commits()
             || self.pausing
@@ -46,7 +46,7 @@ impl Driver<'_> {
     }
 
     pub(super) fn serve_verifier(&mut self) -> Result<(), RunError> {
-        let (at_boundary, has_room) = self.verifier_may();
+        let (at_boundary, has_room) = self.verifier_conditions();
         let Self { dispatcher, sink, collations, verifier, .. } = self;
         verifier.serve(&mut Stream { dispatcher, sink, collations, at_boundary, has_room })?;
         if at_boundary && let Some(event) = verifier.check_copies(dispatcher) {

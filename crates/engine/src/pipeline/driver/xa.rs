@@ -31,7 +31,7 @@ const UNLOGGED_TIMEOUT: Duration = Duration::from_secs(2);
 /// Chunks whose SELECT may have seen XA transactions whose commit was not in the binlog yet
 /// ([`WatermarkReader::unlogged`](crate::snapshot::watermark::WatermarkReader::unlogged)).
 #[derive(Default)]
-pub(crate) struct Unlogged {
+pub(crate) struct XaChunkWaits {
     chunks: BTreeMap<ChunkId, Waiting>,
     /// Tables whose snapshot waits until these transactions commit or roll back.
     tables: BTreeMap<GroupId, BTreeSet<Xid>>,
@@ -44,7 +44,7 @@ struct Waiting {
     seen: BTreeSet<Xid>,
 }
 
-impl Unlogged {
+impl XaChunkWaits {
     pub(crate) fn wait(&mut self, chunk: ChunkId, hw: Position, seen: BTreeSet<Xid>) {
         self.chunks.insert(chunk, Waiting { hw, since: None, seen });
     }
@@ -58,18 +58,24 @@ impl Unlogged {
 /// The timers of XA checks, and the chunks that wait for XA transactions.
 pub(super) struct XaTimers {
     /// Chunks that wait for an XA COMMIT to appear in the binlog.
-    pub(super) unlogged: Unlogged,
+    pub(super) chunk_waits: XaChunkWaits,
     /// When to list prepared XA transactions next, and when to check for old ones.
     pub(super) list_at: Instant,
     pub(super) old_at: Instant,
-    pub(super) told: bool,
+    pub(super) has_warned: bool,
     /// When each prepared transaction with captured rows was first seen.
     prepared: BTreeMap<Xid, Instant>,
 }
 
 impl XaTimers {
     pub(super) fn new(now: Instant) -> Self {
-        Self { unlogged: Unlogged::default(), list_at: now, old_at: now, told: false, prepared: BTreeMap::new() }
+        Self {
+            chunk_waits: XaChunkWaits::default(),
+            list_at: now,
+            old_at: now,
+            has_warned: false,
+            prepared: BTreeMap::new(),
+        }
     }
 
     pub(super) fn warning(&self) -> Option<String> {
@@ -97,7 +103,7 @@ impl Driver<'_> {
         let mut given_up = Vec::new();
         let Self { dispatcher, chunks: scheduler, xa, .. } = self;
         let of_table = &scheduler.tables;
-        let Unlogged { chunks, tables } = &mut xa.unlogged;
+        let XaChunkWaits { chunks, tables } = &mut xa.chunk_waits;
 
         chunks.retain(|chunk, waiting| {
             let Some(table) = of_table.get(chunk).copied().filter(|_| dispatcher.merge().is_open(*chunk)) else {
@@ -129,7 +135,7 @@ impl Driver<'_> {
 
         tables.retain(|table, xids| dispatcher.prepared_for(*table, xids.iter()).is_some());
         for (chunk, table, seen) in given_up {
-            self.xa.unlogged.tables.entry(table).or_default().extend(seen);
+            self.xa.chunk_waits.tables.entry(table).or_default().extend(seen);
             self.abandon_chunk(chunk);
         }
     }
@@ -170,8 +176,8 @@ impl Driver<'_> {
             self.store.set_awaited_xa(self.era, &awaited)?;
         }
 
-        if self.dispatcher.xa_tracker().wants_list() && !self.xa.told {
-            self.xa.told = true;
+        if self.dispatcher.xa_tracker().wants_list() && !self.xa.has_warned {
+            self.xa.has_warned = true;
             tracing::warn!(
                 prepared,
                 "the snapshot waits for XA transactions that were prepared before this pipeline started. List \

@@ -173,7 +173,7 @@ pub(crate) async fn build<'r>(
         inherited: Inherited {
             may_skip_binlog: pending.may_skip_binlog,
             last_loads,
-            paces: core::mem::take(&mut carried.paces),
+            throttles: core::mem::take(&mut carried.throttles),
             partial_row_images,
             partial_updates: carried.partial_updates.clone(),
         },

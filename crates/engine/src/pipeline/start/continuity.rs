@@ -120,7 +120,7 @@ fn unscanned(e: ScanError) -> RunError {
     }
 }
 
-fn lost(how: &str) -> Unfit {
+fn lost_transactions(how: &str) -> Unfit {
     Unfit::Other(StopReason::OtherSource.stopped(format!(
         "{how}. The binlog was reset, or the source has lost transactions in a crash or a restore. Point source.url \
          at a server that has them, or {REBUILD_HINT}"
@@ -156,7 +156,7 @@ async fn by_gtids(
         if is_same == Some(false) {
             let how =
                 format!("the source's transaction {} is not the one that was replicated under this GTID", last.gtid);
-            return Ok(Err(lost(&how)));
+            return Ok(Err(lost_transactions(&how)));
         }
     }
 
@@ -170,7 +170,7 @@ async fn by_gtids(
         None => identity::replicated(at).tsids().any(|(tsid, _)| is_own(&tsid.uuid.to_string())),
     };
     if was_primary || is_same.is_none() && at.history.last.is_some() {
-        return Ok(Err(lost(&how)));
+        return Ok(Err(lost_transactions(&how)));
     }
     tracing::warn!("{how}. It has the same transactions again, so replication continues");
     Ok(Ok(Continuation::Relocated(Box::new(translate::in_other_binlog(Relocation { history, ..at.clone() }, facts)))))
@@ -261,7 +261,7 @@ async fn by_position(
     }
 
     Ok(match (binlog, identity::retains(&at.xa, server.facts)) {
-        (Some(Binlog::Changed(how)), _) => Err(lost(&how)),
+        (Some(Binlog::Changed(how)), _) => Err(lost_transactions(&how)),
         (_, Err(e)) => Err(Unfit::Other(e)),
         (Some(Binlog::Same), _) => Ok(Continuation::Same(at.history.clone())),
         _ => Ok(Continuation::Same(BinlogFingerprint { read: None, ..at.history.clone() })),

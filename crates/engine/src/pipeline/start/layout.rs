@@ -61,7 +61,7 @@ pub(crate) async fn lay_out(
     options: &RunOptions,
     store: &mut DynStore<'_>,
     hold: &mut Hold,
-    told: &mut bool,
+    has_warned_of_markers: &mut bool,
 ) -> Result<Layout, RunError> {
     let patience = &patience(&known.config, &known.state, known.past);
     let mut executor = restore(known, options, store, patience).await?;
@@ -122,7 +122,7 @@ pub(crate) async fn lay_out(
         }
         Box::pin(layout.recover(known, &client, patience, options, store, &found)).await?;
         let least_era = Box::pin(layout.prepare(known, &client, patience, store, &mut claims)).await?;
-        layout.mark(known, store, least_era, told).await?;
+        layout.mark(known, store, least_era, has_warned_of_markers).await?;
         layout.postpone_checks(patience, found.postponed, store)?;
         layout.claims = Some(claims.into_ledger(layout.era));
     }
@@ -352,7 +352,7 @@ impl Layout {
         Known { facts, config, .. }: &mut Known,
         store: &mut DynStore<'_>,
         least_era: u32,
-        told: &mut bool,
+        has_warned_of_markers: &mut bool,
     ) -> Result<(), RunError> {
         let Some(marks) = &mut self.marks else { return Ok(()) };
         if least_era >= self.era {
@@ -361,7 +361,7 @@ impl Layout {
 
         let databases = owner::databases(config, facts.case, &self.survey.plan.routing.targets, &self.survey.pending);
         let unmarked = marks.continue_in_era(store, self.era, &databases).await?;
-        if !unmarked.is_empty() && !core::mem::replace(told, true) {
+        if !unmarked.is_empty() && !core::mem::replace(has_warned_of_markers, true) {
             tracing::warn!(
                 databases = unmarked.iter().cloned().collect::<Vec<_>>().join(", "),
                 "the Doris user cannot create or alter tables in these databases, so millstream cannot record which \

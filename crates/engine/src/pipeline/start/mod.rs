@@ -64,13 +64,13 @@ pub(crate) struct RetryState {
     /// The run's counters, summed across pipeline restarts.
     pub(crate) total: Report,
     /// The load throttle of each target.
-    paces: Throttles,
+    throttles: Throttles,
     /// Targets that got partial row images, although the server's default is FULL.
     partial_updates: BTreeSet<TargetNo>,
     /// How far this process has got in taking ownership of the pipeline.
     hold: Hold,
     /// Whether the warning about an unwritable marker table (`ms_mark_*`) was already logged.
-    told: bool,
+    has_warned_of_markers: bool,
     /// Whether every host was tried, and none has the binlogs that the pipeline needs.
     is_purged: bool,
 }
@@ -81,10 +81,10 @@ impl RetryState {
             hosts: Hosts::new(source),
             goal: None,
             total: Report::default(),
-            paces: Throttles::default(),
+            throttles: Throttles::default(),
             partial_updates: BTreeSet::new(),
             hold: Hold::default(),
-            told: false,
+            has_warned_of_markers: false,
             is_purged: false,
         }
     }
@@ -106,10 +106,10 @@ pub(crate) async fn run_once(
         };
 
         // The response to a purge needs a connection, so one more attempt follows when all hosts are rejected.
-        let responds = error.reason() == Some(StopReason::LogPurged)
+        let tries_again = error.reason() == Some(StopReason::LogPurged)
             && carried.hosts.are_several()
             && !core::mem::replace(&mut carried.is_purged, true);
-        if !responds && !gap::skip_on_request(&error, store)? {
+        if !tries_again && !gap::skip_on_request(&error, store)? {
             return Err(error);
         }
     }
@@ -128,7 +128,9 @@ async fn attempt(
         let mut known = identify(config, store, &mut carried.hosts).await?;
 
         session.board.starting("finishing the loads of the last run and preparing the targets");
-        let mut layout = Box::pin(lay_out(&mut known, options, store, &mut carried.hold, &mut carried.told)).await?;
+        let mut layout =
+            Box::pin(lay_out(&mut known, options, store, &mut carried.hold, &mut carried.has_warned_of_markers))
+                .await?;
 
         session.board.starting("finding the binlog position");
         if let Some(offset) =
@@ -147,9 +149,9 @@ async fn attempt(
     let claims = layout.claims.clone();
     let driver = Box::pin(build(known, layout, new, offset, store, options, stop, session, carried)).await?;
 
-    let Ended { result, report, paces, partial_updates } = Box::pin(driver.run()).await;
+    let Ended { result, report, throttles, partial_updates } = Box::pin(driver.run()).await;
     carried.total = report;
-    carried.paces = paces;
+    carried.throttles = throttles;
     carried.partial_updates = partial_updates;
 
     // Loads also fail if this pipeline was retired and another one now owns its tables. Check the claims to report that

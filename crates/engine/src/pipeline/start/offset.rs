@@ -156,11 +156,11 @@ fn rewind(
     begin: &SourceOffset,
     store: &mut DynStore<'_>,
 ) -> Result<(), RunError> {
-    let mut stands: HashMap<QualifiedName, SourceOffset> = HashMap::new();
+    let mut positions: HashMap<QualifiedName, SourceOffset> = HashMap::new();
     for target in &survey.plan.routing.targets {
         let Some(state) = recovered.get(&target.target) else { continue };
         let at = state.ahead.as_ref().map_or(begin, |ahead| &ahead.passed);
-        stands
+        positions
             .entry(QualifiedName::from(&target.source))
             .and_modify(|all| all.intersect(at))
             .or_insert_with(|| at.clone());
@@ -168,7 +168,7 @@ fn rewind(
 
     let names: Vec<QualifiedName> = survey.plan.tables.iter().map(|table| QualifiedName::of(&table.schema)).collect();
     for (index, name) in names.iter().enumerate() {
-        let mut place = stands.remove(name).unwrap_or_else(|| begin.clone());
+        let mut place = positions.remove(name).unwrap_or_else(|| begin.clone());
         if executor.topology().parking(name).is_none() {
             place.union(begin);
         }

@@ -32,7 +32,7 @@ pub(crate) async fn recover(
     let mut targets: BTreeMap<TargetNo, TargetState> = included.map(|t| (t.target, t.state.clone())).collect();
     let Some(record) = state.record.as_ref().filter(|r| !r.committed) else { return Ok(targets) };
 
-    let record = &without(record, executor);
+    let record = &restricted(record, executor);
 
     // The loads of a dropped table cannot be checked, so its target is quarantined.
     let mut exists = BTreeMap::new();
@@ -52,10 +52,10 @@ pub(crate) async fn recover(
         }
     }
 
-    let record = &without(record, executor);
+    let record = &restricted(record, executor);
     tracing::info!(epoch = record.epoch, loads = record.loads.len(), "finishing the loads of the last run");
     let record = &resender.resend(record, executor).await?;
-    let record = &without(record, executor);
+    let record = &restricted(record, executor);
 
     let sink = |no| state.targets.iter().find(|t| t.target == no).map(|t| t.sink.clone());
     let staged = match Group::of(record, state.pipeline, sink)? {
@@ -70,9 +70,9 @@ pub(crate) async fn recover(
 
     // A transaction can change state between the lookup and the commit. All lookups are then repeated.
     for _ in 0..5 {
-        let fates = fates(&without(record, executor), state, pending, client, staged).await?;
+        let fates = fates(&restricted(record, executor), state, pending, client, staged).await?;
         let plan = loop {
-            let e = match plan_shared(&without(record, executor), &fates) {
+            let e = match plan_shared(&restricted(record, executor), &fates) {
                 Ok(plan) => break plan,
                 Err(e) => e,
             };
@@ -112,7 +112,7 @@ pub(crate) async fn recover(
 
 /// Restricts the checkpoint to targets that have loads in it and are not quarantined. The others use their stored positions, which a
 /// rebuild may have changed since.
-fn without(record: &EpochRecord, executor: &Executor) -> EpochRecord {
+fn restricted(record: &EpochRecord, executor: &Executor) -> EpochRecord {
     let loaded: BTreeSet<TargetNo> = record.loads.iter().map(|load| load.id.target).collect();
     EpochRecord {
         targets: record

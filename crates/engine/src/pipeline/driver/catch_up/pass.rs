@@ -139,7 +139,7 @@ impl Driver<'_> {
         self.catch_up.has_turn = false;
 
         processed.or_else(|error| self.pass_failed(error))?;
-        self.lifecycle().on_cursor(CursorId::CatchUp, Lifecycle::apply_found)
+        self.lifecycle().on_cursor(CursorId::CatchUp, Lifecycle::apply_table_events)
     }
 }
 

@@ -309,7 +309,7 @@ impl Lifecycle<'_> {
         Ok(())
     }
 
-    pub(crate) fn finished(&mut self, finished: Finished) -> Result<(), RunError> {
+    pub(crate) fn on_task_finished(&mut self, finished: Finished) -> Result<(), RunError> {
         self.background.is_due = true;
         match finished {
             Finished::SourceRestarted => Err(RunError::retryable(
@@ -339,7 +339,7 @@ impl Lifecycle<'_> {
     fn described(&mut self, Answer { table, ticket, renewal, found, is_absent }: Answer) -> Result<(), RunError> {
         let found = match found {
             Ok((description, collations)) => {
-                self.learn(collations);
+                self.add_collations(collations);
                 Described::Table(Box::new(description))
             }
             Err(PrepareError::Gone(end)) if is_absent => Described::Absent(end),

@@ -52,7 +52,7 @@ pub(crate) struct ClaimKeeper {
 
 impl ClaimKeeper {
     /// Schedules a search for unused claims, after a table was removed or could not be added.
-    pub(super) const fn touch(&mut self) {
+    pub(super) const fn request_tidying(&mut self) {
         self.is_tidy = false;
     }
 
@@ -149,7 +149,7 @@ impl Lifecycle<'_> {
         }
 
         if let Some(free) = self.background.claims.refreshing.try_next() {
-            self.background.claims.touch();
+            self.background.claims.request_tidying();
             self.share_loads(&ledger, now);
             for table in free? {
                 if self.dispatcher.topology().source(&table).is_ok_and(|source| !source.awaited().is_empty()) {

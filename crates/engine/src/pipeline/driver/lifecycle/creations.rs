@@ -302,7 +302,7 @@ impl Lifecycle<'_> {
     }
 
     pub(super) fn creation_advanced(&mut self, progress: Progress) -> Result<(), RunError> {
-        self.background.claims.touch();
+        self.background.claims.request_tidying();
         let (table, unused, result) = match progress {
             Progress::Claimed(tables, databases, result) => {
                 self.background.creations.claiming.retain(|database| !databases.contains(database));

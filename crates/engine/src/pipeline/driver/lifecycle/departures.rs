@@ -56,7 +56,7 @@ impl Lifecycle<'_> {
 
         let mut heir = departure.inheritance(config, *case, self.store, &statement)?;
         if let Some(new) = renamed {
-            pass_on(self, name, new, &departed, &mut heir)?;
+            inform_heir(self, name, new, &departed, &mut heir)?;
         }
         if let Some((renewal, tables)) = heir {
             self.apply(TableEvent::Inherits(Box::new(renewal), tables))?;
@@ -85,7 +85,7 @@ impl Lifecycle<'_> {
 }
 
 /// Tells the `heir` of a shard what has happened under its `new` name while it was parked.
-fn pass_on(
+fn inform_heir(
     run: &Lifecycle<'_>,
     name: &QualifiedName,
     new: &QualifiedName,

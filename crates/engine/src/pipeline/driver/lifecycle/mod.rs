@@ -54,7 +54,7 @@ use crate::verify::Verifier;
 /// Target state that survives a restart of the pipeline within this process.
 #[derive(Default)]
 pub(crate) struct Inherited {
-    pub(crate) paces: Throttles,
+    pub(crate) throttles: Throttles,
     pub(crate) last_loads: LastLoads,
     /// Whether the state may hold the permission of `resync --all --rebuild`.
     pub(crate) may_skip_binlog: bool,
@@ -89,11 +89,11 @@ impl Lifecycle<'_> {
     /// Applies an event and carries out its actions, then applies any other pending events.
     pub(super) fn apply(&mut self, event: TableEvent) -> Result<(), RunError> {
         self.apply_one(event)?;
-        self.apply_found()
+        self.apply_table_events()
     }
 
     /// Applies the table events that were queued while processing the binlog and encoding rows.
-    pub(super) fn apply_found(&mut self) -> Result<(), RunError> {
+    pub(super) fn apply_table_events(&mut self) -> Result<(), RunError> {
         while let Some((event, txn)) = self.dispatcher.next_event() {
             self.apply_one(event).map_err(|e| e.in_transaction(txn))?;
         }
@@ -119,7 +119,7 @@ impl Lifecycle<'_> {
     fn perform(&mut self, action: TableAction) -> Result<(), RunError> {
         self.reporter.quarantines_changed = true;
         if let TableAction::Persist(TableWrite::Released { .. } | TableWrite::Gone(_)) = action {
-            self.background.claims.touch();
+            self.background.claims.request_tidying();
         }
 
         match action {
@@ -259,10 +259,10 @@ impl Lifecycle<'_> {
         let mut outputs = Vec::new();
         for (no, state) in targets {
             let mut target = self.output(no, &table, state)?;
-            let Inherited { paces, partial_row_images, partial_updates, .. } = &mut *self.inherited;
+            let Inherited { throttles, partial_row_images, partial_updates, .. } = &mut *self.inherited;
             let gets_parts = *partial_row_images || partial_updates.contains(&no);
             target.partial_updates = gets_parts && target.mode.replaces_by_key() && target.staging.is_none();
-            target.throttle = paces.remove(&no).unwrap_or(target.throttle);
+            target.throttle = throttles.remove(&no).unwrap_or(target.throttle);
             if target.last.done.is_empty() {
                 self.verifier.read_again(&name.to_string(), &target);
             }
@@ -372,7 +372,7 @@ impl Lifecycle<'_> {
         Ok(())
     }
 
-    pub(super) fn learn(&mut self, collations: Collations) {
+    pub(super) fn add_collations(&mut self, collations: Collations) {
         self.collations.learn(&collations);
         self.weight_fetcher.learn(collations);
     }

@@ -71,7 +71,7 @@ impl Lifecycle<'_> {
     /// Moves all encoded rows into their batches, and all sealed loads into the sink.
     pub(crate) fn settle_output(&mut self) -> Result<(), RunError> {
         self.dispatcher.drain_encoders()?;
-        self.apply_found()?;
+        self.apply_table_events()?;
 
         // With at-least-once delivery, these loads may overwrite the only copy of a parent key.
         if self.sink.is_visible_before_checkpoint()

@@ -70,7 +70,7 @@ impl Lifecycle<'_> {
                 (Follow::Renew, _) => self.renew(changed, &changed.what)?,
                 (Follow::LeaveOut, Some(table)) => {
                     self.dispatcher.fail_table(table, StopReason::Statement, &changed.reason);
-                    self.apply_found()?;
+                    self.apply_table_events()?;
                 }
             }
         }
@@ -329,7 +329,7 @@ impl Lifecycle<'_> {
             );
             self.reporter.scan_interrupted(self.dispatcher, group, why, self.board);
 
-            self.chunks.in_one_piece.forget(group);
+            self.chunks.full_scans.forget(group);
             let indexes = self.dispatcher.targets_of(group).into_iter();
             let targets = Vec::from_iter(indexes.filter_map(|index| Some(self.dispatcher.target(index)?.no)));
             for no in targets {
@@ -353,7 +353,7 @@ fn summary(dispatcher: &Dispatcher, plans: &[(TargetNo, Result<Plan, String>)], 
 
 impl ChunkScheduler {
     pub(super) fn full_scans_of(&self, dispatcher: &Dispatcher, table: TableIndex) -> Vec<GroupId> {
-        let is_read = |id: &GroupId| dispatcher.merge().reads_whole(*id) || self.in_one_piece.is_reading(*id);
+        let is_read = |id: &GroupId| dispatcher.merge().reads_whole(*id) || self.full_scans.is_reading(*id);
         dispatcher.groups_of(table).into_iter().filter(is_read).collect()
     }
 }

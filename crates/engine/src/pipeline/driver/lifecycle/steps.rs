@@ -92,10 +92,10 @@ impl Lifecycle<'_> {
 
     /// Whether a target has no load in flight or about to be sent. A target in the atomic database qualifies only while
     /// the stream is paused with all loads committed.
-    fn rests(&self, no: TargetNo, settled: Option<AllCommitted>) -> bool {
+    fn has_no_loads(&self, no: TargetNo, all_committed: Option<AllCommitted>) -> bool {
         let delivery = self.dispatcher.delivery();
         self.dispatcher.target_by_number(no).is_some_and(|target| match target.staging {
-            Some(_) => settled.is_some(),
+            Some(_) => all_committed.is_some(),
             None => target.loads == 0 && !delivery.has_uncommitted(no) && !self.sink.is_sending(target),
         })
     }
@@ -122,7 +122,7 @@ impl Lifecycle<'_> {
     }
 
     /// Starts the final step of rebuilds (the table swap) and refills (the sweep) whose snapshot is complete.
-    pub(crate) fn finish_rebuilds(&mut self, settled: Option<AllCommitted>) -> Result<(), RunError> {
+    pub(crate) fn finish_rebuilds(&mut self, all_committed: Option<AllCommitted>) -> Result<(), RunError> {
         let rebuilt = self.dispatcher.topology().changing().filter(|(_, destination)| destination.has_last_step());
         for no in rebuilt.map(|(no, _)| no).collect::<Vec<_>>() {
             let Some(target) = self.dispatcher.target_by_number(no) else { continue };
@@ -141,10 +141,10 @@ impl Lifecycle<'_> {
             let is_draining =
                 self.dispatcher.topology().destination(no).is_ok_and(|d| d.state == DestinationState::Draining);
             let has_ended = |feed| {
-                self.rests(feed, settled)
+                self.has_no_loads(feed, all_committed)
                     && self.target(feed).is_ok_and(|it| self.sink.shows_commits(it, Instant::now()))
             };
-            if is_draining && self.rests(no, settled) && feed.is_none_or(has_ended) {
+            if is_draining && self.has_no_loads(no, all_committed) && feed.is_none_or(has_ended) {
                 self.apply(TableEvent::Drained(no))?;
             }
         }
@@ -152,7 +152,7 @@ impl Lifecycle<'_> {
     }
 
     /// Starts the catalog queries and schema change steps that are due.
-    pub(crate) fn begin_work(&mut self, settled: Option<AllCommitted>) -> Result<(), RunError> {
+    pub(crate) fn begin_work(&mut self, all_committed: Option<AllCommitted>) -> Result<(), RunError> {
         let now = Instant::now();
         self.background.is_due = false;
         self.begin_descriptions(now)?;
@@ -178,7 +178,8 @@ impl Lifecycle<'_> {
                 return false;
             }
             let is_quiet = |(other, shard): (TargetNo, &Destination)| {
-                shard.is_quarantined() || self.rests(other, settled) && !self.background.steps.is_running(other)
+                shard.is_quarantined()
+                    || self.has_no_loads(other, all_committed) && !self.background.steps.is_running(other)
             };
             topology.exclusive_shard(name).is_none_or(|owner| {
                 owner == no
@@ -188,7 +189,8 @@ impl Lifecycle<'_> {
             })
         };
 
-        let due = self.background.steps.due(now, |no| self.rests(no, settled) && !waits(no) && has_turn(no));
+        let due =
+            self.background.steps.due(now, |no| self.has_no_loads(no, all_committed) && !waits(no) && has_turn(no));
         for no in due {
             let work = self.work(no)?;
             let hooks = self.hooks.clone();
