@@ -15,76 +15,71 @@ use crate::dispatch::{CursorId, Dispatcher};
 use crate::error::RunError;
 use crate::failpoint::Point;
 use crate::pipeline::clock::unix_seconds;
-use crate::pipeline::driver::Driver;
-use crate::pipeline::driver::lifecycle::Lifecycle;
+use crate::pipeline::driver::{Core, Driver};
 use crate::topology::{AllCommitted, TableEvent};
 
 impl Driver<'_> {
-    pub(super) fn lifecycle(&mut self) -> Lifecycle<'_> {
-        lifecycle_of!(self)
-    }
-
     /// Applies the table events found at startup, then adds and resyncs the tables that are ready. No pause is needed,
     /// because no binlog event has been read yet.
     pub(crate) fn begin(&mut self, events: Vec<TableEvent>) -> Result<(), RunError> {
         for event in events {
-            self.lifecycle().apply(event)?;
+            self.core.lifecycle().apply(event)?;
         }
 
         // The start has committed these loads, and a column that they lack may have its name back by now.
-        for no in self.store.metadata::<Vec<TargetNo>>(MetadataKey::HeldCommits)?.unwrap_or_default() {
-            self.lifecycle().apply(TableEvent::Doubted(no))?;
+        for no in self.core.store.metadata::<Vec<TargetNo>>(MetadataKey::HeldCommits)?.unwrap_or_default() {
+            self.core.lifecycle().apply(TableEvent::Doubted(no))?;
         }
-        self.store.clear_metadata(MetadataKey::HeldCommits)?;
+        self.core.store.clear_metadata(MetadataKey::HeldCommits)?;
 
-        match AllCommitted::when(self.dispatcher.delivery().is_at_rest()) {
-            Some(proof) => self.lifecycle().barrier(proof),
+        match AllCommitted::when(self.core.dispatcher.delivery().is_at_rest()) {
+            Some(proof) => self.core.lifecycle().barrier(proof),
             None => Ok(()),
         }
     }
 
     /// Between transactions: decides whether the stream has to pause.
     pub(super) fn consider_pause(&mut self) -> Result<(), RunError> {
-        if let Some(lineage) = self.dispatcher.take_lineage() {
-            self.store.set_lineage(self.era, lineage)?;
-            self.background.claims.masks.add_lineage(&self.preparer, lineage);
+        if let Some(lineage) = self.core.dispatcher.take_lineage() {
+            self.core.store.set_lineage(self.core.era, lineage)?;
+            self.core.background.claims.masks.add_lineage(&self.core.preparer, lineage);
         }
-        if let Some(migrations) = self.dispatcher.take_migrations() {
-            self.store.set_migrations(self.era, migrations)?;
+        if let Some(migrations) = self.core.dispatcher.take_migrations() {
+            self.core.store.set_migrations(self.core.era, migrations)?;
         }
 
-        let topology = self.dispatcher.topology();
+        let topology = self.core.dispatcher.topology();
         if let Some(here) =
-            self.dispatcher.merge().position().filter(|here| topology.hidden_at(here).next().is_some()).cloned()
+            self.core.dispatcher.merge().position().filter(|here| topology.hidden_at(here).next().is_some()).cloned()
         {
-            self.lifecycle().apply(TableEvent::Passed(here))?;
+            self.core.lifecycle().apply(TableEvent::Passed(here))?;
         }
 
-        if self.dispatcher.topology().has_pending() {
-            let slow = slow::unaffected_by_barrier(&self.lifecycle());
-            let stuck = self.commits.stuck_lanes(&self.dispatcher, slow);
+        if self.core.dispatcher.topology().has_pending() {
+            let slow = slow::unaffected_by_barrier(&self.core.lifecycle());
+            let stuck = self.core.commits.stuck_lanes(&self.core.dispatcher, slow);
             let tables = if stuck.is_empty() {
                 BTreeSet::new()
             } else {
-                let targets = self.dispatcher.targets().filter(|t| stuck.contains(&t.lane()));
-                targets.filter_map(|t| self.dispatcher.qualified_name(t.source).ok()).collect()
+                let targets = self.core.dispatcher.targets().filter(|t| stuck.contains(&t.lane()));
+                targets.filter_map(|t| self.core.dispatcher.qualified_name(t.source).ok()).collect()
             };
-            self.lifecycle().apply(TableEvent::Stuck(tables))?;
+            self.core.lifecycle().apply(TableEvent::Stuck(tables))?;
         }
 
-        let wants_barrier = !self.background.postpones_barrier()
-            && self.lifecycle().wants_barrier()
-            && are_late_tables_stuck(&self.dispatcher);
+        let wants_barrier = !self.core.background.postpones_barrier()
+            && self.core.lifecycle().wants_barrier()
+            && are_late_tables_stuck(&self.core.dispatcher);
         self.pausing = !self.shutdown.has_begun()
-            && (self.dispatcher.statement_awaits_commits()
+            && (self.core.dispatcher.statement_awaits_commits()
                 || wants_barrier
-                || self.dispatcher.topology().is_altering_atomic());
+                || self.core.dispatcher.topology().is_altering_atomic());
         Ok(())
     }
 
     /// Returns an `AllCommitted` token if the stream is paused and all changes before the pause are committed in Doris.
     fn all_committed(&self) -> Option<AllCommitted> {
-        let Self { dispatcher, sink, .. } = self;
+        let Core { dispatcher, sink, .. } = &self.core;
         AllCommitted::when(
             self.pausing
                 && !dispatcher.is_inside()
@@ -97,45 +92,47 @@ impl Driver<'_> {
     /// Applies pending table changes once the stream is paused and its loads are committed. Also starts background work
     /// that is due.
     pub(super) async fn change_tables(&mut self) -> Result<(), RunError> {
-        if self.dispatcher.statement_awaits_commits() {
-            self.dispatcher.drain_encoders()?;
+        if self.core.dispatcher.statement_awaits_commits() {
+            self.core.dispatcher.drain_encoders()?;
         }
         if self.pausing {
-            self.dispatcher.supersede_checkpoint();
+            self.core.dispatcher.supersede_checkpoint();
         }
 
-        let may_change = !self.dispatcher.topology().is_altering_atomic() && self.dispatcher.is_ready_for_held();
+        let may_change =
+            !self.core.dispatcher.topology().is_altering_atomic() && self.core.dispatcher.is_ready_for_held();
         let proof = self.all_committed().or_else(|| {
             AllCommitted::when(
                 self.pausing
-                    && (self.dispatcher.holds_only_committed()
-                        || self.dispatcher.awaits_only_late()
-                            && (self.dispatcher.statement_awaits_commits() || are_late_tables_stuck(&self.dispatcher))),
+                    && (self.core.dispatcher.holds_only_committed()
+                        || self.core.dispatcher.awaits_only_late()
+                            && (self.core.dispatcher.statement_awaits_commits()
+                                || are_late_tables_stuck(&self.core.dispatcher))),
             )
         });
         if may_change && let Some(proof) = proof {
-            if self.dispatcher.statement_awaits_commits() {
+            if self.core.dispatcher.statement_awaits_commits() {
                 self.apply_pending_statement(CursorId::Main, proof).await?;
             } else {
-                self.lifecycle().barrier(proof)?;
-                self.background.last_barrier = Some(Instant::now());
+                self.core.lifecycle().barrier(proof)?;
+                self.core.background.last_barrier = Some(Instant::now());
             }
-            self.pausing = self.dispatcher.topology().is_altering_atomic();
+            self.pausing = self.core.dispatcher.topology().is_altering_atomic();
         }
 
-        if self.dispatcher.topology().has_departures()
+        if self.core.dispatcher.topology().has_departures()
             && let Some(proof) = AllCommitted::when(
-                self.dispatcher.delivery().is_idle()
-                    && !self.dispatcher.is_inside()
-                    && !self.dispatcher.statement_awaits_commits(),
+                self.core.dispatcher.delivery().is_idle()
+                    && !self.core.dispatcher.is_inside()
+                    && !self.core.dispatcher.statement_awaits_commits(),
             )
         {
-            self.lifecycle().apply_departure(proof)?;
+            self.core.lifecycle().apply_departure(proof)?;
         }
 
-        if self.background.is_due {
+        if self.core.background.is_due {
             let all_committed = self.all_committed();
-            self.lifecycle().begin_work(all_committed)?;
+            self.core.lifecycle().begin_work(all_committed)?;
         }
         Ok(())
     }
@@ -146,53 +143,53 @@ impl Driver<'_> {
         cursor: CursorId,
         proof: AllCommitted,
     ) -> Result<(), RunError> {
-        let Some(held) = self.lifecycle().on_cursor(cursor, |run| run.dispatcher.take_statement()) else {
+        let Some(held) = self.core.lifecycle().on_cursor(cursor, |run| run.dispatcher.take_statement()) else {
             return Ok(());
         };
         if !held.tables.is_empty() {
             self.failpoint(Point::BeforeSchemaChange).await?;
-            self.lifecycle().on_cursor(cursor, |run| run.apply_statement(&held, proof))?;
+            self.core.lifecycle().on_cursor(cursor, |run| run.apply_statement(&held, proof))?;
             self.failpoint(Point::AfterSchemaChange).await?;
         }
-        self.lifecycle().on_cursor(cursor, |run| run.dispatcher.finish_statement(held))
+        self.core.lifecycle().on_cursor(cursor, |run| run.dispatcher.finish_statement(held))
     }
 
     /// Advances pending table changes. Runs at every tick.
     pub(super) fn advance_changes(&mut self, now: Instant) -> Result<(), RunError> {
         if self.pausing || !self.stream.backlog.is_empty() {
             // Restart the timeout: the DDL statement that a table's readers wait for may still be far ahead in the binlog.
-            for (since, ..) in self.chunks.altered.values_mut() {
+            for (since, ..) in self.core.chunks.altered.values_mut() {
                 *since = now;
             }
         }
 
         let seconds = unix_seconds();
         while !self.shutdown.has_begun()
-            && let Some(no) = self.dispatcher.topology().due_retry(seconds)
+            && let Some(no) = self.core.dispatcher.topology().due_retry(seconds)
         {
-            self.lifecycle().apply(TableEvent::Retry(no))?;
+            self.core.lifecycle().apply(TableEvent::Retry(no))?;
         }
 
-        self.background.is_due = true;
+        self.core.background.is_due = true;
         let all_committed = self.all_committed();
-        self.lifecycle().finish_rebuilds(all_committed)?;
+        self.core.lifecycle().finish_rebuilds(all_committed)?;
         self.advance_tasks(now)?;
-        self.pausing |= !self.shutdown.has_begun() && self.dispatcher.topology().is_altering_atomic();
+        self.pausing |= !self.shutdown.has_begun() && self.core.dispatcher.topology().is_altering_atomic();
         Ok(())
     }
 
     /// Takes the results of the tasks that the loop does not await, and starts those that are due.
     pub(super) fn advance_tasks(&mut self, now: Instant) -> Result<(), RunError> {
-        self.lifecycle().copy_comments(now)?;
-        if let Some(client) = &self.preparer.client {
-            self.background.clear_text.tick(
+        self.core.lifecycle().copy_comments(now)?;
+        if let Some(client) = &self.core.preparer.client {
+            self.core.background.clear_text.tick(
                 client,
-                self.preparer.claims.as_deref(),
-                self.dispatcher.topology(),
-                self.store,
+                self.core.preparer.claims.as_deref(),
+                self.core.dispatcher.topology(),
+                self.core.store,
             )?;
         }
-        self.lifecycle().keep_claims(now)
+        self.core.lifecycle().keep_claims(now)
     }
 }
 

@@ -76,27 +76,27 @@ impl Driver<'_> {
     /// Handles loads and commits that Doris does not accept.
     pub(crate) fn handle_stuck_loads(&mut self, now: Instant) -> Result<(), RunError> {
         let (stuck, orphans): (Vec<Stuck>, Vec<Stuck>) =
-            self.sink.stuck(now).into_iter().partition(|s| self.dispatcher.delivery().has(s.load));
-        if let Some(doris) = self.sink.doris_mut() {
+            self.core.sink.stuck(now).into_iter().partition(|s| self.core.dispatcher.delivery().has(s.load));
+        if let Some(doris) = self.core.sink.doris_mut() {
             for orphan in orphans {
                 doris.cancel(orphan.load);
             }
         }
 
-        let delivery = self.dispatcher.delivery();
+        let delivery = self.core.dispatcher.delivery();
         let parts =
             stuck.iter().flat_map(|stuck| delivery.parts(stuck.load).map(|part| (part.target, stuck.reason.clone())));
-        self.commits.stuck = parts.collect();
-        self.commits.report_stuck(&self.dispatcher, &stuck, now);
+        self.core.commits.stuck = parts.collect();
+        self.core.commits.report_stuck(&self.core.dispatcher, &stuck, now);
 
         if stuck.is_empty() {
             return Ok(());
         }
         for reason in stuck.iter().filter_map(|stuck| stuck.reason.as_deref()) {
-            self.commits.schedule.refused(reason);
+            self.core.commits.schedule.refused(reason);
         }
-        if let Sink::Doris(doris) = &mut self.sink {
-            let dispatcher = &self.dispatcher;
+        if let Sink::Doris(doris) = &mut self.core.sink {
+            let dispatcher = &self.core.dispatcher;
             // Their transactions and slots may be what the stuck load waits for.
             for stuck in stuck.iter().filter(|stuck| stuck.may_wait_for_held) {
                 doris.reduce_overlap(dispatcher.delivery().lane(stuck.load.target));
@@ -107,16 +107,16 @@ impl Driver<'_> {
             doris.find_deadlock(stuck.iter().filter(|s| s.reason.is_some()).map(|s| s.load).filter_map(waiting));
         }
 
-        let targets: Vec<TargetNo> = self.commits.stuck.keys().copied().collect();
-        let others = self.dispatcher.targets().any(|t| !self.commits.stuck.contains_key(&t.no));
+        let targets: Vec<TargetNo> = self.core.commits.stuck.keys().copied().collect();
+        let others = self.core.dispatcher.targets().any(|t| !self.core.commits.stuck.contains_key(&t.no));
         // Let the epoch commit without the stuck targets, unless all targets are stuck, in which case that gains
         // nothing.
         let mut lanes = BTreeSet::new();
         for no in targets {
-            if self.dispatcher.target_by_number(no).is_some() {
-                self.lifecycle().apply(TableEvent::Blocked(no))?;
+            if self.core.dispatcher.target_by_number(no).is_some() {
+                self.core.lifecycle().apply(TableEvent::Blocked(no))?;
             }
-            if others && self.dispatcher.target_by_number(no).is_some_and(|t| lanes.insert(t.lane())) {
+            if others && self.core.dispatcher.target_by_number(no).is_some_and(|t| lanes.insert(t.lane())) {
                 self.postpone_stuck_target(no)?;
             }
         }
@@ -125,41 +125,45 @@ impl Driver<'_> {
 
     /// Handles a failed load or commit.
     pub(crate) fn sink_failed(&mut self, id: LoadId, failed: Failed, bytes: usize) -> Result<(), RunError> {
-        let rejected = self.sink.doris_mut().and_then(|doris| doris.take_rejected()).filter(|upload| upload.id == id);
-        let parts: Vec<LoadId> = self.dispatcher.delivery().parts(id).collect();
+        let rejected =
+            self.core.sink.doris_mut().and_then(|doris| doris.take_rejected()).filter(|upload| upload.id == id);
+        let parts: Vec<LoadId> = self.core.dispatcher.delivery().parts(id).collect();
         // The load may belong to a target that is already detached.
-        let Some(index) = parts.iter().find_map(|part| self.dispatcher.find_target(part.target)) else {
+        let Some(index) = parts.iter().find_map(|part| self.core.dispatcher.find_target(part.target)) else {
             return Ok(());
         };
 
         if let (Some(load), Failed::OfRows(reason) | Failed::TooLarge(reason)) = (&rejected, &failed) {
-            let halves = shared_load::halves(load, &parts, self.dispatcher.outputs_mut().spill_file())?;
+            let halves = shared_load::halves(load, &parts, self.core.dispatcher.outputs_mut().spill_file())?;
             if !halves.is_empty() {
                 tracing::info!(
                     reason,
                     shards = parts.len(),
                     "Doris rejected a load of several shards; sending it in halves"
                 );
-                self.commits.send(halves, &mut self.dispatcher, &mut self.sink);
+                self.core.commits.send(halves, &mut self.core.dispatcher, &mut self.core.sink);
                 return Ok(());
             }
         }
 
         let text = match failed {
             Failed::Run(e) | Failed::GaveUp(_, e) | Failed::LabelUsedUp(e) => return Err(e),
-            Failed::TooLarge(text) => match self.dispatcher.target_mut(index).and_then(|t| t.throttle.too_large(bytes))
-            {
-                Some(bytes) => {
-                    return Err(RunError::retryable(format!("{text}; retrying with loads of at most {bytes} bytes")));
-                }
-                None => {
-                    if let Some(lane) = self.dispatcher.target(index).map(|target| target.lane()) {
-                        self.session.without_bulk.insert(lane);
-                        self.dispatcher.outputs_mut().bulk.exclude(lane);
+            Failed::TooLarge(text) => {
+                match self.core.dispatcher.target_mut(index).and_then(|t| t.throttle.too_large(bytes)) {
+                    Some(bytes) => {
+                        return Err(RunError::retryable(format!(
+                            "{text}; retrying with loads of at most {bytes} bytes"
+                        )));
                     }
-                    text
+                    None => {
+                        if let Some(lane) = self.core.dispatcher.target(index).map(|target| target.lane()) {
+                            self.core.session.without_bulk.insert(lane);
+                            self.core.dispatcher.outputs_mut().bulk.exclude(lane);
+                        }
+                        text
+                    }
                 }
-            },
+            }
             Failed::OfTable(text) | Failed::OfRows(text) => text,
         };
         self.fail_load(id, &text)
@@ -167,9 +171,9 @@ impl Driver<'_> {
 
     /// Fails every target that has rows in a load.
     fn fail_load(&mut self, id: LoadId, text: &str) -> Result<(), RunError> {
-        let parts: Vec<LoadId> = self.dispatcher.delivery().parts(id).collect();
+        let parts: Vec<LoadId> = self.core.dispatcher.delivery().parts(id).collect();
         for part in parts {
-            if self.dispatcher.target_by_number(part.target).is_some() {
+            if self.core.dispatcher.target_by_number(part.target).is_some() {
                 self.fail(part.target, StopReason::LoadRefused, text.to_owned())?;
             }
         }
@@ -178,18 +182,21 @@ impl Driver<'_> {
 
     /// Quarantines a target whose Doris table rejects its rows, or stops the run.
     pub(crate) fn fail(&mut self, no: TargetNo, why: StopReason, text: String) -> Result<(), RunError> {
-        self.lifecycle().apply(TableEvent::Failed(no, TargetFailure { why, text, cause: FailureScope::Destination }))
+        self.core
+            .lifecycle()
+            .apply(TableEvent::Failed(no, TargetFailure { why, text, cause: FailureScope::Destination }))
     }
 
     /// Lets the epoch commit without a stuck target, and moves its loads to disk, also those of an open transaction.
     fn postpone_stuck_target(&mut self, no: TargetNo) -> Result<(), RunError> {
-        let Some(index) = self.dispatcher.find_target(no) else { return Ok(()) };
+        let Some(index) = self.core.dispatcher.find_target(no) else { return Ok(()) };
 
         // The target may already have been postponed while it was only slow.
-        let is_postponed = self.dispatcher.postpone_loads(no).is_some() || self.dispatcher.delivery().is_late(no);
-        if is_postponed && let Some(target) = self.dispatcher.target(index) {
-            self.commits.awaits_commits = false;
-            if !self.dispatcher.outputs().is_bulk(index) && self.commits.reported_late.insert(no) {
+        let is_postponed =
+            self.core.dispatcher.postpone_loads(no).is_some() || self.core.dispatcher.delivery().is_late(no);
+        if is_postponed && let Some(target) = self.core.dispatcher.target(index) {
+            self.core.commits.awaits_commits = false;
+            if !self.core.dispatcher.outputs().is_bulk(index) && self.core.commits.reported_late.insert(no) {
                 tracing::info!(
                     table = target.name(),
                     "closing the epoch without this table; its rows are delayed until Doris accepts them"
@@ -197,12 +204,14 @@ impl Driver<'_> {
             }
         }
 
-        let Some(target) = self.dispatcher.target_mut(index).filter(|target| target.staging.is_none()) else {
+        let Some(target) = self.core.dispatcher.target_mut(index).filter(|target| target.staging.is_none()) else {
             return Ok(());
         };
         target.throttle.set_behind(true);
-        let Some((target, file)) = self.dispatcher.outputs_mut().target_and_spill_file(index) else { return Ok(()) };
-        if let Some(doris) = self.sink.doris_mut()
+        let Some((target, file)) = self.core.dispatcher.outputs_mut().target_and_spill_file(index) else {
+            return Ok(());
+        };
+        if let Some(doris) = self.core.sink.doris_mut()
             && file.free_bytes().is_none_or(|free| free / 2 > doris.memory() as u64)
         {
             doris.spill_late_loads(target, |body| file.spill(body).map_err(spill_error))?;

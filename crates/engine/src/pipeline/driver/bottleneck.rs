@@ -11,10 +11,10 @@ const BEHIND: f64 = 5.0;
 
 /// Records what the main loop is about to wait for.
 pub(super) fn before_wait(driver: &mut Driver<'_>, has_events: bool) {
-    let disk_time = core::mem::take(&mut driver.dispatcher.outputs_mut().spill_file().waited);
-    let dispatcher = &driver.dispatcher;
-    let bulk = &driver.dispatcher.outputs().bulk;
-    let is_saturated = driver.sink.doris().is_some_and(|doris| doris.flights.is_saturated());
+    let disk_time = core::mem::take(&mut driver.core.dispatcher.outputs_mut().spill_file().waited);
+    let dispatcher = &driver.core.dispatcher;
+    let bulk = &driver.core.dispatcher.outputs().bulk;
+    let is_saturated = driver.core.sink.doris().is_some_and(|doris| doris.flights.is_saturated());
     let is_paused = bulk.pressure.pauses_snapshots || !driver.may_read();
     let has_read_all = dispatcher.is_live() && !is_old(driver, driver.read_as_of());
 
@@ -24,13 +24,13 @@ pub(super) fn before_wait(driver: &mut Driver<'_>, has_events: bool) {
         Resource::Cpu
     } else if driver.blocking.lacks_disk || is_paused && bulk.lacks_space() {
         Resource::Disk
-    } else if driver.sink.is_busy() && (is_paused || has_read_all) {
+    } else if driver.core.sink.is_busy() && (is_paused || has_read_all) {
         if bulk.pending.waits_for_load_log() { Resource::Disk } else { Resource::Doris }
     } else {
         Resource::Source
     };
 
-    let waits = &mut driver.reporter.waits;
+    let waits = &mut driver.core.reporter.waits;
     waits.waited_for_disk(disk_time);
     let is_idle = resource == Resource::Source && has_read_all && !dispatcher.is_inside() && !dispatcher.has_parked();
     waits.enter((!is_idle).then_some(resource), Instant::now());
@@ -38,13 +38,13 @@ pub(super) fn before_wait(driver: &mut Driver<'_>, has_events: bool) {
 }
 
 fn is_old(driver: &Driver<'_>, time: Option<Time>) -> bool {
-    time.is_some_and(|time| Time::now().since(time) > BEHIND + driver.commits.schedule.tick() as f64 / 500.0)
+    time.is_some_and(|time| Time::now().since(time) > BEHIND + driver.core.commits.schedule.tick() as f64 / 500.0)
 }
 
 /// The bottleneck, while a snapshot or a backlog is in progress. `status` reports pauses and rejected loads otherwise.
 pub(super) fn find(driver: &Driver<'_>) -> Option<Bottleneck> {
-    let dispatcher = &driver.dispatcher;
-    let bulk = &driver.dispatcher.outputs().bulk;
+    let dispatcher = &driver.core.dispatcher;
+    let bulk = &driver.core.dispatcher.outputs().bulk;
     let is_behind = !dispatcher.is_live()
         || bulk.is_active()
         || is_old(driver, driver.read_as_of()) && !dispatcher.activity().is_at_end()
@@ -52,18 +52,18 @@ pub(super) fn find(driver: &Driver<'_>) -> Option<Bottleneck> {
             .delivery()
             .first_uncommitted()
             .keys()
-            .any(|no| is_old(driver, driver.reporter.freshness.of(*no).as_of));
-    if !is_behind || driver.reporter.paused().is_any() || !driver.commits.stuck.is_empty() {
+            .any(|no| is_old(driver, driver.core.reporter.freshness.of(*no).as_of));
+    if !is_behind || driver.core.reporter.paused().is_any() || !driver.core.commits.stuck.is_empty() {
         return None;
     }
 
-    let resource = driver.reporter.waits.longest()?;
+    let resource = driver.core.reporter.waits.longest()?;
     let advice = match resource {
         Resource::Source if dispatcher.is_live() => "on a slow network, set source.compression",
         Resource::Source if driver.throttle.reason().is_some() => "table reads are throttled",
         Resource::Source => match driver.read_obstacle(Instant::now()) {
             Some(obstacle) => obstacle,
-            None if driver.session.rate.rows_per_second() > 0 => "raise snapshot.rows_per_second",
+            None if driver.core.session.rate.rows_per_second() > 0 => "raise snapshot.rows_per_second",
             None => "raise snapshot.workers if the source has spare capacity",
         },
         Resource::Cpu => "raise threads if cores are idle, or divide the tables among pipelines",
@@ -75,9 +75,9 @@ pub(super) fn find(driver: &Driver<'_>) -> Option<Bottleneck> {
 }
 
 fn doris_advice(driver: &Driver<'_>) -> Option<String> {
-    let flights = &driver.sink.doris()?.flights;
+    let flights = &driver.core.sink.doris()?.flights;
     let concurrency = flights.concurrency();
-    let outputs = driver.dispatcher.outputs();
+    let outputs = driver.core.dispatcher.outputs();
     Some(if concurrency.is_reduced() {
         format!(
             "it is overloaded; if that lasts, add BEs or lower sink.flush.concurrency (now {})",

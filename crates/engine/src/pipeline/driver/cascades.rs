@@ -11,7 +11,7 @@ use super::foreign_keys::{Answer, ForeignKeyReader, read, unread};
 use crate::cascades::{Cascades, Scope, Stored, Unfollowed, Unions};
 use crate::dispatch::Dispatcher;
 use crate::error::{RunError, chain};
-use crate::pipeline::driver::Driver;
+use crate::pipeline::driver::{Core, Driver};
 use crate::schema::account::Account;
 use crate::schema::ident::QualifiedName;
 use crate::status::CascadeStatus;
@@ -105,20 +105,21 @@ impl Driver<'_> {
     /// Advances the repair of rows that cascades have changed. Runs in every iteration of the main loop, before table
     /// changes are applied.
     pub(super) fn serve_cascades(&mut self) -> Result<(), RunError> {
-        self.dispatcher.cascades_mut().set_time(unix_millis());
-        self.cascades.warn_if_due(self.dispatcher.topology().account());
-        if !self.dispatcher.cascades().has_suspects() {
+        self.core.dispatcher.cascades_mut().set_time(unix_millis());
+        self.cascades.warn_if_due(self.core.dispatcher.topology().account());
+        if !self.core.dispatcher.cascades().has_suspects() {
             return Ok(());
         }
 
         let (at_boundary, has_room) = self.verifier_conditions();
-        let at_boundary = at_boundary && !self.reporter.paused().stream;
-        let Self { dispatcher, sink, collations, verifier, cascades, .. } = self;
+        let at_boundary = at_boundary && !self.core.reporter.paused().stream;
+        let Core { dispatcher, sink, collations, verifier, .. } = &mut self.core;
+        let cascades = &mut self.cascades;
         let stream = &mut Stream { dispatcher, sink, collations, at_boundary, has_room };
         let (has_ended, repaired) = verifier.serve_rounds(stream, cascades.goal_since.is_some())?;
 
-        self.session.cascades.add(has_ended.into(), repaired);
-        self.lifecycle().apply_table_events()?;
+        self.core.session.cascades.add(has_ended.into(), repaired);
+        self.core.lifecycle().apply_table_events()?;
         if has_ended { self.save_suspects() } else { Ok(()) }
     }
 
@@ -136,14 +137,14 @@ impl Driver<'_> {
     }
 
     fn write_suspects(&mut self, at_once: bool) -> Result<(), RunError> {
-        let Some(suspects) = self.dispatcher.cascades_mut().take_unsaved() else { return Ok(()) };
-        Ok(self.store.set_suspects(self.era, &suspects, at_once)?)
+        let Some(suspects) = self.core.dispatcher.cascades_mut().take_unsaved() else { return Ok(()) };
+        Ok(self.core.store.set_suspects(self.core.era, &suspects, at_once)?)
     }
 
     /// Logs the tables that stay stale until the next start, because a shutdown does not wait for cascade repairs.
     pub(super) fn warn_of_pending_cascades(&self) {
         let tables: Vec<String> =
-            self.dispatcher.cascades().suspect_tables().into_iter().take(20).map(ToString::to_string).collect();
+            self.core.dispatcher.cascades().suspect_tables().into_iter().take(20).map(ToString::to_string).collect();
         if self.shutdown.is_requested() && !tables.is_empty() {
             tracing::warn!(
                 tables = tables.join(", "),
@@ -153,15 +154,16 @@ impl Driver<'_> {
     }
 
     pub(super) fn on_foreign_keys(&mut self, answer: Answer) -> Result<(), RunError> {
-        let cascades = self.dispatcher.cascades_mut();
+        let cascades = self.core.dispatcher.cascades_mut();
         let Some(((tables, end), are_logged)) = self.cascades.reader.answered(cascades, answer)? else { return Ok(()) };
 
         // Preflight has already warned about the tables that existed at startup.
         self.cascades.reported.get_or_insert_with(|| cascades.unfollowed());
-        self.dispatcher.cascades_mut().learn(tables, end);
+        self.core.dispatcher.cascades_mut().learn(tables, end);
 
         if !are_logged {
-            let news = self.cascades.reported.get_or_insert_default().news(self.dispatcher.cascades().unfollowed());
+            let news =
+                self.cascades.reported.get_or_insert_default().news(self.core.dispatcher.cascades().unfollowed());
             let mut unreported = self.cascades.unreported.take().map(|(earlier, _)| earlier).unwrap_or_default();
             unreported.news(news);
             self.cascades.unreported = Some((unreported, Instant::now()));
@@ -171,9 +173,9 @@ impl Driver<'_> {
 
     /// The cascade status. `None` if no cascade can affect a table for which cascades are replicated.
     pub(super) fn cascade_status(&self) -> Option<CascadeStatus> {
-        let cascades = self.dispatcher.cascades();
+        let cascades = self.core.dispatcher.cascades();
         let age = |oldest: u64| Duration::from_millis(cascades.now().saturating_sub(oldest)).as_secs_f64();
         (cascades.has_children() || cascades.has_suspects())
-            .then(|| CascadeStatus { pending_seconds: cascades.oldest(None).map(age), ..self.session.cascades })
+            .then(|| CascadeStatus { pending_seconds: cascades.oldest(None).map(age), ..self.core.session.cascades })
     }
 }

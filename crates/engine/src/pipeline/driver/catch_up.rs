@@ -213,27 +213,27 @@ impl CatchUp {
 impl Driver<'_> {
     /// Stores the progress of parked tables, and begins, continues or ends a pass.
     pub(super) async fn advance_parked(&mut self, now: Instant) -> Result<(), RunError> {
-        if self.dispatcher.delivery().is_idle() {
-            self.lifecycle().store_progress()?;
+        if self.core.dispatcher.delivery().is_idle() {
+            self.core.lifecycle().store_progress()?;
         }
-        self.catch_up.checks.advance(&mut lifecycle_of!(self), now)?;
-        self.catch_up.purges.poll(&self.preparer, &self.dispatcher, now);
+        self.catch_up.checks.advance(&mut self.core.lifecycle(), now)?;
+        self.catch_up.purges.poll(&self.core.preparer, &self.core.dispatcher, now);
 
-        for table in self.dispatcher.needlessly_displaced() {
-            self.lifecycle().park(&[table].into(), None)?;
-            self.dispatcher.undo_displacement(table);
+        for table in self.core.dispatcher.needlessly_displaced() {
+            self.core.lifecycle().park(&[table].into(), None)?;
+            self.core.dispatcher.undo_displacement(table);
         }
 
         if self.catch_up.is_running() {
-            if !self.dispatcher.can_catch_up() && !self.dispatcher.is_inside() && !self.shutdown.has_begun() {
-                self.lifecycle().settle_output()?;
-                if let Some(proof) = self.lifecycle().on_cursor(CursorId::CatchUp, pass::admit_statement) {
+            if !self.core.dispatcher.can_catch_up() && !self.core.dispatcher.is_inside() && !self.shutdown.has_begun() {
+                self.core.lifecycle().settle_output()?;
+                if let Some(proof) = self.core.lifecycle().on_cursor(CursorId::CatchUp, pass::admit_statement) {
                     self.apply_pending_statement(CursorId::CatchUp, proof).await?;
                 }
-                self.pausing |= self.dispatcher.topology().is_altering_atomic();
+                self.pausing |= self.core.dispatcher.topology().is_altering_atomic();
             }
             self.catch_up.advance_pass(
-                &mut lifecycle_of!(self),
+                &mut self.core.lifecycle(),
                 &self.plan,
                 self.limits.packets,
                 self.shutdown.has_begun(),
@@ -246,21 +246,21 @@ impl Driver<'_> {
             .catch_up
             .pass
             .as_ref()
-            .is_none_or(|pass| now.duration_since(pass.began) > turn && self.dispatcher.may_end_catch_up());
+            .is_none_or(|pass| now.duration_since(pass.began) > turn && self.core.dispatcher.may_end_catch_up());
         if !is_free
             || self.shutdown.has_begun()
-            || self.reporter.paused().stream
+            || self.core.reporter.paused().stream
             || !core::mem::take(&mut self.catch_up.is_due)
         {
             return Ok(());
         }
 
-        let ready = self.catch_up.ready_tables(&lifecycle_of!(self), now);
-        let dispatcher = &self.dispatcher;
+        let ready = self.catch_up.ready_tables(&self.core.lifecycle(), now);
+        let dispatcher = &self.core.dispatcher;
         if ready.is_empty() {
             return Ok(());
         }
-        let Some(binlogs) = self.catch_up.binlogs(&self.preparer, dispatcher, now) else { return Ok(()) };
+        let Some(binlogs) = self.catch_up.binlogs(&self.core.preparer, dispatcher, now) else { return Ok(()) };
 
         // GTIDs that the main cursor lacks too were added to `gtid_purged`, and never were in the binlog.
         let mut unlogged = binlogs.purged.clone();
@@ -268,7 +268,7 @@ impl Driver<'_> {
             unlogged.subtract(read);
         }
         if !unlogged.is_empty() {
-            let accepted: Vec<String> = self.store.metadata(MetadataKey::Accepted)?.unwrap_or_default();
+            let accepted: Vec<String> = self.core.store.metadata(MetadataKey::Accepted)?.unwrap_or_default();
             for set in accepted.iter().filter_map(|text| text.parse().ok()) {
                 unlogged.subtract(&set);
             }
@@ -284,11 +284,12 @@ impl Driver<'_> {
         let behind = Vec::from_iter(
             purged.into_iter().flat_map(|table| dispatcher.behind_purge(table, |from| binlogs.has_purged(from))),
         );
-        fail_targets(&mut lifecycle_of!(self), behind, &TargetFailure::purged(&self.preparer.config))?;
+        let failure = TargetFailure::purged(&self.core.preparer.config);
+        fail_targets(&mut self.core.lifecycle(), behind, &failure)?;
 
         self.catch_up.turns = if self.catch_up.is_running() { self.catch_up.turns.saturating_add(1) } else { 0 };
-        self.catch_up.end_pass(&mut lifecycle_of!(self))?;
-        ready.retain(|table| self.dispatcher.role(*table) == Some(Role::Waiting));
+        self.catch_up.end_pass(&mut self.core.lifecycle())?;
+        ready.retain(|table| self.core.dispatcher.role(*table) == Some(Role::Waiting));
         if !ready.is_empty() {
             self.begin_pass(&ready, now);
         }
@@ -302,18 +303,19 @@ impl Driver<'_> {
         if why == StopReason::PreparedXa
             && core::error::Error::source(&error).is_some_and(<dyn core::error::Error>::is::<std::io::Error>)
         {
-            return self.catch_up.connection_failed(&mut lifecycle_of!(self), &error.to_string());
+            return self.catch_up.connection_failed(&mut self.core.lifecycle(), &error.to_string());
         }
 
-        let targets = Vec::from_iter(self.dispatcher.catching_up().flat_map(|table| self.dispatcher.numbers_of(table)));
-        self.catch_up.end_pass(&mut lifecycle_of!(self))?;
+        let targets =
+            Vec::from_iter(self.core.dispatcher.catching_up().flat_map(|table| self.core.dispatcher.numbers_of(table)));
+        self.catch_up.end_pass(&mut self.core.lifecycle())?;
 
         if matches!(why, StopReason::UnreadableLog | StopReason::PreparedXa | StopReason::OtherSource)
-            && self.session.barrier.is_none()
+            && self.core.session.barrier.is_none()
         {
             let text = format!("it cannot catch up: {}", error.problem());
             return fail_targets(
-                &mut lifecycle_of!(self),
+                &mut self.core.lifecycle(),
                 targets,
                 &TargetFailure { why, text, cause: FailureScope::Decision },
             );

@@ -180,23 +180,23 @@ impl ChunkScheduler {
 
 impl Driver<'_> {
     pub(crate) fn abandon_youngest_chunk(&mut self) {
-        let Some(chunk) = self.dispatcher.merge().youngest_holding() else { return };
+        let Some(chunk) = self.core.dispatcher.merge().youngest_holding() else { return };
         self.smaller_chunks(chunk);
         self.abandon_chunk(chunk);
     }
 
     /// Halves the rows per chunk for this chunk's table.
     fn smaller_chunks(&mut self, chunk: ChunkId) {
-        if let Some(table) = self.chunks.tables.get(&chunk).copied() {
-            let rows = self.chunks.rows.entry(table).or_insert(self.limits.chunk_rows);
+        if let Some(table) = self.core.chunks.tables.get(&chunk).copied() {
+            let rows = self.core.chunks.rows.entry(table).or_insert(self.limits.chunk_rows);
             *rows = (*rows / 2).max(1);
         }
     }
 
     pub(crate) fn abandon_chunk(&mut self, chunk: ChunkId) {
-        self.chunks.pending.remove(&chunk);
-        self.chunks.tables.remove(&chunk);
-        self.dispatcher.abandon_chunk(chunk);
+        self.core.chunks.pending.remove(&chunk);
+        self.core.chunks.tables.remove(&chunk);
+        self.core.dispatcher.abandon_chunk(chunk);
     }
 
     pub(crate) fn on_chunk(&mut self, outcome: Outcome, now: Instant) -> Result<(), RunError> {
@@ -205,37 +205,44 @@ impl Driver<'_> {
             Outcome::Failed { chunk, .. } => (*chunk, 0),
             Outcome::Cut { .. } => (None, 0),
         };
-        if let Some(reserved_rows) = read.and_then(|chunk| self.chunks.reserved_rows.remove(&chunk)) {
-            self.session.rate.give_back(reserved_rows.saturating_sub(rows));
+        if let Some(reserved_rows) = read.and_then(|chunk| self.core.chunks.reserved_rows.remove(&chunk)) {
+            self.core.session.rate.give_back(reserved_rows.saturating_sub(rows));
         }
 
         match outcome {
-            Outcome::Cut { id, .. } | Outcome::Failed { id: Some(id), .. } if self.dispatcher.group(id).is_none() => {}
+            Outcome::Cut { id, .. } | Outcome::Failed { id: Some(id), .. }
+                if self.core.dispatcher.group(id).is_none() => {}
             // The chunk's table has been altered or detached meanwhile.
             Outcome::Failed { chunk: Some(chunk), error, .. }
-                if !self.chunks.tables.contains_key(&chunk)
+                if !self.core.chunks.tables.contains_key(&chunk)
                     && !error.is_transient()
                     && !matches!(error, JobError::OtherServer(_)) => {}
             Outcome::Chunk { chunk, lw, range, mut read, hw, unlogged } => {
-                if !self.dispatcher.merge().is_open(chunk) {
+                if !self.core.dispatcher.merge().is_open(chunk) {
                     return Ok(());
                 }
 
-                self.chunks.backoff.reset();
-                if let Some(&table) = self.chunks.tables.get(&chunk) {
-                    self.chunks.fit_into_load(&self.dispatcher, self.workers.fence().dialect, table, &range, &mut read);
+                self.core.chunks.backoff.reset();
+                if let Some(&table) = self.core.chunks.tables.get(&chunk) {
+                    self.core.chunks.fit_into_load(
+                        &self.core.dispatcher,
+                        self.workers.fence().dialect,
+                        table,
+                        &range,
+                        &mut read,
+                    );
                 }
 
                 let ChunkRows { rows, covered, bytes, .. } = read;
-                if let Some(table) = self.chunks.tables.get(&chunk) {
-                    self.chunks.altered.remove(table);
+                if let Some(table) = self.core.chunks.tables.get(&chunk) {
+                    self.core.chunks.altered.remove(table);
                     if !rows.is_empty() || covered == Covered::ToEnd {
-                        self.chunks.failures.clear(*table);
+                        self.core.chunks.failures.clear(*table);
                     }
                     if covered != Covered::ToEnd {
-                        self.chunks.large.insert(*table);
+                        self.core.chunks.large.insert(*table);
                     }
-                    if let Some(rows) = self.chunks.rows.get_mut(table) {
+                    if let Some(rows) = self.core.chunks.rows.get_mut(table) {
                         // Grow by less than a reduction takes away, because this chunk may still be abandoned.
                         *rows = rows.saturating_add(rows.div_ceil(4)).min(self.limits.chunk_rows);
                     }
@@ -244,31 +251,31 @@ impl Driver<'_> {
                 if !unlogged.is_empty()
                     && let Some(hw) = &hw
                 {
-                    self.dispatcher.hold_chunk(chunk);
+                    self.core.dispatcher.hold_chunk(chunk);
                     self.xa.chunk_waits.wait(chunk, hw.clone(), unlogged);
                 }
-                if !self.dispatcher.chunk_read(chunk, ReadChunk { lw, rows, covered, hw }) {
+                if !self.core.dispatcher.chunk_read(chunk, ReadChunk { lw, rows, covered, hw }) {
                     self.abandon_chunk(chunk);
                     return Ok(());
                 }
 
-                self.chunks.pending.insert(chunk, bytes);
-                self.chunks.size = bytes.max(self.chunks.size / 2);
+                self.core.chunks.pending.insert(chunk, bytes);
+                self.core.chunks.size = bytes.max(self.core.chunks.size / 2);
             }
             Outcome::Cut { id, keys } => {
-                self.chunks.end_split(id, !keys.is_empty());
+                self.core.chunks.end_split(id, !keys.is_empty());
                 for key in keys {
-                    self.dispatcher.split_range(id, &key);
+                    self.core.dispatcher.split_range(id, &key);
                 }
             }
             Outcome::Failed { chunk, id, error } => {
-                let table = id.or_else(|| self.chunks.tables.get(&chunk?).copied());
-                read_failed(&self.dispatcher, &self.session.board, table, &error.to_string());
+                let table = id.or_else(|| self.core.chunks.tables.get(&chunk?).copied());
+                read_failed(&self.core.dispatcher, &self.core.session.board, table, &error.to_string());
 
                 if let Some(id) = id {
                     // The split failed, so a single reader reads the range chunk by chunk.
                     let is_split = false;
-                    self.chunks.end_split(id, is_split);
+                    self.core.chunks.end_split(id, is_split);
                 }
                 if let Some(chunk) = chunk {
                     self.abandon_chunk(chunk);
@@ -287,13 +294,13 @@ impl Driver<'_> {
 
     /// Postpones a table that was altered or dropped during its snapshot, until the stream reaches the statement.
     pub(crate) fn table_altered(&mut self, id: GroupId, error: &JobError, now: Instant) -> Result<(), RunError> {
-        let Some((table, ..)) = self.dispatcher.group(id) else { return Ok(()) };
-        let (since, until, why) = self.chunks.altered.entry(id).or_insert_with(|| (now, now, String::new()));
+        let Some((table, ..)) = self.core.dispatcher.group(id) else { return Ok(()) };
+        let (since, until, why) = self.core.chunks.altered.entry(id).or_insert_with(|| (now, now, String::new()));
         *why = error.to_string();
         *until = now.checked_add(AGAIN).unwrap_or(now);
 
         let waited = now.duration_since(*since);
-        let name = self.dispatcher.table_name(table);
+        let name = self.core.dispatcher.table_name(table);
         if waited.is_zero() {
             tracing::info!(
                 table = name,
@@ -301,8 +308,8 @@ impl Driver<'_> {
                 "the table was altered or dropped during its snapshot; waiting for the statement in the binlog"
             );
         } else if waited > PATIENCE {
-            self.dispatcher.handle_schema_mismatch(table, &format!("{name} cannot be read: {error}"))?;
-            self.lifecycle().apply_table_events()?;
+            self.core.dispatcher.handle_schema_mismatch(table, &format!("{name} cannot be read: {error}"))?;
+            self.core.lifecycle().apply_table_events()?;
         }
         Ok(())
     }
@@ -315,10 +322,10 @@ impl Driver<'_> {
 
         let before = self.workers.count();
         if before > 1 {
-            self.session.workers = before.saturating_sub(1);
-            self.workers.resize(self.session.workers);
-            let is_news = self.chunks.reduced_readers.is_none();
-            let fewer = self.chunks.reduced_readers.get_or_insert_with(|| ReducedReaders {
+            self.core.session.workers = before.saturating_sub(1);
+            self.workers.resize(self.core.session.workers);
+            let is_news = self.core.chunks.reduced_readers.is_none();
+            let fewer = self.core.chunks.reduced_readers.get_or_insert_with(|| ReducedReaders {
                 wanted: before,
                 again_at: now,
                 backoff: Backoff::new(MORE_READERS.0, MORE_READERS.1),
@@ -340,20 +347,21 @@ impl Driver<'_> {
     /// Periodically tries to add a reader, since other clients may have closed connections.
     fn more_readers(&mut self, now: Instant) {
         let readers = self.workers.count();
-        let Some(fewer) = self.chunks.reduced_readers.as_mut().filter(|f| readers < f.wanted && now >= f.again_at)
+        let Some(fewer) = self.core.chunks.reduced_readers.as_mut().filter(|f| readers < f.wanted && now >= f.again_at)
         else {
             return;
         };
 
         fewer.again_at = now.checked_add(fewer.backoff.next(&mut fastrand::Rng::new())).unwrap_or(now);
-        self.session.workers = readers.saturating_add(1);
-        self.workers.resize(self.session.workers);
+        self.core.session.workers = readers.saturating_add(1);
+        self.workers.resize(self.core.session.workers);
     }
 
     /// Why more readers would not speed up the snapshot now.
     pub(super) fn read_obstacle(&self, now: Instant) -> Option<&str> {
-        let is_reduced = self.chunks.reduced_readers.as_ref().is_some_and(|fewer| self.workers.count() < fewer.wanted);
-        self.chunks.failures.recent(now).or_else(|| is_reduced.then_some("it allows no more connections"))
+        let is_reduced =
+            self.core.chunks.reduced_readers.as_ref().is_some_and(|fewer| self.workers.count() < fewer.wanted);
+        self.core.chunks.failures.recent(now).or_else(|| is_reduced.then_some("it allows no more connections"))
     }
 
     /// Schedules another attempt. No failed read ends the run.
@@ -362,41 +370,41 @@ impl Driver<'_> {
             return;
         }
 
-        let (code, reason) = explain(error, self.workers.locks(), &self.dispatcher, group);
+        let (code, reason) = explain(error, self.workers.locks(), &self.core.dispatcher, group);
         tracing::warn!(
-            table = group.map(|id| self.dispatcher.name_of(id)),
+            table = group.map(|id| self.core.dispatcher.name_of(id)),
             reason,
             "cannot read a snapshot chunk; retrying"
         );
-        read_failed(&self.dispatcher, &self.session.board, group, &reason);
-        self.chunks.failures.note(&reason, now);
+        read_failed(&self.core.dispatcher, &self.core.session.board, group, &reason);
+        self.core.chunks.failures.note(&reason, now);
 
         let is_of_connection = matches!(error, JobError::Wire(_) | JobError::Busy | JobError::OtherServer(_));
         if is_of_connection {
-            self.chunks.pause_until = now.checked_add(self.chunks.backoff.next(&mut fastrand::Rng::new()));
+            self.core.chunks.pause_until = now.checked_add(self.core.chunks.backoff.next(&mut fastrand::Rng::new()));
         }
         if (!is_of_connection || code.is_some())
             && let Some(group) = group
         {
-            self.chunks.failures.add(group, code, reason, now);
+            self.core.chunks.failures.add(group, code, reason, now);
         }
     }
 
     /// Gives idle readers their next range.
     pub(crate) fn assign_readers(&mut self, now: Instant) {
-        if self.chunks.pause_until.is_some_and(|until| now < until) || self.stream.source.is_none() {
+        if self.core.chunks.pause_until.is_some_and(|until| now < until) || self.stream.source.is_none() {
             return;
         }
 
-        self.chunks.pause_until = None;
+        self.core.chunks.pause_until = None;
         self.more_readers(now);
         while let Some(worker) = self.workers.idle() {
-            let pending = self.chunks.pending.values().fold(0usize, |sum, b| sum.saturating_add(*b));
-            let whole = self.chunks.full_scans.count();
+            let pending = self.core.chunks.pending.values().fold(0usize, |sum, b| sum.saturating_add(*b));
+            let whole = self.core.chunks.full_scans.count();
             let running = self.workers.running().saturating_add(1).saturating_add(whole);
             // A single row can exceed the chunk size limit, so expect the next chunks to be as large as the recent
             // ones.
-            let size = self.chunks.size.max(self.limits.chunk_bytes);
+            let size = self.core.chunks.size.max(self.limits.chunk_bytes);
             let need = pending.saturating_add(running.saturating_mul(size));
             if need > self.limits.chunks && running > 1 || pending > self.limits.chunks {
                 return;
@@ -406,7 +414,7 @@ impl Driver<'_> {
             if !self.workers.give(worker, job) {
                 return;
             }
-            self.chunks.snapshot_began.get_or_insert(now);
+            self.core.chunks.snapshot_began.get_or_insert(now);
         }
     }
 
@@ -416,23 +424,24 @@ impl Driver<'_> {
         let idle = self.workers.count().saturating_sub(self.workers.running());
         let mut ranges = 0usize;
         let mut first: Option<(GroupId, Arc<TableReader>, KeyRange, bool)> = None;
-        for (captured, id) in self.dispatcher.groups_to_read_in_chunks() {
-            if self.chunks.failures.delays(id, now, || self.chunks.tables.values().any(|read| *read == id))
-                || self.chunks.altered.get(&id).is_some_and(|(_, until, _)| now < *until)
-                || self.dispatcher.waits_for_bulk_loads(id, |no| self.commits.stuck.contains_key(&no))
-                || self.xa.chunk_waits.blocks_snapshot(id, &self.dispatcher)
+        for (captured, id) in self.core.dispatcher.groups_to_read_in_chunks() {
+            if self.core.chunks.failures.delays(id, now, || self.core.chunks.tables.values().any(|read| *read == id))
+                || self.core.chunks.altered.get(&id).is_some_and(|(_, until, _)| now < *until)
+                || self.core.dispatcher.waits_for_bulk_loads(id, |no| self.core.commits.stuck.contains_key(&no))
+                || self.xa.chunk_waits.blocks_snapshot(id, &self.core.dispatcher)
             {
                 continue;
             }
 
-            let mut unread = self.dispatcher.merge().unread(id);
-            unread.retain(|range| self.chunks.splitting.get(&id) != Some(range));
+            let mut unread = self.core.dispatcher.merge().unread(id);
+            unread.retain(|range| self.core.chunks.splitting.get(&id) != Some(range));
             ranges = ranges.saturating_add(unread.len());
             if first.is_none() {
                 let schema = &captured.schema;
-                let may = |range: &KeyRange| self.hooks.may_open(&schema.database, &schema.table, range);
-                let tail =
-                    unread.last().filter(|range| range.hi.is_none() && self.chunks.large.contains(&id) && may(range));
+                let may = |range: &KeyRange| self.core.hooks.may_open(&schema.database, &schema.table, range);
+                let tail = unread
+                    .last()
+                    .filter(|range| range.hi.is_none() && self.core.chunks.large.contains(&id) && may(range));
                 let range = tail.or_else(|| unread.iter().find(|range| may(range)));
                 first = range.map(|range| (id, Arc::clone(&captured.access), range.clone(), tail.is_some()));
             }
@@ -442,39 +451,40 @@ impl Driver<'_> {
         }
 
         let (id, access, range, is_tail) = first?;
-        let rows = self.chunks.chunk_rows(&self.dispatcher, &self.limits, id);
+        let rows = self.core.chunks.chunk_rows(&self.core.dispatcher, &self.limits, id);
 
         if !is_tail
             && ranges < idle
-            && let Some(is_repeated) = self.chunks.begin_split(id, &range)
+            && let Some(is_repeated) = self.core.chunks.begin_split(id, &range)
         {
             let pieces = idle.saturating_sub(ranges).saturating_add(1);
             return Some(Job::Cut { id, access, range, pieces, rows: (!is_repeated).then_some(rows) });
         }
 
         // Reserve rows from the rate limiter before opening the chunk, or its changes would be held needlessly.
-        let rows = if is_tail { 0 } else { self.session.rate.take(Reads::Ranges, rows, self.session.clock(now))? };
-        let Some(opening) = self.dispatcher.open_chunk(id, range.clone()) else {
-            self.session.rate.give_back(rows);
+        let rows =
+            if is_tail { 0 } else { self.core.session.rate.take(Reads::Ranges, rows, self.core.session.clock(now))? };
+        let Some(opening) = self.core.dispatcher.open_chunk(id, range.clone()) else {
+            self.core.session.rate.give_back(rows);
             return None;
         };
 
-        self.chunks.reserved_rows.insert(opening.chunk, rows);
-        self.chunks.tables.insert(opening.chunk, id);
-        self.chunks.unsplit.retain_mut(|(group, unsplit, chunks)| {
+        self.core.chunks.reserved_rows.insert(opening.chunk, rows);
+        self.core.chunks.tables.insert(opening.chunk, id);
+        self.core.chunks.unsplit.retain_mut(|(group, unsplit, chunks)| {
             if *group == id && is_within(&range, unsplit) {
                 *chunks = chunks.saturating_sub(1);
             }
-            !self.dispatcher.merge().is_live(*group)
+            !self.core.dispatcher.merge().is_live(*group)
         });
-        self.chunks.large.remove(&id);
+        self.core.chunks.large.remove(&id);
 
         Some(Job::Chunk {
             chunk: opening.chunk,
             access,
             range,
             covers: opening.covers,
-            decided: self.dispatcher.recent_xa_decisions(),
+            decided: self.core.dispatcher.recent_xa_decisions(),
             rows: (!is_tail).then_some(rows),
             bytes: self.limits.chunk_bytes,
         })

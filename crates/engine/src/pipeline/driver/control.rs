@@ -32,13 +32,14 @@ impl Driver<'_> {
                 return Ok(());
             }
             Asked::Accept(gtids, reply) => {
-                reply.send(crate::control::recovery::accept(self.store, &gtids)).ok();
-                return self.watermarks.read_accepted(self.store);
+                reply.send(crate::control::recovery::accept(self.core.store, &gtids)).ok();
+                return self.watermarks.read_accepted(self.core.store);
             }
             Asked::Retry(retry, reply) => {
-                let mut answer = retry.store(self.store, self.dispatcher.topology(), self.preparer.case, "now");
+                let mut answer =
+                    retry.store(self.core.store, self.core.dispatcher.topology(), self.core.preparer.case, "now");
                 if let Ok(text) = &mut answer
-                    && self.dispatcher.has_parked()
+                    && self.core.dispatcher.has_parked()
                 {
                     text.push_str(" Parked tables catch up automatically.");
                 }
@@ -46,7 +47,7 @@ impl Driver<'_> {
                 reply.send(answer).ok();
                 self.catch_up.retry(retry.max_delay);
                 self.resumer.read_resume_request(
-                    &mut lifecycle_of!(self),
+                    &mut self.core.lifecycle(),
                     &mut self.catch_up,
                     self.shutdown.has_begun(),
                 )?;
@@ -58,7 +59,7 @@ impl Driver<'_> {
                 return Ok(());
             }
             Asked::State(reply) => {
-                reply.send(self.store.values().map_err(|e| e.to_string())).ok();
+                reply.send(self.core.store.values().map_err(|e| e.to_string())).ok();
                 return Ok(());
             }
             Asked::Refresh(done) => {
@@ -86,21 +87,21 @@ impl Driver<'_> {
     }
 
     fn set_speed(&mut self, speed: Speed) -> Reply {
-        let now = self.session.clock(Instant::now());
+        let now = self.core.session.clock(Instant::now());
         if let Some(rows) = speed.rows_per_second {
-            self.session.rate.set(rows, now);
+            self.core.session.rate.set(rows, now);
         }
         if let Some(workers) = speed.workers {
-            self.session.workers = workers;
-            self.chunks.reduced_readers = None;
+            self.core.session.workers = workers;
+            self.core.chunks.reduced_readers = None;
             self.workers.resize(workers);
             self.limits.chunk_bytes = chunk_bytes(self.limits.chunks, workers);
         }
 
-        let readers = if self.session.workers == 1 { "reader" } else { "readers" };
-        let text = match self.session.rate.rows_per_second() {
-            0 => format!("{} {readers}, no rate limit", self.session.workers),
-            rows => format!("{} {readers}, at most {rows} rows/s", self.session.workers),
+        let readers = if self.core.session.workers == 1 { "reader" } else { "readers" };
+        let text = match self.core.session.rate.rows_per_second() {
+            0 => format!("{} {readers}, no rate limit", self.core.session.workers),
+            rows => format!("{} {readers}, at most {rows} rows/s", self.core.session.workers),
         };
         tracing::info!("snapshot speed changed: {text}");
         Reply::Done(format!(
@@ -115,9 +116,9 @@ impl Driver<'_> {
         }
 
         let asked = Asking { resync, kind, running: true };
-        let known = resync::known(self.dispatcher.topology(), &[]);
-        let is_doris = matches!(self.preparer.config.sink, crate::config::Sink::Doris(_));
-        let (requests, mut answer) = match asked.accept(is_doris, &known, self.preparer.case) {
+        let known = resync::known(self.core.dispatcher.topology(), &[]);
+        let is_doris = matches!(self.core.preparer.config.sink, crate::config::Sink::Doris(_));
+        let (requests, mut answer) = match asked.accept(is_doris, &known, self.core.preparer.case) {
             Ok(accepted) => accepted,
             Err(problem) => return Ok(Err(problem)),
         };
@@ -125,24 +126,25 @@ impl Driver<'_> {
         for (table, request) in &requests {
             tracing::info!(%table, truncate = request.truncate || request.discard, "resync requested");
         }
-        if requests.iter().any(|(table, _)| self.dispatcher.topology().parking(table).is_some()) {
+        if requests.iter().any(|(table, _)| self.core.dispatcher.topology().parking(table).is_some()) {
             answer.push_str(" A parked table may have to wait; `millstream status` shows why.");
         }
 
-        self.lifecycle().apply(TableEvent::ResyncRequested(requests))?;
+        self.core.lifecycle().apply(TableEvent::ResyncRequested(requests))?;
         if let Some(when) = asked.permission() {
-            crate::control::recovery::permit_skipping(self.store, when)?;
-            self.inherited.may_skip_binlog = true;
+            crate::control::recovery::permit_skipping(self.core.store, when)?;
+            self.core.inherited.may_skip_binlog = true;
         }
         Ok(Ok(answer))
     }
 
     fn table_status(&self, name: &QualifiedName, source: &SourceTable) -> TableStatus {
-        let topology = self.dispatcher.topology();
-        let merge = self.dispatcher.merge();
-        let index = self.dispatcher.table_index(name);
-        let captured = index.and_then(|index| self.dispatcher.table(index));
-        let counts = index.map(|index| self.reporter.counts(&self.dispatcher, index, &self.session.totals));
+        let topology = self.core.dispatcher.topology();
+        let merge = self.core.dispatcher.merge();
+        let index = self.core.dispatcher.table_index(name);
+        let captured = index.and_then(|index| self.core.dispatcher.table(index));
+        let counts =
+            index.map(|index| self.core.reporter.counts(&self.core.dispatcher, index, &self.core.session.totals));
         let groups = || captured.into_iter().flat_map(|captured| &captured.groups);
 
         let mut ranges = [0usize; 3];
@@ -160,8 +162,9 @@ impl Driver<'_> {
             .targets_of(source)
             .any(|(_, destination)| destination.rebuild.is_some() || topology.has_overlap(&destination.name));
         let is_swept = topology.targets_of(source).any(|(_, destination)| destination.sweep.is_some());
-        let targets = || groups().flat_map(|group| &group.targets).filter_map(|index| self.dispatcher.target(*index));
-        let is_visible = targets().all(|target| self.sink.shows_snapshot(target, self.dispatcher.delivery()));
+        let targets =
+            || groups().flat_map(|group| &group.targets).filter_map(|index| self.core.dispatcher.target(*index));
+        let is_visible = targets().all(|target| self.core.sink.shows_snapshot(target, self.core.dispatcher.delivery()));
         let is_live = groups().all(|g| merge.is_live(g.id)) && !is_rebuilt && is_visible;
         let is_refilled = groups().any(|g| merge.keeps_emitting(g.id)) && !is_rebuilt;
         let state = if topology.request(name).is_any() {
@@ -177,19 +180,19 @@ impl Driver<'_> {
         };
 
         let reason = targets()
-            .find_map(|target| self.commits.why_stuck(target))
+            .find_map(|target| self.core.commits.why_stuck(target))
             .or_else(|| {
-                let (.., why) = groups().find_map(|group| self.chunks.altered.get(&group.id))?;
+                let (.., why) = groups().find_map(|group| self.core.chunks.altered.get(&group.id))?;
                 Some(format!("its snapshot is waiting, because the table cannot be read: {why}"))
             })
-            .or_else(|| topology.activity(source, |no| Some(&self.background.steps.last_failure(no)?.reason)))
+            .or_else(|| topology.activity(source, |no| Some(&self.core.background.steps.last_failure(no)?.reason)))
             .or_else(|| Some(self.tasks.retrying(&Vec::from_iter(targets().map(|t| Scope::Target(t.no))))?.reason))
-            .or_else(|| Some(self.cascades.reader.last_failure(self.dispatcher.cascades(), name)?.reason));
+            .or_else(|| Some(self.cascades.reader.last_failure(self.core.dispatcher.cascades(), name)?.reason));
         let reason = self
             .catch_up
-            .describe(&self.dispatcher, &self.session.board, name, reason.as_deref())
+            .describe(&self.core.dispatcher, &self.core.session.board, name, reason.as_deref())
             .or(reason)
-            .or_else(|| source.notes.summary(name, self.dispatcher.migrations()));
+            .or_else(|| source.notes.summary(name, self.core.dispatcher.migrations()));
 
         TableStatus {
             table: name.to_string(),
@@ -205,21 +208,21 @@ impl Driver<'_> {
     }
 
     pub(super) fn status(&self) -> Status {
-        let topology = self.dispatcher.topology();
+        let topology = self.core.dispatcher.topology();
         let captured = topology.sources().filter(|(_, source)| source.is_captured());
         let mut tables: Vec<TableStatus> = captured.map(|(name, source)| self.table_status(name, source)).collect();
         tables.extend(uncaptured(topology));
         tables.sort_by(|a, b| a.table.cmp(&b.table));
 
         Status {
-            pipeline: self.preparer.config.name.clone(),
+            pipeline: self.core.preparer.config.name.clone(),
             running: true,
-            era: self.era,
-            position: self.dispatcher.merge().position().map(ToString::to_string),
-            durable: self.reporter.durable(),
-            undecided: self.dispatcher.undecided(),
-            rows_per_second: Some(self.session.rate.rows_per_second()),
-            workers: Some(self.session.workers),
+            era: self.core.era,
+            position: self.core.dispatcher.merge().position().map(ToString::to_string),
+            durable: self.core.reporter.durable(),
+            undecided: self.core.dispatcher.undecided(),
+            rows_per_second: Some(self.core.session.rate.rows_per_second()),
+            workers: Some(self.core.session.workers),
             left_out: topology.quarantined().iter().map(|q| left_out(&q.target)).collect(),
             tables,
         }

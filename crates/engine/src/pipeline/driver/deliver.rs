@@ -248,100 +248,102 @@ impl Driver<'_> {
     /// Seals or spills batches when they use too much memory.
     pub(crate) fn make_room(&mut self) -> Result<(), RunError> {
         while !self.blocking.lacks_disk
-            && self.dispatcher.outputs().memory() > self.limits.output / 2
-            && self.dispatcher.make_room()?
+            && self.core.dispatcher.outputs().memory() > self.limits.output / 2
+            && self.core.dispatcher.make_room()?
         {
-            if self.sink.is_visible_before_checkpoint() {
+            if self.core.sink.is_visible_before_checkpoint() {
                 self.save_suspects_now()?;
             }
-            self.commits.send_uploads(&mut self.dispatcher, &mut self.sink, &mut self.verifier)?;
+            self.core.commits.send_uploads(&mut self.core.dispatcher, &mut self.core.sink, &mut self.core.verifier)?;
         }
 
         // Uploads in memory must not stop the rows that can wait on disk.
-        let unused = self.limits.output.saturating_sub(self.sink.memory());
+        let unused = self.limits.output.saturating_sub(self.core.sink.memory());
         if !self.blocking.lacks_disk {
-            self.dispatcher.outputs_mut().spill_bulk_batches(unused / 2)?;
+            self.core.dispatcher.outputs_mut().spill_bulk_batches(unused / 2)?;
         }
         let free = self.limits.output.saturating_sub(self.output_bytes());
-        self.dispatcher.outputs_mut().spill_file().limit_unwritten(free).map_err(spill_error)?;
+        self.core.dispatcher.outputs_mut().spill_file().limit_unwritten(free).map_err(spill_error)?;
 
-        if self.dispatcher.outputs().has_full_lines() {
-            self.sink.flush_lines(self.dispatcher.outputs_mut().lines_mut())?;
+        if self.core.dispatcher.outputs().has_full_lines() {
+            self.core.sink.flush_lines(self.core.dispatcher.outputs_mut().lines_mut())?;
         }
         Ok(())
     }
 
     /// Closes the current epoch if it is due. Call this between transactions.
     pub(super) fn close_epoch(&mut self, now: Instant) -> Result<(), RunError> {
-        let clock = self.commits.clock(now);
-        let is_hurried = self.blocking.hurry_for_parked(&mut lifecycle_of!(self), now);
-        self.dispatcher.seal_bulk_loads()?;
+        let clock = self.core.commits.clock(now);
+        let is_hurried = self.blocking.hurry_for_parked(&mut self.core.lifecycle(), now);
+        self.core.dispatcher.seal_bulk_loads()?;
 
-        let bulk = &self.dispatcher.outputs().bulk;
-        let delivery = self.dispatcher.delivery();
+        let bulk = &self.core.dispatcher.outputs().bulk;
+        let delivery = self.core.dispatcher.delivery();
         let has_waiting_loads =
             delivery.may_close() && (bulk.wants_checkpoint(delivery.filling()) || delivery.wants_record());
-        let close = match self.commits.schedule.due(clock) {
-            _ if !self.dispatcher.delivery().may_close() => return Ok(()),
+        let close = match self.core.commits.schedule.due(clock) {
+            _ if !self.core.dispatcher.delivery().may_close() => return Ok(()),
             _ if self.shutdown.has_begun() || self.pausing => Close::Flush,
-            _ if self.dispatcher.outputs().wants_close() => Close::Regular,
+            _ if self.core.dispatcher.outputs().wants_close() => Close::Regular,
             Some(close) => close,
             None if has_waiting_loads || is_hurried || self.hurry_for_verifier(clock) => Close::Overflow,
             None => return Ok(()),
         };
 
-        self.sink.flush_lines(self.dispatcher.outputs_mut().lines_mut())?;
-        if matches!(self.sink, Sink::Jsonl(_)) && self.dispatcher.outputs().has_emitted() {
-            self.session.board.committed();
+        self.core.sink.flush_lines(self.core.dispatcher.outputs_mut().lines_mut())?;
+        if matches!(self.core.sink, Sink::Jsonl(_)) && self.core.dispatcher.outputs().has_emitted() {
+            self.core.session.board.committed();
         }
-        self.dispatcher.outputs().check_lines(self.sink.lines_written())?;
-        self.dispatcher.drain_encoders()?;
+        self.core.dispatcher.outputs().check_lines(self.core.sink.lines_written())?;
+        self.core.dispatcher.drain_encoders()?;
         // The encoders may have rejected a row just now. The target's quarantine must be durable before a checkpoint
         // advances past that row.
-        self.lifecycle().apply_table_events()?;
+        self.core.lifecycle().apply_table_events()?;
 
         self.observe_strain(clock);
-        let overflow = self.dispatcher.select_throttled(&self.commits.schedule, close, clock);
-        let closed = self.dispatcher.close_epoch(self.sink.output_bytes())?;
+        let overflow = self.core.dispatcher.select_throttled(&self.core.commits.schedule, close, clock);
+        let closed = self.core.dispatcher.close_epoch(self.core.sink.output_bytes())?;
         if closed {
-            self.commits.awaits_commits = false;
+            self.core.commits.awaits_commits = false;
             self.report_close();
         }
 
         // Restart the flush timer only if an epoch was closed or rows are still waiting. The first change after an idle
         // period is then sent at once, and waiting rows are checked again a tick later.
-        if closed || close == Close::Overflow || self.dispatcher.outputs().active().any(|(_, t)| t.is_skipped_by_epoch)
+        if closed
+            || close == Close::Overflow
+            || self.core.dispatcher.outputs().active().any(|(_, t)| t.is_skipped_by_epoch)
         {
-            self.commits.schedule.closed(close, clock, overflow);
+            self.core.commits.schedule.closed(close, clock, overflow);
         }
         Ok(())
     }
 
     fn observe_strain(&mut self, clock: u64) {
-        self.commits.schedule.observe(clock, self.sink.unpublished());
-        let is_reduced = self.sink.doris().is_some_and(|doris| doris.flights.concurrency().is_reduced());
+        self.core.commits.schedule.observe(clock, self.core.sink.unpublished());
+        let is_reduced = self.core.sink.doris().is_some_and(|doris| doris.flights.concurrency().is_reduced());
         let reduced = is_reduced.then_some("sending fewer loads at a time because Doris was overloaded");
-        let strain = self.commits.schedule.strain().or(reduced);
+        let strain = self.core.commits.schedule.strain().or(reduced);
 
-        if core::mem::replace(&mut self.commits.strain, strain) != strain && !self.shutdown.has_begun() {
+        if core::mem::replace(&mut self.core.commits.strain, strain) != strain && !self.shutdown.has_begun() {
             tracing::info!("{}", strain.unwrap_or("loading at the configured interval again"));
-            self.session.board.enter(Phase::Running, strain.map(str::to_owned));
+            self.core.session.board.enter(Phase::Running, strain.map(str::to_owned));
         }
     }
 
     pub(crate) fn on_sink_event(&mut self, event: SinkEvent) -> Result<(), RunError> {
-        self.commits.awaits_commits = false;
+        self.core.commits.awaits_commits = false;
         match event {
             SinkEvent::Uploaded { id, bytes, result } => {
                 let uploaded = match result {
                     Ok(uploaded) => uploaded,
                     Err(failed) => return self.sink_failed(id, failed, bytes),
                 };
-                let clock = self.commits.clock(Instant::now());
-                if self.dispatcher.delivery().has(id) {
-                    let lane = self.dispatcher.delivery().lane(id.target);
-                    self.dispatcher.outputs_mut().loaded(lane, uploaded.too_many_versions, clock);
-                    self.dispatcher.delivery_mut().precommitted(id, uploaded.txn, clock);
+                let clock = self.core.commits.clock(Instant::now());
+                if self.core.dispatcher.delivery().has(id) {
+                    let lane = self.core.dispatcher.delivery().lane(id.target);
+                    self.core.dispatcher.outputs_mut().loaded(lane, uploaded.too_many_versions, clock);
+                    self.core.dispatcher.delivery_mut().precommitted(id, uploaded.txn, clock);
                 }
             }
             SinkEvent::Committed { id, result } => {
@@ -351,26 +353,27 @@ impl Driver<'_> {
                     return self.sink_failed(id, failed, 0);
                 }
 
-                let target = self.dispatcher.target_of(id).or_else(|| self.dispatcher.target_by_number(id.target));
+                let target =
+                    self.core.dispatcher.target_of(id).or_else(|| self.core.dispatcher.target_by_number(id.target));
                 if let Some(target) = target {
-                    if let Some(doris) = self.sink.doris_mut() {
+                    if let Some(doris) = self.core.sink.doris_mut() {
                         doris.remember(target, id);
                     }
-                    self.commits.accepted(target, self.dispatcher.delivery().parts(id));
+                    self.core.commits.accepted(target, self.core.dispatcher.delivery().parts(id));
                 }
 
-                self.session.board.committed();
-                self.verifier.committed(id, self.dispatcher.delivery());
-                self.dispatcher.delivery_mut().committed(id);
-                self.dispatcher.count(|report| &mut report.loads);
+                self.core.session.board.committed();
+                self.core.verifier.committed(id, self.core.dispatcher.delivery());
+                self.core.dispatcher.delivery_mut().committed(id);
+                self.core.dispatcher.count(|report| &mut report.loads);
             }
             SinkEvent::Moved { group, result } => match result? {
                 Moved::Visible(_) => {
-                    self.session.board.committed();
-                    for id in self.sink.doris_mut().map(|doris| doris.moved(&group)).unwrap_or_default() {
-                        self.verifier.committed(id, self.dispatcher.delivery());
-                        self.dispatcher.delivery_mut().committed(id);
-                        self.dispatcher.count(|report| &mut report.loads);
+                    self.core.session.board.committed();
+                    for id in self.core.sink.doris_mut().map(|doris| doris.moved(&group)).unwrap_or_default() {
+                        self.core.verifier.committed(id, self.core.dispatcher.delivery());
+                        self.core.dispatcher.delivery_mut().committed(id);
+                        self.core.dispatcher.count(|report| &mut report.loads);
                     }
                 }
                 Moved::Lost => {
@@ -382,12 +385,12 @@ impl Driver<'_> {
             },
             SinkEvent::ColumnsChecked(result) => self.on_columns_checked(result?)?,
             SinkEvent::TableChecked(id, changed) => {
-                if self.dispatcher.delivery().has(id) {
+                if self.core.dispatcher.delivery().has(id) {
                     let is_recorded = true;
                     self.on_table_checked(&changed, is_recorded)?;
                 }
             }
-            SinkEvent::JobsChecked(Some(deadlock)) => break_deadlock(&self.dispatcher, deadlock)?,
+            SinkEvent::JobsChecked(Some(deadlock)) => break_deadlock(&self.core.dispatcher, deadlock)?,
             SinkEvent::JobsChecked(None) | SinkEvent::HousekeepingDone | SinkEvent::Aborted => {}
         }
         Ok(())
@@ -395,54 +398,60 @@ impl Driver<'_> {
 
     /// Runs the epoch's next step: write the checkpoint, commit the loads, or mark the checkpoint as committed.
     pub(crate) async fn deliver(&mut self) -> Result<(), RunError> {
-        if let Some(targets) = self.dispatcher.delivery_mut().gather() {
+        if let Some(targets) = self.core.dispatcher.delivery_mut().gather() {
             self.start_column_check(&targets);
         }
-        if self.commits.is_checking_columns || self.commits.awaits_commits {
+        if self.core.commits.is_checking_columns || self.core.commits.awaits_commits {
             return Ok(());
         }
 
         loop {
-            match self.dispatcher.delivery_mut().step() {
+            match self.core.dispatcher.delivery_mut().step() {
                 Step::Write(record) => {
-                    self.commits.group = Group::of(&record, self.dispatcher.outputs().pipeline(), |no| {
-                        self.dispatcher.target_by_number(no).map(|t| (t.database.clone(), t.table.clone()))
+                    self.core.commits.group = Group::of(&record, self.core.dispatcher.outputs().pipeline(), |no| {
+                        self.core.dispatcher.target_by_number(no).map(|t| (t.database.clone(), t.table.clone()))
                     })?;
 
                     let here = Subject::Record { epoch: record.epoch };
                     self.save_suspects()?;
                     self.store_unanswered()?;
-                    self.verifier.before_checkpoint(&record, &self.dispatcher).await;
-                    self.hooks.at(Point::BeforeRecord, here).await?;
+                    self.core.verifier.before_checkpoint(&record, &self.core.dispatcher).await;
+                    self.core.hooks.at(Point::BeforeRecord, here).await?;
 
-                    let floor = self.lifecycle().floor(&record);
-                    let history = self.dispatcher.history_for(&record, floor.as_ref());
-                    let unseen = self.sink.unseen_loads();
-                    let postponed = postponed_loads(&self.dispatcher, &self.sink);
-                    self.reporter.waits.enter(Some(Resource::Disk), Instant::now());
-                    self.commits.checkpoint_write =
-                        Some(self.store.begin_record(self.era, &record, &history, floor, &unseen, &postponed)?);
-                    self.reporter.waits.resume(Instant::now());
+                    let floor = self.core.lifecycle().floor(&record);
+                    let history = self.core.dispatcher.history_for(&record, floor.as_ref());
+                    let unseen = self.core.sink.unseen_loads();
+                    let postponed = postponed_loads(&self.core.dispatcher, &self.core.sink);
+                    self.core.reporter.waits.enter(Some(Resource::Disk), Instant::now());
+                    self.core.commits.checkpoint_write = Some(self.core.store.begin_record(
+                        self.core.era,
+                        &record,
+                        &history,
+                        floor,
+                        &unseen,
+                        &postponed,
+                    )?);
+                    self.core.reporter.waits.resume(Instant::now());
 
-                    if let Some(permit) = self.commits.written_checkpoint().now_or_never() {
+                    if let Some(permit) = self.core.commits.written_checkpoint().now_or_never() {
                         self.on_checkpoint_written(permit?).await?;
                     }
                 }
                 Step::Commit(loads) => {
                     if !self.start_commits(loads)? {
-                        self.commits.awaits_commits = true;
+                        self.core.commits.awaits_commits = true;
                         return Ok(());
                     }
                 }
                 Step::Mark(epoch) => {
                     let here = Subject::Record { epoch };
-                    self.hooks.at(Point::BeforeMark, here).await?;
+                    self.core.hooks.at(Point::BeforeMark, here).await?;
                     self.store_unanswered()?;
-                    self.store.mark_committed(self.era, epoch)?;
-                    self.hooks.at(Point::AfterMark, here).await?;
-                    self.sink.forget(self.dispatcher.delivery().labels(epoch));
-                    self.dispatcher.delivery_mut().marked();
-                    self.dispatcher.count(|report| &mut report.epochs);
+                    self.core.store.mark_committed(self.core.era, epoch)?;
+                    self.core.hooks.at(Point::AfterMark, here).await?;
+                    self.core.sink.forget(self.core.dispatcher.delivery().labels(epoch));
+                    self.core.dispatcher.delivery_mut().marked();
+                    self.core.dispatcher.count(|report| &mut report.epochs);
                 }
                 _ => return Ok(()),
             }
@@ -451,28 +460,28 @@ impl Driver<'_> {
 
     /// Stores the loads that may still commit. Call this before the last checkpoint stops listing them.
     pub(super) fn store_unanswered(&mut self) -> Result<(), RunError> {
-        match self.sink.doris_mut() {
-            Some(doris) => Ok(doris.store_unanswered(self.store)?),
+        match self.core.sink.doris_mut() {
+            Some(doris) => Ok(doris.store_unanswered(self.core.store)?),
             None => Ok(()),
         }
     }
 
     /// Starts the commits that are not in flight yet. Returns whether there were any.
     fn start_commits(&mut self, loads: Vec<(LoadId, u64)>) -> Result<bool, RunError> {
-        let Some(doris) = self.sink.doris_mut() else { return Ok(false) };
-        let delivery = self.dispatcher.delivery();
-        let targets = LoadTargets { delivery, target: &|no| self.dispatcher.target_by_number(no) };
+        let Some(doris) = self.core.sink.doris_mut() else { return Ok(false) };
+        let delivery = self.core.dispatcher.delivery();
+        let targets = LoadTargets { delivery, target: &|no| self.core.dispatcher.target_by_number(no) };
 
         let mut has_started = false;
         for (id, txn) in loads {
             if delivery.is_staged(id) {
                 // One Doris transaction makes all staged loads visible. It starts with the epoch's first such load.
                 doris.expect_move(id);
-                if let (Some(permit), Some(group)) = (delivery.permit(), self.commits.group.take()) {
+                if let (Some(permit), Some(group)) = (delivery.permit(), self.core.commits.group.take()) {
                     doris.publish(permit, group);
                     has_started = true;
                 }
-            } else if let Some(target) = self.dispatcher.target_of(id) {
+            } else if let Some(target) = self.core.dispatcher.target_of(id) {
                 has_started |= doris.commit(&targets, target, id, txn)?;
             }
         }
@@ -481,33 +490,33 @@ impl Driver<'_> {
 
     pub(super) async fn on_checkpoint_written(&mut self, permit: CommitPermit) -> Result<(), RunError> {
         let here = Subject::Record { epoch: permit.epoch() };
-        self.commits.checkpoint_write = None;
-        self.dispatcher.delivery_mut().recorded(permit);
-        self.dispatcher.put_off_bulk_loads();
-        self.sink.forget(self.dispatcher.delivery().superseded());
-        Ok(self.hooks.at(Point::AfterRecord, here).await?)
+        self.core.commits.checkpoint_write = None;
+        self.core.dispatcher.delivery_mut().recorded(permit);
+        self.core.dispatcher.put_off_bulk_loads();
+        self.core.sink.forget(self.core.dispatcher.delivery().superseded());
+        Ok(self.core.hooks.at(Point::AfterRecord, here).await?)
     }
 
     pub(crate) async fn is_finished(&mut self) -> Result<bool, RunError> {
         let idle = self.shutdown.has_begun()
-            && !self.dispatcher.is_inside()
-            && self.dispatcher.delivery().is_at_rest()
-            && self.dispatcher.is_clean()
-            && !self.dispatcher.has_events()
-            && (self.shutdown.is_requested() || !self.dispatcher.topology().is_altering())
-            && !self.sink.doris().is_some_and(|doris| doris.is_aborting())
-            && self.sink.memory() == 0;
+            && !self.core.dispatcher.is_inside()
+            && self.core.dispatcher.delivery().is_at_rest()
+            && self.core.dispatcher.is_clean()
+            && !self.core.dispatcher.has_events()
+            && (self.shutdown.is_requested() || !self.core.dispatcher.topology().is_altering())
+            && !self.core.sink.doris().is_some_and(|doris| doris.is_aborting())
+            && self.core.sink.memory() == 0;
 
-        let patience = LATE_LOAD_TIMEOUT.min(self.preparer.config.operation().shutdown_timeout.div_f32(4.0));
+        let patience = LATE_LOAD_TIMEOUT.min(self.core.preparer.config.operation().shutdown_timeout.div_f32(4.0));
         if idle && self.shutdown.is_patient() {
-            self.sink.wait_visible().await?;
+            self.core.sink.wait_visible().await?;
         } else if idle {
             // A timeout is harmless: committed loads become visible without further action.
-            tokio::time::timeout(patience, self.sink.wait_visible()).await.unwrap_or(Ok(()))?;
+            tokio::time::timeout(patience, self.core.sink.wait_visible()).await.unwrap_or(Ok(()))?;
         }
 
         let stopped = self.shutdown.requested_at.is_some_and(|seen| seen.elapsed() > patience);
-        if !idle && stopped && only_late_rows_remain(&self.dispatcher) {
+        if !idle && stopped && only_late_rows_remain(&self.core.dispatcher) {
             tracing::warn!("stopped before Doris accepted all rows; the next start sends the rest");
             return Ok(true);
         }

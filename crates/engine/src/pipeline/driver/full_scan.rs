@@ -100,32 +100,38 @@ impl Driver<'_> {
             return;
         }
 
-        let merge = self.dispatcher.merge();
-        let state = &mut self.chunks;
+        let merge = self.core.dispatcher.merge();
+        let state = &mut self.core.chunks;
         let range = KeyRange::default();
-        for (table, id) in self.dispatcher.groups_to_scan() {
+        for (table, id) in self.core.dispatcher.groups_to_scan() {
             if state.full_scans.count() >= self.workers.count() {
                 return;
             }
             let is_next = !merge.reads_whole(id)
                 && !state.full_scans.is_reading(id)
                 && !state.full_scans.is_paused(id, now)
-                && !self.dispatcher.topology().request(&QualifiedName::of(&table.schema)).starts_over()
-                && self.hooks.may_open(&table.schema.database, &table.schema.table, &range);
+                && !self.core.dispatcher.topology().request(&QualifiedName::of(&table.schema)).starts_over()
+                && self.core.hooks.may_open(&table.schema.database, &table.schema.table, &range);
             if !is_next {
                 continue;
             }
 
-            let config = &self.preparer.config;
+            let config = &self.core.preparer.config;
             let schema = &table.schema;
             let may_lock =
-                config.table_rules.capture().allows_read_lock(&schema.database, &schema.table, self.preparer.case);
+                config.table_rules.capture().allows_read_lock(&schema.database, &schema.table, self.core.preparer.case);
             let sessions = self.workers.scan_sessions();
             let dir = config.state_dir.clone();
             state.full_scans.reading.push(Reading {
                 id,
                 name: format!("{}.{}", table.schema.database, table.schema.table),
-                reader: FullScanReader::start(sessions, Arc::clone(&table.access), dir, may_lock, self.hooks.clone()),
+                reader: FullScanReader::start(
+                    sessions,
+                    Arc::clone(&table.access),
+                    dir,
+                    may_lock,
+                    self.core.hooks.clone(),
+                ),
                 hw: None,
                 asked: None,
                 piece: None,
@@ -137,7 +143,7 @@ impl Driver<'_> {
     /// Handles a scan event immediately, even inside a transaction, because a table lock may be held until then.
     pub(crate) fn on_scan_event(&mut self, id: GroupId, event: FullScanEvent) -> Result<(), RunError> {
         let now = Instant::now();
-        let state = &mut self.chunks.full_scans;
+        let state = &mut self.core.chunks.full_scans;
         let Some(at) = state.reading.iter().position(|reading| reading.id == id) else { return Ok(()) };
         let Some(reading) = state.reading.get_mut(at) else { return Ok(()) };
 
@@ -151,7 +157,7 @@ impl Driver<'_> {
 
                 // No binlog event may be processed between the acknowledgement above, which lets the scan unlock the
                 // table, and this call.
-                if self.dispatcher.open_full_scan(id, hw.clone(), seen) {
+                if self.core.dispatcher.open_full_scan(id, hw.clone(), seen) {
                     tracing::info!(
                         table = reading.name,
                         at = %hw,
@@ -159,7 +165,7 @@ impl Driver<'_> {
                     );
                     reading.hw = Some(hw);
                     state.paused.remove(&id);
-                    self.chunks.failures.clear(id);
+                    self.core.chunks.failures.clear(id);
                 } else {
                     state.reading.remove(at);
                 }
@@ -168,11 +174,11 @@ impl Driver<'_> {
                 let reserved_rows = reading.asked.take().unwrap_or_default();
                 let rows = u64::try_from(piece.rows.len()).unwrap_or(u64::MAX);
                 reading.piece = Some(piece);
-                self.session.rate.give_back(reserved_rows.saturating_sub(rows));
+                self.core.session.rate.give_back(reserved_rows.saturating_sub(rows));
             }
             FullScanEvent::Failed(failure) => {
                 let Reading { name, hw, .. } = state.reading.remove(at);
-                read_failed(&self.dispatcher, &self.session.board, Some(id), &failure.to_string());
+                read_failed(&self.core.dispatcher, &self.core.session.board, Some(id), &failure.to_string());
                 return self.full_scan_failed(id, &name, hw.is_some(), &failure, now);
             }
         }
@@ -191,52 +197,52 @@ impl Driver<'_> {
             JobError::Read(e) => e.connection().filter(|e| e.is_access_denied()),
             _ => None,
         };
-        if let (Some(denied), Some((table, ..))) = (denied, self.dispatcher.group(id)) {
-            let way = advice(denied, &self.dispatcher, Some(id));
+        if let (Some(denied), Some((table, ..))) = (denied, self.core.dispatcher.group(id)) {
+            let way = advice(denied, &self.core.dispatcher, Some(id));
             let text = format!(
                 "the full table scan of {name} needs a short lock, and the source denied access: {failure}{way}"
             );
-            self.dispatcher.fail_table(table, StopReason::SourceRefuses, &text);
-            return self.lifecycle().apply_table_events();
+            self.core.dispatcher.fail_table(table, StopReason::SourceRefuses, &text);
+            return self.core.lifecycle().apply_table_events();
         }
 
-        if let (JobError::Data(problem), Some((table, ..))) = (failure, self.dispatcher.group(id)) {
-            self.dispatcher.fail_table(
+        if let (JobError::Data(problem), Some((table, ..))) = (failure, self.core.dispatcher.group(id)) {
+            self.core.dispatcher.fail_table(
                 table,
                 StopReason::TableRefused,
                 &format!("the full table scan of {name} failed: {problem}"),
             );
-            return self.lifecycle().apply_table_events();
+            return self.core.lifecycle().apply_table_events();
         }
 
         if failure.is_altered() {
             if begun {
-                self.lifecycle().interrupt_scans(&[id], &failure.to_string())?;
+                self.core.lifecycle().interrupt_scans(&[id], &failure.to_string())?;
             }
             let until = now.checked_add(PAUSES.0).unwrap_or(now);
-            self.chunks.full_scans.paused.insert(id, (until, Backoff::new(PAUSES.0, PAUSES.1)));
+            self.core.chunks.full_scans.paused.insert(id, (until, Backoff::new(PAUSES.0, PAUSES.1)));
             return self.table_altered(id, failure, now);
         }
 
         if !failure.is_transient() && !matches!(failure, JobError::OtherServer(_)) {
             // Each attempt after the scan has begun would lock the table and empty its targets again.
             let locks_rows = false;
-            if let (Some(code), text) = explain(failure, locks_rows, &self.dispatcher, Some(id))
-                && let Some((table, ..)) = self.dispatcher.group(id)
+            if let (Some(code), text) = explain(failure, locks_rows, &self.core.dispatcher, Some(id))
+                && let Some((table, ..)) = self.core.dispatcher.group(id)
                 && begun
             {
-                self.dispatcher.fail_table(table, code, &text);
-                return self.lifecycle().apply_table_events();
+                self.core.dispatcher.fail_table(table, code, &text);
+                return self.core.lifecycle().apply_table_events();
             }
             self.chunk_failed(Some(id), failure, now);
         }
 
         if begun {
-            return self.lifecycle().interrupt_scans(&[id], &failure.to_string());
+            return self.core.lifecycle().interrupt_scans(&[id], &failure.to_string());
         }
 
         let (until, backoff) =
-            self.chunks.full_scans.paused.entry(id).or_insert_with(|| (now, Backoff::new(PAUSES.0, PAUSES.1)));
+            self.core.chunks.full_scans.paused.entry(id).or_insert_with(|| (now, Backoff::new(PAUSES.0, PAUSES.1)));
         let pause = backoff.next(&mut fastrand::Rng::new());
         *until = now.checked_add(pause).unwrap_or(now);
 
@@ -258,30 +264,30 @@ impl Driver<'_> {
     /// Emits the received scan rows and requests more. Call it between transactions. Returns whether a table became live.
     pub(crate) fn advance_full_scans(&mut self, now: Instant) -> Result<bool, RunError> {
         // Until the stream has reached a scan, a statement may still show that its rows belong to another table.
-        let ahead = Vec::from_iter(self.dispatcher.merge().whole_ahead());
+        let ahead = Vec::from_iter(self.core.dispatcher.merge().whole_ahead());
 
         let mut at = 0;
-        while at < self.chunks.full_scans.count() {
+        while at < self.core.chunks.full_scans.count() {
             let has_room = self.output_bytes() < self.limits.output / 2;
-            let Some(reading) = self.chunks.full_scans.reading.get_mut(at) else { break };
+            let Some(reading) = self.core.chunks.full_scans.reading.get_mut(at) else { break };
             let Some(hw) = reading.hw.as_ref().filter(|_| !ahead.contains(&reading.id)) else {
                 at = at.saturating_add(1);
                 continue;
             };
 
             // False if the table's targets were quarantined, or the scan must restart.
-            let mut goes_on = self.dispatcher.merge().reads_whole(reading.id);
+            let mut goes_on = self.core.dispatcher.merge().reads_whole(reading.id);
             if goes_on && let Some(piece) = reading.piece.take() {
-                self.dispatcher.emit_scan_rows(reading.id, &piece.rows, hw)?;
+                self.core.dispatcher.emit_scan_rows(reading.id, &piece.rows, hw)?;
                 if piece.last {
-                    self.dispatcher.full_scan_read(reading.id);
+                    self.core.dispatcher.full_scan_read(reading.id);
                     goes_on = false;
                 }
             } else if goes_on
                 && reading.asked.is_none()
                 && has_room
-                && !self.reporter.paused().is_any()
-                && let Some(rows) = self.session.rate.take(Reads::Pieces, ROWS, self.session.clock(now))
+                && !self.core.reporter.paused().is_any()
+                && let Some(rows) = self.core.session.rate.take(Reads::Pieces, ROWS, self.core.session.clock(now))
             {
                 let asked = reading.reader.ask(Quota { rows, bytes: self.limits.chunk_bytes });
                 reading.asked = asked.then_some(rows);
@@ -290,19 +296,19 @@ impl Driver<'_> {
             if goes_on {
                 at = at.saturating_add(1);
             } else {
-                self.chunks.full_scans.reading.remove(at);
+                self.core.chunks.full_scans.reading.remove(at);
             }
         }
 
-        self.dispatcher.finish_full_scans()
+        self.core.dispatcher.finish_full_scans()
     }
 
     /// Writes the spilled lines to the JSON Lines sink, ahead of all other pending lines. No epoch can end and no other
     /// line can be written in between.
     pub(crate) async fn write_pieces(&mut self) -> Result<(), RunError> {
-        while let Some(piece) = self.dispatcher.outputs_mut().next_piece() {
+        while let Some(piece) = self.core.dispatcher.outputs_mut().next_piece() {
             for part in piece.parts() {
-                self.sink.write_lines(&part.map_err(spill_error)?)?;
+                self.core.sink.write_lines(&part.map_err(spill_error)?)?;
                 // Writing the spilled lines may take long, so let the keep-alive tasks run.
                 tokio::task::yield_now().await;
             }

@@ -16,20 +16,20 @@ const CURRENT: f64 = 10.0;
 impl Driver<'_> {
     pub(super) fn consider_gtids(&mut self, now: Instant) -> Result<(), RunError> {
         if let Some(since) = self.shutdown.switching_since() {
-            let is_overdue = now.duration_since(since) > FLUSH_TIME && !self.dispatcher.is_inside();
+            let is_overdue = now.duration_since(since) > FLUSH_TIME && !self.core.dispatcher.is_inside();
             return if is_overdue && !self.postpone_switch() { self.restart_for_gtids() } else { Ok(()) };
         }
 
-        if self.session.gtid_switch.is_offered
-            && self.dispatcher.merge().processed().place().is_some()
+        if self.core.session.gtid_switch.is_offered
+            && self.core.dispatcher.merge().processed().place().is_some()
             && !self.shutdown.has_begun()
             // A restart would discard the rows of full table scans.
-            && self.chunks.full_scans.count() == 0
+            && self.core.chunks.full_scans.count() == 0
             && self.read_as_of().is_some_and(|as_of| Time::now().since(as_of) < CURRENT)
-            && self.sink.unpublished().is_empty()
-            && !self.dispatcher.has_parked()
-            && self.dispatcher.topology().all_resumable().next().is_none()
-            && self.session.gtid_switch.attempt()
+            && self.core.sink.unpublished().is_empty()
+            && !self.core.dispatcher.has_parked()
+            && self.core.dispatcher.topology().all_resumable().next().is_none()
+            && self.core.session.gtid_switch.attempt()
         {
             self.shutdown.begin_switch(now);
         }
@@ -38,7 +38,7 @@ impl Driver<'_> {
 
     /// Cancels the restart if a load has meanwhile failed to become visible, because a start may wait for it.
     pub(super) fn postpone_switch(&mut self) -> bool {
-        let postpones = self.shutdown.is_switching() && !self.sink.unpublished().is_empty();
+        let postpones = self.shutdown.is_switching() && !self.core.sink.unpublished().is_empty();
         if postpones {
             self.shutdown.cancel_switch();
         }
@@ -47,7 +47,7 @@ impl Driver<'_> {
 
     /// If the loop is ending for the switch, returns the error that triggers the restart.
     pub(super) fn restart_for_gtids(&mut self) -> Result<(), RunError> {
-        self.session.is_switching_to_gtids = self.shutdown.is_switching();
+        self.core.session.is_switching_to_gtids = self.shutdown.is_switching();
         if self.shutdown.is_switching() {
             Err(RunError::retryable("the pipeline is switching to GTIDs"))
         } else {

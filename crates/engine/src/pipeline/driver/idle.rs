@@ -78,13 +78,14 @@ impl Ticks {
 impl Driver<'_> {
     /// How to wait when there are no events to process.
     pub(super) fn next_wait(&self, ticks: &Ticks) -> TickWait {
-        let dispatcher = &self.dispatcher;
+        let dispatcher = &self.core.dispatcher;
         // A heartbeat means that the end of the binlog was reached. Regular ticks are then needed to detect that the
         // source is idle.
         let follows_traffic = !dispatcher.activity().is_at_end() && !self.is_stream_awaited();
-        let until_close = Duration::from_millis(self.commits.schedule.until_due(self.commits.clock(Instant::now())));
+        let until_close =
+            Duration::from_millis(self.core.commits.schedule.until_due(self.core.commits.clock(Instant::now())));
 
-        if ticks.in_a_row >= SETTLING && self.is_settled() && is_all_closed(&self.dispatcher) {
+        if ticks.in_a_row >= SETTLING && self.is_settled() && is_all_closed(&self.core.dispatcher) {
             TickWait::Rest
         } else if follows_traffic && !until_close.is_zero() && self.is_settled() {
             TickWait::Traffic(until_close)
@@ -96,19 +97,19 @@ impl Driver<'_> {
     /// Whether all events are processed, all closed epochs are delivered, and a timer is needed only to close the next
     /// epoch.
     fn is_settled(&self) -> bool {
-        let dispatcher = &self.dispatcher;
+        let dispatcher = &self.core.dispatcher;
         let stream = &self.stream;
         let read = stream.source.is_some()
             && stream.backlog.is_empty()
             && !dispatcher.is_inside()
             && !dispatcher.has_unfinished_event();
         let delivered =
-            dispatcher.delivery().is_at_rest() && !dispatcher.delivery().wants_record() && !self.sink.is_busy();
+            dispatcher.delivery().is_at_rest() && !dispatcher.delivery().wants_record() && !self.core.sink.is_busy();
         let changing = dispatcher.topology().is_busy()
             || dispatcher.statement_awaits_commits()
             || dispatcher.has_parked()
-            || self.verifier.is_busy()
-            || self.session.snapshot_read.is_some()
+            || self.core.verifier.is_busy()
+            || self.core.session.snapshot_read.is_some()
             || self.tasks.blocks_goal();
 
         read && delivered && !changing && dispatcher.is_live() && !self.shutdown.has_begun() && self.may_read()

@@ -2,7 +2,7 @@
 
 use tokio::time::Instant;
 
-use super::Driver;
+use super::{Core, Driver};
 use crate::error::RunError;
 use crate::pipeline::add_table::TablePreparer;
 use crate::reason::StopReason;
@@ -12,8 +12,10 @@ use crate::tasks::{Retrying, Scope};
 
 /// Returns the run's error if each unfinished table has failed for `connect_timeout`, or was rejected by the source.
 pub(super) fn give_up(driver: &Driver<'_>, now: Instant) -> Option<RunError> {
-    let Driver { dispatcher, tasks, background, catch_up, .. } = driver;
-    let TablePreparer { config, case, .. } = &*driver.preparer;
+    let Core { dispatcher, background, .. } = &driver.core;
+    let tasks = &driver.tasks;
+    let catch_up = &driver.catch_up;
+    let TablePreparer { config, case, .. } = &*driver.core.preparer;
     let topology = dispatcher.topology();
     let limit = config.operation().connect_timeout;
 
@@ -41,7 +43,7 @@ pub(super) fn give_up(driver: &Driver<'_>, now: Instant) -> Option<RunError> {
         if let Some(error) = blocked(dispatcher.group(group)?.0) {
             return Some(error);
         }
-        let failing = driver.chunks.failures.of(group)?;
+        let failing = driver.core.chunks.failures.of(group)?;
         let table = dispatcher.name_of(group);
         let rejected = failing.code.map(|code| code.stopped(format!("{table}: {}", failing.retrying.reason)));
         rejected.or_else(|| overdue(&table, &failing.retrying))

@@ -1,31 +1,6 @@
 //! The pipeline's main loop, which is rebuilt at every restart. It connects the source, the snapshot readers, the sink
 //! and the state.
 
-/// Borrows a driver's `Lifecycle`. Unlike a method, this leaves its other fields usable.
-macro_rules! lifecycle_of {
-    ($driver:ident) => {
-        $crate::pipeline::driver::lifecycle::Lifecycle {
-            dispatcher: &mut $driver.dispatcher,
-            sink: &mut $driver.sink,
-            store: $driver.store,
-            era: $driver.era,
-            preparer: &$driver.preparer,
-            collations: &mut $driver.collations,
-            weight_fetcher: &mut $driver.weight_fetcher,
-            chunks: &mut $driver.chunks,
-            commits: &mut $driver.commits,
-            reporter: &mut $driver.reporter,
-            verifier: &mut $driver.verifier,
-            board: &$driver.session.board,
-            totals: &mut $driver.session.totals,
-            background: &mut $driver.background,
-            inherited: &mut $driver.inherited,
-            hooks: &$driver.hooks,
-            rules: $driver.rules,
-        }
-    };
-}
-
 mod barrier;
 mod behind;
 mod blockers;
@@ -91,8 +66,8 @@ use crate::verify::Verifier;
 use chunks::ChunkScheduler;
 use deliver::CommitState;
 use idle::{TickWait, Ticks};
-use lifecycle::Background;
 pub(crate) use lifecycle::Inherited;
+use lifecycle::{Background, Lifecycle};
 use questions::Questions;
 use report::Reporter;
 use shutdown::Shutdown;
@@ -216,33 +191,18 @@ pub(crate) struct Ended {
 /// It then waits for one input in [`poll_once`](Self::poll_once). Work that waits for a server on behalf of one table
 /// belongs in a task, whose result is such an input.
 pub(crate) struct Driver<'r> {
-    dispatcher: Dispatcher,
-    sink: Sink,
-    store: &'r mut DynStore<'r>,
-    era: u32,
+    core: Core<'r>,
     plan: StreamPlan,
     workers: Workers,
-    weight_fetcher: WeightFetcher,
     xa_poller: XaPoller,
     monitor: Monitor,
     limits: Limits,
     goal: StopCondition,
     shutdown: Shutdown,
-    reporter: Reporter,
-    verifier: Verifier,
     throttle: ReadThrottle,
-    hooks: Hooks,
-    session: &'r mut RunContext,
-    preparer: Arc<TablePreparer>,
-    collations: Collations,
-    rules: Rules,
     stream: StreamState,
-    chunks: ChunkScheduler,
-    commits: CommitState,
     xa: XaTimers,
     tasks: Registry,
-    background: Background,
-    inherited: Inherited,
     questions: Questions,
     blocking: blockers::Blocking,
     catch_up: catch_up::CatchUp,
@@ -252,6 +212,50 @@ pub(crate) struct Driver<'r> {
     /// Whether the stream is paused until all loads are committed, so that a table can be changed. During the pause, no
     /// event is processed, and no chunk is started or emitted.
     pausing: bool,
+}
+
+/// The parts of the [`Driver`] that table events change. They can be borrowed together while its other parts are in use.
+struct Core<'r> {
+    dispatcher: Dispatcher,
+    sink: Sink,
+    store: &'r mut DynStore<'r>,
+    era: u32,
+    weight_fetcher: WeightFetcher,
+    reporter: Reporter,
+    verifier: Verifier,
+    hooks: Hooks,
+    session: &'r mut RunContext,
+    preparer: Arc<TablePreparer>,
+    collations: Collations,
+    rules: Rules,
+    chunks: ChunkScheduler,
+    commits: CommitState,
+    background: Background,
+    inherited: Inherited,
+}
+
+impl Core<'_> {
+    fn lifecycle(&mut self) -> Lifecycle<'_> {
+        Lifecycle {
+            dispatcher: &mut self.dispatcher,
+            sink: &mut self.sink,
+            store: self.store,
+            era: self.era,
+            preparer: &self.preparer,
+            collations: &mut self.collations,
+            weight_fetcher: &mut self.weight_fetcher,
+            chunks: &mut self.chunks,
+            commits: &mut self.commits,
+            reporter: &mut self.reporter,
+            verifier: &mut self.verifier,
+            board: &self.session.board,
+            totals: &mut self.session.totals,
+            background: &mut self.background,
+            inherited: &mut self.inherited,
+            hooks: &self.hooks,
+            rules: self.rules,
+        }
+    }
 }
 
 impl<'r> Driver<'r> {
@@ -285,35 +289,41 @@ impl<'r> Driver<'r> {
         let stream = StreamState::new(now, config.shortest_interval());
         let schedule = Schedule::new(millis(config.shortest_interval()), config.loads_per_minute());
 
-        Self {
-            verifier: verify::verifier(&parts.preparer, &workers, throttle.clone(), era),
-            throttle,
-            watermarks: WatermarkTracker::default(),
-            reporter: Reporter::new(dispatcher.closed_at().passed.clone(), now),
+        let verifier = verify::verifier(&parts.preparer, &workers, throttle.clone(), era);
+        let reporter = Reporter::new(dispatcher.closed_at().passed.clone(), now);
+
+        let core = Core {
             dispatcher,
             sink,
             store,
             era,
+            weight_fetcher,
+            hooks,
+            session,
+            preparer: parts.preparer,
+            collations: parts.collations,
+            rules: parts.rules,
+            chunks: ChunkScheduler::new(),
+            commits: CommitState::new(now, schedule),
+            background: Background::default(),
+            inherited: parts.inherited,
+            verifier,
+            reporter,
+        };
+        Self {
+            core,
+            throttle,
+            watermarks: WatermarkTracker::default(),
             plan,
             workers,
-            weight_fetcher,
             xa_poller,
             limits,
             goal,
             shutdown: Shutdown::new(stop),
-            hooks,
-            session,
-            preparer: parts.preparer,
             monitor: parts.monitor,
-            collations: parts.collations,
-            rules: parts.rules,
             stream,
-            chunks: ChunkScheduler::new(),
-            commits: CommitState::new(now, schedule),
             xa: XaTimers::new(now),
             tasks: Registry::current(),
-            background: Background::default(),
-            inherited: parts.inherited,
             questions: Questions::default(),
             cascades: cascades::CascadeState::default(),
             blocking: blockers::Blocking::new(now),
@@ -325,26 +335,26 @@ impl<'r> Driver<'r> {
 
     /// Runs the main loop until it finishes or fails.
     pub(crate) async fn run(mut self) -> Ended {
-        tracing::debug!(era = self.era, "attempt started");
+        tracing::debug!(era = self.core.era, "attempt started");
         tracing::info!(
-            tables = self.dispatcher.tables().count(),
-            live = self.dispatcher.live_tables(),
-            begins_at = %self.dispatcher.merge().processed(),
-            chunks = self.preparer.dialect.describe(),
+            tables = self.core.dispatcher.tables().count(),
+            live = self.core.dispatcher.live_tables(),
+            begins_at = %self.core.dispatcher.merge().processed(),
+            chunks = self.core.preparer.dialect.describe(),
             "{}",
-            if self.session.board.is_retrying_doris() { "trying Doris again" } else { "running" }
+            if self.core.session.board.is_retrying_doris() { "trying Doris again" } else { "running" }
         );
 
-        self.preparer.config.retry_denied_logins(true);
-        for lane in &self.session.without_bulk {
-            self.dispatcher.outputs_mut().bulk.exclude(*lane);
+        self.core.preparer.config.retry_denied_logins(true);
+        for lane in &self.core.session.without_bulk {
+            self.core.dispatcher.outputs_mut().bulk.exclude(*lane);
         }
-        self.session.began_to_run(&self.monitor.connection);
+        self.core.session.began_to_run(&self.monitor.connection);
 
         let result = self.run_loop().await;
 
-        if let Some(doris) = self.sink.doris_mut()
-            && let Err(error) = doris.close(self.store, self.era).await
+        if let Some(doris) = self.core.sink.doris_mut()
+            && let Err(error) = doris.close(self.core.store, self.core.era).await
         {
             // The next start then treats the run as if it had crashed.
             tracing::debug!(%error, "could not store the unanswered loads");
@@ -352,16 +362,16 @@ impl<'r> Driver<'r> {
         Tracking::of(&mut self).withdraw_watermarks_if_retired(&result).await;
         self.monitor.connection.close().await;
 
-        self.cascades.warn_now(self.dispatcher.topology().account());
+        self.cascades.warn_now(self.core.dispatcher.topology().account());
         self.warn_of_pending_cascades();
-        self.dispatcher.finish_report();
-        self.reporter.refresh_quarantines(&mut self.dispatcher);
-        self.reporter.carry_counts(&self.dispatcher, &mut self.session.totals);
-        self.session.board.begin_rereading(self.dispatcher.report().into());
+        self.core.dispatcher.finish_report();
+        self.core.reporter.refresh_quarantines(&mut self.core.dispatcher);
+        self.core.reporter.carry_counts(&self.core.dispatcher, &mut self.core.session.totals);
+        self.core.session.board.begin_rereading(self.core.dispatcher.report().into());
 
-        let throttles = self.dispatcher.targets().map(|t| (t.no, t.throttle.carried())).collect();
-        let partial_updates = self.dispatcher.targets().filter(|t| t.partial_updates).map(|t| t.no).collect();
-        Ended { result, report: core::mem::take(self.dispatcher.report_mut()), throttles, partial_updates }
+        let throttles = self.core.dispatcher.targets().map(|t| (t.no, t.throttle.carried())).collect();
+        let partial_updates = self.core.dispatcher.targets().filter(|t| t.partial_updates).map(|t| t.no).collect();
+        Ended { result, report: core::mem::take(self.core.dispatcher.report_mut()), throttles, partial_updates }
     }
 }
 
@@ -390,18 +400,18 @@ impl Driver<'_> {
         loop {
             self.write_pieces().await?;
             let now = Instant::now();
-            self.reporter.waits.resume(now);
+            self.core.reporter.waits.resume(now);
 
             // 1. Apply table events, so that a quarantine is stored before any checkpoint.
-            self.watermarks.versions.store(&mut lifecycle_of!(self))?;
-            self.lifecycle().apply_table_events()?;
-            self.reporter.refresh_quarantines(&mut self.dispatcher);
+            self.watermarks.versions.store(&mut self.core.lifecycle())?;
+            self.core.lifecycle().apply_table_events()?;
+            self.core.reporter.refresh_quarantines(&mut self.core.dispatcher);
 
             // 2. Serve `verify` and the cascade rounds, and park the tables that block the stream.
             self.serve_verifier()?;
             self.serve_cascades()?;
             self.blocking.park_blockers(
-                &mut lifecycle_of!(self),
+                &mut self.core.lifecycle(),
                 &mut self.catch_up,
                 self.limits.output,
                 self.shutdown.has_begun(),
@@ -409,28 +419,28 @@ impl Driver<'_> {
             )?;
 
             // 3. Between transactions: emit finished chunks, start new ones, and close the epoch.
-            if !self.dispatcher.is_inside() {
+            if !self.core.dispatcher.is_inside() {
                 self.failpoint(Point::Boundary).await?;
                 self.between_transactions(now).await?;
             }
 
             // 4. Send the sealed loads, and take the next step of the closed epoch.
             self.make_room()?;
-            if self.sink.is_visible_before_checkpoint() && self.dispatcher.outputs().has_uploads() {
+            if self.core.sink.is_visible_before_checkpoint() && self.core.dispatcher.outputs().has_uploads() {
                 self.save_suspects_now()?;
             }
-            self.commits.send_uploads(&mut self.dispatcher, &mut self.sink, &mut self.verifier)?;
+            self.core.commits.send_uploads(&mut self.core.dispatcher, &mut self.core.sink, &mut self.core.verifier)?;
             self.deliver().await?;
-            let drains = self.dispatcher.outputs().bulk.is_active() && self.lifecycle().wants_barrier();
-            self.dispatcher.update_bulk(|no| self.commits.stuck.contains_key(&no), drains);
-            self.reporter.report_commits(&self.dispatcher);
+            let drains = self.core.dispatcher.outputs().bulk.is_active() && self.core.lifecycle().wants_barrier();
+            self.core.dispatcher.update_bulk(|no| self.core.commits.stuck.contains_key(&no), drains);
+            self.core.reporter.report_commits(&self.core.dispatcher);
 
             // 5. Apply a pending statement, and add or resync tables, if their earlier rows are committed.
             self.change_tables().await?;
 
             // 6. Advance resumed targets and parked tables.
-            self.resumer.resume_examined(&mut lifecycle_of!(self), self.shutdown.has_begun())?;
-            if self.dispatcher.has_parked() || self.catch_up.is_running() {
+            self.resumer.resume_examined(&mut self.core.lifecycle(), self.shutdown.has_begun())?;
+            if self.core.dispatcher.has_parked() || self.catch_up.is_running() {
                 Box::pin(self.advance_parked(now)).await?;
             }
 
@@ -438,7 +448,7 @@ impl Driver<'_> {
                 return self.finish_loop(now).await;
             }
 
-            self.cascades.reader.ask(&self.preparer, self.dispatcher.cascades());
+            self.cascades.reader.ask(&self.core.preparer, self.core.dispatcher.cascades());
             self.pace_reader();
             self.poll_once(&mut ticks).await?;
         }
@@ -446,19 +456,19 @@ impl Driver<'_> {
 
     /// Publishes the first status, and requests the quarantined targets that resume.
     fn prepare_loop(&mut self) -> Result<(), RunError> {
-        super::ending::remember_start(self.store)?;
+        super::ending::remember_start(self.core.store)?;
         // Most runs with an end position finish before the first regular probe, and need none.
-        if matches!(self.goal, StopCondition::None) || self.sink.freshness().is_some() {
+        if matches!(self.goal, StopCondition::None) || self.core.sink.freshness().is_some() {
             self.monitor.request(None);
         }
 
-        self.watermarks.read_accepted(self.store)?;
+        self.watermarks.read_accepted(self.core.store)?;
         Tracking::of(self).update_watermarks(Instant::now());
         self.report_tables(Instant::now())?;
-        self.session.board.enter(Phase::Running, None);
+        self.core.session.board.enter(Phase::Running, None);
 
-        let is_new_process = !core::mem::replace(&mut self.session.has_retried, true);
-        self.resumer.resume_at_start(&mut lifecycle_of!(self), &mut self.catch_up, is_new_process)
+        let is_new_process = !core::mem::replace(&mut self.core.session.has_retried, true);
+        self.resumer.resume_at_start(&mut self.core.lifecycle(), &mut self.catch_up, is_new_process)
     }
 
     /// Makes the last reports once everything is delivered, and returns the loop's result.
@@ -472,27 +482,27 @@ impl Driver<'_> {
         if !self.shutdown.is_requested() {
             Box::pin(Tracking::of(self).publish_last_watermarks()).await;
         }
-        self.watermarks.versions.store(&mut lifecycle_of!(self))?;
+        self.watermarks.versions.store(&mut self.core.lifecycle())?;
         Box::pin(Tracking::of(self).read_last_versions()).await;
-        self.watermarks.versions.store(&mut lifecycle_of!(self))?;
+        self.watermarks.versions.store(&mut self.core.lifecycle())?;
 
         self.shutdown.finish()
     }
 
     /// Triggers a failpoint of the driver.
     pub(crate) async fn failpoint(&self, point: Point) -> Result<(), RunError> {
-        Ok(self.hooks.at(point, Subject::Stream { position: self.dispatcher.merge().position() }).await?)
+        Ok(self.core.hooks.at(point, Subject::Stream { position: self.core.dispatcher.merge().position() }).await?)
     }
 
     /// Waits for one input, and handles it.
     async fn poll_once(&mut self, ticks: &mut Ticks) -> Result<(), RunError> {
         let may_read = self.may_read();
-        let has_backlog = !self.stream.backlog.is_empty() || self.dispatcher.has_unfinished_event();
+        let has_backlog = !self.stream.backlog.is_empty() || self.core.dispatcher.has_unfinished_event();
         let wants_batch = may_read && !has_backlog && self.stream.source.is_some();
-        let has_events = may_read && has_backlog && !self.dispatcher.awaits_source_query();
+        let has_events = may_read && has_backlog && !self.core.dispatcher.awaits_source_query();
         let (wants_past_batch, has_past_events) = self.catch_up_wants();
         let is_catch_up_turn = self.catch_up.has_turn;
-        let awaits_answer = self.questions.is_awaited(&self.dispatcher);
+        let awaits_answer = self.questions.is_awaited(&self.core.dispatcher);
 
         let has_work = has_events || has_past_events;
         let wait = if has_work { TickWait::No } else { self.next_wait(ticks) };
@@ -508,23 +518,23 @@ impl Driver<'_> {
             biased;
 
             // A full table scan may hold a table lock on the source until its event is handled.
-            (table, event) = self.chunks.full_scans.next(), if self.chunks.full_scans.count() > 0 => {
+            (table, event) = self.core.chunks.full_scans.next(), if self.core.chunks.full_scans.count() > 0 => {
                 self.on_scan_event(table, event)?;
             }
 
             // A written checkpoint and Doris' replies advance the epoch, and free the memory that new rows need.
-            permit = self.commits.written_checkpoint() => self.on_checkpoint_written(permit?).await?,
-            event = self.sink.next(), if self.sink.is_busy() => self.on_sink_event(event)?,
+            permit = self.core.commits.written_checkpoint() => self.on_checkpoint_written(permit?).await?,
+            event = self.core.sink.next(), if self.core.sink.is_busy() => self.on_sink_event(event)?,
 
             // Results of tasks, and commands. A backlog must not delay them, and the stream may be waiting for one.
-            outcome = self.workers.next() => self.chunks.outcomes.push_back(outcome),
-            answers = self.weight_fetcher.next(), if self.weight_fetcher.is_busy() => on_weights(&mut self.dispatcher, answers)?,
-            asked = self.session.control.next() => self.on_request(asked)?,
-            finished = self.background.next() => self.lifecycle().on_task_finished(finished)?,
+            outcome = self.workers.next() => self.core.chunks.outcomes.push_back(outcome),
+            answers = self.core.weight_fetcher.next(), if self.core.weight_fetcher.is_busy() => on_weights(&mut self.core.dispatcher, answers)?,
+            asked = self.core.session.control.next() => self.on_request(asked)?,
+            finished = self.core.background.next() => self.core.lifecycle().on_task_finished(finished)?,
             answer = self.xa_poller.next(), if self.xa_poller.is_busy() => self.xa_listed(answer)?,
-            answer = self.questions.next(), if awaits_answer => questions::answered_or_parked(&mut self.lifecycle(), answer)?,
+            answer = self.questions.next(), if awaits_answer => questions::answered_or_parked(&mut self.core.lifecycle(), answer)?,
             answer = self.cascades.reader.next() => self.on_foreign_keys(answer)?,
-            () = self.verifier.next(), if self.verifier.is_busy() => {}
+            () = self.core.verifier.next(), if self.core.verifier.is_busy() => {}
             examined = self.resumer.tasks.next() => self.resumer.examined.push(examined),
 
             // An idle loop has no regular ticks, so the end of any other task must wake it.
@@ -538,7 +548,7 @@ impl Driver<'_> {
             }
 
             // The two cursors take turns: the catch-up cursor goes first only if the main cursor went last.
-            input = self.catch_up.next(wants_past_batch) => self.catch_up.on_input(&mut lifecycle_of!(self), input)?,
+            input = self.catch_up.next(wants_past_batch) => self.catch_up.on_input(&mut self.core.lifecycle(), input)?,
             () = core::future::ready(()), if has_past_events && is_catch_up_turn => self.catch_up_events()?,
             () = core::future::ready(()), if has_events => self.process_backlog()?,
 
@@ -561,31 +571,31 @@ impl Driver<'_> {
 
     /// Whether more of the stream may be processed now.
     fn may_read(&self) -> bool {
-        let may_begin = || !self.is_closing() && !self.dispatcher.is_inside() && !self.catch_up.pauses_main();
-        (self.dispatcher.is_cursor_inside() || may_begin()) && self.has_room()
+        let may_begin = || !self.is_closing() && !self.core.dispatcher.is_inside() && !self.catch_up.pauses_main();
+        (self.core.dispatcher.is_cursor_inside() || may_begin()) && self.has_room()
     }
 
     /// Whether no further transaction may begin for now.
     fn is_closing(&self) -> bool {
         self.shutdown.has_begun()
-            || self.reporter.paused().stream
+            || self.core.reporter.paused().stream
             || self.pausing
-            || self.dispatcher.outputs().wants_close()
-            || self.dispatcher.outputs().bulk.pressure.pauses_stream
+            || self.core.dispatcher.outputs().wants_close()
+            || self.core.dispatcher.outputs().bulk.pressure.pauses_stream
     }
 
     /// Whether the resources that all tables share allow another event.
     fn has_room(&self) -> bool {
         self.output_bytes() < self.limits.output
-            && !self.dispatcher.outputs().bulk.pressure.pauses_transaction
+            && !self.core.dispatcher.outputs().bulk.pressure.pauses_transaction
             && !self.blocking.lacks_disk
-            && self.hooks.may_process_events()
-            && !self.sink.errors().is_some_and(ErrorLog::is_full)
-            && !self.dispatcher.cascades().is_waiting()
+            && self.core.hooks.may_process_events()
+            && !self.core.sink.errors().is_some_and(ErrorLog::is_full)
+            && !self.core.dispatcher.cascades().is_waiting()
     }
 
     fn output_bytes(&self) -> usize {
-        self.dispatcher.outputs().memory().saturating_add(self.sink.memory())
+        self.core.dispatcher.outputs().memory().saturating_add(self.core.sink.memory())
     }
 
     /// Processes buffered events until other work is due.
@@ -595,13 +605,13 @@ impl Driver<'_> {
 
         if processed.is_err() || self.shutdown.failed_at().is_some() {
             // Report an encoding error of an earlier row before the error of this event.
-            self.dispatcher.drain_encoders()?;
+            self.core.dispatcher.drain_encoders()?;
         } else {
-            self.dispatcher.collect_encoded()?;
+            self.core.dispatcher.collect_encoded()?;
         }
 
-        self.lifecycle().apply_table_events()?;
-        if self.stream.backlog.is_empty() && !self.dispatcher.has_unfinished_event() {
+        self.core.lifecycle().apply_table_events()?;
+        if self.stream.backlog.is_empty() && !self.core.dispatcher.has_unfinished_event() {
             self.stream.backlog = Events::default();
             self.stream.memory = None;
         }
@@ -611,78 +621,78 @@ impl Driver<'_> {
     fn process_events(&mut self) -> Result<(), RunError> {
         // Epochs close, bulk loads are sealed and the cursors take turns only between transactions. In a backlog, the
         // buffered events seldom end there.
-        let yields = self.dispatcher.is_cursor_inside()
-            && (self.catch_up.is_running() || self.commits.awaits_boundary(&self.dispatcher));
+        let yields = self.core.dispatcher.is_cursor_inside()
+            && (self.catch_up.is_running() || self.core.commits.awaits_boundary(&self.core.dispatcher));
         let held = if self.catch_up.is_running() { self.limits.held / 4 } else { self.limits.held };
 
         let mut turn = 0..EVENTS_PER_TURN;
         while turn.next().is_some() {
-            let next = if self.dispatcher.has_unfinished_event() {
-                self.dispatcher.resume()
+            let next = if self.core.dispatcher.has_unfinished_event() {
+                self.core.dispatcher.resume()
             } else {
                 let Some(raw) = self.stream.backlog.pop() else { break };
-                self.dispatcher.handle_event(raw)
+                self.core.dispatcher.handle_event(raw)
             };
 
             let flow = match next {
                 Ok(flow) => flow,
-                Err(e) if e.kind() == RunErrorKind::Stopped && self.dispatcher.discard_open_txn() => {
+                Err(e) if e.kind() == RunErrorKind::Stopped && self.core.dispatcher.discard_open_txn() => {
                     // Deliver everything before the failed event first.
                     self.shutdown.fail(e);
                     self.stream.backlog = Events::default();
                     break;
                 }
-                Err(e) => return Err(e.in_transaction(self.dispatcher.open_transaction())),
+                Err(e) => return Err(e.in_transaction(self.core.dispatcher.open_transaction())),
             };
 
-            if self.session.totals.counted.is_some() && !self.dispatcher.is_cursor_inside() {
+            if self.core.session.totals.counted.is_some() && !self.core.dispatcher.is_cursor_inside() {
                 self.resume_counting();
             }
-            if self.reporter.freshness.lacks_position() && self.dispatcher.is_cursor_inside() {
-                self.reporter.freshness.began_at(self.dispatcher.position());
+            if self.core.reporter.freshness.lacks_position() && self.core.dispatcher.is_cursor_inside() {
+                self.core.reporter.freshness.began_at(self.core.dispatcher.position());
             }
 
-            if let Some(changed) = self.dispatcher.proposed_change() {
-                if self.lifecycle().evolve_in_place(&changed)? {
-                    self.dispatcher.proposal_applied();
+            if let Some(changed) = self.core.dispatcher.proposed_change() {
+                if self.core.lifecycle().evolve_in_place(&changed)? {
+                    self.core.dispatcher.proposal_applied();
                 } else {
-                    self.dispatcher.proposal_needs_pause();
+                    self.core.dispatcher.proposal_needs_pause();
                 }
                 // The table must not be parked with its new schema before the statement is passed.
                 turn.start = turn.start.saturating_sub(1);
                 continue;
             }
 
-            if let Some(question) = self.dispatcher.take_question() {
-                self.questions.ask(&self.preparer, question);
+            if let Some(question) = self.core.dispatcher.take_question() {
+                self.questions.ask(&self.core.preparer, question);
                 break;
             }
-            if self.dispatcher.awaits_source_query() {
-                ask_for_weights(&mut self.dispatcher, &self.stream.backlog, &mut self.weight_fetcher);
+            if self.core.dispatcher.awaits_source_query() {
+                ask_for_weights(&mut self.core.dispatcher, &self.stream.backlog, &mut self.core.weight_fetcher);
                 break;
             }
 
-            let outputs = self.dispatcher.outputs();
+            let outputs = self.core.dispatcher.outputs();
             if outputs.has_uploads()
                 || outputs.has_pieces()
-                || self.dispatcher.has_events()
-                || self.dispatcher.cascades().is_waiting()
+                || self.core.dispatcher.has_events()
+                || self.core.dispatcher.cascades().is_waiting()
             {
                 break;
             }
             if flow == TransactionState::Boundary
                 && (yields
-                    || !self.chunks.outcomes.is_empty()
-                    || self.dispatcher.merge().entry_due().is_some()
-                    || self.dispatcher.outputs().wants_close()
+                    || !self.core.chunks.outcomes.is_empty()
+                    || self.core.dispatcher.merge().entry_due().is_some()
+                    || self.core.dispatcher.outputs().wants_close()
                     || self.shutdown.has_begun()
-                    || self.dispatcher.statement_awaits_commits()
-                    || self.dispatcher.topology().watches_boundaries())
+                    || self.core.dispatcher.statement_awaits_commits()
+                    || self.core.dispatcher.topology().watches_boundaries())
             {
                 break;
             }
 
-            if self.dispatcher.merge().held_bytes() > held {
+            if self.core.dispatcher.merge().held_bytes() > held {
                 self.abandon_youngest_chunk();
             }
         }
@@ -693,20 +703,20 @@ impl Driver<'_> {
         let now = Instant::now();
 
         if self.stream.reconnect_at.is_some_and(|at| now >= at)
-            && (!self.shutdown.has_begun() || self.dispatcher.is_inside())
+            && (!self.shutdown.has_begun() || self.core.dispatcher.is_inside())
         {
             self.stream.reconnect_at = None;
-            let processed = self.dispatcher.xa_tracker().read_from(self.dispatcher.merge().processed());
-            let history = self.dispatcher.history();
-            let unwanted = Unwanted::but(self.preparer.config.source.tables.clone(), self.preparer.case)
-                .with_parents(self.dispatcher.cascades().other_parents());
+            let processed = self.core.dispatcher.xa_tracker().read_from(self.core.dispatcher.merge().processed());
+            let history = self.core.dispatcher.history();
+            let unwanted = Unwanted::but(self.core.preparer.config.source.tables.clone(), self.core.preparer.case)
+                .with_parents(self.core.dispatcher.cascades().other_parents());
             self.stream.source = Some(SourceReader::open_without(
                 self.plan.clone(),
                 processed,
                 history,
                 self.limits.packets,
                 Some(unwanted),
-                Some(self.dispatcher.outputs().pipeline()),
+                Some(self.core.dispatcher.outputs().pipeline()),
             ));
         }
 
@@ -722,26 +732,26 @@ impl Driver<'_> {
         self.store_unanswered()?;
 
         if !self.shutdown.has_begun() {
-            slow::postpone_slow_loads(&mut self.lifecycle());
+            slow::postpone_slow_loads(&mut self.core.lifecycle());
         }
-        deliver::follow_capacity(&mut self.dispatcher, &mut self.sink);
+        deliver::follow_capacity(&mut self.core.dispatcher, &mut self.core.sink);
 
         self.advance_changes(now)?;
-        self.resumer.examine_quarantined(&mut lifecycle_of!(self), self.shutdown.has_begun(), now)?;
+        self.resumer.examine_quarantined(&mut self.core.lifecycle(), self.shutdown.has_begun(), now)?;
         self.consider_gtids(now)?;
         self.catch_up.is_due = true;
 
         let is_ending = self.shutdown.has_begun();
         for (no, damage) in Tracking::of(self).tick(now, is_ending) {
-            if self.dispatcher.target_by_number(no).is_some() {
+            if self.core.dispatcher.target_by_number(no).is_some() {
                 self.fail(no, StopReason::TargetChanged, damage)?;
             }
         }
 
-        self.commits.check_precommit_age(&self.dispatcher, now)?;
-        if now >= self.commits.leftovers_at {
-            self.commits.leftovers_at = now.checked_add(Duration::from_secs(600)).unwrap_or(now);
-            if let Some(doris) = self.sink.doris_mut() {
+        self.core.commits.check_precommit_age(&self.core.dispatcher, now)?;
+        if now >= self.core.commits.leftovers_at {
+            self.core.commits.leftovers_at = now.checked_add(Duration::from_secs(600)).unwrap_or(now);
+            if let Some(doris) = self.core.sink.doris_mut() {
                 doris.abort_leftovers();
             }
         }
@@ -755,62 +765,63 @@ impl Driver<'_> {
 
     /// Does the work that is only allowed between transactions.
     async fn between_transactions(&mut self, now: Instant) -> Result<(), RunError> {
-        while let Some(outcome) = self.chunks.outcomes.pop_front() {
+        while let Some(outcome) = self.core.chunks.outcomes.pop_front() {
             self.on_chunk(outcome, now)?;
             self.failpoint(Point::Read).await?;
         }
         self.release_xa_chunks(now);
 
         self.consider_pause()?;
-        if self.dispatcher.holds_only_committed() {
+        if self.core.dispatcher.holds_only_committed() {
             self.change_tables().await?;
-            if self.dispatcher.is_inside() {
+            if self.core.dispatcher.is_inside() {
                 return Ok(());
             }
         }
 
         let pausing = self.pausing;
-        if !pausing && self.dispatcher.merge().entry_due().is_some() {
+        if !pausing && self.core.dispatcher.merge().entry_due().is_some() {
             self.failpoint(Point::BeforeEntry).await?;
         }
 
-        let was_live = self.dispatcher.is_live();
-        let room = self.limits.output.saturating_sub(self.sink.memory());
-        let pausing = pausing || self.sink.errors().is_some_and(ErrorLog::is_full);
-        let entered = if pausing { 0 } else { self.dispatcher.emit_ready_chunks(room)? };
+        let was_live = self.core.dispatcher.is_live();
+        let room = self.limits.output.saturating_sub(self.core.sink.memory());
+        let pausing = pausing || self.core.sink.errors().is_some_and(ErrorLog::is_full);
+        let entered = if pausing { 0 } else { self.core.dispatcher.emit_ready_chunks(room)? };
         let finished = !pausing && self.advance_full_scans(now)?;
         self.write_pieces().await?;
 
-        let open = self.dispatcher.merge();
+        let open = self.core.dispatcher.merge();
         // A resync discards open chunks without notifying the chunk scheduler, so remove their entries here.
-        self.chunks.pending.retain(|chunk, _| open.is_open(*chunk));
+        self.core.chunks.pending.retain(|chunk, _| open.is_open(*chunk));
         if entered > 0 || finished {
-            let merge = self.dispatcher.merge();
-            self.chunks.pending.retain(|chunk, _| merge.is_open(*chunk));
-            self.chunks.tables.retain(|chunk, _| merge.is_open(*chunk));
-            if !was_live && self.dispatcher.is_live() {
-                let seconds = self.chunks.snapshot_began.take().map_or(0.0, |at| now.duration_since(at).as_secs_f64());
-                self.dispatcher.report_mut().snapshot_seconds += seconds;
-                self.session.snapshot_read = Some((seconds, now));
+            let merge = self.core.dispatcher.merge();
+            self.core.chunks.pending.retain(|chunk, _| merge.is_open(*chunk));
+            self.core.chunks.tables.retain(|chunk, _| merge.is_open(*chunk));
+            if !was_live && self.core.dispatcher.is_live() {
+                let seconds =
+                    self.core.chunks.snapshot_began.take().map_or(0.0, |at| now.duration_since(at).as_secs_f64());
+                self.core.dispatcher.report_mut().snapshot_seconds += seconds;
+                self.core.session.snapshot_read = Some((seconds, now));
             }
             self.failpoint(Point::AfterEntry).await?;
         }
 
-        self.lifecycle().apply_table_events()?;
+        self.core.lifecycle().apply_table_events()?;
         if !self.shutdown.has_begun() {
             if self.goal_reached(now)?
-                && self.cascades.are_cascades_followed(&self.dispatcher)
+                && self.cascades.are_cascades_followed(&self.core.dispatcher)
                 && self.is_last_sweep_over()
             {
                 self.shutdown.goal_reached();
-            } else if self.goal.is_passed(&self.dispatcher)
+            } else if self.goal.is_passed(&self.core.dispatcher)
                 && !self.resumer.is_pending()
                 && let Some(error) = incomplete::give_up(self, now)
             {
                 self.shutdown.fail(error);
-            } else if !pausing && !self.reporter.paused().is_any() {
+            } else if !pausing && !self.core.reporter.paused().is_any() {
                 self.ask_for_xa(now);
-                if self.dispatcher.is_live() || self.throttle.allows_read() {
+                if self.core.dispatcher.is_live() || self.throttle.allows_read() {
                     self.assign_readers(now);
                     self.start_full_scans(now);
                 }
@@ -819,21 +830,24 @@ impl Driver<'_> {
 
         if self.shutdown.has_begun() {
             // The next start empties the targets of unfinished full table scans.
-            self.chunks.full_scans.give_up();
+            self.core.chunks.full_scans.give_up();
         }
 
-        self.watermarks.pass(&self.dispatcher);
+        self.watermarks.pass(&self.core.dispatcher);
         self.close_epoch(now)
     }
 
     fn goal_reached(&mut self, now: Instant) -> Result<bool, RunError> {
-        if !self.goal.is_passed(&self.dispatcher) || !self.dispatcher.is_live() || self.dispatcher.has_parked() {
+        if !self.goal.is_passed(&self.core.dispatcher)
+            || !self.core.dispatcher.is_live()
+            || self.core.dispatcher.has_parked()
+        {
             return Ok(false);
         }
 
         // The registry knows only of work that has started.
         self.advance_tasks(now)?;
-        let topology = self.dispatcher.topology();
+        let topology = self.core.dispatcher.topology();
         let is_changing =
             topology.is_busy() || topology.awaiting_comparison().next().is_some() || self.resumer.is_pending();
         Ok(!is_changing && !self.tasks.blocks_goal())

@@ -12,7 +12,7 @@ use crate::dispatch::Dispatcher;
 use crate::dispatch::Role;
 use crate::error::RunError;
 use crate::merge::GroupId;
-use crate::pipeline::driver::Driver;
+use crate::pipeline::driver::{Core, Driver};
 use crate::schema::ident::QualifiedName;
 use crate::sink::Sink;
 use crate::sink::doris::error_log::ErrorLog;
@@ -212,26 +212,27 @@ pub(super) fn read_failed(dispatcher: &Dispatcher, board: &Board, group: Option<
 impl Driver<'_> {
     /// Records that the stream has delivered data.
     pub(super) fn heard(&mut self) {
-        self.reporter.heard = Instant::now();
-        self.session.board.connected(Side::Source);
+        self.core.reporter.heard = Instant::now();
+        self.core.session.board.connected(Side::Source);
     }
 
     /// The source time up to which the stream has been read.
     pub(super) fn read_as_of(&self) -> Option<Time> {
-        let latest = self.dispatcher.activity().times().map(|(_, latest)| self.reporter.local(latest));
-        if latest > self.reporter.idle_at { latest } else { self.reporter.idle_at }
+        let latest = self.core.dispatcher.activity().times().map(|(_, latest)| self.core.reporter.local(latest));
+        if latest > self.core.reporter.idle_at { latest } else { self.core.reporter.idle_at }
     }
 
     pub(super) fn report_close(&mut self) {
-        let passed = Arc::new(self.dispatcher.closed_at().passed.clone());
-        let position = self.dispatcher.merge().position().cloned();
-        self.reporter.freshness.closed(Reached { passed, position, as_of: self.read_as_of() });
+        let passed = Arc::new(self.core.dispatcher.closed_at().passed.clone());
+        let position = self.core.dispatcher.merge().position().cloned();
+        self.core.reporter.freshness.closed(Reached { passed, position, as_of: self.read_as_of() });
 
-        let epoch = self.dispatcher.delivery().filling().saturating_sub(1);
-        for target in self.dispatcher.delivery().loaded_in(epoch).filter_map(|no| self.dispatcher.target_by_number(no))
+        let epoch = self.core.dispatcher.delivery().filling().saturating_sub(1);
+        for target in
+            self.core.dispatcher.delivery().loaded_in(epoch).filter_map(|no| self.core.dispatcher.target_by_number(no))
         {
-            if self.dispatcher.follows_main(target.source) {
-                self.reporter.freshness.follows_later(target.no, epoch, target.is_skipped_by_epoch);
+            if self.core.dispatcher.follows_main(target.source) {
+                self.core.reporter.freshness.follows_later(target.no, epoch, target.is_skipped_by_epoch);
             }
         }
     }
@@ -239,21 +240,21 @@ impl Driver<'_> {
     /// Updates the shared status data, except for the per-table status.
     pub(super) fn pulse(&mut self, now: Instant) {
         let at_end = self.report_source(now);
-        let has_one_table = self.dispatcher.targets().nth(1).is_none();
-        match self.sink.doris().and_then(|doris| doris.outage(has_one_table, now)) {
+        let has_one_table = self.core.dispatcher.targets().nth(1).is_none();
+        match self.core.sink.doris().and_then(|doris| doris.outage(has_one_table, now)) {
             Some((since, reason)) => {
-                self.session.board.report_outage(Side::Doris, now.saturating_duration_since(since), &reason)
+                self.core.session.board.report_outage(Side::Doris, now.saturating_duration_since(since), &reason)
             }
-            None => self.session.board.connected(Side::Doris),
+            None => self.core.session.board.connected(Side::Doris),
         }
 
         let lag = self.read_as_of().map_or(0.0, |as_of| Time::now().since(as_of));
-        self.dispatcher.outputs_mut().bulk.observe(self.commits.clock(now), lag);
+        self.core.dispatcher.outputs_mut().bulk.observe(self.core.commits.clock(now), lag);
 
         let wait = self.current_wait();
         let as_of = self.read_as_of();
-        let dispatcher = &self.dispatcher;
-        let reporter = &mut self.reporter;
+        let dispatcher = &self.core.dispatcher;
+        let reporter = &mut self.core.reporter;
         let first = dispatcher.activity().times().map(|(first, _)| reporter.local(first)).or(as_of);
         if let Some(first) = first {
             reporter.freshness.began(first);
@@ -268,8 +269,8 @@ impl Driver<'_> {
         let latest = dispatcher.activity().times().map(|(_, latest)| reporter.local(latest));
         let is_recent = !at_end || latest.is_some_and(|latest| Time::now().since(latest) < TRANSIT_HOLDS);
         let committed = reporter.freshness.committed();
-        let held_back = committed.as_of.and_then(|as_of| self.sink.doris()?.publishing().held_back(as_of));
-        (reporter.paused, reporter.clock_ahead) = self.session.board.pulse(Pulse {
+        let held_back = committed.as_of.and_then(|as_of| self.core.sink.doris()?.publishing().held_back(as_of));
+        (reporter.paused, reporter.clock_ahead) = self.core.session.board.pulse(Pulse {
             visible: held_back.or(committed.as_of),
             committed: Some(committed),
             caught_up: at_end && nothing_new && held_back.is_none() && reporter.freshness.is_settled(),
@@ -283,17 +284,17 @@ impl Driver<'_> {
 
     /// Lets the counters continue once the stream has passed what was read before the last restart.
     pub(super) fn resume_counting(&mut self) {
-        let dispatcher = &self.dispatcher;
-        let totals = &mut self.session.totals;
-        let read = self.dispatcher.merge().processed();
+        let dispatcher = &self.core.dispatcher;
+        let totals = &mut self.core.session.totals;
+        let read = self.core.dispatcher.merge().processed();
         // After a failover, the two may not be comparable.
         let is_passed = |counted: &mut SourceOffset| {
-            read.is_superset(counted) || !counted.is_superset(read) || self.reporter.idle_at.is_some()
+            read.is_superset(counted) || !counted.is_superset(read) || self.core.reporter.idle_at.is_some()
         };
         if totals.counted.take_if(is_passed).is_none() {
             return;
         }
-        self.session.board.end_rereading(dispatcher.report().into());
+        self.core.session.board.end_rereading(dispatcher.report().into());
         for (index, _) in dispatcher.tables() {
             if let Some(counts) = totals.at_restart.get_mut(&dispatcher.table_name(index)) {
                 counts.changes = counts.changes.saturating_sub(dispatcher.activity().of(index).changes);
@@ -303,8 +304,8 @@ impl Driver<'_> {
 
     /// Logs that the snapshots are complete, once queries see their rows.
     pub(super) fn announce_live(&mut self, is_all_visible: bool) {
-        let dispatcher = &self.dispatcher;
-        let topology = self.dispatcher.topology();
+        let dispatcher = &self.core.dispatcher;
+        let topology = self.core.dispatcher.topology();
         let is_live = |_: &mut _| {
             dispatcher.is_live()
                 && !dispatcher.has_parked()
@@ -312,10 +313,10 @@ impl Driver<'_> {
                     .changing()
                     .all(|(_, destination)| destination.rebuild.is_none() && destination.sweep.is_none())
                 && (is_all_visible
-                    || dispatcher.targets().all(|target| self.sink.shows_snapshot(target, dispatcher.delivery())))
+                    || dispatcher.targets().all(|target| self.core.sink.shows_snapshot(target, dispatcher.delivery())))
         };
 
-        let Some((seconds, read_at)) = self.session.snapshot_read.take_if(is_live) else { return };
+        let Some((seconds, read_at)) = self.core.session.snapshot_read.take_if(is_live) else { return };
         let seconds = ((seconds + read_at.elapsed().as_secs_f64()) * 10.0).round() / 10.0;
         let rows = dispatcher.report().snapshot_rows;
         let refused = topology.sources().filter(|(_, source)| source.is_refused()).count();
@@ -332,20 +333,21 @@ impl Driver<'_> {
 
     /// Reports a silent stream. Returns whether the source has nothing more to send.
     fn report_source(&mut self, now: Instant) -> bool {
-        let has_stalled = now.saturating_duration_since(core::mem::replace(&mut self.reporter.checked, now)) >= STALL;
-        if has_stalled || !self.may_read() || self.dispatcher.has_unfinished_event() {
-            self.reporter.busy = now;
+        let has_stalled =
+            now.saturating_duration_since(core::mem::replace(&mut self.core.reporter.checked, now)) >= STALL;
+        if has_stalled || !self.may_read() || self.core.dispatcher.has_unfinished_event() {
+            self.core.reporter.busy = now;
             return false;
         }
 
-        let reporter = &mut self.reporter;
+        let reporter = &mut self.core.reporter;
         let silent = now.saturating_duration_since(reporter.heard.max(reporter.busy));
         if silent >= SILENCE && self.stream.lost_at.is_none() {
-            self.session.board.report_outage(Side::Source, silent, "no binlog events or heartbeats received");
+            self.core.session.board.report_outage(Side::Source, silent, "no binlog events or heartbeats received");
         }
 
         let at_end =
-            self.dispatcher.activity().is_at_end() && now.saturating_duration_since(reporter.heard) < HEARTBEAT;
+            self.core.dispatcher.activity().is_at_end() && now.saturating_duration_since(reporter.heard) < HEARTBEAT;
         if at_end && silent >= DRAINED && self.stream.backlog.is_empty() {
             reporter.idle_at = Some(Time::now());
         }
@@ -354,7 +356,7 @@ impl Driver<'_> {
 
     /// Calls [`Self::report_snapshots`], unless that was done recently.
     pub(super) fn report_snapshots_if_due(&mut self, now: Instant) -> Result<(), RunError> {
-        if self.reporter.counted.is_some_and(|at| now.saturating_duration_since(at) < COUNT) {
+        if self.core.reporter.counted.is_some_and(|at| now.saturating_duration_since(at) < COUNT) {
             return Ok(());
         }
         self.report_snapshots(now)
@@ -362,7 +364,7 @@ impl Driver<'_> {
 
     /// Updates the row counts of running snapshots.
     pub(super) fn report_snapshots(&mut self, now: Instant) -> Result<(), RunError> {
-        let Self { dispatcher, reporter, store, session, .. } = self;
+        let Core { dispatcher, reporter, store, session, .. } = &mut self.core;
         if reporter.reading.is_empty() && dispatcher.is_live() {
             return Ok(());
         }
@@ -426,66 +428,66 @@ impl Driver<'_> {
         self.pulse(now);
         self.report_snapshots(now)?;
 
-        let reporter = &self.reporter;
-        let board = &self.session.board;
+        let reporter = &self.core.reporter;
+        let board = &self.core.session.board;
         let mut tables = Tables::from(self.status());
 
-        let first_snapshots: Vec<_> = self.store.metadata(MetadataKey::FirstSnapshots)?.unwrap_or_default();
-        tables.note_states(self.dispatcher.topology(), &first_snapshots);
-        tables.note_shards(self.dispatcher.topology());
-        for (name, retrying) in &self.background.not_added {
+        let first_snapshots: Vec<_> = self.core.store.metadata(MetadataKey::FirstSnapshots)?.unwrap_or_default();
+        tables.note_states(self.core.dispatcher.topology(), &first_snapshots);
+        tables.note_shards(self.core.dispatcher.topology());
+        for (name, retrying) in &self.core.background.not_added {
             if let Some(table) = tables.find(&name.to_string()) {
                 table.reason = Some(retrying.reason.clone());
             }
         }
-        tables.note_waits(self.dispatcher.topology(), &self.tasks, now);
+        tables.note_waits(self.core.dispatcher.topology(), &self.tasks, now);
 
-        let mut gaps: Vec<_> = self.store.metadata(MetadataKey::AcceptedGaps)?.unwrap_or_default();
+        let mut gaps: Vec<_> = self.core.store.metadata(MetadataKey::AcceptedGaps)?.unwrap_or_default();
         gaps.extend(self.watermarks.marks.gap());
-        tables.gaps = Gap::with_histories(self.dispatcher.topology(), gaps);
+        tables.gaps = Gap::with_histories(self.core.dispatcher.topology(), gaps);
 
-        for (index, captured) in self.dispatcher.tables() {
-            let Some(table) = tables.find(&self.dispatcher.table_name(index)) else { continue };
-            let counts = reporter.counts(&self.dispatcher, index, &self.session.totals);
+        for (index, captured) in self.core.dispatcher.tables() {
+            let Some(table) = tables.find(&self.core.dispatcher.table_name(index)) else { continue };
+            let counts = reporter.counts(&self.core.dispatcher, index, &self.core.session.totals);
             let targets =
-                captured.groups.iter().flat_map(|group| &group.targets).filter_map(|i| self.dispatcher.target(*i));
+                captured.groups.iter().flat_map(|group| &group.targets).filter_map(|i| self.core.dispatcher.target(*i));
             let ages =
                 targets.filter_map(|t| reporter.freshness.behind_since(t.no)).map(|since| Time::now().since(since));
             table.changes = Some(counts.changes);
-            table.zero_dates = self.session.totals.zero_dates.of(&table.table);
+            table.zero_dates = self.core.session.totals.zero_dates.of(&table.table);
             table.last_change = counts.last_change;
             table.lag_seconds = ages.reduce(f64::max);
             table.snapshot_percent =
                 reporter.reading.get(&index).and_then(|(name, ..)| board.snapshots(|all| all.percent_of(name)));
         }
 
-        for target in self.dispatcher.topology().quarantined() {
+        for target in self.core.dispatcher.topology().quarantined() {
             tables.quarantine(target);
         }
-        for (name, count) in self.sink.errors().into_iter().flat_map(ErrorLog::counts) {
+        for (name, count) in self.core.sink.errors().into_iter().flat_map(ErrorLog::counts) {
             if let Some(table) = tables.find(&name) {
                 table.bad_values = Some(count);
             }
             tables.bad_values = tables.bad_values.saturating_add(count);
         }
 
-        tables.verified(self.verifier.summaries());
+        tables.verified(self.core.verifier.summaries());
         tables.cascades = self.cascade_status();
-        tables.note_clear_text(self.background.clear_text.exposures(), self.dispatcher.topology());
-        let owners = self.preparer.claims.iter().flat_map(|claims| claims.tables());
+        tables.note_clear_text(self.core.background.clear_text.exposures(), self.core.dispatcher.topology());
+        let owners = self.core.preparer.claims.iter().flat_map(|claims| claims.tables());
         tables.target_owners = owners
             .map(|of| TargetOwners { target: of.table.to_string(), pipelines: of.names, conflict: of.conflict })
             .collect();
 
-        if let Sink::Doris(doris) = &mut self.sink {
+        if let Sink::Doris(doris) = &mut self.core.sink {
             tables.warnings = doris.tablets.warnings();
         }
-        tables.warnings.extend(self.watermarks.problem().or_else(|| self.sink.freshness()?.rejection()));
+        tables.warnings.extend(self.watermarks.problem().or_else(|| self.core.sink.freshness()?.rejection()));
         if let Some((privilege, object)) = self.stream.missing_privilege {
-            let grant = self.dispatcher.topology().account().grant(privilege, object);
+            let grant = self.core.dispatcher.topology().account().grant(privilege, object);
             tables.warnings.push(format!("the lag omits the source's own delay. Run: {grant}"));
         }
-        let tracker = self.dispatcher.xa_tracker();
+        let tracker = self.core.dispatcher.xa_tracker();
         tables.warnings.extend(
             tracker.blocking().map(|xid| {
                 format!("snapshots wait until the prepared XA transaction {xid} is committed or rolled back")
@@ -495,7 +497,7 @@ impl Driver<'_> {
         tables.warnings.extend(self.xa.warning());
 
         tables.throttled = self.throttle.reason();
-        tables.concurrency = self.sink.doris().map(|doris| doris.flights.concurrency().bulk());
+        tables.concurrency = self.core.sink.doris().map(|doris| doris.flights.concurrency().bulk());
         tables.bottleneck = super::bottleneck::find(self);
         board.set_tables(tables);
         Ok(())

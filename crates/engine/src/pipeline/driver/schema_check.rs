@@ -18,11 +18,12 @@ use std::collections::BTreeSet;
 impl Driver<'_> {
     /// Starts the column check for these targets. The epoch's checkpoint waits for the result.
     pub(crate) fn start_column_check(&mut self, targets: &[TargetNo]) {
-        let delivery = self.dispatcher.delivery();
-        let topology = self.dispatcher.topology();
+        let delivery = self.core.dispatcher.delivery();
+        let topology = self.core.dispatcher.topology();
 
         // While a target's commit is in flight, checkpoints only repeat its earlier loads.
-        let parts = self.sink.doris().into_iter().flat_map(DorisSink::committing).flat_map(|id| delivery.parts(id));
+        let parts =
+            self.core.sink.doris().into_iter().flat_map(DorisSink::committing).flat_map(|id| delivery.parts(id));
         let committing = BTreeSet::from_iter(parts.map(|part| part.target));
         let targets = || targets.iter().filter(|no| !committing.contains(no));
 
@@ -32,22 +33,22 @@ impl Driver<'_> {
 
         let mut lanes = BTreeSet::new();
         let tables =
-            targets().filter_map(|no| self.dispatcher.target_by_number(*no)).filter(|t| lanes.insert(t.lane()));
-        let watched = tables.filter_map(|target| watched(&self.sink, target)).collect();
+            targets().filter_map(|no| self.core.dispatcher.target_by_number(*no)).filter(|t| lanes.insert(t.lane()));
+        let watched = tables.filter_map(|target| watched(&self.core.sink, target)).collect();
         let optional = lanes.difference(&required).copied().map(TableRole::Target).collect();
-        self.commits.is_checking_columns =
-            self.sink.doris_mut().is_some_and(|doris| doris.start_column_check(watched, optional));
+        self.core.commits.is_checking_columns =
+            self.core.sink.doris_mut().is_some_and(|doris| doris.start_column_check(watched, optional));
     }
 
     /// Handles the result of the column check. A table that lacks a column is removed from the epoch,
     /// whose transactions can still be aborted. One that could not be checked is checked again before its commit.
     pub(crate) fn on_columns_checked(&mut self, checked: Checked) -> Result<(), RunError> {
-        self.commits.is_checking_columns = false;
+        self.core.commits.is_checking_columns = false;
         for table in checked.unconfirmed.keys() {
-            note_held(&self.dispatcher, self.store, *table, Commits::Held)?;
+            note_held(&self.core.dispatcher, self.core.store, *table, Commits::Held)?;
         }
 
-        if let Sink::Doris(doris) = &mut self.sink {
+        if let Sink::Doris(doris) = &mut self.core.sink {
             for (table, reason) in checked.unconfirmed {
                 doris.hold_commits(table, reason);
             }
@@ -62,19 +63,20 @@ impl Driver<'_> {
 
     /// Handles the description of one table. `is_recorded` says whether a checkpoint already lists its loads.
     pub(super) fn on_table_checked(&mut self, changed: &Changed, is_recorded: bool) -> Result<(), RunError> {
-        let TableRole::Target(lane) = changed.matter else { return self.sink.is_owned(changed) };
+        let TableRole::Target(lane) = changed.matter else { return self.core.sink.is_owned(changed) };
 
-        let own = self.dispatcher.target_by_number(lane).filter(|t| t.shared_lane.is_none());
+        let own = self.core.dispatcher.target_by_number(lane).filter(|t| t.shared_lane.is_none());
         // Skip a shard whose loads are held back, because its new columns may not have been added yet.
         let is_loaded = |t: &&AttachedTarget| {
-            t.shared_lane == Some(lane) && (!t.gate.holds_loads() || self.dispatcher.delivery().has_uncommitted(t.no))
+            t.shared_lane == Some(lane)
+                && (!t.gate.holds_loads() || self.core.dispatcher.delivery().has_uncommitted(t.no))
         };
         let targets: Vec<&AttachedTarget> = match own {
             Some(target) => vec![target],
-            None => self.dispatcher.targets().filter(is_loaded).collect(),
+            None => self.core.dispatcher.targets().filter(is_loaded).collect(),
         };
 
-        if let (Some(client), Some(now), Some(target)) = (&self.preparer.client, &changed.now, targets.first())
+        if let (Some(client), Some(now), Some(target)) = (&self.core.preparer.client, &changed.now, targets.first())
             && client.has_misspelled(&target.database, &target.table, now)
         {
             let text = format!("{}: a column name was changed in Doris", target.name());
@@ -89,18 +91,22 @@ impl Driver<'_> {
         }
 
         let failed = |t: &&AttachedTarget| {
-            let is_late = !self.sink.uses_two_phase_commit() || t.shared_lane.is_some();
+            let is_late = !self.core.sink.uses_two_phase_commit() || t.shared_lane.is_some();
             Some((t.no, damage_after_loads(t, changed.now.as_ref(), is_late)?))
         };
         let failed: Vec<_> = targets.iter().filter_map(failed).collect();
         if failed.len() < targets.len() {
-            self.sink.expect(changed);
+            self.core.sink.expect(changed);
         }
 
         for (no, reason) in failed {
             self.fail(no, StopReason::TargetChanged, reason)?;
         }
-        if is_recorded { note_held(&self.dispatcher, self.store, changed.matter, Commits::Checked) } else { Ok(()) }
+        if is_recorded {
+            note_held(&self.core.dispatcher, self.core.store, changed.matter, Commits::Checked)
+        } else {
+            Ok(())
+        }
     }
 }
 

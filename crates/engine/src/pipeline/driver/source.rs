@@ -69,7 +69,7 @@ impl Driver<'_> {
                 self.heard();
                 self.stream.backoff.reset();
                 self.stream.lost_at = None;
-                self.dispatcher.prefetch(&events);
+                self.core.dispatcher.prefetch(&events);
                 // The previous batch is fully processed.
                 self.stream.backlog = events;
                 self.stream.memory = Some(memory);
@@ -93,9 +93,9 @@ impl Driver<'_> {
     pub(super) fn is_stream_awaited(&self) -> bool {
         !matches!(self.goal, StopCondition::None)
             || self.shutdown.has_begun()
-            || !self.dispatcher.is_live()
-            || self.dispatcher.topology().is_busy()
-            || self.verifier.is_busy()
+            || !self.core.dispatcher.is_live()
+            || self.core.dispatcher.topology().is_busy()
+            || self.core.verifier.is_busy()
             || self.catch_up.is_running()
     }
 
@@ -122,13 +122,13 @@ impl Driver<'_> {
             }
             Finding::Polled(polled) => {
                 let (probe, upstream) = *polled;
-                self.session.gtid_switch.is_offered = upstream.has_gtids;
+                self.core.session.gtid_switch.is_offered = upstream.has_gtids;
                 self.stream.missing_privilege = upstream.missing_privilege;
                 self.warn_of_unlogged(upstream.purged.clone());
-                let tables = self.dispatcher.tables().map(|(_, t)| (&*t.schema.database, &*t.schema.table));
-                let Some(problem) = upstream.hides(tables, self.preparer.case) else {
+                let tables = self.core.dispatcher.tables().map(|(_, t)| (&*t.schema.database, &*t.schema.table));
+                let Some(problem) = upstream.hides(tables, self.core.preparer.case) else {
                     if matches!(probe.clock, Clock::Own(_)) {
-                        self.session.primary_seen = Some(probe.began);
+                        self.core.session.primary_seen = Some(probe.began);
                     }
                     self.watermarks.marks.add(probe);
                     return self.check_monitor();
@@ -149,7 +149,7 @@ impl Driver<'_> {
     /// Warns if `gtid_purged` contains transactions that the connected stream never received. They would make the next
     /// start fail.
     fn warn_of_unlogged(&mut self, mut purged: GtidSet) {
-        let Some(passed) = self.dispatcher.merge().processed().gtids() else { return };
+        let Some(passed) = self.core.dispatcher.merge().processed().gtids() else { return };
         purged.subtract(passed);
         if !purged.is_empty() && self.stream.lost_at.is_none() && self.stream.unlogged != purged {
             tracing::warn!(
@@ -164,7 +164,7 @@ impl Driver<'_> {
     /// Checks for transactions that are missing from the binlog when the user stops the run. A short timeout keeps the
     /// shutdown fast.
     pub(super) async fn check_before_stop(&mut self) {
-        if self.shutdown.is_requested() && self.dispatcher.merge().processed().gtids().is_some() {
+        if self.shutdown.is_requested() && self.core.dispatcher.merge().processed().gtids().is_some() {
             match within(Duration::from_millis(500), poll(&self.monitor.connection)).await {
                 Ok((probe, _)) => self.warn_of_unlogged(probe.purged),
                 Err(reason) => tracing::info!(%reason, "cannot look for unlogged transactions; the next start does"),
@@ -184,8 +184,8 @@ impl Driver<'_> {
 
         if e.is_position_lost() {
             if self.limits.failover_after.is_some()
-                || self.preparer.config.recovery().rebuilds_if_purged
-                || self.store.metadata::<Vec<String>>(MetadataKey::Accepted)?.is_some()
+                || self.core.preparer.config.recovery().rebuilds_if_purged
+                || self.core.store.metadata::<Vec<String>>(MetadataKey::Accepted)?.is_some()
             {
                 return Err(RunError::retryable(format!(
                     "the source has purged binlogs that this pipeline still needs: {e}"
@@ -193,7 +193,7 @@ impl Driver<'_> {
                 .source_lost());
             }
 
-            let from = self.dispatcher.xa_tracker().read_from(self.dispatcher.merge().processed());
+            let from = self.core.dispatcher.xa_tracker().read_from(self.core.dispatcher.merge().processed());
             let missing = crate::source::identity::missing_set(&self.plan, &from).await;
             return Err(StopReason::LogPurged
                 .stopped(format!(
@@ -208,7 +208,7 @@ impl Driver<'_> {
             return Err(StopReason::SourceRefuses
                 .stopped(format!(
                     "the source denied access to the binlog: {e}{}",
-                    way_on(&e, self.dispatcher.topology().account(), None)
+                    way_on(&e, self.core.dispatcher.topology().account(), None)
                 ))
                 .with_source(e));
         }
@@ -238,20 +238,20 @@ impl Driver<'_> {
     /// again.
     pub(crate) fn source_lost(&mut self, why: &str, fix: Fix) -> Result<(), RunError> {
         // A full scan that the stream has not reached may have seen transactions that the server has since lost.
-        let ahead: Vec<_> = self.dispatcher.merge().whole_ahead().collect();
-        self.lifecycle().interrupt_scans(&ahead, why)?;
+        let ahead: Vec<_> = self.core.dispatcher.merge().whole_ahead().collect();
+        self.core.lifecycle().interrupt_scans(&ahead, why)?;
 
         self.stream.source = None;
-        self.dispatcher.connection_lost(stream_decoder());
-        for chunk in self.dispatcher.abandon_chunks() {
+        self.core.dispatcher.connection_lost(stream_decoder());
+        for chunk in self.core.dispatcher.abandon_chunks() {
             self.abandon_chunk(chunk);
-            self.dispatcher.count(|report| &mut report.chunks_abandoned);
+            self.core.dispatcher.count(|report| &mut report.chunks_abandoned);
         }
 
         // Two replicas with the same server ID disconnect each other, so limit the reconnection rate.
         let least = if fix == Fix::ServerId { Duration::from_secs(5) } else { Duration::ZERO };
         let pause = self.stream.backoff.next(&mut fastrand::Rng::new()).max(least);
-        self.session.board.outage(Side::Source, Duration::ZERO, why, fix);
+        self.core.session.board.outage(Side::Source, Duration::ZERO, why, fix);
         let now = Instant::now();
         self.stream.lost_at.get_or_insert(now);
         self.stream.reconnect_at = now.checked_add(pause);

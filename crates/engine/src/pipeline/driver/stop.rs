@@ -16,7 +16,7 @@ const REJECTED_TIMEOUT: Duration = Duration::from_secs(10);
 impl Driver<'_> {
     /// Starts a requested shutdown, logs what it is waiting for, and gives up when waiting cannot help.
     pub(super) fn handle_stop(&mut self, now: Instant) -> Result<(), RunError> {
-        let timeout = self.preparer.config.operation().shutdown_timeout;
+        let timeout = self.core.preparer.config.operation().shutdown_timeout;
         if *self.shutdown.request.borrow() && !self.shutdown.is_requested() {
             tracing::info!(within = %humantime::format_duration(timeout), "stopping: committing the last epoch");
             self.shutdown.requested_at = Some(now);
@@ -25,18 +25,18 @@ impl Driver<'_> {
             return Ok(());
         }
 
-        let committing = self.sink.doris().map_or(0, |doris| doris.committing().count());
+        let committing = self.core.sink.doris().map_or(0, |doris| doris.committing().count());
         let reports_single_tables = true;
-        let awaited = match self.sink.doris().and_then(|doris| doris.outage(reports_single_tables, now)) {
+        let awaited = match self.core.sink.doris().and_then(|doris| doris.outage(reports_single_tables, now)) {
             Some((_, reason)) => format!("Doris ({reason})"),
-            None if self.dispatcher.is_inside() => "the end of the source's open transaction".to_owned(),
+            None if self.core.dispatcher.is_inside() => "the end of the source's open transaction".to_owned(),
             None if committing == 1 => "Doris to commit 1 load".to_owned(),
             None if committing > 1 => format!("Doris to commit {committing} loads"),
-            None if !self.dispatcher.delivery().is_at_rest() => "Doris to accept the last loads".to_owned(),
-            None if self.dispatcher.topology().is_altering() => "a schema change in Doris".to_owned(),
+            None if !self.core.dispatcher.delivery().is_at_rest() => "Doris to accept the last loads".to_owned(),
+            None if self.core.dispatcher.topology().is_altering() => "a schema change in Doris".to_owned(),
             None => "the last rows to become visible".to_owned(),
         };
-        self.session.board.enter(Phase::Stopping, Some(format!("waiting for {awaited}")));
+        self.core.session.board.enter(Phase::Stopping, Some(format!("waiting for {awaited}")));
 
         // After the timeout, return the error without waiting for the rows that precede the failed event. The next
         // start reads the uncommitted rows again.
@@ -44,7 +44,7 @@ impl Driver<'_> {
             tracing::warn!("stopping after an error; no longer waiting for {awaited}");
             return self.shutdown.finish();
         }
-        if self.sink.doris().is_some_and(|doris| doris.is_refused())
+        if self.core.sink.doris().is_some_and(|doris| doris.is_refused())
             && self.shutdown.requested_at.is_some_and(|seen| now.duration_since(seen) > REJECTED_TIMEOUT)
         {
             return Err(StopReason::StoppedInside
@@ -56,14 +56,14 @@ impl Driver<'_> {
     /// Describes what the main loop is waiting for, so that the watchdog can report a stall. `None` if no work is due,
     /// or if a slow upload makes progress.
     pub(super) fn current_wait(&self) -> Option<Wait> {
-        if self.sink.doris().is_some_and(|doris| doris.flights.is_uploading(Instant::now())) {
+        if self.core.sink.doris().is_some_and(|doris| doris.flights.is_uploading(Instant::now())) {
             return None;
         }
 
-        let dispatcher = &self.dispatcher;
-        let paused = self.reporter.paused();
+        let dispatcher = &self.core.dispatcher;
+        let paused = self.core.reporter.paused();
         let reads = !paused.is_any() && !dispatcher.is_live() && self.throttle.reason().is_none();
-        let wait = if !self.commits.stuck.is_empty() {
+        let wait = if !self.core.commits.stuck.is_empty() {
             Wait::Long("Doris to accept the loads of a table")
         } else if dispatcher.outputs().bulk.loads().next().is_some() {
             Wait::Long("Doris to finish a bulk load")
@@ -81,9 +81,9 @@ impl Driver<'_> {
             Wait::Short("pending rows to be loaded, before more of the binlog is read")
         } else if reads && dispatcher.xa_tracker().undecided().next().is_some() {
             Wait::Long("a prepared XA transaction, before a table is read")
-        } else if reads && (self.chunks.full_scans.waits_for_lock() || self.chunks.pause_until.is_some()) {
+        } else if reads && (self.core.chunks.full_scans.waits_for_lock() || self.core.chunks.pause_until.is_some()) {
             Wait::Long("the source to allow a snapshot query")
-        } else if reads && (self.workers.running() > 0 || self.chunks.full_scans.count() > 0) {
+        } else if reads && (self.workers.running() > 0 || self.core.chunks.full_scans.count() > 0) {
             Wait::Long("the rows of a snapshot query")
         } else if reads {
             Wait::Long("a snapshot to continue")

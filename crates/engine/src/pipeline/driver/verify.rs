@@ -6,7 +6,7 @@ use super::deliver::CommitState;
 use crate::dispatch::Dispatcher;
 use crate::error::RunError;
 use crate::pipeline::add_table::TablePreparer;
-use crate::pipeline::driver::Driver;
+use crate::pipeline::driver::{Core, Driver};
 use crate::pipeline::targets::encode_options;
 use crate::sink::index::TargetIndex;
 use crate::snapshot::pool::Workers;
@@ -38,8 +38,8 @@ impl Driver<'_> {
     /// Returns whether `verify` may act now ([`Stream::at_boundary`]), and whether there is memory for repaired rows
     /// ([`Stream::has_room`]).
     pub(super) fn verifier_conditions(&self) -> (bool, bool) {
-        let at_boundary = !(self.dispatcher.is_inside()
-            || self.dispatcher.statement_awaits_commits()
+        let at_boundary = !(self.core.dispatcher.is_inside()
+            || self.core.dispatcher.statement_awaits_commits()
             || self.pausing
             || self.shutdown.has_begun());
         (at_boundary, self.output_bytes() < self.limits.output)
@@ -47,17 +47,17 @@ impl Driver<'_> {
 
     pub(super) fn serve_verifier(&mut self) -> Result<(), RunError> {
         let (at_boundary, has_room) = self.verifier_conditions();
-        let Self { dispatcher, sink, collations, verifier, .. } = self;
+        let Core { dispatcher, sink, collations, verifier, .. } = &mut self.core;
         verifier.serve(&mut Stream { dispatcher, sink, collations, at_boundary, has_room })?;
         if at_boundary && let Some(event) = verifier.check_copies(dispatcher) {
-            self.lifecycle().apply(event)?;
+            self.core.lifecycle().apply(event)?;
         }
         Ok(())
     }
 
     pub(super) fn on_verify_request(&mut self, request: Value) -> Value {
         let reply = match serde_json::from_value(request) {
-            Ok(request) => self.verifier.answer(request, &self.dispatcher),
+            Ok(request) => self.core.verifier.answer(request, &self.core.dispatcher),
             Err(e) => Reply::Refused(format!("the running millstream process does not support this request: {e}")),
         };
         serde_json::to_value(reply).unwrap_or_default()
@@ -67,15 +67,20 @@ impl Driver<'_> {
     /// early.
     pub(super) fn hurry_for_verifier(&mut self, clock: u64) -> bool {
         let mut is_hurried = false;
-        for index in self.verifier.awaited().into_iter().flatten() {
-            is_hurried |= self.commits.hurry(&mut self.dispatcher, index, clock);
+        for index in self.core.verifier.awaited().into_iter().flatten() {
+            is_hurried |= self.core.commits.hurry(&mut self.core.dispatcher, index, clock);
         }
         is_hurried
     }
 
     /// Whether a run that has reached its end position has no `verify` pass left to wait for.
     pub(super) fn is_last_sweep_over(&mut self) -> bool {
-        self.preparer.config.operation().last_sweep.is_none_or(|id| self.verifier.last_sweep(id, &self.dispatcher))
+        self.core
+            .preparer
+            .config
+            .operation()
+            .last_sweep
+            .is_none_or(|id| self.core.verifier.last_sweep(id, &self.core.dispatcher))
     }
 }
 

@@ -11,7 +11,7 @@ use tokio::time::Instant;
 use crate::dispatch::Dispatcher;
 use crate::error::RunError;
 use crate::merge::{ChunkId, GroupId, Xid};
-use crate::pipeline::driver::Driver;
+use crate::pipeline::driver::{Core, Driver};
 use crate::reason::StopReason;
 use crate::snapshot::pool::JobError;
 use crate::snapshot::xa_recover::Answer;
@@ -101,7 +101,8 @@ impl Driver<'_> {
     /// known.
     pub(crate) fn release_xa_chunks(&mut self, now: Instant) {
         let mut given_up = Vec::new();
-        let Self { dispatcher, chunks: scheduler, xa, .. } = self;
+        let Core { dispatcher, chunks: scheduler, .. } = &mut self.core;
+        let xa = &mut self.xa;
         let of_table = &scheduler.tables;
         let XaChunkWaits { chunks, tables } = &mut xa.chunk_waits;
 
@@ -143,11 +144,11 @@ impl Driver<'_> {
     /// Requests the list of prepared XA transactions if a snapshot needs it, but only after the stream has passed the
     /// position from which chunks may be read.
     pub(crate) fn ask_for_xa(&mut self, now: Instant) {
-        if now < self.xa.list_at || !self.dispatcher.xa_tracker().wants_list() {
+        if now < self.xa.list_at || !self.core.dispatcher.xa_tracker().wants_list() {
             return;
         }
-        let mut groups = self.dispatcher.tables().flat_map(|(_, t)| &t.groups);
-        if groups.any(|group| self.dispatcher.merge().may_open(group.id)) {
+        let mut groups = self.core.dispatcher.tables().flat_map(|(_, t)| &t.groups);
+        if groups.any(|group| self.core.dispatcher.merge().may_open(group.id)) {
             self.xa.list_at = now.checked_add(LIST_EVERY).unwrap_or(now);
             self.xa_poller.ask();
         }
@@ -172,18 +173,18 @@ impl Driver<'_> {
         };
 
         let prepared = answer.as_ref().map_or(0, |(xids, _)| xids.len());
-        if let Some(awaited) = self.dispatcher.xa_listed(answer) {
-            self.store.set_awaited_xa(self.era, &awaited)?;
+        if let Some(awaited) = self.core.dispatcher.xa_listed(answer) {
+            self.core.store.set_awaited_xa(self.core.era, &awaited)?;
         }
 
-        if self.dispatcher.xa_tracker().wants_list() && !self.xa.has_warned {
+        if self.core.dispatcher.xa_tracker().wants_list() && !self.xa.has_warned {
             self.xa.has_warned = true;
             tracing::warn!(
                 prepared,
                 "the snapshot waits for XA transactions that were prepared before this pipeline started. List \
                  them with XA RECOVER, then commit them or roll them back"
             );
-            for xid in self.dispatcher.xa_tracker().missed() {
+            for xid in self.core.dispatcher.xa_tracker().missed() {
                 tracing::warn!("{}", missed_warning(xid));
             }
         }
@@ -192,16 +193,16 @@ impl Driver<'_> {
 
     /// Warns about XA transactions that have been prepared for too long.
     pub(crate) fn report_xa(&mut self, now: Instant) {
-        let tracker = self.dispatcher.xa_tracker();
+        let tracker = self.core.dispatcher.xa_tracker();
         let with_rows = tracker.undecided().filter(|xid| tracker.decision(xid) == crate::merge::Decision::Kept);
         self.xa.prepared =
             with_rows.map(|xid| (xid.clone(), self.xa.prepared.get(xid).copied().unwrap_or(now))).collect();
 
-        if now < self.xa.old_at || self.dispatcher.xa_tracker().undecided().next().is_none() {
+        if now < self.xa.old_at || self.core.dispatcher.xa_tracker().undecided().next().is_none() {
             return;
         }
         self.xa.old_at = now.checked_add(LOOK_FOR_OLD_EVERY).unwrap_or(now);
         let clock = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).map_or(0, |since| since.as_secs());
-        self.dispatcher.report_undecided(clock, XA_WARN_AFTER);
+        self.core.dispatcher.report_undecided(clock, XA_WARN_AFTER);
     }
 }

@@ -84,7 +84,7 @@ impl Pass {
 
 impl Driver<'_> {
     pub(super) fn begin_pass(&mut self, tables: &[TableIndex], now: Instant) {
-        let from = self.dispatcher.begin_catch_up(tables, stream_decoder(), Weights::new(self.limits.weights));
+        let from = self.core.dispatcher.begin_catch_up(tables, stream_decoder(), Weights::new(self.limits.weights));
         tracing::info!(tables = tables.len(), %from, "parked tables are catching up");
         self.catch_up.pass = Some(Box::new(Pass {
             source: None,
@@ -94,8 +94,8 @@ impl Driver<'_> {
             questions: Questions::default(),
             weights: WeightFetcher::start(
                 self.workers.sessions(),
-                self.collations.clone(),
-                self.hooks.clone(),
+                self.core.collations.clone(),
+                self.core.hooks.clone(),
                 self.limits.failover_after,
             ),
             began: now,
@@ -110,27 +110,28 @@ impl Driver<'_> {
     /// Whether the pass needs its next batch, and whether it has events that may be processed now.
     pub(crate) fn catch_up_wants(&self) -> (bool, bool) {
         let Some(pass) = &self.catch_up.pass else { return (false, false) };
-        let is_free = self.dispatcher.can_catch_up();
-        let has_backlog = self.dispatcher.catch_up_has_unfinished_event() || !pass.backlog.is_empty();
+        let is_free = self.core.dispatcher.can_catch_up();
+        let has_backlog = self.core.dispatcher.catch_up_has_unfinished_event() || !pass.backlog.is_empty();
 
         // A quarter of the memory is left for the main cursor's next transactions.
         let may_begin = || !self.is_closing() && self.output_bytes() < (self.limits.output / 4).saturating_mul(3);
-        let may_read =
-            !self.dispatcher.is_cursor_inside() && (self.dispatcher.is_inside() || may_begin()) && self.has_room();
+        let may_read = !self.core.dispatcher.is_cursor_inside()
+            && (self.core.dispatcher.is_inside() || may_begin())
+            && self.has_room();
         (is_free && !has_backlog, is_free && has_backlog && may_read)
     }
 
     /// Processes buffered events until other work is due.
     pub(crate) fn catch_up_events(&mut self) -> Result<(), RunError> {
-        let yields = self.dispatcher.is_inside();
+        let yields = self.core.dispatcher.is_inside();
         let Some(mut pass) = self.catch_up.pass.take() else { return Ok(()) };
 
-        let processed = self.lifecycle().on_cursor(CursorId::CatchUp, |run| {
+        let processed = self.core.lifecycle().on_cursor(CursorId::CatchUp, |run| {
             process_past_events(run, &mut pass, yields)?;
             run.dispatcher.collect_encoded()
         });
 
-        if pass.backlog.is_empty() && !self.dispatcher.catch_up_has_unfinished_event() {
+        if pass.backlog.is_empty() && !self.core.dispatcher.catch_up_has_unfinished_event() {
             pass.backlog = Events::default();
             pass.memory = None;
         }
@@ -139,7 +140,7 @@ impl Driver<'_> {
         self.catch_up.has_turn = false;
 
         processed.or_else(|error| self.pass_failed(error))?;
-        self.lifecycle().on_cursor(CursorId::CatchUp, Lifecycle::apply_table_events)
+        self.core.lifecycle().on_cursor(CursorId::CatchUp, Lifecycle::apply_table_events)
     }
 }
 

@@ -23,11 +23,11 @@ use crate::delivery::TargetNo;
 use crate::dispatch::Dispatcher;
 use crate::error::RunError;
 use crate::pipeline::add_table::TablePreparer;
-use crate::pipeline::driver::Driver;
 use crate::pipeline::driver::deliver::CommitState;
 use crate::pipeline::driver::foreign_keys::ForeignKeyReader;
 use crate::pipeline::driver::lifecycle::Background;
 use crate::pipeline::driver::report::Reporter;
+use crate::pipeline::driver::{Core, Driver};
 use crate::pipeline::session::RunContext;
 use crate::schema::ident::QualifiedName;
 use crate::sink::Sink;
@@ -109,9 +109,10 @@ pub(super) struct Tracking<'d> {
 
 impl<'d> Tracking<'d> {
     pub(super) fn of(driver: &'d mut Driver<'_>) -> Self {
-        let Driver { watermarks, sink, reporter, dispatcher, preparer, session, monitor, .. } = driver;
-        let (commits, background) = (&driver.commits, &driver.background);
-        let (verifier, throttle) = (&driver.verifier, &driver.throttle);
+        let Driver { core: Core { sink, reporter, dispatcher, preparer, session, .. }, watermarks, monitor, .. } =
+            driver;
+        let (commits, background) = (&driver.core.commits, &driver.core.background);
+        let (verifier, throttle) = (&driver.core.verifier, &driver.throttle);
         Self {
             watermarks,
             sink,
@@ -124,7 +125,7 @@ impl<'d> Tracking<'d> {
             background,
             verifier,
             throttle,
-            store: driver.store,
+            store: driver.core.store,
             catch_up: &driver.catch_up,
             foreign_keys: &driver.cascades.reader,
         }
