@@ -171,8 +171,9 @@ impl Program<'_> {
             for id in list(&of["variants"]) {
                 let one = &self.types.from.index[id.to_string()];
                 let closed = !list(&one["attrs"]).iter().any(|a| a == "non_exhaustive");
-                let (arm, _) = self.shape(&format!("{name}::{}", text(&one["name"])), variant(&one["inner"]).1, closed);
-                arms.push(arm);
+                let path = format!("{name}::{}", text(&one["name"]));
+                let inner = variant(&one["inner"]).1;
+                arms.push(if closed { self.shape(&path, inner, true).0 } else { self.open_variant(&path, inner) });
             }
             if open {
                 arms.push("x => x".to_owned());
@@ -192,6 +193,21 @@ impl Program<'_> {
             }
         }
         self.impls(of);
+    }
+
+    /// A match arm that checks the type of each field of a `#[non_exhaustive]` variant, which cannot be rebuilt.
+    fn open_variant(&mut self, path: &str, of: &Value) -> String {
+        let (kind, fields) = variant(&of["kind"]);
+        let ids = list(if kind == "struct" { &fields["fields"] } else { fields });
+        let mut pattern = String::new();
+        let mut checks = String::new();
+        for (id, letter) in ids.iter().zip('a'..).filter(|(id, _)| !id.is_null()) {
+            let field = &self.types.from.index[id.to_string()];
+            let ty = self.types.of(variant(&field["inner"]).1, &Place::default());
+            pattern.push_str(&format!("{}: {letter}, ", text(&field["name"])));
+            checks.push_str(&format!("is::<&mut {ty}>({letter}); "));
+        }
+        format!("mut x @ {path} {{ .. }} => {{ if let {path} {{ {pattern}.. }} = &mut x {{ {checks}}} x }}")
     }
 
     /// Code that destructures and rebuilds a struct or variant, checking each field's type. If some fields are private,
