@@ -878,3 +878,244 @@ mod since_07483af9 {
 use super::is;
 
 }
+
+mod since_5532d032 {
+use super::is;
+use millstream_binlog::{AnyGtid, BinlogReader, Charset, Column, ColumnPicker, ColumnValue, Date, DateTime, DecoderOptions, Error, EventType, Gtid, GtidSet, Intervals, Item, JsonDiffs, MariaGtid, MariaGtidList, MariaGtidPos, Outcome, Position, ResumePoint, Row, RowChange, Rows, TableSchema, Time, Timestamp, Tsid};
+use millstream_binlog::catalog::{ColumnRow};
+use millstream_binlog::event::{CharsetCollations, Databases, Event, GtidList, Query, RowsEvent, RowsExtra, RowsKind, StatusVar, StatusVars, XaId, XaPrepare};
+use millstream_binlog::gtid::{AnyGtid as _};
+use millstream_binlog::reader::{Change, Changes, Entry, Field, Image, Items, Missing, ReaderOptions, Table, TableRows, Xid, BinlogReader as _, Item as _, Outcome as _, ResumePoint as _};
+use millstream_binlog::row::{Values};
+use millstream_binlog::table::{Missing as _};
+use millstream_binlog::value::{JsonDiff, TextForm};
+use millstream_wire::{DumpStart};
+use millstream_wire::codec::{ParseError};
+use std::fmt::{Debug, Display};
+use std::hash::{Hash};
+use std::str::{FromStr};
+
+const _: () = { // millstream_binlog::AnyGtid
+fn variants(x: AnyGtid) -> AnyGtid {
+match x {
+AnyGtid::MySql(a) => AnyGtid::MySql(is::<Gtid>(a)),
+AnyGtid::Maria(a) => AnyGtid::Maria(is::<MariaGtid>(a)),
+x => x,
+} }
+fn has1(x: AnyGtid) -> impl Send + Sync + Unpin + Copy + Debug + Eq + Hash + Display { x }
+};
+const _: () = { // millstream_binlog::BinlogReader
+fn new(a: impl Into<ResumePoint>) -> BinlogReader { BinlogReader::new(a) }
+fn with_options(a: impl Into<ResumePoint>, b: ReaderOptions) -> BinlogReader { BinlogReader::with_options(a, b) }
+fn resume_point<'own>(a: &'own BinlogReader) -> &'own ResumePoint { BinlogReader::resume_point(a) }
+fn read<'a>(a: &'a mut BinlogReader, b: &'a [u8]) -> Result<Items<'a>, Error> { BinlogReader::read(a, b) }
+fn has1(x: BinlogReader) -> impl Send + Sync + Unpin + Debug { x }
+};
+const _: () = { // millstream_binlog::Column
+fn write_text(a: &Column, b: ColumnValue<'_>, c: &mut Vec<u8>) -> TextForm { Column::write_text(a, b, c) }
+};
+const _: () = { // millstream_binlog::ColumnPicker
+fn find<'a>(a: &ColumnPicker, b: &'a [u8]) -> impl Iterator<Item = (usize, Option<&'a [u8]>)> { ColumnPicker::find(a, b) }
+};
+const _: () = { // millstream_binlog::Date
+fn has1(x: Date) -> impl Send + Sync + Unpin + Display + Copy + Debug + Ord { x }
+};
+const _: () = { // millstream_binlog::DateTime
+fn has1(x: DateTime) -> impl Send + Sync + Unpin + Display + Copy + Debug + Ord { x }
+};
+const _: () = { // millstream_binlog::Error
+fn is_incident(a: &Error) -> bool { Error::is_incident(a) }
+fn missing(a: &Error) -> Option<Missing> { Error::missing(a) }
+fn unknown_table_id(a: &Error) -> Option<u64> { Error::unknown_table_id(a) }
+fn event_type(a: &Error) -> Option<EventType> { Error::event_type(a) }
+};
+const _: () = { // millstream_binlog::GtidSet
+fn iter<'own>(a: &'own GtidSet) -> impl Iterator<Item = (Tsid, u64, u64)> + 'own { GtidSet::iter(a) }
+fn tsids<'own>(a: &'own GtidSet) -> impl ExactSizeIterator<Item = (&'own Tsid, &'own Intervals)> + 'own { GtidSet::tsids(a) }
+};
+const _: () = { // millstream_binlog::Intervals
+fn iter<'own>(a: &'own Intervals) -> impl DoubleEndedIterator<Item = (u64, u64)> + ExactSizeIterator + 'own { Intervals::iter(a) }
+};
+const _: () = { // millstream_binlog::Item
+fn variants<'a>(x: Item<'a>) -> Item<'a> {
+match x {
+mut x @ Item::Begin { .. } => { if let Item::Begin { gtid: a, .. } = &mut x { is::<&mut Option<AnyGtid>>(a); } x },
+Item::Table(a) => Item::Table(is::<&'a mut Table>(a)),
+Item::Rows(a) => Item::Rows(is::<TableRows<'a>>(a)),
+Item::Statement(a) => Item::Statement(is::<Query<'a>>(a)),
+Item::Savepoint(a) => Item::Savepoint(is::<String>(a)),
+Item::RollbackTo(a) => Item::RollbackTo(is::<String>(a)),
+mut x @ Item::End { .. } => { if let Item::End { outcome: a, gtid: b, position: c, resume: d, .. } = &mut x { is::<&mut Outcome>(a); is::<&mut Option<AnyGtid>>(b); is::<&mut &'a Position>(c); is::<&mut &'a ResumePoint>(d); } x },
+mut x @ Item::Progress { .. } => { if let Item::Progress { resume: a, .. } = &mut x { is::<&mut &'a ResumePoint>(a); } x },
+Item::Other => Item::Other,
+x => x,
+} }
+fn has1<'a>(x: Item<'a>) -> impl Send + Sync + Unpin + Debug { x }
+};
+const _: () = { // millstream_binlog::JsonDiffs
+fn iter<'a>(a: &JsonDiffs<'a>) -> impl Iterator<Item = Result<JsonDiff<'a>, ParseError>> + use<'a> { <JsonDiffs<'a>>::iter(a) }
+};
+const _: () = { // millstream_binlog::MariaGtidList
+fn iter<'own>(a: &'own MariaGtidList) -> impl Iterator<Item = MariaGtid> + 'own { MariaGtidList::iter(a) }
+};
+const _: () = { // millstream_binlog::MariaGtidPos
+fn iter<'own>(a: &'own MariaGtidPos) -> impl ExactSizeIterator<Item = MariaGtid> + 'own { MariaGtidPos::iter(a) }
+};
+const _: () = { // millstream_binlog::Outcome
+fn variants(x: Outcome) -> Outcome {
+match x {
+Outcome::Commit => Outcome::Commit,
+Outcome::Rollback => Outcome::Rollback,
+Outcome::XaPrepare(a) => Outcome::XaPrepare(is::<Xid>(a)),
+Outcome::XaCommit(a) => Outcome::XaCommit(is::<Xid>(a)),
+Outcome::XaRollback(a) => Outcome::XaRollback(is::<Xid>(a)),
+Outcome::Interrupted => Outcome::Interrupted,
+x => x,
+} }
+fn has1(x: Outcome) -> impl Send + Sync + Unpin + Clone + Debug + Eq + Display { x }
+};
+const _: () = { // millstream_binlog::Position
+fn has1(x: DumpStart) -> impl From<Position> { x }
+fn has2(x: Position) -> impl Send + Sync + Unpin + Clone + Debug + Hash + Ord + Display + FromStr<Err = Error> { x }
+fn has3(x: ResumePoint) -> impl From<Position> { x }
+};
+const _: () = { // millstream_binlog::ResumePoint
+fn variants(x: ResumePoint) -> ResumePoint {
+match x {
+ResumePoint::Position(a) => ResumePoint::Position(is::<Position>(a)),
+ResumePoint::Gtids(a) => ResumePoint::Gtids(is::<GtidSet>(a)),
+ResumePoint::MariaGtids(a) => ResumePoint::MariaGtids(is::<MariaGtidPos>(a)),
+x => x,
+} }
+fn has1(x: DumpStart) -> impl From<ResumePoint> { x }
+fn has2(x: ResumePoint) -> impl Send + Sync + Unpin + Clone + Debug + Eq + From<Position> + Display + FromStr<Err = Error> { x }
+};
+const _: () = { // millstream_binlog::Rows
+fn has1<'a, 't>(x: Rows<'a, 't>) -> impl Send + Sync + Unpin + Debug + Iterator<Item = Result<RowChange<'a, 't>, Error>> { x }
+};
+const _: () = { // millstream_binlog::Time
+fn has1(x: Time) -> impl Send + Sync + Unpin + Display + Copy + Debug + Eq { x }
+};
+const _: () = { // millstream_binlog::Timestamp
+fn has1(x: Timestamp) -> impl Send + Sync + Unpin + Display + Copy + Debug + Ord { x }
+};
+const _: () = { // millstream_binlog::catalog::ColumnRow
+fn fields<'a>(x: ColumnRow<'a>) -> ColumnRow<'a> { match x { ColumnRow { name, nullable, data_type, column_type, characters, octets, precision, scale, fsp, charset, collation } => ColumnRow { name: is::<&'a str>(name), nullable: is::<bool>(nullable), data_type: is::<&'a str>(data_type), column_type: is::<&'a str>(column_type), characters: is::<Option<u64>>(characters), octets: is::<Option<u64>>(octets), precision: is::<Option<u64>>(precision), scale: is::<Option<u64>>(scale), fsp: is::<Option<u64>>(fsp), charset: is::<Option<&'a str>>(charset), collation: is::<Option<u16>>(collation) } } }
+fn has1<'a>(x: ColumnRow<'a>) -> impl Send + Sync + Unpin + Clone + Debug + Default { x }
+};
+const _: () = { // millstream_binlog::catalog::column
+fn column(a: &ColumnRow<'_>) -> Result<Column, String> { millstream_binlog::catalog::column(a) }
+};
+const _: () = { // millstream_binlog::catalog::query
+fn query(a: &str, b: &str) -> String { millstream_binlog::catalog::query(a, b) }
+};
+const _: () = { // millstream_binlog::catalog::schema
+fn schema<V: AsRef<[u8]>>(a: &str, b: &str, c: &[Vec<Option<V>>]) -> Result<TableSchema, Error> { millstream_binlog::catalog::schema(a, b, c) }
+};
+const _: () = { // millstream_binlog::event::CharsetCollations
+fn iter<'a>(a: &CharsetCollations<'a>) -> impl ExactSizeIterator<Item = (u16, u16)> + use<'a> { <CharsetCollations<'a>>::iter(a) }
+};
+const _: () = { // millstream_binlog::event::Databases
+fn names<'a>(a: &Databases<'a>) -> Option<impl Iterator<Item = &'a [u8]> + use<'a>> { <Databases<'a>>::names(a) }
+};
+const _: () = { // millstream_binlog::event::GtidList
+fn iter<'a>(a: &GtidList<'a>) -> impl ExactSizeIterator<Item = MariaGtid> + 'a { <GtidList<'a>>::iter(a) }
+};
+const _: () = { // millstream_binlog::event::RowsEvent
+fn extra_parts<'a>(a: &RowsEvent<'a>) -> impl Iterator<Item = Result<RowsExtra<'a>, ParseError>> + use<'a> { <RowsEvent<'a>>::extra_parts(a) }
+};
+const _: () = { // millstream_binlog::event::StatusVars
+fn iter<'a>(a: &StatusVars<'a>) -> impl Iterator<Item = Result<StatusVar<'a>, ParseError>> + use<'a> { <StatusVars<'a>>::iter(a) }
+};
+const _: () = { // millstream_binlog::event::XaId
+fn has2<'_0>(x: Xid) -> impl From<XaId<'_0>> { x }
+fn has3<'a>(x: XaId<'a>) -> impl Send + Sync + Unpin + Copy + Debug + Eq { x }
+};
+const _: () = { // millstream_binlog::reader::Change
+fn fields<'a>(x: &mut Change<'a>) { is::<&mut &'a Table>(&mut x.table); is::<&mut RowsKind>(&mut x.kind); is::<&mut Option<Image<'a>>>(&mut x.before); is::<&mut Option<Image<'a>>>(&mut x.after);  }
+fn has1<'_0>(x: Change<'_0>) -> impl Display { x }
+fn has2<'a>(x: Change<'a>) -> impl Send + Sync + Unpin + Copy + Debug { x }
+};
+const _: () = { // millstream_binlog::reader::Changes
+fn next<'_0, 'own>(a: &'own mut Changes<'_0>) -> Result<Option<Change<'own>>, Error> { <Changes<'_0>>::next(a) }
+fn has1<'a>(x: Changes<'a>) -> impl Send + Sync + Unpin + Debug { x }
+};
+const _: () = { // millstream_binlog::reader::Entry
+fn fields<'a>(x: &mut Entry<'a>) { is::<&mut Item<'a>>(&mut x.item); is::<&mut Option<Event<'a>>>(&mut x.event); is::<&mut bool>(&mut x.is_inner);  }
+fn has1<'a>(x: Entry<'a>) -> impl Send + Sync + Unpin + Debug { x }
+};
+const _: () = { // millstream_binlog::reader::Field
+const fn ordinal<'a>(a: &Field<'a>) -> usize { <Field<'a>>::ordinal(a) }
+fn name<'a>(a: &Field<'a>) -> Option<&'a str> { <Field<'a>>::name(a) }
+fn value<'a>(a: &Field<'a>) -> Result<ColumnValue<'a>, Error> { <Field<'a>>::value(a) }
+fn text<'a>(a: &Field<'a>) -> Result<Option<String>, Error> { <Field<'a>>::text(a) }
+fn has1<'_0>(x: Field<'_0>) -> impl Display { x }
+fn has2<'a>(x: Field<'a>) -> impl Send + Sync + Unpin + Copy + Debug { x }
+};
+const _: () = { // millstream_binlog::reader::Image
+fn fields<'a>(a: &Image<'a>) -> impl Iterator<Item = Field<'a>> + use<'a> { <Image<'a>>::fields(a) }
+fn field<'a>(a: &Image<'a>, b: &str) -> Option<Field<'a>> { <Image<'a>>::field(a, b) }
+const fn row<'a>(a: &Image<'a>) -> Row<'a, 'a> { <Image<'a>>::row(a) }
+fn has1<'_0>(x: Image<'_0>) -> impl Display { x }
+fn has2<'a>(x: Image<'a>) -> impl Send + Sync + Unpin + Copy + Debug { x }
+};
+const _: () = { // millstream_binlog::reader::Items
+fn next<'_0, 'own>(a: &'own mut Items<'_0>) -> Result<Option<Item<'own>>, Error> { <Items<'_0>>::next(a) }
+fn next_entry<'_0, 'own>(a: &'own mut Items<'_0>) -> Result<Option<Entry<'own>>, Error> { <Items<'_0>>::next_entry(a) }
+fn has1<'a>(x: Items<'a>) -> impl Send + Sync + Unpin + Debug { x }
+};
+const _: () = { // millstream_binlog::reader::Missing
+fn variants(x: Missing) -> Missing {
+match x {
+Missing::Signedness => Missing::Signedness,
+Missing::Charset => Missing::Charset,
+Missing::Label => Missing::Label,
+Missing::Type => Missing::Type,
+Missing::Document => Missing::Document,
+x => x,
+} }
+fn has1(x: Missing) -> impl Send + Sync + Unpin + Copy + Debug + Eq + Display { x }
+};
+const _: () = { // millstream_binlog::reader::ReaderOptions
+fn fields(x: &mut ReaderOptions) { is::<&mut DecoderOptions>(&mut x.decoder); is::<&mut bool>(&mut x.allow_gaps);  }
+fn has1(x: ReaderOptions) -> impl Send + Sync + Unpin + Copy + Debug + Default { x }
+};
+const _: () = { // millstream_binlog::reader::Table
+fn fields(x: &mut Table) { is::<&mut Option<usize>>(&mut x.tag);  }
+fn database<'own>(a: &'own Table) -> &'own str { Table::database(a) }
+fn name<'own>(a: &'own Table) -> &'own str { Table::name(a) }
+fn needs_catalog(a: &Table) -> bool { Table::needs_catalog(a) }
+fn catalog_query(a: &Table) -> String { Table::catalog_query(a) }
+fn set_catalog<V: AsRef<[u8]>>(a: &mut Table, b: &[Vec<Option<V>>]) -> Result<(), Error> { Table::set_catalog(a, b) }
+fn set_schema(a: &mut Table, b: &TableSchema) -> Result<(), Error> { Table::set_schema(a, b) }
+fn schema<'own>(a: &'own Table) -> Result<&'own TableSchema, Error> { Table::schema(a) }
+fn has1(x: Table) -> impl Send + Sync + Unpin + Debug + Display { x }
+};
+const _: () = { // millstream_binlog::reader::TableRows
+const fn table<'a>(a: &TableRows<'a>) -> &'a Table { <TableRows<'a>>::table(a) }
+const fn is_statement_end<'a>(a: &TableRows<'a>) -> bool { <TableRows<'a>>::is_statement_end(a) }
+fn changes<'a>(a: TableRows<'a>) -> Result<Changes<'a>, Error> { <TableRows<'a>>::changes(a) }
+fn into_event<'a>(a: TableRows<'a>) -> Result<RowsEvent<'a>, Error> { <TableRows<'a>>::into_event(a) }
+fn has1<'a>(x: TableRows<'a>) -> impl Send + Sync + Unpin + Debug { x }
+};
+const _: () = { // millstream_binlog::reader::Xid
+fn fields(x: &mut Xid) { is::<&mut i32>(&mut x.format_id); is::<&mut Vec<u8>>(&mut x.gtrid); is::<&mut Vec<u8>>(&mut x.bqual);  }
+fn has1(x: Xid) -> impl Send + Sync + Unpin + Clone + Debug + Ord + Hash + Display { x }
+};
+const _: () = { // millstream_binlog::row::Values
+fn has1<'a, '_0>(x: Values<'a, '_0>) -> impl Iterator<Item = (usize, ColumnValue<'a>)> { x }
+};
+const _: () = { // millstream_binlog::value::TextForm
+fn variants(x: TextForm) -> TextForm {
+match x {
+TextForm::Null => TextForm::Null,
+TextForm::Number => TextForm::Number,
+TextForm::WideNumber => TextForm::WideNumber,
+TextForm::Text => TextForm::Text,
+TextForm::Hex => TextForm::Hex,
+TextForm::Invalid(a) => TextForm::Invalid(is::<String>(a)),
+x => x,
+} }
+fn has1(x: TextForm) -> impl Send + Sync + Unpin + Clone + Debug + Eq { x }
+};
+}

@@ -1302,3 +1302,43 @@ mod since_07483af9 {
 use super::is;
 
 }
+
+mod since_5532d032 {
+use super::is;
+use millstream_doris_sink::{DorisClient, SinkError};
+use millstream_doris_sink::classify::{FatalCause, RetryCause};
+use millstream_doris_sink::txn::{Failure};
+
+const _: () = { // millstream_doris_sink::DorisClient
+fn with_redirect_policy(a: DorisClient, b: &str) -> Result<DorisClient, SinkError> { DorisClient::with_redirect_policy(a, b) }
+};
+const _: () = { // millstream_doris_sink::SinkError
+fn grant<'own>(a: &'own SinkError) -> Option<&'own str> { SinkError::grant(a) }
+fn is_label_used_up(a: &SinkError) -> bool { SinkError::is_label_used_up(a) }
+fn is_job_running(a: &SinkError) -> bool { SinkError::is_job_running(a) }
+fn is_job_interrupted(a: &SinkError) -> bool { SinkError::is_job_interrupted(a) }
+};
+const _: () = { // millstream_doris_sink::classify::RetryCause
+fn variants(x: RetryCause) -> RetryCause {
+match x {
+RetryCause::TooManyVersions => RetryCause::TooManyVersions,
+RetryCause::Quota => RetryCause::Quota,
+RetryCause::NotMaster => RetryCause::NotMaster,
+RetryCause::Busy => RetryCause::Busy,
+RetryCause::RolledBack => RetryCause::RolledBack,
+RetryCause::Overload => RetryCause::Overload,
+RetryCause::LabelUsedUp => RetryCause::LabelUsedUp,
+x => x,
+} }
+};
+const _: () = { // millstream_doris_sink::txn::Failure
+fn variants(x: Failure) -> Failure {
+match x {
+Failure::Fatal { cause, text, error_url } => Failure::Fatal { cause: is::<FatalCause>(cause), text: is::<String>(text), error_url: is::<Option<String>>(error_url) },
+Failure::RowCount { text, error_url } => Failure::RowCount { text: is::<String>(text), error_url: is::<Option<String>>(error_url) },
+Failure::LabelWornOut => Failure::LabelWornOut,
+Failure::LabelUsedUp => Failure::LabelUsedUp,
+x => x,
+} }
+};
+}

@@ -2904,3 +2904,17 @@ const _: () = { // millstream_engine::preflight::check
 fn check(a: &Config) -> impl Future<Output = Result<Checked, Refused>> { millstream_engine::preflight::check(a) }
 };
 }
+
+mod since_5532d032 {
+use super::is;
+use millstream_engine::config::{Config};
+use millstream_engine::pipeline::{Report, RunError, RunOptions};
+use std::future::{Future};
+
+const _: () = { // millstream_engine::pipeline::RunError
+fn retryable(a: impl Into<String>) -> RunError { RunError::retryable(a) }
+};
+const _: () = { // millstream_engine::pipeline::run_with_shutdown
+fn run_with_shutdown<'r>(a: &'r Config, b: &'r RunOptions, c: impl Future<Output = ()> + 'r) -> impl Future<Output = Result<Report, RunError>> { millstream_engine::pipeline::run_with_shutdown(a, b, c) }
+};
+}

@@ -1056,3 +1056,34 @@ const _: () = { // millstream_wire::connect::Session
 fn fields(x: &mut Session) { is::<&mut String>(&mut x.server_version); is::<&mut ServerVersion>(&mut x.version); is::<&mut u32>(&mut x.connection_id); is::<&mut CapabilityFlags>(&mut x.capabilities); is::<&mut StatusFlags>(&mut x.status); is::<&mut bool>(&mut x.tls); is::<&mut Identity>(&mut x.identity); is::<&mut bool>(&mut x.depends_on_login_cache); is::<&mut Compression>(&mut x.compression);  }
 };
 }
+
+mod since_5532d032 {
+use super::is;
+use millstream_wire::{Connection, Error, OkPacket, Request, Statement, Value};
+use std::fmt::{Debug};
+use std::future::{Future};
+
+const _: () = { // millstream_wire::Connection
+fn set_buffer_reuse(a: &mut Connection, b: usize) -> () { Connection::set_buffer_reuse(a, b) }
+const fn set_pipelining(a: &mut Connection, b: bool) -> () { Connection::set_pipelining(a, b) }
+const fn is_pipelining(a: &Connection) -> bool { Connection::is_pipelining(a) }
+fn pipeline(a: &mut Connection, b: &[Request<'_>]) -> impl Future<Output = Result<(), Error>> + Send { Connection::pipeline(a, b) }
+fn execute_prepared(a: &mut Connection, b: &Statement, c: &[Value<'_>]) -> impl Future<Output = Result<OkPacket, Error>> + Send { Connection::execute_prepared(a, b, c) }
+};
+const _: () = { // millstream_wire::Error
+fn needs_cleartext_password(a: &Error) -> bool { Error::needs_cleartext_password(a) }
+};
+const _: () = { // millstream_wire::Request
+fn variants<'a>(x: Request<'a>) -> Request<'a> {
+match x {
+Request::Query(a) => Request::Query(is::<&'a str>(a)),
+Request::Prepare(a) => Request::Prepare(is::<&'a str>(a)),
+Request::Execute(a, b) => Request::Execute(is::<&'a Statement>(a), is::<&'a [Value<'a>]>(b)),
+x => x,
+} }
+fn has1<'a>(x: Request<'a>) -> impl Send + Sync + Unpin + Copy + Debug { x }
+};
+const _: () = { // millstream_wire::auth::encrypt
+fn encrypt(a: &[u8], b: &[u8]) -> Result<Vec<u8>, Error> { millstream_wire::auth::encrypt(a, b) }
+};
+}
