@@ -36,6 +36,7 @@ fn deliver_load(rig: &Rig) {
 
     rig.clear_faults();
     rig.sim().advance(Duration::from_millis(HOLD_MS));
+    rig.quarantined("a", 0);
     rig.write(&["a"]);
     rig.assert_exact_after_wait(&["a"]);
 }
@@ -86,6 +87,23 @@ fn a_load_that_never_arrives_delays_its_table_only_for_its_lifetime() {
     rig.source_sql("TRUNCATE a");
     rig.write(&["a"]);
     rig.assert_exact_after_wait(&["a"]);
+}
+
+#[test]
+fn a_start_continues_without_a_history_whose_load_gets_no_answer() {
+    let Some(mut rig) = on_mariadb() else { return };
+    rig.sink = "delivery = 'label'".to_owned();
+    rig.go_live();
+
+    let fired = rig.sim().knobs_fired();
+    rig.sim().set(Knob::once(Fault::LateBegin { ms: HOLD_MS }).times(2).table(&format!("{}.a", rig.log)));
+    rig.write(&["a"]);
+    rig.until("the withheld load", || rig.sim().knobs_fired() > fired);
+    rig.launch();
+    rig.quarantined("a", 1);
+
+    deliver_load(&rig);
+    rig.assert_resumed();
 }
 
 #[test]

@@ -167,6 +167,16 @@ pub struct TrackedLoad {
     all: Unanswered,
     label: Label,
     sender: Option<Arc<()>>,
+    created: Instant,
+}
+
+impl TrackedLoad {
+    /// Whether a request has ended without an answer since this was created.
+    #[must_use]
+    pub fn has_lost_request(&self) -> bool {
+        let lost = self.all.lock().get(&self.label).and_then(|entry| entry.lost);
+        lost.is_some_and(|lost| lost.noted > self.created)
+    }
 }
 
 impl Drop for TrackedLoad {
@@ -193,7 +203,12 @@ impl DorisClient {
         let mut entries = self.unanswered.lock();
         let entry = entries.entry(label).or_insert_with(|| Entry::new(database, table));
         entry.rows = rows;
-        TrackedLoad { all: self.unanswered.clone(), label, sender: Some(Arc::clone(&entry.senders)) }
+        TrackedLoad {
+            all: self.unanswered.clone(),
+            label,
+            sender: Some(Arc::clone(&entry.senders)),
+            created: Instant::now(),
+        }
     }
 
     /// Makes a tracked load count as unanswered for as long as it is being sent.

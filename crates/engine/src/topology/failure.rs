@@ -129,7 +129,7 @@ impl Topology {
         // Even the last target need not stop the run if it resumes automatically. Nor may a damaged table stop it: only the
         // quarantine remembers the lost values once someone has added the column or the table again.
         let is_damaged = failure.why == StopReason::TargetChanged && failure.cause == FailureScope::Destination;
-        let cause = if is_damaged || self.resumes_automatically(no, failure, context)? {
+        let cause = if is_damaged || self.resumes_automatically(no, failure, (context.resume_point)(no).as_ref())? {
             FailureScope::Rejection
         } else {
             failure.cause

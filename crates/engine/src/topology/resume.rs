@@ -81,15 +81,15 @@ impl Topology {
     }
 
     /// Whether a target that fails now would resume without a person.
-    pub(super) fn resumes_automatically(
+    pub(crate) fn resumes_automatically(
         &self,
         no: TargetNo,
         failure: &TargetFailure,
-        context: &Context<'_>,
+        point: Option<&ResumePoint>,
     ) -> Result<bool, RunError> {
         Ok(failure.why == StopReason::LoadRefused
             && self.policy.first_retry.is_some()
-            && self.resume_obstacle(no, failure, (context.resume_point)(no).as_ref())?.is_none())
+            && self.resume_obstacle(no, failure, point)?.is_none())
     }
 
     /// Records the resume point of a target that is about to be quarantined.

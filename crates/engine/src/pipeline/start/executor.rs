@@ -109,6 +109,16 @@ impl Executor {
         ))
     }
 
+    /// Whether other targets would continue if these were quarantined for a load, and these would resume by themselves.
+    pub(crate) fn can_continue_without(&self, targets: &[TargetNo]) -> bool {
+        let failure =
+            TargetFailure { why: StopReason::LoadRefused, text: String::new(), cause: FailureScope::Destination };
+        let resumes = |no: &TargetNo| {
+            self.topology.resumes_automatically(*no, &failure, self.points.get(no)).is_ok_and(|resumes| resumes)
+        };
+        self.topology.may_quarantine(targets, failure.cause) && targets.iter().all(resumes)
+    }
+
     pub(crate) fn apply(&mut self, event: TableEvent) -> Result<(), RunError> {
         let committed = &|no| {
             let state = self.committed.get(&no).cloned().unwrap_or_default();

@@ -3,12 +3,13 @@
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::pin::Pin;
+use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::{LocalBoxFuture, MaybeDone, join_all, maybe_done};
 use futures_util::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
-use millstream_doris_sink::client::{DorisClient, Pacing, Wait};
+use millstream_doris_sink::client::{DorisClient, Pacing, TrackedLoad, Wait};
 use tokio::sync::Notify;
 use tokio::time::timeout;
 
@@ -58,6 +59,15 @@ struct Upload<'u> {
     refused: Turn,
     progressed: Arc<Notify>,
     result: MaybeDone<LocalBoxFuture<'u, Result<(), Failed>>>,
+    /// Declared after `result`, which must be dropped first.
+    tracked: Rc<TrackedLoad>,
+}
+
+/// Why a load makes no progress.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Stall {
+    Rejected,
+    Unanswered,
 }
 
 struct Signals<L> {
@@ -87,18 +97,34 @@ impl<L: Fn(&str) + Sync> Pacing for Signals<L> {
 }
 
 impl Upload<'_> {
-    /// Lets this load commit, while the `early` ones continue to upload. Returns `None` if it makes no progress for
-    /// the time of `patience`. A load that Doris keeps rejecting makes none.
-    async fn commit(self, early: &mut VecDeque<Self>, patience: Duration) -> Option<Result<(), Failed>> {
+    /// Lets this load commit, while the `early` ones continue to upload. A load that Doris keeps rejecting makes no
+    /// progress. Returns `None` if it makes none for the time of `patience`, and `may_give_up` agrees.
+    async fn commit(
+        self,
+        early: &mut VecDeque<Self>,
+        patience: Duration,
+        may_give_up: impl AsyncFn(Stall) -> bool,
+    ) -> Option<Result<(), Failed>> {
         let progressed = Arc::clone(&self.progressed);
         let refused = self.refused.clone();
-        let stalls =
-            async { while timeout(patience, progressed.notified()).await.is_ok() && refused.pending().is_some() {} };
+        let tracked = Rc::clone(&self.tracked);
+        let is_refused = || refused.pending().is_none();
+        let gives_up = async {
+            loop {
+                while timeout(patience, progressed.notified()).await.is_ok() && !is_refused() {}
+
+                let stall =
+                    if is_refused() && !tracked.has_lost_request() { Stall::Rejected } else { Stall::Unanswered };
+                if may_give_up(stall).await {
+                    return;
+                }
+            }
+        };
 
         tokio::select! {
             biased;
             result = self.finish(early) => result,
-            () = stalls, if patience < Duration::MAX => None,
+            () = gives_up => None,
         }
     }
 
@@ -191,7 +217,7 @@ impl Resender<'_> {
                     .then(|| Err(Failed::OfTable(format!("load {} is visible, but an earlier one is not", load.label))))
             } else {
                 let own = early.pop_front_if(|it: &mut Upload<'_>| it.label == load.label);
-                let upload = own.unwrap_or_else(|| self.upload(load, target, record));
+                let upload = own.map_or_else(|| self.upload(load, target, record), Ok)?;
                 for next in loads.iter().skip(index) {
                     if early.len().saturating_add(1) >= slots {
                         break;
@@ -201,10 +227,29 @@ impl Resender<'_> {
                     let is_new =
                         label != load.label && !done.contains(label) && early.iter().all(|it| it.label != label);
                     if is_new && !is_abandoned(label) && !is_out(no) {
-                        early.extend(self.target(no).map(|target| self.upload(next, target, record)));
+                        early.extend(self.target(no).map(|target| self.upload(next, target, record)).transpose()?);
                     }
                 }
-                upload.commit(&mut early, self.patience(load)?).await
+
+                // The shards of a merged table share loads, so none of them can continue alone.
+                let waiting = BTreeSet::from_iter(loads.iter().skip(index).map(|it| it.id.target));
+                let waiting = Vec::from_iter(waiting.into_iter().filter(|no| !is_out(*no)));
+                let may_give_up = async |stall| {
+                    load.mode.may_replay_loads() || self.may_quarantine(target, &waiting, stall, progress).await
+                };
+                let sent = upload.commit(&mut early, self.patience(load)?, may_give_up).await;
+                if sent.is_none() && !load.mode.may_replay_loads() {
+                    let reason = format!(
+                        "{}: load {} got no answer. The table resumes by itself once its outcome is certain",
+                        target.sink_name(),
+                        load.label
+                    );
+                    for no in waiting {
+                        progress.borrow_mut().executor.fail(no, StopReason::LoadRefused, &reason)?;
+                    }
+                    return Ok(());
+                }
+                sent
             };
 
             if !matches!(sent, Some(Ok(()))) {
@@ -242,17 +287,33 @@ impl Resender<'_> {
         self.state.targets.iter().find(|target| target.target == no)
     }
 
-    /// Only a load for an upsert target may time out, since sending its rows twice is harmless. In an append target,
-    /// a request that is still in flight could cause duplicates.
-    fn patience(&self, load: &LoadRecord) -> Result<Duration, RunError> {
-        if !load.mode.may_replay_loads() {
-            return Ok(Duration::MAX);
+    /// Whether the start may continue without these histories. Their rows cannot be read again while a load may still
+    /// commit, so they wait in quarantine. That would only delay them if no other table can be loaded either.
+    async fn may_quarantine(
+        &self,
+        target: &StoredTarget,
+        histories: &[TargetNo],
+        stall: Stall,
+        progress: &RefCell<Progress<'_>>,
+    ) -> bool {
+        if stall == Stall::Rejected || !progress.borrow().executor.can_continue_without(histories) {
+            return false;
         }
+        let probe = Box::pin(self.client.probe_for(Some(&target.sink.0)));
+        matches!(timeout(PATIENCE, probe).await, Ok(Ok(_)))
+    }
+
+    fn patience(&self, load: &LoadRecord) -> Result<Duration, RunError> {
         Ok(PATIENCE.saturating_add(Duration::from_secs(self.load_log.size(&load.label)? >> 20)))
     }
 
     /// Prepares to resend a load under its label, unless it is already committed.
-    fn upload<'u>(&'u self, load: &'u LoadRecord, target: &'u StoredTarget, record: &EpochRecord) -> Upload<'u> {
+    fn upload<'u>(
+        &'u self,
+        load: &'u LoadRecord,
+        target: &'u StoredTarget,
+        record: &EpochRecord,
+    ) -> Result<Upload<'u>, RunError> {
         let (database, table) = &target.sink;
         let turn = Turn::default();
         let refused = Turn::default();
@@ -265,19 +326,18 @@ impl Resender<'_> {
         let signals =
             Signals { turn: turn.clone(), refused: refused.clone(), progressed: Arc::clone(&progressed), log };
 
+        let label = parse_label(load)?;
+        let tracked = Rc::new(self.client.track_load(database, table, label, loaded_rows(target, self.pending, load)));
         let result = async move {
-            let rows = loaded_rows(target, self.pending, load);
-            let label = parse_label(load)?;
             if has_rows(self.client, target, self.pending, load).await? {
                 self.client.forget_unanswered(label);
                 return Ok(());
             }
 
-            let _tracked = self.client.track_load(database, table, label, rows);
-            let ahead = SavedLoad { database: database.clone(), table: table.clone(), label: load.label.clone() };
-            ahead.send(self.client, &self.load_log, before.as_ref(), &signals).await.map(drop)
+            let saved = SavedLoad { database: database.clone(), table: table.clone(), label: load.label.clone() };
+            saved.send(self.client, &self.load_log, before.as_ref(), &signals).await.map(drop)
         };
-        Upload { label: &load.label, turn, refused, progressed, result: maybe_done(result.boxed_local()) }
+        Ok(Upload { label: &load.label, turn, refused, progressed, result: maybe_done(result.boxed_local()), tracked })
     }
 }
 
