@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use jiff::Timestamp;
 use tokio::time::Instant;
 
 use super::meter::Meter;
@@ -287,11 +288,19 @@ impl DorisClient {
             return Ok(());
         }
 
-        let text = format!(
-            "it was sent without an answer, and may still commit. Waiting until it does, for at most {} minutes",
-            lifetime.as_secs().div_ceil(60)
-        );
+        let text = match self.deadline(label, lifetime) {
+            Some(deadline) => format!(
+                "it was sent without an answer, and may still commit. The table waits until it does, or until \
+                 {deadline}. No action is needed, and a restart or resync does not end the wait"
+            ),
+            None => "it is still being sent".to_owned(),
+        };
         Err(SinkError::new(Kind::GaveUp { what: format!("the earlier load {label}"), text }))
+    }
+
+    fn deadline(&self, label: Label, lifetime: Duration) -> Option<Timestamp> {
+        let lost = self.unanswered.lock().get(&label).filter(|entry| !entry.is_abandoned)?.lost?;
+        Timestamp::from_second(lost.since.saturating_add(lifetime.as_secs()).try_into().ok()?).ok()
     }
 
     /// Whether an append table has the rows of a load.
