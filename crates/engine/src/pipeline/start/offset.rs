@@ -141,10 +141,9 @@ pub(crate) async fn find_offset(
     if let Some(BinlogOffset { position, .. }) = offset.begin.place()
         && known.control.version().is_mariadb()
         && gtids.iter().all(|at| at.position != *position)
+        && let Some(state) = mariadb::state_at(&mut known.control, position).await.map_err(unavailable)?
     {
-        if let Some(state) = mariadb::state_at(&mut known.control, position).await.map_err(unavailable)? {
-            gtids.push(GtidsAt { position: position.clone(), state: state.to_string(), next: None });
-        }
+        gtids.push(GtidsAt { position: position.clone(), state: state.to_string(), next: None });
     }
     Ok(Some(offset))
 }
