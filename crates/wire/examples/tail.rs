@@ -34,7 +34,8 @@ pub(crate) async fn run(
         let timestamp = header.u32_le("timestamp")?;
         let event_type = header.u8("event type")?;
         let server_id = header.u32_le("server id")?;
-        let (length, end) = (header.u32_le("length")?, header.u32_le("end")?);
+        let length = header.u32_le("length")?;
+        let end = header.u32_le("end")?;
         writeln!(out, "type {event_type}, {length} bytes, ends at {end}, time {timestamp}, server {server_id}")?;
         if until == Some(event_type) {
             break;

@@ -73,7 +73,9 @@ impl DorisClient {
             headers.insert("label", label);
         }
         let refused = |text| self.refusal("testing a load".to_owned(), FatalCause::Redirect, text, PROBE);
-        let (mut server, mut target, headers) = (first.clone(), path, self.in_group(headers));
+        let mut server = first.clone();
+        let mut target = path;
+        let headers = self.in_group(headers);
         for _ in 0..MAX_HOPS {
             let sent =
                 self.transport.request(&server, Method::PUT, &target, headers.clone(), self.options.reply_timeout);

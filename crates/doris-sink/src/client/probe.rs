@@ -170,7 +170,8 @@ impl DorisClient {
 
     /// The first FE that responds, and the BEs that it lists.
     async fn probe_frontends(&self, warnings: &mut Vec<String>) -> Result<(&Endpoint, Vec<Backend>), SinkError> {
-        let (mut listed, mut errors) = (None, Vec::new());
+        let mut listed = None;
+        let mut errors = Vec::new();
         for frontend in &self.frontends {
             match diagnose::with_diagnosis(
                 self.backends_of(frontend, BACKENDS_PATH),

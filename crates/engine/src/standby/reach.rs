@@ -94,7 +94,8 @@ fn target_database(board: &Board) -> Option<String> {
 /// Succeeds if any source host accepts a login.
 async fn source(config: &Config) -> Result<(), String> {
     let hosts = config.source.addresses().map(|host| {
-        let (options, account) = (config.source.connect_options_to(&host), Account::of(config));
+        let options = config.source.connect_options_to(&host);
+        let account = Account::of(config);
         // A separate task ensures that the handshake completes. MySQL blocks hosts that abort too many.
         let tried = tokio::spawn(supervised(async move {
             connect(&options).await.map_err(|e| format!("{}{}", chain(&e), way_on(&e, &account, None)))?.close().await;

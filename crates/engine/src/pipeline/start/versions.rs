@@ -19,7 +19,8 @@ pub(super) async fn check(
     executor: &mut Executor,
     is_shared: &(dyn Fn(&QualifiedName) -> bool + Sync),
 ) -> Result<Vec<QualifiedName>, RunError> {
-    let (topology, mut writers) = (executor.topology(), BTreeMap::<_, Vec<_>>::new());
+    let topology = executor.topology();
+    let mut writers = BTreeMap::<_, Vec<_>>::new();
     for (no, it) in topology.sources().flat_map(|(_, source)| topology.writers_of(source)) {
         writers.entry(QualifiedName::new(&it.name.database, it.loads_into())).or_default().push(no);
     }
@@ -28,8 +29,8 @@ pub(super) async fn check(
         store.set_versions(&Vec::from_iter(writers.into_keys().map(|table| (table, None))))?;
         return Ok(Vec::new());
     }
-    let (mut tables, mut questions) =
-        (Vec::from_iter(writers.iter().filter(|(table, _)| !is_shared(table))), Vec::new());
+    let mut tables = Vec::from_iter(writers.iter().filter(|(table, _)| !is_shared(table)));
+    let mut questions = Vec::new();
     // Short runs of a large pipeline must not always check the same tables.
     if tables.len() > BRIEFLY.0 {
         fastrand::shuffle(&mut tables);
@@ -37,7 +38,9 @@ pub(super) async fn check(
     for no in tables.into_iter().take(BRIEFLY.0).filter_map(|(_, targets)| targets.first()) {
         questions.extend(Some(Question::of(*no, topology, store)?).filter(|question| question.before.is_some()));
     }
-    let (answers, mut changed, mut gaps) = (versions::check_briefly(client, &questions).await, Vec::new(), Vec::new());
+    let answers = versions::check_briefly(client, &questions).await;
+    let mut changed = Vec::new();
+    let mut gaps = Vec::new();
     for (Question { table, .. }, answer) in questions.into_iter().zip(answers) {
         let Answer::Found(now, verdict @ (Verdict::Copied | Verdict::WentBack)) = answer else { continue };
         if verdict == Verdict::WentBack {

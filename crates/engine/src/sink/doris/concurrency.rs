@@ -118,7 +118,8 @@ mod tests {
 
     #[test]
     fn loads_that_fail_together_reduce_the_limit_once_and_later_ones_restore_it() {
-        let (mut concurrency, start) = (Concurrency::new(Some(12), 0), Instant::now());
+        let mut concurrency = Concurrency::new(Some(12), 0);
+        let start = Instant::now();
         let at = |second| start + Duration::from_secs(second);
         for _ in 0..12 {
             concurrency.reduce(concurrency.bulk() / 2, at(0), at(1));

@@ -27,8 +27,8 @@ async fn listed<'w>(client: &DorisClient, watched: &'w [Watched]) -> BTreeSet<(&
 /// Checks the column names of all tables. Only a table that differs is described.
 pub(crate) async fn columns(client: &DorisClient, watched: &[Watched]) -> Result<Checked, SinkError> {
     client.catch_up().await?;
-    let (mut checked, names) =
-        (Checked::default(), Vec::from_iter(watched.iter().map(|it| (&*it.database, &*it.table))));
+    let mut checked = Checked::default();
+    let names = Vec::from_iter(watched.iter().map(|it| (&*it.database, &*it.table)));
     // For many tables, this query needs a BE. The others need only the FE.
     let is_few = watched.len() <= FEW_TABLES;
     let limit = TABLE_TIMEOUT.saturating_mul(if is_few { 1 } else { 4 });

@@ -114,7 +114,8 @@ fn compare(before: &Versions, now: &[PartitionVersion]) -> Difference {
 }
 
 pub(crate) async fn ask(client: &DorisClient, question: &Question) -> Result<Answer, SinkError> {
-    let ((database, table), before) = (question.table.parts(), question.before.clone().unwrap_or_default());
+    let (database, table) = question.table.parts();
+    let before = question.before.clone().unwrap_or_default();
     let mut now = client.partition_versions(database, table).await?;
     if now.as_ref().is_some_and(|now| compare(&before, now) != Difference::None) {
         // The session may have moved to an FE that is behind.
@@ -174,7 +175,8 @@ pub(crate) async fn check_patiently(client: &DorisClient, question: &Question) -
 
 /// Answers the first `questions`, until `limit` has passed. The session must have caught up with the master FE.
 pub(crate) async fn check(client: &DorisClient, questions: &[Question], limit: Duration) -> Vec<Answer> {
-    let (began, mut answers) = (Instant::now(), Vec::new());
+    let began = Instant::now();
+    let mut answers = Vec::new();
     for question in questions {
         answers.push(timeout(SLOW, Box::pin(ask(client, question))).await.map_or(Answer::Slow, answer_or_error));
         if began.elapsed() >= limit {
@@ -209,8 +211,11 @@ mod tests {
     /// Parses `name:id:version`, separated by spaces.
     fn partitions(text: &str) -> Vec<PartitionVersion> {
         let parse = |text: &str| {
-            let (parts, mut it) = (Vec::from_iter(text.split(':')), PartitionVersion::default());
-            (it.name, it.id, it.version) = (parts[0].to_owned(), parts[1].parse().unwrap(), parts[2].parse().unwrap());
+            let parts = Vec::from_iter(text.split(':'));
+            let mut it = PartitionVersion::default();
+            it.name = parts[0].to_owned();
+            it.id = parts[1].parse().unwrap();
+            it.version = parts[2].parse().unwrap();
             it
         };
         text.split_whitespace().map(parse).collect()

@@ -86,7 +86,10 @@ impl Tracking<'_> {
         checks.damaged.retain(|no, _| !reporter.detached.contains(no));
         tracker.versions.forget(&reporter.altered);
         (reporter.altered, reporter.detached) = Default::default();
-        let (mut targets, mut lanes, mut tables, mut merged) = (Vec::new(), BTreeSet::new(), Vec::new(), Vec::new());
+        let mut targets = Vec::new();
+        let mut lanes = BTreeSet::new();
+        let mut tables = Vec::new();
+        let mut merged = Vec::new();
         for (name, progress) in tracker.targets.iter_mut().filter(|(name, progress)| wanted(name, progress)) {
             let Some(target) = progress.fed(dispatcher) else {
                 continue;
@@ -104,9 +107,12 @@ impl Tracking<'_> {
             let own = preparer.config.doris_client().ok().flatten();
             checks.client = own.map(Arc::new).or_else(|| preparer.client.clone());
         }
-        let (client, ledger, began) = (checks.client.clone(), preparer.claims.clone(), Time::now());
+        let client = checks.client.clone();
+        let ledger = preparer.claims.clone();
+        let began = Time::now();
         checks.began = Some(Instant::now());
-        let (questions, mut answers) = (self.version_questions(Some(&lanes).filter(|_| !is_regular)), Vec::new());
+        let questions = self.version_questions(Some(&lanes).filter(|_| !is_regular));
+        let mut answers = Vec::new();
         self.watermarks.checks.task.spawn(Spec::optional("a check of the targets"), async move {
             let Some(client) = client else {
                 return Ended { began, targets, checked: Checked::default(), is_regular, questions, answers };
@@ -184,7 +190,8 @@ impl Tracking<'_> {
     /// Takes the damaged targets once the stream has passed a later probe. Until then, the binlog may still show that
     /// the source table was dropped too.
     pub(super) fn take_damaged(&mut self, is_ending: bool) -> Vec<(TargetNo, String)> {
-        let (damaged, marks) = (&mut self.watermarks.checks.damaged, &self.watermarks.marks);
+        let damaged = &mut self.watermarks.checks.damaged;
+        let marks = &self.watermarks.marks;
         let read = || marks.newest(self.dispatcher.merge().processed(), None).map(|mark| mark.probe.began);
         damaged.retain(|no, _| !self.reporter.detached.contains(no));
         let due = damaged.extract_if(.., |_, (found, _)| is_ending || read() > Some(*found));

@@ -29,7 +29,8 @@ impl Tracking<'_> {
             Some(now.checked_sub(Duration::try_from_secs_f64(Time::now().since(time)).ok()?)?.min(read))
         });
         let all = Vec::from_iter(self.watermarks.targets.iter().map(|(name, progress)| {
-            let (target, activity) = (progress.fed(self.dispatcher), progress.activity());
+            let target = progress.fed(self.dispatcher);
+            let activity = progress.activity();
             let interval = target.map_or(Duration::ZERO, |target| self.planned_interval(target));
             let [visible, proven] =
                 [&progress.current.visible, &progress.current.proven].map(|mark| Some(mark.as_ref()?.probe.began));
@@ -101,7 +102,8 @@ impl Tracking<'_> {
             let waiting = task.map(|task| Retrying { since: now, reason: format!("it is waiting for {}", task.what) });
             return self.background.last_failure(self.dispatcher.topology(), table, source).cloned().or(waiting);
         };
-        let (target, topology) = (self.dispatcher.target_by_number(no)?, self.dispatcher.topology());
+        let target = self.dispatcher.target_by_number(no)?;
+        let topology = self.dispatcher.topology();
         let cascades = self.dispatcher.cascades();
         let table = self
             .dispatcher

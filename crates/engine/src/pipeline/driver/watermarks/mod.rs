@@ -68,7 +68,8 @@ impl WatermarkTracker {
     /// Records which probes the stream has now reached. Call this between transactions, after the stream's table events
     /// are applied.
     pub(super) fn pass(&mut self, dispatcher: &Dispatcher) {
-        let (merge, cascades) = (dispatcher.merge(), dispatcher.cascades());
+        let merge = dispatcher.merge();
+        let cascades = dispatcher.cascades();
         if let Some(position) =
             merge.position().filter(|_| !dispatcher.statement_awaits_commits() && !cascades.is_waiting())
         {
@@ -111,8 +112,10 @@ impl<'d> Tracking<'d> {
     pub(super) fn of(driver: &'d mut Driver<'_>) -> Self {
         let Driver { core: Core { sink, reporter, dispatcher, preparer, session, .. }, watermarks, monitor, .. } =
             driver;
-        let (commits, background) = (&driver.core.commits, &driver.core.background);
-        let (verifier, throttle) = (&driver.core.verifier, &driver.throttle);
+        let commits = &driver.core.commits;
+        let background = &driver.core.background;
+        let verifier = &driver.core.verifier;
+        let throttle = &driver.throttle;
         Self {
             watermarks,
             sink,
@@ -152,7 +155,8 @@ impl<'d> Tracking<'d> {
 
     fn refresh_watermarks(&mut self, now: Instant) {
         let Self { watermarks: tracker, dispatcher, sink, reporter, preparer, .. } = self;
-        let (view, topology) = (View { dispatcher, sink, committed: &reporter.freshness }, dispatcher.topology());
+        let view = View { dispatcher, sink, committed: &reporter.freshness };
+        let topology = dispatcher.topology();
         let mut before = core::mem::take(&mut tracker.targets);
         // A table may have been emptied unnoticed, if the last refresh was long ago.
         if is_due(tracker.refreshed.replace(now), INTERVAL, now) {

@@ -95,7 +95,8 @@ impl View<'_> {
         (name, source): (&QualifiedName, &SourceTable),
         destination: &Destination,
     ) -> Option<Hold> {
-        let (dispatcher, notes) = (self.dispatcher, &source.notes);
+        let dispatcher = self.dispatcher;
+        let notes = &source.notes;
         let Some(target) = dispatcher.target_by_number(no) else {
             let code = destination.quarantine().and_then(|why| StopReason::of_marked(&why.reason));
             let is_incomplete = code == Some(StopReason::TargetChanged);
@@ -115,7 +116,8 @@ impl View<'_> {
         let is_frozen = notes.parked.is_some()
             || is_renamed
             || visible.is_none_or(|it| it.altering().is_some_and(|change| !is_maintenance(change)));
-        let (request, is_read) = (dispatcher.topology().request(name), !dispatcher.merge().is_live(target.group));
+        let request = dispatcher.topology().request(name);
+        let is_read = !dispatcher.merge().is_live(target.group);
         let (why, is_incomplete, activity) = if is_read || !self.sink.shows_snapshot(target, dispatcher.delivery()) {
             let has_rows = is_rebuilt || dispatcher.merge().keeps_emitting(target.group);
             (
@@ -158,7 +160,8 @@ impl Progress {
         if self.hold.is_some_and(|hold| hold.is_incomplete) {
             self.complete = Stages::default();
         }
-        let (dispatcher, cascades) = (view.dispatcher, view.dispatcher.cascades());
+        let dispatcher = view.dispatcher;
+        let cascades = view.dispatcher.cascades();
         let Some(target) = self.fed(dispatcher) else {
             self.unconfirmed = None;
             return;

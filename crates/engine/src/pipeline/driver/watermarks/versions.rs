@@ -105,7 +105,8 @@ impl Tracking<'_> {
 
     /// Of all lanes or `only` these: the ones without an answer in this attempt, and those whose turn it is.
     pub(super) fn version_questions(&self, only: Option<&BTreeSet<TargetNo>>) -> Questions {
-        let (mut lanes, asked) = (Vec::from_iter(self.steady_lanes()), &self.watermarks.versions.asked);
+        let mut lanes = Vec::from_iter(self.steady_lanes());
+        let asked = &self.watermarks.versions.asked;
         lanes.retain(|(lane, _)| only.is_none_or(|only| only.contains(lane)));
         lanes.retain(|(lane, _)| !self.watermarks.versions.slow.has(*lane));
         lanes.sort_by_cached_key(|(lane, _)| asked.get(lane));

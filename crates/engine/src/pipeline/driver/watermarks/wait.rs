@@ -78,7 +78,8 @@ impl Tracking<'_> {
             _ => format!("looking for {position} in the source's binlog"),
         };
         if positions.task.is_empty() {
-            let (source, position) = (Arc::clone(&self.monitor.connection), position.clone());
+            let source = Arc::clone(&self.monitor.connection);
+            let position = position.clone();
             positions.task.spawn(Spec::optional("a search in the binlog"), async move {
                 let found = position_check::check(source, &position).await;
                 (position, found.map_err(|e| e.to_string()))
@@ -89,7 +90,8 @@ impl Tracking<'_> {
 
     /// The Doris tables that the command's names and patterns select.
     fn awaited_tables(&self, wait: &Wait, is_read: bool) -> Result<BTreeSet<QualifiedName>, WaitReply> {
-        let (targets, case) = (&self.watermarks.targets, self.preparer.case);
+        let targets = &self.watermarks.targets;
+        let case = self.preparer.case;
         let names = Vec::from_iter(targets.keys().map(|(target, source)| [source.to_string(), target.to_string()]));
         let names = Vec::from_iter(names.iter().map(|pair| pair.each_ref().map(String::as_str)));
         let (selected, unmatched) = select(&wait.tables, &names, case);
@@ -104,7 +106,8 @@ impl Tracking<'_> {
     }
 
     fn compare_with(&mut self, goal: &Goal, wait: &Wait) -> Result<WaitReply, WaitReply> {
-        let (marks, began) = (&self.watermarks.marks, Time(wait.began));
+        let marks = &self.watermarks.marks;
+        let began = Time(wait.began);
         let is_reached = |mark: Option<&Arc<Watermark>>| mark.is_some_and(|mark| goal.is_reached(mark, began));
         let is_read = is_reached(marks.newest(self.dispatcher.merge().processed(), None));
         let chosen = self.awaited_tables(wait, is_read)?;
