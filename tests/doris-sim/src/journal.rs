@@ -24,6 +24,9 @@ pub enum JournalEntry {
     Statement {
         /// Its text.
         sql: String,
+        /// The ID of the table that it created. Failed statements use up IDs too, and partition IDs depend on this one.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        table_id: Option<i64>,
     },
     /// A Stream Load, or the commit or abort of one.
     Request {
@@ -57,10 +60,11 @@ impl Shared {
     }
 
     pub(crate) fn journal_statement(&self, sql: &str) {
+        let table_id = sql.starts_with("CREATE TABLE").then(|| lock(&self.world).next_id);
         if let Some(journal) = &mut *lock(&self.journal) {
             let verb = sql.split_whitespace().next().unwrap_or_default().to_uppercase();
             if ["CREATE", "ALTER", "DROP", "TRUNCATE", "INSERT", "DELETE"].contains(&verb.as_str()) {
-                journal.push(JournalEntry::Statement { sql: sql.to_owned() });
+                journal.push(JournalEntry::Statement { sql: sql.to_owned(), table_id });
             }
         }
     }
@@ -98,7 +102,13 @@ impl DorisSim {
         self.next_transaction(next_txn);
         for entry in journal {
             match entry {
-                JournalEntry::Statement { sql } => drop(self.sql(sql).map_err(io::Error::other)?),
+                JournalEntry::Statement { sql, table_id } => {
+                    if let Some(id) = table_id {
+                        let mut world = lock(&self.shared.world);
+                        world.next_id = world.next_id.max(id - 1);
+                    }
+                    self.sql(sql).map_err(io::Error::other)?;
+                }
                 JournalEntry::Request { path, headers, txn, body } => {
                     next_txn = lock(&self.shared.world).last_txn + 1;
                     if let Some(txn) = *txn {

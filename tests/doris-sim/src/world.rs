@@ -84,7 +84,7 @@ pub(crate) struct World {
     pub(crate) described: BTreeMap<String, u64>,
     pub(crate) next_retention_ms: i64,
     pub(crate) next_report_ms: i64,
-    next_id: i64,
+    pub(crate) next_id: i64,
     /// The newest transaction ID. It is independent of `next_id`.
     pub(crate) last_txn: i64,
     limits: Limits,

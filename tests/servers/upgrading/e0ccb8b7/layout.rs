@@ -59,8 +59,12 @@ fn continues_exactly(store: Option<&Store>) {
     assert_eq!((copies(&rig), buckets()), ([vec![], vec![]], [7, 7]));
 
     let mut inserts = rig.sim().journal();
-    inserts.retain(|entry| matches!(entry, Statement { sql } if sql.starts_with("INSERT") && sql.contains("ms_new_")));
-    assert!(matches!(&inserts[..], [Statement { sql }] if sql.contains(REST)), "rows were copied again: {inserts:#?}");
+    inserts
+        .retain(|entry| matches!(entry, Statement { sql, .. } if sql.starts_with("INSERT") && sql.contains("ms_new_")));
+    assert!(
+        matches!(&inserts[..], [Statement { sql, .. }] if sql.contains(REST)),
+        "rows were copied again: {inserts:#?}"
+    );
 }
 
 #[test]
