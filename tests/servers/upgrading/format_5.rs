@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use millstream_tests::doris::Profile;
 use millstream_tests::object_store::Store;
 use millstream_tests::rig::{Rig, report};
 
@@ -15,6 +16,7 @@ const BULK: Recipe = Recipe { name: "07483af9/bulk", ..bulk::RECIPE };
 /// Both targets are partly rebuilt, and their old tables still get changes.
 const REBUILD: Recipe = Recipe {
     name: "07483af9/rebuild",
+    doris: Profile::V4_0,
     tables: "CREATE TABLE t (id INT PRIMARY KEY, n INT); \
         INSERT INTO t WITH RECURSIVE r (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM r WHERE i < 60) SELECT i, 0 FROM r",
     configure: |rig| rig.snapshot = "chunk_rows = 5\nworkers = 1".to_owned(),

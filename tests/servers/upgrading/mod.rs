@@ -7,6 +7,7 @@ mod format_1;
 mod format_3;
 mod format_5;
 mod recipe;
+mod release_5532d032;
 mod source;
 mod stored;
 
@@ -21,6 +22,7 @@ pub(crate) fn record_if_requested() -> bool {
         || record("MILLSTREAM_RECORD_24AECA15", format_3::write_fixtures)
         || record("MILLSTREAM_RECORD_E0CCB8B7", e0ccb8b7::write_fixtures)
         || record("MILLSTREAM_RECORD_07483AF9", format_5::write_fixtures)
+        || record("MILLSTREAM_RECORD_5532D032", release_5532d032::write_fixtures)
 }
 
 /// The row count of each table that a rebuild or a layout copy is filling.

@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use millstream_tests::doris::{Profile, SimOptions};
 use millstream_tests::engine::Home;
 use millstream_tests::object_store::Store;
 use millstream_tests::rig::Rig;
@@ -13,6 +14,8 @@ use super::{source, stored};
 pub(super) struct Recipe {
     /// The directory below `tests/fixtures/released`.
     pub(super) name: &'static str,
+    /// The simulated Doris.
+    pub(super) doris: Profile,
     /// The statements that create and fill the tables of the database `rel`.
     pub(super) tables: &'static str,
     /// Changes the default configuration.
@@ -31,7 +34,7 @@ impl Recipe {
 
     fn set_up(&self, store: Option<&Store>) -> Option<(Server, Rig)> {
         let server = source::start()?;
-        let mut rig = Rig::create(&server, "rel", self.tables)?;
+        let mut rig = Rig::create_with(&server, "rel", self.tables, SimOptions::profile(self.doris))?;
         stored::configure(&mut rig, store);
         (self.configure)(&mut rig);
         Some((server, rig))
@@ -40,13 +43,15 @@ impl Recipe {
     /// Records the state directory and the object store, unless their fixtures exist.
     pub(super) fn record_missing(&self, binary: &Path) {
         for store in [None, Some(&Store::start())] {
-            if !self.fixture(store).exists() {
-                self.record(binary, store);
-            }
+            self.record_if_missing(binary, store);
         }
     }
 
-    fn record(&self, binary: &Path, store: Option<&Store>) {
+    pub(super) fn record_if_missing(&self, binary: &Path, store: Option<&Store>) {
+        if self.fixture(store).exists() {
+            return;
+        }
+
         let (server, mut rig) = self.set_up(store).expect("a MySQL server");
         rig.home = Home::new().unwrap().program(binary);
         rig.sim().start_journal();

@@ -1,7 +1,7 @@
 //! Killed during a snapshot with bulk loads. Both targets have the first 180 rows. The history's next load, up to row 300, has a
 //! checkpoint and is pre-committed or saved in the object store. The upsert target, whose rows are smaller, is still collecting.
 
-use millstream_tests::doris::{Fault, Knob, Op, TxnState};
+use millstream_tests::doris::{Fault, Knob, Op, Profile, TxnState};
 use millstream_tests::object_store::Store;
 use millstream_tests::rig::{Rig, report};
 
@@ -9,7 +9,7 @@ use super::Recipe;
 use crate::upgrading::stored;
 
 pub(in crate::upgrading) const RECIPE: Recipe =
-    Recipe { name: "e0ccb8b7/bulk", tables: TABLES, configure, run, repeat };
+    Recipe { name: "e0ccb8b7/bulk", doris: Profile::V4_0, tables: TABLES, configure, run, repeat };
 
 /// Rows of 1 KiB. They are not logged, which keeps the recorded binlog small.
 const TABLES: &str = "CREATE TABLE big (id INT PRIMARY KEY, n INT, pad VARCHAR(1024)); CREATE TABLE another LIKE big; \

@@ -2,14 +2,15 @@
 //! swapped in. Changes to the table wait for both copies, and another table is past them.
 
 use millstream_tests::doris::JournalEntry::Statement;
-use millstream_tests::doris::{Fault, Knob, Part};
+use millstream_tests::doris::{Fault, Knob, Part, Profile};
 use millstream_tests::object_store::Store;
 use millstream_tests::rig::{Rig, report};
 
 use super::Recipe;
 use crate::upgrading::new_table_sizes;
 
-pub(super) const RECIPE: Recipe = Recipe { name: "e0ccb8b7/layout", tables: TABLES, configure, run, repeat };
+pub(super) const RECIPE: Recipe =
+    Recipe { name: "e0ccb8b7/layout", doris: Profile::V4_0, tables: TABLES, configure, run, repeat };
 
 const TABLES: &str = "CREATE TABLE t (id INT PRIMARY KEY, v INT); CREATE TABLE other LIKE t; \
     INSERT INTO t WITH RECURSIVE r (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM r WHERE i < 60) SELECT i, i FROM r";

@@ -1,12 +1,14 @@
 //! Killed during a rebuild that a column's new type has started. The new table has a part of the rows.
 
+use millstream_tests::doris::Profile;
 use millstream_tests::object_store::Store;
 use millstream_tests::rig::{Rig, report};
 
 use super::Recipe;
 use crate::upgrading::new_table_sizes;
 
-pub(super) const RECIPE: Recipe = Recipe { name: "e0ccb8b7/rebuild", tables: TABLES, configure, run, repeat };
+pub(super) const RECIPE: Recipe =
+    Recipe { name: "e0ccb8b7/rebuild", doris: Profile::V4_0, tables: TABLES, configure, run, repeat };
 
 const TABLES: &str = "CREATE TABLE t (id INT PRIMARY KEY, v INT); \
     INSERT INTO t WITH RECURSIVE r (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM r WHERE i < 60) SELECT i, i FROM r";

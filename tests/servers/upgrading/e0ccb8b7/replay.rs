@@ -1,7 +1,7 @@
 //! Killed during a replay, in format 4. Both targets of `a` are before the head, with an `ALTER` still to replay. `b` is at the
 //! head, and `c` is quarantined with a resume point. An XA transaction on `b` and `c` is prepared.
 
-use millstream_tests::doris::{Fault, Knob, SimOptions};
+use millstream_tests::doris::{Fault, Knob, Profile, SimOptions};
 use millstream_tests::object_store::Store;
 use millstream_tests::rig::Rig;
 use millstream_tests::server::ServerOptions;
@@ -11,7 +11,7 @@ use crate::support::gate::Gate;
 use crate::upgrading::{source, stored};
 
 pub(in crate::upgrading) const RECIPE: Recipe =
-    Recipe { name: "e0ccb8b7/replay", tables: TABLES, configure, run, repeat };
+    Recipe { name: "e0ccb8b7/replay", doris: Profile::V4_0, tables: TABLES, configure, run, repeat };
 
 const TABLES: &str = "\
     CREATE TABLE a (id INT PRIMARY KEY, n INT, v LONGTEXT); INSERT INTO a VALUES (1, 0, 'x'), (2, 0, 'x'); \
