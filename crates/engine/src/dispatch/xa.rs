@@ -167,7 +167,9 @@ impl Xa {
         let checkpoint = XaCheckpoint { read_from: None, without_rows };
         let lists = false;
         let tracker = XaTracker::new(checkpoint, millstream_binlog::Position::new("", 0), lists);
-        let (begin, place, decided) = Default::default();
+        let begin = Default::default();
+        let place = Default::default();
+        let decided = Default::default();
         Self { logged_late: self.logged_late, ..Self::new(tracker, self.buffer.fork(), begin, place, decided) }
     }
 

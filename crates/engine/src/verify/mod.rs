@@ -120,7 +120,8 @@ impl Verifier {
     fn restart(&mut self) {
         let mut state = self.shared.lock();
         state.task = state.task.wrapping_add(1);
-        (*Lane::Verify.of(&mut self.loads.awaited), self.loads.awaits_rounds) = (None, false);
+        *Lane::Verify.of(&mut self.loads.awaited) = None;
+        self.loads.awaits_rounds = false;
         self.task = self.setup.clone().filter(|_| state.has_work()).map(|setup| {
             let (sender, calls) = mpsc::unbounded_channel();
             let work =

@@ -149,7 +149,8 @@ pub(crate) async fn ask(client: &DorisClient, question: &Question) -> Result<Ans
 }
 
 async fn has_change(client: &DorisClient, Question { table, mode, .. }: &Question, sequence: Option<i64>) -> bool {
-    let (Some(up_to), (database, table)) = (sequence, table.parts()) else { return false };
+    let Some(up_to) = sequence else { return false };
+    let (database, table) = table.parts();
     let range =
         millstream_doris_sink::client::Numbers { database, table, mode: *mode, above: up_to.saturating_sub(1), up_to };
     let found = timeout(TABLE_TIMEOUT.div_f32(2.0), client.greatest_numbers(&[range])).await;

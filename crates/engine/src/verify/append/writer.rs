@@ -68,8 +68,18 @@ enum Summing {
 
 impl JournalWriter {
     pub(crate) fn new(dir: PathBuf, era: u32) -> Self {
-        let (lines, shapes, summing, recorded, filling, altering) = Default::default();
-        Self { dir, file: None, era, compact_at: GROWTH, lines, shapes, summing, recorded, filling, altering }
+        Self {
+            dir,
+            file: None,
+            era,
+            compact_at: GROWTH,
+            lines: Default::default(),
+            shapes: Default::default(),
+            summing: Default::default(),
+            recorded: Default::default(),
+            filling: Default::default(),
+            altering: Default::default(),
+        }
     }
 
     fn push(&mut self, line: &Line) {

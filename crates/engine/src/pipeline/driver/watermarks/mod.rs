@@ -167,7 +167,7 @@ impl<'d> Tracking<'d> {
                 (
                     Some(no),
                     to.name.clone(),
-                    tracker.checks.hold(to.feed().unwrap_or(no)).or_else(|| view.hold(no, (name, source), to)),
+                    tracker.checks.hold(to.feed().unwrap_or(no)).or_else(|| view.hold(no, name, source, to)),
                 )
             });
             let routes = (!source.is_captured())

@@ -92,7 +92,8 @@ impl View<'_> {
     pub(super) fn hold(
         self,
         no: TargetNo,
-        (name, source): (&QualifiedName, &SourceTable),
+        name: &QualifiedName,
+        source: &SourceTable,
         destination: &Destination,
     ) -> Option<Hold> {
         let dispatcher = self.dispatcher;

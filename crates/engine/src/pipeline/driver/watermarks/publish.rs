@@ -44,7 +44,8 @@ impl Publisher {
 impl Tracking<'_> {
     /// Starts a write, if one is due. Call it right after the watermarks were refreshed.
     pub(super) fn publish_if_due(&mut self, now: Instant) {
-        let (Some(table), tracker) = (self.sink.freshness(), &mut self.watermarks) else { return };
+        let Some(table) = self.sink.freshness() else { return };
+        let tracker = &mut self.watermarks;
         let publisher = &mut tracker.publisher;
         if let Some(result) = publisher.writer.try_next() {
             publisher.ended(result);

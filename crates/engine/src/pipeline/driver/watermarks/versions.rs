@@ -141,7 +141,8 @@ impl Tracking<'_> {
         self.watermarks.versions.slow.retain(|lane| targets.contains_key(lane));
 
         for ((lane, question), answer) in lanes.into_iter().zip(questions).zip(answers) {
-            let (Some(target), role) = (targets.get(&lane), TableRole::Target(lane)) else { continue };
+            let Some(target) = targets.get(&lane) else { continue };
+            let role = TableRole::Target(lane);
             if altered.contains(&lane) || self.may_be_replaced(target, checked) {
                 continue;
             }
