@@ -7,7 +7,7 @@ use tokio::time::Instant;
 
 use super::progress::{PARKED, Progress};
 use super::{INTERVAL, NOT_CHECKED, NOT_READ, NOT_VISIBLE, Tracking, is_due};
-use crate::delivery::{TableMode, TargetNo};
+use crate::delivery::TargetNo;
 use crate::sink::batch::attached_target::AttachedTarget;
 use crate::status::Time;
 use crate::status::verdict::{Activity, Evidence, ReadsWait, TargetName};
@@ -105,10 +105,8 @@ impl Tracking<'_> {
         let target = self.dispatcher.target_by_number(no)?;
         let topology = self.dispatcher.topology();
         let cascades = self.dispatcher.cascades();
-        let table = self
-            .dispatcher
-            .table(target.source)
-            .filter(|_| cascades.has_suspects() && target.mode == TableMode::Upsert);
+        let table =
+            self.dispatcher.table(target.source).filter(|_| cascades.has_suspects() && target.mode.mirrors_source());
         let unknown_keys = table.and_then(|_| self.foreign_keys.last_failure(cascades, source));
         let step = Registry::current().retrying(&[Scope::Target(no)]);
         let failures = [

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use tokio::time::Instant;
 
 use crate::checkpoint::{Altering, Step};
-use crate::delivery::{TableMode, TargetNo};
+use crate::delivery::TargetNo;
 use crate::dispatch::Dispatcher;
 use crate::reason::StopReason;
 use crate::schema::ident::QualifiedName;
@@ -134,9 +134,9 @@ impl View<'_> {
             ("a resync is requested", request.truncate, Activity::Rereading)
         } else if notes.gap_of(&destination.name).is_some() {
             ("it has a gap, and `millstream status` shows the resync that closes it", false, Activity::Streaming)
-        } else if destination.mode == TableMode::Upsert && notes.unchecked.is_some() {
+        } else if destination.mode.mirrors_source() && notes.unchecked.is_some() {
             ("it is being compared with the source", false, Activity::Rereading)
-        } else if destination.mode == TableMode::Append && (notes.history_lacks_rows || !notes.gaps.is_empty()) {
+        } else if destination.mode.is_history() && (notes.history_lacks_rows || !notes.gaps.is_empty()) {
             ("its history has a gap, until `resync --rebuild` starts a new history", false, Activity::Streaming)
         } else {
             return None;
@@ -169,7 +169,7 @@ impl Progress {
         };
         // The cascades of a table in its snapshot are applied when that has ended.
         let has_cascades =
-            target.mode == TableMode::Upsert && cascades.has_suspects() && self.activity() != Activity::Filling;
+            target.mode.mirrors_source() && cascades.has_suspects() && self.activity() != Activity::Filling;
         let table = dispatcher.table(target.source).filter(|_| has_cascades);
         let oldest_cascade = table.and_then(|table| cascades.oldest(Some(&cascades.name(&table.schema))));
         let newest = marks.newest(&view.committed.of(target.no).passed, oldest_cascade);
