@@ -63,7 +63,7 @@ impl Driver<'_> {
 
     /// Handles the description of one table. `is_recorded` says whether a checkpoint already lists its loads.
     pub(super) fn on_table_checked(&mut self, changed: &Changed, is_recorded: bool) -> Result<(), RunError> {
-        let TableRole::Target(lane) = changed.matter else { return self.core.sink.is_owned(changed) };
+        let TableRole::Target(lane) = changed.role else { return self.core.sink.is_owned(changed) };
 
         let own = self.core.dispatcher.target_by_number(lane).filter(|t| t.shared_lane.is_none());
         // Skip a shard whose loads are held back, because its new columns may not have been added yet.
@@ -103,7 +103,7 @@ impl Driver<'_> {
             self.fail(no, StopReason::TargetChanged, reason)?;
         }
         if is_recorded {
-            note_held(&self.core.dispatcher, self.core.store, changed.matter, Commits::Checked)
+            note_held(&self.core.dispatcher, self.core.store, changed.role, Commits::Checked)
         } else {
             Ok(())
         }
@@ -136,12 +136,12 @@ fn note_held(
 /// A target's Doris table with its expected columns. `None` for JSON Lines.
 pub(super) fn watched(sink: &Sink, target: &AttachedTarget) -> Option<Watched> {
     let Writer::Doris { plan, .. } = &target.writer else { return None };
-    let matter = TableRole::Target(target.lane());
+    let role = TableRole::Target(target.lane());
     // A shard does not know all columns of its merged table. An empty list makes the first check read them from Doris.
     let columns = if target.shared_lane.is_some() { &[] } else { plan.columns.as_slice() };
-    let expected = sink.doris().and_then(|doris| doris.expected(matter));
+    let expected = sink.doris().and_then(|doris| doris.expected(role));
     let names = expected.unwrap_or_else(|| NameSum::of(columns.iter().map(|column| column.name.as_str())));
-    Some(Watched { matter, database: target.database.clone(), table: target.table.clone(), names })
+    Some(Watched { role, database: target.database.clone(), table: target.table.clone(), names })
 }
 
 /// Returns an error message if the target's Doris table, as described by `now`, is missing or lacks a column.

@@ -27,8 +27,8 @@ impl DorisSink {
 
     /// Starts to check the table of a load instead of committing it, if its commits are held. Returns whether they are.
     pub(super) fn check_before_commit(&mut self, target: &AttachedTarget, id: LoadId) -> bool {
-        let matter = TableRole::Target(target.lane());
-        let Some((reason, check)) = self.unchecked.get_mut(&matter) else { return false };
+        let role = TableRole::Target(target.lane());
+        let Some((reason, check)) = self.unchecked.get_mut(&role) else { return false };
         *check = Some(id);
         let client = Arc::clone(&self.client);
         let flights = self.flights.clone();
@@ -50,7 +50,7 @@ impl DorisSink {
                     client.describe_table(&database, &table).await
                 };
                 match within(ATTEMPT_TIMEOUT, describe).await {
-                    Ok(now) => return SinkEvent::TableChecked(id, Box::new(Changed { matter, now, names: None })),
+                    Ok(now) => return SinkEvent::TableChecked(id, Box::new(Changed { role, now, names: None })),
                     Err(error) => reason = unreadable(&error),
                 }
                 sleep(backoff.next(&mut fastrand::Rng::new())).await;

@@ -460,14 +460,14 @@ impl DorisSink {
     }
 
     /// The expected checksum of a table's column names, if it differs from the planned definition.
-    pub(crate) fn expected(&self, matter: TableRole) -> Option<NameSum> {
-        self.names.get(&matter).copied()
+    pub(crate) fn expected(&self, role: TableRole) -> Option<NameSum> {
+        self.names.get(&role).copied()
     }
 
     /// Accepts a table's changed but compatible columns as the expected ones.
     pub(crate) fn expect(&mut self, changed: &Changed) {
         if let Some(names) = changed.names {
-            self.names.insert(changed.matter, names);
+            self.names.insert(changed.role, names);
         }
     }
 

@@ -31,7 +31,7 @@ pub(crate) enum TableRole {
 /// A table to check.
 #[derive(Clone, Debug)]
 pub(crate) struct Watched {
-    pub(crate) matter: TableRole,
+    pub(crate) role: TableRole,
     pub(crate) database: String,
     pub(crate) table: String,
     /// The expected checksum of its column names.
@@ -41,7 +41,7 @@ pub(crate) struct Watched {
 /// A table whose columns are not those that were expected.
 #[derive(Clone, Debug)]
 pub(crate) struct Changed {
-    pub(crate) matter: TableRole,
+    pub(crate) role: TableRole,
     /// Its current definition, or `None` if it was dropped.
     pub(crate) now: Option<ExistingTable>,
     /// The checksum of its column names, if Doris returned one.
@@ -60,7 +60,7 @@ pub(crate) struct Checked {
 
 impl Checked {
     pub(crate) fn failed(watched: &[Watched], error: &str) -> Self {
-        Self { unconfirmed: watched.iter().map(|it| (it.matter, unreadable(error))).collect(), ..Self::default() }
+        Self { unconfirmed: watched.iter().map(|it| (it.role, unreadable(error))).collect(), ..Self::default() }
     }
 }
 
@@ -95,13 +95,13 @@ pub(crate) async fn check_columns(
 
     let mut checked = Checked::default();
     // The marker tables are last. Begin with them, so that an outage is waited for.
-    for (Watched { matter, database, table, names: expected }, names) in watched.iter().zip(found).rev() {
+    for (Watched { role, database, table, names: expected }, names) in watched.iter().zip(found).rev() {
         if names == Some(*expected) {
             continue;
         }
 
         let describe = || client.describe_table(database, table);
-        let answer = if !optional.contains(matter) {
+        let answer = if !optional.contains(role) {
             Ok(tried(&format!("describing {database}.{table}"), describe).await.map_err(unanswered)?)
         } else if checked.unconfirmed.len() < MAX_FAILURES {
             within(TABLE_TIMEOUT, describe()).await
@@ -109,8 +109,8 @@ pub(crate) async fn check_columns(
             Err("the checks of other tables have failed".to_owned())
         };
         match answer {
-            Ok(now) => drop(checked.changed.insert(*matter, Changed { matter: *matter, now, names })),
-            Err(reason) => drop(checked.unconfirmed.insert(*matter, unreadable(&reason))),
+            Ok(now) => drop(checked.changed.insert(*role, Changed { role: *role, now, names })),
+            Err(reason) => drop(checked.unconfirmed.insert(*role, unreadable(&reason))),
         }
     }
     Ok(checked)

@@ -41,11 +41,11 @@ pub(crate) async fn columns(client: &DorisClient, watched: &[Watched]) -> Result
             watched.iter().map(|it| listed.contains(&(&it.database, it.table.clone())).then_some(it.names)).collect()
         }
     };
-    for (Watched { matter, database, table, names: expected }, names) in watched.iter().zip(found) {
+    for (Watched { role, database, table, names: expected }, names) in watched.iter().zip(found) {
         if names != Some(*expected) {
             match within(TABLE_TIMEOUT, client.describe_table(database, table)).await {
-                Ok(now) => drop(checked.changed.insert(*matter, Changed { matter: *matter, now, names })),
-                Err(reason) => drop(checked.unconfirmed.insert(*matter, unreadable(&reason))),
+                Ok(now) => drop(checked.changed.insert(*role, Changed { role: *role, now, names })),
+                Err(reason) => drop(checked.unconfirmed.insert(*role, unreadable(&reason))),
             }
         }
     }
@@ -61,7 +61,7 @@ pub(crate) async fn copies(client: &DorisClient, ledger: &Ledger, merged: &[Watc
             Ok(copies) => ledger.look(database, None).await.map(|()| copies).map_err(|e| e.to_string()),
             Err(e) => Err(chain(&e)),
         };
-        for Watched { matter, table, .. } in merged.iter().filter(|it| it.database == *database) {
+        for Watched { role, table, .. } in merged.iter().filter(|it| it.database == *database) {
             let why = match &copies {
                 Ok(copies) => copies
                     .iter()
@@ -70,7 +70,7 @@ pub(crate) async fn copies(client: &DorisClient, ledger: &Ledger, merged: &[Watc
                     .map(|copy| format!("another pipeline is copying its merged table into {database}.{copy}")),
                 Err(error) => Some(unreadable(error)),
             };
-            checked.unconfirmed.extend(why.map(|why| (*matter, why)));
+            checked.unconfirmed.extend(why.map(|why| (*role, why)));
         }
     }
 }

@@ -157,12 +157,12 @@ impl Tracking<'_> {
             let Some((progress, target)) = tracker.targets.get_mut(&name).zip(dispatcher.target_by_number(no)) else {
                 continue;
             };
-            let matter = TableRole::Target(target.lane());
-            match checked.changed.get(&matter).and_then(|changed| damage(target, changed.now.as_ref())) {
+            let role = TableRole::Target(target.lane());
+            match checked.changed.get(&role).and_then(|changed| damage(target, changed.now.as_ref())) {
                 Some(_) if altered.contains(&target.lane()) => {}
                 Some(text) => drop(tracker.checks.damaged.insert(no, (Instant::now(), text))),
                 None if has_notices && target.shared_lane.is_some() => {}
-                None => match (checked.unconfirmed.get(&matter), doubts.get(&target.lane())) {
+                None => match (checked.unconfirmed.get(&role), doubts.get(&target.lane())) {
                     (Some(why), _) => progress.unconfirmed = Some(why.clone()),
                     (None, Some(Doubt::WentBack)) => {}
                     (None, None) if !tracker.versions.slow.lacks_answer(target.lane(), None) => progress.confirm(began),
@@ -174,14 +174,14 @@ impl Tracking<'_> {
         // the column check of an epoch must still see a name whose case has changed.
         let mut changed = checked.changed;
         for target in dispatcher.targets() {
-            let matter = TableRole::Target(target.lane());
-            let Some(found) = changed.get(&matter) else { continue };
+            let role = TableRole::Target(target.lane());
+            let Some(found) = changed.get(&role) else { continue };
             let spelling = preparer.client.as_ref().zip(found.now.as_ref());
             if altered.contains(&target.lane())
                 || damage(target, found.now.as_ref()).is_some()
                 || spelling.is_some_and(|(client, now)| client.has_misspelled(&target.database, &target.table, now))
             {
-                changed.remove(&matter);
+                changed.remove(&role);
             }
         }
         changed.values().for_each(|changed| sink.expect(changed));

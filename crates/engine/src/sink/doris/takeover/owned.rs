@@ -55,7 +55,7 @@ impl Owned {
         let databases: BTreeSet<&String> = targets.iter().map(|target| &target.database).collect();
         let marked = databases.into_iter().filter_map(|database| self.databases.get_key_value(database));
         let of = |(database, mark): (&String, &Mark)| Watched {
-            matter: TableRole::Mark,
+            role: TableRole::Mark,
             database: database.clone(),
             table: self.table.clone(),
             names: NameSum::of(mark_columns(&mark.to_string())),
