@@ -25,7 +25,7 @@ pub struct Operation {
     /// The setting `threads`. `millstream run` fills in its default.
     pub(crate) threads: Option<usize>,
     /// With `run --verify`, the ID of the verification pass that ends the run.
-    pub(crate) last_sweep: Option<u64>,
+    pub(crate) final_verification: Option<u64>,
 }
 
 impl Default for Operation {
@@ -37,7 +37,7 @@ impl Default for Operation {
             listen: None,
             table_metrics: 1000,
             threads: None,
-            last_sweep: None,
+            final_verification: None,
         }
     }
 }
@@ -70,6 +70,6 @@ pub(super) fn read(r: &mut Reading<'_>, top: &mut Section) -> Operation {
         listen,
         table_metrics: table_metrics.unwrap_or(default.table_metrics),
         threads,
-        last_sweep: None,
+        final_verification: None,
     }
 }

@@ -277,7 +277,7 @@ impl Dispatcher {
     }
 
     /// Takes the milestones that are committed. `None` stands for a table that is no longer parked.
-    pub(crate) fn take_reached(&mut self) -> Vec<(TableIndex, Option<Milestone>)> {
+    pub(crate) fn take_committed_milestones(&mut self) -> Vec<(TableIndex, Option<Milestone>)> {
         let mut reached = Vec::new();
         for (&table, parked) in &self.parked {
             let (goal, milestone) = match (parked.role, &parked.next) {

@@ -611,7 +611,7 @@ impl Dispatcher {
     }
 
     /// The pending statement, if it drops, renames or replaces this table.
-    pub(crate) fn held_departure(&self, table: &QualifiedName) -> Option<Departed> {
+    pub(crate) fn pending_departure(&self, table: &QualifiedName) -> Option<Departed> {
         let held = self.cursor.statements.held.as_ref()?;
         let changed =
             held.tables.iter().find(|it| it.name == *table && matches!(it.follow, Follow::Replace | Follow::Drop))?;

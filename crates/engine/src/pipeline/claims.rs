@@ -222,7 +222,7 @@ impl StartClaims {
         let prepared = prepared.await;
         if prepared.as_ref().is_err_and(|e| e.kind() != RunErrorKind::Away) {
             // Startup has failed, so release the new claims, which would block other pipelines.
-            self.ledger.release(self.ledger.give_up(|slot| !self.unstored.contains(slot)), Vec::new()).await;
+            self.ledger.release(self.ledger.drop_unneeded(|slot| !self.unstored.contains(slot)), Vec::new()).await;
         }
         prepared.map(|(least_era, rest)| (least_era.max(self.least_era), rest))
     }

@@ -15,7 +15,7 @@ use crate::schema::catalog::Catalog;
 use crate::schema::hidden::has_column_name;
 use crate::schema::ident::QualifiedName;
 
-pub(super) async fn look(
+pub(super) async fn inspect(
     connection: &mut Connection,
     config: &Config,
     facts: &Facts,

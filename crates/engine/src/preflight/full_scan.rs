@@ -12,7 +12,7 @@ use crate::schema::storage::{self, Storage};
 use crate::snapshot::sql::quoted;
 
 /// Warns about tables that need a full table scan. Briefly tests the lock on those that are new to the pipeline.
-pub(crate) async fn look(
+pub(crate) async fn inspect(
     connection: &mut Connection,
     catalog: &Catalog,
     account: &Account,

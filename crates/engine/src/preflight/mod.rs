@@ -414,10 +414,10 @@ pub fn check(config: &Config) -> impl Future<Output = Result<Checked, Refused>> 
 
 /// Like [`check`], but also returns a copy of the state if one is available.
 pub(crate) async fn check_with_state(config: &Config) -> Result<(Checked, Option<Store<MemoryBackend>>), Refused> {
-    let (mut found, store) = state::look(config).await;
+    let (mut found, store) = state::inspect(config).await;
     found.is_check = true;
     found.warnings.extend(files::bulk_space(&config.state_dir, config.bulk_bytes()));
-    Ok((look(config, found).await?, store))
+    Ok((inspect(config, found).await?, store))
 }
 
 /// Runs the checks for a run that already holds the state.
@@ -427,10 +427,10 @@ pub(crate) fn before_run<'c>(
 ) -> impl Future<Output = Result<Checked, Refused>> + use<'c> {
     let mut found = Findings::of(config, store);
     found.trusts_known = found.known.as_ref().is_some_and(|known| known.len() > FEW_TARGETS);
-    look(config, found)
+    inspect(config, found)
 }
 
-async fn look(config: &Config, mut found: Findings) -> Result<Checked, Refused> {
+async fn inspect(config: &Config, mut found: Findings) -> Result<Checked, Refused> {
     found.warnings.extend_from_slice(config.warnings());
     let catalog = source(config, &mut found).await;
     let plans = catalog.as_ref().map(|catalog| targets(config, catalog, &mut found)).unwrap_or_default();
@@ -616,12 +616,12 @@ async fn examine(
     ));
     let Some(dialect) = choose_read_mode(connection, &facts, found).await else { return Ok(None) };
     reads::throttle(address, config, found).await;
-    cascades::look(connection, config, &facts, &catalog, &account, found).await;
+    cascades::inspect(connection, config, &facts, &catalog, &account, found).await;
     keys::prove(connection, &catalog, found).await?;
     if config.snapshot.mode != SnapshotMode::Never {
-        full_scan::look(connection, &catalog, &account, found).await?;
+        full_scan::inspect(connection, &catalog, &account, found).await?;
     }
-    tables::look(
+    tables::inspect(
         connection,
         &tables::Context { config, catalog: &catalog, facts: &facts, account: &account, dialect },
         found,

@@ -31,7 +31,7 @@ enum Holder {
 }
 
 /// Returns the findings from the stored state, and a copy of it if one is available.
-pub(super) async fn look(config: &Config) -> (Findings, Option<Store<MemoryBackend>>) {
+pub(super) async fn inspect(config: &Config) -> (Findings, Option<Store<MemoryBackend>>) {
     if let Some(remote) = config.remote_state().cloned() {
         let config = config.clone();
         let looked = standby::blocking(move || in_store(&config, &remote)).await.and_then(|looked| Ok(looked?));

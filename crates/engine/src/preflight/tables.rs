@@ -26,7 +26,7 @@ pub(super) struct Context<'a> {
     pub(super) dialect: ChunkReadMode,
 }
 
-pub(super) async fn look(
+pub(super) async fn inspect(
     connection: &mut Connection,
     context: &Context<'_>,
     found: &mut Findings,

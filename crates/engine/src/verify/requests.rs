@@ -112,7 +112,7 @@ impl Verifier {
 
     /// Starts to verify all tables at the end of a run, or resumes an identical pass from an earlier run. Returns
     /// whether the pass has finished.
-    pub(crate) fn last_sweep(&mut self, id: u64, dispatcher: &Dispatcher) -> bool {
+    pub(crate) fn final_verification(&mut self, id: u64, dispatcher: &Dispatcher) -> bool {
         let mut state = self.shared.lock();
         let Some(setup) = self.setup.as_ref().filter(|_| state.once.as_ref().is_none_or(|sweep| sweep.id != id)) else {
             return state.running().is_none();

@@ -13,7 +13,7 @@ impl Delivery {
     }
 
     /// The targets whose loads are committed, in a checkpoint that another target keeps from being marked.
-    pub(crate) fn lingering(&self) -> impl Iterator<Item = TargetNo> {
+    pub(crate) fn committed_but_unmarked(&self) -> impl Iterator<Item = TargetNo> {
         let loads = self.loads.iter().take_while(|_| self.is_idle() && self.has_unmarked());
         loads.filter(|(id, load)| load.committed && !self.is_late(id.target)).map(|(id, _)| id.target)
     }

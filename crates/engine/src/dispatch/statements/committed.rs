@@ -21,7 +21,7 @@ impl Dispatcher {
 
     /// Whether all tables of the pending statement are [ready](Self::is_ready). A table without running targets only
     /// queues removals, so it always is.
-    pub(crate) fn is_ready_for_held(&self) -> bool {
+    pub(crate) fn is_ready_for_statement(&self) -> bool {
         self.statement_changes()
             .iter()
             .all(|changed| self.table_index(&changed.name).is_none() || self.is_ready(&changed.name))
@@ -37,20 +37,20 @@ impl Dispatcher {
 
     /// Whether everything is committed except postponed loads. Their targets store their own positions, as do targets
     /// that are being altered.
-    pub(crate) fn awaits_only_late(&self) -> bool {
+    pub(crate) fn awaits_only_postponed_loads(&self) -> bool {
         if !self.delivery.has_late() || !self.delivery.is_idle() || self.is_inside() {
             return false;
         }
 
         let lanes = self.delivery.late_lanes();
         let is_late = |no: TargetNo| lanes.contains(&self.delivery.lane(no));
-        self.delivery.lingering().all(is_late)
+        self.delivery.committed_but_unmarked().all(is_late)
             && self.is_clean_but(|target| target.gate.holds_loads() || is_late(target.no))
     }
 
     /// Requests a checkpoint that no longer lists the committed loads, if a stuck commit keeps the last one unmarked.
     pub(crate) fn supersede_checkpoint(&mut self) {
-        for index in Vec::from_iter(self.delivery.lingering().filter_map(|no| self.find_target(no))) {
+        for index in Vec::from_iter(self.delivery.committed_but_unmarked().filter_map(|no| self.find_target(no))) {
             if let Some(target) = self.target_mut(index) {
                 target.dirty = true;
             }
@@ -59,7 +59,7 @@ impl Dispatcher {
 
     /// Whether the pending statement only alters or truncates live tables whose changes are all committed. It then needs
     /// no epoch: their targets store their own positions, and skip what a restart reads again.
-    pub(crate) fn holds_only_committed(&self) -> bool {
+    pub(crate) fn statement_needs_no_epoch(&self) -> bool {
         if !self.statement_awaits_commits() || self.statements.writes_lines || self.has_events() {
             return false;
         }
@@ -87,7 +87,7 @@ impl Dispatcher {
     }
 
     /// Whether the pending statement is among these transactions.
-    pub(crate) fn is_held_before(&self, offset: &SourceOffset) -> bool {
+    pub(crate) fn has_statement_before(&self, offset: &SourceOffset) -> bool {
         self.cursor.statements.held.as_ref().is_some_and(|held| offset.contains(held.txn()))
     }
 }

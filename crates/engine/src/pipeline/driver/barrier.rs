@@ -100,12 +100,12 @@ impl Driver<'_> {
         }
 
         let may_change =
-            !self.core.dispatcher.topology().is_altering_atomic() && self.core.dispatcher.is_ready_for_held();
+            !self.core.dispatcher.topology().is_altering_atomic() && self.core.dispatcher.is_ready_for_statement();
         let proof = self.all_committed().or_else(|| {
             AllCommitted::when(
                 self.pausing
-                    && (self.core.dispatcher.holds_only_committed()
-                        || self.core.dispatcher.awaits_only_late()
+                    && (self.core.dispatcher.statement_needs_no_epoch()
+                        || self.core.dispatcher.awaits_only_postponed_loads()
                             && (self.core.dispatcher.statement_awaits_commits()
                                 || are_late_tables_stuck(&self.core.dispatcher))),
             )

@@ -239,7 +239,7 @@ fn statement_blockers(run: &Lifecycle<'_>, ending: bool, cursor: CursorId) -> BT
 
     if tables.is_empty()
         || ending
-        || tables.iter().all(is_ready) && (cursor == CursorId::CatchUp || dispatcher.holds_only_committed())
+        || tables.iter().all(is_ready) && (cursor == CursorId::CatchUp || dispatcher.statement_needs_no_epoch())
     {
         return BTreeSet::new();
     }

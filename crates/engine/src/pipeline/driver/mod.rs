@@ -772,7 +772,7 @@ impl Driver<'_> {
         self.release_xa_chunks(now);
 
         self.consider_pause()?;
-        if self.core.dispatcher.holds_only_committed() {
+        if self.core.dispatcher.statement_needs_no_epoch() {
             self.change_tables().await?;
             if self.core.dispatcher.is_inside() {
                 return Ok(());
@@ -811,7 +811,7 @@ impl Driver<'_> {
         if !self.shutdown.has_begun() {
             if self.goal_reached(now)?
                 && self.cascades.are_cascades_followed(&self.core.dispatcher)
-                && self.is_last_sweep_over()
+                && self.is_final_verification_over()
             {
                 self.shutdown.goal_reached();
             } else if self.goal.is_passed(&self.core.dispatcher)

@@ -74,13 +74,13 @@ impl Driver<'_> {
     }
 
     /// Whether a run that has reached its end position has no `verify` pass left to wait for.
-    pub(super) fn is_last_sweep_over(&mut self) -> bool {
+    pub(super) fn is_final_verification_over(&mut self) -> bool {
         self.core
             .preparer
             .config
             .operation()
-            .last_sweep
-            .is_none_or(|id| self.core.verifier.last_sweep(id, &self.core.dispatcher))
+            .final_verification
+            .is_none_or(|id| self.core.verifier.final_verification(id, &self.core.dispatcher))
     }
 }
 

@@ -160,7 +160,7 @@ async fn attempt(
     if let Some(claims) = claims
         && result.as_ref().is_err_and(is_of_table)
     {
-        Box::pin(claims.look_everywhere()).await?;
+        Box::pin(claims.check_not_retired()).await?;
     }
     result
 }

@@ -49,7 +49,7 @@ pub(crate) async fn persist(
     store_tables(config, past, layout, offset, store, || delete_repairs(config))?;
     store.begin_new()?;
     if let Some(marks) = &layout.marks {
-        store.accept(era, is_early(config), &marks.left())?;
+        store.accept(era, is_early(config), &marks.stale_marks())?;
         *hold = Hold::Known;
     }
 

@@ -54,7 +54,7 @@ pub(crate) fn retry_logger(what: String) -> impl Fn(&str) + Send + Sync {
 }
 
 /// Retries a call until it succeeds or fails permanently.
-pub(crate) async fn tried<T, F: Future<Output = Result<T, SinkError>>>(
+pub(crate) async fn with_retries<T, F: Future<Output = Result<T, SinkError>>>(
     what: &str,
     mut call: impl FnMut() -> F,
 ) -> Result<T, SinkError> {

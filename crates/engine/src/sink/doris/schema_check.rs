@@ -13,7 +13,7 @@ use tokio::time::timeout;
 use crate::delivery::TargetNo;
 use crate::error::{RunError, chain};
 use crate::sink::doris::patience::TABLE_TIMEOUT;
-use crate::sink::doris::retry::tried;
+use crate::sink::doris::retry::with_retries;
 use crate::sink::doris::txn::unanswered;
 
 /// After this many failures, an epoch's other optional tables stay unconfirmed without being asked.
@@ -83,7 +83,7 @@ pub(crate) async fn check_columns(
     watched: &[Watched],
     optional: &BTreeSet<TableRole>,
 ) -> Result<Checked, RunError> {
-    tried("synchronizing with the master FE", || client.catch_up()).await.map_err(unanswered)?;
+    with_retries("synchronizing with the master FE", || client.catch_up()).await.map_err(unanswered)?;
 
     let tables: Vec<(&str, &str)> = watched.iter().map(|w| (w.database.as_str(), w.table.as_str())).collect();
     // The query for many tables needs a BE and may wait in a queue. DESC needs only the FE.
@@ -102,7 +102,7 @@ pub(crate) async fn check_columns(
 
         let describe = || client.describe_table(database, table);
         let answer = if !optional.contains(role) {
-            Ok(tried(&format!("describing {database}.{table}"), describe).await.map_err(unanswered)?)
+            Ok(with_retries(&format!("describing {database}.{table}"), describe).await.map_err(unanswered)?)
         } else if checked.unconfirmed.len() < MAX_FAILURES {
             within(TABLE_TIMEOUT, describe()).await
         } else {

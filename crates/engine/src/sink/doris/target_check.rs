@@ -58,7 +58,7 @@ pub(crate) async fn columns(client: &DorisClient, watched: &[Watched]) -> Result
 pub(crate) async fn copies(client: &DorisClient, ledger: &Ledger, merged: &[Watched], checked: &mut Checked) {
     for database in BTreeSet::from_iter(merged.iter().map(|it| &it.database)) {
         let copies = match client.tables(database, "ms_new_").await {
-            Ok(copies) => ledger.look(database, None).await.map(|()| copies).map_err(|e| e.to_string()),
+            Ok(copies) => ledger.read_owners(database, None).await.map(|()| copies).map_err(|e| e.to_string()),
             Err(e) => Err(chain(&e)),
         };
         for Watched { role, table, .. } in merged.iter().filter(|it| it.database == *database) {

@@ -133,9 +133,9 @@ impl World {
         let dispatcher = &self.dispatcher;
         let is_committed = dispatcher.statement_tables(CursorId::CatchUp).all(|table| dispatcher.is_committed(table))
             || self.has(Flaw::PastStatementDoesNotWait);
-        let is_passed = dispatcher.is_held_before(&self.settled)
+        let is_passed = dispatcher.has_statement_before(&self.settled)
             || dispatcher.statement_awaits_commits() && dispatcher.statement_changes().is_empty();
-        if is_committed && is_passed && dispatcher.is_ready_for_held() {
+        if is_committed && is_passed && dispatcher.is_ready_for_statement() {
             self.apply_held("past statement")
         } else {
             Ok(())
@@ -151,7 +151,8 @@ impl World {
         dispatcher.drain_encoders()?;
         dispatcher.supersede_checkpoint();
         let is_settled = dispatcher.delivery.is_at_rest() && dispatcher.is_clean_except_altering();
-        let is_committed = is_settled || dispatcher.holds_only_committed() || dispatcher.awaits_only_late();
-        if is_committed && dispatcher.is_ready_for_held() { self.apply_held("statement") } else { Ok(()) }
+        let is_committed =
+            is_settled || dispatcher.statement_needs_no_epoch() || dispatcher.awaits_only_postponed_loads();
+        if is_committed && dispatcher.is_ready_for_statement() { self.apply_held("statement") } else { Ok(()) }
     }
 }

@@ -160,7 +160,7 @@ impl World {
     }
 
     pub(super) fn store_progress(&mut self) -> Checked {
-        let mut reached = self.dispatcher.take_reached();
+        let mut reached = self.dispatcher.take_committed_milestones();
         if self.has(Flaw::XaPointAdvancesBeforeItsCommit) {
             let parked = self.dispatcher.parked.iter_mut();
             reached.extend(parked.filter_map(|(table, parked)| Some((*table, Some(parked.next.take()?)))));

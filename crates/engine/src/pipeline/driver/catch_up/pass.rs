@@ -148,9 +148,9 @@ impl Driver<'_> {
 /// that a restart does not take the main cursor back before it.
 pub(super) fn admit_statement(run: &mut Lifecycle<'_>) -> Option<AllCommitted> {
     let dispatcher = &*run.dispatcher;
-    let is_committed = dispatcher.is_ready_for_held()
+    let is_committed = dispatcher.is_ready_for_statement()
         && dispatcher.statement_tables(CursorId::CatchUp).all(|table| dispatcher.is_committed(table));
-    let is_passed = dispatcher.is_held_before(run.reporter.freshness.settled())
+    let is_passed = dispatcher.has_statement_before(run.reporter.freshness.settled())
         || dispatcher.statement_awaits_commits() && dispatcher.statement_changes().is_empty();
     if is_committed && is_passed {
         run.verifier.note_late_statement(dispatcher);

@@ -230,7 +230,7 @@ impl Lifecycle<'_> {
         keeper.is_tidy = true;
         let slot = |(_, source, sink, _)| ledger.claimant.slot(&self.preparer.config, &source, &sink);
         let needed: BTreeSet<_> = routes(topology).map(slot).collect();
-        let writes = ledger.give_up(|slot| needed.contains(slot));
+        let writes = ledger.drop_unneeded(|slot| needed.contains(slot));
         if let Sink::Doris(sink) = &*self.sink
             && !writes.is_empty()
         {

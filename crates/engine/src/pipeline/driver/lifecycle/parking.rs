@@ -36,7 +36,7 @@ impl Lifecycle<'_> {
                 cause.clone_into(&mut parking.cause);
             }
 
-            if let Some(departed) = self.dispatcher.held_departure(&name)
+            if let Some(departed) = self.dispatcher.pending_departure(&name)
                 && self.dispatcher.topology().departure(&name).is_none()
             {
                 departures.push(TableEvent::Departed(name.clone(), Box::new(departed)));
@@ -167,7 +167,7 @@ impl Lifecycle<'_> {
 
     /// Stores how far parked tables have committed.
     pub(crate) fn store_progress(&mut self) -> Result<(), RunError> {
-        let reached = self.dispatcher.take_reached();
+        let reached = self.dispatcher.take_committed_milestones();
 
         let mut records = Vec::new();
         for (table, milestone) in reached.iter().cloned() {

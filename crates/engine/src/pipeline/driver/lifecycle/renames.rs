@@ -30,7 +30,7 @@ pub(super) struct RenameCheck {
 
 async fn may_be_shared(ledger: &Ledger, table: &QualifiedName) -> bool {
     for attempt in 1..=ATTEMPTS {
-        match ledger.look(&table.database, Some(&table.table.to_lowercase())).await {
+        match ledger.read_owners(&table.database, Some(&table.table.to_lowercase())).await {
             Ok(()) => return ledger.is_shared(table),
             Err(_) if attempt < ATTEMPTS => sleep(PAUSE).await,
             Err(reason) => tracing::warn!(

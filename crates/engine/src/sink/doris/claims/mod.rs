@@ -422,7 +422,7 @@ impl Ledger {
 
     /// Drops every claim that is not `needed`, and returns the rows for [`release`](Self::release) to write. A claim
     /// acquired after this call has a higher version, so it wins even if those rows reach Doris later.
-    pub(crate) fn give_up(&self, needed: impl Fn(&Slot) -> bool) -> BTreeMap<String, Vec<Claim>> {
+    pub(crate) fn drop_unneeded(&self, needed: impl Fn(&Slot) -> bool) -> BTreeMap<String, Vec<Claim>> {
         let mut book = self.book();
         book.won.retain(|slot, _| needed(slot));
         let tables: BTreeSet<_> =
@@ -450,7 +450,7 @@ impl Ledger {
     }
 
     /// Releases claims once the pipeline's loads are visible. `unseen` lists committed loads not yet seen as visible.
-    /// After a failure, the next [`give_up`](Self::give_up) returns the claims again.
+    /// After a failure, the next [`drop_unneeded`](Self::drop_unneeded) returns the claims again.
     pub(crate) async fn release(&self, writes: BTreeMap<String, Vec<Claim>>, unseen: Vec<(String, Label)>) {
         for (database, claims) in writes {
             let release = async {
@@ -477,14 +477,14 @@ impl Ledger {
         if let Some((wanted, databases)) = unchecked {
             self.resume(wanted, databases).await?;
         }
-        self.look_everywhere().await
+        self.check_not_retired().await
     }
 
     /// Reads the claims of all databases without writing. Fails only if the pipeline was retired.
-    pub(crate) async fn look_everywhere(&self) -> Result<(), RunError> {
+    pub(crate) async fn check_not_retired(&self) -> Result<(), RunError> {
         let databases: BTreeSet<String> = self.book().won.keys().map(|(database, ..)| database.clone()).collect();
         for database in databases {
-            if let Err(reason) = self.look(&database, None).await {
+            if let Err(reason) = self.read_owners(&database, None).await {
                 self.is_active()?;
                 tracing::warn!(database, %reason, "cannot read the claims of other pipelines; retrying");
             }
@@ -492,7 +492,7 @@ impl Ledger {
         Ok(())
     }
 
-    pub(crate) async fn look(&self, database: &str, target: Option<&str>) -> Result<(), RunError> {
+    pub(crate) async fn read_owners(&self, database: &str, target: Option<&str>) -> Result<(), RunError> {
         let summary = match timeout(PATIENCE, self.client.claims(database).summary(target)).await {
             Ok(Err(e)) if e.is_auth() && self.book().unclaimed.contains(database) => return Ok(()),
             Ok(summary) => summary.map_err(unanswered)?,
@@ -527,7 +527,7 @@ impl Ledger {
     /// one-to-one target. The claims are read again, because that pipeline may just have been upgraded to a version
     /// that writes them. Fails if the claims cannot be read.
     pub(crate) async fn sharer(&self, slot: &Slot) -> Result<Option<String>, RunError> {
-        self.look(&slot.0, Some(&slot.1)).await?;
+        self.read_owners(&slot.0, Some(&slot.1)).await?;
         if !slot.2.is_empty() {
             return Ok(None);
         }

@@ -22,7 +22,7 @@ impl TableOwners {
     pub(super) fn of(view: &View<'_>, Wanted { sink, claim, .. }: &Wanted) -> Option<Self> {
         let is_merged = !claim.shard.is_empty();
         let conflict = if is_merged {
-            view.dissenter(claim).map(|other| {
+            view.owner_with_other_settings(claim).map(|other| {
                 format!(
                     "pipeline {:?} writes to {sink} with other settings ({}) than this pipeline ({}), so their rows are \
                      not comparable. Give all of its pipelines the same settings",

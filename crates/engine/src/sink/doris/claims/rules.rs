@@ -120,7 +120,7 @@ impl<'c> View<'c> {
     }
 
     /// Another owner of a merged table whose settings differ.
-    pub(crate) fn dissenter(&self, wanted: &Claim) -> Option<&'c Claim> {
+    pub(crate) fn owner_with_other_settings(&self, wanted: &Claim) -> Option<&'c Claim> {
         let all = &self.targets.get(&*wanted.target)?.fingerprints;
         all.iter().find(|((is_owned, print), _)| *is_owned && *print != wanted.fingerprint).map(|(_, claim)| *claim)
     }

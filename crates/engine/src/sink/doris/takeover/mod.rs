@@ -389,7 +389,7 @@ impl Marks {
     }
 
     /// Returns the ownership marks of earlier runs that could not be overwritten in the marker tables.
-    pub(crate) fn left(&self) -> Vec<Mark> {
+    pub(crate) fn stale_marks(&self) -> Vec<Mark> {
         self.seen.values().copied().flatten().filter(|mark| Some(*mark) != self.own).collect()
     }
 
