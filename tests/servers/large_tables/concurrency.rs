@@ -1,13 +1,14 @@
 //! Concurrent loads: how many run, the order of their commits, and tables whose loads are slow.
 
-use std::sync::Mutex;
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use millstream_tests::doris::{Fault, Knob, Op, Profile, Side, SimOptions, TxnState};
 use millstream_tests::engine::Engine;
 use millstream_tests::proxy::{Direction, Proxy};
 use millstream_tests::rig::Rig;
-use millstream_tests::server;
+use millstream_tests::{server, wait};
 
 use super::big_table::{BigTable as _, HOLD_MS, big_table_on, insert};
 
@@ -87,9 +88,10 @@ fn label_loads_upload_together_and_none_commits_before_the_first() {
         let mut engine = overlap_label_loads(&rig);
         if kills {
             engine.kill9().unwrap();
+            wait::until("the end of the held loads", || count(&rig, &rig.log, TxnState::Prepare) <= 1);
+            assert_eq!(rig.sim().row_count(&rig.log, "big"), 0);
             engine = rig.spawn();
             engine.logs("finishing the loads of the last run");
-            assert_eq!(rig.sim().row_count(&rig.log, "big"), 0);
         }
         rig.release();
         rig.wait_until_equal(&mut engine, "big");
@@ -116,8 +118,14 @@ fn a_start_aborts_the_held_loads_of_a_machine_that_has_vanished() {
     write_transaction(&rig);
     engine.wait_until("overlapping loads", || count(&rig, &rig.log, TxnState::Prepare) >= 3);
 
-    // The BE does not see the connections close.
+    // Once the proxy is stuck with a keepalive of a held load, the BE does not see that connection close.
     proxy.freeze();
+    let stuck = Arc::new(Mutex::new(BTreeSet::new()));
+    let seen = Arc::clone(&stuck);
+    proxy.inspect(move |connection, direction, _| {
+        seen.lock().unwrap().extend((direction == Direction::ToServer).then_some(connection));
+    });
+    engine.wait_until("two stuck connections", || stuck.lock().unwrap().len() >= 2);
     engine.kill9().unwrap();
     rig.sink = direct;
     let mut engine = rig.spawn();

@@ -52,6 +52,12 @@ pub(crate) const ARRIVAL_WAIT: Duration = Duration::from_secs(1);
 /// How long a process that takes over waits for the old process' one-phase loads to finish.
 const SENT_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// The labels of the loads that recovery has to finish.
+fn listed_labels(state: &StoredState) -> Vec<Label> {
+    let loads = state.record.iter().filter(|record| !record.committed).flat_map(|record| &record.loads);
+    loads.filter_map(|load| load.label.parse().ok()).collect()
+}
+
 /// How far this process has got in taking ownership of the pipeline.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Hold {
@@ -441,13 +447,19 @@ impl Marks {
     }
 
     /// Waits for one-phase loads that another process has sent before it could detect the takeover.
+    ///
+    /// The checkpoint's own loads need no wait. Recovery aborts them, and a frozen process would never finish them.
     async fn await_other_loads(&self, state: &StoredState, databases: &BTreeSet<String>) -> Result<(), RunError> {
         tokio::time::sleep(ARRIVAL_WAIT).await;
+
+        let listed = listed_labels(state);
         let deadline = Instant::now().checked_add(SENT_TIMEOUT);
         for database in databases {
-            while deadline.is_some_and(|deadline| Instant::now() < deadline)
-                && !self.labels_with_status(state, database, TxnStatus::Prepare).await?.is_empty()
-            {
+            while deadline.is_some_and(|deadline| Instant::now() < deadline) {
+                let open = self.labels_with_status(state, database, TxnStatus::Prepare).await?;
+                if open.iter().all(|label| listed.contains(label)) {
+                    break;
+                }
                 tokio::time::sleep(Duration::from_millis(50)).await;
             }
         }
@@ -463,10 +475,7 @@ impl Marks {
         known: &LastLoads,
         databases: &BTreeSet<String>,
     ) -> Result<(), RunError> {
-        let record = state.record.iter().filter(|record| !record.committed).flat_map(|record| &record.loads);
-        let record: Vec<Label> = record.filter_map(|load| load.label.parse().ok()).collect();
-
-        sweep(&self.client, labels, &record).await?;
+        sweep(&self.client, labels, &listed_labels(state)).await?;
         for database in databases {
             let mut committed = self.labels_with_status(state, database, TxnStatus::Committed).await?;
             committed.retain(|label| !known.covers(*label));
