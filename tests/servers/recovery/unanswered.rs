@@ -36,7 +36,7 @@ fn deliver_load(rig: &Rig) {
 
     rig.clear_faults();
     rig.sim().advance(Duration::from_millis(HOLD_MS));
-    rig.quarantined("a", 0);
+    rig.until("no quarantine", || rig.table_status("a")["quarantine"][0].is_null());
     rig.write(&["a"]);
     rig.assert_exact_after_wait(&["a"]);
 }

@@ -290,7 +290,7 @@ impl DorisClient {
 
         let text = match self.deadline(label, lifetime) {
             Some(deadline) => format!(
-                "it was sent without an answer, and may still commit. The table waits until it does, or until \
+                "it was sent without an answer, and may still become visible. The table waits until it does, or until \
                  {deadline}. No action is needed, and a restart or resync does not end the wait"
             ),
             None => "it is still being sent".to_owned(),
