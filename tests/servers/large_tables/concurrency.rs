@@ -1,6 +1,6 @@
 //! Concurrent loads: how many run, the order of their commits, and tables whose loads are slow.
 
-use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
@@ -116,17 +116,26 @@ fn a_start_aborts_the_held_loads_of_a_machine_that_has_vanished() {
     let mut engine = start(&rig);
     rig.sim().set(Knob::once(HELD).table(".big"));
     write_transaction(&rig);
-    engine.wait_until("overlapping loads", || count(&rig, &rig.log, TxnState::Prepare) >= 3);
+    engine.wait_until("overlapping loads", || count(&rig, &rig.log, TxnState::Prepare) >= 5);
 
     // Once the proxy is stuck with a keepalive of a held load, the BE does not see that connection close.
-    proxy.freeze();
-    let stuck = Arc::new(Mutex::new(BTreeSet::new()));
-    let seen = Arc::clone(&stuck);
-    proxy.inspect(move |connection, direction, _| {
-        seen.lock().unwrap().extend((direction == Direction::ToServer).then_some(connection));
+    let gate = Arc::new(Mutex::new(()));
+    let stuck = Arc::new(AtomicUsize::new(0));
+    let _closed = gate.lock().unwrap();
+    proxy.inspect({
+        let gate = Arc::clone(&gate);
+        let stuck = Arc::clone(&stuck);
+        move |_, direction, _| {
+            if direction == Direction::ToServer {
+                stuck.fetch_add(1, Ordering::Relaxed);
+                drop(gate.lock());
+            }
+        }
     });
-    engine.wait_until("two stuck connections", || stuck.lock().unwrap().len() >= 2);
+    engine.wait_until("three stuck connections", || stuck.load(Ordering::Relaxed) >= 3);
     engine.kill9().unwrap();
+    rig.sim().clear_knobs();
+
     rig.sink = direct;
     let mut engine = rig.spawn();
     rig.wait_for_rows(&mut engine, &rig.log, "big", 10);

@@ -92,7 +92,7 @@ fn a_load_that_never_arrives_delays_its_table_only_for_its_lifetime() {
 #[test]
 fn a_start_continues_without_a_history_whose_load_gets_no_answer() {
     let Some(mut rig) = on_mariadb() else { return };
-    rig.sink = "delivery = 'label'".to_owned();
+    rig.sink = "delivery = 'label'\nretry_quarantined = '1s'".to_owned();
     rig.go_live();
 
     let fired = rig.sim().knobs_fired();
