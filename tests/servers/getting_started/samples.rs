@@ -73,6 +73,8 @@ fn run_samples(pages: &[&str]) {
         let mut is_true = || {
             printed = output();
             let mut lines = Vec::from_iter(printed.lines().filter(|line| !line.is_empty()));
+            // `verify` reports its progress only on a slow machine.
+            lines.retain(|line| !line.contains(" differ   (target "));
             // This warning and its fix depend on the machine.
             if let Some(at) = lines.iter().position(|line| line.starts_with("warning  the disk of the state")) {
                 lines.drain(at..at + 2);
