@@ -44,6 +44,7 @@ const ENGINE_LAYERS: &[&str] = &[
     "key",
     "mutants",
     "counter",
+    "mutex",
     "slots",
     "text",
 ];

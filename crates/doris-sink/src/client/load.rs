@@ -453,7 +453,7 @@ impl DorisClient {
                 if !commits_under_label {
                     core::future::pending::<()>().await;
                 }
-                self.until_reply_is_lost(load).await;
+                self.until_reply_is_lost(load.database, load.label).await;
             };
             let exchanged = tokio::select! {
                 biased;

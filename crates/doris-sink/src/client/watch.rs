@@ -5,9 +5,9 @@ use core::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use super::DorisClient;
-use super::load::Load;
 use super::meter::Meter;
 use super::pacing::{HELD_BYTES, Pacing};
+use crate::label::Label;
 use crate::txn::TxnStatus;
 
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);
@@ -40,11 +40,11 @@ pub(super) async fn until_sent(meter: &Meter, pacing: &dyn Pacing) {
 
 impl DorisClient {
     /// Completes if a one-phase load has become visible, and its reply does not follow.
-    pub(super) async fn until_reply_is_lost(&self, load: &Load<'_>) {
+    pub(super) async fn until_reply_is_lost(&self, database: &str, label: Label) {
         let mut pause = FIRST_LOOKUP;
         loop {
             sleep(pause).await;
-            if matches!(self.label_status(load.database, load.label).await, Ok(TxnStatus::Visible)) {
+            if matches!(self.label_status(database, label).await, Ok(TxnStatus::Visible)) {
                 return sleep(REPLY_GRACE).await;
             }
             pause = pause.saturating_mul(2).min(LAST_LOOKUP);

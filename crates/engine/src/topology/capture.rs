@@ -6,7 +6,7 @@ use std::sync::Arc;
 use millstream_binlog::Position;
 
 use super::Topology;
-use super::change::RebuildCause;
+use super::cause::RebuildCause;
 use super::event::{Barrier, Context, Described, Description, NotCreated, TableAction};
 use super::resumption::Resumption;
 use super::shard::ShardRefill;

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use millstream_binlog::TableSchema;
 
+use super::cause::RebuildCause;
 use super::event::{Context, FailureScope, Outcome, TableAction, TargetPlan};
 use super::failure::visible_up_to;
 use super::feed::Feeding;
@@ -23,25 +24,6 @@ use crate::schema::ident::QualifiedName;
 
 /// The reason reported when the configuration forbids an automatic snapshot.
 pub(crate) const MUST_ASK: &str = "it needs a new snapshot, and schema.reread = \"ask\"";
-
-/// Why a target is rebuilt.
-#[derive(Clone, Copy)]
-pub(super) struct RebuildCause<'s> {
-    /// Whether the user has asked for the rebuild.
-    pub(super) requested: bool,
-    /// The statement or command that messages name.
-    pub(super) statement: &'s str,
-}
-
-impl<'s> RebuildCause<'s> {
-    pub(super) const fn requested(statement: &'s str) -> Self {
-        Self { requested: true, statement }
-    }
-
-    pub(super) const fn automatic(statement: &'s str) -> Self {
-        Self { requested: false, statement }
-    }
-}
 
 impl Destination {
     pub(super) fn alter(&mut self, steps: Vec<Step>, statement: &str) {

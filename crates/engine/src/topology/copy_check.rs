@@ -1,7 +1,7 @@
 //! Tracks tables whose upsert targets need verification because an online migration replaced the source table with a
 //! copy. They are compared with the source in the background, and rebuilt if they cannot be repaired.
 
-use super::change::RebuildCause;
+use super::cause::RebuildCause;
 use super::event::{CheckResult, Context};
 use super::feed::Feeding;
 use super::state::SourceTable;

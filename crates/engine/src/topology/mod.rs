@@ -35,6 +35,7 @@
 //! Snapshot progress stays in `Merge`, late loads in `Delivery`, and pacing in `Throttle`.
 
 mod capture;
+mod cause;
 mod change;
 mod check;
 mod copy_check;

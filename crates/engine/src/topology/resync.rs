@@ -16,7 +16,7 @@
 use millstream_binlog::Position;
 
 use super::Topology;
-use super::change::RebuildCause;
+use super::cause::RebuildCause;
 use super::event::{Barrier, Context, FailureScope, TargetFailure};
 use super::feed::Feeding;
 use super::state::{CaptureState, Destination, DestinationState, Review, SourceTable};

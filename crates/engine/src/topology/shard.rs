@@ -7,7 +7,7 @@
 //! | rebuilt, and its history kept under another name | refilled, and its old rows are moved to a dated table |
 
 use super::DestinationState;
-use super::change::RebuildCause;
+use super::cause::RebuildCause;
 use super::state::Destination;
 use super::{Context, FailureScope, MUST_ASK, TargetFailure, Topology};
 use crate::checkpoint::{Step, Sweep};

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use super::change::RebuildCause;
+use super::cause::RebuildCause;
 use super::event::{Context, NewTarget, Origin, Planned};
 use super::state::{CaptureState, Destination, SourceTable};
 use super::{Topology, impossible};

@@ -23,7 +23,7 @@ use crate::sink::doris::concurrency::Concurrency;
 use crate::sink::doris::finish::PATIENCE;
 use crate::sink::doris::load_log::LoadLog;
 use crate::sink::doris::retry::retry_logger;
-use crate::sink::doris::saved_load::Turn;
+use crate::sink::doris::turn::Turn;
 use crate::sink::{self, Failed, SavedLoad};
 
 /// The placeholder transaction ID for a load that Doris did not accept when it was resent from the load log. Its rows

@@ -30,6 +30,7 @@ pub(crate) mod tablets;
 pub(crate) mod takeover;
 pub(crate) mod target_check;
 mod throughput;
+pub(crate) mod turn;
 pub(crate) mod txn;
 pub(crate) mod unanswered;
 pub(crate) mod versions;

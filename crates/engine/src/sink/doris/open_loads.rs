@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use millstream_doris_sink::Label;
 use tokio::task::{AbortHandle, Id};
 
-use super::saved_load::Turn;
 use super::slots::Kind;
+use super::turn::Turn;
 use crate::counter::decrease;
 use crate::delivery::{LoadId, TargetNo};
 use crate::sink::batch::attached_target::{AttachedTarget, Upload};

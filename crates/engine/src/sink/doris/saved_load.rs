@@ -9,7 +9,6 @@ use std::time::Duration;
 use millstream_doris_sink::client::{DorisClient, Load, LoadStyle, LoadedRows, Pacing, Wait};
 use millstream_doris_sink::request::TwoPhase;
 use millstream_doris_sink::{Format, Label};
-use tokio::sync::watch;
 use tokio::task::AbortHandle;
 use tokio::time::timeout;
 
@@ -17,6 +16,7 @@ use super::flight::InFlightGuard;
 use super::load::load_with_retries;
 use super::load_log::LoadLog;
 use super::open_loads::{OpenLoad, Stage};
+use super::turn::Turn;
 use super::txn::visible;
 use super::{CommitStrategy, DorisSink};
 use crate::delivery::{Delivery, LoadId, TargetNo};
@@ -42,30 +42,6 @@ impl LoadTargets<'_> {
             let history = (self.target)(part.target).filter(|target| !target.mode.may_replay_loads())?;
             Some(LoadedRows::new(history.shard().map(str::to_owned), self.delivery.sequence_of(part)?))
         })
-    }
-}
-
-/// A signal that is given once. Its clones share it.
-#[derive(Clone, Default)]
-pub(crate) struct Turn(watch::Sender<bool>);
-
-impl Turn {
-    pub(crate) fn give(&self) {
-        self.0.send_replace(true);
-    }
-
-    pub(crate) async fn wait(&self) {
-        // It cannot fail, since `self` is a sender.
-        self.0.subscribe().wait_for(|is_given| *is_given).await.ok();
-    }
-
-    /// The wait for the signal, unless it was given.
-    pub(crate) fn pending(&self) -> Option<Wait<'static>> {
-        if *self.0.borrow() {
-            return None;
-        }
-        let turn = self.clone();
-        Some(Box::pin(async move { turn.wait().await }))
     }
 }
 
