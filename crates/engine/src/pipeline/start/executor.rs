@@ -109,7 +109,7 @@ impl Executor {
         ))
     }
 
-    /// Whether other targets would continue if these were quarantined for a load, and these would resume by themselves.
+    /// Whether other targets would continue if these were quarantined for a load, and these would resume automatically.
     pub(crate) fn can_continue_without(&self, targets: &[TargetNo]) -> bool {
         let failure =
             TargetFailure { why: StopReason::LoadRefused, text: String::new(), cause: FailureScope::Destination };

@@ -240,7 +240,7 @@ impl Resender<'_> {
                 let sent = upload.commit(&mut early, self.patience(load)?, may_give_up).await;
                 if sent.is_none() && !load.mode.may_replay_loads() {
                     let reason = format!(
-                        "{}: load {} got no answer. The table resumes by itself once its outcome is certain",
+                        "{}: load {} got no answer. The table resumes automatically once its outcome is certain",
                         target.sink_name(),
                         load.label
                     );
