@@ -1,5 +1,8 @@
 //! The reason for a rebuild or refill.
 
+/// The reason reported when the configuration forbids an automatic snapshot.
+pub(crate) const MUST_ASK: &str = "it needs a new snapshot, and schema.reread = \"ask\"";
+
 /// Why a target is rebuilt.
 #[derive(Clone, Copy)]
 pub(super) struct RebuildCause<'s> {

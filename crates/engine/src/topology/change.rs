@@ -22,9 +22,6 @@ use crate::reason::StopReason;
 use crate::schema::hidden::has_column_name;
 use crate::schema::ident::QualifiedName;
 
-/// The reason reported when the configuration forbids an automatic snapshot.
-pub(crate) const MUST_ASK: &str = "it needs a new snapshot, and schema.reread = \"ask\"";
-
 impl Destination {
     pub(super) fn alter(&mut self, steps: Vec<Step>, statement: &str) {
         if steps.iter().any(|step| matches!(step, Step::Create | Step::Reset | Step::Clear)) {

@@ -70,7 +70,7 @@ pub(crate) mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-pub(crate) use change::MUST_ASK;
+pub(crate) use cause::MUST_ASK;
 pub(crate) use event::{
     AllCommitted, Barrier, CheckResult, Context, Described, Description, FailureScope, NewTarget, NextNumbers,
     NotCreated, Origin, Outcome, Planned, TableAction, TableEvent, TargetFailure, TargetPlan,

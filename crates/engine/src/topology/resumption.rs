@@ -1,7 +1,7 @@
 //! Decides what happens to the Doris tables of a former source table when a table with the same name is captured again.
 
 use super::Topology;
-use super::change::MUST_ASK;
+use super::cause::MUST_ASK;
 use super::event::Description;
 use crate::checkpoint::{DetachedTable, Quarantine, Request, Unfinished};
 use crate::delivery::TableMode;
