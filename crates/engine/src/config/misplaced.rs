@@ -3,6 +3,34 @@
 /// In TOML, a key that is added at the end of the file belongs to the last section.
 const TOP_LEVEL: [&str; 5] = ["memory", "threads", "shutdown_timeout", "connect_timeout", "log_values"];
 
+/// The sections, each with its commonly used keys.
+const SECTIONS: [(&str, &[&str]); 6] = [
+    ("source", &["tables", "server_id", "on_purged"]),
+    ("snapshot", &["workers", "chunk_rows", "rows_per_second", "max_threads_running", "throttle_query"]),
+    ("schema", &["changes", "drops", "reread", "truncate_markers"]),
+    ("sink", &["fe", "flush", "delivery", "hash_key", "keyless", "on_bad_value", "on_existing", "time_zone"]),
+    ("state", &["dir"]),
+    ("http", &["listen", "table_metrics"]),
+];
+
+/// Where the unknown `key` in `section` belongs, if it is a key of another section, or starts with a section's name.
+pub(super) fn home(section: &str, key: &str, value: &toml::Value) -> Option<String> {
+    if let Some((home, _)) = SECTIONS.iter().find(|(home, keys)| *home != section && keys.contains(&key)) {
+        return Some(format!("it belongs in the section [{home}]"));
+    }
+
+    if section.is_empty() || SECTIONS.iter().all(|(name, _)| *name != key) {
+        return None;
+    }
+    let mut path = Vec::new();
+    let mut value = value;
+    while let Some((inner, next)) = value.as_table().and_then(|table| table.iter().next()) {
+        path.push(inner.as_str());
+        value = next;
+    }
+    (!path.is_empty()).then(|| format!("write {} in the section [{key}], without \"{key}.\" before it", path.join(".")))
+}
+
 /// What to do instead of setting the unknown `key` in `section`. The top level is the section with the empty name.
 pub(super) fn advice(section: &str, key: &str) -> Option<&'static str> {
     let top_level = "it is a top-level key: move it above the first [section]";

@@ -96,11 +96,23 @@ impl Pattern {
 
     /// A "did you mean" suffix for an error, with the most similar name in `tables`. Empty if none is similar.
     pub(crate) fn suggestion<'t>(&self, tables: impl Iterator<Item = (&'t str, &'t str)>) -> String {
+        let tables = Vec::from_iter(tables);
+        if let Some(hint) = self.other_case(tables.iter().copied()).filter(|_| !self.is_exact()) {
+            return hint;
+        }
+
         let typed = self.to_string().to_lowercase();
-        let names = tables.map(|(database, table)| format!("{database}.{table}"));
+        let names = tables.into_iter().map(|(database, table)| format!("{database}.{table}"));
         let distances = names.map(|name| (strsim::osa_distance(&typed, &name.to_lowercase()), name));
         let nearest = distances.filter(|(distance, _)| *distance <= 2).min();
         nearest.map(|(_, name)| format!(" (did you mean {name}?)")).unwrap_or_default()
+    }
+
+    /// A suffix for an error if the pattern, which matches none of `tables`, would match one in another letter case.
+    pub(crate) fn other_case<'t>(&self, mut tables: impl Iterator<Item = (&'t str, &'t str)>) -> Option<String> {
+        let (database, table) =
+            tables.find(|(database, table)| self.matches(database, table, NameCase::Insensitive))?;
+        Some(format!(" ({database}.{table} exists, but names are case-sensitive on this server)"))
     }
 
     /// A hint to append to a message if the pattern appears to use another tool's syntax.

@@ -189,6 +189,7 @@ impl Section {
 
     /// Reads a size such as `"64MiB"` as bytes, and checks its bounds.
     pub(crate) fn size(&mut self, r: &mut Reading<'_>, key: &'static str, min: u64, max: u64) -> Option<u64> {
+        let hint = self.typed(key).and_then(|text| units::whole_size(&text)).unwrap_or_default();
         let value = match self.take(key)? {
             Value::Integer(n) => u64::try_from(n).ok(),
             other => units::size(&string_of(r, &self.key(key), other, Context::Plain)?),
@@ -201,7 +202,7 @@ impl Section {
                 let max = units::show_size(max);
                 r.problems.push(self.key(key), format!("{n} is not allowed: use a size from {min} to {max}"));
             }
-            None => r.problems.push(self.key(key), format!("must be {}", units::SIZE_FORM)),
+            None => r.problems.push(self.key(key), format!("must be {}{hint}", units::SIZE_FORM)),
         }
         None
     }
@@ -214,6 +215,7 @@ impl Section {
         min: Duration,
         max: Duration,
     ) -> Option<Duration> {
+        let hint = self.typed(key).and_then(|text| units::whole_duration(&text)).unwrap_or_default();
         let value = self.take(key)?;
         let name = self.key(key);
         let value = match value {
@@ -223,7 +225,7 @@ impl Section {
         match value {
             Some(d) if d >= min && d <= max => return Some(d),
             Some(d) => r.problems.push(name, format!("{d:?} is not allowed: use a duration from {min:?} to {max:?}")),
-            None => r.problems.push(name, format!("must be {}", units::DURATION_FORM)),
+            None => r.problems.push(name, format!("must be {}{hint}", units::DURATION_FORM)),
         }
         None
     }
@@ -300,6 +302,10 @@ impl Section {
                 continue;
             }
             if self.note_foreign(r, key, value) {
+                continue;
+            }
+            if let Some(advice) = misplaced::home(&self.path, key, value) {
+                r.problems.push_unknown(self.key(key), &advice);
                 continue;
             }
             let hint = match suggest(key, self.known.iter().copied()) {

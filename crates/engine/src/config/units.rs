@@ -40,6 +40,25 @@ pub(crate) fn show_size(bytes: u64) -> String {
     format!("{bytes}B")
 }
 
+/// A message suffix that rewrites a size with a fraction, such as `1.5GiB`.
+pub(super) fn whole_size(text: &str) -> Option<String> {
+    Some(format!(". Use a whole number: \"{}\"", show_size(with_fraction(text, &SIZES)?)))
+}
+
+/// A message suffix that rewrites a duration with a fraction, such as `0.5s`.
+pub(super) fn whole_duration(text: &str) -> Option<String> {
+    let millis = with_fraction(text, &DURATIONS)?;
+    let (unit, factor) = DURATIONS.iter().rev().find(|(_, factor)| millis.is_multiple_of(*factor))?;
+    Some(format!(". Use a whole number: \"{}{unit}\"", millis.checked_div(*factor)?))
+}
+
+/// The value of a number with a decimal point, rounded down.
+fn with_fraction(text: &str, units: &[(&str, u64)]) -> Option<u64> {
+    let (whole, rest) = text.split_once('.')?;
+    let decimals = u32::try_from(rest.bytes().take_while(u8::is_ascii_digit).count()).ok()?;
+    scaled(&format!("{whole}{rest}"), units)?.checked_div(10_u64.checked_pow(decimals)?).filter(|value| *value > 0)
+}
+
 fn scaled(text: &str, units: &[(&str, u64)]) -> Option<u64> {
     let text = text.trim();
     let digits = text.bytes().take_while(u8::is_ascii_digit).count();

@@ -42,6 +42,7 @@ pub(super) fn split(text: &str, comments: bool) -> Result<Vec<(usize, Token)>, M
             '|' if rest.starts_with("||") => {
                 return Err(Mistake::new(at, "|| is not supported: use OR, or concat(a, b)"));
             }
+            '=' if rest.starts_with("==") => return Err(Mistake::new(at, "== is not supported: use =")),
             '&' if rest.starts_with("&&") => return Err(Mistake::new(at, "&& is not supported: use AND")),
             '-' if rest.starts_with("->") && !rest.starts_with("->>") => {
                 return Err(Mistake::new(at, "-> is not supported: use ->>"));

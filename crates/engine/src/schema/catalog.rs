@@ -512,6 +512,7 @@ fn select<'a>(
         listed.iter().filter(|l| l.base && patterns.captures(&l.database, &l.table, case)).collect();
     let mut problems = Vec::new();
     let mut warnings = Vec::new();
+    let case_hint = |pattern: &Pattern| pattern.other_case(listed.iter().map(|l| (&*l.database, &*l.table)));
     for pattern in patterns.include() {
         let mut matching = listed.iter().filter(|l| pattern.matches(&l.database, &l.table, case)).peekable();
         match (matching.peek(), pattern.is_exact()) {
@@ -532,7 +533,10 @@ fn select<'a>(
                     ),
                 });
             }
-            (None, false) => warnings.push(format!("source.tables: no table matches \"{pattern}\"{}", doubt(pattern))),
+            (None, false) => {
+                let hint = case_hint(pattern).unwrap_or_else(|| doubt(pattern));
+                warnings.push(format!("source.tables: no table matches \"{pattern}\"{hint}"));
+            }
             (Some(_), exact) => {
                 let views: Vec<&Listed> = matching.filter(|l| !l.base).collect();
                 match views.first() {
@@ -568,10 +572,12 @@ fn select<'a>(
         }
     }
     if chosen.is_empty() && problems.is_empty() {
-        let doubts: BTreeSet<String> = patterns.include().iter().map(doubt).collect();
+        let mut doubts: BTreeSet<String> = patterns.include().iter().map(doubt).collect();
         let all = Vec::from_iter(patterns.include().iter().map(|pattern| format!("\"{pattern}\""))).join(", ");
         let is_unmatched = |it: &&Pattern| !listed.iter().any(|l| it.matches(&l.database, &l.table, case));
-        let unmatched = patterns.include().iter().filter(is_unmatched).filter(|it| it.doubt().is_none());
+        let unmatched = patterns.include().iter().filter(is_unmatched);
+        doubts.extend(unmatched.clone().filter_map(case_hint));
+        let unmatched = unmatched.filter(|it| it.doubt().is_none() && case_hint(it).is_none());
         let grants = BTreeSet::from_iter(unmatched.map(|it| account.grant("SELECT", Object::Database(it.database()))));
         problems.push(format!(
             "source.tables: no table to capture: no pattern ({all}) matches a table that this user may see, or \
