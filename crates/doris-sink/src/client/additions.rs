@@ -40,15 +40,11 @@ impl DorisClient {
     }
 
     /// Logs that another table gets the rows of `table`. This does not depend on whether there is a row policy, since
-    /// an ordinary account cannot find that out.
+    /// an ordinary account cannot find that out. Most tables have none, so it is not a warning.
     pub fn report_copy((database, table): (&str, &str), copy: &str, is_permanent: bool) {
         const TEXT: &str = "any row policy of this table does not cover its copy; users with SELECT_PRIV on the whole \
                             database can read all rows there";
         let table = format!("{database}.{table}");
-        if is_permanent {
-            tracing::warn!(table, copy, "{TEXT}");
-        } else {
-            tracing::info!(table, copy, "{TEXT}");
-        }
+        tracing::info!(table, copy, is_permanent, "{TEXT}");
     }
 }

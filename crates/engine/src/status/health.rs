@@ -228,7 +228,12 @@ fn quarantines(table: &Table) -> impl Iterator<Item = Finding> {
         let target = why.target.as_deref().unwrap_or(&table.table);
         let fix = if table.state == "requested" { "Wait: a resync is already requested." } else { &why.way_out };
         let age = table.lag_seconds.map(|age| format!(". Its data is {} old", span(age))).unwrap_or_default();
-        finding(Kind::QUARANTINED, format!("quarantined {target} (from {name}): {}{age}", why.reason), fix)
+        let text = match why.reason.strip_prefix(&format!("{name} ")) {
+            _ if target != name => format!("{target} (from {name}): {}", why.reason),
+            Some(rest) => format!("{name}: it {rest}"),
+            None => format!("{name}: {}", why.reason),
+        };
+        finding(Kind::QUARANTINED, format!("quarantined {text}{age}"), fix)
     })
 }
 
