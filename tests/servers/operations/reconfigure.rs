@@ -214,7 +214,7 @@ fn tables_are_added_and_removed_without_restarting_the_stream() {
     let all = ["t", "plain", "likened", "selected", "moved", "nokey", "while_down"];
     rig.assert_exact(&endpoint, "any4", &all);
 
-    // A table removed from the configuration is dropped from the state, and counts as new if it is added again.
+    // A table removed from the configuration is dropped from the state, and `on_existing` applies if it is added again.
     rig.tables.push("!any4.plain".to_owned());
     server.sql("INSERT INTO any4.plain VALUES (3, 3, 'y')");
     rig.run_well();

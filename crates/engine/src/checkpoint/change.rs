@@ -11,6 +11,7 @@ use super::metadata::MetadataKey;
 use crate::checkpoint::Leftover;
 use crate::checkpoint::Overlap;
 use crate::checkpoint::notes::TableNotes;
+use crate::checkpoint::released::ReleasedTargets;
 use crate::checkpoint::renewal::{DetachedTable, Request};
 use crate::checkpoint::{
     Backend, NotFollowed, ResyncRequest, Store, StoreError, StoredState, StoredTable, StoredTarget, decode, encode,
@@ -263,6 +264,7 @@ pub(crate) struct PendingChanges {
     pub(crate) notes: BTreeMap<QualifiedName, TableNotes>,
     pub(crate) migrations: Migrations,
     pub(crate) lineage: Lineage,
+    pub(crate) released: ReleasedTargets,
     /// Whether a resync of all tables is pending that may skip a part of the binlog.
     pub(crate) may_skip_binlog: bool,
     pub(crate) rebuilds: BTreeMap<TargetNo, Rebuild>,
@@ -480,6 +482,8 @@ impl<B: Backend + ?Sized> Store<B> {
                 found.notes.insert(QualifiedName::new(database, table), decode(&key, &text)?);
             }
         }
+        found.released =
+            self.metadata(MetadataKey::Released)?.unwrap_or_else(|| ReleasedTargets::from_notes(&found.notes));
         Ok(found)
     }
 

@@ -48,6 +48,8 @@ pub(crate) enum MetadataKey {
     Lineage,
     /// The columns that were loaded in clear text before they were masked or excluded.
     Exposures,
+    /// The [`ReleasedTargets`](super::released::ReleasedTargets).
+    Released,
     /// A pending request to resume quarantined targets ([`ResumeRequest`](super::resume::ResumeRequest)).
     Resume,
     /// The [`Floor`](super::parking::Floor) of the last checkpoint, or null.
@@ -115,6 +117,7 @@ impl MetadataKey {
             | Self::AwaitedXa
             | Self::ChoseLabels
             | Self::Lineage
+            | Self::Released
             | Self::Exposures => false,
         }
     }
@@ -132,6 +135,7 @@ impl MetadataKey {
             Self::UnansweredLoads => "remark/unanswered_loads",
             Self::ChoseLabels => "remark/chose_labels",
             Self::Lineage => "remark/lineage",
+            Self::Released => "remark/released",
             Self::Exposures => "remark/exposures",
             Self::Accepted => "remark/accepted",
             Self::AcceptedGaps => "remark/accepted_gaps",

@@ -19,6 +19,7 @@ pub(crate) mod moving;
 mod notes;
 pub(crate) mod parking;
 mod record;
+pub(crate) mod released;
 mod relocate;
 #[doc(hidden)]
 pub mod remote;

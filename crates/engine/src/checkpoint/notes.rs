@@ -46,6 +46,9 @@ pub(crate) struct TableNotes {
     pub(crate) kept_columns: Vec<String>,
     /// Columns that were dropped in the source but are kept in append targets.
     pub(crate) kept_in_history: Vec<String>,
+    /// The kept columns that the configuration computed, and that were never source columns.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) kept_computed: Vec<String>,
     /// Whether upsert targets keep rows that are missing from the source but not marked as deleted: rows from dropped
     /// partitions, or rows that predate the pipeline.
     pub(crate) keeps_rows: bool,
@@ -311,6 +314,11 @@ impl TableNotes {
     /// Whether a target that has no rows yet is to be filled in a new table (`sink.on_existing = "replace"`).
     pub(crate) fn must_replace(&self, target: &StoredTarget) -> bool {
         self.replaces.contains(&target.sink_name()) && target.state.done.is_empty()
+    }
+
+    /// Whether the rows that `sink` had before it became a target are still to be replaced.
+    pub(crate) fn is_taken_over(&self, sink: &QualifiedName) -> bool {
+        self.replaces.contains(sink) || self.taken_over.contains(sink)
     }
 
     /// Schedules the existing Doris table `sink` for replacement by a table with `columns`. The list includes all

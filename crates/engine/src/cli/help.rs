@@ -1,4 +1,4 @@
-//! Lists the commands in groups, which clap cannot do.
+//! Lists the commands in groups, which clap cannot do, and explains those that do not exist.
 
 use crate::text::width;
 
@@ -23,4 +23,20 @@ pub(super) fn template(program: &clap::Command) -> String {
         }
     }
     text + "\nOptions:\n{options}{after-help}"
+}
+
+/// The error for a command that users expect of a service, but that millstream does not have.
+pub(super) fn instead_of(command: &str) -> Option<String> {
+    let advice = match command {
+        "start" => "`millstream run` starts the pipeline, and runs until it is stopped",
+        "stop" => {
+            "Press Ctrl-C or send SIGTERM to the process, for example with `systemctl stop`. It then commits its loads \
+             and exits. `millstream pause` stops only the reading"
+        }
+        "restart" | "reload" => {
+            "Run `millstream check`, stop the process with Ctrl-C or SIGTERM, and use `millstream run`"
+        }
+        _ => return None,
+    };
+    Some(format!("there is no command '{command}'. {advice}\n"))
 }

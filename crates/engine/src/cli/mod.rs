@@ -166,6 +166,8 @@ enum Commands {
     Wait(wait::WaitArgs),
     /// Declare transactions harmless that the source lacks or has purged, so that the pipeline continues without them
     Accept(recovery::AcceptArgs),
+    /// Stop reporting targets as stale that the configuration has released on purpose
+    Dismiss(recovery::DismissArgs),
     /// Release the Doris tables of a pipeline that no longer exists, so that another pipeline can write to them
     Retire(retire::RetireArgs),
     /// Compare upsert targets with the source, and histories with what was sent, while replication continues
@@ -189,7 +191,11 @@ impl Program {
     /// the usage and exits with code 2.
     #[must_use]
     pub fn from_env() -> Self {
-        Self::parse_from(file::after_command(std::env::args_os().collect()))
+        let args = file::after_command(std::env::args_os().collect());
+        if let Some(message) = args.get(1).and_then(|command| help::instead_of(command.to_str()?)) {
+            clap::Error::raw(clap::error::ErrorKind::InvalidSubcommand, message).exit();
+        }
+        Self::parse_from(args)
     }
 
     /// Runs the command until it finishes.
@@ -229,6 +235,7 @@ impl Program {
 
             Commands::Accept(args) => return print_reply(recovery::accept(&locate(&args.config)?, &args.gtids)),
 
+            Commands::Dismiss(args) => return print_reply(recovery::dismiss(&locate(&args.config)?, &args.targets)),
             Commands::Retry(args) => return print_reply(recovery::retry(&locate(&args.config)?, &args)),
             Commands::Wait(args) => return wait::wait(&locate(&args.config)?, &args),
             Commands::Retire(args) => return retire::retire(&args),

@@ -1,4 +1,4 @@
-//! Implements `millstream accept` and `millstream retry`.
+//! Implements `millstream accept`, `millstream dismiss` and `millstream retry`.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -54,6 +54,22 @@ fn done(reply: Reply) -> Result<String, String> {
 pub(super) fn accept(pipeline: &Locator, gtids: &str) -> Result<String, String> {
     let holder = hold(pipeline, &Command::Accept { gtids: gtids.to_owned() })?;
     when_stopped(pipeline, holder, |store| recovery::accept(store, gtids), done)
+}
+
+/// `millstream dismiss`.
+#[derive(Debug, Args)]
+pub(super) struct DismissArgs {
+    /// Configuration file (TOML)
+    #[arg(short, long, value_name = "FILE", default_value_os_t = default_file())]
+    pub(super) config: PathBuf,
+    /// Stale targets or their source tables, as names or patterns
+    #[arg(required = true, value_name = "DB.TABLE")]
+    pub(super) targets: Vec<String>,
+}
+
+pub(super) fn dismiss(pipeline: &Locator, targets: &[String]) -> Result<String, String> {
+    let holder = hold(pipeline, &Command::Dismiss { targets: targets.to_vec() })?;
+    when_stopped(pipeline, holder, |store| crate::control::store_dismissal(store, targets), done)
 }
 
 /// `millstream retry`.

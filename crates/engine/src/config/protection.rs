@@ -116,6 +116,18 @@ impl<'c> Protection<'c> {
         replaced.chain(self.excluded()).collect()
     }
 
+    /// Like [`Self::hidden`], for the target `sink` alone.
+    pub(crate) fn hidden_in(&self, sink: (&str, &str)) -> Vec<String> {
+        let entries = self.of_target(sink).into_iter().flat_map(|section| &section.columns);
+        entries.map(|(name, _)| name.clone()).chain(self.excluded()).collect()
+    }
+
+    /// Whether an entry of `columns` reads the source column `name`.
+    pub(crate) fn is_read(&self, name: &str) -> bool {
+        let mut entries = self.sections().into_iter().flat_map(|section| &section.columns);
+        entries.any(|(_, rule)| rule.expr.columns().iter().any(|read| read.to_lowercase() == name.to_lowercase()))
+    }
+
     pub(crate) fn partition_columns(&self) -> Vec<String> {
         let own =
             self.config.all_partitions().filter(|(pattern, _)| pattern.matches(self.table.0, self.table.1, self.case));

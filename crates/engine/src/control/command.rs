@@ -21,6 +21,10 @@ pub(crate) enum Command {
     Accept {
         gtids: String,
     },
+    /// `millstream dismiss`.
+    Dismiss {
+        targets: Vec<String>,
+    },
     /// `resync --quarantined`.
     Recover(Resync),
     /// `resync --sweep`.

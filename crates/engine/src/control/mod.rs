@@ -6,6 +6,7 @@
 
 mod client;
 pub(crate) mod command;
+pub(crate) mod dismiss;
 mod observer;
 mod offline;
 pub mod protocol;
@@ -29,7 +30,9 @@ use tokio::task::{AbortHandle, JoinHandle, JoinSet};
 pub use client::ask;
 pub(crate) use client::exchange;
 pub(crate) use observer::{Observer, ProbeRequests};
-pub(crate) use offline::{full_status, left_out, store_request, store_retry, stored_tables, uncaptured};
+pub(crate) use offline::{
+    full_status, left_out, store_dismissal, store_request, store_retry, stored_tables, uncaptured,
+};
 pub use offline::{request_when_stopped, stored_status};
 
 use crate::status::Board;
@@ -59,6 +62,7 @@ pub(crate) enum Asked {
     Retry(retry::Retry, oneshot::Sender<Result<String, String>>),
     Wait(wait::Wait, oneshot::Sender<wait::WaitReply>),
     Accept(String, oneshot::Sender<Result<String, String>>),
+    Dismiss(Vec<String>, oneshot::Sender<Result<String, String>>),
     Verify(serde_json::Value, oneshot::Sender<serde_json::Value>),
     State(oneshot::Sender<Result<Vec<(String, String)>, String>>),
 }
@@ -226,6 +230,10 @@ async fn carry_out(command: Command, observer: &Observer) -> Answer {
             ask_loop(observer, |reply| Asked::Wait(wait, reply)).await.map_or_else(Answer::Error, Answer::Wait)
         }
         Command::Accept { gtids } => ask_loop(observer, |reply| Asked::Accept(gtids, reply))
+            .await
+            .flatten()
+            .map_or_else(Answer::Error, Answer::Done),
+        Command::Dismiss { targets } => ask_loop(observer, |reply| Asked::Dismiss(targets, reply))
             .await
             .flatten()
             .map_or_else(Answer::Error, Answer::Done),

@@ -116,6 +116,13 @@ pub(crate) fn store_retry(store: &mut DynStore<'_>, retry: &super::retry::Retry)
     retry.store(store, &topology, NameCase::Sensitive, "at the next start (the pipeline is not running)")
 }
 
+pub(crate) fn store_dismissal(store: &mut DynStore<'_>, targets: &[String]) -> Result<String, String> {
+    let state = store.read().map_err(|e| e.to_string())?;
+    let pending = store.pending_changes().map_err(|e| e.to_string())?;
+    let topology = state.map(|state| stored_topology(&state, &pending)).unwrap_or_default();
+    super::dismiss::dismiss(store, &topology, targets)
+}
+
 /// Builds the table list of the status overview from the stored state.
 pub(crate) fn stored_tables(store: &DynStore<'_>, state: &StoredState) -> Result<Tables, StoreError> {
     let (status, topology) = status_and_topology(store, state)?;
@@ -124,6 +131,7 @@ pub(crate) fn stored_tables(store: &DynStore<'_>, state: &StoredState) -> Result
     tables.note_shards(&topology);
     tables.gaps = Gap::with_histories(&topology, store.metadata(MetadataKey::AcceptedGaps)?.unwrap_or_default());
     tables.note_clear_text(&store.metadata::<Vec<_>>(MetadataKey::Exposures)?.unwrap_or_default(), &topology);
+    tables.warnings = crate::status::released::warnings(store, &topology)?;
     topology.quarantined().into_iter().for_each(|target| tables.quarantine(target));
     Ok(tables)
 }

@@ -12,10 +12,12 @@ use millstream_doris_sink::table::Partitions;
 use millstream_wire::{ConnectOptions, Connection};
 
 use crate::checkpoint::Request;
+use crate::checkpoint::released::ReleasedTargets;
 use crate::offset::SourceKind;
 use crate::pipeline::clock::unix_seconds;
 use crate::planner::prefers_upsert;
 use crate::planner::protection;
+use crate::planner::released;
 use crate::planner::siblings::Siblings;
 use crate::schema::lineage::Ancestry;
 use crate::schema::lock_wait;
@@ -44,6 +46,7 @@ use crate::sink::doris::observed::Observed;
 use crate::snapshot::ReadError;
 use crate::snapshot::dialect::ChunkReadMode;
 use crate::snapshot::reader;
+use crate::text::advice::argument;
 use crate::topology::Description;
 
 /// Why a table could not be prepared for capture. It has no conversion to [`RunError`], because it affects one table.
@@ -99,9 +102,26 @@ pub(crate) struct TablePreparer {
     pub(crate) server_uuid: String,
     pub(crate) case: NameCase,
     pub(crate) dialect: ChunkReadMode,
+    /// The released targets as of the start, which is the only time at which a target is released.
+    pub(crate) released: ReleasedTargets,
 }
 
 impl TablePreparer {
+    fn is_returning(&self, table: &TableSpec, sink: &QualifiedName) -> bool {
+        released::is_returning(&self.config, &self.released, table, sink)
+    }
+
+    /// Refuses the table if `sink` is a returning target that may be rebuilt only by a resync.
+    fn check_rebuild(&self, table: &TableSpec, sink: &QualifiedName, request: Request) -> Result<(), PrepareError> {
+        match released::awaits_resync(&self.config, table, sink, request) {
+            Some(why) if self.is_returning(table, sink) => {
+                let name = argument(QualifiedName::of(&table.schema));
+                Err(PrepareError::Refused(format!("{why}. Run `millstream resync -c FILE {name}`")))
+            }
+            _ => Ok(()),
+        }
+    }
+
     /// Reads a table's schema, finds its routes, and runs a test query. `renewal` is the stored state of an earlier
     /// captured table with this name. `siblings` are the other shards, if the table is a shard.
     pub(crate) async fn describe(
@@ -186,12 +206,13 @@ impl TablePreparer {
             };
             let is_plausible = |name: &str| renewal.is_some_and(|renewal| renewal.owns(route)) || siblings.have(name);
             table.adopt_key_names(sink, *mode, &found, is_plausible, &mut notes);
-            if self.config.table_rules.capture().replaces
+            if (self.config.table_rules.capture().replaces || self.is_returning(&table, route))
                 && renewal.is_none_or(|renewal| !renewal.owns(route))
                 && found.columns.iter().any(|column| column.name == SHARD)
                 && let Some(shard) = table.shard(sink)
                 && has_live_rows(client, sink, shard).await.map_err(crate::sink::unanswered)?
             {
+                self.check_rebuild(&table, route, request)?;
                 notes.taken_over.insert(route.clone());
             }
         }
@@ -209,13 +230,16 @@ impl TablePreparer {
 
         for (route, mode) in routes.iter().filter(|(route, _)| renewal.is_none_or(|renewal| !renewal.owns(route))) {
             let sink = (&*route.database, &*route.table);
-            let may_replace = self.config.table_rules.capture().replaces && table.shard(sink).is_none();
+            let is_returning = self.is_returning(&table, route);
+            let may_replace =
+                (self.config.table_rules.capture().replaces || is_returning) && table.shard(sink).is_none();
             let Some(client) = self.client.as_ref().filter(|_| may_replace) else { continue };
             let observed = Observed::read(client, sink).await.map_err(crate::sink::unanswered)?;
-            let target = Target { config: &self.config, spec: &table, notes: &notes, sink, mode: *mode };
+            let target = Target { config: &self.config, spec: &table, notes: &notes, sink, mode: *mode, is_returning };
             match target.replacement(&observed)? {
                 Some(Decision::Reject { code, why }) => return Err(code.refused(why).into()),
                 Some(Decision::Replace { columns, further_keys, .. }) => {
+                    self.check_rebuild(&table, route, request)?;
                     notes.adopt_key(sink, further_keys);
                     notes.replace(route.clone(), columns);
                 }
@@ -377,7 +401,12 @@ impl TablePreparer {
     ) -> Result<(u32, bool), PrepareError> {
         let source = QualifiedName::of(&table.schema);
         let spec = &TableSpec::new(&self.config, self.case, table.clone(), notes)?;
-        let routes = destinations.into_iter().map(|(sink, mode)| NewRoute { spec, sink, mode });
+        let routes = destinations.into_iter().map(|(sink, mode)| NewRoute {
+            spec,
+            is_returning: self.is_returning(spec, &sink),
+            sink,
+            mode,
+        });
         let targets = Vec::from_iter(routes.filter(|route| !notes.replaces.contains(&route.sink)));
         let Some(client) = self.client.as_deref().filter(|_| !targets.is_empty()) else { return Ok((0, false)) };
 

@@ -72,7 +72,8 @@ pub(crate) async fn unfit_targets(
         let Some(found) = answer else { continue };
 
         let notes = &pending.notes(&target.source.0, &target.source.1);
-        let planned = Target { config, spec, notes, sink: (database, &visible), mode: target.mode };
+        let planned =
+            Target { config, spec, notes, sink: (database, &visible), mode: target.mode, is_returning: false };
         if let Some(why) = changed_in_doris(&planned, table, found.as_ref())? {
             unfit.push((target.target, why));
         }
@@ -88,6 +89,8 @@ pub(crate) struct NewRoute<'t> {
     pub(crate) spec: &'t TableSpec,
     pub(crate) sink: QualifiedName,
     pub(crate) mode: TableMode,
+    /// See [`is_returning`](crate::planner::released::is_returning).
+    pub(crate) is_returning: bool,
 }
 
 /// Creates, empties or reuses the Doris tables of new targets, and updates `all_notes`.
@@ -129,13 +132,14 @@ pub(crate) async fn prepare_targets(
             }
         };
 
+        let is_returning = target.is_returning;
         if let Some(name) = spec.shard((database, table)) {
-            shards.push(PlannedShard { index, name, plan, layout, spec });
+            shards.push(PlannedShard { index, name, plan, layout, spec, is_returning });
             continue;
         }
 
         let notes = all_notes.get(&source).cloned().unwrap_or_default();
-        let planned = Target { config, spec, notes: &notes, sink: (database, table), mode: target.mode };
+        let planned = Target { config, spec, notes: &notes, sink: (database, table), mode: target.mode, is_returning };
         let name = format!("{database}.{table}");
         let observed = patience.ask_unless_rejected(&target.sink, || Observed::read(client, planned.sink));
         let Some(observed) = observed.await.map_err(unread)? else {

@@ -37,6 +37,7 @@ pub(super) struct PlannedShard<'t> {
     pub(super) plan: TargetTable,
     pub(super) layout: TableLayout,
     pub(super) spec: &'t TableSpec,
+    pub(super) is_returning: bool,
 }
 
 pub(super) fn failed(e: SinkError) -> RunError {
@@ -150,7 +151,7 @@ async fn grow(
 async fn existing_rows(
     config: &Config,
     client: &DorisClient,
-    PlannedShard { name, plan, spec, .. }: &PlannedShard<'_>,
+    PlannedShard { name, plan, spec, is_returning, .. }: &PlannedShard<'_>,
     table_has_rows: bool,
     notes: &mut BTreeMap<QualifiedName, TableNotes>,
 ) -> Result<u32, RunError> {
@@ -162,7 +163,7 @@ async fn existing_rows(
     if let Some(greatest) = greatest
         && has_live_rows(client, (&plan.database, &plan.table), name).await.map_err(failed)?
     {
-        match shard_rows(config, spec, shard).map_err(|why| StopReason::TargetHasRows.refused(why))? {
+        match shard_rows(config, spec, shard, *is_returning).map_err(|why| StopReason::TargetHasRows.refused(why))? {
             Rows::None => {}
             Rows::Replace => {
                 let notes = notes.entry(QualifiedName::of(&spec.schema)).or_default();

@@ -5,7 +5,7 @@ use millstream_doris_sink::layout::TableLayout;
 use millstream_doris_sink::table::{FoundTable, Partitions};
 use millstream_doris_sink::{Cluster, TargetTable};
 
-use super::replacement::Replacement;
+use super::replacement::{Replacement, is_of_pipeline};
 use super::spec::TableSpec;
 use crate::checkpoint::TableNotes;
 use crate::config::Config;
@@ -17,6 +17,7 @@ use crate::schema::hidden::has_column_name;
 use crate::sink::doris::observed::Observed;
 use crate::sink::mapping::excluded_there;
 use crate::sink::mapping::partition;
+use crate::text::advice::with_route_hint;
 
 /// What happens to the Doris table of a new target.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -60,6 +61,8 @@ pub(crate) struct Target<'a> {
     /// The Doris table that users query, not the new table of a rebuild.
     pub(crate) sink: (&'a str, &'a str),
     pub(crate) mode: TableMode,
+    /// See [`is_returning`](super::released::is_returning).
+    pub(crate) is_returning: bool,
 }
 
 impl Target<'_> {
@@ -107,12 +110,15 @@ impl Target<'_> {
         })
     }
 
-    /// The part of [`decide`](Self::decide) for `on_existing = "replace"`. An empty table that fits is not replaced.
+    /// The part of [`decide`](Self::decide) for `on_existing = "replace"`, and for a returning target. An empty table
+    /// that fits is not replaced.
     pub(crate) fn replacement(&self, observed: &Observed) -> Result<Option<Decision>, RunError> {
-        let Some(found) = observed.table.as_ref().filter(|_| self.config.existing_rows() == ExistingRows::Replace)
-        else {
-            return Ok(None);
+        // Another tool's table may have taken the name of a released target.
+        let may_replace = |found: &&FoundTable| {
+            self.config.existing_rows() == ExistingRows::Replace || self.is_returning && is_of_pipeline(found)
         };
+        let Some(found) = observed.table.as_ref().filter(may_replace) else { return Ok(None) };
+
         // Doris requires the partition column in the key, so keeping the partitions means keeping the extra key
         // columns.
         let is_partitioned = self.mode.replaces_by_key() && found.partitions != Partitions::None;
@@ -172,15 +178,22 @@ impl Target<'_> {
 pub(super) fn cannot_create(cluster: Cluster, plan: &TargetTable, layout: &TableLayout) -> Option<String> {
     let names = cluster.refused_names(plan).into_iter().map(|name| name.to_string());
     let settings = layout.problems(plan).into_iter().map(|why| format!("{}.{}: {why}", plan.database, plan.table));
-    names.chain(settings).reduce(|all, next| format!("{all}; {next}"))
+    let problems = names.chain(settings).reduce(|all, next| format!("{all}; {next}"))?;
+
+    Some(with_route_hint(problems))
 }
 
 /// Decides what happens to existing rows in a merged table that have a new shard's name.
 ///
 /// # Errors
 /// Why the shard is rejected.
-pub(crate) fn shard_rows(config: &Config, spec: &TableSpec, shard: Shard<'_>) -> Result<Rows, String> {
-    if config.existing_rows() == ExistingRows::Replace {
+pub(crate) fn shard_rows(
+    config: &Config,
+    spec: &TableSpec,
+    shard: Shard<'_>,
+    is_returning: bool,
+) -> Result<Rows, String> {
+    if is_returning || config.existing_rows() == ExistingRows::Replace {
         return Ok(Rows::Replace);
     }
     rows(config, spec).map_err(|reason| {

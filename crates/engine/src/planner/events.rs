@@ -37,7 +37,11 @@ impl StartPlan {
                 false => Origin::New,
             };
             // A replacement table always gets a snapshot, regardless of the snapshot mode.
-            let is_read = past == StartMode::Dropped || origin != Origin::New || pending.begins_empty(target);
+            let notes = pending.notes.get(&target.source_name());
+            let is_read = past == StartMode::Dropped
+                || origin != Origin::New
+                || pending.begins_empty(target)
+                || notes.is_some_and(|notes| notes.is_taken_over(&target.sink_name()));
             let is_live = config.snapshot.mode == SnapshotMode::Never && !is_read;
             let done = Vec::from_iter(is_live.then(KeyRange::default));
             let state = TargetState { ahead: None, done, may_hold_more: holds_more(target) };

@@ -50,7 +50,9 @@ pub(crate) fn all<'r>(
                    (sink, mode): &(QualifiedName, TableMode),
                    columns: &[String],
                    changed: Option<&Reshaped>| {
-        let hidden = newly_hidden(configs, plan.case, source, notes, &[columns, &notes.all_kept()].concat());
+        let mut kept = notes.all_kept();
+        kept.retain(|column| !has_column_name(column, &notes.kept_computed));
+        let hidden = newly_hidden(configs, plan.case, source, notes, &[columns, &kept].concat());
         let schema = tables.get(&source);
         let names = schema.into_iter().flat_map(|schema| &schema.columns).map(|column| &column.name);
         let present = Vec::from_iter(names.chain(columns).chain(changed.iter().flat_map(|it| &it.columns)).cloned());

@@ -9,6 +9,7 @@ pub(crate) mod merged;
 mod mode;
 pub(crate) mod prediction;
 pub(crate) mod protection;
+pub(crate) mod released;
 mod replacement;
 pub(crate) mod reshape;
 mod routes;

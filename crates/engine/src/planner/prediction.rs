@@ -55,6 +55,19 @@ pub(crate) struct Prediction<'p> {
     /// The source table's estimated row count, if the target is created or gets a new snapshot.
     rows: Option<u64>,
     reason: Option<&'p str>,
+    #[serde(flatten)]
+    columns: ColumnChanges,
+}
+
+/// What an edit of the configuration does to a target's columns.
+#[derive(Clone, Debug, Default, Serialize)]
+pub(crate) struct ColumnChanges {
+    /// The columns that are removed from Doris, with their values.
+    #[serde(rename = "dropped_columns")]
+    pub(crate) dropped: Vec<String>,
+    /// The columns that were masked or excluded, and that the new settings load in clear text.
+    #[serde(rename = "exposed_columns")]
+    pub(crate) exposed: Vec<String>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -63,6 +76,8 @@ pub(crate) struct Predictions {
     fates: BTreeMap<(QualifiedName, QualifiedName), Fate>,
     /// Why targets are rejected, with the same keys.
     rejections: BTreeMap<(QualifiedName, QualifiedName), String>,
+    /// The changes of the targets' columns, with the same keys.
+    columns: BTreeMap<(QualifiedName, QualifiedName), ColumnChanges>,
     /// The estimated rows of each source table.
     pub(crate) rows: HashMap<QualifiedName, u64>,
 }
@@ -82,6 +97,10 @@ impl Predictions {
         self.fates.entry((target, source)).or_insert((action, None));
     }
 
+    pub(crate) fn columns_mut(&mut self, source: &QualifiedName, target: &QualifiedName) -> &mut ColumnChanges {
+        self.columns.entry((target.clone(), source.clone())).or_default()
+    }
+
     pub(crate) fn all(&self) -> impl Iterator<Item = Prediction<'_>> {
         self.fates.iter().map(|((target, source), (action, reason))| Prediction {
             target: target.to_string(),
@@ -89,6 +108,7 @@ impl Predictions {
             action: *action,
             rows: self.rows.get(source).copied().filter(|_| matches!(action, Action::Created | Action::ReadAgain)),
             reason: reason.as_deref(),
+            columns: self.columns.get(&(target.clone(), source.clone())).cloned().unwrap_or_default(),
         })
     }
 
@@ -105,6 +125,21 @@ impl Predictions {
             format!("restart  {target} {reason}{rows}")
         };
         rows.into_iter().map(line).collect()
+    }
+
+    /// A line for each Doris table that loses columns, and for each that gets hidden ones in clear text.
+    pub(crate) fn column_lines(&self) -> BTreeSet<String> {
+        let mut lines = BTreeSet::new();
+        for ((target, _), ColumnChanges { dropped, exposed }) in &self.columns {
+            if !dropped.is_empty() {
+                lines.insert(format!("columns  dropped from {target}, with their values: {}", dropped.join(", ")));
+            }
+            if !exposed.is_empty() {
+                lines
+                    .insert(format!("columns  no longer hidden, so in clear text in {target}: {}", exposed.join(", ")));
+            }
+        }
+        lines
     }
 
     /// How many targets have each action.
@@ -186,7 +221,16 @@ impl Trace {
         }
         let found = source.and_then(|source| topology.targets_of(source).find(|(_, it)| it.name == *target));
         let Some((no, destination)) = found else {
-            return fate(Action::Released, format!("is released: it keeps its rows, and gets no more from {name}"));
+            let advice = source.map_or_else(String::new, |_| {
+                format!(
+                    ". To keep it current, add a [[route]] with match = \"{name}\", to = \"{target}\" and its earlier \
+                     settings"
+                )
+            });
+            return fate(
+                Action::Released,
+                format!("is released: it keeps its rows, and gets no more from {name}{advice}"),
+            );
         };
         let Some(why) = destination.quarantine() else {
             let (action, phrase) = self.served(plan, name, no, destination);

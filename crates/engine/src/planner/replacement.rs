@@ -4,6 +4,11 @@ use millstream_doris_sink::TargetTable;
 use millstream_doris_sink::table::APPEND_SEQ;
 use millstream_doris_sink::table::{FoundTable, TargetColumn};
 
+/// Whether the table has the sequence column of an upsert target or a history.
+pub(super) fn is_of_pipeline(found: &FoundTable) -> bool {
+    found.table.sequence_type.is_some() || found.table.columns.iter().any(|column| column.name == APPEND_SEQ)
+}
+
 pub(super) struct Replacement<'t> {
     pub(super) plan: &'t TargetTable,
     pub(super) found: &'t FoundTable,
@@ -17,9 +22,7 @@ impl Replacement<'_> {
     /// Why the table must not be replaced, if so. An earlier pipeline's table always may be: the columns that it has
     /// kept stay in the dated table.
     pub(super) fn problem(&self) -> Option<String> {
-        if self.found.table.sequence_type.is_some()
-            || self.found.table.columns.iter().any(|column| column.name == APPEND_SEQ)
-        {
+        if is_of_pipeline(self.found) {
             return None;
         }
         let names = self.found.table.columns.iter().map(|column| column.name.as_str());

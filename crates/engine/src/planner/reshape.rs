@@ -14,6 +14,7 @@ use crate::error::REPLACE_HINT;
 use crate::error::RunError;
 use crate::key::KeyRange;
 use crate::reason::StopReason;
+use crate::schema::hidden::has_column_name;
 use crate::schema::ident::QualifiedName;
 use crate::schema::shape::{Formula, Origin};
 use crate::sink::evolve::plan::Read;
@@ -33,8 +34,11 @@ pub(crate) struct Reshaped {
     pub(crate) is_outdated: bool,
     /// The columns that have clear text in Doris, and are masked or excluded from now on.
     pub(crate) exposed: Vec<String>,
-    /// Whether a previously masked or excluded column would be loaded in clear text.
-    pub(crate) is_unmasked: bool,
+    /// The previously masked or excluded columns that would be loaded in clear text.
+    pub(crate) unmasked: Vec<String>,
+    /// The columns that the new shape lacks.
+    pub(crate) removed: Vec<ColumnDefinition>,
+    pub(crate) is_shard: bool,
     /// Whether a quarantined target may still be rebuilt automatically. True if a healthy target would also apply this
     /// change without a resync.
     pub(crate) allows_retry: bool,
@@ -43,6 +47,18 @@ pub(crate) struct Reshaped {
     /// The steps to apply, or the reason why a resync is required. `None` if nothing is needed or the target starts
     /// empty.
     pub(crate) plan: Option<Result<Reshape, String>>,
+}
+
+impl Reshaped {
+    /// The columns that the plan removes from the Doris table, with their values. A merged table keeps all of its columns.
+    pub(crate) fn dropped(&self) -> Vec<String> {
+        let Some(Ok(plan)) = self.plan.as_ref().filter(|_| !self.is_shard) else { return Vec::new() };
+        self.removed
+            .iter()
+            .map(|column| column.name.clone())
+            .filter(|name| !has_column_name(name, &plan.kept))
+            .collect()
+    }
 }
 
 /// Returns `config` with the shape settings from the stored state or from another process.
@@ -210,6 +226,7 @@ fn plan_target(
     let steps = pending.altering.get(&no).map_or(&[][..], |change| &change.steps);
     let request = pending.requests.get(&target.source_name()).copied().unwrap_or_default();
     let is_emptied = target.emptying || steps.contains(&Step::Reset) || notes.must_replace(target) || request.truncate;
+    let is_shard = pending.shard(target).is_some();
     let mut reshaped = Reshaped {
         no,
         name: QualifiedName::new(sink.0, sink.1),
@@ -218,7 +235,9 @@ fn plan_target(
         renames: Vec::new(),
         is_outdated: false,
         exposed: Vec::new(),
-        is_unmasked: false,
+        unmasked: Vec::new(),
+        removed: Vec::new(),
+        is_shard,
         allows_retry: false,
         fits: false,
         plan: None,
@@ -230,7 +249,10 @@ fn plan_target(
     if let (Ok(old), Ok(new)) = (&old, &new) {
         reshaped.fits = matches!(configs[1].sink, Sink::Doris(_)) && holds(old, new);
         reshaped.exposed = reshape::newly_hidden([old, new]);
-        reshaped.is_unmasked = !is_emptied && !reshape::newly_hidden([new, old]).is_empty();
+        reshaped.removed = reshape::removed([old, new]);
+        if !is_emptied {
+            reshaped.unmasked = reshape::newly_hidden([new, old]);
+        }
     }
     let outdates = |filter_counts| {
         let forms = old.as_ref().ok().zip(new.as_ref().ok());
@@ -258,11 +280,10 @@ fn plan_target(
         }),
         is_rebuilding: pending.beside.contains_key(&no),
     };
-    let is_shard = pending.shard(target).is_some();
     if is_emptied || target.quarantine.is_some() {
         if let (Ok(old), Ok(new)) = (&old, &new)
             && mode.mirrors_source()
-            && !reshaped.is_unmasked
+            && reshaped.unmasked.is_empty()
         {
             let fits = |plan: Reshape| {
                 !is_shard || reshape::unfit_for_shards([old, new], mode).is_none() && plan.for_shard(&situation).is_ok()

@@ -85,7 +85,14 @@ fn each_existing_table_gets_the_documented_decision() {
             let decided = SETTINGS.map(|setting| {
                 let config = &config(&format!("on_existing = '{setting}'"));
                 let (spec, plan) = planned(config, INT, mode, whole);
-                let target = Target { config, spec: &spec, notes: &TableNotes::default(), sink: SINK, mode };
+                let target = Target {
+                    config,
+                    spec: &spec,
+                    notes: &TableNotes::default(),
+                    sink: SINK,
+                    mode,
+                    is_returning: false,
+                };
                 summary(&target.decide(&TableLayout::default(), &observed(condition, plan)).unwrap())
             });
             assert_eq!(decided, expected, "{condition}, {mode:?}, full scan: {whole}");
@@ -98,7 +105,7 @@ fn the_rows_of_a_new_shard_follow_on_existing() {
     for (mode, whole) in [(Upsert, false), (Upsert, true), (Append, false), (Append, true)] {
         let decided = SETTINGS.map(|setting| {
             let config = &config(&format!("on_existing = '{setting}'"));
-            shard_rows(config, &planned(config, INT, mode, whole).0, Shard::new(SINK, "a")).ok()
+            shard_rows(config, &planned(config, INT, mode, whole).0, Shard::new(SINK, "a"), false).ok()
         });
         assert_eq!(decided, [None, Some(Rows::Truncate), (!whole).then_some(Rows::Keep), Some(Rows::Replace)]);
     }

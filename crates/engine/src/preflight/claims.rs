@@ -26,9 +26,10 @@ pub(super) async fn check(
     }
     let claimant = Claimant { pipeline: 0, server: String::new(), case: catalog.case };
     let wants = |Plan { table, target }: &Plan| {
-        let source = QualifiedName::of(&catalog.tables.get(*table)?.schema);
+        let schema = &catalog.tables.get(*table)?.schema;
+        let source = QualifiedName::of(schema);
         let sink = QualifiedName::new(&target.database, &target.table);
-        let is_new = !found.columns.contains_key(&source);
+        let is_new = !found.columns.contains_key(&source) || found.stored(schema, sink.parts()).is_none();
         is_new.then(|| claimant.wants(config, &source, &sink, target.mode, History::New))
     };
     let wanted: Vec<_> = plans.iter().filter_map(wants).collect();

@@ -6,6 +6,7 @@ mod atomic;
 mod balancer;
 mod cascades;
 mod claims;
+mod clear_text;
 mod effects;
 mod environment;
 mod files;
@@ -14,6 +15,7 @@ pub(crate) mod future_tables;
 pub(crate) mod generated;
 mod images;
 mod keys;
+mod listing;
 pub(crate) mod login;
 mod oldest_binlog;
 mod partitions;
@@ -43,13 +45,17 @@ use millstream_binlog::TableSchema;
 use millstream_wire::statements::{Ask, statement};
 use millstream_wire::{Connection, DumpStart, Error, Flavor};
 
-use crate::checkpoint::{DynStore, MemoryBackend, MetadataKey, PendingChanges, Store, StoredState, TableNotes};
-use crate::config::{Address, Config, Sink, SnapshotMode, Target};
+use crate::checkpoint::released::ReleasedTargets;
+use crate::checkpoint::{
+    DynStore, MemoryBackend, MetadataKey, PendingChanges, Request, Store, StoredState, TableNotes,
+};
+use crate::config::{Address, Config, NameCase, Sink, SnapshotMode, Target};
 use crate::connect::is_permanent;
 use crate::connect::prepare_pipelined;
 use crate::delivery::SourceKind;
 use crate::error::chain;
 use crate::planner::prediction::Predictions;
+use crate::planner::reshape;
 use crate::schema::account::{Account, Object};
 use crate::schema::annotations::{self, Annotations};
 use crate::schema::catalog::{self, Catalog};
@@ -59,6 +65,7 @@ use crate::sink::doris::checked::FEW_TARGETS;
 use crate::snapshot::dialect::ChunkReadMode;
 use crate::snapshot::watermark::dialect_facts;
 use crate::status::Side;
+use crate::text::advice::with_route_hint;
 use crate::text::{lines, one_line};
 use settings::Facts;
 
@@ -79,15 +86,17 @@ pub struct Checked {
 }
 
 impl Checked {
-    /// Adds lines to the report.
-    pub(crate) fn extend(&mut self, lines: Vec<String>) {
-        self.lines.extend(lines);
+    /// Adds lines about the next start. They begin the report.
+    pub(crate) fn prepend(&mut self, lines: Vec<String>) {
+        self.lines.splice(..0, lines);
     }
 
     /// Adds the predictions to the report.
     pub(crate) fn describe_targets(&mut self) {
-        self.lines.extend(self.predictions.lines());
-        self.lines.extend(self.predictions.summary());
+        let mut lines = self.predictions.lines();
+        lines.extend(self.predictions.column_lines());
+        lines.extend(self.predictions.summary());
+        self.prepend(lines);
     }
 
     /// The warnings. They do not prevent a run.
@@ -204,6 +213,11 @@ struct Findings {
     /// Whether the shape settings are unchanged since the last run. If so, a setting that no longer fits its table is
     /// due to a change on the source.
     has_same_shapes: bool,
+    /// The configuration with the shape settings of the last run, if those were different.
+    former: Option<Box<Config>>,
+    released: ReleasedTargets,
+    /// The pending resync requests.
+    requests: BTreeMap<QualifiedName, Request>,
     /// The stored metadata of each known table, such as the columns that stay excluded after a rename.
     notes: BTreeMap<QualifiedName, TableNotes>,
     /// The Doris tables from which the rows of a dropped table are still to be removed.
@@ -271,6 +285,20 @@ impl Findings {
         }
     }
 
+    /// Whether a table has the targets and the shape settings of the last run. The report does not describe it then.
+    fn is_unchanged(&self, config: &Config, case: NameCase, table: &TableSchema) -> bool {
+        // A start does not print the report.
+        if !self.is_check {
+            return true;
+        }
+
+        let is_stored = |target: &Target| self.stored(table, (&target.database, &target.table)).is_some();
+        let is_edited = |former| reshape::settings_differ([former, config], case, (&table.database, &table.table));
+        self.has_run
+            && config.targets(table, case).iter().all(is_stored)
+            && !self.former.as_deref().is_some_and(is_edited)
+    }
+
     /// Records a problem that rejects a new target.
     fn target_problem(&mut self, database: &str, table: &str, problem: String) {
         if !self.problems.contains(&problem) {
@@ -308,6 +336,9 @@ impl Findings {
             hash_version: store.semantics().map_or(0, |(_, version)| version),
             has_same_shapes: known.is_some()
                 && store.shaping(config.shaping()).is_ok_and(|stored| stored.settings == *config.shaping()),
+            former: known.as_ref().and_then(|_| reshape::former(config, store).ok().flatten()).map(Box::new),
+            released: pending.released,
+            requests: pending.requests,
             ignores_cascades,
             known,
             targets,
@@ -450,6 +481,7 @@ async fn inspect(config: &Config, mut found: Findings) -> Result<Checked, Refuse
         images::check(config, catalog, &plans, &mut found);
         rules::describe(config, catalog, &mut found);
         shapes::check(config, catalog, &plans, &mut found);
+        clear_text::check(config, catalog, &plans, &mut found);
         values::check(config, catalog, &mut found);
         predict::new_targets(config, catalog, &plans, &mut found);
     }
@@ -778,7 +810,7 @@ fn targets(config: &Config, catalog: &Catalog, found: &mut Findings) -> Vec<Plan
             |source: &String| !names.iter().any(|(d, t)| found.is_known(d, t) && format!("{d}.{t}") == *source);
         let late = clash.sources.iter().any(is_new);
         let list = if late { &mut found.warnings } else { &mut found.problems };
-        list.push(clash.to_string());
+        list.push(with_route_hint(clash.to_string()));
     }
     rules::check(config, catalog, found);
     // A table that has a problem, which is reported separately, still matches its routes.
@@ -796,7 +828,12 @@ fn targets(config: &Config, catalog: &Catalog, found: &mut Findings) -> Vec<Plan
     let plans = |(table, t): (usize, &catalog::CatalogTable)| {
         config.targets(&t.schema, catalog.case).into_iter().map(move |target| Plan { table, target })
     };
-    catalog.tables.iter().enumerate().flat_map(plans).collect()
+    let plans = Vec::from_iter(catalog.tables.iter().enumerate().flat_map(plans));
+
+    if let Some(Plan { target, .. }) = plans.iter().find(|plan| found.is_check && plan.target.table.contains("<>")) {
+        found.warnings.push(with_route_hint(format!("a target is named {}.{}", target.database, target.table)));
+    }
+    plans
 }
 
 #[cfg(test)]

@@ -7,7 +7,8 @@ use millstream_doris_sink::layout::TableLayout;
 use super::{Findings, Plan, partitions, properties, shapes};
 use crate::checkpoint::TableNotes;
 use crate::config::{Config, TableMode};
-use crate::planner::{TableSpec, name};
+use crate::planner::prediction::Action;
+use crate::planner::{TableSpec, name, released};
 use crate::schema::catalog::Catalog;
 use crate::schema::ident::QualifiedName;
 
@@ -19,6 +20,8 @@ pub(super) struct Planned<'c> {
     pub(super) mode: TableMode,
     pub(super) target: TargetTable,
     pub(super) layout: TableLayout,
+    /// See [`released::is_returning`].
+    pub(super) is_returning: bool,
 }
 
 impl<'c> Planned<'c> {
@@ -51,7 +54,23 @@ impl<'c> Planned<'c> {
         let layout = spec.layout(config, &mapping, &target, &found.annotations);
         found.warn_once(partitions::placeholder_warning(config, catalog.case, source, &layout));
         properties::check(&layout, found);
-        Some(Self { schema: &table.schema, spec, notes, mode, target, layout })
+        let is_returning = released::is_returning(config, &found.released, &spec, &QualifiedName::new(sink.0, sink.1));
+        Some(Self { schema: &table.schema, spec, notes, mode, target, layout, is_returning })
+    }
+
+    /// Predicts the rebuild of a returning target. Returns `false` if it waits for a resync.
+    pub(super) fn predict_return(&self, config: &Config, found: &mut Findings) -> bool {
+        let source = QualifiedName::of(self.schema);
+        let sink = QualifiedName::new(&self.target.database, &self.target.table);
+        let request = found.requests.get(&source).copied().unwrap_or_default();
+
+        if let Some(why) = released::awaits_resync(config, &self.spec, &sink, request) {
+            found.predictions.set((source, sink), Action::Rejected, Some(format!("stops until you resync it: {why}")));
+            return false;
+        }
+        let phrase = "was released, and is read again; its old rows are kept in a dated table";
+        found.predictions.set((source, sink), Action::ReadAgain, Some(phrase.to_owned()));
+        true
     }
 
     pub(super) fn sink(&self) -> (&str, &str) {

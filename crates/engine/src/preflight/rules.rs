@@ -2,6 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use millstream_binlog::TableSchema;
+
+use super::clear_text::Loaded;
 use crate::config::{Config, NameCase, Pattern, SnapshotMode, TableRule};
 use crate::preflight::Findings;
 use crate::schema::catalog::{Catalog, CatalogTable, doubt};
@@ -39,13 +42,9 @@ pub(super) fn check(config: &Config, catalog: &Catalog, found: &mut Findings) {
                         config.table_rules.excluded_names(&t.schema.database, &t.schema.table, catalog.case),
                     )
             };
-            if let Some(CatalogTable { schema, .. }) = shadowed.iter().map(|(_, t)| *t).find(is_replicated) {
-                found.warnings.push(format!(
-                    "table[{i}].exclude: column \"{column}\" of {}.{} is replicated, because only the first matching \
-                     section with \"exclude\" applies to a table. Add the column to that section",
-                    schema.database, schema.table
-                ));
-            }
+            let replicated = Vec::from_iter(shadowed.iter().map(|(_, t)| *t).filter(is_replicated));
+            report_overridden(config, catalog.case, i, column, &replicated, found);
+
             // For a pattern without wildcards, the check of the table's definition reports a missing column.
             let may_have = |t: &CatalogTable| has(t) || t.defaults.contains(&ColumnDefault::Unseen);
             if !pattern.is_exact() && !tables.iter().any(|(_, t)| may_have(t)) {
@@ -56,6 +55,60 @@ pub(super) fn check(config: &Config, catalog: &Catalog, found: &mut Findings) {
             }
         }
     }
+}
+
+/// Reports that section `i` excludes `column`, but that an earlier section's `exclude` applies to `tables` instead.
+///
+/// That is an error only if an edit has caused it. A file that ran before keeps running.
+fn report_overridden(
+    config: &Config,
+    case: NameCase,
+    i: usize,
+    column: &str,
+    tables: &[&CatalogTable],
+    found: &mut Findings,
+) {
+    let is_new = |table: &CatalogTable| {
+        found.former.as_ref().is_some_and(|former| !is_overridden(former, case, &table.schema, column))
+    };
+    let is_loaded = |table: &CatalogTable| {
+        config.targets(&table.schema, case).iter().any(|target| {
+            let Loaded { mut clear, masked } = Loaded::of(config, case, table, target, found);
+            clear.extend(masked.into_iter().map(|(name, _)| name));
+            has_column_name(column, &clear)
+        })
+    };
+    let edited = tables.iter().find(|table| is_new(table) && is_loaded(table));
+
+    let Some(CatalogTable { schema, .. }) = edited.or_else(|| tables.first()) else { return };
+    let Some((first, rule)) = excluding(config, case, schema).next() else { return };
+    let (verb, list) = match edited {
+        Some(_) => ("would be", &mut found.problems),
+        None => ("is", &mut found.warnings),
+    };
+    list.push(format!(
+        "table[{i}].exclude: column \"{column}\" of {}.{} {verb} replicated, because only the first matching section \
+         with \"exclude\" applies to a table: table[{first}], for \"{}\". Add the column to that section, or put a \
+         section for this table first that lists the columns of both",
+        schema.database, schema.table, rule.pattern
+    ));
+}
+
+/// The sections with `exclude` that match a table, each with its index.
+fn excluding<'c>(
+    config: &'c Config,
+    case: NameCase,
+    table: &'c TableSchema,
+) -> impl Iterator<Item = (usize, &'c TableRule)> {
+    let rules = config.table_rules.0.iter().enumerate();
+    rules.filter(move |(_, rule)| rule.exclude.is_some() && rule.pattern.matches(&table.database, &table.table, case))
+}
+
+/// Whether a section excludes the column, but the one that applies to the table does not.
+fn is_overridden(config: &Config, case: NameCase, table: &TableSchema, column: &str) -> bool {
+    let lists = excluding(config, case, table).filter_map(|(_, rule)| rule.exclude.as_deref());
+    let mut has_column = lists.map(|list| has_column_name(column, list));
+    has_column.next() == Some(false) && has_column.any(|has_it| has_it)
 }
 
 /// A section matches no captured table. That is an error if it hides data and its name may be a typo.
@@ -127,10 +180,14 @@ fn zone_warning<'t>(
     ))
 }
 
-/// Adds a line to the plan for each table that has excluded columns or a condition.
+/// Adds a line to the plan for each new or edited table that has excluded columns or a condition.
 pub(super) fn describe(config: &Config, catalog: &Catalog, found: &mut Findings) {
     let mut label = "rules";
     for CatalogTable { schema, defaults, .. } in &catalog.tables {
+        if found.is_unchanged(config, catalog.case, schema) {
+            continue;
+        }
+
         let database = &schema.database;
         let table = &schema.table;
         let renamed = found.renamed(database, table);

@@ -91,7 +91,7 @@ pub(super) fn check(config: &Config, catalog: &Catalog, plans: &[Plan], found: &
         effects
             .add(&config.shapes().of_target((database, name), (&target.database, &target.table), catalog.case), &shape);
         // Describe a merged table only once, using its first shard.
-        if described.insert(target) {
+        if !found.is_unchanged(config, catalog.case, &table.schema) && described.insert(target) {
             let settings = config.values().of(database, name, catalog.case);
             let mapping = RowMapping::shaped(shape.clone());
             let rules = values::rules(&settings, &table.schema, &table.defaults, &mapping);

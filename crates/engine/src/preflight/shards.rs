@@ -108,8 +108,11 @@ async fn fate(
             found.predictions.set(names, Action::Rejected, Some(format!("rejects a shard: {why}")));
         } else if has_rows && has_live_rows(client, (shard.database, shard.table), shard.name).await? {
             filled = filled.saturating_add(1);
-            let decided = shard_rows(config, &planned.spec, shard);
+            let decided = shard_rows(config, &planned.spec, shard, planned.is_returning);
             match &decided {
+                Ok(_) if planned.is_returning => {
+                    planned.predict_return(config, found);
+                }
                 Ok(_) => found.predictions.set(names, Action::ReadAgain, None),
                 Err(_) if found.fresh && filled > NAMED && rows.is_err() => {}
                 Err(why) => found.target_problem(&planned.schema.database, &planned.schema.table, why.clone()),

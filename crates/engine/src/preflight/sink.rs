@@ -8,6 +8,7 @@ use millstream_doris_sink::client::Right;
 use millstream_doris_sink::table::quote_name;
 use millstream_doris_sink::{Cluster, DorisClient, SinkError, TargetTable};
 
+use super::listing::Listing;
 use super::planned::Planned;
 use super::{partitions, replicas};
 use crate::config::{Config, Delivery, Doris, Jsonl, REMOTE_LABELS};
@@ -53,7 +54,7 @@ pub(crate) async fn doris(
         partitions::unused(config, catalog, &all, found);
     }
     let databases: BTreeSet<&str> = targets.iter().map(|t| t.target.database.as_str()).collect();
-    if databases.len() > 1 {
+    if databases.len() > 1 && found.is_check {
         let databases: Vec<&str> = databases.into_iter().collect();
         found.warnings.push(format!(
             "the targets are in several databases ({}). Doris commits each database separately, so a source \
@@ -259,6 +260,7 @@ async fn check_targets(
     found: &mut Findings,
 ) -> Result<(), (String, SinkError)> {
     let mut replaces = false;
+    let mut listing = Listing::default();
     let can_park = found.has_run && found.is_check;
     let limit = if can_park { TABLE_TIMEOUT } else { core::time::Duration::MAX };
     for planned in targets {
@@ -274,15 +276,13 @@ async fn check_targets(
         };
         replaces |= fate.as_ref().is_ok_and(|fate| *fate == super::target::REPLACED);
         match fate {
-            Ok(fate) => found.lines.push(format!(
-                "         {}.{} -> {}.{} ({:?}, {fate})",
-                planned.schema.database, planned.schema.table, target.database, target.table, target.mode
-            )),
+            Ok(fate) => listing.add(planned, fate),
             Err(why) => {
                 found.partial_problem(format!("cannot inspect the Doris table {name}, so it would wait: {why}"))
             }
         }
     }
+    found.lines.extend(listing.into_lines());
     if replaces && config.values().zone.is_none() {
         found.warnings.push(
         "sink.time_zone is not set, so TIMESTAMP columns are written in UTC. The replaced tables may have had local times: set \

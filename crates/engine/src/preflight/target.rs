@@ -16,6 +16,7 @@ use crate::sink::doris::observed::Observed;
 use crate::sink::doris::tablets;
 use crate::text::advice::argument;
 
+pub(super) const RESUMED: &str = "will be resumed";
 pub(super) const REPLACED: &str = "will be replaced";
 
 /// Returns the predicted action for the report, such as "will be created". Adds problems and warnings to `found`.
@@ -25,7 +26,7 @@ pub(super) async fn fate(
     planned: &Planned<'_>,
     found: &mut Findings,
 ) -> Result<&'static str, SinkError> {
-    let Planned { schema, spec, notes, mode, layout, .. } = planned;
+    let Planned { schema, spec, notes, mode, layout, is_returning, .. } = planned;
     let sink @ (database, table) = planned.sink();
     if let Some(stored) = found.stored(schema, sink) {
         return resumed(config, client, planned, stored, found).await;
@@ -35,7 +36,7 @@ pub(super) async fn fate(
     {
         return Ok("the rows of a dropped table will be removed");
     }
-    let target = Target { config, spec, notes, sink, mode: *mode };
+    let target = Target { config, spec, notes, sink, mode: *mode, is_returning: *is_returning };
     let observed = Observed::read(client, sink).await?;
     let decision = target.decide(layout, &observed);
     if let Some(there) = observed.table.as_ref().filter(|_| !matches!(decision, Ok(Decision::Replace { .. }))) {
@@ -69,10 +70,14 @@ pub(super) async fn fate(
                     "the Doris user (sink.user) may not replace tables in database {database}. Run: {grant}"
                 ));
             }
-            if !changes.is_empty() {
+            if !changes.is_empty() && found.is_check {
                 found.warnings.push(format!("when {database}.{table} is replaced, {}", changes.join("; ")));
             }
-            REPLACED
+            match is_returning.then(|| planned.predict_return(config, found)) {
+                Some(true) => "will be rebuilt",
+                Some(false) => "needs a resync",
+                None => REPLACED,
+            }
         }
         Ok(Decision::Use { rows, .. }) => match rows {
             Rows::None | Rows::Replace => "exists and is empty",
@@ -105,7 +110,7 @@ async fn resumed(
         (Stored::Quarantined, _) => "quarantined",
         (Stored::Loading, None) => "missing",
         (_, None) => "will be created",
-        (_, Some(_)) => "will be resumed",
+        (_, Some(_)) => RESUMED,
     })
 }
 

@@ -14,6 +14,7 @@ mod overview;
 mod ownership;
 mod print;
 mod reads;
+pub(crate) mod released;
 mod rereading;
 mod snapshot;
 pub(crate) mod table_totals;

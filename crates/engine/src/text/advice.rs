@@ -48,6 +48,14 @@ fn is_command(words: &str) -> bool {
     words.bytes().all(|b| b.is_ascii_lowercase() || b == b' ' || b == b'-')
 }
 
+/// Adds the fix to a message that names a target with Flink CDC's usual replace symbol.
+pub(crate) fn with_route_hint(message: String) -> String {
+    if !message.contains("<>") {
+        return message;
+    }
+    format!("{message}. In a route's \"to\", write {{table}} instead of Flink CDC's replace symbol <>")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -114,7 +114,14 @@ impl Topology {
             notes.frozen_columns = Vec::new();
         }
         if targets.iter().any(|target| target.origin == Origin::Resynced) {
+            // A full resync empties only the stored targets. The rows of a new one are still to be replaced.
+            let is_added =
+                |sink: &&QualifiedName| targets.iter().any(|it| it.origin == Origin::New && it.name == **sink);
+            let replaces = notes.replaces.iter().filter(is_added).cloned().collect();
+            let taken_over = notes.taken_over.iter().filter(is_added).cloned().collect();
             notes.emptied();
+            notes.replaces = replaces;
+            notes.taken_over = taken_over;
         }
 
         source.notes = notes;

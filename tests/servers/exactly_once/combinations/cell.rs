@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use super::condition::Condition;
-use super::events::{self, Event};
+use super::events::{self, Action, Event};
 use super::kind::{Feature, Kind};
 use super::table::{Step, Table};
 
@@ -35,6 +35,10 @@ impl Combination {
                     && !matches!(condition, Condition::Live | Condition::Stopped)
                     && !condition.is_purged()
                 {
+                    continue;
+                }
+                // The start between an edit and its undo would end most other conditions.
+                if matches!(event.action, Action::EditAndUndo(_)) && condition != Condition::Live {
                     continue;
                 }
                 let kinds = kinds.iter().filter(|kind| condition.fits(**kind) && (event.fits)(**kind));

@@ -175,6 +175,8 @@ impl<'s> Run<'s> {
     }
 
     fn events(&mut self) -> Result<(), Stop> {
+        self.edit_and_undo()?;
+
         let (mut statements, mut restart) = (String::new(), None);
         for number in 0..self.cells.len() {
             let cell = &mut self.cells[number];
@@ -197,7 +199,7 @@ impl<'s> Run<'s> {
                     self.shared.passwords.write_files();
                 }
                 Action::Restore if number == 0 => self.restore_targets()?,
-                Action::Restore | Action::RotatePasswords | Action::Wait => {}
+                Action::Restore | Action::RotatePasswords | Action::Wait | Action::EditAndUndo(_) => {}
             }
         }
         self.pipeline.note(format!("events\n{statements}"));
@@ -222,6 +224,32 @@ impl<'s> Run<'s> {
             None => {}
         }
         if was_running && (restart.is_some() || self.has_new_settings) { self.start() } else { Ok(()) }
+    }
+
+    /// Runs with the edits that are to be undone, and leaves the earlier settings for the next start.
+    fn edit_and_undo(&mut self) -> Result<(), Stop> {
+        let mut earlier = Vec::new();
+        let mut updates = String::new();
+        for (number, cell) in self.cells.iter_mut().enumerate() {
+            if let Action::EditAndUndo(edit) = cell.combination.event.action {
+                earlier.push((number, cell.settings.clone()));
+                edit(cell);
+                updates += &format!("UPDATE {} SET a = a + 1 WHERE uid = {QUIET_ROW};", cell.tables[0]);
+            }
+        }
+        if earlier.is_empty() {
+            return Ok(());
+        }
+
+        self.start()?;
+        self.sql(&updates);
+        self.settle(Goal::CaughtUp)?;
+
+        for (number, settings) in earlier {
+            self.cells[number].settings = settings;
+        }
+        self.has_new_settings = true;
+        Ok(())
     }
 
     fn restore_targets(&mut self) -> Result<(), Stop> {

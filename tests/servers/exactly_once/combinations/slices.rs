@@ -90,3 +90,8 @@ fn lost_state() {
 fn restored() {
     run("live,stopped/doris_restore/plain,history,shard,keep_deleted+partitioned");
 }
+
+#[test]
+fn undone() {
+    run("live/undo_remove_table,undo_rename_target/plain,history,shard,history+shard,filter+mask,keep_deleted");
+}

@@ -2,6 +2,7 @@
 //! result.
 
 mod archive;
+mod edits;
 mod existing;
 mod idle;
 mod merged;

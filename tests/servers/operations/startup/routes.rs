@@ -14,14 +14,12 @@ fn a_removed_target_is_released_and_the_others_are_not_read_again() {
     assert_eq!(report(&rig.ends_equal(&["t", "u"]))["snapshot_rows"], 0);
     assert_eq!(rig.history("t"), "r1 r2");
 
-    // The released target has missed changes, so adding its route again must fail instead of resuming.
+    // The released target has missed changes, so it starts again instead of resuming.
     rig.appends = true;
-    for args in [&["check"][..], &["run", "--until", "current"]] {
-        let output = rig.command_with(&rig.config(), args);
-        assert!(!output.exit.success() && output.stderr.contains("already has rows"), "{output:?}");
-    }
-    rig.succeeds(&["run", "--until", "current", "--on-existing", "truncate"]);
-    assert_eq!(rig.history("t"), "r1 r2");
+    rig.source_sql("DELETE FROM t WHERE id = 1");
+    rig.run_well();
+    assert_eq!(rig.history("t"), "r2");
+    assert_eq!(rig.row_count(&rig.log, &rig.old_tables(&rig.log, "t")[0]), 2);
     assert!(rig.history_ends_true("t"));
 }
 

@@ -35,6 +35,11 @@ impl Driver<'_> {
                 reply.send(crate::control::recovery::accept(self.core.store, &gtids)).ok();
                 return self.watermarks.read_accepted(self.core.store);
             }
+            Asked::Dismiss(targets, reply) => {
+                let topology = self.core.dispatcher.topology();
+                reply.send(crate::control::dismiss::dismiss(self.core.store, topology, &targets)).ok();
+                return Ok(());
+            }
             Asked::Retry(retry, reply) => {
                 let mut answer =
                     retry.store(self.core.store, self.core.dispatcher.topology(), self.core.preparer.case, "now");

@@ -143,6 +143,7 @@ pub(crate) async fn build<'r>(
     }
 
     let SourceFacts { server_uuid, case, .. } = facts;
+    let released = pending.released.clone();
     // The snapshot readers may hold only one oversized row in memory at a time. Such a row exceeds the chunk size and
     // ends its chunk, so no reader waits for a second one while it holds the first.
     let large = LargePackets::over(chunk_bytes(limits.chunks, 1));
@@ -169,7 +170,7 @@ pub(crate) async fn build<'r>(
             replica_uuid: state.replica_uuid.clone(),
             server_uuid: server_uuid.clone(),
         },
-        preparer: Arc::new(TablePreparer { config, client, claims, connect, server_uuid, case, dialect }),
+        preparer: Arc::new(TablePreparer { config, client, claims, connect, server_uuid, case, dialect, released }),
         inherited: Inherited {
             may_skip_binlog: pending.may_skip_binlog,
             last_loads,

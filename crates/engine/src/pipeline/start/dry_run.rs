@@ -50,7 +50,7 @@ pub fn check(config: &Config) -> impl Future<Output = Result<Checked, Refused>> 
             Box::pin(dry_run(config, store, &mut checked)).with_subscriber(NoSubscriber::new()).await
         } else {
             let config = config.clone();
-            blocking(move || describe_restart(&config)).await.flatten().map(|lines| checked.extend(lines))
+            blocking(move || describe_restart(&config)).await.flatten().map(|lines| checked.prepend(lines))
         };
 
         result.map_err(|e| Refused::by(e.to_string()))?;
@@ -86,7 +86,7 @@ async fn dry_run(config: &Config, store: Store<MemoryBackend>, checked: &mut Che
                 let line = |table| {
                     format!("gap      {table} was restored, replaced or truncated in Doris, and needs a resync")
                 };
-                checked.extend(run.went_back.iter().map(line).collect());
+                checked.prepend(run.went_back.iter().map(line).collect());
                 return Ok(());
             }
             Err(error) if !gap::skip_on_request(&error, &mut run.store)? => return Err(error),
@@ -264,9 +264,14 @@ impl DryRun<'_> {
         let Self { config, store, trace, .. } = self;
         let Known { control, facts, state, past, .. } = &mut *known;
 
-        for target in layout.survey.reshaped(config, store)?.into_iter().flat_map(|(_, targets)| targets) {
-            if let Some(Ok(plan)) = target.plan {
-                trace.reshaped.insert(target.no, format!("{} (changed: {})", plan.action, plan.changed));
+        for (table, targets) in layout.survey.reshaped(config, store)? {
+            for target in targets {
+                let columns = predictions.columns_mut(&QualifiedName::of(&table.schema), &target.name);
+                columns.dropped = target.dropped();
+                columns.exposed = target.unmasked;
+                if let Some(Ok(plan)) = target.plan {
+                    trace.reshaped.insert(target.no, format!("{} (changed: {})", plan.action, plan.changed));
+                }
             }
         }
 
@@ -314,6 +319,7 @@ impl DryRun<'_> {
             connect: known.connect.clone(),
             server_uuid: known.facts.server_uuid.clone(),
             case: plan.case,
+            released: pending.released.clone(),
         };
 
         let lineage = &pending.lineage;

@@ -24,7 +24,7 @@ use crate::pipeline::RunOptions;
 use crate::pipeline::claims::{StartClaims, StartRoute, routes};
 use crate::pipeline::prepare::{NewRoute, prepare_targets, with_sources};
 use crate::pipeline::start::resend::Resender;
-use crate::planner::StartMode;
+use crate::planner::{StartMode, released};
 use crate::random::random_bits;
 use crate::schema::annotations;
 use crate::schema::ident::QualifiedName;
@@ -295,8 +295,12 @@ impl Layout {
             .map_err(|e| RunError::retryable(format!("cannot read the comments of the source's tables: {e}")))?;
 
         let Survey { plan, pending, former, .. } = survey;
-        let routes = with_sources(&plan.tables, new.iter())?.into_iter();
-        let routes = Vec::from_iter(routes.map(|(to, spec)| NewRoute { spec, sink: to.sink_name(), mode: to.mode }));
+        let mut routes = Vec::new();
+        for (target, spec) in with_sources(&plan.tables, new.iter())? {
+            let sink = target.sink_name();
+            let is_returning = released::is_returning(config, &pending.released, spec, &sink);
+            routes.push(NewRoute { spec, sink, mode: target.mode, is_returning });
+        }
 
         // The other tables of an established pipeline start without a new target, which the main loop then prepares.
         let is_atomic =

@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeSet, HashSet};
 
+use super::executor::Executor;
 use super::identify::Known;
 use super::layout::Layout;
 use super::offset::Offset;
@@ -13,13 +14,14 @@ use super::{missing, parking, reshape};
 use crate::checkpoint::RebuildWhen;
 use crate::checkpoint::exposure::Exposure;
 use crate::checkpoint::first_number;
+use crate::checkpoint::released::ReleasedTargets;
 use crate::checkpoint::{DynStore, MetadataKey, StoredTarget};
 use crate::config::{self, Config, SnapshotMode};
 use crate::delivery::{TargetNo, TargetOffset};
 use crate::error::RunError;
-
+use crate::pipeline::prepare::with_sources;
 use crate::planner::exposure;
-use crate::planner::{StartMode, name};
+use crate::planner::{StartMode, name, released};
 use crate::reason::StopReason;
 use crate::schema::ident::QualifiedName;
 use crate::sink::doris::load_log::LoadLog;
@@ -168,6 +170,7 @@ pub(super) fn store_tables(
     }
 
     let rerouted = parking::rerouted(executor.topology(), &survey.continued, store)?;
+    store_released(config, survey, store)?;
     // Remove targets that are no longer configured before marking the checkpoint as committed, because recovery skipped
     // their loads.
     if survey.removes_first(past) {
@@ -199,6 +202,7 @@ pub(super) fn store_tables(
     for (no, reason) in &*unfit {
         executor.fail(*no, StopReason::TargetChanged, reason)?;
     }
+    stop_returning(config, survey, executor)?;
 
     if let Some(former) = former {
         let changed = reshaped.iter().flat_map(|(_, targets)| targets);
@@ -220,6 +224,37 @@ pub(super) fn store_tables(
     recovered.retain(|no, _| !executor.is_out(*no));
     let writes = [core::mem::take(removal), executor.take_writes()].concat();
     Ok(store.reshape(*era, config.shaping(), config.shapes().hash_version, &writes)?)
+}
+
+/// Updates the list of released targets. This precedes their removal, so that a crash cannot lose an entry.
+fn store_released(config: &Config, survey: &Survey, store: &mut DynStore<'_>) -> Result<(), RunError> {
+    if !matches!(config.sink, config::Sink::Doris(_)) {
+        return Ok(());
+    }
+
+    let Survey { plan, pending, stored_notes, former, continued } = survey;
+    let released = released::after_start(former.as_ref().unwrap_or(config), plan, pending, stored_notes, continued);
+    if store.metadata::<ReleasedTargets>(MetadataKey::Released)?.unwrap_or_default() != released {
+        store.set_metadata(MetadataKey::Released, &released)?;
+    }
+    Ok(())
+}
+
+/// Quarantines the returning targets that may be rebuilt only by a resync.
+fn stop_returning(config: &Config, survey: &Survey, executor: &mut Executor) -> Result<(), RunError> {
+    let Survey { plan, pending, .. } = survey;
+    for (target, spec) in with_sources(&plan.tables, survey.new_targets())? {
+        let source = target.source_name();
+        let sink = target.sink_name();
+        let is_rebuilt = released::is_returning(config, &pending.released, spec, &sink)
+            && pending.notes.get(&source).is_some_and(|notes| notes.is_taken_over(&sink));
+
+        let request = pending.requests.get(&source).copied().unwrap_or_default();
+        if is_rebuilt && let Some(reason) = released::awaits_resync(config, spec, &sink, request) {
+            executor.fail(target.target, StopReason::TargetChanged, &reason)?;
+        }
+    }
+    Ok(())
 }
 
 fn log_removal(Survey { plan, pending, .. }: &Survey) {

@@ -13,6 +13,7 @@ use crate::planner::TableSpec;
 use crate::planner::exposure::newly_hidden;
 use crate::planner::reshape::{Reshaped, former, settings_differ};
 use crate::reason::StopReason;
+use crate::schema::hidden::has_column_name;
 use crate::schema::ident::QualifiedName;
 use crate::schema::shape::DELETED_AT;
 use crate::sink::evolve::plan::{Plan, Read};
@@ -91,7 +92,7 @@ fn note(notes: &mut TableNotes, changed: &[Reshaped]) {
         if target.is_outdated {
             notes.outdated.insert(target.name.clone());
         }
-        if target.is_unmasked {
+        if !target.unmasked.is_empty() {
             notes.unmasked.insert(target.name.clone());
         }
         notes.add_renames(target.renames.iter().cloned());
@@ -99,9 +100,16 @@ fn note(notes: &mut TableNotes, changed: &[Reshaped]) {
         let Some(Ok(plan)) = &target.plan else { continue };
         tracing::warn!(table = %target.name, "the configuration has changed: this target {} (changed: {})", plan.action, plan.changed);
         notes.kept_mut(target.mode).clone_from(&plan.kept);
+        let computed = target.removed.iter().filter(|column| column.source.is_none());
+        notes.kept_computed.extend(computed.map(|column| column.name.clone()));
         // `status` keeps showing this text after the change has been applied.
         done.push(format!("{} ({})", target.name, plan.changed));
     }
+
+    let kept = notes.all_kept();
+    notes.kept_computed.retain(|column| has_column_name(column, &kept));
+    notes.kept_computed.sort_unstable();
+    notes.kept_computed.dedup();
 
     if !done.is_empty() {
         notes.last = Some(format!("{CAUSE} affected {}", done.join(", and ")));

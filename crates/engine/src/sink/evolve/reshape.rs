@@ -338,6 +338,11 @@ pub(crate) fn newly_hidden([old, new]: [&TargetDefinition; 2]) -> Vec<String> {
     old.columns.iter().filter(is_hidden).map(|column| column.name.clone()).collect()
 }
 
+/// Returns the columns of the first definition that the second lacks.
+pub(crate) fn removed([old, new]: [&TargetDefinition; 2]) -> Vec<ColumnDefinition> {
+    old.columns.iter().filter(|before| !new.columns.iter().any(|now| now.is(before))).cloned().collect()
+}
+
 /// Returns the columns that are renamed between two definitions, as (old name, new name).
 pub(crate) fn renames([old, new]: [&TargetDefinition; 2]) -> impl Iterator<Item = (String, String)> {
     let pairs = old.columns.iter().filter_map(|before| Some((before, new.columns.iter().find(|now| now.is(before))?)));

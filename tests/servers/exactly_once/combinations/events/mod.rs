@@ -33,6 +33,8 @@ pub(super) enum Action {
     Resync(&'static str),
     /// A restart with other settings for the test case.
     Settings(fn(&mut Cell)),
+    /// A restart with other settings, a change that the test case's targets miss, and a restart with the earlier settings.
+    EditAndUndo(fn(&mut Cell)),
     /// A restart that affects every table, so other events cannot share its pipeline.
     Restart(Restart),
     /// The source and Doris accounts get new passwords, and the binlog connection is closed.
@@ -76,7 +78,7 @@ impl Event {
     pub(super) const fn group(&self) -> &'static str {
         match self.action {
             Action::Source(_) | Action::Doris(_) | Action::Resync(_) => "tables",
-            Action::Settings(_) => "settings",
+            Action::Settings(_) | Action::EditAndUndo(_) => "settings",
             Action::Restart(_) | Action::RotatePasswords | Action::Restore | Action::Wait => self.name,
         }
     }

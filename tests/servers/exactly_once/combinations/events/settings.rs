@@ -14,6 +14,8 @@ pub(super) const EVENTS: &[Event] = &[
     change("remove_target", |cell| cell.settings.routes = vec![""])
         .after(|cell| cell.settings.routes = vec!["", "_second"]),
     change("rename_target", |cell| route_to(cell, &["_second"])),
+    Event::new("undo_remove_table", Action::EditAndUndo(|cell| cell.settings.is_captured = false)),
+    Event::new("undo_rename_target", Action::EditAndUndo(|cell| cell.settings.routes = vec!["_second"])),
     change("set_mode", |cell| {
         toggle(cell, History);
         route_to(cell, &["_second"]);

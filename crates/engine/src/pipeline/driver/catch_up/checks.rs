@@ -49,8 +49,14 @@ fn consequence(run: &Lifecycle<'_>, no: TargetNo, answer: &Answer) -> Result<Opt
     let target @ Destination { name, mode, .. } = topology.destination(no)?;
     let (spec, notes) = &run.stored(source)?;
 
-    let planned =
-        Target { config: &run.preparer.config, spec, notes, sink: (&name.database, &name.table), mode: *mode };
+    let planned = Target {
+        config: &run.preparer.config,
+        spec,
+        notes,
+        sink: (&name.database, &name.table),
+        mode: *mode,
+        is_returning: false,
+    };
     let failed = |why, text, cause| Some(TableEvent::Failed(no, TargetFailure { why, text, cause }));
     Ok(match changed_in_doris(&planned, target.loads_into(), answer.table.as_ref())? {
         Some(text) => failed(StopReason::TargetChanged, text, FailureScope::Rejection),

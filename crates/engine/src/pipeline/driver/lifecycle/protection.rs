@@ -10,6 +10,7 @@ use crate::error::RunError;
 use crate::pipeline::add_table::TablePreparer;
 use crate::pipeline::clear_text::ClearTextSearch;
 use crate::planner::name;
+use crate::schema::hidden::has_column_name;
 use crate::schema::ident::QualifiedName;
 
 fn columns(schema: &TableSchema) -> Vec<String> {
@@ -53,19 +54,34 @@ pub(super) fn search_taken_over(
         return Ok(());
     }
 
-    let mut hidden = preparer.config.protection(name(schema), &notes.shaped.origins, preparer.case).hidden();
+    let protection = preparer.config.protection(name(schema), &notes.shaped.origins, preparer.case);
+    let excluded = protection.excluded();
     let earlier = dispatcher.ancestry(&source);
-    hidden.retain(|column| !earlier.clean.iter().any(|name| earlier.was_called(column, name)));
+    let is_clean = |column: &str| earlier.clean.iter().any(|name| earlier.was_called(column, name));
+
+    // An entry of `columns` hides nothing unless the source has or had a column of that name.
+    let present = columns(schema);
+    let is_of_source = |column: &str| {
+        has_column_name(column, &present)
+            || has_column_name(column, &excluded)
+            || notes.shaped.knows(column)
+            || present.iter().any(|now| earlier.was_called(now, column))
+            || protection.is_read(column)
+    };
 
     let up_to = crate::checkpoint::first_number(era).saturating_sub(1);
-    for (_, target) in topology.targets_of(topology.source(&source)?) {
-        let sink = target.name.clone();
-        if !notes.replaces.contains(&sink) && !notes.taken_over.contains(&sink) {
-            continue;
-        }
-        for column in &hidden {
-            let exposure = Exposure::new(source.clone(), notes, sink.clone(), target.mode, column.clone(), up_to);
-            search.add(exposure, store)?;
+    for (_, target) in topology.targets_of(topology.source(&source)?).filter(|(_, it)| notes.is_taken_over(&it.name)) {
+        let sink = &target.name;
+        // A target that this pipeline has released has no clear text in the columns that were hidden by then.
+        let was_hidden = |column: &str| {
+            let released = preparer.released.get(&source, sink);
+            released.is_some_and(|it| it.hidden.as_ref().is_none_or(|hidden| has_column_name(column, hidden)))
+        };
+
+        for column in protection.hidden_in(sink.parts()) {
+            if is_of_source(&column) && !is_clean(&column) && !was_hidden(&column) {
+                search.add(Exposure::new(source.clone(), notes, sink.clone(), target.mode, column, up_to), store)?;
+            }
         }
     }
     Ok(())

@@ -16,6 +16,7 @@ use crate::schema::ident::QualifiedName;
 use crate::source::position_check::{self, Membership};
 use crate::status::Time;
 use crate::status::failures::Task;
+use crate::status::released;
 use crate::status::watermark::{Clock, Watermark};
 use crate::tasks::{Spec, Tasks};
 
@@ -88,8 +89,22 @@ impl Tracking<'_> {
         Err(blocked(why))
     }
 
+    /// Fails if the command names a stale target. Its name may also be that of a source table with other targets.
+    fn reject_stale(&self, wait: &Wait) -> Result<(), WaitReply> {
+        if wait.tables.is_empty() {
+            return Ok(());
+        }
+
+        let stale = released::stale(self.store, self.dispatcher.topology()).map_err(|e| blocked(e.to_string()))?;
+        let is_named = |name: String| wait.tables.iter().any(|argument| self.preparer.case.same(argument, &name));
+        let named = stale.iter().find(|target| is_named(target.sink.to_string()));
+        named.map_or(Ok(()), |target| Err(invalid(released::notice(target))))
+    }
+
     /// The Doris tables that the command's names and patterns select.
     fn awaited_tables(&self, wait: &Wait, is_read: bool) -> Result<BTreeSet<QualifiedName>, WaitReply> {
+        self.reject_stale(wait)?;
+
         let targets = &self.watermarks.targets;
         let case = self.preparer.case;
         let names = Vec::from_iter(targets.keys().map(|(target, source)| [source.to_string(), target.to_string()]));
