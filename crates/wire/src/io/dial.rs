@@ -4,13 +4,19 @@ use core::time::Duration;
 use std::io;
 use std::sync::Arc;
 
+use futures_util::StreamExt as _;
+use futures_util::stream::FuturesUnordered;
 use socket2::{SockRef, TcpKeepalive};
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::TcpStream;
+use tokio::net::{TcpStream, lookup_host};
+use tokio::time::timeout;
 
 /// After this much silence the system sends keepalive packets, so that a NAT or load balancer does not forget a connection that waits
 /// for a long statement.
 const KEEPALIVE: Duration = Duration::from_secs(30);
+
+/// How long an address of a host may be silent before the next one is tried too, as RFC 8305 recommends.
+const ATTEMPT_DELAY: Duration = Duration::from_millis(250);
 
 /// Any ordered byte stream: TCP, a unix socket, TLS over either, a tunnel, a pipe in a test.
 pub trait ByteStream: AsyncRead + AsyncWrite + Send + Sync + Unpin {}
@@ -62,14 +68,72 @@ impl Dialer {
 }
 
 pub(super) async fn connect_tcp(host: &str, port: u16) -> io::Result<TcpStream> {
-    let stream = TcpStream::connect((host, port)).await?;
+    let stream = first_success(lookup_host((host, port)).await?.map(TcpStream::connect).collect()).await?;
     stream.set_nodelay(true)?;
     SockRef::from(&stream).set_tcp_keepalive(&TcpKeepalive::new().with_time(KEEPALIVE))?;
     Ok(stream)
 }
 
+/// Starts each attempt when an earlier one fails, or after [`ATTEMPT_DELAY`]. Earlier attempts continue, so a distant
+/// address has the caller's whole timeout.
+async fn first_success<T>(attempts: Vec<impl Future<Output = io::Result<T>>>) -> io::Result<T> {
+    let mut error = io::Error::new(io::ErrorKind::NotFound, "the host name has no address");
+    let mut waiting = attempts.into_iter();
+    let mut running = FuturesUnordered::new();
+    loop {
+        running.extend(waiting.next());
+        let ended = match waiting.len() {
+            0 => Ok(running.next().await),
+            _ => timeout(ATTEMPT_DELAY, running.next()).await,
+        };
+        match ended {
+            Ok(Some(Ok(stream))) => return Ok(stream),
+            Ok(Some(Err(failed))) => error = failed,
+            Ok(None) => return Err(error),
+            Err(_) => {}
+        }
+    }
+}
+
 impl fmt::Debug for Dialer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(if self.0.is_some() { "Dialer(own)" } else { "Dialer(tcp)" })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[derive(Clone, Copy)]
+    enum Address {
+        Silent,
+        Refusing,
+        Slow,
+        Open,
+    }
+
+    /// The index of the address that is used.
+    async fn connect(addresses: &[Address]) -> Result<usize, io::ErrorKind> {
+        let attempts = addresses.iter().enumerate().map(|(index, address)| async move {
+            match address {
+                Address::Silent => core::future::pending().await,
+                Address::Refusing => return Err(io::ErrorKind::ConnectionRefused.into()),
+                Address::Slow => tokio::time::sleep(ATTEMPT_DELAY.saturating_mul(2)).await,
+                Address::Open => {}
+            }
+            Ok(index)
+        });
+        first_success(attempts.collect()).await.map_err(|e| e.kind())
+    }
+
+    #[tokio::test]
+    async fn the_first_address_that_answers_is_used() {
+        use Address::{Open, Refusing, Silent, Slow};
+        assert_eq!(connect(&[Open, Open]).await, Ok(0));
+        assert_eq!(connect(&[Silent, Refusing, Open]).await, Ok(2));
+        assert_eq!(connect(&[Slow, Silent, Refusing]).await, Ok(0));
+        assert_eq!(connect(&[Refusing, Refusing]).await, Err(io::ErrorKind::ConnectionRefused));
+        assert_eq!(connect(&[]).await, Err(io::ErrorKind::NotFound));
     }
 }
