@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use millstream_wire::{ConnectOptions, Connection, Error, Flavor, Request, ServerVersion};
+use millstream_wire::{ConnectOptions, Connection, Error, Flavor, PipelineGuard, Request, ServerVersion};
 use tokio::time::timeout;
 
 use crate::schema::account::{Account, Object};
@@ -27,18 +27,27 @@ pub(crate) async fn connect_pipelined(options: &ConnectOptions) -> Result<Connec
 }
 
 /// Performs the session setup of [`connect_pipelined`]. The setup is itself pipelined. If that fails, the connection is
-/// replaced with one that sends one command at a time.
+/// replaced with one that sends one command at a time, as are new connections for a while.
 pub(crate) async fn prepare_pipelined(
     mut connection: Connection,
     options: &ConnectOptions,
 ) -> Result<Connection, Error> {
+    let guard = options.pipeline_guard();
+    if guard.is_some_and(PipelineGuard::is_suspended) {
+        return Box::pin(prepare(connection)).await;
+    }
+
     connection.set_pipelining(true);
     let reason = match timeout(PIPELINE_TIMEOUT, Box::pin(prepare(connection))).await {
         Ok(Ok(connection)) => return Ok(connection),
         Ok(Err(e)) => e.to_string(),
         Err(_) => "no answer".to_owned(),
     };
+
     let connection = Box::pin(connect(options)).await?;
+    if let Some(guard) = guard {
+        guard.suspend();
+    }
     tracing::info!(reason, "pipelined commands failed; sending one command at a time to the source");
     Ok(connection)
 }

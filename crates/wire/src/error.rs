@@ -173,6 +173,18 @@ impl Error {
         matches!(&*self.0, Kind::Tls { .. })
     }
 
+    /// Nothing was sent, because an earlier error or a cancelled command has left the connection unusable.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_broken(&self) -> bool {
+        matches!(&*self.0, Kind::Broken)
+    }
+
+    #[cfg(feature = "client")]
+    pub(crate) fn is_timeout(&self) -> bool {
+        matches!(&*self.0, Kind::Timeout { .. })
+    }
+
     /// The server ended this dump because another client connected with the same server id or replica UUID. Give each
     /// client a unique id and UUID, or they will keep disconnecting each other. Back off before you retry.
     #[must_use]

@@ -64,6 +64,9 @@ pub use io::{
     BinlogPosition, BinlogStream, ByteStream, ClientCertificate, Connection, Cursor, Dial, Dialer, Dialing,
     LargePackets, LoginGuard, Request, ResultSet, Rows, Statement, StreamMark,
 };
+#[doc(hidden)]
+#[cfg(feature = "client")]
+pub use io::PipelineGuard;
 #[cfg(feature = "client")]
 pub use options::{ConnectOptions, SslMode};
 #[doc(hidden)]

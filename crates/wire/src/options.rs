@@ -3,7 +3,7 @@ use std::path::PathBuf;
 
 use crate::compress::Compression;
 use crate::connect::{Login, TlsUse};
-use crate::io::{ClientCertificate, Dialer, LargePackets, LoginGuard, StreamMark};
+use crate::io::{ClientCertificate, Dialer, LargePackets, LoginGuard, PipelineGuard, StreamMark};
 use crate::packet::MAX_PACKET;
 use crate::password::Password;
 
@@ -45,6 +45,7 @@ pub struct ConnectOptions {
     #[cfg(feature = "client")]
     pub(crate) password_source: Option<std::sync::Arc<dyn crate::io::password_source::PasswordSource>>,
     pub(crate) login_guard: Option<LoginGuard>,
+    pub(crate) pipeline_guard: Option<PipelineGuard>,
     pub(crate) database: Option<String>,
     pub(crate) ssl_mode: SslMode,
     pub(crate) ssl_ca: Option<PathBuf>,
@@ -72,6 +73,7 @@ impl ConnectOptions {
             #[cfg(feature = "client")]
             password_source: None,
             login_guard: None,
+            pipeline_guard: None,
             database: None,
             ssl_mode: SslMode::default(),
             ssl_ca: None,
@@ -269,6 +271,21 @@ impl ConnectOptions {
         if let Some(guard) = &self.login_guard {
             guard.set_failed_login_limit(limit);
         }
+    }
+
+    /// Makes `guard` watch the pipelined commands of every connection with these options.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn guard_pipelining(mut self, guard: PipelineGuard) -> Self {
+        self.pipeline_guard = Some(guard);
+        self
+    }
+
+    /// The guard that [`guard_pipelining`](Self::guard_pipelining) has set.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn pipeline_guard(&self) -> Option<&PipelineGuard> {
+        self.pipeline_guard.as_ref()
     }
 
     pub(crate) fn login(&self, local: bool) -> Login {

@@ -19,6 +19,8 @@ pub(super) enum Pipelined {
 #[derive(Default)]
 pub(super) struct State {
     pub(super) pipelined: Pipelined,
+    /// Whether the first pipelined commands of each connection are forwarded anyway.
+    pub(super) passes_setup: bool,
     /// For each connection, the commands of each round trip.
     pub(super) connections: Vec<Vec<Vec<String>>>,
     /// Each fails one command: the one at this index, in a round trip that starts with this text.
@@ -94,9 +96,11 @@ impl CommandProxy {
         loop {
             let (packets, mut trip, mut output) = (read_packets(client)?, Vec::new(), Vec::new());
             let mut state = self.state();
+            let is_setup = state.passes_setup && state.connections[connection].iter().all(|trip| trip.len() == 1);
+            let pipelined = if is_setup { Pipelined::Forward } else { state.pipelined };
             for mut packet in packets {
                 if let Some(text) = command(&packet) {
-                    match state.pipelined {
+                    match pipelined {
                         Pipelined::Disconnect if !trip.is_empty() => return Ok(()),
                         Pipelined::Drop if !trip.is_empty() => continue,
                         _ => trip.push(text),

@@ -141,6 +141,28 @@ fn a_proxy_may_take_one_command_at_a_time_on_mariadb_10_11() {
     }
 }
 
+fn survives_pipelining_that_fails_after_the_setup(database: &str, pipelined: Pipelined) {
+    let Some(server) = server::lease_of(Flavor::Mariadb1011) else { return };
+    let Some(mut rig) = Rig::create(server, database, &table("t", ("INT", "i"), 3000)) else { return };
+    let proxy = CommandProxy::add_to(&mut rig);
+    proxy.state().pipelined = pipelined;
+    proxy.state().passes_setup = true;
+
+    rig.succeeds(&["check"]);
+    rig.expect("run --until current --verify", 0, "a pipelined command got no response");
+    rig.assert_tables_exact(&["t"]);
+}
+
+#[test]
+fn a_proxy_may_disconnect_at_later_pipelined_commands_on_mariadb_10_11() {
+    survives_pipelining_that_fails_after_the_setup("disconnects_later", Pipelined::Disconnect);
+}
+
+#[test(long)]
+fn a_proxy_may_drop_later_pipelined_commands_on_mariadb_10_11() {
+    survives_pipelining_that_fails_after_the_setup("drops_later", Pipelined::Drop);
+}
+
 #[test]
 fn a_query_that_scans_a_table_runs_once_on_mariadb_10_11() {
     let Some(server) = server::lease_of(Flavor::Mariadb1011) else { return };

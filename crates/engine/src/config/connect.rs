@@ -4,6 +4,7 @@ use millstream_doris_sink::encode::STRING_LIMIT;
 use millstream_doris_sink::{ClientOptions, Cluster, DorisClient, Replication, SinkError};
 use millstream_wire::ConnectOptions;
 
+use super::source_url::READ_TIMEOUT;
 use crate::config::{Address, Config, Delivery, Doris, Sink, Source, SslMode};
 
 const fn ssl_mode(mode: SslMode) -> millstream_wire::SslMode {
@@ -40,6 +41,8 @@ impl Source {
             .password(self.password.reveal())
             .password_source(self.password.source())
             .login_guard(self.password.guard())
+            .guard_pipelining(self.password.pipeline_guard())
+            .read_timeout(Some(READ_TIMEOUT))
             .ssl_mode(ssl_mode(self.ssl_mode))
             .allow_public_key_retrieval(self.allow_public_key_retrieval)
             .client_certificate(self.password.login().certificate.clone())

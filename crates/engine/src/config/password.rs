@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use core::fmt;
 
 use millstream_wire::ClientCertificate;
-use millstream_wire::{LoginGuard, PasswordSource};
+use millstream_wire::{LoginGuard, PasswordSource, PipelineGuard};
 use zeroize::Zeroizing;
 
 use super::password_source::{Current, Origin};
@@ -51,6 +51,11 @@ impl Password {
     /// The record of denied logins, which all clones share.
     pub(super) fn guard(&self) -> LoginGuard {
         self.current.shared.guard.clone()
+    }
+
+    /// The record of failed pipelining, which all clones share.
+    pub(crate) fn pipeline_guard(&self) -> PipelineGuard {
+        self.current.shared.pipeline_guard.clone()
     }
 
     pub(super) fn set_has_run(&self, has_run: bool) {

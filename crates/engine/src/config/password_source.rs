@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, mpsc};
 use std::time::{Duration, Instant};
 
-use millstream_wire::{LoginGuard, PasswordSource, PendingPassword};
+use millstream_wire::{LoginGuard, PasswordSource, PendingPassword, PipelineGuard};
 use zeroize::Zeroizing;
 
 use super::text_file;
@@ -36,6 +36,7 @@ pub(super) struct Shared {
     last: Mutex<Option<(Instant, Fetched)>>,
     was_denied: AtomicBool,
     pub(super) guard: LoginGuard,
+    pub(super) pipeline_guard: PipelineGuard,
     /// Whether the pipeline has run. If so, a denied login is treated as an outage, not as a configuration error.
     pub(super) has_run: AtomicBool,
 }

@@ -1,10 +1,15 @@
 //! Parses a source URL that is passed as a command-line argument.
 
+use std::time::Duration;
+
 use millstream_wire::ConnectOptions;
 
 use crate::config::address::{HostPort, mysql_url, typed_password};
 use crate::config::expand::{Context, expand, is_indirect};
 use crate::config::password::Password;
+
+/// Keeps a silent source from blocking any request indefinitely. The binlog stream has its own timeout.
+pub(super) const READ_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// A parsed `mysql://user:${PASSWORD}@host:port` URL, with variables expanded.
 #[derive(Clone, Debug)]
@@ -53,6 +58,7 @@ impl SourceUrl {
         ConnectOptions::tcp(self.at.host.as_str(), self.at.port)
             .user(self.user.as_str())
             .password(password)
+            .read_timeout(Some(READ_TIMEOUT))
             .attribute("program_name", "millstream")
     }
 }

@@ -445,6 +445,18 @@ pub fn check(config: &Config) -> impl Future<Output = Result<Checked, Refused>> 
 
 /// Like [`check`], but also returns a copy of the state if one is available.
 pub(crate) async fn check_with_state(config: &Config) -> Result<(Checked, Option<Store<MemoryBackend>>), Refused> {
+    let guard = config.source.password.pipeline_guard();
+    let was_pipelining = !guard.is_suspended();
+    match Box::pin(check_once(config)).await {
+        // The source may have lost a pipelined command. A run would also try again without pipelining.
+        Err(refused) if was_pipelining && guard.is_suspended() && !refused.outages.is_empty() => {
+            Box::pin(check_once(config)).await
+        }
+        result => result,
+    }
+}
+
+async fn check_once(config: &Config) -> Result<(Checked, Option<Store<MemoryBackend>>), Refused> {
     let (mut found, store) = state::inspect(config).await;
     found.is_check = true;
     found.warnings.extend(files::bulk_space(&config.state_dir, config.bulk_bytes()));
@@ -796,7 +808,8 @@ async fn probe_dump(config: &Config, address: &Address, end: Option<(String, u64
 impl Findings {
     /// Whether an error is an outage to wait for. A new pipeline waits only for errors that are known to be temporary.
     fn is_outage(&self, e: &Error) -> bool {
-        !is_permanent(e) && (self.has_run || e.is_retryable() || e.is_connect() || is_locked(e))
+        // Optional checks ignore their errors. If one has lost the connection, the next check finds it broken.
+        !is_permanent(e) && (self.has_run || e.is_retryable() || e.is_connect() || e.is_broken() || is_locked(e))
     }
 }
 

@@ -9,7 +9,7 @@ use millstream_wire::{ConnectOptions, Connection, LargePackets};
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::connect::{connect, connect_pipelined};
+use crate::connect::connect_pipelined;
 use crate::mutex::lock;
 use crate::snapshot::dialect::ChunkReadMode;
 use crate::snapshot::failure::JobError;
@@ -47,8 +47,6 @@ struct State {
     limit_reached: Option<Instant>,
     /// Whether [`close_unused`] is running.
     is_watched: bool,
-    /// When pipelining last failed. New connections try it again after [`IDLE`], since an outage looks the same.
-    pipelining_failed: Option<Instant>,
 }
 
 impl State {
@@ -78,16 +76,11 @@ impl Pool {
                 return Ok(connection);
             }
         }
-        let is_serial = self.state().pipelining_failed.is_some_and(|at| at.elapsed() < IDLE);
-        let connected = if is_serial { connect(&self.connect).await } else { connect_pipelined(&self.connect).await };
-        let connected = connected.map_err(JobError::Wire);
+        let connected = connect_pipelined(&self.connect).await.map_err(JobError::Wire);
         if connected.as_ref().is_err_and(JobError::is_connection_limit) {
             self.state().limit_reached = Some(Instant::now());
         }
         let mut connection = connected?;
-        if !is_serial {
-            self.state().pipelining_failed = (!connection.is_pipelining()).then(Instant::now);
-        }
         let next = [LOCK_WAIT, identity_statement(connection.version())];
         session_setup_before(&mut connection, self.dialect, &next).await.map_err(JobError::Read)?;
         connection.execute(LOCK_WAIT).await.map_err(JobError::Wire)?;

@@ -17,9 +17,6 @@ use tokio::time::Instant;
 /// How long the source must be unreachable before another host is tried.
 pub(crate) const FAILOVER_AFTER: Duration = Duration::from_secs(5);
 
-/// Keeps a dead peer from blocking a snapshot reader indefinitely. The binlog stream has its own timeout.
-const READ_TIMEOUT: Duration = Duration::from_secs(300);
-
 /// The longest wait on a stalled host before the others are tried again.
 const LONGEST_STALL: Duration = Duration::from_secs(300);
 
@@ -44,11 +41,7 @@ pub(crate) struct Hosts {
 
 impl Hosts {
     pub(crate) fn new(source: &Source) -> Self {
-        let host = |address: Address| Host {
-            connect: source.connect_options_to(&address).read_timeout(Some(READ_TIMEOUT)),
-            address,
-            refused: None,
-        };
+        let host = |address: Address| Host { connect: source.connect_options_to(&address), address, refused: None };
         Self {
             hosts: source.addresses().map(host).collect(),
             at: 0,

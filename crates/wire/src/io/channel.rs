@@ -8,6 +8,7 @@ use zeroize::Zeroize;
 
 use super::dial::ByteStream;
 use super::large::{LargePackets, Permit};
+use super::pipeline_guard::{PipelineGuard, RESPONSE_TIMEOUT};
 use super::read_buffers::{READ_CAPACITY, ReadBuffers};
 use super::socket::Socket;
 use crate::compress::{CompressedFrames, Compression};
@@ -28,6 +29,8 @@ pub(super) struct Channel {
     pub(super) timeout: Option<Duration>,
     /// When the wait for input times out. It outlives a cancelled [`fill`](Self::fill).
     deadline: Option<Deadline>,
+    /// Set until the response to a pipelined command begins.
+    pub(super) pipeline_guard: Option<PipelineGuard>,
     /// The limit on large packets, shared with other connections.
     pub(super) large: Option<LargePackets>,
     /// The permit for the large packet that is being read.
@@ -77,6 +80,7 @@ impl Channel {
             buffers: ReadBuffers::default(),
             timeout: None,
             deadline: None,
+            pipeline_guard: None,
             large: None,
             permit: None,
             broken: false,
@@ -324,10 +328,20 @@ impl Channel {
     pub(super) async fn receive(&mut self, during: &'static str) -> Result<Bytes, Error> {
         loop {
             if let Some(packet) = self.buffered()? {
+                self.pipeline_guard = None;
                 return Ok(packet);
             }
+
             self.deadline = None;
-            self.fill(during, self.timeout).await?;
+            let limit = match self.pipeline_guard {
+                Some(_) => Some(self.timeout.map_or(RESPONSE_TIMEOUT, |limit| limit.min(RESPONSE_TIMEOUT))),
+                None => self.timeout,
+            };
+            let filled = self.fill(during, limit).await;
+            if let (Some(guard), Err(error)) = (self.pipeline_guard.take(), &filled) {
+                guard.failed(error);
+            }
+            filled?;
         }
     }
 

@@ -9,6 +9,7 @@ use super::channel::Channel;
 use super::dial::connect_tcp;
 use super::large::LargePackets;
 use super::pipeline::Sent;
+use super::pipeline_guard::PipelineGuard;
 use super::result_set::ResultSet;
 use super::rows::Rows;
 use super::socket::Socket;
@@ -66,6 +67,7 @@ pub struct Connection {
     fatal_warnings: &'static [u16],
     pub(super) dropped: Arc<DroppedStatements>,
     pub(super) is_pipelining: bool,
+    pub(super) pipeline_guard: Option<PipelineGuard>,
     /// The pipelined commands whose responses follow `answer`.
     pub(super) sent: VecDeque<Sent>,
 }
@@ -218,6 +220,7 @@ impl Connection {
             fatal_warnings: &[],
             dropped: Arc::default(),
             is_pipelining: false,
+            pipeline_guard: options.pipeline_guard.clone(),
             sent: VecDeque::new(),
         };
         // The login packet has room for one byte of collation id; this also sets the results' character set.

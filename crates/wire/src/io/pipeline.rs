@@ -1,6 +1,7 @@
 //! Sends several commands in one round trip.
 
 use super::connection::{Answer, Connection};
+use super::pipeline_guard::PipelineGuard;
 use super::statement::Statement;
 use crate::command;
 use crate::error::Error;
@@ -29,6 +30,8 @@ pub enum Request<'a> {
 pub(super) struct Sent {
     pub(super) payload: Vec<u8>,
     answer: Answer,
+    /// Whether it was sent together with another command.
+    is_pipelined: bool,
 }
 
 impl core::fmt::Debug for Sent {
@@ -78,7 +81,8 @@ impl Connection {
         let results = |format| Answer::Results(ResultReader::new(capabilities, format));
         let mut commands = Vec::new();
         let mut room = MAX_FRAME;
-        for request in requests.iter().take_while(|_| self.is_pipelining) {
+        let is_enabled = self.is_pipelining && !self.pipeline_guard.as_ref().is_some_and(PipelineGuard::is_suspended);
+        for request in requests.iter().take_while(|_| is_enabled) {
             let (payload, answer) = match *request {
                 Request::Query(sql) => (command::query(sql.as_bytes()), results(RowFormat::Text)),
                 Request::Prepare(sql) => {
@@ -90,7 +94,7 @@ impl Connection {
             };
             let Some(left) = room.checked_sub(payload.len().saturating_add(HEADER_LEN)) else { break };
             room = left.min(MAX_AHEAD);
-            commands.push(Sent { payload, answer });
+            commands.push(Sent { payload, answer, is_pipelined: requests.len() > 1 });
         }
         if !commands.is_empty() {
             self.channel.send_apart(&Vec::from_iter(commands.iter().map(|sent| &*sent.payload))).await?;
@@ -103,6 +107,7 @@ impl Connection {
     pub(super) fn next_response(&mut self) -> bool {
         let Some(sent) = self.sent.pop_front() else { return false };
         self.channel.begin_answer();
+        self.channel.pipeline_guard = self.pipeline_guard.clone().filter(|_| sent.is_pipelined);
         self.answer = Some(sent.answer);
         true
     }

@@ -2,13 +2,16 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::{Bytes, BytesMut};
 use millstream_wire::packet::{MAX_PACKET, PacketCodec};
-use millstream_wire::{ByteStream, Dial, Dialer, Dialing, SslMode, server};
+use millstream_wire::{ByteStream, Dial, Dialer, Dialing, PipelineGuard, Request, SslMode, server};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream};
 
 use super::*;
 
 /// The version and the identity of the source.
 const ANSWER: &str = "8.0.40";
+
+/// The source never answers this statement.
+const LOST: &str = "DO 'lost'";
 
 /// A source that accepts every statement. It closes its first connection in the session setup.
 #[derive(Default)]
@@ -54,7 +57,12 @@ impl Session {
         self.send(&[server::ok(0)]).await?;
         loop {
             self.codec.begin_command();
-            let is_query = self.receive().await?.starts_with(b"\x03SELECT");
+            let command = self.receive().await?;
+            if command.ends_with(LOST.as_bytes()) {
+                continue;
+            }
+
+            let is_query = command.starts_with(b"\x03SELECT");
             if is_query && disconnects {
                 return None;
             }
@@ -64,11 +72,43 @@ impl Session {
     }
 }
 
+fn sessions(source: Source) -> Sessions {
+    let options = ConnectOptions::tcp("source", 3306)
+        .user("repl")
+        .ssl_mode(SslMode::Disabled)
+        .dialer(Dialer::new(Arc::new(source)))
+        .guard_pipelining(PipelineGuard::default());
+    Sessions::new(options, ANSWER.to_owned(), ChunkReadMode::ExecutedSet)
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_lost_command_times_out_and_suspends_pipelining_for_an_hour() {
+    let sessions = sessions(Source { has_disconnected: AtomicBool::new(true) });
+    let Ok(mut connection) = sessions.take().await else { panic!("no connection") };
+    let Ok(mut other) = sessions.take().await else { panic!("no connection") };
+    let requests = ["DO 1", LOST].map(Request::Query);
+
+    connection.pipeline(&requests).await.unwrap();
+    connection.execute("DO 1").await.unwrap();
+    let error = connection.execute(LOST).await.unwrap_err();
+    assert!(error.is_retryable() && error.to_string().contains("timed out after 20"), "{error}");
+
+    // A connection that is already open sends nothing in advance either, or it would wait for the lost command.
+    other.pipeline(&requests).await.unwrap();
+    other.execute("DO 2").await.unwrap();
+
+    let mut is_pipelining = Vec::new();
+    for pause in [0, 3599, 2] {
+        sleep(Duration::from_secs(pause)).await;
+        let Ok(connection) = sessions.take().await else { panic!("no connection") };
+        is_pipelining.push(connection.is_pipelining());
+    }
+    assert_eq!(is_pipelining, [false, false, true]);
+}
+
 #[tokio::test(start_paused = true)]
 async fn pipelining_is_tried_again_a_minute_after_a_disconnect() {
-    let dialer = Dialer::new(Arc::new(Source::default()));
-    let options = ConnectOptions::tcp("source", 3306).user("repl").ssl_mode(SslMode::Disabled).dialer(dialer);
-    let sessions = Sessions::new(options, ANSWER.to_owned(), ChunkReadMode::ExecutedSet);
+    let sessions = sessions(Source::default());
 
     let mut is_pipelining = Vec::new();
     for pause in [0, 40, 19, 2, 1] {
