@@ -55,6 +55,8 @@ pub(crate) enum PathFault {
     /// No connection to a BE.
     Unreachable,
     HeaderRemoved,
+    /// Either side rejects the TLS handshake, or the other's certificate.
+    Tls,
     /// Something other than Doris answers, with this HTTP status.
     Answered(u16),
     /// The loads of one table get this HTTP status, although other requests pass.
@@ -118,11 +120,14 @@ impl SinkError {
         matches!(*self.0, Kind::Config { .. } | Kind::Refused { .. } | Kind::Denied { .. } | Kind::Path { .. })
     }
 
-    /// Whether the error comes from a proxy or an address, and not from Doris itself.
+    /// Whether the error comes from a proxy, an address or a TLS handshake, and not from Doris itself.
     #[doc(hidden)]
     #[must_use]
     pub fn is_of_path(&self) -> bool {
-        self.path_fault().is_some()
+        match &*self.0 {
+            Kind::Sql { source, .. } => source.downcast_ref().is_some_and(millstream_wire::Error::is_tls_handshake),
+            _ => self.path_fault().is_some(),
+        }
     }
 
     /// Whether Doris rejects the load's label. No load with that label has committed, and none can.

@@ -173,6 +173,14 @@ impl Error {
         matches!(&*self.0, Kind::Tls { .. })
     }
 
+    /// Either side has rejected the TLS handshake. Unlike a TLS error from an unusable local file, a change on the
+    /// server can end it.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_tls_handshake(&self) -> bool {
+        matches!(&*self.0, Kind::Tls { source: Some(source), .. } if source.is::<std::io::Error>())
+    }
+
     /// Nothing was sent, because an earlier error or a cancelled command has left the connection unusable.
     #[doc(hidden)]
     #[must_use]

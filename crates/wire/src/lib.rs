@@ -66,7 +66,7 @@ pub use io::{
 };
 #[doc(hidden)]
 #[cfg(feature = "client")]
-pub use io::PipelineGuard;
+pub use io::{PipelineGuard, ServerVerifier};
 #[cfg(feature = "client")]
 pub use options::{ConnectOptions, SslMode};
 #[doc(hidden)]

@@ -153,7 +153,8 @@ impl ConnectOptions {
         self
     }
 
-    /// A PEM file with the trusted CA certificates, for [`SslMode::VerifyCa`] and [`SslMode::VerifyIdentity`].
+    /// A PEM file with the trusted CA certificates, for [`SslMode::VerifyCa`] and [`SslMode::VerifyIdentity`]. It can
+    /// also hold the server's self-signed certificate. The file is read for each connection.
     #[must_use]
     pub fn ssl_ca(mut self, path: impl Into<PathBuf>) -> Self {
         self.ssl_ca = Some(path.into());

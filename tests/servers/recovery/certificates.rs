@@ -1,4 +1,4 @@
-//! Client certificates that are replaced while the pipeline runs.
+//! Certificates and CA files that are replaced while the pipeline runs.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -7,7 +7,7 @@ use std::{fs, io};
 use millstream_tests::guard::DirGuard;
 use millstream_tests::proxy::Proxy;
 use millstream_tests::rig::Rig;
-use millstream_tests::server::{Server, ServerOptions, fixture, or_skip};
+use millstream_tests::server::{Flavor, Server, ServerOptions, fixture, or_skip};
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::WebPkiClientVerifier;
@@ -16,15 +16,15 @@ use tokio_rustls::TlsAcceptor;
 
 use super::two_tables::{Recovery as _, on_mysql, two_tables};
 
-/// Starts a TLS proxy that accepts only client certificates that were issued by `ca`.
-fn https(rig: &Rig, plain: SocketAddr, ca: &str) -> SocketAddr {
+/// Starts a TLS proxy with the certificate `own`. It accepts only client certificates that were issued by `ca`.
+fn https(rig: &Rig, plain: SocketAddr, own: &str, ca: &str) -> SocketAddr {
     let certificate = |name| CertificateDer::from_pem_file(fixture(name)).unwrap();
     let mut roots = rustls::RootCertStore::empty();
     roots.add(certificate(ca)).unwrap();
     let key = PrivateKeyDer::from_pem_file(fixture("server.key")).unwrap();
     let config = rustls::ServerConfig::builder()
         .with_client_cert_verifier(WebPkiClientVerifier::builder(roots.into()).build().unwrap())
-        .with_single_cert(vec![certificate("server.pem")], key);
+        .with_single_cert(vec![certificate(own)], key);
     let acceptor = TlsAcceptor::from(Arc::new(config.unwrap()));
     let listener = rig.runtime.block_on(TcpListener::bind("127.0.0.1:0")).unwrap();
     let address = listener.local_addr().unwrap();
@@ -106,14 +106,14 @@ fn renew_for_the_source(replaced: Replaced) {
 fn renew_for_doris(replaced: Replaced) {
     let Some(mut rig) = on_mysql() else { return };
     let plain = [rig.cluster.fe_url.trim_start_matches("http://").parse().unwrap(), rig.sim().be_addrs()[0]];
-    let links = plain.map(|address| Proxy::start(https(&rig, address, "client-ca.pem")).unwrap());
+    let links = plain.map(|address| Proxy::start(https(&rig, address, "server.pem", "client-ca.pem")).unwrap());
     let [fe, be] = links.each_ref().map(|link| format!("https://127.0.0.1:{}", link.port()));
     rig.edits.push((rig.cluster.fe_url.clone(), fe));
     rig.sink =
         format!("be = [{be:?}]\ntls_ca = {:?}\ntls_cert = \"own.pem\"\ntls_key = \"own.key\"", fixture("ca.pem"));
     survives_renewal(&rig, replaced, || {
         for (link, address) in links.iter().zip(plain) {
-            link.retarget(https(&rig, address, "renewed.pem"));
+            link.retarget(https(&rig, address, "server.pem", "renewed.pem"));
             link.cut_now();
         }
     });
@@ -147,4 +147,71 @@ fn doris_login_is_retried_until_the_key_is_replaced_too() {
 #[test(long)]
 fn doris_login_is_retried_until_a_rejected_certificate_is_replaced() {
     renew_for_doris(Replaced::Neither);
+}
+
+/// The CA changes while the pipeline runs, and then the pipeline restarts while the server's certificate has expired.
+/// `present` makes the server use another certificate, and closes its connections.
+fn survives_new_server_certificates(rig: &Rig, present: impl Fn(&str)) {
+    let trust = |names: &[&str]| {
+        let files = Vec::from_iter(names.iter().map(|name| fs::read(fixture(name)).unwrap()));
+        fs::write(rig.home.path().join("trusted.pem"), files.concat()).unwrap();
+    };
+    trust(&["ca.pem"]);
+    rig.go_live();
+
+    present("self-signed.pem");
+    rig.write(&["a", "b"]);
+    rig.until("a rejected certificate", || (rig.engine_log() + &rig.status().to_string()).contains("self-signed"));
+    trust(&["self-signed.pem", "expired.pem"]);
+    rig.assert_resumed();
+
+    rig.kill();
+    present("expired.pem");
+    rig.adopt(rig.spawn());
+    rig.logs("certificate expired");
+    present("self-signed.pem");
+    rig.logs("running");
+    rig.assert_resumed();
+}
+
+#[test]
+fn doris_may_get_a_new_ca_and_an_expired_certificate() {
+    let Some(mut rig) = on_mysql() else { return };
+    let plain = [rig.cluster.fe_url.trim_start_matches("http://").parse().unwrap(), rig.sim().be_addrs()[0]];
+    let links = plain.map(|address| Proxy::start(https(&rig, address, "server.pem", "client-ca.pem")).unwrap());
+    let [fe, be] = links.each_ref().map(|link| format!("https://127.0.0.1:{}", link.port()));
+    rig.edits.push((rig.cluster.fe_url.clone(), fe));
+    rig.sink = format!(
+        "be = [{be:?}]\ntls_ca = 'trusted.pem'\ntls_cert = {:?}\ntls_key = {:?}",
+        fixture("client.pem"),
+        fixture("client.key")
+    );
+
+    survives_new_server_certificates(&rig, |certificate| {
+        for (link, address) in links.iter().zip(plain) {
+            link.retarget(https(&rig, address, certificate, "client-ca.pem"));
+            link.cut_now();
+        }
+    });
+}
+
+#[test]
+fn the_source_may_get_a_new_ca_and_an_expired_certificate() {
+    let dir = DirGuard::temp().unwrap();
+    let own = dir.path().join("own.pem");
+    fs::copy(fixture("server.pem"), &own).unwrap();
+    let options = (ServerOptions::new().flavor(Flavor::Mariadb1011))
+        .flag(format!("--ssl-cert={}", own.display()))
+        .flag(format!("--ssl-key={}", fixture("server.key").display()));
+    let Some(server) = or_skip(Server::start(options)) else { return };
+    let Some(mut rig) = two_tables(&server) else { return };
+    let link = Proxy::to_port(server.port()).unwrap();
+    rig.edits.push((format!("127.0.0.1:{}", server.port()), format!("127.0.0.1:{}", link.port())));
+    rig.source = "ssl_mode = 'verify-identity'\nssl_ca = 'trusted.pem'".to_owned();
+
+    survives_new_server_certificates(&rig, |certificate| {
+        fs::copy(fixture(certificate), &own).unwrap();
+        server.sql("FLUSH LOCAL SSL");
+        link.cut_now();
+    });
 }

@@ -4,13 +4,14 @@
 use core::time::Duration;
 
 use http::{HeaderMap, Method};
-use rustls::{AlertDescription, CertificateError};
 use tokio::time::{sleep, timeout};
 
 use super::endpoint::Endpoint;
 use super::http::{Reply, SendError};
 use super::{DorisClient, SQL_PORT};
 use crate::error::SinkError;
+
+pub(super) const HEALTH_PATH: &str = "/api/health";
 
 /// After this long without a reply, the server is probed with other protocols.
 const PROBE_DELAY: Duration = Duration::from_millis(700);
@@ -46,7 +47,7 @@ pub(super) async fn with_diagnosis<T>(
 
 impl DorisClient {
     pub(super) async fn health(&self, server: &Endpoint) -> Result<Reply, SendError> {
-        self.transport.request(server, Method::GET, "/api/health", HeaderMap::new(), self.options.reply_timeout).await
+        self.transport.request(server, Method::GET, HEALTH_PATH, HeaderMap::new(), self.options.reply_timeout).await
     }
 
     async fn answer(&self, server: &Endpoint) -> Option<Reply> {
@@ -61,7 +62,7 @@ impl DorisClient {
         let server = Endpoint { tls: true, ..server.clone() };
         match timeout(PROBE_TIMEOUT, self.transport.connect(&server)).await {
             Ok(Ok(_)) => true,
-            Ok(Err(e)) => matches!(tls_error(&e.into_sink_error()), Some(rustls::Error::InvalidCertificate(_))),
+            Ok(Err(e)) => matches!(e.tls_error(), Some(rustls::Error::InvalidCertificate(_))),
             Err(_) => false,
         }
     }
@@ -83,6 +84,21 @@ impl DorisClient {
             }
             _ => None,
         }
+    }
+
+    /// Diagnoses a redirect to HTTPS on a BE without TLS. Some FEs send it if they use HTTPS themselves.
+    pub(super) async fn diagnose_redirect(&self, backend: &Endpoint) -> Option<String> {
+        let plain = Endpoint { tls: false, ..backend.clone() };
+        let is_plain = backend.tls
+            && self.answer(&plain).await.as_ref().and_then(role) == Some(Role::Backend)
+            && !self.speaks_tls(backend).await;
+        is_plain.then(|| {
+            format!(
+                "the FE redirects loads to {backend}, but that BE uses plain HTTP, not TLS; set sink.be to TLS proxies \
+                 in front of the BEs, or to plain addresses such as {plain}, which sends the password and the rows \
+                 unencrypted"
+            )
+        })
     }
 
     /// Fails if `sink.sql` is a MySQL or MariaDB server, which would execute our DDL. A proxy may hide Doris' `version`
@@ -124,33 +140,4 @@ fn role(reply: &Reply) -> Option<Role> {
     let body: serde_json::Value = serde_json::from_slice(&reply.body).ok()?;
     body.get("msg")?;
     body.get("code").map(|_| Role::Frontend).or_else(|| body.get("status").map(|_| Role::Backend))
-}
-
-fn tls_error(error: &SinkError) -> Option<&rustls::Error> {
-    let mut causes = core::iter::successors(core::error::Error::source(error), |cause| cause.source());
-    causes.find_map(|cause| cause.downcast_ref::<std::io::Error>()?.get_ref()?.downcast_ref())
-}
-
-/// Turns a TLS failure into a configuration error with a suggested fix. Other errors are unchanged.
-pub(super) fn explain_tls_error(error: SinkError) -> SinkError {
-    let Some(tls) = tls_error(&error) else { return error };
-    let way_out = match tls {
-        rustls::Error::InvalidCertificate(CertificateError::UnknownIssuer | CertificateError::BadSignature) => {
-            "set sink.tls_ca to the PEM file of the CA that signed the server's certificate"
-        }
-        rustls::Error::InvalidCertificate(_) => {
-            "use a host name that is in the server's certificate, or give the server a new certificate"
-        }
-        rustls::Error::InvalidMessage(_) => "this port does not use TLS; check the port and the URL scheme",
-        rustls::Error::AlertReceived(AlertDescription::InternalError) => return error,
-        rustls::Error::AlertReceived(AlertDescription::ProtocolVersion) | rustls::Error::PeerIncompatible(_) => {
-            "the server must support TLS 1.2 or later"
-        }
-        rustls::Error::AlertReceived(_) => {
-            "if the server requires a client certificate, set sink.tls_cert and sink.tls_key to one signed by a CA \
-             that it trusts"
-        }
-        _ => return error,
-    };
-    SinkError::config(format!("{error}: {tls}; {way_out}"))
 }

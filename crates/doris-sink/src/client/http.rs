@@ -3,7 +3,7 @@
 use core::fmt;
 use core::time::Duration;
 use std::borrow::Cow;
-use std::io::Read as _;
+use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -13,14 +13,14 @@ use http_body_util::{BodyExt as _, Limited};
 use hyper::body::Body as _;
 use millstream_wire::PasswordSource;
 use millstream_wire::{ClientCertificate, Dialer};
-use rustls::pki_types::pem::PemObject as _;
-use rustls::pki_types::{CertificateDer, ServerName};
+use rustls::pki_types::ServerName;
 
 use super::account::{Account, denies_login};
 use super::compression::RequestBody;
-use super::endpoint::Endpoint;
+use super::endpoint::{Endpoint, follow};
 use super::meter::{Meter, limit_unsent};
 use super::pool::{Link, Pool};
+use super::tls::{Tls, advice, tls_error};
 use crate::error::{Kind, SinkError, Source};
 use crate::request::Credentials;
 use crate::response::{LoadStatus, parse_load};
@@ -50,6 +50,11 @@ impl SendError {
         self.source.downcast_ref::<hyper::Error>().is_some_and(|error| error.is_parse() || early(error))
     }
 
+    /// The TLS error that has caused this one, if any.
+    pub(super) fn tls_error(&self) -> Option<&rustls::Error> {
+        tls_error(&*self.source)
+    }
+
     pub(crate) fn into_sink_error(self) -> SinkError {
         SinkError::new(Kind::Transport { what: self.what, source: self.source })
     }
@@ -63,7 +68,7 @@ impl fmt::Display for SendError {
             write!(f, ": {error}")?;
             cause = error.source();
         }
-        Ok(())
+        self.tls_error().and_then(advice).map_or(Ok(()), |advice| write!(f, "; {advice}"))
     }
 }
 
@@ -87,6 +92,19 @@ impl Reply {
     pub(crate) fn is_redirect(&self) -> bool {
         self.status.is_redirection()
     }
+
+    /// The other server to which any kind of redirect points, for messages. The request went to `path` on `from`.
+    pub(super) fn destination(&self, from: &Endpoint, path: &str) -> Option<Endpoint> {
+        let location = self.location.as_ref().filter(|_| self.is_redirect())?;
+        let (to, target) = follow(from, path, &String::from_utf8_lossy(location.as_bytes()))?;
+        // With an @ in the path, what was taken for the host may be a part of the credentials.
+        (to != *from && !target.contains('@')).then_some(to)
+    }
+
+    /// Whether a proxy rejects the client's certificate, or its absence. nginx does so after the handshake.
+    pub(super) fn rejects_certificate(&self) -> bool {
+        self.status == StatusCode::BAD_REQUEST && String::from_utf8_lossy(&self.body).contains("SSL certificate")
+    }
 }
 
 /// The connection settings shared by all HTTP requests.
@@ -95,7 +113,7 @@ pub(crate) struct Transport {
     dialer: Dialer,
     pool: Pool,
     connect_timeout: Duration,
-    tls: Arc<rustls::ClientConfig>,
+    tls: Arc<Tls>,
     secrets: Arc<Secrets>,
     pub(super) account: Option<Arc<Account>>,
 }
@@ -117,48 +135,21 @@ pub(crate) struct Connected {
     pub(super) account: Option<Arc<Account>>,
 }
 
-/// Reads a PEM file of CA certificates. The size is limited, because the path may be an endless device.
-pub(crate) fn read_ca_file(path: &std::path::Path) -> std::io::Result<Vec<u8>> {
-    let mut pem = Vec::new();
-    std::fs::File::open(path)?.take(16 << 20).read_to_end(&mut pem)?;
-    Ok(pem)
-}
-
 impl Transport {
-    /// Trusts the public CAs, or only those in `ca_pem`.
+    /// Trusts the public CAs, or only the certificates in `ca_file`.
     pub(crate) fn new(
         dialer: Dialer,
         connect_timeout: Duration,
-        ca_pem: Option<&[u8]>,
+        ca_file: Option<&Path>,
         secrets: Arc<Secrets>,
     ) -> Result<Self, SinkError> {
-        let mut roots = rustls::RootCertStore::empty();
-        match ca_pem {
-            None => roots.extend(webpki_roots::TLS_SERVER_ROOTS.iter().cloned()),
-            Some(pem) => {
-                let bad = || SinkError::config("sink.tls_ca: the file does not contain valid PEM certificates");
-                for certificate in CertificateDer::pem_slice_iter(pem) {
-                    roots.add(certificate.map_err(|_| bad())?).map_err(|_| bad())?;
-                }
-                if roots.is_empty() {
-                    return Err(bad());
-                }
-            }
-        }
-        let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
-        let config = rustls::ClientConfig::builder_with_provider(provider)
-            .with_safe_default_protocol_versions()
-            .map_err(|source| {
-                SinkError::new(Kind::Transport { what: "setting up TLS".into(), source: Box::new(source) })
-            })?
-            .with_root_certificates(roots)
-            .with_no_client_auth();
-        Ok(Self { dialer, pool: Pool::default(), connect_timeout, tls: Arc::new(config), secrets, account: None })
+        let tls = Arc::new(Tls::new(ca_file)?);
+        Ok(Self { dialer, pool: Pool::default(), connect_timeout, tls, secrets, account: None })
     }
 
     /// Sets the TLS client certificate.
-    pub(crate) fn show(&mut self, certificate: ClientCertificate) {
-        Arc::make_mut(&mut self.tls).client_auth_cert_resolver = Arc::new(certificate);
+    pub(crate) fn show(&self, certificate: ClientCertificate) {
+        self.tls.set_client_certificate(certificate);
     }
 
     /// Returns a pooled connection, or opens a new one and completes any TLS handshake.
@@ -174,15 +165,7 @@ impl Transport {
         if let Some(link) = self.pool.take(endpoint) {
             return Ok(connected(link, true));
         }
-        let failed = |source: Source| {
-            let stranger = source.to_string().contains("UnknownIssuer");
-            let hint = if stranger {
-                " (set sink.tls_ca to the CA certificate that signed the server's certificate)"
-            } else {
-                ""
-            };
-            SendError { reached: false, what: format!("connecting to {endpoint}{hint}"), source }
-        };
+        let failed = |source: Source| SendError { reached: false, what: format!("connecting to {endpoint}"), source };
         let connecting = async {
             let socket = self.dialer.dial_socket(&endpoint.host, endpoint.port).await?.inspect(limit_unsent);
             let plain = match socket {
@@ -194,7 +177,7 @@ impl Transport {
                 return Ok(Link::over(plain).await?);
             }
             let name = ServerName::try_from(endpoint.host.clone())?;
-            let tls = tokio_rustls::TlsConnector::from(Arc::clone(&self.tls)).connect(name, plain).await?;
+            let tls = self.tls.connector().connect(name, plain).await?;
             Ok(Link::over(Box::new(tls)).await?)
         };
         match tokio::time::timeout(self.connect_timeout, connecting).await {

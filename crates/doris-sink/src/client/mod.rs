@@ -41,6 +41,7 @@ mod sql;
 mod state;
 mod stored_names;
 mod sweep;
+mod tls;
 mod transaction;
 mod unanswered;
 mod watch;
@@ -168,18 +169,11 @@ impl DorisClient {
             return Err(SinkError::config("sink.fe: at least one FE is required"));
         }
         let backends = endpoints(&options.be, BE_PORT, "be")?;
-        let ca = match &options.ca_file {
-            Some(path) => Some(
-                http::read_ca_file(path)
-                    .map_err(|e| SinkError::config(format!("sink.tls_ca: could not read {}: {e}", path.display())))?,
-            ),
-            None => None,
-        };
         let sql = sql::SqlPort::new(&options)?;
         let transport = http::Transport::new(
             options.dialer.clone(),
             options.connect_timeout,
-            ca.as_deref(),
+            options.ca_file.as_deref(),
             Arc::clone(&sql.secrets),
         )?;
         let rng = options.seed.map_or_else(fastrand::Rng::new, fastrand::Rng::with_seed);

@@ -23,8 +23,8 @@ pub struct ClientOptions {
     pub user: String,
     /// Its password. Never printed.
     pub password: String,
-    /// A PEM file with trusted CA certificates. It replaces the public CAs for HTTPS, and is used on the SQL port by
-    /// the TLS modes that verify certificates.
+    /// A PEM file with trusted CA certificates or self-signed ones. It replaces the public CAs for HTTPS, and is used on
+    /// the SQL port by the TLS modes that verify certificates. It is read for each new connection.
     pub ca_file: Option<PathBuf>,
     /// Follow redirects from HTTPS to HTTP. The FE redirects loads to BEs over plain HTTP even if it uses HTTPS itself.
     pub allow_plain_be: bool,

@@ -6,10 +6,11 @@
 use http::header::{CONTENT_LENGTH, EXPECT};
 use http::{HeaderMap, HeaderValue, Method};
 
+use super::DorisClient;
 use super::endpoint::Endpoint;
 use super::http::{Reply, SendError};
 use super::join::all;
-use super::{DorisClient, diagnose};
+use super::tls::{SET_CLIENT_CERTIFICATE, explain_tls_error};
 use crate::classify::{AbortOutcome, FatalCause, LoadOutcome, classify_abort, classify_no_redirect};
 use crate::error::{Kind, PathFault, SinkError};
 use crate::privileges;
@@ -39,6 +40,10 @@ pub(super) fn disarmed(mut headers: HeaderMap) -> HeaderMap {
 
 fn header_removed(server: &Endpoint, header: &str, fix: &str) -> SinkError {
     SinkError::path(PathFault::HeaderRemoved, format!("a proxy at {server} removes the HTTP header {header}; {fix}"))
+}
+
+pub(super) fn certificate_rejected(server: &Endpoint) -> SinkError {
+    SinkError::path(PathFault::Tls, format!("{server} requires a valid client certificate; {SET_CLIENT_CERTIFICATE}"))
 }
 
 pub(super) fn unreachable_redirect(backend: &Endpoint, error: &SendError) -> String {
@@ -79,10 +84,18 @@ impl DorisClient {
         for _ in 0..MAX_HOPS {
             let sent =
                 self.transport.request(&server, Method::PUT, &target, headers.clone(), self.options.reply_timeout);
-            let reply = sent.await.map_err(|error| match server == *first {
-                true => diagnose::explain_tls_error(error.into_sink_error()),
-                false => SinkError::path(PathFault::Unreachable, unreachable_redirect(&server, &error)),
-            })?;
+            let reply = match sent.await {
+                Ok(reply) => reply,
+                Err(error) if server == *first => return Err(explain_tls_error(error.into_sink_error())),
+                Err(error) => {
+                    let diagnosis = Box::pin(self.diagnose_redirect(&server)).await;
+                    let text = diagnosis.unwrap_or_else(|| unreachable_redirect(&server, &error));
+                    return Err(SinkError::path(PathFault::Unreachable, text));
+                }
+            };
+            if reply.rejects_certificate() {
+                return Err(certificate_rejected(&server));
+            }
             if !reply.is_redirect() {
                 return Ok((server, reply));
             }

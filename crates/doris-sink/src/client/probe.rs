@@ -5,11 +5,13 @@ use std::collections::BTreeSet;
 use http::Method;
 
 use super::DorisClient;
-use super::diagnose::{self, Role};
+use super::diagnose::{self, HEALTH_PATH, Role};
 use super::endpoint::Endpoint;
+use super::http::Reply;
 use super::join::all;
 use super::known_path::KnownPath;
-use super::path::{PROBE, PROBES_AT_ONCE};
+use super::path::{PROBE, PROBES_AT_ONCE, certificate_rejected};
+use super::tls::explain_tls_error;
 use crate::classify::FatalCause;
 use crate::error::{Kind, PathFault, SinkError};
 use crate::request::BACKENDS_PATH;
@@ -36,7 +38,7 @@ pub(super) struct TestedPath {
 
 /// Adds the fix to a failed connection to a BE.
 fn explained(error: SinkError) -> SinkError {
-    let error = diagnose::explain_tls_error(error);
+    let error = explain_tls_error(error);
     let Some(cause) = core::error::Error::source(&error) else { return error };
     SinkError::path(
         PathFault::Unreachable,
@@ -44,6 +46,14 @@ fn explained(error: SinkError) -> SinkError {
             "BE: {error}: {cause}; check that the BE is reachable from this host, or set other addresses in sink.be"
         ),
     )
+}
+
+/// The error for a redirect that is not followed, because credentials go only to the destinations of loads and commits.
+/// `key` is the setting that names `from`.
+fn moved(key: &str, from: &Endpoint, path: &str, reply: &Reply) -> Option<SinkError> {
+    let to = reply.destination(from, path)?;
+    let text = format!("{from} redirects to {to}; if that is Doris, use that address in {key}");
+    Some(SinkError::path(PathFault::Answered(reply.status.as_u16()), text))
 }
 
 impl DorisClient {
@@ -80,6 +90,13 @@ impl DorisClient {
             )),
             false => error.into_sink_error(),
         })?;
+        if reply.rejects_certificate() {
+            return Err(certificate_rejected(frontend));
+        }
+        if let Some(error) = moved("sink.fe", frontend, path, &reply) {
+            return Err(error);
+        }
+
         match parse_frontend(reply.status.as_u16(), &reply.body) {
             Ok(data) => Ok(backends(&data)),
             Err(NoReply::Frontend { code: Some(401 | 403), message }) => {
@@ -180,7 +197,7 @@ impl DorisClient {
             .await
             {
                 Ok(found) => listed = listed.or(Some((frontend, found))),
-                Err(error) if error.is_retryable() => errors.push(diagnose::explain_tls_error(error)),
+                Err(error) if error.is_retryable() => errors.push(explain_tls_error(error)),
                 Err(error) => return Err(error),
             }
         }
@@ -240,6 +257,10 @@ impl DorisClient {
 
     pub(super) async fn probe_backend(&self, backend: &Endpoint) -> Result<(), SinkError> {
         match self.health(backend).await {
+            // Loads follow only a redirect that keeps their method.
+            Ok(reply) if reply.is_redirect() && reply.redirect().is_none() => {
+                moved("sink.be", backend, HEALTH_PATH, &reply).map_or(Ok(()), Err)
+            }
             Ok(reply) if reply.status.as_u16() < 500 => Ok(()),
             Ok(reply) => {
                 let text = format!("it returned HTTP {}", reply.status.as_u16());

@@ -808,6 +808,9 @@ async fn probe_dump(config: &Config, address: &Address, end: Option<(String, u64
 impl Findings {
     /// Whether an error is an outage to wait for. A new pipeline waits only for errors that are known to be temporary.
     fn is_outage(&self, e: &Error) -> bool {
+        if e.is_tls_handshake() {
+            return self.has_run;
+        }
         // Optional checks ignore their errors. If one has lost the connection, the next check finds it broken.
         !is_permanent(e) && (self.has_run || e.is_retryable() || e.is_connect() || e.is_broken() || is_locked(e))
     }

@@ -97,9 +97,8 @@ impl Connection {
             (text, pause)
         } else {
             let error = match Box::pin(Self::connect_in_time(&options)).await {
-                // Treat a TLS error like a denied login: while a client certificate is rotated, it may briefly not
-                // match its key file.
-                Err(error) if error.is_auth() || error.is_tls() && options.client_certificate.is_some() => error,
+                // Treat a TLS error like a denied login: it ends when a certificate, its key or the CA file is renewed.
+                Err(error) if error.is_auth() || error.is_tls() => error,
                 result => return result.inspect(|_| server.accepted()),
             };
             let Some(pause) = source.denied() else { return Err(error) };

@@ -19,6 +19,7 @@ mod socket;
 mod statement;
 mod stream;
 mod tls;
+mod verifier;
 
 pub use binlog_stream::BinlogStream;
 pub use certificate::ClientCertificate;
@@ -33,3 +34,4 @@ pub use position::BinlogPosition;
 pub use result_set::ResultSet;
 pub use rows::Rows;
 pub use statement::Statement;
+pub use verifier::ServerVerifier;

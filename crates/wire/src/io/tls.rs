@@ -1,24 +1,27 @@
 use std::sync::Arc;
 
-use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
-use rustls::crypto::{CryptoProvider, aws_lc_rs, verify_tls12_signature, verify_tls13_signature};
+use rustls::ClientConfig;
+use rustls::crypto::aws_lc_rs;
 use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, ServerName, SubjectPublicKeyInfoDer, UnixTime};
-use rustls::server::ParsedCertificate;
+use rustls::pki_types::{ServerName, SubjectPublicKeyInfoDer};
 use rustls::sign::SingleCertAndKey;
-use rustls::{ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme};
 use sha2::{Digest, Sha256};
 use tokio_rustls::TlsConnector;
 
 use super::certificate::read_pem;
 use super::dial::ByteStream;
+use super::verifier::ServerVerifier;
 use crate::connect::Certificate;
 use crate::error::{Error, Kind};
 use crate::options::{ConnectOptions, Endpoint, SslMode};
 
 fn failed(what: &'static str, source: impl Into<Box<dyn core::error::Error + Send + Sync>>) -> Error {
     Error::new(Kind::Tls { what, source: Some(source.into()) })
+}
+
+/// The error for a handshake that either side has rejected.
+fn rejected(what: &'static str, cause: &rustls::Error) -> Error {
+    failed(what, std::io::Error::new(std::io::ErrorKind::InvalidData, cause.clone()))
 }
 
 /// The TLS configuration. It is built before anything is sent, so that a bad CA file does not leave a half-open
@@ -34,12 +37,14 @@ impl Tls {
     pub(super) fn new(options: &ConnectOptions) -> Result<Self, Error> {
         let provider = Arc::new(aws_lc_rs::default_provider());
         let mode = options.ssl_mode;
-        let roots = match (mode, &options.ssl_ca) {
-            (SslMode::VerifyCa | SslMode::VerifyIdentity, Some(path)) => Some(roots(path)?),
-            _ => None,
-        };
-        let has_ca = roots.is_some();
+        let ca = options.ssl_ca.as_deref().filter(|_| matches!(mode, SslMode::VerifyCa | SslMode::VerifyIdentity));
+        let has_ca = ca.is_some();
         let compare_name = has_ca && mode == SslMode::VerifyIdentity;
+        let verifier = match ca {
+            Some(path) => ServerVerifier::trusting(&read_ca(path)?, compare_name)?,
+            None => ServerVerifier::accepting_any(),
+        };
+
         let name = match &options.endpoint {
             Endpoint::Tcp { host, .. } => ServerName::try_from(host.clone()).ok(),
             Endpoint::Unix(_) => ServerName::try_from("localhost").ok(),
@@ -50,12 +55,12 @@ impl Tls {
                 source: None,
             }));
         }
-        let verifier = Arc::new(ChainVerifier { roots, compare_name, provider: Arc::clone(&provider) });
+
         let config = ClientConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()
             .map_err(|e| failed("no supported protocol version", e))?
             .dangerous()
-            .with_custom_certificate_verifier(verifier);
+            .with_custom_certificate_verifier(Arc::new(verifier));
         let config = match &options.client_certificate {
             Some(own) => config.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(own.load()?))),
             None => config.with_no_client_auth(),
@@ -76,9 +81,8 @@ impl Tls {
         let tls = match self.connector.connect(self.name, stream).await {
             Ok(tls) => tls,
             Err(source) => {
-                let what = source.get_ref().and_then(|e| e.downcast_ref::<rustls::Error>()).map(why);
-                return Err(match what {
-                    Some(what) => failed(what, source),
+                return Err(match source.get_ref().and_then(|e| e.downcast_ref::<rustls::Error>()) {
+                    Some(tls) => rejected(why(tls, self.mode), tls),
                     None => Error::new(Kind::Transport { during: "the TLS handshake", target: None, source }),
                 });
             }
@@ -123,15 +127,17 @@ pub(super) fn classify_late_tls_error(error: Error) -> Error {
     let io = core::error::Error::source(&error).and_then(|e| e.downcast_ref::<std::io::Error>());
     match io.and_then(|e| e.get_ref()?.downcast_ref::<rustls::Error>()) {
         Some(tls @ rustls::Error::AlertReceived(alert)) if is_about_certificate(*alert) => {
-            failed(CERTIFICATE_REFUSED, tls.clone())
+            rejected(CERTIFICATE_REFUSED, tls)
         }
         _ => error,
     }
 }
 
-/// Explains a handshake failure in terms of the server's configuration.
-fn why(error: &rustls::Error) -> &'static str {
+/// Explains a handshake failure in terms of the server's configuration. It suggests a connection without TLS only if
+/// `mode` would accept one.
+fn why(error: &rustls::Error, mode: SslMode) -> &'static str {
     use rustls::{AlertDescription as A, CertificateError as C, PeerIncompatible as P};
+    let is_optional = mode == SslMode::Preferred;
     match error {
         rustls::Error::InvalidCertificate(C::NotValidForName | C::NotValidForNameContext { .. }) => {
             "the certificate does not match the host name (MySQL's auto-generated certificates contain none): use \
@@ -139,24 +145,40 @@ fn why(error: &rustls::Error) -> &'static str {
         }
         rustls::Error::InvalidCertificate(C::UnknownIssuer) => "the certificate is not signed by a CA in ssl_ca",
         rustls::Error::InvalidCertificate(C::Expired | C::ExpiredContext { .. }) => "the certificate has expired",
-        rustls::Error::InvalidCertificate(C::Other(other)) if other.to_string().contains("UnsupportedCertVersion") => {
-            "X.509 version 1 certificates are not supported (MariaDB 11.4.0 and 11.4.1 generate them): install \
-             another certificate on the server"
+        rustls::Error::InvalidCertificate(error) if ServerVerifier::rejected_as_ca(error) => {
+            "the server's certificate is a CA certificate that is not in ssl_ca: if it is self-signed, add it there"
+        }
+        rustls::Error::InvalidCertificate(error) if ServerVerifier::rejected_as_version_1(error) => {
+            "X.509 version 1 certificates cannot be verified: give the server a certificate with a subjectAltName"
         }
         rustls::Error::AlertReceived(A::HandshakeFailure | A::InsufficientSecurity)
         | rustls::Error::PeerIncompatible(
             P::NoCipherSuitesInCommon | P::NoKxGroupsInCommon | P::NoSignatureSchemesInCommon,
-        ) => {
-            "the server and this client have no cipher in common: enable a cipher with ECDHE and AES-GCM or ChaCha20, \
-             such as ECDHE-RSA-AES128-GCM-SHA256, in the server's ssl_cipher (on a managed server, in its TLS \
-             parameters)"
-        }
+        ) => match is_optional {
+            true => {
+                "the server and this client have no cipher in common: enable one with ECDHE and AES-GCM or ChaCha20 \
+                 in the server's ssl_cipher. Some builds of MySQL 5.7 have none; on a trusted network, use ssl_mode \
+                 disabled, which sends all rows unencrypted"
+            }
+            false => {
+                "the server and this client have no cipher in common: enable a cipher with ECDHE and AES-GCM or \
+                 ChaCha20, such as ECDHE-RSA-AES128-GCM-SHA256, in the server's ssl_cipher (on a managed server, in \
+                 its TLS parameters)"
+            }
+        },
         rustls::Error::AlertReceived(A::ProtocolVersion)
         | rustls::Error::PeerIncompatible(_)
-        | rustls::Error::InvalidMessage(_) => {
-            "the server and this client have no TLS version in common: the client requires 1.2 or later, but MySQL \
-             5.6 and some 5.7 builds support only up to 1.1; use ssl_mode disabled if the network is otherwise secure"
-        }
+        | rustls::Error::InvalidMessage(_) => match is_optional {
+            true => {
+                "the server and this client have no TLS version in common: the client requires 1.2 or later, but \
+                 MySQL 5.6 and some 5.7 builds support only up to 1.1; on a trusted network, use ssl_mode disabled, \
+                 which sends all rows unencrypted"
+            }
+            false => {
+                "the server and this client have no TLS version in common: enable 1.2 or later on the server. MySQL \
+                 5.6 and some 5.7 builds support only up to 1.1"
+            }
+        },
         rustls::Error::AlertReceived(alert) if is_about_certificate(*alert) => CERTIFICATE_REFUSED,
         _ => "the handshake failed",
     }
@@ -175,79 +197,15 @@ pub(super) fn server_public_key(path: &std::path::Path) -> Result<Vec<u8>, Error
     Ok(pem)
 }
 
-fn roots(path: &std::path::Path) -> Result<RootCertStore, Error> {
-    let pem = read_pem(path).map_err(|source| {
-        Error::new(Kind::Tls {
-            what: "cannot read ssl_ca",
-            source: Some(format!("{}: {source}", path.display()).into()),
-        })
-    })?;
-    let mut roots = RootCertStore::empty();
-    for certificate in CertificateDer::pem_slice_iter(&pem) {
-        let certificate = certificate.map_err(|e| failed("ssl_ca is not a PEM file", e))?;
-        roots.add(certificate).map_err(|e| failed("ssl_ca contains an unusable certificate", e))?;
-    }
-    if roots.is_empty() {
-        return Err(Error::new(Kind::Tls { what: "ssl_ca contains no certificate", source: None }));
-    }
-    Ok(roots)
-}
-
-/// Verifies the chain if there are `roots`. The name check is optional, because MySQL's auto-generated certificates
-/// have no subjectAltName. Handshake signatures are always verified, which proves that the peer has the certificate's
-/// key.
-#[derive(Debug)]
-struct ChainVerifier {
-    roots: Option<RootCertStore>,
-    compare_name: bool,
-    provider: Arc<CryptoProvider>,
-}
-
-impl ServerCertVerifier for ChainVerifier {
-    fn verify_server_cert(
-        &self,
-        end_entity: &CertificateDer<'_>,
-        intermediates: &[CertificateDer<'_>],
-        name: &ServerName<'_>,
-        _ocsp: &[u8],
-        now: UnixTime,
-    ) -> Result<ServerCertVerified, rustls::Error> {
-        if let Some(roots) = &self.roots {
-            let algorithms = self.provider.signature_verification_algorithms.all;
-            let certificate = ParsedCertificate::try_from(end_entity)?;
-            verify_server_cert_signed_by_trust_anchor(&certificate, roots, intermediates, now, algorithms)?;
-            if self.compare_name {
-                verify_server_name(&certificate, name)?;
-            }
-        }
-        Ok(ServerCertVerified::assertion())
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        cert: &CertificateDer<'_>,
-        dss: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        verify_tls12_signature(message, cert, dss, &self.provider.signature_verification_algorithms)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        cert: &CertificateDer<'_>,
-        dss: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        verify_tls13_signature(message, cert, dss, &self.provider.signature_verification_algorithms)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.provider.signature_verification_algorithms.supported_schemes()
-    }
+fn read_ca(path: &std::path::Path) -> Result<Vec<u8>, Error> {
+    read_pem(path).map_err(|source| failed("cannot read ssl_ca", format!("{}: {source}", path.display())))
 }
 
 #[cfg(test)]
 mod tests {
+    use rustls::pki_types::CertificateDer;
+    use rustls::server::ParsedCertificate;
+
     use super::*;
 
     #[test]
@@ -284,7 +242,11 @@ mod tests {
             (E::PeerIncompatible(P::ServerDoesNotSupportTls12Or13), "no TLS version in common"),
             (E::DecryptError, "the handshake failed"),
         ] {
-            assert!(why(&error).contains(words), "{error:?}: {}", why(&error));
+            let optional = why(&error, SslMode::Preferred);
+            let required = why(&error, SslMode::Required);
+            assert!(optional.contains(words) && required.contains(words), "{error:?}: {optional}, {required}");
+            assert_eq!(optional.contains("ssl_mode disabled"), words.contains("in common"), "{optional}");
+            assert!(!required.contains("disabled"), "{required}");
         }
     }
 
@@ -293,6 +255,6 @@ mod tests {
     fn an_x509_v1_certificate_gives_a_specific_error() {
         let der = CertificateDer::from_pem_slice(VERSION_1.as_bytes()).unwrap();
         let e = ParsedCertificate::try_from(&der).err().unwrap();
-        assert!(why(&e).contains("X.509 version 1"), "{e:?}");
+        assert!(why(&e, SslMode::VerifyCa).contains("X.509 version 1"), "{e:?}");
     }
 }

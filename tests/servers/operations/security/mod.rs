@@ -6,6 +6,7 @@ mod files;
 mod logins;
 mod manual;
 mod messages;
+mod server_certificates;
 mod tls;
 
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};

@@ -56,13 +56,13 @@ pub(crate) fn https(rig: &Rig, plain: SocketAddr) -> String {
     format!("https://{address}")
 }
 
-async fn packet(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<Vec<u8>> {
+pub(super) async fn packet(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<Vec<u8>> {
     let mut payload = vec![0; (stream.read_u32_le().await? & 0xff_ffff) as usize];
     stream.read_exact(&mut payload).await?;
     Ok(payload)
 }
 
-fn framed(sequence: u8, payload: &[u8]) -> Vec<u8> {
+pub(super) fn framed(sequence: u8, payload: &[u8]) -> Vec<u8> {
     [&[u8::try_from(payload.len()).unwrap(), 0, 0, sequence], payload].concat()
 }
 
