@@ -6,6 +6,7 @@ mod check;
 mod commands;
 mod demo;
 mod first_hour;
+mod init_tls;
 mod run_command;
 mod samples;
 mod selftest;

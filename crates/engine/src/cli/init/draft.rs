@@ -22,10 +22,12 @@ pub(super) fn comment(text: &str) -> String {
     format!("# {}", one_line(text))
 }
 
-/// Returns the TOML lines for the TLS mode, CA, client certificate and private key. `keys` names these four settings.
+/// Returns the TOML lines for TLS and the logins that need it. `keys` names the settings for the TLS mode, CA, client
+/// certificate and private key.
 fn tls_settings(options: &Options, keys: [&str; 4]) -> Vec<String> {
     let values = [options.ssl_mode, options.ssl_ca.as_deref(), options.ssl_cert.as_deref(), options.ssl_key.as_deref()];
-    keys.into_iter().zip(values).filter_map(|(key, value)| Some(format!("{key} = {}", string(value?)))).collect()
+    let lines = keys.into_iter().zip(values).filter_map(|(key, value)| Some(format!("{key} = {}", string(value?))));
+    lines.chain(options.allow_cleartext_password.then(|| "allow_cleartext_password = true".to_owned())).collect()
 }
 
 fn pipeline_name(databases: &[String]) -> String {
@@ -68,6 +70,7 @@ impl Draft {
         let options = &servers.source.options;
         source.extend(tls_settings(options, ["ssl_mode", "ssl_ca", "ssl_cert", "ssl_key"]));
         sink.extend(tls_settings(&servers.doris.options, ["sql_ssl_mode", "tls_ca", "tls_cert", "tls_key"]));
+        sink.extend(servers.https_ca.iter().map(|path| format!("tls_ca = {}", string(path))));
         source.extend(options.server_public_key.iter().map(|path| format!("server_public_key = {}", string(path))));
         source.extend(options.compresses.then(|| "compression = \"zlib\"".to_owned()));
         source.extend(options.allow_public_key_retrieval.then(|| "allow_public_key_retrieval = true".to_owned()));

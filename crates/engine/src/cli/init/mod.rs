@@ -1,5 +1,6 @@
 //! Implements `millstream init`: inspects both servers, and writes a configuration for the tables of the given databases.
 
+mod advice;
 mod draft;
 mod options;
 mod password;
@@ -22,7 +23,6 @@ use millstream_doris_sink::Cluster;
 use super::file::default_file;
 use super::{FAILED, Failure, ignore_closed, runtime};
 use crate::config::{Config, Sink};
-use crate::preflight::login;
 use crate::text::advice::shell_word;
 use crate::text::{one_line, plural, some_of};
 use draft::Draft;
@@ -33,6 +33,11 @@ use servers::Servers;
 #[derive(Args)]
 #[command(
     after_help = "Passwords are read from MYSQL_PASSWORD and DORIS_PASSWORD, or from a prompt. They are not written to the file.
+
+TLS options follow the address in --source or --doris, as in ?sslMode=VERIFY_IDENTITY&sslCa=ca.pem:
+  sslMode          DISABLED, PREFERRED (the default), REQUIRED, VERIFY_CA or VERIFY_IDENTITY
+  sslCa            The CA, or the server's self-signed certificate. For Doris, the SQL port then needs TLS
+  sslCert, sslKey  A client certificate and its key
 
 Examples:
   millstream init --source mysql://millstream@mysql/shop --doris http://millstream@fe:8030
@@ -54,6 +59,9 @@ pub(super) struct InitArgs {
     /// The Doris BEs, as be1:8040,be2:8040, if this host cannot reach the addresses that the FEs name
     #[arg(long, value_name = "URL")]
     be: Option<String>,
+    /// The CA or the self-signed certificates of the FEs' and BEs' HTTPS, as a PEM file. The SQL port needs no TLS
+    #[arg(long, value_name = "FILE")]
+    https_ca: Option<PathBuf>,
     /// Allow a login to MySQL 8 without TLS, by asking the server for its RSA key
     #[arg(long)]
     allow_public_key_retrieval: bool,
@@ -82,27 +90,28 @@ pub(super) fn init(args: &InitArgs) -> Result<(), Failure> {
     let mut servers = Servers::parse(&args.source, &args.doris, args.sql.as_deref()).map_err(Failure::refused)?;
     servers.select_tables(&args.tables).map_err(Failure::refused)?;
     args.be.iter().try_for_each(|be| servers.set_backends(be)).map_err(Failure::refused)?;
+    args.https_ca.iter().try_for_each(|path| servers.set_https_ca(path)).map_err(Failure::refused)?;
     servers.source.options.allow_public_key_retrieval |= args.allow_public_key_retrieval;
     if path.symlink_metadata().is_ok() {
         return Err(unwritable(path, &io::ErrorKind::AlreadyExists.into()));
     }
     let passwords = Passwords::read(&servers).map_err(Failure::refused)?;
     let mut draft = Draft::new(servers, path, &passwords);
-    let parse = |text: &str| {
-        Config::parse(path, text, &|name| passwords.variable(name)).map_err(|e| Failure::refused(e.to_string()))
+    let parse = |draft: &Draft| {
+        Config::parse(path, &draft.to_string(), &|name| passwords.variable(name))
+            .map_err(|e| Failure::refused(advice::settings(&draft.servers, &e)))
     };
 
     let runtime = runtime()?;
-    let problems = runtime.block_on(inspect(&parse(&draft.to_string())?, &mut draft));
+    let problems = runtime.block_on(inspect(&parse(&draft)?, &mut draft));
     if !problems.is_empty() {
         let hints = draft.servers.notes.iter().map(|note| format!("note: {note}")).chain(passwords.hints());
         let lines = problems.into_iter().chain(hints).chain([format!("{} was not written", path.display())]);
         return Err(Failure::refused(crate::text::lines(&lines.collect::<Vec<_>>())));
     }
-    let text = draft.to_string();
-    let config = parse(&text)?;
+    let config = parse(&draft)?;
     let checked = runtime.block_on(Box::pin(crate::pipeline::check(&config)));
-    create(path, &text).map_err(|e| unwritable(path, &e))?;
+    create(path, &draft.to_string()).map_err(|e| unwritable(path, &e))?;
 
     let mut lines = vec![format!("Wrote {} for {}.", path.display(), plural(draft.tables as u64, "table"))];
     lines.extend(draft.servers.notes.iter().chain(&draft.notes).map(|note| format!("note: {note}")));
@@ -161,7 +170,7 @@ async fn probe_doris(config: &Config, servers: &Servers) -> Result<Cluster, Stri
     let probed = async { config.doris_client_with(doris, doris.client_options())?.probe_for(database).await };
     match Box::pin(probed).await {
         Ok(probe) => Ok(Cluster::of(probe.version.as_deref().unwrap_or_default())),
-        Err(e) => Err(format!("{} (--doris, --be, --sql and DORIS_PASSWORD set these)", login::doris(doris, &e))),
+        Err(e) => Err(advice::doris(servers, doris, &e)),
     }
 }
 

@@ -12,6 +12,7 @@ pub(super) struct Options {
     pub(super) ssl_key: Option<String>,
     pub(super) server_public_key: Option<String>,
     pub(super) allow_public_key_retrieval: bool,
+    pub(super) allow_cleartext_password: bool,
     pub(super) compresses: bool,
     pub(super) time_zone: Option<String>,
     /// The names of the other options, or only their number if a name could be a part of a password.
@@ -43,6 +44,7 @@ impl Options {
                 "sslkey" => options.ssl_key = file()?,
                 "serverrsapublickeyfile" | "serverpublickey" => options.server_public_key = file()?,
                 "allowpublickeyretrieval" => options.allow_public_key_retrieval = flag()?,
+                "allowcleartextpasswords" | "allowcleartextpassword" => options.allow_cleartext_password = flag()?,
                 "usecompression" => options.compresses = flag()?,
                 "servertimezone" | "connectiontimezone" | "timezone" => options.time_zone = Some(value.clone()),
                 _ => ignored.push(name.clone()),

@@ -1,5 +1,7 @@
 //! Interprets the addresses and table names on the command line, and fills in their defaults.
 
+use std::path::Path;
+
 use super::options::Options;
 use super::url::{Scheme, Url, distinct};
 use crate::config::{HostPort, HttpEndpoint, Password};
@@ -44,6 +46,8 @@ pub(super) struct Servers {
     pub(super) fe: Vec<HttpEndpoint>,
     /// Empty if loads follow the FE's redirects.
     pub(super) be: Vec<HttpEndpoint>,
+    /// The absolute path from `--https-ca`. It excludes a CA in the options of `doris`.
+    pub(super) https_ca: Option<String>,
     pub(super) sql: Vec<HostPort>,
     /// The Doris database, if an address names one.
     pub(super) target: Option<String>,
@@ -107,7 +111,7 @@ impl Servers {
         let source = Login::new(source, "--source", &mut notes)?;
         let doris = Login::new(doris, doris_flag, &mut notes)?;
         let tables = databases.iter().map(|name| format!("{name}.*")).collect();
-        Ok(Self { source, hosts, databases, tables, doris, fe, be: Vec::new(), sql, target, notes })
+        Ok(Self { source, hosts, databases, tables, doris, fe, be: Vec::new(), https_ca: None, sql, target, notes })
     }
 
     /// Applies `--be`. Without a scheme, it has that of the FEs.
@@ -120,6 +124,36 @@ impl Servers {
             None => self.fe.iter().any(|fe| fe.tls),
         };
         self.be = url.hosts(BE_PORT).map_err(invalid)?.into_iter().map(|at| HttpEndpoint { tls, at }).collect();
+        if !url.options.is_empty() {
+            self.notes.push("the options in --be are ignored; --https-ca and those in --doris apply to the BEs".into());
+        }
+        Ok(())
+    }
+
+    pub(super) fn uses_https(&self) -> bool {
+        self.fe.iter().chain(&self.be).any(|server| server.tls)
+    }
+
+    /// Applies `--https-ca`, after `--be`. Unlike `sslCa`, it does not change the TLS mode of the SQL port.
+    pub(super) fn set_https_ca(&mut self, path: &Path) -> Result<(), String> {
+        if !self.uses_https() {
+            return Err("--https-ca needs https:// in --doris or --be".to_owned());
+        }
+        if self.doris.options.ssl_ca.is_some() {
+            return Err(
+                "--https-ca cannot be combined with ?sslCa= in --doris or --sql, which also applies to HTTPS. \
+                        If the SQL port has another CA, put both into the file of sslCa"
+                    .to_owned(),
+            );
+        }
+
+        let path = std::path::absolute(path).map_err(|e| format!("--https-ca needs the path of a PEM file: {e}"))?;
+        self.https_ca = Some(path.to_string_lossy().into_owned());
+        self.notes.push(
+            "--https-ca does not apply to Doris' SQL port, so that connection is not verified and may be unencrypted. \
+             If the FEs have enable_ssl, use ?sslCa=FILE in --doris instead"
+                .to_owned(),
+        );
         Ok(())
     }
 

@@ -13,7 +13,7 @@ use super::url::distinct;
 use crate::config::{Config, Pattern};
 use crate::error::chain;
 use crate::preflight::future_tables::source_grant;
-use crate::preflight::{self, generated, login};
+use crate::preflight::{self, generated};
 use crate::schema::account::{Account, Object};
 use crate::schema::catalog::{self, Catalog, CatalogTable};
 use crate::schema::ident::QualifiedName;
@@ -32,9 +32,7 @@ const LOAD_SAMPLES: (u32, Duration) = (10, Duration::from_millis(50));
 
 /// Adds the settings that the source's tables need to the draft. The error lists the problems to fix first.
 pub(super) async fn source(config: &Config, cluster: Cluster, draft: &mut Draft) -> Result<(), Vec<String>> {
-    let failed = |e: Error| {
-        vec![format!("{} (--source and MYSQL_PASSWORD set these)", login::source(config, &config.source.address, &e))]
-    };
+    let failed = |e: Error| vec![super::advice::source(config, &e)];
     let mut connection = crate::connect::connect(&config.source.connect_options()).await.map_err(failed)?;
     // This read fails if no table matches. A table that cannot be captured is not an error: it is listed in `left_out`.
     let read = catalog::read_known(&mut connection, &config.source.tables, &config.table_rules, |database, _| {

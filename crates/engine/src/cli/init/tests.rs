@@ -90,6 +90,7 @@ fn options_become_settings_or_notes() {
         ("ssl-ca=/ca.pem", "\nssl_mode = \"verify-ca\"\nssl_ca = \"/ca.pem\""),
         ("sslMode=verify-full&serverSslCert=file:/ca.pem", "\"verify-identity\"\ntls_ca = \"/ca.pem\""),
         ("allowPublicKeyRetrieval=TRUE", "allow_public_key_retrieval = true"),
+        ("allowCleartextPasswords=true&sslCa=/ca.pem", "ssl_ca = \"/ca.pem\"\nallow_cleartext_password = true"),
         ("useCompression=true", "compression = \"zlib\""),
         ("serverTimezone=GMT%2B8&useUnicode=true&sslMod=x", "ignored in --source: useUnicode, sslMod"),
         ("password=a&b=c", "ignored in --source: 1 option"),
