@@ -11,6 +11,7 @@ mod departures;
 mod each_request;
 mod fallbacks;
 mod freshness;
+mod gaps;
 mod isolation;
 mod lossless;
 mod parking;

@@ -151,11 +151,15 @@ fn all_statements(server: &Server) {
     };
     rig.run_well();
     rig.source_sql(&each(Case::script));
-    let log = rig.run_well().stderr;
+    // A history lacks the rows that EXCHANGE PARTITION adds.
+    let run = || rig.expect("run --until current", 1, "the run ended with a gap: the history of $db.t29 lacks");
+    let log = run();
     let faults: Vec<String> = cases.iter().flat_map(|(table, case)| case.faults(&rig, table, &log)).collect();
     assert!(faults.is_empty() && !log.contains("reloading the table's schema"), "{}\n{log}", faults.join("\n"));
     // A restart must find that every target matches its stored schema.
-    rig.ends_equal(&[]);
+    run();
+    let tables = rig.sim().tables(&rig.up);
+    assert!(!tables.iter().any(|table| table.starts_with("ms_new_") || table.starts_with("ms_empty_")), "{tables:?}");
 }
 
 /// Runs the cases with FULL or MINIMAL row metadata.

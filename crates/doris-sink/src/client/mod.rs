@@ -33,6 +33,7 @@ mod partitions;
 mod path;
 mod pool;
 mod probe;
+mod remnants;
 mod replace;
 mod replicas;
 mod shards;
@@ -79,6 +80,8 @@ pub use pacing::{Pacing, Wait};
 pub use partitions::PartitionVersion;
 pub(crate) use pool::IDLE;
 pub use probe::Probe;
+#[doc(hidden)]
+pub use remnants::Remnant;
 pub use shards::Shard;
 pub(crate) use shards::is_shard;
 #[doc(hidden)]
@@ -135,6 +138,7 @@ pub struct DorisClient {
     flexible: flexible::FlexibleTables,
     fence: Option<Arc<dyn Fence>>,
     stored_names: stored_names::StoredNames,
+    remnants: remnants::Remnants,
 }
 
 /// HTTP port of an FE.
@@ -203,6 +207,7 @@ impl DorisClient {
             flexible: flexible::FlexibleTables::default(),
             fence: None,
             stored_names: stored_names::StoredNames::default(),
+            remnants: remnants::Remnants::default(),
         })
     }
 

@@ -5,7 +5,7 @@
 //! name and has no effect.
 
 use super::catalog::name;
-use super::{DorisClient, Scope, TableStatement};
+use super::{DorisClient, Remnant, Scope, TableStatement};
 use crate::definition::{Carried, Caution};
 use crate::error::SinkError;
 use crate::layout::TableLayout;
@@ -131,12 +131,13 @@ impl DorisClient {
         Ok(!present.layout_differences(&layout).is_empty())
     }
 
-    /// Lists a table's rollups and constraints, which its CREATE TABLE statement omits. The list is only logged, so
+    /// Lists a table's rollups and constraints, which its CREATE TABLE statement omits. The list is only reported, so
     /// errors are ignored.
     async fn attachments(&self, database: &str, table: &str) -> Vec<String> {
         let mut all = Vec::new();
         if self.has_rollups(database, table).await.unwrap_or(false) {
             all.push("its rollups and synchronous materialized views".to_owned());
+            self.remnants.add(Remnant::LostRollups { database: database.to_owned(), table: table.to_owned() });
         }
         let sql = format!("SHOW CONSTRAINTS FROM {}", name(database, table));
         if let Ok(found) = self.sql.query("listing constraints", &sql).await {
@@ -237,6 +238,10 @@ impl DorisClient {
     pub async fn drop_table(&self, database: &str, table: &str) -> Result<(), SinkError> {
         let sql = format!("DROP TABLE IF EXISTS {}", name(database, table));
         let statement = TableStatement { table: format!("{database}.{table}"), sql, scope: Scope::SingleUse };
-        self.change_table(&format!("dropping {database}.{table}"), &statement, false).await
+        let dropped = self.change_table(&format!("dropping {database}.{table}"), &statement, false).await;
+        if dropped.as_ref().is_err_and(|error| !error.is_retryable()) {
+            self.remnants.add(Remnant::NotDropped { database: database.to_owned(), table: table.to_owned() });
+        }
+        dropped
     }
 }

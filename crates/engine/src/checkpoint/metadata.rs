@@ -37,6 +37,8 @@ pub(crate) enum MetadataKey {
     Accepted,
     /// The latest of those for `status`, also after a start has applied them.
     AcceptedGaps,
+    /// The rollups that replaced tables have lost, and the work tables that could not be dropped.
+    Remnants,
     /// The minimum era for the next start. It is set if an existing Doris table that is to become a target contains
     /// higher sequence numbers than the current era's.
     LeastEra,
@@ -98,6 +100,7 @@ impl MetadataKey {
             | Self::Worker
             | Self::ProtectedTables
             | Self::AcceptedGaps
+            | Self::Remnants
             | Self::Selection
             | Self::Floor
             | Self::PostponedLoads => true,
@@ -139,6 +142,7 @@ impl MetadataKey {
             Self::Exposures => "remark/exposures",
             Self::Accepted => "remark/accepted",
             Self::AcceptedGaps => "remark/accepted_gaps",
+            Self::Remnants => "remark/remnants",
             Self::Rebuild => "remark/rebuild",
             Self::UnusedTables => "remark/unused_tables",
             Self::LeastEra => "remark/least_era",

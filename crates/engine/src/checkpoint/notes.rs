@@ -156,6 +156,12 @@ pub(crate) struct TargetGap {
     pub(crate) cause: GapCause,
     /// The next sequence number when it was found. Only a refill that begins there or later closes it.
     pub(crate) found_at: i64,
+    /// Tells it from the target's other gaps, so that only a comparison that began later closes it.
+    #[serde(default)]
+    pub(crate) id: u64,
+    /// Whether the table was replaced in Doris, and a comparison has yet to show whether it lacks anything.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub(crate) is_suspected: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -163,7 +169,8 @@ pub(crate) struct TargetGap {
 pub(crate) enum GapCause {
     /// The table was restored, swapped or truncated in Doris.
     WentBack,
-    /// A history's source table was changed while it waited for a parked table to give up its name or its rows.
+    /// The source table of a history or of marked rows was changed while it waited for a parked table to give up its
+    /// name or its rows.
     Unread,
 }
 
@@ -250,13 +257,31 @@ impl TableNotes {
         all.into_iter().cloned().collect()
     }
 
+    pub(crate) fn gap(&self, target: &QualifiedName) -> Option<&TargetGap> {
+        self.target_gaps.iter().find(|gap| gap.target == *target)
+    }
+
+    /// Why a target lacks changes, or may lack them.
     pub(crate) fn gap_of(&self, target: &QualifiedName) -> Option<GapCause> {
-        self.target_gaps.iter().find(|gap| gap.target == *target).map(|gap| gap.cause)
+        self.gap(target).map(|gap| gap.cause)
     }
 
     pub(crate) fn add_gap(&mut self, target: QualifiedName, cause: GapCause, found_at: i64) {
         self.target_gaps.retain(|gap| gap.target != target);
-        self.target_gaps.push(TargetGap { target, cause, found_at });
+        self.target_gaps.push(TargetGap { target, cause, found_at, id: fastrand::u64(1..), is_suspected: false });
+    }
+
+    /// Records that a target without a gap was replaced in Doris.
+    pub(crate) fn suspect_gap(&mut self, target: QualifiedName, found_at: i64) {
+        self.add_gap(target, GapCause::WentBack, found_at);
+        if let Some(gap) = self.target_gaps.last_mut() {
+            gap.is_suspected = true;
+        }
+    }
+
+    /// The target whose suspected gap has this ID.
+    pub(crate) fn suspected_target(&self, id: u64) -> Option<&QualifiedName> {
+        self.target_gaps.iter().find(|gap| gap.is_suspected && gap.id == id).map(|gap| &gap.target)
     }
 
     /// Whether the source can supply all rows of a target again. Only then may its undelivered changes be discarded unasked.

@@ -100,7 +100,10 @@ impl TargetUpdate {
         let needs_refill =
             self.quarantine.is_some() && notes.stops.iter().any(|it| it.target == self.no && it.obstacle.is_some());
         let replaces = |step: &Step| match step {
-            Step::Replace => true,
+            // The old table's versions are compared once more before its kept rows are copied.
+            Step::Replace => {
+                self.altering.as_ref().is_some_and(|change| change.proof != Some(super::SwapProof::NotBegun))
+            }
             // A copy keeps a gap, so the versions are compared once more before its swap.
             Step::Rewrite { .. } => self.altering.as_ref().is_some_and(|change| change.proof.is_some()),
             Step::Empty | Step::Reset | Step::Clear if !is_shard => true,

@@ -12,7 +12,8 @@ use crate::schema::ident::QualifiedName;
 pub(crate) struct Versions {
     /// The name, ID and version of a few partitions.
     pub(crate) partitions: Vec<(String, u64, u64)>,
-    /// The sequence number of the table's last change at that time, if it is known.
+    /// The sequence number of the table's last change at that time, if it is known. It shows whether a table that
+    /// was empty has been loaded since.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) last: Option<i64>,
 }

@@ -12,10 +12,13 @@ use crate::cli::{
 };
 use crate::config::on_existing::ExistingRows;
 use crate::config::{Config, Sink};
+use crate::pipeline::session::Finished;
 use crate::pipeline::signals::{Signals, survive_hangups};
 use crate::pipeline::{self, Report, RunError, RunErrorKind, RunOptions};
 use crate::preflight::Refused;
 use crate::reason::StopReason;
+use crate::status::gaps::Gap;
+use crate::status::loaded::Loaded;
 use crate::text::{one_line, plural};
 
 /// The final output of `run --json`.
@@ -76,7 +79,7 @@ pub(super) fn run(args: &RunArgs, verifies: bool, on_existing: Option<ExistingRo
     });
     // Do not wait for a pending DNS lookup.
     runtime.shutdown_timeout(Duration::from_millis(100));
-    let report = ended.map_err(|e| failure(&e))?;
+    let Finished { report, loaded, gaps } = ended.map_err(|e| failure(&e))?;
     let output = verify::Output { dir: &config.state_dir, json: args.json, show_values: false };
     let verified = sweep.map_or(Ok(()), |id| output.finish(id, None));
     let (not_followed, targets) = read_state(&config);
@@ -85,7 +88,7 @@ pub(super) fn run(args: &RunArgs, verifies: bool, on_existing: Option<ExistingRo
         serde_json::to_string(&ended).map_err(|e| Failure::new(FAILED, &e))?
     } else {
         let has_filter = config.shapes().sections.iter().any(|section| section.filter.is_some());
-        summary(&report, targets)
+        summary(&loaded, targets)
             + if has_filter { " These counts include rows that a filter has excluded." } else { "" }
     };
     let written = if args.json && !stdout_is_sink {
@@ -109,7 +112,7 @@ pub(super) fn run(args: &RunArgs, verifies: bool, on_existing: Option<ExistingRo
         .map(|(kind, names)| format!("{}: {}", plural(names.len() as u64, kind), one_line(&names.join(", "))))
         .collect();
     if missing.is_empty() {
-        return Ok(());
+        return if args.until.is_some() { without_gaps(&gaps) } else { Ok(()) };
     }
     let message = format!(
         "the run ended with {}. Run `millstream status -c FILE` to see why. For a quarantined target, it also shows the \
@@ -119,13 +122,25 @@ pub(super) fn run(args: &RunArgs, verifies: bool, on_existing: Option<ExistingRo
     Err(Failure { code: FAILED, message, causes: Vec::new() })
 }
 
+/// Fails a bounded run whose targets have gaps.
+fn without_gaps(gaps: &[Gap]) -> Result<(), Failure> {
+    let Some(Gap { reason, way_out, .. }) = gaps.first() else { return Ok(()) };
+    let more = match gaps.len() {
+        1 => String::new(),
+        all => format!(" `millstream status -c FILE` lists all {all} gaps."),
+    };
+    let message = format!("the run ended with a gap: {}. {}{more}", one_line(reason), one_line(way_out));
+    Err(Failure { code: FAILED, message, causes: Vec::new() })
+}
+
 /// The last line of a run. `targets` is the number of Doris tables, if known. `--json` has the other counters.
-fn summary(report: &Report, targets: Option<usize>) -> String {
-    let rows = plural(report.snapshot_rows, "snapshot row");
-    let changes = plural(report.changes_emitted, "change");
+fn summary(loaded: &Loaded, targets: Option<usize>) -> String {
+    let start = if loaded.is_lower_bound { "Ended with at least" } else { "Done:" };
+    let rows = plural(loaded.rows.snapshot_rows, "snapshot row");
+    let changes = plural(loaded.rows.changes, "change");
     match targets {
-        Some(targets) => format!("Done: {rows} and {changes} loaded into {}.", plural(targets as u64, "table")),
-        None => format!("Done: {rows} and {changes} written."),
+        Some(targets) => format!("{start} {rows} and {changes} loaded into {}.", plural(targets as u64, "table")),
+        None => format!("{start} {rows} and {changes} written."),
     }
 }
 
@@ -163,7 +178,10 @@ mod tests {
     #[test]
     fn the_summary_counts_what_was_loaded() {
         let report = Report { snapshot_rows: 82_800, changes_in: 5, changes_emitted: 1, ..Report::default() };
-        assert_eq!(summary(&report, Some(5)), "Done: 82,800 snapshot rows and 1 change loaded into 5 tables.");
-        assert_eq!(summary(&report, None), "Done: 82,800 snapshot rows and 1 change written.");
+        let mut loaded = Loaded::default();
+        loaded.closed(&report);
+        loaded.committed();
+        assert_eq!(summary(&loaded, Some(5)), "Done: 82,800 snapshot rows and 1 change loaded into 5 tables.");
+        assert_eq!(summary(&loaded, None), "Done: 82,800 snapshot rows and 1 change written.");
     }
 }

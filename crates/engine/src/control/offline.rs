@@ -12,7 +12,7 @@ use crate::delivery::SourceOffset;
 use crate::merge::{RangeSet, RangeState};
 use crate::metrics::Quarantined;
 use crate::schema::ident::QualifiedName;
-use crate::status::gaps::Gap;
+use crate::status::remnants::Remnants;
 use crate::status::{Table, Tables};
 use crate::topology::BEING_REMOVED;
 use crate::topology::{Policy, Topology};
@@ -129,9 +129,11 @@ pub(crate) fn stored_tables(store: &DynStore<'_>, state: &StoredState) -> Result
     let mut tables = Tables::from(status);
     tables.note_states(&topology, &store.metadata::<Vec<_>>(MetadataKey::FirstSnapshots)?.unwrap_or_default());
     tables.note_shards(&topology);
-    tables.gaps = Gap::with_histories(&topology, store.metadata(MetadataKey::AcceptedGaps)?.unwrap_or_default());
+    tables.note_gaps(&topology, store.metadata(MetadataKey::AcceptedGaps)?.unwrap_or_default());
     tables.note_clear_text(&store.metadata::<Vec<_>>(MetadataKey::Exposures)?.unwrap_or_default(), &topology);
     tables.warnings = crate::status::released::warnings(store, &topology)?;
+    let remnants: Remnants = store.metadata(MetadataKey::Remnants)?.unwrap_or_default();
+    tables.warnings.extend(remnants.warnings(&topology));
     topology.quarantined().into_iter().for_each(|target| tables.quarantine(target));
     Ok(tables)
 }
@@ -159,6 +161,7 @@ impl From<Status> for Tables {
             target_owners: Vec::new(),
             clear_text: Vec::new(),
             gaps: Vec::new(),
+            uncompared: Vec::new(),
             era,
             position,
             durable,

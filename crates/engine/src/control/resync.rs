@@ -22,6 +22,8 @@ pub(crate) struct Known {
     /// source lacks.
     has_upsert: bool,
     keeps_rows: bool,
+    /// Whether an upsert target has a gap, so that a refill ends with a sweep.
+    has_gap: bool,
     /// Whether the table needs a full table scan.
     whole: bool,
     quarantined: Vec<String>,
@@ -40,6 +42,7 @@ impl Known {
             append: Vec::new(),
             has_upsert: false,
             keeps_rows: false,
+            has_gap: false,
             whole: false,
             quarantined: Vec::new(),
 
@@ -61,6 +64,7 @@ impl Known {
         for (no, destination) in topology.targets_of(source) {
             known.is_recovering |= topology.is_recovering(no, now);
             known.has_upsert |= destination.mode.mirrors_source();
+            known.has_gap |= destination.mode.mirrors_source() && source.notes.gap_of(&destination.name).is_some();
             if destination.is_quarantined() {
                 known.quarantined.push(destination.name.to_string());
             } else if destination.mode.is_history() {
@@ -251,6 +255,10 @@ impl Asking<'_> {
                     "The upsert targets stay complete, and rows that exist only in Doris are removed at the end. \
                      Histories are not changed, unless they are quarantined."
                 }
+                _ if k.has_gap => {
+                    "Rows that exist only in Doris are removed at the end. Kept rows move to a dated table."
+                }
+                _ if k.keeps_rows => "Rows that exist only in Doris stay.",
                 _ => {
                     "Rows already deleted in the source stay in Doris, unless the target has a filter or a partition \
                      column. Add --sweep to remove them."

@@ -19,7 +19,7 @@ mod prepare;
 mod progress;
 mod prune;
 mod ready;
-mod session;
+pub(crate) mod session;
 pub(crate) mod shards;
 mod shared;
 pub(crate) mod signals;
@@ -157,7 +157,7 @@ fn run_boxed<'r>(
         match (store, config.remote_state()) {
             (Some(store), _) => run_with_store(config, options, store, request, terminal).await,
             (None, Some(remote)) => {
-                Box::pin(shared::run(&mut config.clone(), remote, options, request, terminal)).await
+                Ok(Box::pin(shared::run(&mut config.clone(), remote, options, request, terminal)).await?.report)
             }
             (None, None) => {
                 run_with_store(config, options, &mut Store::new(open_state(config).await?), request, terminal).await
@@ -171,7 +171,7 @@ pub(crate) async fn check_and_run(
     config: &mut Config,
     options: &RunOptions,
     terminal: bool,
-) -> Result<Report, RunError> {
+) -> Result<session::Finished, RunError> {
     let request = Signals::listen()?.into_request();
     if let Some(remote) = config.remote_state().cloned() {
         return Box::pin(shared::run(config, &remote, options, request, terminal)).await;
@@ -193,7 +193,7 @@ pub(crate) async fn check_and_run(
         attempts(config, options, &mut store, &mut session, stop).await
     };
     let ended = with_progress_and_stop(config, Box::pin(work), observer, request, sender, terminal).await;
-    drop(session);
+    let ended = ended.map(|report| session.finish(report));
 
     match &ended {
         // Remove the state file if the pipeline never started.

@@ -12,15 +12,26 @@ use crate::config::Config;
 use crate::control::Control;
 use crate::delivery::TargetNo;
 use crate::delivery::TxnId;
+use crate::metrics::Report;
 use crate::sink::doris::error_log;
 use crate::snapshot::rate_limit::RowRate;
 use crate::source::late_gtids::GtidSwitch;
 use crate::source::status_connection::StatusConnection;
 use crate::status::Board;
 use crate::status::CascadeStatus;
+use crate::status::gaps::Gap;
+use crate::status::loaded::Loaded;
 use crate::status::table_totals::TableTotals;
 use crate::tasks::{Spec, Tasks};
 use crate::{http, preflight};
+
+/// The result of a run that has ended without an error.
+pub(crate) struct Finished {
+    pub(crate) report: Report,
+    pub(crate) loaded: Loaded,
+    /// Why targets that have received every change are not known to be complete.
+    pub(crate) gaps: Vec<Gap>,
+}
 
 /// The state that survives pipeline restarts within a run.
 pub(crate) struct RunContext {
@@ -51,11 +62,18 @@ pub(crate) struct RunContext {
     pub(crate) primary_seen: Option<Instant>,
     /// For how many seconds and until when the snapshots were read, until the log has said that the sink shows them.
     pub(crate) snapshot_read: Option<(f64, Instant)>,
+    /// The value of [`Finished::gaps`], once the main loop has ended.
+    pub(crate) open_gaps: Vec<Gap>,
     _services: Tasks<()>,
     began: Instant,
 }
 
 impl RunContext {
+    /// Stops the control socket and the status services.
+    pub(crate) fn finish(self, report: Report) -> Finished {
+        Finished { report, loaded: self.totals.loaded, gaps: self.open_gaps }
+    }
+
     /// Starts the control socket and the status services. The caller must hold the lock on the state.
     pub(crate) fn open(config: &Config) -> Self {
         config.retry_denied_logins(false);
@@ -88,6 +106,7 @@ impl RunContext {
             source,
             primary_seen: None,
             snapshot_read: None,
+            open_gaps: Vec::new(),
             _services: services,
             began: Instant::now(),
         }

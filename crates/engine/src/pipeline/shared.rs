@@ -11,7 +11,7 @@ use crate::config::Config;
 use crate::config::remote::RemoteState;
 use crate::error::RunError;
 use crate::metrics::Report;
-use crate::pipeline::session::RunContext;
+use crate::pipeline::session::{Finished, RunContext};
 use crate::pipeline::signals::StopRequest;
 use crate::pipeline::{RunOptions, attempts, ending, ready, with_progress_and_stop};
 use crate::reason::StopReason;
@@ -29,7 +29,7 @@ pub(super) async fn run(
     options: &RunOptions,
     request: StopRequest<'_>,
     terminal: bool,
-) -> Result<Report, RunError> {
+) -> Result<Finished, RunError> {
     let head = Head::open(remote)?;
     let seat = DirectoryLock::take(&config.state_dir).map_err(RunError::before_any_change)?;
     let given = config.clone();
@@ -48,7 +48,7 @@ pub(super) async fn run(
     if let Some(lease) = run.lease {
         tokio::time::timeout(RELEASE_TIMEOUT, blocking(move || lease.release())).await.ok();
     }
-    ended
+    Ok(run.session.finish(ended?))
 }
 
 struct Run<'r> {

@@ -4,10 +4,10 @@ use serde::{Deserialize, Serialize};
 
 use super::time::Time;
 use crate::checkpoint::GapCause;
-use crate::delivery::TableMode;
 use crate::error::accept_hint;
+use crate::schema::ident::QualifiedName;
 use crate::text::advice::argument;
-use crate::topology::Topology;
+use crate::topology::{Destination, Lack, SourceTable, Topology};
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Gap {
@@ -45,62 +45,53 @@ impl Gap {
         }
     }
 
-    /// Adds the gaps of single targets to `gaps`.
-    pub(crate) fn with_histories(topology: &Topology, mut gaps: Vec<Self>) -> Vec<Self> {
-        for (name, source) in topology.sources() {
-            let notes = &source.notes;
-            let mut targets = topology.targets_of(source);
-            for (_, target) in topology.targets_of(source).filter(|(_, it)| !it.is_quarantined()) {
-                let what = match notes.gap_of(&target.name) {
-                    Some(GapCause::WentBack) => "was restored, replaced or truncated in Doris, and lacks changes",
-                    Some(GapCause::Unread) => {
-                        "lacks the single changes between a DROP or RENAME of a parked table and its catch-up"
-                    }
-                    None => continue,
-                };
-                let (flag, effect) = match target.mode {
-                    TableMode::Append => {
-                        ("--rebuild", "starts a complete history, and keeps this one under a dated name")
-                    }
-                    TableMode::Upsert => {
-                        (if source.is_scanned() { "--rebuild" } else { "--sweep" }, "reads the table again")
-                    }
-                };
-                let way_out = if target.has_last_step() || topology.request(name).is_any() {
-                    "Wait: the table is being read again.".to_owned()
-                } else {
-                    format!("`millstream resync -c FILE {flag} {}` {effect}.", argument(name))
-                };
-                gaps.push(Self {
-                    reason: format!("{} (from {name}) {what}", target.name),
-                    way_out,
-                    accepted: false,
-                    at: None,
-                });
+    /// Describes what a `target` of the source table `name` lacks.
+    pub(crate) fn of(topology: &Topology, name: &QualifiedName, target: &Destination, lack: Lack<'_>) -> Self {
+        let own = |what| format!("{} (from {name}) {what}", target.name);
+        let of_history = |what: &str| format!("the history of {name} lacks {what}");
+        let reason = match lack {
+            Lack::Suspected => own("was replaced in Doris, and has not been compared yet"),
+            Lack::Changes(GapCause::WentBack) => own("was restored, replaced or truncated in Doris, and lacks changes"),
+            Lack::Changes(GapCause::Unread) => {
+                own("lacks the single changes between a DROP or RENAME of a parked table and its catch-up")
             }
-            let lacks = match notes.gaps.last() {
-                _ if notes.history_lacks_rows => "the rows that EXCHANGE PARTITION added".to_owned(),
-                Some(gap) => format!("the changes of skipped binlogs, up to {gap}"),
-                None if notes.history_lacks_marker => {
-                    "a truncate marker before its new snapshot, so a query for its current rows can return old rows and miss new ones".to_owned()
-                }
-                None => continue,
-            };
-            if targets.any(|(_, it)| it.mode.is_history() && !it.is_quarantined() && it.rebuild.is_none()) {
-                gaps.push(Self {
-                    reason: format!("the history of {name} lacks {lacks}"),
-                    way_out: format!(
-                        "`millstream resync -c FILE --rebuild {}` starts a complete history, and keeps this one under a \
-                         dated name.",
-                        argument(name)
-                    ),
-                    // A history continues after skipped binlogs only if the user asked for that. Without a marker, it
-                    // still has every change.
-                    accepted: !notes.history_lacks_rows,
-                    at: None,
-                });
-            }
-        }
-        gaps
+            Lack::ExchangedRows => of_history("the rows that EXCHANGE PARTITION added"),
+            Lack::SkippedBinlogs(end) => of_history(&format!("the changes of skipped binlogs, up to {end}")),
+            Lack::Marker => of_history(
+                "a truncate marker before its new snapshot, so a query for its current rows can return old rows and \
+                 miss new ones",
+            ),
+        };
+
+        let is_read_again = target.has_last_step() || topology.request(name).is_any();
+        let way_out = match (lack, topology.source(name)) {
+            (Lack::Suspected, _) => "A running pipeline compares it automatically.".to_owned(),
+            (Lack::Changes(_), _) if is_read_again => "Wait: the table is being read again.".to_owned(),
+            (_, Ok(source)) if target.mode.mirrors_source() => reread_advice(topology, name, source),
+            _ => format!(
+                "`millstream resync -c FILE --rebuild {}` starts a complete history, and keeps this one under a dated \
+                 name.",
+                argument(name)
+            ),
+        };
+        Self { reason, way_out, accepted: lack.is_accepted(), at: None }
     }
+}
+
+/// The resync that closes the gap of an upsert target. It follows the rules by which `resync` accepts a request.
+fn reread_advice(topology: &Topology, name: &QualifiedName, source: &SourceTable) -> String {
+    let name = argument(name);
+    let has_quarantine = topology.targets_of(source).any(|(_, it)| it.is_quarantined());
+    let has_history = topology.targets_of(source).any(|(_, it)| it.mode.is_history());
+    let keeps_rows = source.notes.keeps_rows;
+
+    let flag = match keeps_rows && !has_quarantine {
+        _ if source.is_scanned() => "--rebuild ",
+        true if has_history => "--rebuild ",
+        true => "",
+        false => "--sweep ",
+    };
+    let kept = if keeps_rows { ", and moves its kept rows to a dated table" } else { "" };
+    let history = if has_history && flag == "--rebuild " { " It also starts a new history." } else { "" };
+    format!("`millstream resync -c FILE {flag}{name}` reads the table again{kept}.{history}")
 }

@@ -14,6 +14,7 @@ use crate::status::ownership::Ownership;
 use crate::status::snapshot::Progress;
 use crate::status::time::Time;
 use crate::tasks::{Registry, Scope};
+use crate::topology::Lack;
 use crate::topology::{QuarantinedTarget, Topology};
 
 /// The phase of a pipeline's process.
@@ -231,6 +232,9 @@ pub(crate) struct Tables {
     pub(crate) clear_text: Vec<Problem>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) gaps: Vec<Gap>,
+    /// The targets that were replaced in Doris, until a comparison shows whether they have a gap.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) uncompared: Vec<Gap>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) warnings: Vec<String>,
     /// Why reads of source tables are waiting.
@@ -278,6 +282,30 @@ impl Tables {
                 "snapshot".clone_into(&mut table.state);
             }
         }
+    }
+
+    /// Sets the gaps: those of the whole `pipeline`, and those of single targets.
+    pub(crate) fn note_gaps(&mut self, topology: &Topology, pipeline: Vec<Gap>) {
+        self.gaps = pipeline;
+        for (name, source) in topology.sources() {
+            // All histories of a table lack the same.
+            let mut reasons = std::collections::BTreeSet::new();
+            for (_, target) in topology.targets_of(source).filter(|(_, it)| !it.is_quarantined()) {
+                for lack in source.lacks(target) {
+                    let gap = Gap::of(topology, name, target, lack);
+                    if lack == Lack::Suspected {
+                        self.uncompared.push(gap);
+                    } else if reasons.insert(gap.reason.clone()) {
+                        self.gaps.push(gap);
+                    }
+                }
+            }
+        }
+    }
+
+    /// Why targets that have received every change are not known to be complete, without what the user has accepted.
+    pub(crate) fn open_gaps(&self) -> impl Iterator<Item = &Gap> {
+        self.gaps.iter().chain(&self.uncompared).filter(|gap| !gap.accepted)
     }
 
     pub(crate) fn note_waits(&mut self, topology: &Topology, tasks: &Registry, now: tokio::time::Instant) {

@@ -15,6 +15,7 @@ pub(crate) struct TableCounts {
 
 #[derive(Default)]
 pub(crate) struct TableTotals {
+    pub(crate) loaded: super::loaded::Loaded,
     /// The totals of each captured table at the latest restart.
     pub(crate) at_restart: BTreeMap<String, TableCounts>,
     /// How far the stream was read before a restart, until it is there again.

@@ -332,10 +332,15 @@ impl Topology {
                 }
                 return Ok(());
             }
+            Outcome::WentBack if is_swap => {
+                self.old_table_went_back(no, context)?;
+                self.advance(no);
+                return Ok(());
+            }
             Outcome::WentBack => {
                 let members = self.shards_of(&destination.name).map(|(no, _)| no).chain([no]);
                 for member in std::collections::BTreeSet::from_iter(members) {
-                    self.went_back(member, context)?;
+                    self.replaced_in_doris(member, context)?;
                 }
                 if self.gate(no).takes_rows() {
                     self.advance(no);

@@ -1,5 +1,6 @@
 //! Tracks tables whose upsert targets need verification because an online migration replaced the source table with a
-//! copy. They are compared with the source in the background, and rebuilt if they cannot be repaired.
+//! copy. They are compared with the source in the background, and rebuilt if they cannot be repaired. Targets with a
+//! [suspected gap](super::gaps) wait in the same queue.
 
 use super::cause::RebuildCause;
 use super::event::{CheckResult, Context};
@@ -20,15 +21,25 @@ impl Topology {
         let waiting = self.unchecked.iter().filter(|name| !self.differing.contains_key(*name));
         waiting.filter_map(|name| {
             let source = self.sources.get(name)?;
-            Some((name, source, source.notes.unchecked?))
+            Some((name, source, self.suspected_gap(source).or(source.notes.unchecked)?))
         })
     }
 
+    /// The ID of a suspected gap that can be compared. It goes first, because the other comparison would repair it.
+    fn suspected_gap(&self, source: &SourceTable) -> Option<u64> {
+        let served = self.targets_of(source).filter(|(_, target)| !target.is_quarantined());
+        let mut gaps = served.filter_map(|(_, target)| source.notes.gap(&target.name));
+        gaps.find(|gap| gap.is_suspected).map(|gap| gap.id)
+    }
+
     pub(super) fn reindex_check(&mut self, name: &QualifiedName) {
-        if self.sources.get(name).is_some_and(|source| source.is_captured() && source.notes.unchecked.is_some()) {
+        let is_due = |source: &SourceTable| source.notes.unchecked.is_some() || self.suspected_gap(source).is_some();
+        if self.sources.get(name).is_some_and(|source| source.is_captured() && is_due(source)) {
             self.unchecked.insert(name.clone());
         } else {
             self.unchecked.remove(name);
+        }
+        if !self.sources.get(name).is_some_and(|source| source.is_captured() && source.notes.unchecked.is_some()) {
             self.differing.remove(name);
         }
     }
@@ -43,6 +54,10 @@ impl Topology {
         // The table may have been migrated again, or replaced.
         if !self.awaiting_comparison().any(|(table, _, wanted)| table == name && wanted == id) {
             return Ok(());
+        }
+
+        if self.source(name)?.notes.suspected_target(id).is_some() {
+            return self.confirm_gap(name, id);
         }
 
         let notes = &mut self.source_mut(name)?.notes;

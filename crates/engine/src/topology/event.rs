@@ -214,7 +214,7 @@ pub(crate) enum Outcome {
     },
     /// The tables of a swap are identified. The step continues.
     Identified(SwapProof),
-    /// The table that is being copied was restored or truncated in Doris. The step continues.
+    /// The table whose rows the step copies was restored, replaced or truncated in Doris. The step continues.
     WentBack,
     /// The new table was dropped instead of swapped in. The old one may have this dated name by now.
     NewTableLost(Option<String>),
@@ -378,6 +378,13 @@ pub(crate) enum TableEvent {
     Departed(QualifiedName, Box<Departed>),
     /// The table that a target loads was restored, swapped or truncated in Doris.
     WentBack(TargetNo),
+    /// Another table has taken the place of the target's table, or of some of its partitions.
+    ReplacedInDoris(TargetNo),
+    /// A complete comparison has found no difference. `gap` is the ID of the target's gap when it began.
+    FoundEqual {
+        target: TargetNo,
+        gap: u64,
+    },
     /// A load of this upsert target was committed without a check of its columns.
     Doubted(TargetNo),
     /// A table that is about to be released has got the second name.

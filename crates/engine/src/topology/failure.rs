@@ -214,13 +214,16 @@ impl Topology {
         context: &Context<'_>,
     ) -> Result<(), RunError> {
         let departed = self.departure(name).cloned();
+        let is_accepted = self.request(name).is_any();
         let apply = |renewal: &mut DetachedTable| {
             renewal.gone = gone;
             renewal.notes.departed = None;
             renewal.notes.keeps_rows &= !emptied;
             let is_reused = departed.as_ref().is_some_and(|it| it.is_name_reused);
-            for history in renewal.detached.iter().filter(|it| is_reused && it.mode.is_history()) {
-                renewal.notes.add_gap(history.sink.clone(), GapCause::Unread, context.sequence);
+            // A snapshot has neither the single changes nor the rows that were inserted and deleted meanwhile.
+            let lacks_marked = renewal.notes.keeps_deleted && !is_accepted;
+            for target in renewal.detached.iter().filter(|it| is_reused && (it.mode.is_history() || lacks_marked)) {
+                renewal.notes.add_gap(target.sink.clone(), GapCause::Unread, context.sequence);
             }
         };
 

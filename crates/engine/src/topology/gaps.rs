@@ -1,11 +1,65 @@
 //! Tracks the targets that get new changes, but lack earlier ones. Only a requested resync reads them again.
+//!
+//! | Rule | Without it |
+//! |---|---|
+//! | A table that was replaced in Doris counts as having a gap until it is compared | a stale copy passes `wait` |
+//! | Only a comparison that began after a gap was found closes it | rows are lost in a range that was compared before |
+//! | No comparison closes a gap in kept rows or in a history | the source cannot show what these lack |
 
-use super::Topology;
 use super::event::{Context, FailureScope, TargetFailure};
-use crate::checkpoint::GapCause;
+use super::{Destination, SourceTable, Topology};
+use crate::checkpoint::{GapCause, TableNotes};
 use crate::delivery::TargetNo;
 use crate::error::RunError;
 use crate::reason::StopReason;
+use crate::schema::ident::QualifiedName;
+
+/// What a target lacks. `status`, `wait`, `verify` and `run --until` all judge a target by this.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Lack<'t> {
+    /// Perhaps nothing: its table was replaced in Doris, and is not compared yet.
+    Suspected,
+    Changes(GapCause),
+    /// A history lacks the rows that EXCHANGE PARTITION added.
+    ExchangedRows,
+    /// A history lacks the changes of skipped binlogs, up to this point.
+    SkippedBinlogs(&'t str),
+    /// A history has every change, but no truncate marker before its new snapshot.
+    Marker,
+}
+
+impl Lack<'_> {
+    /// Whether the user has chosen to continue like this. A history continues after skipped binlogs only on request.
+    pub(crate) const fn is_accepted(self) -> bool {
+        matches!(self, Self::SkippedBinlogs(_) | Self::Marker)
+    }
+}
+
+impl SourceTable {
+    /// What one of this table's targets lacks, beginning with the most serious.
+    pub(crate) fn lacks(&self, target: &Destination) -> impl Iterator<Item = Lack<'_>> + use<'_> {
+        let notes = &self.notes;
+        let own = notes.gap(&target.name);
+        let confirmed = own.filter(|gap| !gap.is_suspected).map(|gap| Lack::Changes(gap.cause));
+        let suspected = own.filter(|gap| gap.is_suspected).map(|_| Lack::Suspected);
+
+        let of_history = match notes.gaps.last() {
+            _ if !target.mode.is_history() || target.rebuild.is_some() => None,
+            _ if notes.history_lacks_rows => Some(Lack::ExchangedRows),
+            Some(end) => Some(Lack::SkippedBinlogs(end)),
+            None => notes.history_lacks_marker.then_some(Lack::Marker),
+        };
+        [confirmed, suspected, of_history].into_iter().flatten()
+    }
+}
+
+fn log_gap(table: &QualifiedName, source: &QualifiedName) {
+    tracing::error!(
+        %table,
+        %source,
+        "this target was restored, replaced or truncated in Doris, and lacks changes. `millstream status` shows how to repair it"
+    );
+}
 
 impl Topology {
     pub(super) fn went_back(&mut self, no: TargetNo, context: &Context<'_>) -> Result<(), RunError> {
@@ -19,15 +73,69 @@ impl Topology {
             return self.failed(no, &failure, context);
         }
 
-        tracing::error!(
-            %table,
-            source = %name,
-            "this target was restored, replaced or truncated in Doris, and lacks changes. `millstream status` shows how to repair it"
-        );
+        log_gap(&table, &name);
         self.change_notes(&name, |notes| notes.add_gap(table, GapCause::WentBack, context.sequence))
     }
 
-    /// Returns a target's `last` sequence number, if a copy of its table that has this change is up to date.
+    /// Has a table that was replaced in Doris compared. If no comparison could clear it, it has a gap at once.
+    pub(super) fn replaced_in_doris(&mut self, no: TargetNo, context: &Context<'_>) -> Result<(), RunError> {
+        let Ok(destination) = self.destination(no) else { return Ok(()) };
+        let name = self.source_of(no)?.clone();
+        let table = destination.name.clone();
+        let notes = &self.source(&name)?.notes;
+
+        let has_gap = notes.gap(&table).is_some_and(|gap| !gap.is_suspected);
+        let is_rebuilt = destination.rebuild.is_some() || self.is_feed(no);
+        // A history is compared with the checksums of its loads.
+        let is_comparable = destination.mode.is_history() || notes.is_mirrored(destination.mode);
+        if has_gap || is_rebuilt || !is_comparable {
+            return self.went_back(no, context);
+        }
+
+        tracing::info!(%table, source = %name, "this target was replaced in Doris, and will be compared");
+        self.change_notes(&name, |notes| notes.suspect_gap(table, context.sequence))
+    }
+
+    /// Records a gap in the table that a rebuild is about to replace, so that its rows are not copied as kept rows.
+    pub(super) fn old_table_went_back(&mut self, no: TargetNo, context: &Context<'_>) -> Result<(), RunError> {
+        let name = self.source_of(no)?.clone();
+        let table = self.destination(no)?.name.clone();
+        tracing::warn!(%table, "this target was restored or replaced in Doris, so its kept rows stay in a dated table");
+        self.change_notes(&name, |notes| notes.add_gap(table, GapCause::WentBack, context.sequence))
+    }
+
+    /// Turns a suspected gap into a gap, because its comparison has ended without closing it.
+    pub(super) fn confirm_gap(&mut self, name: &QualifiedName, id: u64) -> Result<(), RunError> {
+        self.change_notes(name, |notes| {
+            for gap in notes.target_gaps.iter_mut().filter(|gap| gap.id == id) {
+                gap.is_suspected = false;
+                log_gap(&gap.target, name);
+            }
+        })
+    }
+
+    /// Closes the gap that a target had when its complete and equal comparison began, if that proves anything.
+    pub(super) fn found_equal(&mut self, no: TargetNo, id: u64) -> Result<(), RunError> {
+        let Ok(destination) = self.destination(no) else { return Ok(()) };
+        let name = self.source_of(no)?.clone();
+        let table = destination.name.clone();
+        let notes = &self.source(&name)?.notes;
+        let Some(gap) = notes.gap(&table).filter(|gap| gap.id == id) else { return Ok(()) };
+
+        let is_proof = if destination.mode.is_history() {
+            gap.is_suspected
+        } else {
+            gap.cause == GapCause::WentBack && notes.is_mirrored(destination.mode)
+        };
+        if !is_proof {
+            return Ok(());
+        }
+
+        tracing::info!(%table, source = %name, "the comparison has found this target complete, so it has no gap");
+        self.change_notes(&name, |notes| notes.target_gaps.retain(|gap| gap.target != table))
+    }
+
+    /// Returns a target's `last` sequence number, unless its table may lack that change for a reason of our own.
     pub(crate) fn last_change(&self, no: TargetNo, last: Option<i64>) -> Option<i64> {
         let destination = self.destination(no).ok()?;
         let source = self.source(self.source_of(no).ok()?).ok()?;
@@ -38,6 +146,6 @@ impl Topology {
     /// Has an upsert target compared with the source.
     pub(super) fn doubted(&mut self, no: TargetNo) -> Result<(), RunError> {
         let Ok(name) = self.source_of(no).cloned() else { return Ok(()) };
-        self.change_notes(&name, crate::checkpoint::TableNotes::request_check)
+        self.change_notes(&name, TableNotes::request_check)
     }
 }

@@ -1,8 +1,8 @@
 //! Transitions that track retained rows: rows that the source has dropped and that now exist only in Doris.
 
-use super::{Context, Destination, Topology};
+use super::{CaptureState, Context, Destination, Topology};
 use crate::checkpoint::TableNotes;
-use crate::checkpoint::{DetachedTable, DetachedTarget, Step};
+use crate::checkpoint::{DetachedTable, DetachedTarget, GapCause, Step};
 use crate::config::Drops;
 use crate::delivery::{TableMode, TargetNo};
 use crate::error::RunError;
@@ -37,6 +37,20 @@ impl Topology {
             change(&mut source.notes);
             self.store_update(self.build_update(name, [])?);
         }
+        Ok(())
+    }
+
+    /// Closes the gaps in the marked rows of a table's upsert targets, because a requested resync begins.
+    pub(super) fn accept_unread_rows(&mut self, name: &QualifiedName) -> Result<(), RunError> {
+        let upserts = self.upserts_of(name);
+        let source = self.source_mut(name)?;
+        let notes = match &mut source.state {
+            CaptureState::Prepared { description, .. } => &mut description.notes,
+            _ => &mut source.notes,
+        };
+
+        let is_upsert = |target: &QualifiedName| upserts.iter().any(|(_, table, _)| table == target);
+        notes.target_gaps.retain(|gap| gap.cause != GapCause::Unread || !is_upsert(&gap.target));
         Ok(())
     }
 
@@ -104,7 +118,11 @@ impl Topology {
         };
 
         let notes = &mut self.source_mut(&name)?.notes;
-        notes.target_gaps.retain(|gap| gap.target != table || Some(gap.found_at) > read_from);
+        // No snapshot brings back the deleted rows that an upsert target has missed. A requested resync accepts that.
+        let is_permanent = |cause| cause == GapCause::Unread && mode.mirrors_source();
+        notes
+            .target_gaps
+            .retain(|gap| gap.target != table || Some(gap.found_at) > read_from || is_permanent(gap.cause));
         if closes_gaps {
             notes.history_restarted();
         }

@@ -75,6 +75,7 @@ pub(crate) use event::{
     AllCommitted, Barrier, CheckResult, Context, Described, Description, FailureScope, NewTarget, NextNumbers,
     NotCreated, Origin, Outcome, Planned, TableAction, TableEvent, TargetFailure, TargetPlan,
 };
+pub(crate) use gaps::Lack;
 pub(crate) use names::{dated_prefix, is_copy_by_other};
 pub(crate) use removal::BEING_REMOVED;
 pub(crate) use report::QuarantinedTarget;
@@ -284,6 +285,8 @@ impl Topology {
             TableEvent::Renamed(from, to) => self.renamed(&from, to),
             TableEvent::Departed(name, departed) => self.note_departure(&name, departed)?,
             TableEvent::WentBack(target) => self.went_back(target, context)?,
+            TableEvent::ReplacedInDoris(target) => self.replaced_in_doris(target, context)?,
+            TableEvent::FoundEqual { target, gap } => self.found_equal(target, gap)?,
             TableEvent::Doubted(target) => self.doubted(target)?,
             TableEvent::Stuck(tables) => self.stuck = tables,
             TableEvent::CascadesMissed(target) => self.cascades_missed(target)?,

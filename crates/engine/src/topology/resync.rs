@@ -175,11 +175,15 @@ impl Topology {
     /// Adds or resyncs one table that is ready. The caller repeats the event while
     /// [`wants_barrier`](Self::wants_barrier) is true.
     pub(super) fn barrier(&mut self, barrier: &Barrier, context: &Context<'_>) -> Result<(), RunError> {
-        let Some((name, source)) = self.next_ready(barrier.here.as_ref(), barrier.may_add) else {
+        let Some((name, _)) = self.next_ready(barrier.here.as_ref(), barrier.may_add) else {
             return self.rename_key(barrier, context);
         };
         let name = name.clone();
+        if self.request(&name).is_any() {
+            self.accept_unread_rows(&name)?;
+        }
 
+        let source = self.source(&name)?;
         match &source.state {
             CaptureState::Prepared { description, keeps_rows } => {
                 let mut description = (**description).clone();

@@ -61,6 +61,7 @@ impl Context {
         let form = fingerprint(&(subject.no, &subject.table.schema, &subject.plan, &found.columns));
         if self.progress.with(|_, cursor| cursor.form) != Some(form) {
             self.progress.reset();
+            self.progress.with(|outcome, _| outcome.began_with_gap = subject.gap);
         }
         Ok(Described { subject, found, dialect: self.doris.dialect().await?, form })
     }

@@ -1,9 +1,9 @@
-//! Compares and repairs tables in the background, one at a time. A table is compared when it is flagged as unchecked,
-//! for example after an online migration.
+//! Compares tables in the background, one at a time. A table that is flagged as unchecked, for example after an online
+//! migration, is also repaired. A target that was replaced in Doris is only compared.
 
 use crate::dispatch::Dispatcher;
 use crate::schema::ident::QualifiedName;
-use crate::topology::{CheckResult, SourceTable, TableEvent};
+use crate::topology::{CheckResult, Destination, SourceTable, TableEvent};
 use crate::verify::report::{Options, Outcome, Stage, TargetReport};
 use crate::verify::state::Sweep;
 use crate::verify::{Verifier, subject};
@@ -25,26 +25,40 @@ impl Verifier {
         let ready = || {
             let mut all = topology.awaiting_comparison().filter(|(table, ..)| !waits(table));
             all.find_map(|(table, source, id)| {
-                Some((table, id, self.targets_to_check(dispatcher, &table.to_string(), source)?))
+                let suspected = source.notes.suspected_target(id);
+                let targets = self.targets_to_check(dispatcher, &table.to_string(), source, suspected)?;
+                Some((table, id, targets, suspected.is_none()))
             })
         };
+        let has_other_work = || state.running().is_some() || ready().is_some();
         let current =
-            current.filter(|((table, ..), sweep)| sweep.current().is_none() || !waits(table) || ready().is_none());
-        if let Some(((table, _, id), sweep)) = current {
+            current.filter(|((table, ..), sweep)| sweep.current().is_none() || !waits(table) || !has_other_work());
+        if let Some(((table, source, id), sweep)) = current {
             self.is_checking = true;
-            let ended = sweep.current().is_none().then(|| result(table, sweep));
-            return ended.map(|result| {
-                state.check = None;
-                TableEvent::Checked { table: table.clone(), id, result }
-            });
+            // One difference shows a gap. An equal comparison has closed it before it ends.
+            let has_gap = sweep.current().is_none_or(|report| !report.outcome.findings.is_empty());
+            let ended = if source.notes.suspected_target(id).is_some() {
+                has_gap.then(|| CheckResult::Differs("the replaced table is not known to be complete".to_owned()))
+            } else {
+                sweep.current().is_none().then(|| result(table, sweep))
+            };
+            let event = TableEvent::Checked { table: table.clone(), id, result: ended? };
+
+            let is_running = state.check.take().is_some_and(|sweep| sweep.current().is_some());
+            drop(state);
+            if is_running {
+                self.restart();
+            }
+            return Some(event);
         }
-        let next = ready().map(|(table, id, targets)| {
+        let next = ready().map(|(table, id, targets, repair)| {
             tracing::info!(%table, "comparing the table with Doris in the background");
-            Sweep { id, ..Sweep::new(Options { repair: true, rows_per_second, ..Options::default() }, targets) }
+            Sweep { id, ..Sweep::new(Options { repair, rows_per_second, ..Options::default() }, targets) }
         });
         self.is_checking = next.is_some();
+        let was_running = state.check.as_ref().is_some_and(|sweep| sweep.current().is_some());
         let is_changed = core::mem::replace(&mut state.check, next).is_some() || self.is_checking;
-        let restarts = is_changed && state.check_goes_first();
+        let restarts = was_running || is_changed && state.check_goes_first();
         drop(state);
         if restarts {
             self.restart();
@@ -59,16 +73,18 @@ impl Verifier {
         sweeps.flat_map(|sweep| &sweep.targets).map(|target| target.outcome.cells).fold(0, u64::wrapping_add)
     }
 
-    /// Returns an empty report for each upsert target of a table. `None` while a target is being altered or its
-    /// snapshot is incomplete.
+    /// Returns an empty report for the `suspected` target, or else for each upsert target of a table. `None` while a
+    /// target is being altered or its snapshot is incomplete.
     fn targets_to_check(
         &self,
         dispatcher: &Dispatcher,
         table: &str,
         source: &SourceTable,
+        suspected: Option<&QualifiedName>,
     ) -> Option<Vec<TargetReport>> {
+        let is_wanted = |it: &Destination| suspected.map_or_else(|| it.mode.mirrors_source(), |name| it.name == *name);
         let mut reports = Vec::new();
-        for (no, destination) in dispatcher.topology().targets_of(source).filter(|(_, d)| d.mode.mirrors_source()) {
+        for (no, destination) in dispatcher.topology().targets_of(source).filter(|(_, it)| is_wanted(it)) {
             let Some(target) = dispatcher.target_by_number(no) else { continue };
             let Some(setup) = &self.setup else { continue };
             if destination.is_changing() || subject::is_being_read(dispatcher, target) {

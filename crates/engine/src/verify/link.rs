@@ -23,6 +23,7 @@ use crate::snapshot::pool::JobError;
 use crate::snapshot::sessions::Sessions;
 use crate::snapshot::watermark::WatermarkReader;
 use crate::source::throttle::ReadThrottle;
+use crate::topology::TableEvent;
 
 /// Settings and clients that stay the same until the run ends or retries after an error.
 pub(crate) struct Setup {
@@ -69,6 +70,8 @@ pub(crate) struct Loads {
     /// The number of rows that repairs of foreign key cascades have written or deleted since the main loop last
     /// collected this count.
     pub(crate) repaired: u64,
+    /// What finished comparisons mean for the topology, until the main loop has applied it.
+    pub(crate) events: Vec<TableEvent>,
 }
 
 /// A closure that the main loop runs until it returns `true`.

@@ -8,6 +8,7 @@ mod append;
 mod context;
 mod copy_check;
 pub(crate) mod files;
+mod gaps;
 pub(crate) mod kept;
 pub(crate) mod link;
 mod owners;
@@ -22,6 +23,7 @@ pub(crate) mod state;
 mod statements;
 mod subject;
 mod task;
+mod turns;
 mod upsert;
 mod watch;
 
@@ -42,6 +44,7 @@ use crate::error::RunError;
 use crate::schema::ident::QualifiedName;
 use crate::sink::batch::attached_target::{AttachedTarget, Upload, rows_name};
 use crate::sink::index::TargetIndex;
+use crate::topology::TableEvent;
 use append::JournalWriter;
 use link::{Call, Link, Loads, Setup, Stream};
 use report::Summary;
@@ -80,6 +83,7 @@ pub(crate) struct Verifier {
     /// Whether `shared` may contain a background comparison (see the `copy_check` module).
     is_checking: bool,
     rounds: rounds::Rounds,
+    turns: turns::Turns,
 }
 
 impl Drop for Verifier {
@@ -111,6 +115,7 @@ impl Verifier {
             quarantined: Vec::new(),
             is_checking: true,
             rounds: rounds::Rounds::default(),
+            turns: turns::Turns::default(),
         };
         verifier.restart();
         verifier
@@ -161,7 +166,41 @@ impl Verifier {
         {
             task.call = None;
         }
+
+        if self.task.is_some() && self.turns.give_way(&self.shared, stream.dispatcher) {
+            self.restart();
+        }
         Ok(())
+    }
+
+    /// Takes the events that the last call has left for the topology. [`Self::serve`] must then be called again.
+    pub(crate) fn take_events(&mut self) -> Vec<TableEvent> {
+        core::mem::take(&mut self.loads.events)
+    }
+
+    /// Makes each table's results those of its present targets. Called at a start, since routes may have changed.
+    pub(crate) fn note_routes(&self, dispatcher: &Dispatcher) {
+        let Some(setup) = &self.setup else { return };
+        let topology = dispatcher.topology();
+        let mut state = self.shared.lock();
+        let mut is_changed = false;
+
+        for (name, source) in topology.sources().filter(|(_, source)| source.is_captured()) {
+            let table = name.to_string();
+            let targets = Vec::from_iter(topology.targets_of(source).map(|(_, it)| it.name.to_string()));
+            is_changed |= state.retain_targets(&table, &targets);
+
+            for target in topology.targets_of(source).filter_map(|(no, _)| dispatcher.target_by_number(no)) {
+                if subject::is_being_read(dispatcher, target) && subject::permanent_refusal(setup, target).is_none() {
+                    is_changed |= state.add_unverified(&table, target.name(), target.mode);
+                }
+            }
+        }
+
+        drop(state);
+        if is_changed {
+            self.shared.save();
+        }
     }
 
     fn note_quarantines(&mut self, dispatcher: &Dispatcher) {

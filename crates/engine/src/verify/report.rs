@@ -5,6 +5,7 @@ use std::time::{Duration, SystemTime};
 use serde::{Deserialize, Serialize};
 
 use crate::delivery::TableMode;
+use crate::status::gaps::Gap;
 use crate::status::{Time, Verified};
 use crate::verify::proof::Tally;
 
@@ -141,9 +142,23 @@ pub(crate) struct Outcome {
     /// Whether the stored schema differs from the source's schema. The reason in `stage` describes the difference.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub(crate) schema_differs: bool,
+    /// The ID of the gap that the target had when its comparison began.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) began_with_gap: Option<u64>,
+    /// Whether Doris could lack rows or values without this comparison showing a difference.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub(crate) is_inconclusive: bool,
+    /// The gap that the target still had at the end, unless the user has accepted it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) gap: Option<Gap>,
 }
 
 impl Outcome {
+    /// Whether everything that was compared is equal, and nothing was excused.
+    pub(crate) const fn is_proof(&self) -> bool {
+        self.findings.is_empty() && !self.is_inconclusive && self.tally.kept == 0 && self.not_compared == 0
+    }
+
     pub(crate) fn unrepaired(&self) -> u64 {
         count(self.findings.iter().filter(|finding| !finding.repaired).count())
     }

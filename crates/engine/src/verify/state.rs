@@ -57,6 +57,9 @@ pub(crate) struct Sweep {
     /// The index of the current target, or `targets.len()` when the pass has finished.
     pub(crate) at: usize,
     pub(crate) cursor: Cursor,
+    /// The progress of the targets that have given way to others, by their display names.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) postponed: BTreeMap<String, Cursor>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) other_rows: Vec<OtherRows>,
     /// What the pass is waiting for, as shown to the user.
@@ -73,6 +76,7 @@ impl Sweep {
             targets,
             at: 0,
             cursor: Cursor::default(),
+            postponed: BTreeMap::new(),
             other_rows: Vec::new(),
             waiting: None,
         }
@@ -80,6 +84,21 @@ impl Sweep {
 
     pub(crate) fn current(&self) -> Option<&TargetReport> {
         self.targets.get(self.at)
+    }
+
+    /// Moves the unfinished targets that are blocked behind the others. The current one keeps its progress.
+    pub(crate) fn postpone(&mut self, is_blocked: impl Fn(&TargetReport) -> bool) {
+        let Some(current) = self.current().map(TargetReport::name) else { return };
+        let Some(unfinished) = self.targets.get_mut(self.at..) else { return };
+        unfinished.sort_by_key(is_blocked);
+        self.postponed.insert(current, core::mem::take(&mut self.cursor));
+        self.begin_target();
+    }
+
+    fn begin_target(&mut self) {
+        let name = self.current().map(TargetReport::name);
+        self.cursor = name.and_then(|name| self.postponed.remove(&name)).unwrap_or_default();
+        self.waiting = None;
     }
 
     /// Adds targets that are now quarantined or no longer replicated to a finished pass. A target that was compared
@@ -186,14 +205,22 @@ impl State {
             Slot::Continuous => &mut self.continuous,
         };
         let Some(sweep) = sweep else { return };
-        let Some(TargetReport { table, target, mode, outcome }) = sweep.targets.get_mut(sweep.at) else { return };
-        sweep.at = sweep.at.saturating_add(1);
-        sweep.cursor = Cursor::default();
-        sweep.waiting = None;
+        let finished = sweep.at;
+        if sweep.current().is_some() {
+            sweep.at = sweep.at.saturating_add(1);
+            sweep.begin_target();
+        }
+
+        let Some(TargetReport { table, target, mode, outcome }) = sweep.targets.get_mut(finished) else { return };
         if outcome.stage != Stage::Open {
             return;
         }
         outcome.stage = stage;
+        // The differences of a table that was replaced in Doris are reported as its gap.
+        if slot == Slot::Check && !sweep.options.repair {
+            return;
+        }
+
         let proofs = self.proofs.entry(table.clone()).or_default();
         let proof = proofs.entry(target.clone()).or_insert_with(|| Proof::new(*mode));
         proof.mode = *mode;
@@ -232,6 +259,25 @@ impl State {
         };
         let before = core::mem::replace(summary, Summary { repairs: summary.repairs, ..Summary::default() });
         before.proved_since.is_some() || before.differing > 0
+    }
+
+    /// Deletes a table's results for other targets than these. Returns whether there were any.
+    pub(crate) fn retain_targets(&mut self, table: &str, targets: &[String]) -> bool {
+        let Some(proofs) = self.proofs.get_mut(table) else { return false };
+        let removed = proofs.extract_if(.., |target, _| !targets.contains(target)).count();
+        if proofs.is_empty() {
+            self.proofs.remove(table);
+        }
+        removed > 0
+    }
+
+    /// Keeps a table with results from counting as verified until its new target is. Returns whether anything changed.
+    pub(crate) fn add_unverified(&mut self, table: &str, target: String, mode: TableMode) -> bool {
+        let Some(proofs) = self.proofs.get_mut(table).filter(|proofs| !proofs.contains_key(&target)) else {
+            return false;
+        };
+        proofs.insert(target, Proof::new(mode));
+        true
     }
 
     /// Deletes the results of a source table. Returns whether there were any.

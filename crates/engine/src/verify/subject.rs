@@ -40,6 +40,11 @@ fn drops_partitions(setup: &Setup, target: &AttachedTarget) -> bool {
 
 /// Why a target cannot be verified now.
 pub(super) fn refusal(dispatcher: &Dispatcher, setup: &Setup, target: &AttachedTarget) -> Option<&'static str> {
+    permanent_refusal(setup, target).or_else(|| is_being_read(dispatcher, target).then_some(BEING_READ))
+}
+
+/// Why a target can never be verified with these settings.
+pub(super) fn permanent_refusal(setup: &Setup, target: &AttachedTarget) -> Option<&'static str> {
     match &setup.config.sink {
         Sink::Doris(doris) if doris.delivery == Delivery::AtLeastOnce && !target.mode.may_replay_loads() => Some(
             "with delivery = \"at-least-once\", a history can contain duplicates; verify only the upsert \
@@ -48,7 +53,7 @@ pub(super) fn refusal(dispatcher: &Dispatcher, setup: &Setup, target: &AttachedT
         _ if target.mode.is_history() && drops_partitions(setup, target) => {
             Some("with partition.retention_count, Doris drops old rows of a history; verify only the upsert targets")
         }
-        _ => is_being_read(dispatcher, target).then_some(BEING_READ),
+        _ => None,
     }
 }
 
@@ -90,6 +95,12 @@ pub(crate) fn list<'n>(
     (all, unknown)
 }
 
+fn gap_id(dispatcher: &Dispatcher, no: TargetNo) -> Option<u64> {
+    let topology = dispatcher.topology();
+    let source = topology.source(topology.source_of(no).ok()?).ok()?;
+    Some(source.notes.gap(&topology.destination(no).ok()?.name)?.id)
+}
+
 /// A target's metadata. It is valid until the next DDL statement on its table.
 pub(crate) struct Subject {
     pub(crate) encoder: RowEncoder,
@@ -105,6 +116,8 @@ pub(crate) struct Subject {
     pub(crate) mapping: RowMapping,
     pub(crate) values: ValueRules,
     pub(crate) collations: Collations,
+    /// The ID of its gap, if it has one.
+    pub(crate) gap: Option<u64>,
 }
 
 impl Subject {
@@ -159,6 +172,7 @@ impl Subject {
                 mapping: target.mapping.clone(),
                 values: target.writer.values().clone(),
                 collations: stream.collations.clone(),
+                gap: gap_id(dispatcher, target.no),
             }),
             _ => Err(Halt::Away("the table is being altered, or replication has not reached it yet".to_owned())),
         }

@@ -13,7 +13,7 @@ use crate::verify::context::Context;
 use crate::verify::link::{Halt, Link};
 use crate::verify::report::{Outcome, Stage, TargetReport, now};
 use crate::verify::state::{Progress, Shared, Slot, Sweep};
-use crate::verify::{schema, subject, upsert};
+use crate::verify::{gaps, schema, subject, upsert};
 
 /// How long a target is retried without finishing a cell.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(600);
@@ -62,6 +62,9 @@ async fn sweep(link: &Link, progress: &Progress) {
         if stage == Stage::Open {
             stage = Box::pin(sweep_with_retries(&mut context, &mut journal, &report)).await;
             log(progress, &report, &stage);
+            if stage == Stage::Done {
+                gaps::settle(&context, &report).await;
+            }
         }
         count_other_rows(link, progress).await;
         let stopped = stopped_at_end(link, progress).await;

@@ -68,6 +68,7 @@ fn continues_exactly(store: Option<&Store>) {
     rig.assert_tables_exact(&["swapped", "parked_on", "moved_on"]);
     assert_eq!(rig.query("SELECT id FROM up_rel.parked"), ["1", "2", "3", "4"]);
 
+    rig.until("the comparison", || rig.status()["uncompared"].is_null());
     let gaps = rig.status()["gaps"].take();
     assert_eq!(gaps.as_array().map(Vec::len), Some(2), "{gaps}");
     for table in ["emptied", "quiet"] {

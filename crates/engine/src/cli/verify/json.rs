@@ -32,6 +32,7 @@ fn target(sweep: &Sweep, TargetReport { table, target, mode, outcome }: &TargetR
         "result": if outcome.findings.is_empty() && !outcome.schema_differs { result } else { "different" },
         "reason": reason,
         "schema_differs": outcome.schema_differs,
+        "gap": outcome.gap,
         "sample_percent": sweep.options.sample.map(|share| f64::from(share) / 10_000.0),
         "rows": outcome.rows(),
         "cells": outcome.cells,

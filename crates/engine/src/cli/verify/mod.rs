@@ -223,6 +223,8 @@ impl Output<'_> {
             Err(failure(NEEDS_A_PERSON, "Doris differs from the source"))
         } else if outcomes().any(|outcome| !outcome.findings.is_empty()) {
             Err(failure(NEEDS_A_PERSON, "Doris differed from the source, and was repaired"))
+        } else if outcomes().any(|outcome| outcome.gap.is_some()) {
+            Err(failure(NEEDS_A_PERSON, "a target has a gap that this comparison cannot close"))
         } else if outcomes().any(|outcome| outcome.stage != Stage::Done) {
             Err(failure(FAILED, "the verification is incomplete"))
         } else {

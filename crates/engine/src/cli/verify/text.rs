@@ -185,6 +185,14 @@ fn notes(outcome: &Outcome) -> impl Iterator<Item = String> {
         .into_iter()
         .chain(counts)
         .chain(columns)
+        .chain(gap_note(outcome))
+}
+
+fn gap_note(outcome: &Outcome) -> Option<String> {
+    let gap = outcome.gap.as_ref()?;
+    let file = file::name().unwrap_or_else(|| "FILE".to_owned());
+    let way_out = gap.way_out.replace("-c FILE", &format!("-c {file}"));
+    Some(format!("it still has a gap: {}. {way_out}", gap.reason))
 }
 
 fn advice(TargetReport { table, mode, outcome, .. }: &TargetReport, repairs: bool, output: &Output<'_>) -> Vec<String> {

@@ -20,6 +20,7 @@ mod lifecycle;
 mod questions;
 mod read_failures;
 
+mod remnants;
 mod report;
 mod resume;
 mod schema_check;
@@ -207,6 +208,7 @@ pub(crate) struct Driver<'r> {
     blocking: blockers::Blocking,
     catch_up: catch_up::CatchUp,
     resumer: resume::Resumer,
+    remnants: remnants::RemnantWatch,
     watermarks: WatermarkTracker,
     cascades: cascades::CascadeState,
     /// Whether the stream is paused until all loads are committed, so that a table can be changed. During the pause, no
@@ -329,6 +331,7 @@ impl<'r> Driver<'r> {
             blocking: blockers::Blocking::new(now),
             catch_up: catch_up::CatchUp::default(),
             resumer: resume::Resumer::default(),
+            remnants: remnants::RemnantWatch::default(),
             pausing: false,
         }
     }
@@ -351,7 +354,9 @@ impl<'r> Driver<'r> {
         }
         self.core.session.began_to_run(&self.monitor.connection);
 
+        self.core.session.totals.loaded.begin(self.core.dispatcher.report());
         let result = self.run_loop().await;
+        self.core.session.totals.loaded.discard(self.core.dispatcher.report());
 
         if let Some(doris) = self.core.sink.doris_mut()
             && let Err(error) = doris.close(self.core.store, self.core.era).await
@@ -433,7 +438,7 @@ impl Driver<'_> {
             self.deliver().await?;
             let drains = self.core.dispatcher.outputs().bulk.is_active() && self.core.lifecycle().wants_barrier();
             self.core.dispatcher.update_bulk(|no| self.core.commits.stuck.contains_key(&no), drains);
-            self.core.reporter.report_commits(&self.core.dispatcher);
+            self.core.reporter.report_commits(&mut self.core.dispatcher, &mut self.core.session.totals.loaded);
 
             // 5. Apply a pending statement, and add or resync tables, if their earlier rows are committed.
             self.change_tables().await?;
@@ -463,6 +468,8 @@ impl Driver<'_> {
         }
 
         self.watermarks.read_accepted(self.core.store)?;
+        self.remnants.known = self.core.store.metadata(crate::checkpoint::MetadataKey::Remnants)?.unwrap_or_default();
+        self.core.verifier.note_routes(&self.core.dispatcher);
         Tracking::of(self).update_watermarks(Instant::now());
         self.report_tables(Instant::now())?;
         self.core.session.board.enter(Phase::Running, None);
@@ -473,6 +480,12 @@ impl Driver<'_> {
 
     /// Makes the last reports once everything is delivered, and returns the loop's result.
     async fn finish_loop(&mut self, now: Instant) -> Result<(), RunError> {
+        if self.core.dispatcher.delivery().is_at_rest() && self.core.dispatcher.is_clean() {
+            self.core.session.totals.loaded.closed(self.core.dispatcher.report());
+            self.core.session.totals.loaded.committed();
+        }
+        self.remnants.update(&mut self.core.lifecycle(), now)?;
+
         self.check_before_stop().await;
         self.report_snapshots(now)?;
         let is_all_visible = self.shutdown.is_patient();
@@ -483,8 +496,10 @@ impl Driver<'_> {
             Box::pin(Tracking::of(self).publish_last_watermarks()).await;
         }
         self.watermarks.versions.store(&mut self.core.lifecycle())?;
-        Box::pin(Tracking::of(self).read_last_versions()).await;
+        let has_reached_goal = self.shutdown.has_reached_goal();
+        Box::pin(Tracking::of(self).read_last_versions(has_reached_goal)).await;
         self.watermarks.versions.store(&mut self.core.lifecycle())?;
+        self.report_open_gaps();
 
         self.shutdown.finish()
     }
@@ -756,6 +771,7 @@ impl Driver<'_> {
             }
         }
 
+        self.remnants.update(&mut self.core.lifecycle(), now)?;
         self.report_xa(now);
         self.pulse(now);
         let is_all_visible = false;

@@ -19,7 +19,7 @@ use crate::sink::doris::error_log::ErrorLog;
 use crate::sink::index::TableIndex;
 use crate::status::TargetOwners;
 use crate::status::bottleneck::Waits;
-use crate::status::gaps::Gap;
+use crate::status::loaded::Loaded;
 use crate::status::table_totals::{TableCounts, TableTotals};
 use crate::status::{Board, Freshness, Paused, Pulse, Reached, Side, Tables, Time};
 
@@ -177,8 +177,12 @@ impl Reporter {
         Time((Time::from_micros(micros).0 - self.clock_ahead).min(Time::now().0))
     }
 
-    /// Advances the targets' freshness once the closed epoch is committed.
-    pub(super) fn report_commits(&mut self, dispatcher: &Dispatcher) {
+    /// Advances the targets' freshness and the `loaded` counts once the closed epoch is committed.
+    pub(super) fn report_commits(&mut self, dispatcher: &mut Dispatcher, loaded: &mut Loaded) {
+        self.refresh_quarantines(dispatcher);
+        loaded.note_quarantines(dispatcher.report());
+
+        let dispatcher = &*dispatcher;
         let delivery = dispatcher.delivery();
         if delivery.is_idle() {
             let freshness = &mut self.freshness;
@@ -196,6 +200,8 @@ impl Reporter {
                 if freshness.is_closed() { without.map(|t| t.no).chain(parked).collect() } else { Vec::new() };
             if !without.is_empty() {
                 freshness.catch_up(&delivery.first_uncommitted());
+            } else if freshness.is_closed() {
+                loaded.committed();
             }
             freshness.settle(without.into_iter());
         }
@@ -223,6 +229,7 @@ impl Driver<'_> {
     }
 
     pub(super) fn report_close(&mut self) {
+        self.core.session.totals.loaded.closed(self.core.dispatcher.report());
         let passed = Arc::new(self.core.dispatcher.closed_at().passed.clone());
         let position = self.core.dispatcher.merge().position().cloned();
         self.core.reporter.freshness.closed(Reached { passed, position, as_of: self.read_as_of() });
@@ -423,10 +430,18 @@ impl Driver<'_> {
         Ok(())
     }
 
+    /// Records the gaps with which the run ends, as `status` would show them.
+    pub(super) fn report_open_gaps(&mut self) {
+        let mut tables = Tables::default();
+        tables.note_gaps(self.core.dispatcher.topology(), Vec::from_iter(self.watermarks.marks.gap()));
+        self.core.session.open_gaps = tables.open_gaps().cloned().collect();
+    }
+
     /// Updates all shared status data, including the per-table status.
     pub(super) fn report_tables(&mut self, now: Instant) -> Result<(), RunError> {
         self.pulse(now);
         self.report_snapshots(now)?;
+        self.remnants.update(&mut self.core.lifecycle(), now)?;
 
         let reporter = &self.core.reporter;
         let board = &self.core.session.board;
@@ -444,7 +459,7 @@ impl Driver<'_> {
 
         let mut gaps: Vec<_> = self.core.store.metadata(MetadataKey::AcceptedGaps)?.unwrap_or_default();
         gaps.extend(self.watermarks.marks.gap());
-        tables.gaps = Gap::with_histories(self.core.dispatcher.topology(), gaps);
+        tables.note_gaps(self.core.dispatcher.topology(), gaps);
 
         for (index, captured) in self.core.dispatcher.tables() {
             let Some(table) = tables.find(&self.core.dispatcher.table_name(index)) else { continue };
@@ -482,6 +497,7 @@ impl Driver<'_> {
         if let Sink::Doris(doris) = &mut self.core.sink {
             tables.warnings = doris.tablets.warnings();
         }
+        tables.warnings.extend(self.remnants.known.warnings(self.core.dispatcher.topology()));
         tables.warnings.extend(self.watermarks.problem().or_else(|| self.core.sink.freshness()?.rejection()));
         if let Some((privilege, object)) = self.stream.missing_privilege {
             let grant = self.core.dispatcher.topology().account().grant(privilege, object);

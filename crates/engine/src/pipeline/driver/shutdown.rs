@@ -45,6 +45,10 @@ impl Shutdown {
         self.cause.get_or_insert(Cause::GoalReached);
     }
 
+    pub(super) const fn has_reached_goal(&self) -> bool {
+        matches!(self.cause, Some(Cause::GoalReached)) && !self.is_requested()
+    }
+
     pub(super) fn fail(&mut self, error: RunError) {
         self.cause = Some(Cause::Failed(error, Instant::now()));
     }

@@ -47,9 +47,19 @@ impl Driver<'_> {
 
     pub(super) fn serve_verifier(&mut self) -> Result<(), RunError> {
         let (at_boundary, has_room) = self.verifier_conditions();
-        let Core { dispatcher, sink, collations, verifier, .. } = &mut self.core;
-        verifier.serve(&mut Stream { dispatcher, sink, collations, at_boundary, has_room })?;
-        if at_boundary && let Some(event) = verifier.check_copies(dispatcher) {
+        loop {
+            let Core { dispatcher, sink, collations, verifier, .. } = &mut self.core;
+            verifier.serve(&mut Stream { dispatcher, sink, collations, at_boundary, has_room })?;
+            let events = verifier.take_events();
+            if events.is_empty() {
+                break;
+            }
+            for event in events {
+                self.core.lifecycle().apply(event)?;
+            }
+        }
+
+        if at_boundary && let Some(event) = self.core.verifier.check_copies(&self.core.dispatcher) {
             self.core.lifecycle().apply(event)?;
         }
         Ok(())

@@ -84,7 +84,9 @@ async fn dry_run(config: &Config, store: Store<MemoryBackend>, checked: &mut Che
         match Box::pin(run.attempt(state, &mut checked.predictions)).await {
             Ok(true) => {
                 let line = |table| {
-                    format!("gap      {table} was restored, replaced or truncated in Doris, and needs a resync")
+                    format!(
+                        "gap      {table} was restored, replaced or truncated in Doris, and needs a resync unless it is complete"
+                    )
                 };
                 checked.prepend(run.went_back.iter().map(line).collect());
                 return Ok(());

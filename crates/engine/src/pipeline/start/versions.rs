@@ -8,10 +8,9 @@ use super::executor::Executor;
 use crate::checkpoint::DynStore;
 use crate::error::RunError;
 use crate::schema::ident::QualifiedName;
-use crate::sink::doris::versions::{self, Answer, BRIEFLY, Question, Verdict};
-use crate::topology::TableEvent;
+use crate::sink::doris::versions::{self, Answer, BRIEFLY, Found, Question, Verdict};
 
-/// Records the gaps, and returns the tables that have one. Tables that are `shared` with other pipelines are left to the
+/// Records the gaps, and returns the tables that may have one. Tables that are `shared` with other pipelines are left to the
 /// health check, which knows whether one of those has replaced them.
 pub(super) async fn check(
     client: &DorisClient,
@@ -38,17 +37,20 @@ pub(super) async fn check(
     for no in tables.into_iter().take(BRIEFLY.0).filter_map(|(_, targets)| targets.first()) {
         questions.extend(Some(Question::of(*no, topology, store)?).filter(|question| question.before.is_some()));
     }
-    let answers = versions::check_briefly(client, &questions).await;
+    let answers = versions::check_briefly(client, &questions, BRIEFLY.1).await;
     let mut changed = Vec::new();
     let mut gaps = Vec::new();
     for (Question { table, .. }, answer) in questions.into_iter().zip(answers) {
-        let Answer::Found(now, verdict @ (Verdict::Copied | Verdict::WentBack)) = answer else { continue };
-        if verdict == Verdict::WentBack {
-            writers.get(&table).into_iter().flatten().try_for_each(|no| executor.apply(TableEvent::WentBack(*no)))?;
+        let may_have_gap = answer.may_have_lost_rows();
+        let Answer::Found(Found { versions, verdict, .. }) = answer else { continue };
+        if may_have_gap {
+            for event in writers.get(&table).into_iter().flatten().filter_map(|no| verdict.event(*no)) {
+                executor.apply(event)?;
+            }
             executor.persist(store)?;
             gaps.push(table.clone());
         }
-        changed.push((table, Some(now)));
+        changed.extend((verdict != Verdict::Intact).then_some((table, Some(versions))));
     }
     store.set_versions(&changed)?;
     Ok(gaps)

@@ -1,20 +1,21 @@
 //! Finds the Doris tables that were restored, swapped or truncated, from the IDs and versions of their partitions.
 //!
-//! Loads, deletes, compactions and schema changes never change a partition's ID or lower its version.
+//! Loads, deletes, compactions and schema changes never change a partition's ID or lower its version. A lower version
+//! is a gap. A new ID only shows that the table must be compared.
 
 use core::time::Duration;
 
 use millstream_doris_sink::client::PartitionVersion;
-use millstream_doris_sink::{DorisClient, Mode, SinkError};
+use millstream_doris_sink::table::FoundTable;
+use millstream_doris_sink::{DorisClient, SinkError};
 use tokio::time::{Instant, timeout};
 
-use super::patience::TABLE_TIMEOUT;
 use crate::checkpoint::DynStore;
 use crate::checkpoint::versions::Versions;
-use crate::delivery::{TargetNo, sink_mode};
+use crate::delivery::TargetNo;
 use crate::error::{RunError, chain};
 use crate::schema::ident::QualifiedName;
-use crate::topology::Topology;
+use crate::topology::{TableEvent, Topology};
 
 /// How many of a table's partitions are remembered.
 const REMEMBERED: usize = 8;
@@ -27,7 +28,7 @@ pub(crate) const SLOW: Duration = Duration::from_secs(1);
 
 pub(crate) struct Question {
     pub(crate) table: QualifiedName,
-    pub(crate) mode: Mode,
+    is_history: bool,
     pub(crate) before: Option<Versions>,
     /// The present value of [`Versions::last`].
     pub(crate) last: Option<i64>,
@@ -45,20 +46,47 @@ impl Question {
             && before.as_ref().is_some_and(|before| !has_writes(before))
             && topology.shards_of(&table).any(|(no, _)| matches!(store.last_sequence(no), Ok(Some(_))));
         let last = topology.last_change(no, store.last_sequence(no)?);
-        Ok(Self { table, mode: sink_mode(destination.mode), before, last, is_newly_loaded })
+        Ok(Self { table, is_history: destination.mode.is_history(), before, last, is_newly_loaded })
+    }
+
+    /// The question about the upsert table that a rebuild replaces.
+    pub(crate) fn of_old_table(table: &QualifiedName, store: &DynStore<'_>) -> Result<Self, RunError> {
+        let before = store.versions(table)?;
+        Ok(Self { table: table.clone(), is_history: false, before, last: None, is_newly_loaded: false })
     }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Verdict {
     Intact,
-    /// Another table has the name, and it has the last change.
-    Copied,
+    /// An empty table has replaced one that was never loaded. Only its definition can be wrong.
+    StillEmpty,
+    /// The table or some of its partitions were replaced, perhaps by a complete copy.
+    Replaced,
+    /// It has lost writes.
     WentBack,
 }
 
+impl Verdict {
+    /// What this means for a target that loads into the table.
+    pub(crate) const fn event(self, no: TargetNo) -> Option<TableEvent> {
+        match self {
+            Self::Intact | Self::StillEmpty => None,
+            Self::Replaced => Some(TableEvent::ReplacedInDoris(no)),
+            Self::WentBack => Some(TableEvent::WentBack(no)),
+        }
+    }
+}
+
+pub(crate) struct Found {
+    pub(crate) versions: Versions,
+    pub(crate) verdict: Verdict,
+    /// The table's present definition, unless it is intact.
+    pub(crate) definition: Option<Box<FoundTable>>,
+}
+
 pub(crate) enum Answer {
-    Found(Versions, Verdict),
+    Found(Found),
     /// The column check reports this.
     Missing,
     /// Doris rejects the statement permanently.
@@ -68,16 +96,20 @@ pub(crate) enum Answer {
     Slow,
 }
 
+impl Answer {
+    pub(crate) const fn may_have_lost_rows(&self) -> bool {
+        matches!(self, Self::Found(Found { verdict: Verdict::Replaced | Verdict::WentBack, .. }))
+    }
+}
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Difference {
     None,
     LowerVersion,
     /// A partition has a new ID, although an older one is still there.
     PartlyReplaced,
-    /// No ID is left, but a name is.
+    /// No ID is left.
     Replaced,
-    /// Neither an ID nor a name is left.
-    Vanished,
 }
 
 /// The most recently written partitions, which any restore affects, and the last one, which a retention drops last.
@@ -106,11 +138,15 @@ fn compare(before: &Versions, now: &[PartitionVersion]) -> Difference {
         }
     } else if gone.is_empty() || !has_writes(before) && now.iter().all(|it| it.version <= 1) {
         Difference::None
-    } else if replaced.next().is_some() {
-        Difference::Replaced
     } else {
-        Difference::Vanished
+        Difference::Replaced
     }
+}
+
+/// Whether each partition is for a later period than all remembered ones, as after a retention has dropped those.
+fn has_only_later_periods(before: &Versions, now: &[PartitionVersion]) -> bool {
+    let follows = |name: &str| before.partitions.iter().all(|(old, ..)| old.len() == name.len() && **old < *name);
+    !now.is_empty() && now.iter().all(|it| follows(&it.name))
 }
 
 pub(crate) async fn ask(client: &DorisClient, question: &Question) -> Result<Answer, SinkError> {
@@ -123,38 +159,34 @@ pub(crate) async fn ask(client: &DorisClient, question: &Question) -> Result<Ans
         now = client.partition_versions(database, table).await?;
     }
     let Some(now) = now else { return Ok(Answer::Missing) };
-    // After a later load, any table would have the last change.
-    let last = before.last.filter(|_| before.last == question.last && has_writes(&before));
     let is_replaced =
         !before.partitions.is_empty() && before.partitions.iter().all(|(_, id, _)| now.iter().all(|it| it.id != *id));
+    let was_loaded = question.last > before.last || question.is_newly_loaded;
     let verdict = match compare(&before, &now) {
-        // The table was empty at both checks, but it was loaded in between.
-        Difference::None
-            if is_replaced
-                && (question.last > before.last || question.is_newly_loaded)
-                && !client.has_retention(database, table).await? =>
-        {
-            Verdict::WentBack
-        }
-        Difference::None => Verdict::Intact,
+        Difference::None if !is_replaced => Verdict::Intact,
+        // The table was empty at both checks.
+        Difference::None if !was_loaded => Verdict::StillEmpty,
         // In decoupled mode, each FE caches versions.
         Difference::LowerVersion if client.cluster().await?.is_cloud() => Verdict::Intact,
-        Difference::PartlyReplaced | Difference::Vanished if client.has_retention(database, table).await? => {
+        Difference::LowerVersion => Verdict::WentBack,
+        Difference::PartlyReplaced if client.has_retention(database, table).await? => Verdict::Intact,
+        // A history with a retention cannot be compared.
+        Difference::None | Difference::Replaced
+            if question.is_history
+                && has_only_later_periods(&before, &now)
+                && client.has_retention(database, table).await? =>
+        {
             Verdict::Intact
         }
-        Difference::Replaced | Difference::Vanished if has_change(client, question, last).await => Verdict::Copied,
-        _ => Verdict::WentBack,
+        Difference::None | Difference::PartlyReplaced | Difference::Replaced => Verdict::Replaced,
     };
-    Ok(Answer::Found(Versions { partitions: remembered(now), last: question.last }, verdict))
-}
 
-async fn has_change(client: &DorisClient, Question { table, mode, .. }: &Question, sequence: Option<i64>) -> bool {
-    let Some(up_to) = sequence else { return false };
-    let (database, table) = table.parts();
-    let range =
-        millstream_doris_sink::client::Numbers { database, table, mode: *mode, above: up_to.saturating_sub(1), up_to };
-    let found = timeout(TABLE_TIMEOUT.div_f32(2.0), client.greatest_numbers(&[range])).await;
-    matches!(found, Ok(Ok(found)) if found == [sequence])
+    let definition = match verdict {
+        Verdict::Intact => None,
+        _ => client.find_table(database, table).await?.map(Box::new),
+    };
+    let versions = Versions { partitions: remembered(now), last: question.last };
+    Ok(Answer::Found(Found { versions, verdict, definition }))
 }
 
 fn answer_or_error(result: Result<Answer, SinkError>) -> Answer {
@@ -188,11 +220,11 @@ pub(crate) async fn check(client: &DorisClient, questions: &[Question], limit: D
 }
 
 /// The check of a start or a stop.
-pub(crate) async fn check_briefly(client: &DorisClient, questions: &[Question]) -> Vec<Answer> {
-    if questions.is_empty() || !matches!(timeout(BRIEFLY.1, Box::pin(client.catch_up())).await, Ok(Ok(()))) {
+pub(crate) async fn check_briefly(client: &DorisClient, questions: &[Question], limit: Duration) -> Vec<Answer> {
+    if questions.is_empty() || !matches!(timeout(limit, Box::pin(client.catch_up())).await, Ok(Ok(()))) {
         return Vec::new();
     }
-    check(client, questions, BRIEFLY.1).await
+    check(client, questions, limit).await
 }
 
 /// The versions of a table that the pipeline has just replaced. After an error, the next health check reads them.
@@ -223,13 +255,26 @@ mod tests {
     }
 
     #[test]
+    fn a_retention_leaves_only_later_periods() {
+        for (before, now, expected) in [
+            ("p2025:1:2 p2026:2:2", "p2027:3:2", true),
+            ("p2025:1:2 p2026:2:2", "p2026:3:2 p2027:4:2", false),
+            ("a:1:2", "p2027:3:2", false),
+            ("p2026:2:2", "", false),
+        ] {
+            let before = Versions { partitions: remembered(partitions(before)), last: None };
+            assert_eq!(has_only_later_periods(&before, &partitions(now)), expected, "{now}");
+        }
+    }
+
+    #[test]
     fn only_lost_writes_are_a_difference() {
         for (what, before, now, expected) in [
             ("loads", "t:1:5", "t:1:9", Difference::None),
             ("a rename", "t:1:5", "u:1:5", Difference::None),
             ("a restore in place", "t:1:5", "t:1:4", Difference::LowerVersion),
             ("a truncation and more loads", "t:1:5", "t:2:9", Difference::Replaced),
-            ("a swap", "t:1:5", "backup:2:5", Difference::Vanished),
+            ("a swap", "t:1:5", "backup:2:5", Difference::Replaced),
             ("a truncation of an empty table", "t:1:1", "t:2:1", Difference::None),
             ("a restore of an emptied table", "t:1:1", "t:2:5", Difference::Replaced),
             ("the first partition", "", "p1:1:2", Difference::None),

@@ -22,7 +22,7 @@ use millstream_doris_sink::txn::TxnStatus;
 use millstream_doris_sink::{DorisType, Label, SinkError, TargetTable};
 
 use crate::checkpoint::versions::Versions;
-use crate::checkpoint::{Altering, Step, TableNotes};
+use crate::checkpoint::{Altering, Step, SwapProof, TableNotes};
 use crate::delivery::ModeQuestions;
 use crate::error::chain;
 use crate::failpoint::{Hooks, Point, Subject};
@@ -71,6 +71,8 @@ pub(crate) struct StepJob {
     pub(crate) plan: TargetTable,
     pub(crate) notes: TableNotes,
     pub(crate) versions: Question,
+    /// The question about the table that readers see, which a rebuild replaces.
+    pub(crate) old_versions: Question,
     /// If the target is a shard: the shards that have rows in its merged table.
     pub(crate) members: Members,
     /// With `keep_deleted`: the deletion time that is stored in rows instead of removing them.
@@ -183,6 +185,7 @@ impl StepJob {
                 Outcome::Fitted { steps: fitted(remaining, columns, &mut kept), kept }
             }
             Step::Create => self.create().await?,
+            Step::Replace if self.has_old_table_gone_back().await? => Outcome::WentBack,
             Step::Replace => self.replace().await?,
             Step::Adopt => self.adopt().await?,
             Step::Empty | Step::Reset | Step::Clear | Step::Sweep => self.remove(step).await?,
@@ -190,6 +193,14 @@ impl StepJob {
             Step::Layout => self.compare_layout().await?,
             Step::Mark(marker) => self.mark_truncation(marker.sequence).await?,
         }))
+    }
+
+    /// Whether the table that a rebuild replaces has an unnoticed gap, so that deleted rows would pass for kept ones.
+    async fn has_old_table_gone_back(&self) -> Result<bool, SinkError> {
+        let is_due = self.change.proof == Some(SwapProof::NotBegun)
+            && self.notes.keeps_rows
+            && self.notes.gap_of(&self.destination.name).is_none();
+        Ok(is_due && versions::ask(&self.client, &self.old_versions).await?.may_have_lost_rows())
     }
 
     /// Whether the last load is visible. For a shard, polls for a while: other shards keep loading, so each retry would

@@ -97,6 +97,8 @@ impl AppendSweep<'_> {
     /// The loads that the target should contain, ordered by sequence number.
     async fn loads(&mut self) -> Result<Vec<Load>, Halt> {
         let History { mut loads, fill } = self.history()?;
+        // A journal that began after the snapshot does not know all rows that the history should have.
+        self.context.progress.with(|outcome, _| outcome.is_inconclusive = fill == 0);
         self.watch.wait_for_loads(|mark| mark.cut).await?;
         loads.sort_by_key(|load| load.seq);
         // Loads that were in flight are committed by now, unless a quarantine has abandoned them.

@@ -67,6 +67,7 @@ pub(crate) async fn sweep(context: &mut Context, described: Described) -> Result
             rows.layout.left_out().iter().map(|c| (c.column.clone(), c.reason.clone())).collect();
         proof::cut(&cursor.left, &bounds)
     });
+    let may_omit_rows = !matches!(rows.omitted, Omitted::None);
     let mut live = Live::open(context, Arc::clone(&described.subject), rows, ordered).await?;
     Box::pin(proof::compare(&mut live, &cells)).await?;
     if lane != Lane::Verify {
@@ -76,7 +77,10 @@ pub(crate) async fn sweep(context: &mut Context, described: Described) -> Result
     if repairs {
         Box::pin(repair(&mut live, &progress, &described.subject.name, total)).await?;
     }
-    progress.with(|outcome, _| outcome.tally.kept = outcome.tally.kept.saturating_add(marked));
+    progress.with(|outcome, _| {
+        outcome.tally.kept = outcome.tally.kept.saturating_add(marked);
+        outcome.is_inconclusive = may_omit_rows && outcome.tally.omitted > 0 || !outcome.columns_left_out.is_empty();
+    });
     Ok(())
 }
 

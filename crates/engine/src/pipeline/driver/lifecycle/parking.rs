@@ -91,6 +91,7 @@ impl Lifecycle<'_> {
         let mut tables = self.dispatcher.with_shared_loads(tables);
         tables.retain(|table| self.dispatcher.table(*table).is_some());
         self.park(&tables, cause)?;
+        self.totals.loaded.discard(self.dispatcher.report());
         for table in tables {
             self.discard(table)?;
         }

@@ -11,6 +11,7 @@ use crate::dispatch::CursorId;
 use crate::error::RunError;
 use crate::merge::KeyRange;
 use crate::planner::name;
+use crate::reason::StopReason;
 use crate::schema::shape::deletion_mark;
 use crate::sink::Sink;
 use crate::sink::batch::attached_target::Writer;
@@ -18,11 +19,15 @@ use crate::sink::doris::versions::Question;
 use crate::sink::evolve::run::{StepEnd, StepJob, StepResult};
 use crate::sink::mapping::layout::ColumnNames;
 use crate::tasks::{Spec, StepError};
-use crate::topology::{AllCommitted, Destination, DestinationState, NextNumbers, Outcome, TableEvent};
+use crate::topology::{
+    AllCommitted, Destination, DestinationState, FailureScope, NextNumbers, Outcome, TableEvent, TargetFailure,
+};
 use std::sync::Arc;
 use std::time::Duration;
 
 const SOURCE_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a rebuild waits for an old table whose loads Doris does not take.
+const OLD_TABLE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Whether a target's next step empties its table. After that, an older copy of the state directory no longer matches
 /// Doris.
@@ -121,10 +126,32 @@ impl Lifecycle<'_> {
         Ok(false)
     }
 
+    /// Stops loading the old table of a rebuild if Doris keeps rejecting those loads, and they hold up the rebuild. The
+    /// loads of a target with rows that only Doris has are never given up.
+    fn freeze_blocked_old_table(&mut self, no: TargetNo) -> Result<(), RunError> {
+        let topology = self.dispatcher.topology();
+        let Some(feed) = topology.destination(no).ok().and_then(Destination::feed) else { return Ok(()) };
+        let Some(refused) = self.commits.refused.get(&feed) else { return Ok(()) };
+        let Some(target) = self.dispatcher.target_by_number(no) else { return Ok(()) };
+
+        let is_held_up = self.dispatcher.merge().is_live(target.group) || self.dispatcher.role(target.source).is_some();
+        let is_only_old_table = !self.commits.refused.contains_key(&no)
+            && target.staging.is_none()
+            && !self.sink.doris().is_some_and(|doris| doris.is_unreachable());
+        if !(is_held_up && is_only_old_table && topology.is_mirror(no)) || refused.since.elapsed() < OLD_TABLE_TIMEOUT {
+            return Ok(());
+        }
+
+        let text = refused.reason.clone();
+        let failure = TargetFailure { why: StopReason::LoadRefused, text, cause: FailureScope::Decision };
+        self.apply(TableEvent::Failed(feed, failure))
+    }
+
     /// Starts the final step of rebuilds (the table swap) and refills (the sweep) whose snapshot is complete.
     pub(crate) fn finish_rebuilds(&mut self, all_committed: Option<AllCommitted>) -> Result<(), RunError> {
         let rebuilt = self.dispatcher.topology().changing().filter(|(_, destination)| destination.has_last_step());
         for no in rebuilt.map(|(no, _)| no).collect::<Vec<_>>() {
+            self.freeze_blocked_old_table(no)?;
             let Some(target) = self.dispatcher.target_by_number(no) else { continue };
             let is_filled = target.last.done == [KeyRange::default()]
                 && self.dispatcher.merge().ahead(target.group).is_none()
@@ -280,6 +307,7 @@ impl Lifecycle<'_> {
                     .map(|(scan_row, change)| outputs.sequence().given_since(NextNumbers { scan_row, change })),
                 notes,
                 versions: Question::of(no, topology, self.store)?,
+                old_versions: Question::of_old_table(&destination.name, self.store)?,
                 members: members(self.dispatcher, &destination.name),
                 mark: target.mapping.shape().and_then(|shape| shape.mark(crate::sink::mapping::shaper::now())),
                 last: self.sink.last_label(target.lane()),

@@ -8,7 +8,7 @@ use millstream_doris_sink::DorisClient;
 use tokio::time::{Instant, timeout};
 
 use super::progress::{Hold, Progress};
-use super::versions::{Doubt, Questions};
+use super::versions::{Doubt, Purpose, Questions};
 use super::{INTERVAL, REFRESH, Tracking, is_due};
 use crate::delivery::TargetNo;
 use crate::error::chain;
@@ -29,8 +29,10 @@ pub(super) struct Ended {
     began: Time,
     targets: Vec<(TargetName, TargetNo)>,
     checked: Checked,
-    is_regular: bool,
+    purpose: Purpose,
     questions: Questions,
+    /// The lanes whose turn it was not.
+    not_asked: Vec<TargetNo>,
     answers: Vec<Answer>,
 }
 
@@ -65,18 +67,18 @@ impl Tracking<'_> {
     pub(super) fn check_if_due(&mut self, now: Instant) {
         let checks = &mut self.watermarks.checks;
         if is_due(Some(*checks.regular.get_or_insert(now)), INTERVAL, now) {
-            self.check_targets(true, &|_, _| true);
+            self.check_targets(Purpose::Regular, &|_, _| true);
         } else if is_due(checks.began, REFRESH.0, now) {
             let doubted = self.session.board.doubted();
             let ends_doubt = |it: &Progress| {
                 doubted.is_some() && it.current.visible.as_ref().map(|mark| mark.probe.began) >= doubted
             };
-            self.check_targets(false, &|_, progress| has_caught_up(progress) || ends_doubt(progress));
+            self.check_targets(Purpose::CaughtUp, &|_, progress| has_caught_up(progress) || ends_doubt(progress));
         }
     }
 
     /// Starts a check of the `wanted` targets, unless one is running.
-    pub(super) fn check_targets(&mut self, is_regular: bool, wanted: &dyn Fn(&TargetName, &Progress) -> bool) {
+    pub(super) fn check_targets(&mut self, purpose: Purpose, wanted: &dyn Fn(&TargetName, &Progress) -> bool) {
         let Self { watermarks: tracker, dispatcher, sink, preparer, reporter, .. } = self;
         let checks = &mut tracker.checks;
         if !checks.task.is_empty() || tracker.versions.is_pending() {
@@ -111,11 +113,11 @@ impl Tracking<'_> {
         let ledger = preparer.claims.clone();
         let began = Time::now();
         checks.began = Some(Instant::now());
-        let questions = self.version_questions(Some(&lanes).filter(|_| !is_regular));
+        let (questions, not_asked) = self.version_questions(purpose, &lanes);
         let mut answers = Vec::new();
         self.watermarks.checks.task.spawn(Spec::optional("a check of the targets"), async move {
             let Some(client) = client else {
-                return Ended { began, targets, checked: Checked::default(), is_regular, questions, answers };
+                return Ended { began, targets, checked: Checked::default(), purpose, questions, not_asked, answers };
             };
             let mut checked = match timeout(TIMEOUT, Box::pin(target_check::columns(&client, &tables))).await {
                 Ok(Ok(checked)) => {
@@ -128,7 +130,7 @@ impl Tracking<'_> {
             if let Some(ledger) = ledger {
                 Box::pin(target_check::copies(&client, &ledger, &merged, &mut checked)).await;
             }
-            Ended { began, targets, checked, is_regular, questions, answers }
+            Ended { began, targets, checked, purpose, questions, not_asked, answers }
         });
     }
 
@@ -140,15 +142,17 @@ impl Tracking<'_> {
         true
     }
 
-    pub(super) fn check_ended(&mut self, Ended { began, targets, mut checked, is_regular, questions, answers }: Ended) {
+    pub(super) fn check_ended(&mut self, ended: Ended) {
+        let Ended { began, targets, mut checked, purpose, questions, not_asked, answers } = ended;
         // Our own statements rename tables and columns, so only the other tables can be called damaged.
         let altered = self.altered_lanes();
-        let doubts = self.versions_read(questions, answers, &mut checked);
+        let mut doubts = self.versions_read(questions, answers, &mut checked);
+        doubts.extend(not_asked.into_iter().map(|lane| (lane, Doubt::NotAsked)));
         self.report_slow_failure();
 
         let Self { watermarks: tracker, dispatcher, sink, preparer, reporter, session, .. } = self;
         session.board.note(Task::TargetCheck, checked.degraded.map_or(Ok(()), Err));
-        if is_regular {
+        if purpose == Purpose::Regular {
             tracker.checks.regular = Some(Instant::now());
             tracker.publisher.hurry();
         }
@@ -165,6 +169,7 @@ impl Tracking<'_> {
                 None => match (checked.unconfirmed.get(&role), doubts.get(&target.lane())) {
                     (Some(why), _) => progress.unconfirmed = Some(why.clone()),
                     (None, Some(Doubt::WentBack)) => {}
+                    (None, Some(Doubt::NotAsked)) => progress.confirm_watermarks(began),
                     (None, None) if !tracker.versions.slow.lacks_answer(target.lane(), None) => progress.confirm(began),
                     (None, _) => progress.confirm_health(began),
                 },

@@ -15,7 +15,7 @@ use crate::sink::doris::freshness::Completeness;
 use crate::status::verdict::Activity;
 use crate::status::watermark::{Watermark, Watermarks};
 use crate::status::{Freshness, Time};
-use crate::topology::{Destination, SourceTable};
+use crate::topology::{Destination, Lack, SourceTable};
 
 pub(super) const PARKED: &str = "it is parked, and has not caught up yet";
 
@@ -80,12 +80,26 @@ pub(super) struct Progress {
     pub(super) current: Stages,
     /// Up to where it also has all other rows. `wait` and `ms_freshness` report this.
     pub(super) complete: Stages,
-    /// When the last successful check of the Doris table began.
+    /// When the last successful check of the Doris table and its versions began.
     pub(super) confirmed: Option<Time>,
     /// When the last check began, if it has confirmed all but the table's versions.
     pub(super) awaits_versions: Option<Time>,
     /// Why the last check did not confirm the table.
     pub(super) unconfirmed: Option<String>,
+}
+
+/// Why a target that lacks this is not complete. An accepted gap counts too, since `wait` promises every change.
+const fn reason_to_wait(lack: Lack<'_>) -> Option<(&'static str, Activity)> {
+    Some(match lack {
+        Lack::Suspected => ("its table was replaced in Doris, and is being compared", Activity::Rereading),
+        Lack::Changes(_) => {
+            ("it has a gap, and `millstream status` shows the resync that closes it", Activity::Streaming)
+        }
+        Lack::ExchangedRows | Lack::SkippedBinlogs(_) => {
+            ("its history has a gap, until `resync --rebuild` starts a new history", Activity::Streaming)
+        }
+        Lack::Marker => return None,
+    })
 }
 
 impl View<'_> {
@@ -132,12 +146,10 @@ impl View<'_> {
             (PARKED, false, Activity::Streaming)
         } else if request.is_any() {
             ("a resync is requested", request.truncate, Activity::Rereading)
-        } else if notes.gap_of(&destination.name).is_some() {
-            ("it has a gap, and `millstream status` shows the resync that closes it", false, Activity::Streaming)
+        } else if let Some((why, activity)) = source.lacks(destination).find_map(reason_to_wait) {
+            (why, false, activity)
         } else if destination.mode.mirrors_source() && notes.unchecked.is_some() {
             ("it is being compared with the source", false, Activity::Rereading)
-        } else if destination.mode.is_history() && (notes.history_lacks_rows || !notes.gaps.is_empty()) {
-            ("its history has a gap, until `resync --rebuild` starts a new history", false, Activity::Streaming)
         } else {
             return None;
         };
@@ -193,11 +205,16 @@ impl Progress {
         self.unconfirmed = None;
     }
 
-    /// Records that the check which `began` then found the table intact.
-    pub(super) fn confirm(&mut self, began: Time) {
+    /// Like [`Self::confirm_health`], if the table's versions were intact at their last turn.
+    pub(super) fn confirm_watermarks(&mut self, began: Time) {
         self.confirm_health(began);
         self.awaits_versions = None;
         self.complete.confirm();
+    }
+
+    /// Records that the check which `began` then found the table intact.
+    pub(super) fn confirm(&mut self, began: Time) {
+        self.confirm_watermarks(began);
         self.confirmed = Some(began);
     }
 

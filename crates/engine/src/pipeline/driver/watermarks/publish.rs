@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep, timeout};
 
+use super::versions::Purpose;
 use super::{INTERVAL, Tracking, is_due};
 use crate::error::RunError;
 use crate::reason::StopReason;
@@ -100,7 +101,7 @@ impl Tracking<'_> {
         }
         self.watermarks.checks.task = Tasks::default();
         self.refresh_watermarks(Instant::now());
-        self.check_targets(true, &|_, _| true);
+        self.check_targets(Purpose::Regular, &|_, _| true);
         if let Some(ended) = self.watermarks.checks.task.join().await {
             self.check_ended(ended);
         }

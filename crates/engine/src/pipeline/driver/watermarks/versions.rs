@@ -1,7 +1,9 @@
 //! Chooses the Doris tables whose [versions](crate::sink::doris::versions) a health check reads, and stores the results.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
+use millstream_doris_sink::table::FoundTable;
 use tokio::time::Instant;
 
 use super::Tracking;
@@ -10,17 +12,33 @@ use crate::checkpoint::versions::Versions;
 use crate::delivery::TargetNo;
 use crate::error::RunError;
 use crate::pipeline::driver::lifecycle::Lifecycle;
+use crate::pipeline::prepare::changed_in_doris;
+use crate::planner::Target;
+use crate::reason::StopReason;
 use crate::schema::ident::QualifiedName;
 use crate::sink::batch::attached_target::AttachedTarget;
 use crate::sink::doris::schema_check::{Checked, TableRole, unreadable};
-use crate::sink::doris::versions::{self, Answer, BRIEFLY, Question, Verdict};
-use crate::topology::TableEvent;
+use crate::sink::doris::versions::{self, Answer, BRIEFLY, Found, Question, Verdict};
+use crate::topology::{FailureScope, TableEvent, TargetFailure};
 
 /// Every table has its turn within this many regular checks, which is five minutes.
 const ROUND: usize = 30;
 
-/// The fewest tables of a regular check, and the most of one for `millstream wait`.
+/// The fewest tables of a regular check, and the most of one after a delay.
 const SHARES: (usize, usize) = (4, 64);
+
+/// How long the end of a bounded run may check its tables.
+const FINAL_CHECK: Duration = Duration::from_secs(60);
+
+/// Why the Doris tables are checked. It decides how many of them are asked for their versions.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Purpose {
+    Regular,
+    /// Some targets have caught up after a delay.
+    CaughtUp,
+    /// `millstream wait` needs a new answer about each of its tables.
+    Wait,
+}
 
 /// The questions of one check, and the lane of each.
 pub(super) type Questions = (Vec<TargetNo>, Vec<Question>);
@@ -30,8 +48,16 @@ pub(super) type Questions = (Vec<TargetNo>, Vec<Question>);
 pub(super) enum Doubt {
     /// Its versions are not known yet. That does not affect its health.
     Unanswered,
-    /// It has a gap that is not stored yet.
+    /// It was not its turn. That is enough for everything but `millstream wait`.
+    NotAsked,
+    /// It was restored or replaced, and that is not stored yet.
     WentBack,
+}
+
+/// A target whose table is not the one that it has loaded.
+struct Replacement {
+    verdict: Verdict,
+    definition: Option<Box<FoundTable>>,
 }
 
 #[derive(Default)]
@@ -40,7 +66,7 @@ pub(in crate::pipeline::driver) struct VersionChecks {
     asked: BTreeMap<TargetNo, (bool, Instant)>,
     /// The findings that are not stored yet, each with the entry that it replaces.
     changed: Vec<(Question, Versions)>,
-    went_back: BTreeSet<TargetNo>,
+    replaced: BTreeMap<TargetNo, Replacement>,
     /// The lanes that health checks leave out.
     pub(super) slow: SlowVersions,
 }
@@ -63,15 +89,44 @@ impl VersionChecks {
 
     /// Stores the gaps, and only then the versions that would hide them.
     pub(in crate::pipeline::driver) fn store(&mut self, run: &mut Lifecycle<'_>) -> Result<(), RunError> {
-        for no in core::mem::take(&mut self.went_back) {
-            run.apply(TableEvent::WentBack(no))?;
+        for (no, Replacement { verdict, definition }) in core::mem::take(&mut self.replaced) {
+            if let Some(event) = verdict.event(no) {
+                run.apply(event)?;
+            }
+            if let Some(definition) = definition {
+                check_definition(run, no, &definition)?;
+            }
         }
+
         let mut changed = Vec::new();
         for (Question { table, before, .. }, now) in self.changed.drain(..) {
             changed.extend((run.store.versions(&table)? == before).then_some((table, Some(now))));
         }
         Ok(run.store.set_versions(&changed)?)
     }
+}
+
+/// Quarantines a target whose table has a definition that a start would reject. It then waits for the user.
+fn check_definition(run: &mut Lifecycle<'_>, no: TargetNo, found: &FoundTable) -> Result<(), RunError> {
+    let topology = run.dispatcher.topology();
+    let Ok(destination) = topology.destination(no) else { return Ok(()) };
+    if destination.is_quarantined() || destination.altering().is_some() || topology.is_feed(no) {
+        return Ok(());
+    }
+
+    let (spec, notes) = run.stored(topology.source_of(no)?)?;
+    let sink = destination.name.parts();
+    let target = Target {
+        config: &run.preparer.config,
+        spec: &spec,
+        notes: &notes,
+        sink,
+        mode: destination.mode,
+        is_returning: false,
+    };
+    let Some(text) = changed_in_doris(&target, destination.loads_into(), Some(found))? else { return Ok(()) };
+    let failure = TargetFailure { why: StopReason::TargetChanged, text, cause: FailureScope::Decision };
+    run.apply(TableEvent::Failed(no, failure))
 }
 
 impl Tracking<'_> {
@@ -103,20 +158,31 @@ impl Tracking<'_> {
         all.map(|it| (it.lane(), it)).collect()
     }
 
-    /// Of all lanes or `only` these: the ones without an answer in this attempt, and those whose turn it is.
-    pub(super) fn version_questions(&self, only: Option<&BTreeSet<TargetNo>>) -> Questions {
+    /// Of all lanes or the `wanted` ones: those without an answer in this attempt, and those whose turn it is. Also
+    /// returns the lanes that are left for a later turn.
+    pub(super) fn version_questions(
+        &self,
+        purpose: Purpose,
+        wanted: &BTreeSet<TargetNo>,
+    ) -> (Questions, Vec<TargetNo>) {
         let mut lanes = Vec::from_iter(self.steady_lanes());
         let asked = &self.watermarks.versions.asked;
-        lanes.retain(|(lane, _)| only.is_none_or(|only| only.contains(lane)));
+        lanes.retain(|(lane, _)| purpose == Purpose::Regular || wanted.contains(lane));
         lanes.retain(|(lane, _)| !self.watermarks.versions.slow.has(*lane));
         lanes.sort_by_cached_key(|(lane, _)| asked.get(lane));
         let is_answered = |lane: &TargetNo| asked.get(lane).is_some_and(|(is_answered, _)| *is_answered);
         let (answered, open): (Vec<_>, Vec<_>) = lanes.iter().copied().partition(|(lane, _)| is_answered(lane));
-        let share = if only.is_some() { SHARES.1 } else { lanes.len().div_ceil(ROUND).max(SHARES.0) };
+        let share = match purpose {
+            Purpose::Regular => lanes.len().div_ceil(ROUND).max(SHARES.0),
+            Purpose::CaughtUp => SHARES.1,
+            Purpose::Wait => lanes.len(),
+        };
+        let later = answered.iter().skip(share).map(|(lane, _)| *lane).collect();
+
         // Tables that fail must not use up the time of the others.
         let (failed, new): (Vec<_>, Vec<_>) = open.into_iter().partition(|(lane, _)| asked.contains_key(lane));
         let chosen = new.into_iter().chain(answered.into_iter().take(share)).chain(failed);
-        chosen.filter_map(|(_, target)| self.question(target)).unzip()
+        (chosen.filter_map(|(_, target)| self.question(target)).unzip(), later)
     }
 
     /// Whether another pipeline may be replacing the target's merged table.
@@ -148,12 +214,13 @@ impl Tracking<'_> {
             }
             self.watermarks.versions.asked.insert(lane, (!matches!(answer, Answer::Failed(_)), Instant::now()));
             match answer {
-                Answer::Found(now, verdict) => {
-                    if verdict == Verdict::WentBack
-                        || verdict == Verdict::Copied && self.last_change(target) != question.last
-                    {
+                Answer::Found(Found { versions: now, verdict, definition }) => {
+                    if verdict != Verdict::Intact {
                         let members = self.dispatcher.topology().shards_of(&question.table).map(|(no, _)| no);
-                        self.watermarks.versions.went_back.extend(members.chain([target.no]));
+                        for no in members.chain([target.no]) {
+                            let replacement = Replacement { verdict, definition: definition.clone() };
+                            self.watermarks.versions.replaced.insert(no, replacement);
+                        }
                         doubts.insert(lane, Doubt::WentBack);
                     }
                     self.watermarks
@@ -170,8 +237,10 @@ impl Tracking<'_> {
         doubts
     }
 
-    /// Reads the versions after the last loads of a run, for the next start to compare with.
-    pub(in crate::pipeline::driver) async fn read_last_versions(&mut self) {
+    /// Reads the versions after the last loads of a run, for the next start to compare with. A run that `has_reached_goal`
+    /// reports that its targets are complete, so it checks all of them.
+    pub(in crate::pipeline::driver) async fn read_last_versions(&mut self, has_reached_goal: bool) {
+        let (count, limit) = if has_reached_goal { (usize::MAX, FINAL_CHECK) } else { BRIEFLY };
         self.reporter.altered.clear();
         let is_shared = |table| self.preparer.claims.as_ref().is_some_and(|ledger| ledger.is_shared(&table));
         let is_outdated =
@@ -181,9 +250,9 @@ impl Tracking<'_> {
         let all = lanes.into_values().filter_map(|target| self.question(target));
         let (outdated, others): (Vec<_>, Vec<_>) =
             all.filter(|(_, it)| !is_shared(it.table.clone())).partition(|(_, it)| is_outdated(it));
-        let questions: Questions = outdated.into_iter().chain(others).take(BRIEFLY.0).unzip();
+        let questions: Questions = outdated.into_iter().chain(others).take(count).unzip();
         let Some(client) = self.preparer.client.clone() else { return };
-        let answers = versions::check_briefly(&client, &questions.1).await;
+        let answers = versions::check_briefly(&client, &questions.1, limit).await;
         self.versions_read(questions, answers, &mut Checked::default());
     }
 }

@@ -8,6 +8,7 @@ use millstream_binlog::Position;
 use tokio::time::Instant;
 
 use super::progress::Progress;
+use super::versions::Purpose;
 use super::{NOT_CHECKED, NOT_LISTED, NOT_READ, NOT_VISIBLE, Tracking, is_due};
 use crate::config::Until;
 use crate::config::selection::{Selected, select};
@@ -170,7 +171,7 @@ impl Tracking<'_> {
 
         self.ask_slow_since(&unlisted, began);
         // A table whose check has failed waits for the next regular one.
-        self.check_targets(false, &|(to, _), it| {
+        self.check_targets(Purpose::Wait, &|(to, _), it| {
             let is_ready = is_reached(it.complete.visible.as_ref()) && !is_unlisted(it);
             chosen.contains(to) && it.unconfirmed.is_none() && !is_done(it) && is_ready
         });

@@ -12,7 +12,7 @@ use crate::checkpoint::{Altering, Step};
 use crate::delivery::ModeQuestions;
 use crate::error::chain;
 use crate::sink::doris::empty::{OldTable, replace};
-use crate::sink::doris::versions::{self, Answer, Verdict};
+use crate::sink::doris::versions;
 use crate::sink::evolve::fit::definition_after;
 use crate::sink::removal::{Archive, Permit, Reason, grant};
 use crate::topology::Outcome;
@@ -115,7 +115,7 @@ impl StepJob {
         // Another pipeline may have replaced a shared table.
         if !is_shared
             && self.notes.gap_of(&self.destination.name).is_none()
-            && let Answer::Found(_, Verdict::WentBack) = versions::ask(&self.client, &self.versions).await?
+            && versions::ask(&self.client, &self.versions).await?.may_have_lost_rows()
         {
             return Ok(Outcome::WentBack);
         }
