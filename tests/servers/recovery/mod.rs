@@ -20,6 +20,7 @@ mod postponed;
 mod proxies;
 mod purged;
 mod rebuilds;
+mod remnants;
 mod restores;
 mod resuming;
 mod shared_waits;

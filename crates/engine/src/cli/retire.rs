@@ -5,15 +5,17 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use clap::Args;
-use millstream_doris_sink::DorisClient;
+use millstream_doris_sink::{DorisClient, SinkError};
 
 use super::file::default_file;
 use super::{FAILED, Failure, REFUSED, print_reply, runtime};
 use crate::config::Config;
 use crate::error::{RunError, RunErrorKind, chain};
 use crate::sink::doris::claims;
+use crate::sink::doris::claims::helpers::HelperTables;
 use crate::sink::doris::freshness::FreshnessTable;
 use crate::sink::unanswered;
+use crate::status::remnants::drop_statement;
 use crate::text::{plural, some_of};
 
 #[derive(Debug, Args)]
@@ -68,6 +70,7 @@ pub(super) fn retire(args: &RetireArgs) -> Result<(), Failure> {
     let Some(client) = config.doris_client().map_err(|e| Failure::new(REFUSED, &e))? else {
         return Err(Failure::refused("retire needs sink.type = \"doris\"".to_owned()));
     };
+    let client = Arc::new(client);
     let failed = |e: RunError| Failure::new(if e.kind() == RunErrorKind::Away { FAILED } else { REFUSED }, &e);
     let runtime = runtime()?;
     let owners = runtime.block_on(owners(&client)).map_err(failed)?;
@@ -75,15 +78,53 @@ pub(super) fn retire(args: &RetireArgs) -> Result<(), Failure> {
     let mut done = runtime.block_on(Box::pin(claims::retire(&client, *id))).map_err(failed)?;
     // The rows are stored by name. A successor with that name removes those that it does not use.
     if owners.keys().filter(|(other, _)| other == name).count() == 1 {
-        let errors = runtime.block_on(Box::pin(FreshnessTable::retire(&Arc::new(client), name)));
+        let errors = runtime.block_on(Box::pin(FreshnessTable::retire(&client, name)));
         let advice = |error| format!("{error}. Delete this pipeline's rows from ms_freshness yourself");
         done.warnings.extend(errors.unwrap_or_else(|e| vec![chain(&e)]).into_iter().map(advice));
     }
+
+    let helpers = runtime.block_on(Box::pin(helper_tables(&client, &config, &done.databases, *id)));
+    let advice = |e: &SinkError| format!("cannot list the helper tables, whose names start with ms_: {}", chain(e));
+    done.warnings.extend(helpers.as_ref().err().map(advice));
+
     done.warnings.iter().try_for_each(|warning| print_reply(Ok(format!("warning: {warning}"))))?;
     print_reply(Ok(format!(
         "Pipeline {name:?} ({id:016x}) is retired, with {}. Its rows stay in Doris.",
         plural(done.claims.try_into().unwrap_or(u64::MAX), "claim")
-    )))
+    )))?;
+    removal_advice(&helpers.unwrap_or_default()).into_iter().try_for_each(|line| print_reply(Ok(line)))
+}
+
+async fn helper_tables(
+    client: &DorisClient,
+    config: &Config,
+    databases: &[String],
+    pipeline: u64,
+) -> Result<HelperTables, SinkError> {
+    let mut helpers = HelperTables::default();
+    for database in databases {
+        helpers.add(client, database, pipeline).await?;
+    }
+    if let Some(database) = config.recovery().freshness_database.as_ref().filter(|it| !databases.contains(it)) {
+        helpers.add_freshness(client, database).await?;
+    }
+    Ok(helpers)
+}
+
+/// The lines that tell the user how to remove the helper tables.
+fn removal_advice(helpers: &HelperTables) -> Vec<String> {
+    let mut lines = Vec::new();
+    for table in &helpers.with_kept_rows {
+        lines.push(format!("{table} is from an unfinished rebuild, and may have rows that exist nowhere else."));
+    }
+
+    if !helpers.unused.is_empty() {
+        lines.push(
+            "Once none of its processes is running, remove its helper tables as a user with DROP_PRIV:".to_owned(),
+        );
+        lines.extend(helpers.unused.iter().map(drop_statement));
+    }
+    lines
 }
 
 #[cfg(test)]

@@ -39,6 +39,29 @@ fn a_retired_pipeline_that_wakes_up_commits_nothing() {
     assert_eq!(rig.ods_rows("t"), ["4 later"]);
 }
 
+#[test]
+fn retire_prints_no_statement_for_a_table_that_another_pipeline_uses() {
+    let Some(rig) = shared_cluster() else { return };
+    let first = rig.pipeline("tidy_a");
+    let mut second = rig.pipeline("tidy_b");
+    second.config = second.config.replace("ods.", "ods.other_");
+    first.run();
+    second.run();
+
+    let dropped = |name| {
+        let output = first.command(&["retire", name]).stdout;
+        let statements = Vec::from_iter(output.lines().filter(|line| line.starts_with("DROP TABLE")));
+        for statement in &statements {
+            rig.sql(statement.trim_end_matches(';')).unwrap();
+        }
+        statements.len()
+    };
+    assert_eq!(dropped("tidy_a"), 1, "only its marker table");
+    second.run();
+    assert_eq!(dropped("tidy_b"), 2);
+    assert_eq!(rig.sim().tables("ods"), ["other_t", "t"]);
+}
+
 #[test(quick)]
 fn a_new_pipeline_retires_its_predecessor_only_if_it_may_start() {
     let Some(rig) = shared_cluster() else { return };

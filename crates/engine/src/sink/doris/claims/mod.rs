@@ -2,6 +2,7 @@
 //!
 //! [`rules`] decides, and the [`Ledger`] reads and writes the table `ms_claims` of each target database.
 
+pub(crate) mod helpers;
 #[cfg(test)]
 mod model_tests;
 mod notices;

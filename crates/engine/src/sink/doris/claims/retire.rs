@@ -19,6 +19,8 @@ const PAUSE: Duration = Duration::from_millis(100);
 #[derive(Debug, Default)]
 pub(crate) struct Retirement {
     pub(crate) claims: usize,
+    /// The databases in which it has had claims.
+    pub(crate) databases: Vec<String>,
     /// The remaining risks if the pipeline's process is still alive.
     pub(crate) warnings: Vec<String>,
 }
@@ -132,5 +134,6 @@ pub(crate) async fn retire(client: &DorisClient, pipeline: u64) -> Result<Retire
     let late =
         |_| RunError::retryable("Doris has not yet published the last transactions of the pipeline that is retired");
     timeout(PATIENCE, release).await.map_err(late)??;
+    done.databases = databases;
     Ok(done)
 }

@@ -1,0 +1,68 @@
+//! `status` and `retire` name what only the user can put right in Doris.
+
+use millstream_tests::doris::Fault;
+use millstream_tests::rig::Rig;
+
+use super::two_tables::{Recovery as _, on_mariadb};
+
+fn work_tables(rig: &Rig, database: &str) -> Vec<String> {
+    rig.sim().tables(database).into_iter().filter(|table| table.starts_with("ms_new_")).collect()
+}
+
+#[test]
+fn status_names_lost_rollups_until_they_are_created_again() {
+    let Some(mut rig) = on_mariadb() else { return };
+    rig.appends = false;
+    rig.run_well();
+    rig.fault("a", Fault::ListedRollup);
+    rig.source_sql("TRUNCATE a");
+    rig.run_well();
+    rig.expect("status", 0, "up_$db.a was replaced, and has lost its rollups");
+
+    // The simulator still lists a rollup, and a start looks for it at once.
+    rig.go_live();
+    rig.until("the end of the warning", || !rig.status_text().contains("rollups"));
+}
+
+#[test]
+fn status_and_retire_name_a_work_table_that_cannot_be_dropped() {
+    let Some(mut rig) = on_mariadb() else { return };
+    rig.appends = false;
+    rig.query("CREATE USER 'cdc' IDENTIFIED BY 'doris'");
+    rig.query("GRANT SELECT_PRIV, LOAD_PRIV, CREATE_PRIV, ALTER_PRIV ON internal.*.* TO 'cdc'");
+    rig.cluster.user = "cdc".to_owned();
+    rig.cluster.password = "doris".to_owned();
+    rig.go_live();
+
+    rig.expect("pause snapshots", 0, "");
+    rig.source_sql("ALTER TABLE a MODIFY id BIGINT");
+    rig.until("a rebuild", || !work_tables(&rig, &rig.up).is_empty());
+    let statement = format!("DROP TABLE `{}`.`{}`;", rig.up, work_tables(&rig, &rig.up)[0]);
+    rig.source_sql("ALTER TABLE a MODIFY id DECIMAL(30, 0)");
+    rig.until("the warning", || rig.status_text().contains(&statement));
+
+    rig.expect("resume", 0, "");
+    rig.assert_exact_after_wait(&["a"]);
+    rig.kill();
+    rig.expect("status", 0, &statement);
+    rig.expect("retire rig", 0, &statement);
+}
+
+#[test]
+fn retire_prints_no_statement_for_a_table_with_kept_rows() {
+    let Some(mut rig) = on_mariadb() else { return };
+    rig.upserts = false;
+    rig.go_live();
+    rig.write(&["b"]);
+    rig.catch_up(&[]);
+    rig.expect("pause snapshots", 0, "");
+    rig.expect("resync --rebuild $db.b", 0, "");
+    rig.until("a rebuild", || !work_tables(&rig, &rig.log).is_empty());
+    rig.kill();
+
+    let table = work_tables(&rig, &rig.log).remove(0);
+    rig.query(&format!("INSERT INTO log_$db.{table} SELECT * FROM log_$db.b WHERE _ms_op = 'c'"));
+    let output = rig.expect("retire rig", 0, &format!("{table} is from an unfinished rebuild"));
+    let dropped = Vec::from_iter(output.lines().filter(|line| line.starts_with("DROP TABLE")));
+    assert!(dropped.len() == 2 && dropped[0].contains("ms_claims") && dropped[1].contains("ms_mark_"), "{output}");
+}
