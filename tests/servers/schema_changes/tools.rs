@@ -1,8 +1,8 @@
-//! Online schema change tools: the statements of gh-ost, and the real pt-online-schema-change.
+//! Online schema change tools: the statements of gh-ost and Alibaba DMS, and the real pt-online-schema-change.
 
 use std::process::Command;
 
-use millstream_tests::rig::{assert_says, plain, report, rigs};
+use millstream_tests::rig::{Rig, assert_says, plain, report, rigs};
 use millstream_tests::server;
 
 /// The statements that gh-ost runs before it copies rows.
@@ -35,6 +35,25 @@ fn a_migration_outlives_a_restart_and_a_second_try() {
         assert!(!rig.sim().tables(&rig.up).iter().any(|table| table.starts_with("_t_")));
         assert_eq!(rig.history("t"), "r1 r2 c9");
     }
+}
+
+#[test]
+fn a_migration_of_alibaba_dms_needs_no_snapshot() {
+    let Some(server) = server::lease() else { return };
+    let Some(rig) = Rig::create(server, "sc_dms", &plain(&["t"])) else { return };
+    rig.run_well();
+
+    rig.source_sql(
+        "CREATE TABLE tp_123_ogl_t (id BIGINT PRIMARY KEY); CREATE TABLE tp_123_ogt_t LIKE t;
+         ALTER TABLE tp_123_ogt_t ADD z INT DEFAULT 7; INSERT INTO tp_123_ogt_t (id, v, w) SELECT id, v, w FROM t",
+    );
+    assert_says(&rig.run_well().stderr, &["table skipped", "sc_dms.tp_123_ogt_t"]);
+    assert_says(&rig.command(&["check"]).stdout, &["Alibaba DMS seems to be changing sc_dms.t (tp_123_ogt_t)"]);
+
+    rig.source_sql("RENAME TABLE t TO tp_123_del_t, tp_123_ogt_t TO t; INSERT INTO t (id, v) VALUES (9, 9)");
+    assert_eq!(report(&rig.ends_equal(&["t"]))["chunks"], 0);
+    assert!(!rig.sim().tables(&rig.up).iter().any(|table| table.starts_with("tp_")));
+    assert_eq!(rig.history("t"), "r1 r2 c9");
 }
 
 #[test]

@@ -7,6 +7,7 @@ use crate::preflight::ONE_BY_ONE;
 
 use crate::schema::catalog::Catalog;
 use crate::schema::described::among;
+use crate::schema::migration::dms_helper;
 
 /// The maximum number of accounts listed in one message.
 const NAMED: usize = 5;
@@ -70,7 +71,8 @@ fn is_system_account(account: &str) -> bool {
 const TRIGGERS: &str = "SELECT EVENT_OBJECT_SCHEMA AS db, EVENT_OBJECT_TABLE AS tbl, TRIGGER_NAME AS name \
                         FROM information_schema.TRIGGERS WHERE TRIGGER_NAME LIKE 'pt\\_osc\\_%'";
 const COPIES: &str = "SELECT TABLE_SCHEMA AS db, TABLE_NAME AS tbl FROM information_schema.TABLES \
-                      WHERE (TABLE_NAME LIKE '\\_%\\_gho' OR TABLE_NAME LIKE '\\_%\\_ghc' OR TABLE_NAME LIKE '\\_%\\_new')";
+                      WHERE (TABLE_NAME LIKE '\\_%\\_gho' OR TABLE_NAME LIKE '\\_%\\_ghc' OR TABLE_NAME LIKE '\\_%\\_new' \
+                      OR TABLE_NAME LIKE 'tp\\_%\\_ogt\\_%')";
 
 /// Warns about online schema change tools that are working on captured tables. They finish with a RENAME.
 pub(crate) async fn schema_changes(connection: &mut Connection, catalog: &Catalog) -> Result<Vec<String>, Error> {
@@ -112,6 +114,10 @@ struct Mark {
 
 /// For a tool's helper table, returns the names of the original table and of the tool.
 fn original(table: &str) -> Option<(&str, &'static str)> {
+    if let Some((of, _)) = dms_helper(table) {
+        return Some((of, "Alibaba DMS"));
+    }
+
     let inner = table.strip_prefix('_')?;
     let ghost = inner.strip_suffix("_gho").or_else(|| inner.strip_suffix("_ghc")).map(|of| (of, "gh-ost"));
     ghost.or_else(|| inner.strip_suffix("_new").map(|of| (of, "pt-online-schema-change")))

@@ -57,7 +57,7 @@ pub struct CatalogTable {
 }
 
 impl Catalog {
-    /// The helper tables created by gh-ost or pt-online-schema-change, except those that `patterns` list by exact name.
+    /// The helper tables of online schema change tools, except those that `patterns` list by exact name.
     pub(crate) fn migration_helpers(&self, patterns: &TablePatterns) -> std::collections::HashSet<QualifiedName> {
         let names = || self.tables.iter().map(|t| (t.schema.database.as_str(), t.schema.table.as_str()));
         let all: std::collections::HashSet<_> =

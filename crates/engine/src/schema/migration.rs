@@ -1,5 +1,5 @@
-//! Tracks migrations by gh-ost and pt-online-schema-change. These tools create a copy of a table, alter and fill the
-//! copy, and then swap it with the original in one RENAME TABLE.
+//! Tracks migrations by gh-ost, pt-online-schema-change and Alibaba DMS. These tools create a copy of a table, alter and
+//! fill the copy, and then swap it with the original in one RENAME TABLE.
 
 use std::collections::BTreeSet;
 
@@ -100,8 +100,27 @@ pub(crate) enum Role {
     Other,
 }
 
-/// Returns the original table for a helper name such as `_orders_gho`, `__orders_new` or `_orders_20240131120000_del`.
+/// Returns the original table for the name of a helper table.
 pub(crate) fn belongs_to(table: &str) -> Option<(&str, Role)> {
+    dms_helper(table).or_else(|| suffixed_helper(table))
+}
+
+/// Parses a name of Alibaba DMS, such as `tp_1234567_ogt_orders`.
+pub(crate) fn dms_helper(table: &str) -> Option<(&str, Role)> {
+    let (id, rest) = table.strip_prefix("tp_")?.split_once('_')?;
+    let (kind, name) = rest.split_once('_')?;
+    let role = match kind {
+        "ogt" => Role::Copy,
+        "ogl" | "del" => Role::Other,
+        _ => return None,
+    };
+
+    let is_number = !id.is_empty() && id.bytes().all(|b| b.is_ascii_digit());
+    (is_number && !name.is_empty()).then_some((name, role))
+}
+
+/// Parses a name such as `_orders_gho`, `__orders_new` or `_orders_20240131120000_del`.
+fn suffixed_helper(table: &str) -> Option<(&str, Role)> {
     let name = table.trim_start_matches('_');
     if name.len() == table.len() {
         return None;
@@ -129,6 +148,13 @@ mod tests {
             ("__orders_new", Some(("orders", Role::Copy))),
             ("_orders_20240131120000_del", Some(("orders", Role::Other))),
             ("_a_b_old", Some(("a_b", Role::Other))),
+            ("tp_1234567_ogt_order_items", Some(("order_items", Role::Copy))),
+            ("tp_1234567_ogl_orders", Some(("orders", Role::Other))),
+            ("tp_1234567_del__orders_new", Some(("_orders_new", Role::Other))),
+            ("tp_user_del_orders", None),
+            ("tp__del_orders", None),
+            ("tp_1_old_orders", None),
+            ("tp_1_ogt_", None),
             ("orders_new", None),
             ("_new", None),
             ("_orders", None),

@@ -108,8 +108,8 @@ impl Dispatcher {
             past.unsaved = true;
             tracing::info!(
                 table = format!("{database}.{table}"),
-                "table skipped: its name marks it as a gh-ost or pt-online-schema-change table. To capture it, list \
-                 its full name in source.tables"
+                "table skipped: its name marks it as a table of gh-ost, pt-online-schema-change or Alibaba DMS. To \
+                 capture it, list its full name in source.tables"
             );
         }
         belongs
