@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use millstream_tests::engine::Output;
-use millstream_tests::rig::{PATIENCE, Rig};
+use millstream_tests::rig::{PATIENCE, Rig, report};
 use millstream_tests::server::{self, Flavor, Server, ServerOptions};
 
 /// A server with `binlog_row_image=MINIMAL`.
@@ -83,7 +83,7 @@ fn transaction(rng: &mut fastrand::Rng) -> String {
     let mut statements = vec!["BEGIN".to_owned()];
     for _ in 0..rng.u32(1..6) {
         let (k, j) = (rng.u32(0..300), rng.u32(0..300));
-        statements.push(match rng.u32(0..10) {
+        statements.push(match rng.u32(0..12) {
             0 => format!("INSERT IGNORE INTO t (k, must) VALUES ('K{k}', {j})"),
             1 => format!("INSERT INTO t (k, must, b) VALUES ('K{k}', {j}, 'x') ON DUPLICATE KEY UPDATE n = {j}"),
             2 => format!("REPLACE INTO t (k, must, d) VALUES ('K{k}', {j}, '2020-02-0{}')", k % 9 + 1),
@@ -93,6 +93,8 @@ fn transaction(rng: &mut fastrand::Rng) -> String {
             6 => format!("UPDATE t SET a = a + 1 WHERE k IN ('k{k}', 'k{j}')"),
             7 => format!("UPDATE t SET n = {j}, must = {k} WHERE k = 'k{k}'"),
             8 => format!("UPDATE u SET v = {j} WHERE id % 7 = {}", k % 7),
+            9 => format!("UPDATE IGNORE t SET k = 'k{j}' WHERE k = 'k{k}'"),
+            10 => format!("UPDATE IGNORE u SET id = {j} WHERE id = {k}"),
             _ => format!("INSERT INTO u (id, w) VALUES ({k}, '{j}') ON DUPLICATE KEY UPDATE w = 'o{j}', v = v + 1"),
         });
     }
@@ -187,29 +189,52 @@ fn row_that_cannot_be_completed_is_an_error() {
     stops(&rig.run(), &["ri_stop.t", "binlog_row_image = FULL"]);
     server.sql("SET GLOBAL binlog_row_image = 'MINIMAL'");
 
-    for (statement, words) in [
-        ("UPDATE t SET id = 9 WHERE id = 1", &["ri_stop.t", "changed a row's key", "binlog_row_image = FULL"][..]),
-        (
-            "SET SESSION binlog_row_value_options = 'PARTIAL_JSON'; UPDATE t SET j = JSON_SET(j, '$.a', 2) WHERE id = 1",
-            &[
-                "ri_stop.t",
-                "partial JSON update",
-                "before image does not contain the column",
-                "binlog_row_value_options = ''",
-            ],
-        ),
+    rig = Rig::new(server, &["ri_stop.*"]);
+    let config = upsert(&rig);
+    run_well(&rig, &config);
+    server.sql(
+        "USE ri_stop; UPDATE t SET v = v + 1;
+         SET SESSION binlog_row_value_options = 'PARTIAL_JSON'; UPDATE t SET j = JSON_SET(j, '$.a', 2) WHERE id = 1",
+    );
+    stops(
+        &run(&rig, &config),
+        &["ri_stop.t", "partial JSON update", "before image does not contain the column", "binlog_row_value_options = ''"],
+    );
+
+    // Earlier changes are delivered.
+    let mut rows = rig.rows("up_ri_stop", "t");
+    rows.sort_by(|a, b| a[1].cmp(&b[1]));
+    let seen = server.sql("SELECT v FROM ri_stop.t ORDER BY v");
+    assert_eq!(rows.iter().map(|r| vec![r[1].clone().unwrap()]).collect::<Vec<_>>(), seen);
+}
+
+#[test]
+fn a_row_whose_key_changes_is_read_again() {
+    let Some(server) = server() else { return };
+    server.sql(
+        "CREATE DATABASE ri_key; USE ri_key;
+         CREATE TABLE t (person INT, team VARCHAR(9), v INT, w INT, PRIMARY KEY (person, team));
+         INSERT INTO t VALUES (1, 'a', 1, 10), (2, 'a', 2, 20), (3, 'a', 3, 30), (4, 'a', 4, 40), (5, 'a', 5, 50);
+         CREATE TABLE labels (k ENUM('a', 'b') PRIMARY KEY, v INT, w INT); INSERT INTO labels VALUES ('a', 1, 10)",
+    );
+    let mut rig = Rig::new(server, &["ri_key.*"]);
+    rig.top = "[[table]]\nmatch = \"ri_key.t\"\ncascades = \"ignore\"".to_owned();
+    let config = upsert(&rig);
+    run_well(&rig, &config);
+
+    for statements in [
+        // Partial updates follow the move. Rows with an ENUM key are found by comparing the table.
+        "UPDATE t SET team = 'b' WHERE person = 1; UPDATE t SET v = v + 1; UPDATE labels SET k = 'b'; UPDATE labels SET v = 2",
+        "BEGIN; UPDATE t SET person = 9 WHERE person = 2; UPDATE t SET person = 2 WHERE person = 3;
+         UPDATE t SET person = 3, v = 0 WHERE person = 9; COMMIT;
+         UPDATE t SET team = 'A' WHERE person = 4; UPDATE t SET person = 6 WHERE person = 5; DELETE FROM t WHERE person = 6",
+        "UPDATE t SET person = 7 WHERE person = 1; ALTER TABLE t ADD z INT DEFAULT 3; UPDATE t SET z = 4",
     ] {
-        rig = Rig::new(server, &["ri_stop.*"]);
-        let config = upsert(&rig);
-        run_well(&rig, &config);
-        server.sql(&format!("USE ri_stop; UPDATE t SET v = v + 1; {statement}"));
-        stops(&run(&rig, &config), words);
-        // Earlier changes are delivered.
-        let mut rows = rig.rows("up_ri_stop", "t");
-        rows.sort_by(|a, b| a[1].cmp(&b[1]));
-        let seen = server.sql("SELECT v FROM ri_stop.t ORDER BY v");
-        assert_eq!(rows.iter().map(|r| vec![r[1].clone().unwrap()]).collect::<Vec<_>>(), seen);
-        server.sql("UPDATE ri_stop.t SET id = 1 WHERE id = 9");
+        server.sql(&format!("USE ri_key; {statements}"));
+        let output = run(&rig, &config);
+        assert!(output.exit.success(), "{statements}: {}", output.stderr);
+        assert_eq!(report(&output)["chunks"], 0, "{statements}");
+        rig.assert_upsert_equal(&server.endpoint(), "ri_key", &["t", "labels"]);
     }
 }
 

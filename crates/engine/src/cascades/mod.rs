@@ -3,6 +3,8 @@
 //! Cascades are not imitated. When a parent row is deleted or its referenced columns change, its values become
 //! *suspects* of the child table. A *round* (`verify/rounds.rs`) later finds the child's rows with these values, in
 //! Doris and in the source, and repairs them. `docs/internals/cascades.md` explains the rules.
+//!
+//! Rounds also read the rows whose key an update with a partial image has changed (`tracker/unsent.rs`).
 
 pub(crate) mod catalog;
 mod graph;

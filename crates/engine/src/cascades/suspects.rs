@@ -52,6 +52,31 @@ impl Origins {
     }
 }
 
+/// The rows that upsert targets lack, because an update changed their key and the binlog omitted their other columns.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum Missing {
+    /// The rows with these keys, which are also among the round's values.
+    Keys(BTreeSet<Value>),
+    Any,
+}
+
+impl Missing {
+    fn join(self, other: Self) -> Self {
+        match (self, other) {
+            (Self::Keys(mut keys), Self::Keys(more)) => {
+                keys.extend(more);
+                Self::Keys(keys)
+            }
+            _ => Self::Any,
+        }
+    }
+
+    fn is_empty(&self) -> bool {
+        matches!(self, Self::Keys(keys) if keys.is_empty())
+    }
+}
+
 /// What must be checked in one child table.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Work {
@@ -61,6 +86,9 @@ pub(crate) struct Work {
     /// The names of each foreign key's columns, with the values whose rows a cascade may have changed.
     pub(crate) values: Vec<(Vec<String>, BTreeSet<Value>)>,
     bytes: usize,
+    /// Set if the round must also supply changes that are in the binlog, but were not sent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    missing: Option<Missing>,
     /// The columns that cascades update, each with whether they set it to NULL. Filled in when the round starts.
     #[serde(skip)]
     pub(crate) updated: BTreeMap<String, bool>,
@@ -88,12 +116,43 @@ impl Work {
         self.whole = true;
         self.values = Vec::new();
         self.bytes = 0;
+        if self.lacks_rows() {
+            self.missing = Some(Missing::Any);
+        }
+    }
+
+    /// Whether the round must add rows that the targets lack.
+    pub(crate) fn lacks_rows(&self) -> bool {
+        self.missing.as_ref().is_some_and(|missing| !missing.is_empty())
+    }
+
+    /// Whether the targets may lack the row with this key, which is `None` if it has no text form.
+    fn may_lack(&self, key: Option<&Value>) -> bool {
+        match (&self.missing, key) {
+            (Some(Missing::Keys(keys)), Some(key)) => keys.contains(key),
+            _ => self.lacks_rows(),
+        }
+    }
+
+    fn add_missing(&mut self, more: Missing) {
+        self.missing = Some(match self.missing.take() {
+            Some(known) => known.join(more),
+            None => more,
+        });
+
+        // The keys must not outlive the values, which may be too many or withheld.
+        if self.whole {
+            self.make_whole();
+        }
     }
 
     fn join(&mut self, other: Self) {
         self.origins = self.origins.join(other.origins);
         if other.whole {
             self.make_whole();
+        }
+        if let Some(missing) = other.missing {
+            self.add_missing(missing);
         }
         for (columns, values) in other.values {
             values.into_iter().for_each(|value| self.add(&columns, value));
@@ -189,6 +248,41 @@ impl Suspects {
         }
     }
 
+    /// Schedules a read of the row with `key` in the key `columns`, in place of an update that was not sent. `is_new`
+    /// means that the update gave the row this key.
+    pub(super) fn note_unsent(
+        &mut self,
+        table: &QualifiedName,
+        columns: &[String],
+        key: Option<Value>,
+        is_new: bool,
+        now: u64,
+    ) {
+        let missing = match &key {
+            _ if !is_new => Missing::Keys(BTreeSet::new()),
+            Some(key) => Missing::Keys([key.clone()].into()),
+            None => Missing::Any,
+        };
+
+        self.note(table, columns, key, Origins::at(now).last());
+        self.pending.entry(table.clone()).or_default().add_missing(missing);
+    }
+
+    fn works(&self, table: &QualifiedName) -> impl Iterator<Item = &Work> {
+        [self.pending.get(table), self.running.get(table), self.postponed.get(table)].into_iter().flatten()
+    }
+
+    /// Whether a round has yet to supply updates of this table that were not sent.
+    pub(super) fn has_unsent(&self, table: &QualifiedName) -> bool {
+        self.works(table).any(|work| work.missing.is_some())
+    }
+
+    /// Whether the table's targets may lack the row with this key or, for `None`, any row. That ends only when the
+    /// repair is visible.
+    pub(super) fn may_lack(&self, table: &QualifiedName, key: Option<&Value>) -> bool {
+        self.works(table).any(|work| work.may_lack(key))
+    }
+
     /// Records that a parent row with `value` was deleted, or that its referenced columns changed from or to `value`.
     pub(super) fn parent_changed(&mut self, key: &ForeignKey, value: Option<Value>, now: u64) {
         self.untraced.clear();
@@ -228,7 +322,7 @@ impl Suspects {
             suspect.filter(|(t, work)| !graph.keys_to(t).is_empty() && work.origins.deeper().oldest().is_some())
         {
             let middle = graph.descendants(table).into_iter().chain([table]).filter(|t| !graph.keys_to(t).is_empty());
-            let untraced = middle.filter(|t| !self.untraced.contains(*t) && !is_traceable(t));
+            let untraced = middle.filter(|t| !self.untraced.contains(*t) && (!is_traceable(t) || self.may_lack(t, None)));
             lost.extend(untraced.map(|middle| (middle.clone(), work.origins)));
         }
         for (middle, origins) in lost {
@@ -328,5 +422,31 @@ impl Suspects {
                 }
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_moved_row_is_missing_until_its_round_ends() {
+        let table = QualifiedName::new("d", "t");
+        let columns = ["id".to_owned()];
+        let key = |id: usize| vec![id.to_string()];
+        let mut suspects = Suspects::default();
+
+        suspects.note_unsent(&table, &columns, Some(key(1)), true, 0);
+        suspects.begin(&table).unwrap();
+        suspects.note_unsent(&table, &columns, Some(key(1)), false, 0);
+        let restored = Suspects::restore(suspects.stored());
+        assert_eq!([1, 2].map(|id| restored.may_lack(&table, Some(&key(id)))), [true, false]);
+
+        // The skipped update needs another round, but later ones are sent. A busy row therefore catches up.
+        suspects.finish(&Graph::default(), &table);
+        assert!(suspects.has_unsent(&table) && !suspects.may_lack(&table, None));
+
+        (0..=MAX_VALUES).for_each(|id| suspects.note_unsent(&table, &columns, Some(key(id)), true, 0));
+        assert_eq!(suspects.begin(&table).unwrap().missing, Some(Missing::Any));
     }
 }

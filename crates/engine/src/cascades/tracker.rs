@@ -1,6 +1,7 @@
 //! Tracks the source's foreign keys, and the rows that cascades may have changed, as the stream advances.
 
 mod overdue;
+mod unsent;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -59,6 +60,8 @@ pub(crate) struct Cascades {
     unions: Unions,
     /// Tables in which every inserted key is later checked against the source.
     watched: BTreeSet<QualifiedName>,
+    /// Tables with [unsent] updates. They get rounds even if their cascades are ignored.
+    reread: BTreeSet<QualifiedName>,
     /// The number of row events, of any table, that can have caused cascades that are not in the binlog.
     unlogged: u64,
     /// The time in Unix milliseconds. It never goes back.
@@ -77,6 +80,9 @@ impl Cascades {
         is_resumed: bool,
     ) -> Self {
         let mut cascades = Self { scope: Some(scope), unions, suspects: Suspects::restore(stored), ..Self::default() };
+        let suspects = &cascades.suspects;
+        cascades.reread = suspects.tables().into_iter().filter(|table| suspects.has_unsent(table)).cloned().collect();
+
         cascades.learn(tables, end);
         cascades.unlogged = is_resumed.into();
         cascades
@@ -201,6 +207,12 @@ impl Cascades {
         if named.is_empty() {
             return;
         }
+        for table in &named {
+            if self.suspects.has_unsent(table) {
+                self.suspects.forget_values(table);
+            }
+        }
+
         let adds = has_keyword(sql, sql_mode, &["REFERENCES"]);
         let drops = has_keyword(sql, sql_mode, &["DROP"]) && has_keyword(sql, sql_mode, &["FOREIGN", "CONSTRAINT"]);
         let is_changed = |table: &QualifiedName| {

@@ -1,6 +1,7 @@
 //! Completes row images that lack columns (`binlog_row_image` other than FULL). A missing value comes from the other
-//! image or, for an insert, from the column's default; an update that is still incomplete becomes a partial update. Any
-//! other case quarantines the table: a missing column is never treated as NULL.
+//! image or, for an insert, from the column's default; an update that is still incomplete becomes a partial update or,
+//! if it changes the key, a later read of the source. Any other case quarantines the table: a missing column is never
+//! treated as NULL.
 
 use std::sync::Arc;
 
@@ -16,6 +17,7 @@ use crate::error::RunError;
 use crate::reason::StopReason;
 use crate::schema::default::ColumnDefault;
 use crate::schema::versioned;
+use crate::sink::batch::attached_target::AttachedTarget;
 use crate::sink::index::TableIndex;
 use crate::text::advice::argument;
 
@@ -194,6 +196,9 @@ impl Dispatcher {
         let mut image = Image::new(&values, after.as_bytes().len(), &held);
         image.partial_keeps_key = (!whole).then_some(!moved);
 
+        let value = |ordinal| after.value(ordinal).or_else(|| before.value(ordinal));
+        image.is_reread = !whole && self.may_reread(table) && self.cascades.replaces_update(schema, value, moved);
+
         if moved {
             self.delete(table, schema, before, moved)?;
             self.change(table, schema, Op::Create, None, Some(image))
@@ -202,6 +207,15 @@ impl Dispatcher {
             let before = Image::new(&was, before.as_bytes().len(), &held);
             self.change(table, schema, Op::Update, Some(before), Some(image))
         }
+    }
+
+    /// Whether rows of the table can be read again by key, and any target accepts that in place of a change.
+    fn may_reread(&self, table: TableIndex) -> bool {
+        self.tables.get(table).is_some_and(|captured| {
+            let mut targets = captured.groups.iter().flat_map(|group| &group.targets);
+            !captured.access.is_whole()
+                && targets.any(|target| self.outputs.target(*target).is_some_and(AttachedTarget::accepts_rereads))
+        })
     }
 
     /// Whether `values` contains all key columns. If not, fails the table's targets.

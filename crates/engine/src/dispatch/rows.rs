@@ -23,7 +23,7 @@ use crate::sink::batch::attached_target::AttachedTarget;
 use crate::sink::batch::batcher::{Batcher, Handling};
 use crate::sink::batch::encoder_job::{Change, same_key};
 use crate::sink::batch::encoder_pool::LARGE_EVENT;
-use crate::sink::index::TableIndex;
+use crate::sink::index::{TableIndex, TargetIndex};
 use crate::source::events::EventRef;
 use crate::text::advice::argument;
 use crate::topology::{FailureScope, TargetFailure};
@@ -38,20 +38,14 @@ pub(super) fn partial_row_message(schema: &TableSchema, what: &str) -> String {
 }
 
 #[cold]
-fn fail_partial(outputs: &mut Batcher, group: &Group, schema: &TableSchema, is_scanned: bool) {
+fn fail_partial(outputs: &mut Batcher, target: TargetIndex, schema: &TableSchema, is_scanned: bool) {
     let what = if is_scanned {
         "the binlog lacks some columns of a row that changed during a full table scan"
     } else {
         "an UPDATE changed a row's key, and the binlog lacks the row's other columns"
     };
-    for target in &group.targets {
-        let failure = TargetFailure {
-            why: StopReason::PartialRows,
-            text: partial_row_message(schema, what),
-            cause: FailureScope::Source,
-        };
-        outputs.fail(*target, failure, None);
-    }
+    let text = partial_row_message(schema, what);
+    outputs.fail(target, TargetFailure { why: StopReason::PartialRows, text, cause: FailureScope::Source }, None);
 }
 
 impl Dispatcher {
@@ -456,13 +450,6 @@ impl Dispatcher {
                 }
             };
 
-            if verdict == Verdict::Emit
-                && image.partial_keeps_key().is_some_and(|keeps_key| !keeps_key || whole.is_some())
-            {
-                fail_partial(outputs, group, schema, whole.is_some());
-                continue;
-            }
-
             match verdict {
                 Verdict::Emit => {
                     let seq = match seq {
@@ -480,6 +467,16 @@ impl Dispatcher {
                     };
 
                     for target in &group.targets {
+                        if let Some(keeps_key) = image.partial_keeps_key() {
+                            if image.is_reread() && outputs.target(*target).is_some_and(AttachedTarget::accepts_rereads) {
+                                continue;
+                            }
+                            if !keeps_key || whole.is_some() {
+                                fail_partial(outputs, *target, schema, whole.is_some());
+                                continue;
+                            }
+                        }
+
                         outputs.accept(*target, 1);
                         let was = || before.as_ref().map(RowImage::values);
                         let now = || after.as_ref().map(RowImage::values);
@@ -549,6 +546,10 @@ pub(crate) trait RowImage {
     /// `None` for a complete row. For a partial row, whether it updates an existing row with the same key, whose other
     /// columns stay unchanged.
     fn partial_keeps_key(&self) -> Option<bool>;
+    /// Whether upsert targets get this partial row from a later read of the source instead.
+    fn is_reread(&self) -> bool {
+        false
+    }
     fn values(&self) -> impl Iterator<Item = (usize, ColumnValue<'_>)> + Clone;
     /// Appends the row's encoded key to `out`.
     fn encode_key<'v, 'w>(
@@ -593,6 +594,7 @@ impl RowImage for Row<'_, '_> {
 /// A row from a partial image.
 pub(crate) struct Image<'v> {
     pub(crate) partial_keeps_key: Option<bool>,
+    pub(crate) is_reread: bool,
     values: &'v [(usize, ColumnValue<'v>)],
     /// The size of the images that the values come from.
     bytes: usize,
@@ -605,13 +607,17 @@ impl<'v> Image<'v> {
         bytes: usize,
         held: &'v dyn Fn() -> BufferedRow,
     ) -> Self {
-        Self { partial_keeps_key: None, values, bytes, held }
+        Self { partial_keeps_key: None, is_reread: false, values, bytes, held }
     }
 }
 
 impl RowImage for Image<'_> {
     fn partial_keeps_key(&self) -> Option<bool> {
         self.partial_keeps_key
+    }
+
+    fn is_reread(&self) -> bool {
+        self.is_reread
     }
 
     fn values(&self) -> impl Iterator<Item = (usize, ColumnValue<'_>)> + Clone {

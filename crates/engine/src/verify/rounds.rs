@@ -180,18 +180,23 @@ impl Rounds {
         // colon.
         let cause = reason.split(if is_temporary { " '" } else { ":" }).next().unwrap_or_default();
         let advice = "run `millstream verify` on the table to see the error";
-        let text = format!("cannot apply foreign key cascades: {cause}");
+        let (task, remedy) = if dispatcher.cascades().is_reread(table) {
+            ("apply changed keys", "set binlog_row_image = FULL")
+        } else {
+            ("apply foreign key cascades", "set cascades = \"ignore\" for it")
+        };
+        let text = format!("cannot {task}: {cause}");
         pace.retrying = Some(Retrying::after(pace.retrying.as_ref(), text, round.began));
         tracing::debug!(%table, cause, failures = pace.failures, "a cascade round has failed");
         if pace.failures == WARN_AFTER {
-            tracing::warn!(%table, cause, "cannot apply foreign key cascades; retrying. For details, {advice}");
+            tracing::warn!(%table, cause, "cannot {task}; retrying. For details, {advice}");
         }
         if is_temporary || now.duration_since(*pace.refused_since.get_or_insert(now)) < patience {
             return;
         }
         self.paces.remove(table);
         let text = format!(
-            "cannot apply foreign key cascades to {table}, because its rows cannot be compared ({cause}); {advice}, or set cascades = \"ignore\" for it"
+            "cannot {task} to {table}, because its rows cannot be compared ({cause}); {advice}, or {remedy}"
         );
         let repaired = upsert_targets(dispatcher, table).into_iter().filter(|(_, it)| !is_in_snapshot(dispatcher, it));
         for target in repaired.map(|(index, _)| index).collect::<Vec<_>>() {
@@ -262,7 +267,7 @@ async fn run(link: Link, targets: Vec<TargetReport>, work: Work) -> Ended {
             rows = rows.max(Some(context.looked_up));
         }
         if left != Left::Nothing {
-            context.omits_rows = left == Left::StaleRows || !may_add_rows(&described.subject, &work);
+            context.omits_rows = left == Left::StaleRows || !(work.lacks_rows() || may_add_rows(&described.subject, &work));
             Box::pin(upsert::sweep(&mut context, described)).await?;
             rows = Some(rows.unwrap_or(0).saturating_add(context.progress.with(|outcome, _| outcome.rows())));
         }
@@ -339,9 +344,8 @@ impl Verifier {
         }
         dispatcher.note_cascade_round(&table);
         let targets = upsert_targets(dispatcher, &table);
-        let Some(source) =
-            targets.first().map(|(_, target)| target.source).filter(|_| dispatcher.cascades().follows(&table))
-        else {
+        let is_wanted = dispatcher.cascades().follows(&table) || dispatcher.cascades().is_reread(&table);
+        let Some(source) = targets.first().map(|(_, target)| target.source).filter(|_| is_wanted) else {
             // No target needs these cascades. A target that is added later starts with a new snapshot.
             self.rounds.paces.remove(&table);
             return dispatcher.cascades_mut().discard(&table);

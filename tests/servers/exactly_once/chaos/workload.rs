@@ -75,7 +75,7 @@ fn transaction(tables: &mut [Table], source: &mut Source<'_>, image: &str, rng: 
     let mut parts: Vec<Transaction<'_>> = chosen.into_iter().map(Transaction::on).collect();
     for part in &mut parts {
         for _ in 0..rng.u8(1..=2) {
-            part.any_change(is_session_minimal || image == "MINIMAL", rng);
+            part.any_change(rng);
         }
     }
     writes::finish(parts, source, is_session_minimal.then_some("binlog_row_image = MINIMAL"), rng.u8(..20) > 0);

@@ -65,8 +65,7 @@ impl<'t> Transaction<'t> {
         finish(vec![self], source, None, true)
     }
 
-    /// `is_minimal`: the session logs partial row images, with which the engine does not support a change of the key.
-    pub(super) fn any_change(&mut self, is_minimal: bool, rng: &mut Rng) {
+    pub(super) fn any_change(&mut self, rng: &mut Rng) {
         let (rows, dice) = (self.table.rows.len(), rng.u8(..100));
         if rows < 5 || dice < if rows < ROWS { 30 } else { 10 } {
             return self.insert(rng);
@@ -78,7 +77,7 @@ impl<'t> Transaction<'t> {
         let value = vec![(column.name.clone(), literal(column.ty, rng))];
         match dice {
             ..42 => self.delete(uid),
-            42..55 if self.table.key != Key::None && !is_minimal => {
+            42..55 if self.table.key != Key::None => {
                 // The key is derived from `slot`. Keeping the slot changes at most the letter case of a text key.
                 let slot = if dice < 46 { self.table.rows[&uid].slot } else { self.table.free_slot(rng) };
                 self.table.rows.get_mut(&uid).unwrap().slot = slot;

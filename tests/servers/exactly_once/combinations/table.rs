@@ -170,12 +170,13 @@ impl Table {
         };
         let changes = Vec::from_iter(self.columns.iter().filter_map(change)).join(", ");
         if self.kind.has(Feature::Minimal) {
-            // Update two different sets of columns in one transaction. A change of the key needs a full image.
+            // Update two different sets of columns in one transaction. Then change a key.
             let update = format!("UPDATE {self} SET step = {}", step as u32);
             sql += &format!(
                 "SET binlog_row_image = MINIMAL; BEGIN; {update}, seen = NULL WHERE uid = {moved};\n\
-                 {update}, big = 1 WHERE uid = {leaves}; COMMIT; SET binlog_row_image = FULL;\n\
-                 UPDATE {self} SET {changes} WHERE uid IN ({enters}, {rekeyed});\n"
+                 {update}, big = 1 WHERE uid = {leaves}; COMMIT;\n\
+                 UPDATE {self} SET {changes} WHERE uid = {rekeyed}; SET binlog_row_image = FULL;\n\
+                 UPDATE {self} SET {changes} WHERE uid = {enters};\n"
             );
         } else {
             sql += &format!("UPDATE {self} SET {changes} WHERE uid IN ({moved}, {leaves}, {enters}, {rekeyed});\n");

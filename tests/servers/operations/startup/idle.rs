@@ -11,7 +11,7 @@ fn a_partial_image_that_cannot_be_completed_quarantines_its_table() {
     rig.source_sql("UPDATE u SET v = 0");
     rig.run();
     assert_eq!(rig.differences("u"), [""; 0]);
-    assert_says(&rig.status_text(), &["an UPDATE changed a row's key"]);
+    assert_says(&rig.status_text(), &["binlog_row_image"]);
     rig.follow_advice("t");
     rig.ends_equal(&["t", "u"]);
 }
@@ -25,7 +25,7 @@ fn a_quarantined_shard_that_is_renamed_is_there_once() {
     let run = || rig.command_with(&config, &["run", "--until", "current"]);
     assert!(run().exit.success());
     rig.source_sql(
-        "SET binlog_row_image = MINIMAL; UPDATE t1 SET id = 9 WHERE id = 1; UPDATE t2 SET id = 9 WHERE id = 1",
+        "SET binlog_format = STATEMENT; UPDATE t1 SET id = 9 WHERE id = 1; UPDATE t2 SET id = 9 WHERE id = 1",
     );
     assert_says(&run().stderr, &["quarantined"]);
     rig.source_sql("RENAME TABLE t1 TO t4; DROP TABLE t2");

@@ -30,7 +30,7 @@ impl Cascades {
 
     pub(super) fn learned_late(&mut self, table: &QualifiedName, was_suspect: bool) {
         self.suspect_family(table);
-        if !was_suspect && !self.is_child(table) && !self.watched.contains(table) {
+        if !was_suspect && !self.is_child(table) && !self.watched.contains(table) && !self.is_reread(table) {
             self.suspects.discard(table);
         }
     }

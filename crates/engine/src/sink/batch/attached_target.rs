@@ -202,6 +202,11 @@ impl AttachedTarget {
         }
     }
 
+    /// Whether a later read of the source can replace a change. An atomic database would show half a transaction.
+    pub(crate) const fn accepts_rereads(&self) -> bool {
+        matches!(self.writer, Writer::Doris { .. }) && self.mode.replaces_by_key() && self.staging.is_none()
+    }
+
     /// The error for a partial update in an atomic database, which needs full rows.
     #[cold]
     pub(crate) fn partial_row_error(&self) -> RunError {

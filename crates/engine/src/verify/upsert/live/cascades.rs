@@ -198,8 +198,8 @@ impl Live<'_> {
         call.await
     }
 
-    /// Waits until the cascades that the stream has seen so far are applied to the table. Returns whether cascades can
-    /// affect this table at all.
+    /// Waits until the cascades that the stream has seen so far are applied to the table. Returns whether this table
+    /// gets rounds at all.
     async fn wait_for_rounds(&mut self) -> Result<bool, Halt> {
         let mut since = None;
         loop {
@@ -209,11 +209,11 @@ impl Live<'_> {
                 let name = cascades.name(&subject.table.schema);
                 let since = since.unwrap_or_else(|| cascades.now());
                 loads.awaits_rounds = cascades.oldest(Some(&name)).is_some_and(|oldest| oldest <= since);
-                Ok(Some((since, loads.awaits_rounds, cascades.is_child(&name))))
+                Ok(Some((since, loads.awaits_rounds, cascades.is_child(&name) || cascades.is_reread(&name))))
             });
-            let (now, waits, is_child) = call.await;
+            let (now, waits, gets_rounds) = call.await;
             if !waits {
-                return Ok(is_child || since.is_some());
+                return Ok(gets_rounds || since.is_some());
             }
             since = Some(now);
             self.mark().await?;

@@ -1,0 +1,43 @@
+//! Lets rounds supply rows whose key was changed by an update with a partial image.
+//!
+//! No image has such a row's other columns, so the targets lack it until a round has read it by its new key. Doris would
+//! reject a partial update of that row meanwhile. Such an update is not sent either, and makes the key a suspect again.
+
+use millstream_binlog::{ColumnValue, TableSchema};
+
+use super::Cascades;
+use crate::cascades::rows::value_text;
+use crate::schema::ident::QualifiedName;
+
+impl Cascades {
+    /// Decides whether a round replaces a partial update, and schedules it if so. `value` returns the row's columns
+    /// after the update, and `is_moved` means that its key has changed.
+    pub(crate) fn replaces_update<'v>(
+        &mut self,
+        schema: &TableSchema,
+        value: impl Fn(usize) -> Option<ColumnValue<'v>>,
+        is_moved: bool,
+    ) -> bool {
+        if !is_moved && (self.reread.is_empty() || self.suspects.is_empty()) {
+            return false;
+        }
+
+        let table = self.name(schema);
+        let text = |at: &usize| value_text(schema.columns.get(*at)?, value(*at)?);
+        let key: Option<Vec<String>> = schema.key.iter().map(text).collect();
+        if !is_moved && !self.suspects.may_lack(&table, key.as_ref()) {
+            return false;
+        }
+
+        let columns = schema.key.iter().filter_map(|at| schema.columns.get(*at));
+        let names = Vec::from_iter(columns.map(|column| column.name.to_lowercase()));
+        self.suspects.note_unsent(&table, &names, key, is_moved, self.now);
+        self.reread.insert(table);
+        true
+    }
+
+    /// Whether rounds have replaced updates of this table during this run, or are about to.
+    pub(crate) fn is_reread(&self, table: &QualifiedName) -> bool {
+        self.reread.contains(table)
+    }
+}
