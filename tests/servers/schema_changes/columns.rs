@@ -25,10 +25,13 @@ fn no_row_is_missing_during_refills() {
         rig.snapshot = "chunk_rows = 20".to_owned();
         rig.under_load("t", |engine| {
             let rows = rig.row_count(&rig.up, "t");
-            rig.source_sql(
-                "ALTER TABLE t ADD e INT DEFAULT (v + 1); ALTER TABLE t ADD g INT AS (v * 2) STORED;
-                 ALTER TABLE t ADD at DATETIME DEFAULT CURRENT_TIMESTAMP",
-            );
+            // On MariaDB 11, a generated column is omitted and needs no refill.
+            let is_logged = rig.server.flavor() != server::Flavor::Mariadb118;
+            let computed = if is_logged { "AS (v * 2) STORED" } else { "DEFAULT (v * 2)" };
+            rig.source_sql(&format!(
+                "ALTER TABLE t ADD e INT DEFAULT (v + 1); ALTER TABLE t ADD g INT {computed};
+                 ALTER TABLE t ADD at DATETIME DEFAULT CURRENT_TIMESTAMP"
+            ));
             engine.wait_until("refill", || {
                 let (columns, now) = rig.table(&rig.up, "t").unwrap();
                 assert!(now.len() as u64 >= rows);

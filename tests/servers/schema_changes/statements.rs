@@ -51,7 +51,8 @@ const FORTY: [Case; 40] = [
     case("ADD shipped DATETIME(3) NULL FIRST /*!80029 , ALGORITHM=INSTANT */", "shipped = '2020-01-01'", STEPS),
     case("ADD is_gift BIT(1) NOT NULL DEFAULT b'0'", "is_gift = 1", STEPS),
     case("ADD created TIMESTAMP DEFAULT CURRENT_TIMESTAMP ON UPDATE CURRENT_TIMESTAMP", "a = 1", REFILL),
-    case("ADD vat DECIMAL(12,2) GENERATED ALWAYS AS (total * 0.2) STORED", "total = 5", REFILL),
+    // MariaDB 11 does not log it, which `source/generated_columns.rs` covers.
+    Case { on: |f| f != Flavor::Mariadb118, ..case("ADD vat DECIMAL(12,2) GENERATED ALWAYS AS (total * 0.2) STORED", "total = 5", REFILL) },
     Case { on: Flavor::is_mariadb, ..case("ADD ref CHAR(36) CHARACTER SET ascii COLLATE ascii_bin DEFAULT (uuid())", "a = 1", REFILL) },
     case("ADD meta JSON, ADD ids JSON /*!80017 , ADD INDEX mv ((CAST(ids AS UNSIGNED ARRAY))) */", "ids = '[1, 2]'", STEPS),
     case("DROP COLUMN shop, DROP `note`", "a = 1", KEEPS),

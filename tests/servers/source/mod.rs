@@ -4,6 +4,7 @@ mod catalog;
 pub(crate) mod embedding;
 mod failover;
 pub(crate) mod foreign_keys;
+mod generated_columns;
 mod live_traffic;
 mod privileges;
 mod protocol;

@@ -190,7 +190,7 @@ impl Dispatcher {
 
         let is_there = |ordinal: usize| {
             values.binary_search_by_key(&ordinal, |(i, _)| *i).is_ok()
-                || matches!(of.get(ordinal), Some(ColumnDefault::Excluded))
+                || of.get(ordinal).is_some_and(ColumnDefault::is_unread)
         };
         let whole = (0..schema.columns.len()).all(is_there);
         let mut image = Image::new(&values, after.as_bytes().len(), &held);

@@ -35,7 +35,8 @@ use crate::key::Collations;
 use crate::pipeline::prepare::{NewRoute, prepare_targets};
 use crate::pipeline::shards::failed;
 use crate::pipeline::unused::UnusedTables;
-use crate::planner::{Decision, TableSpec, Target, follow_configuration, name_shard, targets_of};
+use crate::planner::{Decision, TableSpec, Target, follow_configuration, name_shard, targets_of, unlogged};
+use crate::preflight::generated;
 use crate::schema::annotations::{self, Annotations};
 use crate::schema::catalog::{self, Catalog, CatalogTable};
 use crate::schema::ddl::{Definition, Facts, Question};
@@ -104,6 +105,8 @@ pub(crate) struct TablePreparer {
     pub(crate) dialect: ChunkReadMode,
     /// The released targets as of the start, which is the only time at which a target is released.
     pub(crate) released: ReleasedTargets,
+    /// Whether the server omits generated columns from the binlog.
+    pub(crate) omits_generated: bool,
 }
 
 impl TablePreparer {
@@ -138,7 +141,7 @@ impl TablePreparer {
         let mut connection = self.connection().await?;
         let (before, _) = self.read_table(&mut connection, key).await?;
         let fence = reader::high_watermark(&mut connection).await?;
-        let (table, collations) = self.read_table(&mut connection, key).await?;
+        let (mut table, collations) = self.read_table(&mut connection, key).await?;
         if before != table {
             return Err(PrepareError::Later("the table changed while its schema was being read".to_owned()));
         }
@@ -194,6 +197,11 @@ impl TablePreparer {
                 .map_err(PrepareError::Refused)?;
         }
 
+        if self.omits_generated {
+            let omitted = generated::omit(&self.config, self.case, self.client.as_deref(), &mut table, &notes.shaped);
+            Box::pin(omitted).await.map_err(crate::sink::unanswered)?;
+        }
+
         let table = TableSpec::new(&self.config, self.case, table.into(), &notes)?;
         let mut notes = self.adopt_keys(&table, &routes, renewal, notes).await?;
         let mut table = TableSpec::new(&self.config, self.case, table.stored(), &notes)?;
@@ -247,6 +255,9 @@ impl TablePreparer {
             }
         }
 
+        if let Some(warning) = unlogged::warning(&table.schema, &table.defaults) {
+            tracing::warn!("{warning}");
+        }
         Ok((Description { table: table.stored(), notes, fence, routes, excluded: table.excluded_names() }, collations))
     }
 

@@ -19,6 +19,7 @@ mod spec;
 mod start;
 #[cfg(test)]
 pub(crate) mod tests;
+pub(crate) mod unlogged;
 mod upgrade;
 
 pub(crate) use decide::{Decision, Rows, Target, shard_rows};

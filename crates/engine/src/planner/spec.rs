@@ -176,12 +176,15 @@ impl TableSpec {
     /// The column defaults with which missing values in partial row images are filled in.
     pub(crate) fn completing(&self) -> Arc<[ColumnDefault]> {
         let unread = self.unread();
-        if unread.is_empty() {
+        if unread.is_empty() && !self.defaults.contains(&ColumnDefault::Omitted) {
             return Arc::clone(&self.defaults);
         }
-        let of = |i: usize| match unread.binary_search(&i) {
-            Ok(_) => ColumnDefault::Excluded,
-            Err(_) => self.defaults.get(i).cloned().unwrap_or_default(),
+        let of = |i: usize| match (self.defaults.get(i), unread.binary_search(&i).is_ok()) {
+            (Some(ColumnDefault::Omitted), true) => ColumnDefault::Omitted,
+            // A setting has come to use the column, so a row without it is incomplete.
+            (Some(ColumnDefault::Omitted), false) => ColumnDefault::Generated { logged: false },
+            (_, true) => ColumnDefault::Excluded,
+            (default, false) => default.cloned().unwrap_or_default(),
         };
         (0..self.schema.columns.len().max(self.defaults.len())).map(of).collect()
     }

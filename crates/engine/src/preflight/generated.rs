@@ -1,60 +1,80 @@
-//! Warns about generated columns that MariaDB omits from the row events of updates.
+//! Omits the generated columns that MariaDB does not write to the binlog, and warns about them.
 
-use millstream_wire::{Flavor, ServerVersion};
+use millstream_doris_sink::SinkError;
+use millstream_doris_sink::client::DorisClient;
 
-use crate::config::TableRules;
-use crate::schema::catalog::Catalog;
+use super::Findings;
+use crate::config::{Config, NameCase, TableRules};
+use crate::planner::unlogged;
+use crate::schema::catalog::{Catalog, CatalogTable};
 use crate::schema::default::ColumnDefault;
-use crate::schema::hidden;
+use crate::schema::hidden::{self, has_column_name};
+use crate::schema::ident::QualifiedName;
+use crate::schema::shape::ColumnHistory;
 
-/// From this version on, MariaDB logs updated and deleted rows without their generated columns, virtual and stored,
-/// regardless of `binlog_row_image`. (10.11 logs them, 11.8 does not; the versions between are untested.)
-const OMITTED_SINCE: (u16, u16, u16) = (11, 0, 0);
+/// Omits the generated columns of a table from the catalog, except those that a setting uses or a Doris table has.
+pub(crate) async fn omit(
+    config: &Config,
+    case: NameCase,
+    client: Option<&DorisClient>,
+    table: &mut CatalogTable,
+    history: &ColumnHistory,
+) -> Result<(), SinkError> {
+    let mut unused = unlogged::unused(config, case, &table.schema, &table.defaults, history);
+    for target in config.routes.targets(&table.schema.database, &table.schema.table, case) {
+        let Some(client) = client.filter(|_| !unused.is_empty()) else { break };
+        let Some(found) = client.describe_table(&target.database, &target.table).await? else { continue };
+        let in_doris = Vec::from_iter(found.columns.into_iter().map(|column| column.name));
+        unused.retain(|(_, name)| !has_column_name(name, &in_doris));
+    }
 
-/// The names of the generated non-key columns that this server omits from row events.
-pub(crate) fn unlogged_columns(version: ServerVersion, table: &crate::schema::catalog::CatalogTable) -> Vec<String> {
-    let omits = version.is_at_least(Flavor::MariaDb, OMITTED_SINCE);
-    let columns = table.schema.columns.iter().zip(&table.defaults).enumerate();
-    let unlogged = columns.filter(|(i, (_, default))| {
-        omits && matches!(default, ColumnDefault::Generated { .. }) && !table.schema.key.contains(i)
-    });
-    unlogged.map(|(_, (column, _))| column.name.clone()).collect()
+    for (ordinal, _) in unused {
+        unlogged::omit(&mut table.defaults, ordinal);
+    }
+    Ok(())
 }
 
-/// One warning for each captured table with generated columns that the binlog omits, unless they are excluded.
-pub(crate) fn warnings(version: ServerVersion, rules: &TableRules, catalog: &Catalog) -> Vec<String> {
-    if !version.is_at_least(Flavor::MariaDb, OMITTED_SINCE) {
-        return Vec::new();
-    }
-    let mut told = Vec::new();
-    for table in &catalog.tables {
-        let schema = &table.schema;
-        let excluded = hidden::excluded(rules, schema, &table.defaults, &[], catalog.case).unwrap_or_default();
-        let columns: Vec<&str> = schema
-            .columns
-            .iter()
-            .zip(&table.defaults)
-            .enumerate()
-            .filter(|(i, (_, default))| {
-                matches!(default, ColumnDefault::Generated { .. }) && excluded.binary_search(i).is_err()
-            })
-            .map(|(_, (column, _))| column.name.as_str())
-            .collect();
-        if columns.is_empty() {
-            continue;
+/// Marks the columns in `catalog` that a run omits, and warns about all generated columns that are not excluded.
+pub(super) async fn check(config: &Config, catalog: &mut Catalog, found: &mut Findings) {
+    let client = config.doris_client().ok().flatten();
+    let mut can_ask_doris = true;
+
+    for table in &mut catalog.tables {
+        let name = QualifiedName::of(&table.schema);
+        let history = found.notes.get(&name).map(|notes| notes.shaped.clone()).unwrap_or_default();
+
+        if let Some(stored) = found.columns.get(&name) {
+            let omitted = found.omitted.get(&name).map_or(&[][..], Vec::as_slice);
+            let mut unused = unlogged::unused(config, catalog.case, &table.schema, &table.defaults, &history);
+            unused.retain(|(_, name)| has_column_name(name, omitted) || !has_column_name(name, stored));
+            unused.into_iter().for_each(|(ordinal, _)| unlogged::omit(&mut table.defaults, ordinal));
+        } else if can_ask_doris {
+            // The checks of Doris report why it does not answer.
+            can_ask_doris = omit(config, catalog.case, client.as_ref(), table, &history).await.is_ok();
         }
-        let list: Vec<String> = columns.iter().map(|name| format!("{name:?}")).collect();
-        told.push(format!(
-            "{}.{} has generated columns ({}), which this server omits from the binlog for an UPDATE. At the first \
-             UPDATE, the table is quarantined (or the run stops, if quarantine is disabled or not possible). Exclude \
-             the columns: [[table]] match = \"{}.{}\", exclude = [{}]",
-            schema.database,
-            schema.table,
-            columns.join(", "),
-            schema.database,
-            schema.table,
-            list.join(", ")
-        ));
+
+        found.warnings.extend(unlogged::warning(&table.schema, &table.defaults));
+        found.warnings.extend(needed_warning(&config.table_rules, catalog.case, table).filter(|_| can_ask_doris));
     }
-    told
+}
+
+/// The warning for a table with generated columns that are neither omitted nor excluded.
+fn needed_warning(rules: &TableRules, case: NameCase, table: &CatalogTable) -> Option<String> {
+    let CatalogTable { schema, defaults, .. } = table;
+    let excluded = hidden::excluded(rules, schema, defaults, &[], case).unwrap_or_default();
+    let is_needed =
+        |at: &usize| matches!(defaults.get(*at), Some(ColumnDefault::Generated { .. })) && !excluded.contains(at);
+    let columns = schema.columns.iter().enumerate().filter(|(at, _)| is_needed(at));
+    let names = Vec::from_iter(columns.map(|(_, column)| format!("{:?}", column.name)));
+
+    (!names.is_empty()).then(|| {
+        let name = QualifiedName::of(schema);
+        format!(
+            "{name} has generated columns that this server omits from the binlog for an UPDATE, but that Doris already \
+             has or a setting uses. At the first UPDATE, the table is quarantined (or the run stops, if quarantine is \
+             disabled or not possible). Remove them from keys, filters and expressions, and exclude them: [[table]] \
+             match = \"{name}\", exclude = [{}]",
+            names.join(", ")
+        )
+    })
 }

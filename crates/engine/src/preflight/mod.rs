@@ -60,6 +60,8 @@ use crate::schema::account::{Account, Object};
 use crate::schema::annotations::{self, Annotations};
 use crate::schema::catalog::{self, Catalog};
 use crate::schema::exact::is_locked;
+use crate::planner::unlogged;
+use crate::schema::default::ColumnDefault;
 use crate::schema::ident::QualifiedName;
 use crate::sink::doris::checked::FEW_TARGETS;
 use crate::snapshot::dialect::ChunkReadMode;
@@ -227,6 +229,8 @@ struct Findings {
     targets: Option<BTreeMap<(QualifiedName, QualifiedName), Stored>>,
     /// The stored column names of each source table.
     columns: BTreeMap<QualifiedName, Vec<String>>,
+    /// The generated columns among them that are not replicated.
+    omitted: BTreeMap<QualifiedName, Vec<String>>,
     /// Table names (`db.table`) that cannot be typos: those in the state, including dropped tables, and those that
     /// `exclude` rules named at the last startup.
     seen: Vec<String>,
@@ -311,6 +315,8 @@ impl Findings {
         let state = store.read();
         let fresh = matches!((&state, store.was_emptied()), (Ok(None), Ok(false)));
         let tables = state.iter().flatten().flat_map(|state| &state.tables);
+        let omitted = tables.clone().filter(|t| t.defaults.contains(&ColumnDefault::Omitted));
+        let omitted = omitted.map(|t| (QualifiedName::of(&t.schema), unlogged::omitted_names(&t.schema, &t.defaults))).collect();
         let columns: BTreeMap<_, _> = tables.map(|t| (QualifiedName::of(&t.schema), t.column_names())).collect();
         let pending = store.pending_changes().unwrap_or_default();
         let state = state.ok().flatten().filter(|state| state.source.is_some());
@@ -343,6 +349,7 @@ impl Findings {
             known,
             targets,
             columns,
+            omitted,
             seen,
             notes: pending.notes,
             removals: pending.removals.into_values().map(|removal| removal.table).collect(),
@@ -623,7 +630,10 @@ async fn examine(
     let logs = facts.setting("log_bin").eq_ignore_ascii_case("ON");
     replication_grants(connection, config, address, &mut facts, &account, logs, found).await?;
 
-    let Some(catalog) = read_catalog(config, connection, found).await else { return Ok(None) };
+    let Some(mut catalog) = read_catalog(config, connection, found).await else { return Ok(None) };
+    if unlogged::applies_to(facts.number()) {
+        Box::pin(generated::check(config, &mut catalog, found)).await;
+    }
     full_scan::open_memory_tables(connection, &catalog).await?;
     replication::check(connection, &config.source.tables, &catalog, &account, found).await?;
     let to_try = found.to_try(&catalog);
@@ -635,7 +645,6 @@ async fn examine(
     if found.is_check {
         found.warnings.extend(future_tables::source(connection, &account, config, catalog.case).await?);
     }
-    found.warnings.extend(generated::warnings(facts.number(), &config.table_rules, &catalog));
     found.warnings.extend(values::zone_warning(config, &facts, &catalog));
     found.warnings.extend(environment::statements(connection).await?);
     found.warnings.extend(environment::schema_changes(connection, &catalog).await?);

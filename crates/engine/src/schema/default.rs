@@ -55,6 +55,8 @@ pub enum ColumnDefault {
     /// Table metadata appended after the per-column defaults: the ID of the table's default collation for new text
     /// columns, or 0 if it is unknown.
     TableCollation(u16),
+    /// A generated column that is not replicated, because the server does not write it to the binlog.
+    Omitted,
     /// No target has this column, so any value is acceptable. This variant is never stored.
     #[serde(skip)]
     Excluded,
@@ -100,6 +102,11 @@ impl ColumnDefault {
         }
     }
 
+    /// Whether the column's values are never needed.
+    pub(crate) const fn is_unread(&self) -> bool {
+        matches!(self, Self::Excluded | Self::Omitted)
+    }
+
     /// Returns the default as a value of `column`, or `None` if it cannot be determined.
     #[must_use]
     pub fn value<'a>(&'a self, column: &Column) -> Option<ColumnValue<'a>> {
@@ -113,7 +120,7 @@ impl ColumnDefault {
             | Self::Formats(_)
             | Self::Booleans(_)
             | Self::TableCollation(_) => None,
-            Self::Null | Self::Excluded => Some(ColumnValue::Null),
+            Self::Null | Self::Excluded | Self::Omitted => Some(ColumnValue::Null),
             Self::Text(text) => constant(column, text),
             Self::Zero => zero(&column.ty),
         }

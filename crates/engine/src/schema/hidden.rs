@@ -45,9 +45,17 @@ pub(crate) fn excluded(
         )
     };
     ordinals.extend(schema.columns.iter().zip(defaults).enumerate().filter(|(_, (_, d))| is_hidden(d)).map(|(i, _)| i));
+    ordinals.extend(omitted(schema, defaults).map(|(at, _)| at));
     ordinals.sort_unstable();
     ordinals.dedup();
     Ok(ordinals)
+}
+
+/// The generated columns that are not replicated because the binlog lacks them, each with its ordinal.
+pub(crate) fn omitted<'s>(schema: &'s TableSchema, defaults: &[ColumnDefault]) -> impl Iterator<Item = (usize, &'s Column)> {
+    // A `key` setting may have been added since the column was omitted.
+    let is_omitted = |at: usize| defaults.get(at) == Some(&ColumnDefault::Omitted) && !schema.key.contains(&at);
+    schema.columns.iter().enumerate().filter(move |(at, _)| is_omitted(*at))
 }
 
 /// The advice shown when a table conflicts with the masks, exclusions or filters that it inherited from another table.

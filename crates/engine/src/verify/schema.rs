@@ -49,9 +49,9 @@ type Table<'t> = (&'t TableSchema, &'t [ColumnDefault]);
 
 /// The columns that are replicated to targets, each with its ordinal.
 fn replicated((schema, defaults): Table<'_>) -> impl Iterator<Item = (usize, &Column)> {
-    use ColumnDefault::{Excluded, RowEnd, RowStart, Unseen};
+    use ColumnDefault::{Excluded, Omitted, RowEnd, RowStart, Unseen};
     schema.columns.iter().enumerate().filter(move |(at, _)| {
-        !matches!(defaults.get(*at), Some(Excluded | Unseen | RowStart { hidden: true } | RowEnd { hidden: true }))
+        !matches!(defaults.get(*at), Some(Excluded | Omitted | Unseen | RowStart { hidden: true } | RowEnd { hidden: true }))
     })
 }
 

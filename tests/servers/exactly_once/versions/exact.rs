@@ -238,29 +238,11 @@ fn mariadb_11_8() {
     cascades_are_reported(server);
     own_types(server, "e2e_own");
     // This version omits generated columns from UPDATE row images, and only the server can compute them.
-    let mut rig = generated(server, "e2e_generated");
-    let exclude = r#"[[table]] match = "e2e_generated.g", exclude = ["v", "s"]"#;
-    let check = |rig: &Rig| rig.command(&["check"]).stdout;
-    assert!(check(&rig).contains(exclude), "{}", check(&rig));
-    server.sql("UPDATE e2e_generated.g SET a = a + 1 WHERE id < 3");
-    let output = rig.run();
-    assert!(
-        !output.exit.success() && output.stderr.contains("does not write the generated column v"),
-        "{}",
-        output.stderr
-    );
-
-    // Apply the suggested fix, with new targets.
-    rig.top = "[[table]]\nmatch = \"e2e_generated.g\"\nexclude = [\"v\", \"s\"]".to_owned();
-    rig.begin_anew();
-    rig.drop_targets("e2e_generated", "g");
-    rig.run_well();
+    let rig = generated(server, "e2e_generated");
     server.sql(
         "USE e2e_generated; UPDATE g SET a = a + 1 WHERE id < 3; UPDATE g SET id = 7 WHERE id = 3; DELETE FROM g WHERE id = 2",
     );
     rig.run_well();
-    let output = check(&rig);
-    assert!(output.contains("MariaDB") && !output.contains("generated columns"), "{output}");
     let kept = rig.rows("up_e2e_generated", "g");
     let there: Vec<Vec<String>> =
         kept.iter().map(|row| row.iter().map(|v| v.clone().unwrap_or_else(|| "NULL".to_owned())).collect()).collect();

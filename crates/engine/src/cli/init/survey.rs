@@ -6,14 +6,14 @@ use millstream_binlog::{Column, ColumnType, TableSchema};
 use millstream_doris_sink::{Cluster, Mode, TargetTable};
 use millstream_wire::{Connection, Error};
 
-use super::draft::{Draft, comment, list, string};
+use super::draft::{Draft, comment, string};
 use super::servers::is_pattern;
 use super::time_zone;
 use super::url::distinct;
 use crate::config::{Config, Pattern};
 use crate::error::chain;
 use crate::preflight::future_tables::source_grant;
-use crate::preflight::{self, generated};
+use crate::preflight;
 use crate::schema::account::{Account, Object};
 use crate::schema::catalog::{self, Catalog, CatalogTable};
 use crate::schema::ident::QualifiedName;
@@ -172,7 +172,7 @@ async fn settings(connection: &mut Connection, tables: &[CatalogTable], draft: &
     draft.histories = keyless;
 
     let mut waits = Vec::new();
-    for table @ CatalogTable { schema, engine, .. } in tables {
+    for CatalogTable { schema, engine, .. } in tables {
         let target = draft.servers.target_of(&schema.database, &schema.table);
         let plan = |mode| TargetTable::plan(schema, &target.0, &target.1, mode);
         if let (false, Err(refused), Ok(_)) = (schema.key.is_empty(), plan(Mode::Upsert), plan(Mode::Append)) {
@@ -182,11 +182,6 @@ async fn settings(connection: &mut Connection, tables: &[CatalogTable], draft: &
                 &format!("Doris cannot use this key, so each change becomes a row: {refused}"),
                 "mode = \"append\"",
             );
-        }
-        let unlogged = generated::unlogged_columns(connection.version(), table);
-        if !unlogged.is_empty() {
-            let why = "This server omits generated columns from the binlog, so they cannot be replicated.";
-            draft.section(&full_name(schema), why, &format!("exclude = {}", list(&unlogged)));
         }
         if storage::needs_read_lock(engine)
             && let Some(storage) = Storage::read(connection, &schema.database, &schema.table).await?

@@ -38,6 +38,7 @@ use crate::pipeline::RunOptions;
 use crate::pipeline::add_table::TablePreparer;
 use crate::pipeline::driver::{Driver, Inherited, Limits, Parts, StopCondition, cascades, chunk_bytes, stream_decoder};
 use crate::pipeline::session::RunContext;
+use crate::planner::unlogged;
 use crate::reason::StopReason;
 use crate::schema::ident::QualifiedName;
 use crate::sink::batch::batcher::Batcher;
@@ -87,6 +88,7 @@ pub(crate) async fn build<'r>(
 
     let Known { control, facts, state, config, .. } = &mut known;
     let dialect = ChunkReadMode::choose(&dialect_facts(control, facts.kind).await.map_err(unread)?);
+    let omits_generated = unlogged::applies_to(control.version());
     let fencing = options.fence(WatermarkReader::new(dialect, facts.kind));
     let goal = stop_condition(config, options, carried, facts)?;
 
@@ -170,7 +172,7 @@ pub(crate) async fn build<'r>(
             replica_uuid: state.replica_uuid.clone(),
             server_uuid: server_uuid.clone(),
         },
-        preparer: Arc::new(TablePreparer { config, client, claims, connect, server_uuid, case, dialect, released }),
+        preparer: Arc::new(TablePreparer { config, client, claims, connect, server_uuid, case, dialect, released, omits_generated }),
         inherited: Inherited {
             may_skip_binlog: pending.may_skip_binlog,
             last_loads,

@@ -29,6 +29,7 @@ use crate::planner::prediction::{Predictions, Trace};
 use crate::preflight::{self, Checked, Refused};
 use crate::reason::StopReason;
 use crate::schema::ident::QualifiedName;
+use crate::planner::unlogged;
 use crate::snapshot::dialect::ChunkReadMode;
 use crate::snapshot::watermark::dialect_facts;
 use crate::source::failover::Hosts;
@@ -315,6 +316,7 @@ impl DryRun<'_> {
 
         let preparer = TablePreparer {
             dialect: ChunkReadMode::choose(&dialect_facts(control, facts.kind).await.map_err(unread)?),
+            omits_generated: unlogged::applies_to(control.version()),
             config: config.clone(),
             client: known.doris.clone(),
             claims: None,

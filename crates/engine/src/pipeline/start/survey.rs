@@ -14,12 +14,14 @@ use crate::delivery::TargetNo;
 use crate::error::RunError;
 use crate::pipeline::masks;
 use crate::pipeline::prepare::unfit_targets;
-use crate::planner::{Start, StartMode, StartPlan, TableSpec, name, reshape};
+use crate::planner::{Start, StartMode, StartPlan, TableSpec, name, reshape, unlogged};
+use crate::preflight::generated;
 use crate::reason::StopReason;
 use crate::schema::catalog::{self, Catalog};
 use crate::schema::ident::QualifiedName;
 use crate::schema::{storage, trusted_key};
 use crate::sink::doris::patience::Patience;
+use crate::sink::unanswered;
 use crate::source::identity::SourceFacts;
 use crate::topology::{Destination, FailureScope, TableEvent, TargetFailure, Topology, impossible};
 
@@ -66,6 +68,16 @@ async fn read_catalog(
     Ok(catalog)
 }
 
+async fn omit_generated(config: &Config, catalog: &mut Catalog, pending: &PendingChanges) -> Result<(), RunError> {
+    let client = config.doris_client().map_err(|e| StopReason::Preflight.refused(e.to_string()))?;
+    for table in &mut catalog.tables {
+        let mut history = pending.notes(&table.schema.database, &table.schema.table).shaped;
+        history.origins.extend(pending.lineage.of(name(&table.schema), catalog.case).origins);
+        generated::omit(config, catalog.case, client.as_ref(), table, &history).await.map_err(unanswered)?;
+    }
+    Ok(())
+}
+
 /// Computes [`Survey::continued`].
 pub(super) fn continued(state: &StoredState, past: StartMode, plan: &StartPlan) -> HashSet<TargetNo> {
     if past == StartMode::Dropped {
@@ -97,9 +109,13 @@ impl Survey {
         let stored_notes = pending.notes.clone();
 
         let former = if past == StartMode::Kept { reshape::former(config, store)? } else { None };
-        let catalog = &read_catalog(config, control, facts, state, past).await?;
+        let mut catalog = read_catalog(config, control, facts, state, past).await?;
         if past == StartMode::New && config.protects_any() {
-            Box::pin(masks::restore(config, catalog, &mut pending.lineage)).await?;
+            Box::pin(masks::restore(config, &catalog, &mut pending.lineage)).await?;
+        }
+        // Otherwise, no schema is taken from this catalog.
+        if past != StartMode::Kept && unlogged::applies_to(control.version()) {
+            Box::pin(omit_generated(config, &mut catalog, &pending)).await?;
         }
 
         let start = Start {
@@ -107,7 +123,7 @@ impl Survey {
             former: former.as_ref(),
             state,
             past,
-            catalog,
+            catalog: &catalog,
             is_behind: past == StartMode::Kept
                 && (!state.stream.passed.is_superset(&facts.now()) || topology.parked().next().is_some()),
             empties_silently: storage::may_empty_silently(control.version()),

@@ -426,7 +426,7 @@ impl<'a> Judge<'a> {
         let find =
             |name: &String| columns.iter().enumerate().find(|(_, c)| c.name.to_lowercase() == name.to_lowercase());
         let mut set_default = |ordinal: usize, default: ColumnDefault| {
-            let differs = |was: &ColumnDefault| *was != default && *was != ColumnDefault::Excluded;
+            let differs = |was: &ColumnDefault| *was != default && !was.is_unread();
             if let Some(slot) =
                 evolution.defaults.get_mut(ordinal).filter(|_| known.defaults.get(ordinal).is_some_and(differs))
             {
@@ -545,7 +545,7 @@ fn same_column(
         Some(Place::First) => ordinal == 0,
         Some(Place::After(name)) => columns.get(ordinal.checked_sub(1)?)?.name.eq_ignore_ascii_case(name),
     };
-    let was_generated = matches!(known.defaults.get(ordinal), Some(ColumnDefault::Generated { .. }));
+    let was_generated = matches!(known.defaults.get(ordinal), Some(ColumnDefault::Generated { .. } | ColumnDefault::Omitted));
     let is_same = stays
         && declared(known.defaults, ordinal) == definition.format()
         && now == *was

@@ -52,7 +52,7 @@ pub(super) struct Rows {
 /// reads their text from the server, so that wrong metadata cannot make both sides look equal.
 pub(super) fn converted(schema: &TableSchema, defaults: &[ColumnDefault]) -> Vec<usize> {
     let is_derived = |c: &Column| labels(&c.ty).is_some() || c.charset != Charset::Binary && !c.charset.is_utf8();
-    let is_read = |ordinal: usize| defaults.get(ordinal) != Some(&ColumnDefault::Excluded);
+    let is_read = |ordinal: usize| !defaults.get(ordinal).is_some_and(ColumnDefault::is_unread);
     schema
         .columns
         .iter()

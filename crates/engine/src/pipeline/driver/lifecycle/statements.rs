@@ -24,7 +24,7 @@ use crate::pipeline::driver::chunks::ChunkScheduler;
 use crate::pipeline::targets::encode_options;
 use crate::planner::TableSpec;
 use crate::planner::prefers_upsert;
-use crate::planner::protection;
+use crate::planner::{protection, unlogged};
 use crate::reason::StopReason;
 use crate::schema::ddl::{Evolution, Follow, Rows};
 use crate::schema::ident::QualifiedName;
@@ -128,6 +128,7 @@ impl Lifecycle<'_> {
             placed.push((no, plan.map(place)));
         }
 
+        warn_of_omitted_columns(&before, &table);
         let table = Box::new(table.stored());
         let statement = changed.statement.clone();
         self.apply(TableEvent::Changed { proof, table, notes: Box::new(notes.clone()), statement, plans: placed })?;
@@ -177,6 +178,7 @@ impl Lifecycle<'_> {
             self.dispatcher.outputs_mut().set_encoder(index, fresh);
         }
 
+        warn_of_omitted_columns(&before, &table);
         self.apply(TableEvent::ChangedInPlace { schema: table.schema, notes: Box::new(notes.clone()) })?;
         self.switch_schema(&changed.name, evolution, version, &notes)?;
         Ok(true)
@@ -233,7 +235,14 @@ impl Lifecycle<'_> {
             notes.keep_rows(marker.sequence);
         }
 
-        let mut table = TableSpec::new(config, case, before.evolved(evolution), &notes).map_err(|e| e.to_string())?;
+        let mut now = before.evolved(evolution);
+        if self.preparer.omits_generated {
+            let unused = unlogged::unused(config, case, &now.schema, &now.defaults, &notes.shaped);
+            let in_targets = [notes.all_kept(), self.merged_columns(index)].concat();
+            unlogged::follow(before, &mut now, &evolution.was, unused, &in_targets);
+        }
+
+        let mut table = TableSpec::new(config, case, now, &notes).map_err(|e| e.to_string())?;
         let aliases = notes.aliases.len();
         for index in self.dispatcher.target_indexes(index) {
             let Some(shard) = self.dispatcher.target(index).filter(|target| target.shard().is_some()) else { continue };
@@ -281,6 +290,20 @@ impl Lifecycle<'_> {
             plans.push((target.no, plan));
         }
         Ok(Evolved { table, version, notes, plans })
+    }
+
+    /// The columns that any shard loads into the merged tables of this table.
+    fn merged_columns(&self, table: TableIndex) -> Vec<String> {
+        let own = self.dispatcher.target_indexes(table).into_iter().filter_map(|index| self.dispatcher.target(index));
+        let lanes = Vec::from_iter(own.filter(|target| target.shard().is_some()).map(AttachedTarget::lane));
+
+        let mut names = Vec::new();
+        for shard in self.dispatcher.targets().filter(|target| lanes.contains(&target.lane())) {
+            if let Writer::Doris { plan, .. } = &shard.writer {
+                names.extend(plan.columns.iter().map(|column| column.name.clone()));
+            }
+        }
+        names
     }
 
     /// Switches decoding and snapshot reads to the new schema. Chunks in flight may have been read with either schema.
@@ -337,6 +360,14 @@ impl Lifecycle<'_> {
             }
         }
         Ok(())
+    }
+}
+
+/// Warns if a statement has changed which generated columns are omitted.
+fn warn_of_omitted_columns(before: &StoredTable, now: &TableSpec) {
+    let earlier = unlogged::warning(&before.schema, &before.defaults);
+    if let Some(warning) = unlogged::warning(&now.schema, &now.defaults).filter(|it| Some(it) != earlier.as_ref()) {
+        tracing::warn!("{warning}");
     }
 }
 

@@ -1,0 +1,94 @@
+//! Decides which generated columns are omitted, on a server that does not write them to the binlog.
+//!
+//! The decision is made when a column first appears, and is stored as [`ColumnDefault::Omitted`].
+
+use millstream_binlog::TableSchema;
+use millstream_wire::{Flavor, ServerVersion};
+
+use super::spec::name;
+use crate::checkpoint::StoredTable;
+use crate::config::{Config, NameCase};
+use crate::schema::default::ColumnDefault;
+use crate::schema::hidden::{self, has_column_name};
+use crate::schema::shape::ColumnHistory;
+
+/// From this version on, MariaDB logs updated and deleted rows without their generated columns, virtual and stored,
+/// regardless of `binlog_row_image`. (10.11 logs them, 11.8 does not; the versions between are untested.)
+const OMITTED_SINCE: (u16, u16, u16) = (11, 0, 0);
+
+/// Whether this server omits generated columns from row events.
+pub(crate) fn applies_to(version: ServerVersion) -> bool {
+    version.is_at_least(Flavor::MariaDb, OMITTED_SINCE)
+}
+
+/// The generated columns that are not in the key, and that no setting names: each with its ordinal.
+pub(crate) fn unused(
+    config: &Config,
+    case: NameCase,
+    schema: &TableSchema,
+    defaults: &[ColumnDefault],
+    history: &ColumnHistory,
+) -> Vec<(usize, String)> {
+    let is_generated = |at: usize| matches!(defaults.get(at), Some(ColumnDefault::Generated { .. }));
+    let columns = schema.columns.iter().enumerate().filter(|(at, _)| is_generated(*at) && !schema.key.contains(at));
+    let mut generated = Vec::from_iter(columns.map(|(at, column)| (at, column.name.clone())));
+    if generated.is_empty() {
+        return generated;
+    }
+
+    let protection = config.protection(name(schema), &history.origins, case);
+    let mut used = [protection.named(), protection.partition_columns()].concat();
+    let renamed = Vec::from_iter(used.iter().map(|name| history.present(name).to_owned()));
+    used.extend(renamed);
+
+    generated.retain(|(_, name)| !has_column_name(name, &used));
+    generated
+}
+
+pub(crate) fn omit(defaults: &mut [ColumnDefault], ordinal: usize) {
+    if let Some(default) = defaults.get_mut(ordinal) {
+        *default = ColumnDefault::Omitted;
+    }
+}
+
+pub(crate) fn omitted_names(schema: &TableSchema, defaults: &[ColumnDefault]) -> Vec<String> {
+    hidden::omitted(schema, defaults).map(|(_, column)| column.name.clone()).collect()
+}
+
+/// Omits those `unused` columns of `now` that a statement has added, or that were omitted before it. `was` has each
+/// column's ordinal in `before`, and `in_targets` lists further columns that the targets have.
+pub(crate) fn follow(
+    before: &StoredTable,
+    now: &mut StoredTable,
+    was: &[Option<usize>],
+    unused: Vec<(usize, String)>,
+    in_targets: &[String],
+) {
+    let omitted = omitted_names(&before.schema, &before.defaults);
+    let mut replicated = before.column_names();
+    replicated.retain(|name| !omitted.contains(name));
+
+    for (at, name) in unused {
+        let is_omitted = match was.get(at).copied().flatten() {
+            Some(earlier) => before.defaults.get(earlier) == Some(&ColumnDefault::Omitted),
+            None => !has_column_name(&name, &replicated) && !has_column_name(&name, in_targets),
+        };
+        if is_omitted {
+            omit(&mut now.defaults, at);
+        }
+    }
+}
+
+/// The warning for a table with omitted columns.
+pub(crate) fn warning(schema: &TableSchema, defaults: &[ColumnDefault]) -> Option<String> {
+    let names = omitted_names(schema, defaults);
+    (!names.is_empty()).then(|| {
+        format!(
+            "generated columns of {}.{} are not replicated, because this server omits them from the binlog: {}. To get \
+             them, compute them in a Doris view, or under other names in \"columns\" of a [[table]] section",
+            schema.database,
+            schema.table,
+            names.join(", ")
+        )
+    })
+}

@@ -1,0 +1,71 @@
+//! Generated columns on MariaDB 11, which does not write them to the binlog.
+
+use millstream_tests::rig::{Rig, assert_says, report};
+use millstream_tests::server::{self, Flavor};
+
+const TABLE: &str = "CREATE TABLE t (id INT PRIMARY KEY, net INT, total INT AS (net * 2) VIRTUAL);
+                     INSERT INTO t (id, net) VALUES (1, 1), (2, 2);";
+
+fn rig(database: &str) -> Option<Rig> {
+    Rig::create(server::lease_of(Flavor::Mariadb118)?, database, TABLE)
+}
+
+fn omitted(table: &str, columns: &str) -> String {
+    format!("{table} are not replicated, because this server omits them from the binlog: {columns}.")
+}
+
+fn values(rig: &Rig, table: &str) -> Vec<String> {
+    let rows = rig.rows(&rig.up, table).into_iter();
+    rows.map(|row| Vec::from_iter(row.into_iter().map(Option::unwrap_or_default)).join(" ")).collect()
+}
+
+#[test]
+fn generated_columns_are_omitted_with_a_warning() {
+    let Some(rig) = rig("gc_omit") else { return };
+    assert_says(&rig.command(&["check"]).stdout, &[&omitted("gc_omit.t", "total")]);
+    assert_says(&rig.run_well().stderr, &[&omitted("gc_omit.t", "total")]);
+
+    rig.source_sql("ALTER TABLE t ADD tax INT AS (net + 1) STORED; UPDATE t SET net = 5 WHERE id = 1");
+    let output = rig.run_well();
+    assert_says(&output.stderr, &[&omitted("gc_omit.t", "total, tax")]);
+    assert_eq!(report(&output)["chunks"], 0);
+    assert_eq!(values(&rig, "t"), ["1 5", "2 2"]);
+
+    // A renamed column stays omitted, and a new table's columns are omitted too.
+    rig.source_sql("ALTER TABLE t RENAME COLUMN total TO gross; CREATE TABLE u LIKE t; INSERT INTO u (id, net) VALUES (1, 1)");
+    rig.run_well();
+    rig.source_sql("UPDATE t SET net = 6 WHERE id = 2; UPDATE u SET net = 7");
+    assert_says(&rig.run_well().stderr, &[&omitted("gc_omit.u", "gross, tax")]);
+    assert_eq!(values(&rig, "u"), ["1 7"]);
+    assert_eq!(rig.history("t"), "r1 r2 u1 u2");
+    rig.succeeds(&["verify"]);
+
+    // A column that is no longer generated is replicated, with its old values.
+    rig.source_sql("ALTER TABLE t MODIFY tax INT");
+    rig.run_well();
+    assert_eq!(values(&rig, "t"), ["1 5 6", "2 6 7"]);
+}
+
+#[test]
+fn a_generated_column_that_is_needed_is_never_omitted() {
+    let Some(mut rig) = rig("gc_need") else { return };
+    rig.appends = false;
+    let needed = "match = \"gc_need.t\", exclude = [\"total\"]";
+
+    rig.top = "[[table]]\nmatch = 'gc_need.t'\nfilter = 'total > 2'".to_owned();
+    assert_says(&rig.run_well().stderr, &[needed]);
+    assert_eq!(values(&rig, "t"), ["2 2 4"]);
+
+    // A new pipeline without the filter finds the column in Doris.
+    rig.top = String::new();
+    rig.sink = "on_existing = 'truncate'".to_owned();
+    rig.begin_anew();
+    assert_says(&rig.run_well().stderr, &[needed]);
+    assert_eq!(values(&rig, "t"), ["1 1 2", "2 2 4"]);
+
+    rig.source_sql("UPDATE t SET net = 5");
+    let output = rig.run();
+    assert!(!output.exit.success(), "{output:?}");
+    assert_says(&output.stderr, &["does not write the generated column total"]);
+    assert_eq!(values(&rig, "t"), ["1 1 2", "2 2 4"]);
+}
