@@ -1,5 +1,7 @@
 //! Counts the round trips to the source, which determine the time of a snapshot if the source is distant.
 
+use std::collections::BTreeMap;
+
 use millstream_tests::rig::{Rig, report};
 use millstream_tests::server::{self, Flavor, Server, ServerOptions};
 
@@ -115,6 +117,56 @@ fn reads_are_pipelined_in_the_other_read_modes() {
         }
         a_chunk_takes_two_round_trips(&server, "trips", method);
     }
+}
+
+/// Key definitions, each with its values in row `i` of 3,000.
+const SKEWED_KEYS: [(&str, &str); 6] = [
+    ("id BIGINT PRIMARY KEY", "IF(i = 1, 999999999, i)"),
+    ("id BIGINT PRIMARY KEY", "IF(i < 2700, i, 1700000000000000000 + i * 4096)"),
+    ("id VARCHAR(32) PRIMARY KEY", "IF(i < 5, MD5(i), 1700000000000000000 + i * 4096)"),
+    ("tenant INT, id INT, PRIMARY KEY (tenant, id)", "IF(i < 2850, 1, 2 + i % 19), i"),
+    ("id VARCHAR(9) CHARSET utf8mb4 PRIMARY KEY", "CONCAT('订', CONVERT(CHAR(19968 + i USING ucs2) USING utf8mb4))"),
+    ("id VARCHAR(9) CHARSET gbk PRIMARY KEY", "CHAR(176 + i DIV 90, 161 + i % 90 USING gbk)"),
+];
+
+#[test]
+fn skewed_keys_are_split_between_readers_on_mariadb_10_11() {
+    let Some(server) = server::lease_of(Flavor::Mariadb1011) else { return };
+    for (n, (key, values)) in SKEWED_KEYS.into_iter().enumerate() {
+        let table = format!(
+            "SET NAMES utf8mb4; CREATE TABLE t ({key}); INSERT INTO t SELECT {values} FROM {}; ANALYZE TABLE t",
+            numbers(3000)
+        );
+        let Some(mut rig) = Rig::create(server, &format!("skewed{n}"), &table) else { return };
+        rig.appends = false;
+        rig.snapshot = "chunk_rows = 50\nworkers = 4".to_owned();
+        let proxy = CommandProxy::add_to(&mut rig);
+        let [trips, _] = record(&rig, &proxy, "run --until current");
+        assert_eq!(rig.row_count(&rig.up, "t"), 3000, "{key}");
+
+        // One reader at a time reads the chunks that share an upper bound.
+        let mut ranges = BTreeMap::<_, usize>::new();
+        for chunk in trips.iter().flatten().filter(|command| command.ends_with("LIMIT 50")) {
+            let upper_bound = chunk.rsplit_once(") AND (").and_then(|(_, rest)| rest.split(" ORDER BY").next());
+            *ranges.entry(upper_bound).or_default() += 1;
+        }
+        assert!(ranges.values().sum::<usize>() >= 60, "{key}: {trips:#?}");
+        assert!(ranges.values().all(|chunks| *chunks <= 35), "{key}: {ranges:#?}");
+        assert!(count(&trips, "UNION ALL") <= 60, "{key}: {trips:#?}");
+    }
+}
+
+#[test]
+fn a_rejected_estimate_is_no_error_on_mariadb_10_11() {
+    let Some(server) = server::lease_of(Flavor::Mariadb1011) else { return };
+    let Some(mut rig) = Rig::create(server, "unestimated", &table("t", ("INT", "i"), 1000)) else { return };
+    rig.snapshot = "chunk_rows = 50".to_owned();
+    let proxy = CommandProxy::add_to(&mut rig);
+    proxy.state().faults = vec![("EXPLAIN", 0); 100];
+
+    let output = rig.run_well();
+    assert!(proxy.state().faults.len() < 100 && !output.stderr.contains("cannot read a snapshot"), "{}", output.stderr);
+    rig.assert_tables_exact(&["t"]);
 }
 
 #[test]

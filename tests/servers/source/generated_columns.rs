@@ -32,7 +32,9 @@ fn generated_columns_are_omitted_with_a_warning() {
     assert_eq!(values(&rig, "t"), ["1 5", "2 2"]);
 
     // A renamed column stays omitted, and a new table's columns are omitted too.
-    rig.source_sql("ALTER TABLE t RENAME COLUMN total TO gross; CREATE TABLE u LIKE t; INSERT INTO u (id, net) VALUES (1, 1)");
+    rig.source_sql(
+        "ALTER TABLE t RENAME COLUMN total TO gross; CREATE TABLE u LIKE t; INSERT INTO u (id, net) VALUES (1, 1)",
+    );
     rig.run_well();
     rig.source_sql("UPDATE t SET net = 6 WHERE id = 2; UPDATE u SET net = 7");
     assert_says(&rig.run_well().stderr, &[&omitted("gc_omit.u", "gross, tax")]);

@@ -198,7 +198,12 @@ fn row_that_cannot_be_completed_is_an_error() {
     );
     stops(
         &run(&rig, &config),
-        &["ri_stop.t", "partial JSON update", "before image does not contain the column", "binlog_row_value_options = ''"],
+        &[
+            "ri_stop.t",
+            "partial JSON update",
+            "before image does not contain the column",
+            "binlog_row_value_options = ''",
+        ],
     );
 
     // Earlier changes are delivered.

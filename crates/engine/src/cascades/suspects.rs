@@ -322,7 +322,8 @@ impl Suspects {
             suspect.filter(|(t, work)| !graph.keys_to(t).is_empty() && work.origins.deeper().oldest().is_some())
         {
             let middle = graph.descendants(table).into_iter().chain([table]).filter(|t| !graph.keys_to(t).is_empty());
-            let untraced = middle.filter(|t| !self.untraced.contains(*t) && (!is_traceable(t) || self.may_lack(t, None)));
+            let untraced =
+                middle.filter(|t| !self.untraced.contains(*t) && (!is_traceable(t) || self.may_lack(t, None)));
             lost.extend(untraced.map(|middle| (middle.clone(), work.origins)));
         }
         for (middle, origins) in lost {

@@ -468,7 +468,8 @@ impl Dispatcher {
 
                     for target in &group.targets {
                         if let Some(keeps_key) = image.partial_keeps_key() {
-                            if image.is_reread() && outputs.target(*target).is_some_and(AttachedTarget::accepts_rereads) {
+                            if image.is_reread() && outputs.target(*target).is_some_and(AttachedTarget::accepts_rereads)
+                            {
                                 continue;
                             }
                             if !keeps_key || whole.is_some() {

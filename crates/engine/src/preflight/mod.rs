@@ -56,12 +56,12 @@ use crate::delivery::SourceKind;
 use crate::error::chain;
 use crate::planner::prediction::Predictions;
 use crate::planner::reshape;
+use crate::planner::unlogged;
 use crate::schema::account::{Account, Object};
 use crate::schema::annotations::{self, Annotations};
 use crate::schema::catalog::{self, Catalog};
-use crate::schema::exact::is_locked;
-use crate::planner::unlogged;
 use crate::schema::default::ColumnDefault;
+use crate::schema::exact::is_locked;
 use crate::schema::ident::QualifiedName;
 use crate::sink::doris::checked::FEW_TARGETS;
 use crate::snapshot::dialect::ChunkReadMode;
@@ -316,7 +316,8 @@ impl Findings {
         let fresh = matches!((&state, store.was_emptied()), (Ok(None), Ok(false)));
         let tables = state.iter().flatten().flat_map(|state| &state.tables);
         let omitted = tables.clone().filter(|t| t.defaults.contains(&ColumnDefault::Omitted));
-        let omitted = omitted.map(|t| (QualifiedName::of(&t.schema), unlogged::omitted_names(&t.schema, &t.defaults))).collect();
+        let omitted =
+            omitted.map(|t| (QualifiedName::of(&t.schema), unlogged::omitted_names(&t.schema, &t.defaults))).collect();
         let columns: BTreeMap<_, _> = tables.map(|t| (QualifiedName::of(&t.schema), t.column_names())).collect();
         let pending = store.pending_changes().unwrap_or_default();
         let state = state.ok().flatten().filter(|state| state.source.is_some());

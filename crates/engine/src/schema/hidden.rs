@@ -52,7 +52,10 @@ pub(crate) fn excluded(
 }
 
 /// The generated columns that are not replicated because the binlog lacks them, each with its ordinal.
-pub(crate) fn omitted<'s>(schema: &'s TableSchema, defaults: &[ColumnDefault]) -> impl Iterator<Item = (usize, &'s Column)> {
+pub(crate) fn omitted<'s>(
+    schema: &'s TableSchema,
+    defaults: &[ColumnDefault],
+) -> impl Iterator<Item = (usize, &'s Column)> {
     // A `key` setting may have been added since the column was omitted.
     let is_omitted = |at: usize| defaults.get(at) == Some(&ColumnDefault::Omitted) && !schema.key.contains(&at);
     schema.columns.iter().enumerate().filter(move |(at, _)| is_omitted(*at))

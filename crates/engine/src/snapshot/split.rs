@@ -1,5 +1,5 @@
 //! Computes candidate split points between two keys. They are only estimates of where rows exist: the table is split at
-//! the first real key that the server finds at or above each point.
+//! real keys that the server finds next to each point.
 
 use millstream_binlog::{Charset, Date, DateTime, Time, Timestamp};
 
@@ -133,11 +133,15 @@ fn day_number(date: Date) -> u64 {
 
 fn date_of(number: u64) -> Option<Date> {
     let months = number / 31;
-    Some(Date {
-        year: u16::try_from(months / 12).ok()?,
-        month: u8::try_from(months % 12).ok()?.checked_add(1)?,
-        day: u8::try_from(number % 31).ok()?.min(27).checked_add(1)?,
-    })
+    let month = u8::try_from(months % 12).ok()?.checked_add(1)?;
+    let last_day = match month {
+        2 => 28,
+        4 | 6 | 9 | 11 => 30,
+        _ => 31,
+    };
+
+    let day = u8::try_from(number % 31).ok()?.checked_add(1)?.min(last_day);
+    Some(Date { year: u16::try_from(months / 12).ok()?, month, day })
 }
 
 /// The characters that are appended to the common prefix of two text keys, as the digits of a number.
@@ -150,26 +154,86 @@ fn text_number(text: &[u8]) -> usize {
     (0..3).fold(0, |number: usize, i| number.saturating_mul(BASE).saturating_add(text.get(i).map_or(0, digit)))
 }
 
-/// The common prefix of `a` and `b`, extended by digits and letters that lie between them. There are many, because keys
-/// rarely use the whole alphabet. Empty for character sets in which those take several bytes.
+/// The common prefix of `a` and `b`, extended by characters that lie between them. There are many, because keys rarely
+/// use the whole alphabet. Empty for character sets in which digits take several bytes.
 pub(crate) fn probes(a: &KeyValue, b: &KeyValue) -> Vec<KeyValue> {
     let (KeyValue::Text { bytes: a, charset }, KeyValue::Text { bytes: b, .. }) = (a, b) else { return Vec::new() };
+    let charset = *charset;
     if matches!(charset, Charset::Ucs2 | Charset::Utf16 | Charset::Utf16le | Charset::Utf32) {
         return Vec::new();
     }
-    // Use only the ASCII part of the common prefix, so that no character is split.
-    let common: Vec<u8> = a.iter().zip(b).take_while(|(x, y)| x == y && x.is_ascii()).map(|(x, _)| *x).collect();
-    let [a, b] = [a, b].map(|text| text.get(common.len()..).unwrap_or_default());
+
+    let mut common = Vec::new();
+    let mut a = a.as_slice();
+    let mut b = b.as_slice();
+    while let Some(shared) = first_character(a, charset).filter(|shared| b.starts_with(shared)) {
+        common.extend_from_slice(shared);
+        a = a.get(shared.len()..).unwrap_or_default();
+        b = b.get(shared.len()..).unwrap_or_default();
+    }
+
+    let codes = [a, b].map(|text| first_character(text, charset).map_or(0, |bytes| code_of(bytes, charset)));
+    let [one, other] = codes;
+    let low = one.min(other);
+    let high = one.max(other);
+
+    let mut tails = if low < END_OF_LATIN { ascii_probes(a, b) } else { Vec::new() };
+    if high >= END_OF_ASCII {
+        tails.extend(code_probes(low.max(END_OF_ASCII), high, charset));
+    }
+    tails.into_iter().map(|tail| KeyValue::Text { bytes: [common.as_slice(), &tail].concat(), charset }).collect()
+}
+
+const END_OF_ASCII: u32 = 0x80;
+/// Collations sort the accented letters below this code among the ASCII letters.
+const END_OF_LATIN: u32 = 0x250;
+
+/// The bytes of the first character, if it is valid.
+fn first_character(text: &[u8], charset: Charset) -> Option<&[u8]> {
+    (1..=4).filter_map(|length| text.get(..length)).find(|bytes| charset.decode(bytes, &mut Vec::new()).is_ok())
+}
+
+/// A character's code point or, outside UTF-8, its bytes as a number.
+fn code_of(character: &[u8], charset: Charset) -> u32 {
+    match core::str::from_utf8(character).ok().filter(|_| charset.is_utf8()) {
+        Some(text) => text.chars().next().map_or(0, u32::from),
+        None => character.iter().fold(0, |code, byte| (code << 8) | u32::from(*byte)),
+    }
+}
+
+/// The inverse of [`code_of`]. `None` if no character has this code.
+fn character_of(code: u32, charset: Charset) -> Option<Vec<u8>> {
+    let bytes = if charset.is_utf8() {
+        char::from_u32(code)?.to_string().into_bytes()
+    } else {
+        code.to_be_bytes().into_iter().skip_while(|byte| *byte == 0).collect()
+    };
+    (first_character(&bytes, charset) == Some(bytes.as_slice())).then_some(bytes)
+}
+
+/// Characters whose codes are spread over (low, high].
+fn code_probes(low: u32, high: u32, charset: Charset) -> Vec<Vec<u8>> {
+    const COUNT: u64 = BASE as u64 - 1;
+    let span = u64::from(high.abs_diff(low));
+    let code = |i| u32::try_from(span.saturating_mul(i).div_ceil(COUNT)).ok()?.checked_add(low);
+
+    let mut codes = Vec::from_iter((1..=COUNT).filter_map(code));
+    codes.dedup();
+    codes.into_iter().filter_map(|code| character_of(code, charset)).collect()
+}
+
+/// Strings of three digits or letters that lie between `a` and `b`.
+fn ascii_probes(a: &[u8], b: &[u8]) -> Vec<Vec<u8>> {
     let is_upper = a.iter().chain(b).find(|c| c.is_ascii_alphabetic()).is_some_and(u8::is_ascii_uppercase);
     // If the collation has another order, try the whole alphabet.
     let (from, to) = Some((text_number(a), text_number(b))).filter(|(a, b)| a < b).unwrap_or((0, BASE * BASE * BASE));
     let mut numbers =
         Vec::from_iter((1..BASE).map(|i| from.saturating_add(to.abs_diff(from).saturating_mul(i) / BASE)));
     numbers.dedup();
+
     let probe = |number: usize| {
         let digits = [number / BASE / BASE, number / BASE, number].into_iter().filter_map(|n| DIGITS.get(n % BASE));
-        let digits = digits.map(|digit| if is_upper { digit.to_ascii_uppercase() } else { *digit });
-        KeyValue::Text { bytes: common.iter().copied().chain(digits).collect(), charset: *charset }
+        digits.map(|digit| if is_upper { digit.to_ascii_uppercase() } else { *digit }).collect()
     };
     numbers.into_iter().map(probe).collect()
 }
@@ -194,7 +258,7 @@ mod tests {
             (
                 KeyValue::DateTime(clock(0)),
                 KeyValue::DateTime(clock(12)),
-                KeyValue::DateTime(DateTime { date: date(2024, 1, 28), micros: 0, ..clock(6) }),
+                KeyValue::DateTime(DateTime { micros: 0, ..clock(6) }),
             ),
             (KeyValue::Time(time(true, 800)), KeyValue::Time(time(false, 400)), KeyValue::Time(time(true, 200))),
             (KeyValue::Year(0), KeyValue::Year(2001), KeyValue::Year(1951)),
@@ -216,12 +280,17 @@ mod tests {
             ("user-a", "user-y", "user-m00"),
             ("3a0f", "400c", "3n0"),
             ("3A0F", "400C", "3N0"),
-            // These two characters share their first UTF-8 byte, which must not count as a common prefix.
-            ("\u{e4}", "\u{e9}", "i00"),
+            ("订单-a", "订单-y", "订单-m00"),
+            // These characters share their first two UTF-8 bytes, which must not count as a common prefix.
+            ("\u{4e00}", "\u{4e23}", "\u{4e12}"),
         ] {
             let found = probes(&text(a, Charset::Utf8mb4), &text(b, Charset::Utf8mb4));
             assert_eq!((found.len(), &found[17]), (35, &text(middle, Charset::Utf8mb4)));
         }
+
+        // Accented letters may sort among the plain ones, or by their codes.
+        let accented = probes(&text("ä", Charset::Utf8mb4), &text("é", Charset::Utf8mb4));
+        assert!(["i00", "ç"].iter().all(|probe| accented.contains(&text(probe, Charset::Utf8mb4))));
         assert!(probes(&text("a", Charset::Utf16), &text("b", Charset::Utf16)).is_empty());
     }
 }

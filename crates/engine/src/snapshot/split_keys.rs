@@ -5,12 +5,12 @@ use millstream_wire::Connection;
 use crate::key::{Key, KeyRange};
 use crate::snapshot::ReadError;
 use crate::snapshot::chunk::{ChunkTable, read_keys};
-use crate::snapshot::sql::Bounds;
+use crate::snapshot::sql::{Bounds, TableSql};
 
 /// The fewest chunks in each part, by the server's estimate. InnoDB often estimates twice the real number of rows.
 const CHUNKS_PER_PIECE: u64 = 2;
 
-/// Estimates into how many parts a range is worth splitting.
+/// Estimates into how many parts a range is worth splitting. Returns 0 if the server has no estimate.
 async fn worthwhile_pieces(
     connection: &mut Connection,
     table: ChunkTable<'_>,
@@ -18,7 +18,12 @@ async fn worthwhile_pieces(
     chunk_rows: u64,
 ) -> Result<usize, ReadError> {
     let explain = table.sql.explain(bounds).map_err(|e| table.bad_key(e))?;
-    let plan = connection.query_all(&explain).await.map_err(|e| ReadError::wire("estimating a range's rows", e))?;
+    let plan = match connection.query_all(&explain).await {
+        // MySQL's hypergraph optimizer rejects this format. A problem of the table also fails its next chunk.
+        Err(e) if e.server_error().is_some() && e.is_connection_usable() => return Ok(0),
+        plan => plan.map_err(|e| ReadError::wire("estimating a range's rows", e))?,
+    };
+
     let rows = plan.text(0, "rows").and_then(|rows| rows.parse::<u64>().ok()).unwrap_or(0);
     let pieces = rows.checked_div(chunk_rows.saturating_mul(CHUNKS_PER_PIECE)).unwrap_or(0);
     Ok(usize::try_from(pieces).unwrap_or(usize::MAX))
@@ -45,13 +50,22 @@ pub(super) async fn split_keys(
     let last = hi.or_else(|| ends.into_iter().max());
     let Some(first) = first else { return Ok(Vec::new()) };
     let Some(last) = last else { return Ok(Vec::new()) };
-    let Some(statement) = table.sql.split_points(&first, &last, pieces).map_err(|e| table.bad_key(e))? else {
-        return Ok(Vec::new());
-    };
-    let mut keys = read_keys(connection, table, &statement).await?;
-    keys.sort_unstable();
-    keys.dedup();
-    keys.retain(|key| first < *key && *key < last);
+
+    // If the keys are skewed, several points lie in one gap and find the same key. The near side of that gap ends a
+    // denser range, which is split in its turn.
+    let mut keys = Vec::new();
+    for lookup in [TableSql::split_points, TableSql::gap_edges] {
+        if let Some(statement) = lookup(table.sql, &first, &last, pieces).map_err(|e| table.bad_key(e))? {
+            keys.extend(read_keys(connection, table, &statement).await?);
+        }
+
+        keys.sort_unstable();
+        keys.dedup();
+        keys.retain(|key| first < *key && *key < last);
+        if keys.len() >= pieces.saturating_sub(1) {
+            break;
+        }
+    }
     Ok(spread(keys, pieces))
 }
 

@@ -231,7 +231,7 @@ impl TableSql {
     /// Returns statements that find keys to split (low, high] into about `parts` equal intervals.
     ///
     /// It interpolates in the first key column in which the bounds differ. Only the server knows the order of text, so
-    /// for text it tries many letters and digits after the common prefix, which may give more statements than `parts`.
+    /// for text it tries many characters after the common prefix, which may give more statements than `parts`.
     /// The results are real keys; duplicates and keys at or above `high` split nothing.
     ///
     /// # Errors
@@ -245,6 +245,36 @@ impl TableSql {
     pub(super) fn split_points(&self, low: &Key, high: &Key, parts: usize) -> Result<Option<String>, KeyError> {
         let dives = self.dive_clauses(low, high, parts)?;
         Ok((!dives.is_empty()).then(|| self.first_of_each(&dives)))
+    }
+
+    /// Selects the keys that [`Self::split_points`] passes over: the nearest key on the other side of each point. If no
+    /// value lies between those of the bounds, such as two tenants, selects the first and last key of each instead.
+    pub(super) fn gap_edges(&self, low: &Key, high: &Key, parts: usize) -> Result<Option<String>, KeyError> {
+        let Some(Interpolation { prefix, ends, points }) = self.interpolate(low, high, parts)? else { return Ok(None) };
+        let at = prefix.len();
+        let rest = at.saturating_add(1)..self.key.len();
+        let [from, _] = &ends;
+
+        let mut scans = Vec::new();
+        // A list of ENUM or SET values can make the server sort, so only their ends are looked up.
+        if number(from).is_none() {
+            let order = self.order_by(at..self.key.len(), true);
+            for point in &points {
+                let mut terms = self.equal(&prefix, 0);
+                terms.extend(self.comparison(at, point, self.order().descends(at), false));
+                scans.push(format!("{}{order}", all_of(&terms)));
+            }
+        }
+
+        if !rest.is_empty() && (number(from).is_some() || points.first() == Some(from)) {
+            for end in ends {
+                let condition = all_of(&self.equal(&[prefix.clone(), vec![end]].concat(), 0));
+                scans.extend(
+                    [false, true].map(|reversed| format!("{condition}{}", self.order_by(rest.clone(), reversed))),
+                );
+            }
+        }
+        Ok((!scans.is_empty()).then(|| self.first_of_each(&scans)))
     }
 
     /// Selects the keys of [`Self::first`] and [`Self::last`] in one statement.
@@ -279,19 +309,31 @@ impl TableSql {
         Ok(format!("EXPLAIN FORMAT=TRADITIONAL {}{}", self.keys(), self.range(bounds, None)?.0))
     }
 
-    /// The WHERE and ORDER BY clauses of each dive.
-    fn dive_clauses(&self, low: &Key, high: &Key, parts: usize) -> Result<Vec<String>, KeyError> {
+    /// Interpolates between two keys. `None` if they are equal.
+    fn interpolate(&self, low: &Key, high: &Key, parts: usize) -> Result<Option<Interpolation>, KeyError> {
         let low = self.codec.decode(low)?;
         let high = self.codec.decode(high)?;
         let Some((at, (from, to))) = low.iter().zip(&high).enumerate().find(|(_, (a, b))| a != b) else {
-            return Ok(Vec::new());
+            return Ok(None);
         };
+
         let text = matches!(from, KeyValue::Text { .. });
         let points: Vec<KeyValue> =
             if text { probes(from, to) } else { (1..parts).filter_map(|i| between(from, to, i, parts)).collect() };
+        let prefix = low.iter().take(at).cloned().collect();
+        Ok(Some(Interpolation { prefix, ends: [from.clone(), to.clone()], points }))
+    }
+
+    /// The WHERE and ORDER BY clauses of each dive.
+    fn dive_clauses(&self, low: &Key, high: &Key, parts: usize) -> Result<Vec<String>, KeyError> {
+        let Some(Interpolation { prefix, points, .. }) = self.interpolate(low, high, parts)? else {
+            return Ok(Vec::new());
+        };
+
+        let at = prefix.len();
         let ascends = !self.order().descends(at);
         let dive = |point: &KeyValue| {
-            let mut terms = self.equal(low.get(..at)?, 0);
+            let mut terms = self.equal(&prefix, 0);
             terms.push(self.comparison(at, point, ascends, true)?);
             let is_constant = self.comparison(at, point, ascends, false).is_none();
             let order = self.order_by(at.saturating_add(is_constant.into())..self.key.len(), false);
@@ -396,6 +438,15 @@ pub(crate) fn condition(text: &str) -> String {
 
 /// The exclusive low bound and the inclusive high bound of a range.
 pub(crate) type Bounds<'k> = (Option<&'k Key>, Option<&'k Key>);
+
+/// Points between two keys, in the first column in which they differ.
+struct Interpolation {
+    /// The values of the columns before it.
+    prefix: Vec<KeyValue>,
+    /// Its values in the two keys.
+    ends: [KeyValue; 2],
+    points: Vec<KeyValue>,
+}
 
 /// One end of a range.
 struct Limit<'k> {

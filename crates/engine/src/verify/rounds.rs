@@ -195,9 +195,8 @@ impl Rounds {
             return;
         }
         self.paces.remove(table);
-        let text = format!(
-            "cannot {task} to {table}, because its rows cannot be compared ({cause}); {advice}, or {remedy}"
-        );
+        let text =
+            format!("cannot {task} to {table}, because its rows cannot be compared ({cause}); {advice}, or {remedy}");
         let repaired = upsert_targets(dispatcher, table).into_iter().filter(|(_, it)| !is_in_snapshot(dispatcher, it));
         for target in repaired.map(|(index, _)| index).collect::<Vec<_>>() {
             // `FailureScope::Destination` triggers an automatic rebuild of the target, which also removes the stale rows.
@@ -267,7 +266,8 @@ async fn run(link: Link, targets: Vec<TargetReport>, work: Work) -> Ended {
             rows = rows.max(Some(context.looked_up));
         }
         if left != Left::Nothing {
-            context.omits_rows = left == Left::StaleRows || !(work.lacks_rows() || may_add_rows(&described.subject, &work));
+            context.omits_rows =
+                left == Left::StaleRows || !(work.lacks_rows() || may_add_rows(&described.subject, &work));
             Box::pin(upsert::sweep(&mut context, described)).await?;
             rows = Some(rows.unwrap_or(0).saturating_add(context.progress.with(|outcome, _| outcome.rows())));
         }

@@ -51,7 +51,10 @@ type Table<'t> = (&'t TableSchema, &'t [ColumnDefault]);
 fn replicated((schema, defaults): Table<'_>) -> impl Iterator<Item = (usize, &Column)> {
     use ColumnDefault::{Excluded, Omitted, RowEnd, RowStart, Unseen};
     schema.columns.iter().enumerate().filter(move |(at, _)| {
-        !matches!(defaults.get(*at), Some(Excluded | Omitted | Unseen | RowStart { hidden: true } | RowEnd { hidden: true }))
+        !matches!(
+            defaults.get(*at),
+            Some(Excluded | Omitted | Unseen | RowStart { hidden: true } | RowEnd { hidden: true })
+        )
     })
 }
 

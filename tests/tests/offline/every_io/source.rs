@@ -222,6 +222,7 @@ impl Source {
             rest.split([')', ' ']).next().unwrap().parse::<i64>().ok()
         };
         let (above, from, to) = (number("`id` > "), number("`id` >= "), number("`id` <= "));
+        let to = to.or_else(|| Some(number("`id` < ")? - 1));
         let chosen = |id: i64| {
             above.is_none_or(|low| id > low) && from.is_none_or(|low| id >= low) && to.is_none_or(|high| id <= high)
         };

@@ -172,7 +172,17 @@ pub(crate) async fn build<'r>(
             replica_uuid: state.replica_uuid.clone(),
             server_uuid: server_uuid.clone(),
         },
-        preparer: Arc::new(TablePreparer { config, client, claims, connect, server_uuid, case, dialect, released, omits_generated }),
+        preparer: Arc::new(TablePreparer {
+            config,
+            client,
+            claims,
+            connect,
+            server_uuid,
+            case,
+            dialect,
+            released,
+            omits_generated,
+        }),
         inherited: Inherited {
             may_skip_binlog: pending.may_skip_binlog,
             last_loads,

@@ -545,7 +545,8 @@ fn same_column(
         Some(Place::First) => ordinal == 0,
         Some(Place::After(name)) => columns.get(ordinal.checked_sub(1)?)?.name.eq_ignore_ascii_case(name),
     };
-    let was_generated = matches!(known.defaults.get(ordinal), Some(ColumnDefault::Generated { .. } | ColumnDefault::Omitted));
+    let was_generated =
+        matches!(known.defaults.get(ordinal), Some(ColumnDefault::Generated { .. } | ColumnDefault::Omitted));
     let is_same = stays
         && declared(known.defaults, ordinal) == definition.format()
         && now == *was
