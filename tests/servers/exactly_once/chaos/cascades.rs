@@ -25,10 +25,7 @@ pub(super) fn route() -> String {
 /// A few writes, and now and then a schema change.
 pub(super) fn write(source: &mut Source<'_>, rng: &mut Rng) {
     for _ in 0..2 {
-        let statement = statement(DATABASE, rng);
-        // A change of a key needs full row images.
-        let image = if statement.starts_with("UPDATE IGNORE") { "FULL" } else { "DEFAULT" };
-        source.attempt(&format!("SET binlog_row_image = {image}; {statement}; SET binlog_row_image = DEFAULT"));
+        source.attempt(&statement(DATABASE, rng));
     }
     if rng.u8(..100) == 0 {
         let (table, ty) = (TABLES[rng.usize(..TABLES.len())], ["INT", "BIGINT", "MEDIUMINT"][rng.usize(..3)]);

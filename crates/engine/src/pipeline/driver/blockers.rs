@@ -42,6 +42,9 @@ pub(super) struct Blocking {
     /// Set by `MILLSTREAM_PARK_SEED`, in builds for tests: tables are also parked at random.
     #[cfg(feature = "mutants")]
     random: Option<(fastrand::Rng, Instant)>,
+    /// The stream's position when a table was last parked at random.
+    #[cfg(feature = "mutants")]
+    parked_at: Option<millstream_binlog::Position>,
 }
 
 impl Blocking {
@@ -54,6 +57,8 @@ impl Blocking {
             random: std::env::var("MILLSTREAM_PARK_SEED")
                 .ok()
                 .and_then(|seed| Some((fastrand::Rng::with_seed(seed.parse().ok()?), now))),
+            #[cfg(feature = "mutants")]
+            parked_at: None,
         }
     }
 
@@ -157,9 +162,19 @@ impl Blocking {
     fn park_at_random(&mut self, run: &mut Lifecycle<'_>, ending: bool, now: Instant) -> Result<(), RunError> {
         let dispatcher = &*run.dispatcher;
         let Some((random, due)) = &mut self.random else { return Ok(()) };
-        let busy = Vec::from_iter(
+        let mut busy = Vec::from_iter(
             dispatcher.outputs().active().filter(|(_, t)| t.loads > 0 || !t.account.balances(0)).map(|(_, t)| t.source),
         );
+
+        // Without new changes, only a repair makes its table busy. Every attempt would be interrupted at its first rows.
+        let position = dispatcher.merge().position().cloned();
+        if position == self.parked_at {
+            let cascades = dispatcher.cascades();
+            let repaired = cascades.suspect_tables();
+            busy.retain(|table| {
+                dispatcher.table(*table).is_some_and(|t| !repaired.contains(&cascades.name(&t.schema)))
+            });
+        }
 
         let candidates = match Vec::from_iter(dispatcher.statement_tables(CursorId::Main)) {
             _ if ending || random.u8(..4) > 0 => return Ok(()),
@@ -170,6 +185,7 @@ impl Blocking {
 
         let Some(table) = random.choice(candidates) else { return Ok(()) };
         *due = now.checked_add(Duration::from_millis(random.u64(..1000))).unwrap_or(now);
+        self.parked_at = position;
         let discards = dispatcher.is_partly_changed(table) || random.bool();
 
         run.settle_output()?;
