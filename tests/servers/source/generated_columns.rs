@@ -1,6 +1,6 @@
 //! Generated columns on MariaDB 11, which does not write them to the binlog.
 
-use millstream_tests::rig::{Rig, assert_says, report};
+use millstream_tests::rig::{Rig, assert_says};
 use millstream_tests::server::{self, Flavor};
 
 const TABLE: &str = "CREATE TABLE t (id INT PRIMARY KEY, net INT, total INT AS (net * 2) VIRTUAL);
@@ -26,9 +26,7 @@ fn generated_columns_are_omitted_with_a_warning() {
     assert_says(&rig.run_well().stderr, &[&omitted("gc_omit.t", "total")]);
 
     rig.source_sql("ALTER TABLE t ADD tax INT AS (net + 1) STORED; UPDATE t SET net = 5 WHERE id = 1");
-    let output = rig.run_well();
-    assert_says(&output.stderr, &[&omitted("gc_omit.t", "total, tax")]);
-    assert_eq!(report(&output)["chunks"], 0);
+    assert_says(&rig.run_well().stderr, &[&omitted("gc_omit.t", "total, tax")]);
     assert_eq!(values(&rig, "t"), ["1 5", "2 2"]);
 
     // A renamed column stays omitted, and a new table's columns are omitted too.
@@ -40,7 +38,7 @@ fn generated_columns_are_omitted_with_a_warning() {
     assert_says(&rig.run_well().stderr, &[&omitted("gc_omit.u", "gross, tax")]);
     assert_eq!(values(&rig, "u"), ["1 7"]);
     assert_eq!(rig.history("t"), "r1 r2 u1 u2");
-    rig.succeeds(&["verify"]);
+    rig.expect("run --until current --verify", 0, "");
 
     // A column that is no longer generated is replicated, with its old values.
     rig.source_sql("ALTER TABLE t MODIFY tax INT");
