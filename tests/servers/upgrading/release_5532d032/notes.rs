@@ -66,7 +66,6 @@ fn continues_exactly(store: Option<&Store>) {
     rig.source_sql("UPDATE swapped SET n = 1; UPDATE parked_on SET n = 1; UPDATE moved_on SET n = 1");
     rig.catch_up(&["swapped", "parked_on", "moved_on"]);
     rig.assert_tables_exact(&["swapped", "parked_on", "moved_on"]);
-    assert_eq!(rig.query("SELECT id FROM up_rel.parked"), ["1", "2", "3", "4"]);
 
     rig.until("the comparison", || rig.status()["uncompared"].is_null());
     let gaps = rig.status()["gaps"].take();
@@ -77,6 +76,9 @@ fn continues_exactly(store: Option<&Store>) {
     rig.expect("resync --sweep rel.emptied rel.quiet", 0, "");
     rig.catch_up(&[]);
     rig.assert_tables_equal(&["emptied", "quiet"]);
+
+    // Only a wait for all tables includes the old name, which catches up independently of the new one.
+    assert_eq!(rig.query("SELECT id FROM up_rel.parked"), ["1", "2", "3", "4"]);
 }
 
 #[test]
