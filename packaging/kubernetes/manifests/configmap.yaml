@@ -33,6 +33,7 @@ data:
 
     [schema]
     truncate_markers = true  # a history gets a row with _ms_op = 't' at a TRUNCATE
+    reloads = "replace"  # a table that is dropped and created again leaves no dated table
 
     [state]
     dir = "/var/lib/millstream"

@@ -16,6 +16,7 @@ mod policy;
 mod random;
 mod reasons;
 mod recovery;
+mod reloads;
 mod source;
 mod statements;
 mod sweep;

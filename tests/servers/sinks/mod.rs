@@ -8,3 +8,4 @@ mod jsonl;
 mod one_table;
 mod rejected_loads;
 mod releases;
+mod stand_ins;

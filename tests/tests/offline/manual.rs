@@ -94,8 +94,13 @@ fn read(file: &str) -> String {
 
 #[test]
 fn packaged_configurations_load_and_have_the_settings_of_init() {
-    let fixed =
-        ["max_threads_running = 32", "keyless = \"append\"", "on_bad_value = \"null\"", "truncate_markers = true"];
+    let fixed = [
+        "max_threads_running = 32",
+        "keyless = \"append\"",
+        "on_bad_value = \"null\"",
+        "truncate_markers = true",
+        "reloads = \"replace\"",
+    ];
     for file in [
         "packaging/compose/millstream.toml",
         "packaging/kubernetes/manifests/configmap.yaml",

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use millstream_binlog::Column;
 use serde::{Deserialize, Serialize};
 
+use super::history_faults::HistoryFaults;
 use super::parking::{Departed, Parking};
 use super::resume::Stop;
 use crate::checkpoint::state::StoredTarget;
@@ -55,6 +56,9 @@ pub(crate) struct TableNotes {
     /// The highest sequence number that a kept row (see `keeps_rows`) can have. Earlier releases did not store it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) last_kept: Option<i64>,
+    /// Whether some kept rows come from a partition that was truncated or exchanged, and so can be filled again.
+    #[serde(skip_serializing_if = "core::ops::Not::not")]
+    pub(crate) reuses_partition: bool,
     /// Upsert targets with rows that were written under earlier settings. A rebuild or sweep removes the entry.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) outdated: BTreeSet<QualifiedName>,
@@ -70,12 +74,20 @@ pub(crate) struct TableNotes {
     pub(crate) keeps_deleted: bool,
     /// Whether append targets lack rows that `EXCHANGE PARTITION` added.
     pub(crate) history_lacks_rows: bool,
-    /// Whether a new snapshot follows the old rows of append targets without the truncate marker that was asked for.
+    #[serde(skip_serializing_if = "HistoryFaults::is_empty")]
+    pub(crate) history_faults: HistoryFaults,
+    /// The sequence number of the last truncate marker, unless a snapshot has begun since.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) marked_at: Option<i64>,
+    /// What earlier releases stored instead of a fault with the cause `MissingMarker`.
     #[serde(skip_serializing_if = "core::ops::Not::not")]
     pub(crate) history_lacks_marker: bool,
     /// When the first targets were created, in Unix seconds, if the table had no key then.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) keyless_since: Option<u64>,
+    /// Whether an upsert target became a history because the table had lost its key.
+    #[serde(skip_serializing_if = "core::ops::Not::not")]
+    pub(crate) has_lost_key: bool,
     /// Whether a target is a history only because the table once had no key.
     #[serde(skip_serializing_if = "core::ops::Not::not")]
     pub(crate) has_late_key: bool,
@@ -96,6 +108,9 @@ pub(crate) struct TableNotes {
     /// The old Doris tables that were kept after rebuilds, as (database, table).
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) old_tables: Vec<(String, String)>,
+    /// The names of the `old_tables` that were kept because the source table was created again.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) reload_tables: Vec<String>,
     /// The Doris tables of earlier routes, each with its mode.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) former_targets: BTreeSet<(QualifiedName, TableMode)>,
@@ -121,7 +136,10 @@ pub(crate) struct TableNotes {
     /// The targets that lack earlier changes, until they are read again.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) target_gaps: Vec<TargetGap>,
-    /// Upsert targets that still have the kept rows of a dropped table with the same name.
+    /// Stand-in histories of a replaced table, which `schema.reloads = "replace"` allows a rebuild to drop.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) reloaded_histories: BTreeSet<QualifiedName>,
+    /// Targets that still have the kept rows of a dropped table with the same name.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) of_dropped_table: BTreeSet<QualifiedName>,
     /// New targets whose tables a start has left to the main loop. They may exist, and have anyone's rows.
@@ -302,6 +320,7 @@ impl TableNotes {
     /// Clears what is recorded about the targets' content after a truncation.
     pub(crate) fn emptied(&mut self) {
         self.history_restarted();
+        self.history_faults = HistoryFaults::default();
         self.replaces.clear();
         self.taken_over.clear();
         self.outdated.clear();
@@ -316,14 +335,16 @@ impl TableNotes {
     /// Records that upsert targets keep rows that are missing from the source, with sequence numbers up to `up_to`.
     pub(crate) fn keep_rows(&mut self, up_to: i64) {
         self.last_kept = self.last_kept.max(Some(up_to));
+        self.reuses_partition &= self.keeps_rows;
         self.keeps_rows = true;
     }
 
     /// Whether a key that arrives at `time` turns the histories that `sink.keyless` chose into upsert targets. Dumps add
-    /// keys after the rows, and nobody relies on so young a history.
+    /// keys after the rows, and nobody relies on so young a history. A former upsert target always expects its key.
     pub(crate) fn expects_key(&self, time: u64) -> bool {
         const DAY: u64 = 86_400;
-        self.shards.is_empty() && self.keyless_since.is_some_and(|since| time.saturating_sub(since) < DAY)
+        let is_young = self.keyless_since.is_some_and(|since| time.saturating_sub(since) < DAY);
+        self.shards.is_empty() && (is_young || self.has_lost_key)
     }
 
     pub(crate) fn kept_up_to(&self) -> Option<i64> {

@@ -160,6 +160,11 @@ impl DetachedTable {
         self.columns.is_empty() && !self.detached.is_empty()
     }
 
+    /// Whether another table has taken this one's name, as opposed to a new snapshot of the same table.
+    pub(crate) const fn is_replaced(&self) -> bool {
+        self.gone || !self.altered && !self.is_heir()
+    }
+
     pub(crate) fn add(&mut self, target: DetachedTarget) {
         self.targets.retain(|sink| *sink != target.sink);
         self.targets.push(target.sink.clone());

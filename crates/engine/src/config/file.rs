@@ -25,7 +25,7 @@ use crate::config::section::{Reading, Section};
 use crate::config::shape::ShapeRules;
 use crate::config::table::TableRule;
 use crate::config::{
-    Added, Backfill, Changes, Delivery, Drops, OnExisting, OnInvalidDate, OnPoison, Password, Pattern, Reread,
+    Added, Backfill, Changes, Delivery, Drops, OnExisting, OnInvalidDate, OnPoison, Password, Pattern, Reloads, Reread,
     SnapshotMode, SslMode, TablePatterns, login, operation, remote,
 };
 
@@ -279,6 +279,7 @@ fn policy(r: &mut Reading<'_>, s: &mut Section) -> SomePolicy {
     SomePolicy {
         changes: s.choice(r, "changes", &[("follow", Changes::Follow), ("stop", Changes::Stop)]),
         drops: s.choice(r, "drops", &[("keep", Drops::Keep), ("follow", Drops::Follow)]),
+        reloads: s.choice(r, "reloads", &[("keep", Reloads::Keep), ("replace", Reloads::Replace)]),
         reread: s.choice(r, "reread", &[("auto", Reread::Auto), ("ask", Reread::Ask)]),
         marks_truncates: s.boolean(r, "truncate_markers"),
         cascades: None,

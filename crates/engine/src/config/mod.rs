@@ -66,7 +66,7 @@ pub use position::{Start, Until};
 pub(crate) use protection::{Origins, Protection};
 pub(crate) use resolve::REMOTE_LABELS;
 pub use route::{Route, Routes, TableMode, Target, TargetClash};
-pub(crate) use schema::{Changes, Drops, Reread, SchemaPolicy};
+pub(crate) use schema::{Changes, Drops, Reloads, Reread, SchemaPolicy};
 pub(crate) use shape::{Rule, ShapeSection};
 pub(crate) use shaping::Shaping;
 pub use source_url::SourceUrl;
@@ -499,9 +499,9 @@ impl Config {
         if drops { &[Select, Load, Create, Alter, Drop] } else { &[Select, Load, Create, Alter] }
     }
 
-    /// Whether `sink.keyless` gives this table append targets if it has no key. `[[table]] mode` takes precedence.
+    /// See [`TableRules::appends_keyless`].
     pub(crate) fn appends_keyless(&self, database: &str, table: &str, case: NameCase) -> bool {
-        self.table_rules.capture().keyless == Keyless::Append && self.table_rules.mode(database, table, case).is_none()
+        self.table_rules.appends_keyless(database, table, case)
     }
 
     /// Whether `sink.keyless` skips this table if it has no key.

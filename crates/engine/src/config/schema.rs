@@ -22,6 +22,16 @@ pub(crate) enum Drops {
     Follow,
 }
 
+/// `schema.reloads`: the target of a table that was dropped and created again.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Reloads {
+    /// The old rows stay in a dated table, unless `schema.drops` removes them.
+    #[default]
+    Keep,
+    /// The new snapshot replaces the old rows.
+    Replace,
+}
+
 /// `schema.reread`: whether a table may be resynced automatically.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Reread {
@@ -37,6 +47,7 @@ pub(crate) enum Reread {
 pub(crate) struct SchemaPolicy {
     pub(crate) changes: Changes,
     pub(crate) drops: Drops,
+    pub(crate) reloads: Reloads,
     pub(crate) reread: Reread,
     /// `schema.truncate_markers`.
     pub(crate) marks_truncates: bool,
@@ -47,6 +58,7 @@ pub(crate) struct SchemaPolicy {
 pub(crate) struct SomePolicy {
     pub(crate) changes: Option<Changes>,
     pub(crate) drops: Option<Drops>,
+    pub(crate) reloads: Option<Reloads>,
     pub(crate) reread: Option<Reread>,
     pub(crate) marks_truncates: Option<bool>,
     /// Whether foreign key cascades are replicated. It is set in `[source]` and `[[table]]`, not in `[schema]`.
@@ -80,6 +92,7 @@ impl SchemaRules {
             changes: sections.iter().find_map(|s| s.changes).unwrap_or_default(),
             drops: sections.iter().find_map(|s| s.drops).unwrap_or_default(),
             marks_truncates: sections.iter().find_map(|s| s.marks_truncates).unwrap_or_default(),
+            reloads: sections.iter().find_map(|s| s.reloads).unwrap_or_default(),
             reread: sections.iter().find_map(|s| s.reread).unwrap_or_default(),
         }
     }
@@ -101,6 +114,7 @@ mod tests {
                     SomePolicy {
                         cascades: None,
                         marks_truncates: None,
+                        reloads: None,
                         drops: Some(Drops::Keep),
                         reread: Some(Reread::Auto),
                         changes: Some(Changes::Stop),

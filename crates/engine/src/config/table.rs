@@ -3,7 +3,7 @@
 use millstream_binlog::TableSchema;
 
 use crate::config::schema::SchemaRules;
-use crate::config::{NameCase, Pattern, SchemaPolicy, TableMode};
+use crate::config::{Keyless, NameCase, Pattern, Routes, SchemaPolicy, TableMode, Target};
 
 /// One `[[table]]` section.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -65,6 +65,24 @@ impl TableRules {
     /// The settings for tables that cannot be captured by default.
     pub(crate) const fn capture(&self) -> &crate::config::CaptureRules {
         &self.1.capture
+    }
+
+    /// Whether `sink.keyless` gives this table append targets if it has no key. `[[table]] mode` takes precedence.
+    pub(crate) fn appends_keyless(&self, database: &str, table: &str, case: NameCase) -> bool {
+        self.capture().keyless == Keyless::Append && self.mode(database, table, case).is_none()
+    }
+
+    /// Whether a history of `source` in the Doris table `sink` stands in for the upsert target that its route asks for.
+    pub(crate) fn has_stand_in(
+        &self,
+        routes: &Routes,
+        source: (&str, &str),
+        sink: (&str, &str),
+        case: NameCase,
+    ) -> bool {
+        let (database, table) = source;
+        let is_upsert = |route: &Target| (&*route.database, &*route.table) == sink && route.mode.mirrors_source();
+        self.appends_keyless(database, table, case) && routes.targets(database, table, case).iter().any(is_upsert)
     }
 
     pub(super) const fn capture_mut(&mut self) -> &mut crate::config::CaptureRules {

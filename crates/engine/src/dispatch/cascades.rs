@@ -34,6 +34,9 @@ impl Dispatcher {
 
         let missed = stops.filter(|stop| !stop.missed_cascades && is_upsert(stop.target));
         self.events.extend(missed.map(|stop| TableEvent::CascadesMissed(stop.target)));
+
+        let name = self.topology.find(table).filter(|name| !self.topology.histories_without_cascade(name).is_empty());
+        self.events.extend(name.cloned().map(TableEvent::HistoriesMissedCascade));
     }
 
     #[inline]

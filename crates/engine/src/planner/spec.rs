@@ -270,16 +270,17 @@ pub(crate) fn by_name(tables: &[TableSpec]) -> HashMap<(&str, &str), usize> {
     tables.iter().enumerate().map(|(i, t)| (name(&t.schema), i)).collect()
 }
 
-/// Updates a table's stored metadata to match its shape settings. Returns whether `notes` changed.
-pub(crate) fn follow_configuration(
-    config: &Config,
-    case: NameCase,
-    table: (&str, &str),
-    notes: &mut TableNotes,
-) -> bool {
-    let keeps_deleted = config.keeps_deleted(table, case);
-    let is_pruned = notes.shaped.prune(&config.protection(table, &notes.shaped.origins, case).sections());
-    core::mem::replace(&mut notes.keeps_deleted, keeps_deleted) != keeps_deleted || is_pruned
+/// Updates a table's stored metadata to match its settings.
+pub(crate) fn follow_configuration(config: &Config, case: NameCase, table: (&str, &str), notes: &mut TableNotes) {
+    let rules = &config.table_rules;
+    let policy = rules.schema(table.0, table.1, case);
+    notes.history_faults.judge(policy, |sink| rules.has_stand_in(&config.routes, table, sink.parts(), case));
+    if policy.reloads == config::Reloads::Replace {
+        notes.reload_tables.clear();
+    }
+
+    notes.keeps_deleted = config.keeps_deleted(table, case);
+    notes.shaped.prune(&config.protection(table, &notes.shaped.origins, case).sections());
 }
 
 /// The targets of one table, each with its mode. `is_history` says whether a target is an append target that is not to

@@ -3,6 +3,7 @@
 
 pub(crate) mod columns;
 pub(crate) mod fit;
+mod history;
 pub(crate) mod leftover;
 pub(crate) mod plan;
 pub(crate) mod reshape;

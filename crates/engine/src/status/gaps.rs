@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::time::Time;
-use crate::checkpoint::GapCause;
+use crate::checkpoint::{FaultCause, GapCause, Severity};
 use crate::error::accept_hint;
 use crate::schema::ident::QualifiedName;
 use crate::text::advice::argument;
@@ -57,16 +57,19 @@ impl Gap {
             }
             Lack::ExchangedRows => of_history("the rows that EXCHANGE PARTITION added"),
             Lack::SkippedBinlogs(end) => of_history(&format!("the changes of skipped binlogs, up to {end}")),
-            Lack::Marker => of_history(
-                "a truncate marker before its new snapshot, so a query for its current rows can return old rows and \
-                 miss new ones",
-            ),
+            Lack::CurrentRows(cause, severity) => {
+                let effect = if severity == Severity::Problem { "is wrong" } else { "can be wrong" };
+                format!("the history of {name} {}, so the query for its current rows {effect}", describe_fault(cause))
+            }
         };
 
         let is_read_again = target.has_last_step() || topology.request(name).is_any();
         let way_out = match (lack, topology.source(name)) {
             (Lack::Suspected, _) => "A running pipeline compares it automatically.".to_owned(),
             (Lack::Changes(_), _) if is_read_again => "Wait: the table is being read again.".to_owned(),
+            (Lack::CurrentRows(..), _) if topology.request(name).rebuild => {
+                "Wait: the table is being read again.".to_owned()
+            }
             (_, Ok(source)) if target.mode.mirrors_source() => reread_advice(topology, name, source),
             _ => format!(
                 "`millstream resync -c FILE --rebuild {}` starts a complete history, and keeps this one under a dated \
@@ -75,6 +78,17 @@ impl Gap {
             ),
         };
         Self { reason, way_out, accepted: lack.is_accepted(), at: None }
+    }
+}
+
+fn describe_fault(cause: &FaultCause) -> String {
+    match cause {
+        FaultCause::MissingValues(column) => format!("lacks the values of the column `{column}` in its earlier rows"),
+        FaultCause::Statement => "may lack changes that an ALTER made to existing rows".to_owned(),
+        FaultCause::DroppedPartition => "lacks the deletes of a dropped or truncated partition".to_owned(),
+        FaultCause::MissingMarker => "lacks a truncate marker after the table was truncated or replaced".to_owned(),
+        FaultCause::Cascade => "may lack changes that foreign key cascades made".to_owned(),
+        FaultCause::Settings => "has earlier rows that were written with another filter or other columns".to_owned(),
     }
 }
 

@@ -16,6 +16,7 @@ mod ownership;
 mod print;
 mod reads;
 pub(crate) mod released;
+pub(crate) mod reloads;
 pub(crate) mod remnants;
 mod rereading;
 mod snapshot;

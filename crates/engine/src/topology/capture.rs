@@ -8,13 +8,13 @@ use millstream_binlog::Position;
 use super::Topology;
 use super::cause::RebuildCause;
 use super::event::{Barrier, Context, Described, Description, NotCreated, TableAction};
-use super::resumption::Resumption;
+use super::resumption::{Resumption, note_replaced_history, note_replaced_mirror};
 use super::shard::ShardRefill;
 use super::state::{CaptureState, Destination, DestinationState, SourceTable};
 use crate::checkpoint::Altering;
 use crate::checkpoint::Marker;
 use crate::checkpoint::parking::Departed;
-use crate::checkpoint::{DetachedTable, NotFollowed, Step, TableUpdate, TableWrite};
+use crate::checkpoint::{DetachedTable, FaultCause, NotFollowed, Step, TableUpdate, TableWrite};
 use crate::config::{Drops, Reread};
 use crate::delivery::{TableMode, TargetNo, TargetState};
 use crate::error::RunError;
@@ -338,7 +338,8 @@ impl Topology {
             notes.recovered(&table.column_names(), keeps);
             notes.supersede(excluded);
         }
-        if renewal.is_none() && table.schema.key.is_empty() {
+        let is_keyless = table.schema.key.is_empty();
+        if renewal.is_none() && is_keyless {
             notes.keyless_since = Some(context.now);
         }
 
@@ -354,7 +355,22 @@ impl Topology {
 
             if let Some(renewal) = old {
                 let since = detached.map_or(&barrier.offset, |target| &target.at).clone();
-                match Resumption::of(renewal, &destination.name, mode, request) {
+                let may_stand_in = destination.shard.is_none() && self.has_stand_in(name, &destination.name);
+                let is_stand_in = may_stand_in && mode.is_history();
+                let was_mirror = detached.is_some_and(|target| target.mode.mirrors_source());
+                notes.has_lost_key |= is_stand_in && was_mirror;
+
+                let resumption = match Resumption::of(renewal, &destination.name, mode, request) {
+                    // No truncate marker can separate the old rows from those of a full table scan.
+                    Resumption::Continue if is_stand_in && table.whole => Resumption::Rebuild { requested: true },
+                    other => other,
+                };
+                let is_rebuilt = matches!(resumption, Resumption::Rebuild { .. });
+                if is_stand_in && is_rebuilt && is_keyless && renewal.is_replaced() {
+                    notes.keyless_since = Some(context.now);
+                }
+
+                match resumption {
                     Resumption::Reset => destination.alter(vec![Step::Reset], Altering::TRUNCATE),
                     Resumption::Rebuild { requested } if destination.shard.is_some() => {
                         let refill = ShardRefill {
@@ -375,9 +391,11 @@ impl Topology {
                     Resumption::Continue => {
                         // Rows of a full table scan have lower sequence numbers than all changes, so a truncate marker
                         // row cannot precede them.
-                        let wants_marker = (context.policy)(name).marks_truncates;
-                        let marks = wants_marker && !table.whole;
-                        notes.history_lacks_marker = wants_marker && !marks;
+                        let marks = (context.policy)(name).marks_truncates && !table.whole;
+                        if !marks && detached.is_none_or(|target| target.last > notes.marked_at) {
+                            let is_in_new_table = false;
+                            notes.history_faults.add(&destination.name, FaultCause::MissingMarker, is_in_new_table);
+                        }
 
                         let marker = Marker {
                             sequence: barrier.sequence.change.saturating_sub(1),
@@ -404,11 +422,14 @@ impl Topology {
                     kept_modes.push(mode);
                 }
 
-                // The source no longer has a dropped table's rows under any name. `keep_deleted` marks them instead.
-                let is_another_table = renewal.gone || !renewal.altered && !renewal.is_heir();
-                let is_kept = is_another_table && renewal.notes.renamed_to.is_none() && !notes.keeps_deleted;
-                if is_kept && mode.mirrors_source() && (context.policy)(name).drops == Drops::Keep {
-                    notes.of_dropped_table.insert(destination.name.clone());
+                if renewal.is_replaced() {
+                    let policy = (context.policy)(name);
+                    let was_history = detached.is_some_and(|target| target.mode.is_history());
+                    if is_rebuilt && was_history && may_stand_in {
+                        note_replaced_history(&mut notes, &destination.name, policy);
+                    } else if mode.mirrors_source() {
+                        note_replaced_mirror(&mut notes, &destination.name, renewal, policy);
+                    }
                 }
 
                 if destination.is_quarantined() {
@@ -442,6 +463,9 @@ impl Topology {
                     .join(", ");
             tracing::warn!(table = %name, from, "unless it has inherit = false, the table inherits masks, exclusions and filters");
         }
+        // The rows of a full table scan can have lower sequence numbers than the last marker.
+        notes.marked_at = None;
+        self.judge_histories(name, &mut notes.history_faults);
         self.source_mut(name)?.notes = notes;
 
         let is_preexisting = self.preexisting.remove(name) && renewal.is_none();

@@ -164,6 +164,7 @@ impl Topology {
         }
 
         self.report_missed_change(&name)?;
+        self.judge_histories(&name, &mut notes.history_faults);
         let source = self.source_mut(&name)?;
         notes.frozen_columns = core::mem::take(&mut source.notes.frozen_columns);
         notes.retries = core::mem::take(&mut source.notes.retries);

@@ -398,6 +398,8 @@ pub(crate) enum TableEvent {
     /// A quarantined target must be compared with the source when it resumes: it misses a repair of foreign key
     /// cascades, or it is empty.
     CascadesMissed(TargetNo),
+    /// A foreign key cascade may have changed rows of this table. Its histories do not get such changes.
+    HistoriesMissedCascade(QualifiedName),
     /// Doris does not accept a target's loads. A resync of its table would wait for them.
     Blocked(TargetNo),
     ScanInterrupted(TargetNo),

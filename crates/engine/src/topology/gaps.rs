@@ -8,7 +8,7 @@
 
 use super::event::{Context, FailureScope, TargetFailure};
 use super::{Destination, SourceTable, Topology};
-use crate::checkpoint::{GapCause, TableNotes};
+use crate::checkpoint::{FaultCause, GapCause, Severity, TableNotes};
 use crate::delivery::TargetNo;
 use crate::error::RunError;
 use crate::reason::StopReason;
@@ -24,14 +24,14 @@ pub(crate) enum Lack<'t> {
     ExchangedRows,
     /// A history lacks the changes of skipped binlogs, up to this point.
     SkippedBinlogs(&'t str),
-    /// A history has every change, but no truncate marker before its new snapshot.
-    Marker,
+    /// A history has every logged change, but the query for its current rows can differ from the source.
+    CurrentRows(&'t FaultCause, Severity),
 }
 
 impl Lack<'_> {
-    /// Whether the user has chosen to continue like this. A history continues after skipped binlogs only on request.
+    /// Whether this is only a warning. A history continues after skipped binlogs only on request.
     pub(crate) const fn is_accepted(self) -> bool {
-        matches!(self, Self::SkippedBinlogs(_) | Self::Marker)
+        matches!(self, Self::SkippedBinlogs(_) | Self::CurrentRows(_, Severity::Warning))
     }
 }
 
@@ -47,9 +47,15 @@ impl SourceTable {
             _ if !target.mode.is_history() || target.rebuild.is_some() => None,
             _ if notes.history_lacks_rows => Some(Lack::ExchangedRows),
             Some(end) => Some(Lack::SkippedBinlogs(end)),
-            None => notes.history_lacks_marker.then_some(Lack::Marker),
+            None => {
+                notes.history_lacks_marker.then_some(Lack::CurrentRows(&FaultCause::MissingMarker, Severity::Warning))
+            }
         };
-        [confirmed, suspected, of_history].into_iter().flatten()
+
+        let fault =
+            notes.history_faults.worst(&target.name).filter(|_| target.mode.is_history() && !target.has_last_step());
+        let current_rows = fault.map(|(cause, severity)| Lack::CurrentRows(cause, severity));
+        [confirmed, suspected, of_history, current_rows].into_iter().flatten()
     }
 }
 

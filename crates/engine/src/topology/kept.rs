@@ -126,18 +126,35 @@ impl Topology {
         if closes_gaps {
             notes.history_restarted();
         }
+        if notes.of_dropped_table.contains(&table) {
+            notes.reload_tables.extend(dated.clone());
+        }
         notes.keep_old_table(&table.database, dated);
+
+        if matches!(step, Some(Step::Create | Step::Replace | Step::Reset | Step::Clear | Step::Sweep)) {
+            notes.marked_at = None;
+        }
+        match step {
+            Some(Step::Create) => notes.history_faults.new_table_created(&table),
+            Some(Step::Replace) if mode.is_history() => notes.history_faults.replaced(&table),
+            Some(Step::Replace | Step::Sweep | Step::Reset | Step::Mark(_)) => notes.history_faults.clear(&table),
+            _ => {}
+        }
 
         match step {
             Some(Step::Empty) if is_last => notes.keeps_rows = false,
             // During a rebuild, the old table still contains the truncated rows. Mark it as outdated, so that they are
             // not copied into the new table.
             Some(Step::Empty) if rebuild.is_some() && notes.keeps_rows => drop(notes.outdated.insert(table.clone())),
-            Some(Step::Mark(_)) if mode.is_history() => notes.history_lacks_marker = false,
+            Some(Step::Mark(marker)) if mode.is_history() => {
+                notes.history_lacks_marker = false;
+                notes.marked_at = Some(marker.sequence);
+            }
             Some(Step::Adopt) => drop(notes.unprepared.remove(&table)),
             Some(Step::Sweep | Step::Replace | Step::Reset) => {
                 notes.unprepared.remove(&table);
                 notes.of_dropped_table.remove(&table);
+                notes.reloaded_histories.remove(&table);
                 notes.outdated.remove(&table);
                 notes.taken_over.remove(&table);
                 notes.unmasked.remove(&table);

@@ -44,6 +44,7 @@ mod event;
 mod failure;
 mod feed;
 mod gaps;
+mod histories;
 mod kept;
 mod leftover;
 #[cfg(test)]
@@ -228,6 +229,10 @@ impl Topology {
         &self.policy.account
     }
 
+    fn schema_policy(&self, name: &QualifiedName) -> crate::config::SchemaPolicy {
+        self.policy.tables.schema(&name.database, &name.table, self.policy.case)
+    }
+
     /// Applies an event, and returns what has to be done about it, in order.
     ///
     /// # Errors
@@ -290,6 +295,7 @@ impl Topology {
             TableEvent::Doubted(target) => self.doubted(target)?,
             TableEvent::Stuck(tables) => self.stuck = tables,
             TableEvent::CascadesMissed(target) => self.cascades_missed(target)?,
+            TableEvent::HistoriesMissedCascade(table) => self.histories_missed_cascade(&table)?,
             TableEvent::Checked { table, id, result } => self.checked(&table, id, result, context)?,
             TableEvent::Blocked(target) => self.blocked(target, context)?,
             TableEvent::ScanInterrupted(target) => self.destination_mut(target)?.interrupted = true,

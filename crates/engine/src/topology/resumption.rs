@@ -3,10 +3,14 @@
 use super::Topology;
 use super::cause::MUST_ASK;
 use super::event::Description;
-use crate::checkpoint::{DetachedTable, Quarantine, Request, Unfinished};
+use crate::checkpoint::{DetachedTable, FaultCause, Quarantine, Request, TableNotes, Unfinished};
+use crate::config::{Drops, Reloads, SchemaPolicy};
 use crate::delivery::TableMode;
 use crate::schema::ident::QualifiedName;
 use crate::text::advice::argument;
+
+const LOST_KEY: &str = "the table has no key now. It is rebuilt automatically when it has one again, and until then it \
+                        can only be a history";
 
 pub(super) enum Resumption<'r> {
     Reset,
@@ -39,6 +43,34 @@ impl<'r> Resumption<'r> {
     }
 }
 
+/// Records whether a rebuild must keep the old rows of an upsert target whose source table was replaced.
+pub(super) fn note_replaced_mirror(
+    notes: &mut TableNotes,
+    target: &QualifiedName,
+    renewal: &DetachedTable,
+    policy: SchemaPolicy,
+) {
+    // The source no longer has a dropped table's rows under any name. `keep_deleted` marks them instead.
+    let are_only_in_doris = renewal.notes.renamed_to.is_none() && !notes.keeps_deleted;
+    if are_only_in_doris && policy.drops == Drops::Keep && policy.reloads == Reloads::Keep {
+        notes.of_dropped_table.insert(target.clone());
+    }
+}
+
+/// Records whether a rebuild must keep a stand-in history whose source table was replaced.
+pub(super) fn note_replaced_history(notes: &mut TableNotes, target: &QualifiedName, policy: SchemaPolicy) {
+    let has_partitions =
+        notes.history_lacks_rows || notes.history_faults.of(target).any(|cause| *cause == FaultCause::DroppedPartition);
+    let keeps_partitions = has_partitions && policy.drops == Drops::Keep;
+
+    if policy.reloads == Reloads::Replace && !keeps_partitions {
+        notes.reloaded_histories.insert(target.clone());
+    } else {
+        notes.reloaded_histories.remove(target);
+        notes.of_dropped_table.insert(target.clone());
+    }
+}
+
 impl Topology {
     /// Returns why the table cannot be added until the user requests a resync of its existing Doris tables, or `None`
     /// if it can.
@@ -55,7 +87,8 @@ impl Topology {
             _ if !(request.rebuild || mode.replaces_by_key() && renewal.notes.expects_key(now))
                 && renewal.detached(route).is_some_and(|target| target.mode != *mode) =>
             {
-                Some(("it was loaded in a different mode before", "--rebuild "))
+                let has_lost_key = mode.is_history() && description.table.schema.key.is_empty();
+                Some((if has_lost_key { LOST_KEY } else { "it was loaded in a different mode before" }, "--rebuild "))
             }
 
             _ => (must_ask && !request.is_any() && !renewal.is_heir()).then_some((MUST_ASK, "")),

@@ -85,6 +85,8 @@ impl Topology {
             notes.keyless_since = Some(self.now);
         }
         if let Some(known) = known.filter(|_| is_reset) {
+            let was_mirror = known.iter().any(|no| self.destination(*no).is_ok_and(|it| it.mode.mirrors_source()));
+            notes.has_lost_key |= was_mirror && table.schema.key.is_empty();
             self.forget_targets(vec![name.clone()], known, context)?;
         }
 

@@ -132,6 +132,8 @@ impl Settings {
         let concurrency = self.get("concurrency").parse().map_or(String::new(), |n: u8| format!(", concurrency = {n}"));
         let [bulk, retry, max_delay, on_purged] =
             ["bulk", "retry", "max_delay", "on_purged"].map(|name| self.get(name));
+        // With `drops = "follow"`, the old rows of an upsert target are removed anyway.
+        let reloads = if self.is_init() || drops == "keep" { "replace" } else { "keep" };
         let on_bad_value = if self.get("bad_values") == "null" { "null" } else { "fail" };
         let [source_password, sink_password] =
             [&passwords.source_file, &passwords.sink_file].map(|file| match self.get("password") {
@@ -159,6 +161,7 @@ max_threads_running = 32
 throttle_query = "SELECT NOW(3) < busy_until FROM {ASIDE}.throttle"
 [schema]
 drops = "{drops}"
+reloads = "{reloads}"
 truncate_markers = true
 [sink]
 type = "doris"

@@ -34,6 +34,7 @@ pub(super) fn file(shared: &Shared, doris: &DorisTarget, cells: &[Cell]) -> Stri
         (shared.is_from_init, "max_threads_running = 32"),
         (shared.has_throttle, &format!("throttle_query = \"SELECT COUNT(*) FROM {ASIDE}.throttle\"")),
     ]);
+    let schema = lines(&[(shared.is_from_init, "reloads = \"replace\"")]);
     let sink = lines(&[
         (shared.has_bulk_loads, "flush.bytes = \"64KiB\"\nflush.bulk_bytes = \"64KiB\"\nflush.concurrency = 3"),
         (shared.uses_labels, "delivery = \"label\""),
@@ -60,7 +61,7 @@ password_file = {source_file:?}
 mode = "{mode}"
 {snapshot}[schema]
 truncate_markers = true
-[sink]
+{schema}[sink]
 type = "doris"
 fe = ["{fe_url}"]
 sql = "{sql_addr}"

@@ -55,6 +55,11 @@ pub(super) fn loss(doris: &DorisSim, cell: &Cell, before: &BTreeSet<String>) -> 
         Action::Resync(command) | Action::Restart(Restart::Resync(command)) => command.contains("--truncate"),
         _ => event.name == "doris_drop_table",
     };
+
+    // The file of `init` has `reloads = "replace"`, which covers a history that `keyless` chose.
+    let is_reload = ["drop_create", "drop_create_follow", "swap"].contains(&event.name);
+    let is_removed = is_removed || is_reload && cell.has(Feature::Init) && cell.has(Feature::Keyless);
+
     let mut before = before.clone();
     before.extend(cell.has(Feature::TakenOver).then(|| FOREIGN.to_owned()));
     before.difference(&rows(doris, cell)).next().filter(|_| !is_removed).map(|row| format!("a kept row is lost: {row}"))

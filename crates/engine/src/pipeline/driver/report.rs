@@ -512,6 +512,7 @@ impl Driver<'_> {
         tables.warnings.extend(tracker.missed().map(super::xa::missed_warning));
         tables.warnings.extend(self.xa.warning());
         tables.warnings.extend(crate::status::released::warnings(self.core.store, self.core.dispatcher.topology())?);
+        tables.warnings.extend(crate::status::reloads::warnings(self.core.dispatcher.topology()));
 
         tables.throttled = self.throttle.reason();
         tables.concurrency = self.core.sink.doris().map(|doris| doris.flights.concurrency().bulk());

@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 
 use super::executor::Executor;
-use crate::checkpoint::{Altering, DetachedTable, DynStore, Quarantine, Step, Sweep, TableNotes, first_number};
+use crate::checkpoint::{
+    Altering, DetachedTable, DynStore, FaultCause, Quarantine, Step, Sweep, TableNotes, first_number,
+};
 use crate::config::{Config, NameCase};
 use crate::delivery::{TargetNo, TargetState};
 use crate::error::RunError;
@@ -102,6 +104,10 @@ fn note(notes: &mut TableNotes, changed: &[Reshaped]) {
         notes.kept_mut(target.mode).clone_from(&plan.kept);
         let computed = target.removed.iter().filter(|column| column.source.is_none());
         notes.kept_computed.extend(computed.map(|column| column.name.clone()));
+        if target.mode.is_history() && plan.changes_rows {
+            let is_in_new_table = false;
+            notes.history_faults.add(&target.name, FaultCause::Settings, is_in_new_table);
+        }
         // `status` keeps showing this text after the change has been applied.
         done.push(format!("{} ({})", target.name, plan.changed));
     }

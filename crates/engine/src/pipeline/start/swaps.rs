@@ -52,7 +52,10 @@ pub(super) async fn forget_dropped(client: &DorisClient, pending: &mut PendingCh
     for notes in pending.notes.values_mut() {
         for old in notes.old_tables.clone() {
             match timeout(TABLE_TIMEOUT, client.describe_table(&old.0, &old.1)).await {
-                Ok(Ok(None)) => notes.old_tables.retain(|table| *table != old),
+                Ok(Ok(None)) => {
+                    notes.old_tables.retain(|table| *table != old);
+                    notes.reload_tables.retain(|table| *table != old.1);
+                }
                 Ok(_) => {}
                 Err(_) => return,
             }

@@ -21,15 +21,22 @@ pub(crate) struct AlterTable {
 pub(crate) enum Clause {
     /// Changes no columns, key or rows. With `checks`, rows are validated, and a violation is an error unless IGNORE is
     /// given.
-    Same { checks: bool },
+    Same {
+        checks: bool,
+    },
     /// Adds a foreign key.
     ForeignKey,
     /// Adds an index.
-    AddsIndex { unique: bool },
+    AddsIndex {
+        unique: bool,
+    },
     /// An index is dropped, renamed or hidden.
     DropsIndex(String),
     /// Adds columns. With `if_missing` (IF NOT EXISTS), existing ones are skipped.
-    Adds { columns: Vec<Definition>, if_missing: bool },
+    Adds {
+        columns: Vec<Definition>,
+        if_missing: bool,
+    },
     /// Drops the primary key.
     DropsPrimaryKey,
     /// Adds a primary key on these columns.
@@ -38,16 +45,30 @@ pub(crate) enum Clause {
     Converts(Collating),
     /// The table gets another default character set or collation. Existing columns keep theirs.
     Collates(Collating),
-    /// Drops or truncates partitions.
-    DropsPartitionRows,
+    DropsPartitions,
+    TruncatesPartitions,
     /// MODIFY or CHANGE COLUMN. With `if_exists`, a missing column is skipped.
-    Defines { column: String, if_exists: bool, definition: Box<Definition> },
+    Defines {
+        column: String,
+        if_exists: bool,
+        definition: Box<Definition>,
+    },
     /// Drops a column.
-    DropsColumn { column: String, if_exists: bool },
+    DropsColumn {
+        column: String,
+        if_exists: bool,
+    },
     /// Renames a column.
-    Names { column: String, to: String, if_exists: bool },
+    Names {
+        column: String,
+        to: String,
+        if_exists: bool,
+    },
     /// Changes a column's default without changing rows.
-    Default { column: String, default: Literal },
+    Default {
+        column: String,
+        default: Literal,
+    },
     /// Renames the table.
     Renames(TableName),
     /// Moves rows to or from another table.
@@ -59,7 +80,10 @@ pub(crate) enum Clause {
 impl AlterTable {
     /// Whether the statement drops, truncates or exchanges a partition.
     pub(crate) fn loses_partition(&self) -> bool {
-        matches!(self.clauses.last(), Some(Clause::DropsPartitionRows | Clause::Exchanges(_)))
+        matches!(
+            self.clauses.last(),
+            Some(Clause::DropsPartitions | Clause::TruncatesPartitions | Clause::Exchanges(_))
+        )
     }
 
     /// The old and the new name of each column that the statement renames.
@@ -210,8 +234,10 @@ fn partitions(c: &mut Cursor<'_>) -> Option<Option<Clause>> {
         Clause::Exchanges(c.table()?)
     } else if c.take_all(&["CONVERT", "TABLE"]) {
         Clause::Exchanges(c.table()?)
-    } else if c.take_all(&["DROP", "PARTITION"]) || c.take_all(&["TRUNCATE", "PARTITION"]) {
-        Clause::DropsPartitionRows
+    } else if c.take_all(&["DROP", "PARTITION"]) {
+        Clause::DropsPartitions
+    } else if c.take_all(&["TRUNCATE", "PARTITION"]) {
+        Clause::TruncatesPartitions
     } else if c.take_any(&["DISCARD", "IMPORT"]) {
         Clause::Changes
     } else {

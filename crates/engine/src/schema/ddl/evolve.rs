@@ -38,6 +38,8 @@ pub(crate) struct Evolution {
     /// Whether an online migration replaced the table with a copy. The binlog does not prove that the copy has the same
     /// rows.
     pub(crate) copied: bool,
+    /// Whether a partition has lost its rows but still exists, so that it can be filled again.
+    pub(crate) reuses_partition: bool,
 }
 
 /// How a statement affects existing rows without logging row events.
@@ -85,6 +87,7 @@ impl Evolution {
             booleans: None,
             formats: Vec::new(),
             copied: false,
+            reuses_partition: rows == Rows::Exchanged,
         }
     }
 
@@ -308,7 +311,11 @@ impl Table<'_> {
             }
             Clause::Adds { columns, if_missing } => columns.iter().try_for_each(|column| self.add(column, *if_missing)),
             Clause::Default { column, default } => self.set_default(column, default),
-            Clause::Renames(_) | Clause::Exchanges(_) | Clause::DropsPartitionRows | Clause::Changes => None,
+            Clause::Renames(_)
+            | Clause::Exchanges(_)
+            | Clause::DropsPartitions
+            | Clause::TruncatesPartitions
+            | Clause::Changes => None,
             _ => Some(()),
         }
     }

@@ -361,7 +361,11 @@ impl<'a> Judge<'a> {
     fn follow(&mut self, known: Known<'_>, alter: &AlterTable, resolver: Resolver<'_>) -> Follow {
         // Only options such as ALGORITHM can precede a partition operation.
         match alter.clauses.last() {
-            Some(Clause::DropsPartitionRows) => return Follow::rows(known, Rows::Dropped),
+            Some(Clause::DropsPartitions) => return Follow::rows(known, Rows::Dropped),
+            Some(Clause::TruncatesPartitions) => {
+                let dropped = Evolution::of_rows(known.schema, Rows::Dropped);
+                return Follow::Evolve(Box::new(Evolution { reuses_partition: true, ..dropped }));
+            }
             Some(Clause::Exchanges(_)) => return Follow::rows(known, Rows::Exchanged),
             _ => {}
         }
@@ -455,7 +459,8 @@ impl<'a> Judge<'a> {
             Clause::DropsPrimaryKey
             | Clause::AddsKey(_)
             | Clause::Converts(_)
-            | Clause::DropsPartitionRows
+            | Clause::DropsPartitions
+            | Clause::TruncatesPartitions
             | Clause::Renames(_)
             | Clause::Exchanges(_)
             | Clause::Changes => false,

@@ -120,14 +120,12 @@ impl ColumnHistory {
         self.renamed.contains_key(&name.to_lowercase()) || !self.secrets(name).is_empty()
     }
 
-    /// Removes the entries for names that are no longer in the configuration. Returns whether there were any.
-    pub(crate) fn prune(&mut self, sections: &[&ShapeSection]) -> bool {
+    /// Removes the entries for names that are no longer in the configuration.
+    pub(crate) fn prune(&mut self, sections: &[&ShapeSection]) {
         let names = names(sections);
-        let before = self.clone();
         self.renamed.retain(|name, _| names.contains(name));
         self.secret.retain(|name, _| names.contains(name));
         self.reused.retain(|name, _| names.contains(name));
-        *self != before
     }
 
     /// The history after a schema change from the columns `before` to `now`. `was` and `exact` are as for

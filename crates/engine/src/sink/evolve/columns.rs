@@ -34,7 +34,7 @@ impl Shape<'_> {
     }
 
     /// Returns the target column that copies the source column with this ordinal.
-    fn of(&self, ordinal: usize) -> Option<&TargetColumn> {
+    pub(super) fn of(&self, ordinal: usize) -> Option<&TargetColumn> {
         self.at(self.mapping.ordinal(ordinal)?)
     }
 
@@ -197,7 +197,7 @@ pub(super) fn order_renames(mut pairs: Vec<(String, String)>) -> Vec<Step> {
 }
 
 /// The Doris default (NULL or a string) that gives existing rows the new column's value. `None` if no default can express it.
-fn in_old_rows(
+pub(super) fn in_old_rows(
     evolution: &Evolution,
     ordinal: Option<usize>,
     Shape { mapping, values: rules, .. }: Shape<'_>,

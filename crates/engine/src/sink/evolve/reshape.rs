@@ -111,6 +111,8 @@ pub(crate) struct Reshape {
     pub(crate) read: Read,
     /// Whether rows that the refill does not overwrite are removed afterwards.
     pub(crate) sweep: bool,
+    /// Whether the new settings would have produced other rows or values than the target has.
+    pub(crate) changes_rows: bool,
     /// The columns that remain in the target after the change but receive no values.
     pub(crate) kept: Vec<String>,
     /// For `check` and the log: what happens, shown after the target's name, and which settings differ.
@@ -384,6 +386,7 @@ pub(crate) fn plan(forms: [&TargetDefinition; 2], target: &TargetFacts<'_>) -> R
             steps: vec![Step::Layout],
             read: Read::No,
             sweep: false,
+            changes_rows: false,
             kept: found.kept,
             action,
             changed,
@@ -424,6 +427,7 @@ pub(crate) fn plan(forms: [&TargetDefinition; 2], target: &TargetFacts<'_>) -> R
         steps,
         read,
         sweep: read == Read::Refill && found.filter,
+        changes_rows: target.is_table && (found.values || found.filter),
         kept: if target.is_table { found.kept } else { Vec::new() },
         action,
         changed: if found.what.is_empty() { "the key".to_owned() } else { found.what.join(", ") },

@@ -233,6 +233,7 @@ impl Lifecycle<'_> {
             && !self.dispatcher.topology().upserts_of(&name).is_empty()
         {
             notes.keep_rows(marker.sequence);
+            notes.reuses_partition |= evolution.reuses_partition && !notes.keeps_deleted;
         }
 
         let mut now = before.evolved(evolution);
@@ -280,7 +281,8 @@ impl Lifecycle<'_> {
         let mut plans = Vec::new();
         for index in self.dispatcher.target_indexes(index) {
             let Some(target) = self.dispatcher.target(index) else { continue };
-            let mut plan = plan_target(self.dispatcher, self.preparer, &change, target, &table, &mut notes);
+            let has_rows = self.may_have_current_rows(target, &notes);
+            let mut plan = plan_target(self.dispatcher, self.preparer, &change, target, has_rows, &table, &mut notes);
             if let Ok(Plan { done, read: Read::No, .. }) = &mut plan
                 && target.shard().is_some()
                 && notes.aliases.len() > aliases
@@ -304,6 +306,11 @@ impl Lifecycle<'_> {
             }
         }
         names
+    }
+
+    /// Whether a target may have got rows after its last truncate marker. A shard's last number is stored with a delay.
+    fn may_have_current_rows(&self, target: &AttachedTarget, notes: &TableNotes) -> bool {
+        target.shard().is_some() || !self.store.last_sequence(target.no).is_ok_and(|last| last <= notes.marked_at)
     }
 
     /// Switches decoding and snapshot reads to the new schema. Chunks in flight may have been read with either schema.
@@ -393,11 +400,13 @@ fn policy(preparer: &TablePreparer, name: &QualifiedName) -> SchemaPolicy {
     preparer.config.table_rules.schema(&name.database, &name.table, preparer.case)
 }
 
+/// `has_rows` says whether the target got rows after its last truncate marker.
 fn plan_target(
     dispatcher: &Dispatcher,
     preparer: &TablePreparer,
     change: &Change<'_>,
     target: &AttachedTarget,
+    has_rows: bool,
     table: &TableSpec,
     notes: &mut TableNotes,
 ) -> Result<Plan, String> {
@@ -443,6 +452,16 @@ fn plan_target(
 
     // Omit the truncation marker row while a full table scan is pending, because the scan's rows would have lower
     // sequence numbers than the marker.
-    plan.steps.retain(|step| !matches!(step, Step::Mark(_)) || !change.whole || merge.is_live(target.group));
+    let is_scan_pending = change.whole && !merge.is_live(target.group);
+    plan.steps.retain(|step| !matches!(step, Step::Mark(_)) || !is_scan_pending);
+
+    // A pending scan starts again, and replaces the rows that it has loaded.
+    let keeps_earlier_rows = has_rows && !is_scan_pending && plan.read != Read::Rebuild;
+    if target.mode.is_history()
+        && keeps_earlier_rows
+        && let Some(cause) = shapes.and_then(|shapes| change.history_fault(shapes, &plan.steps))
+    {
+        notes.history_faults.add(&QualifiedName::new(&target.database, &target.visible), cause, standing.rebuilding);
+    }
     Ok(plan)
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use tokio::time::Instant;
 
-use crate::checkpoint::{Altering, Step};
+use crate::checkpoint::{Altering, Severity, Step};
 use crate::delivery::TargetNo;
 use crate::dispatch::Dispatcher;
 use crate::reason::StopReason;
@@ -98,7 +98,10 @@ const fn reason_to_wait(lack: Lack<'_>) -> Option<(&'static str, Activity)> {
         Lack::ExchangedRows | Lack::SkippedBinlogs(_) => {
             ("its history has a gap, until `resync --rebuild` starts a new history", Activity::Streaming)
         }
-        Lack::Marker => return None,
+        Lack::CurrentRows(_, Severity::Problem) => {
+            ("its current rows differ, until `resync --rebuild` starts a new history", Activity::Streaming)
+        }
+        Lack::CurrentRows(..) => return None,
     })
 }
 

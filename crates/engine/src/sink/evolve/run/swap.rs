@@ -4,7 +4,7 @@
 use millstream_doris_sink::client::{Copied, RowSet, StaleRows};
 use millstream_doris_sink::table::ExistingTable;
 use millstream_doris_sink::table::SEQUENCE_COL;
-use millstream_doris_sink::{DorisClient, SinkError};
+use millstream_doris_sink::{DorisClient, Mode, SinkError};
 
 use super::{StepJob, kept_table};
 use crate::checkpoint::{Altering, SwapProof};
@@ -82,8 +82,25 @@ impl StepJob {
             return self.client.has_any(rows).await;
         }
 
+        self.has_rows_of_others(rows).await
+    }
+
+    /// Whether someone else has written to the old table since the pipeline's last change.
+    async fn has_rows_of_others(&self, rows: RowSet<'_>) -> Result<bool, SinkError> {
         let last = self.destination.rebuild.as_ref().and_then(|rebuild| rebuild.last_own);
         Ok(last.is_some() && self.client.has_any(rows.after(last)).await?)
+    }
+
+    /// Whether the old table is a stand-in history with only the rows of a table that was reloaded since.
+    async fn is_reloaded_history(&self) -> Result<bool, SinkError> {
+        let name = &self.destination.name;
+        let may_be_foreign = self.notes.replaces.contains(name) || self.notes.unprepared.contains(name);
+        if !self.notes.reloaded_histories.contains(name) || may_be_foreign {
+            return Ok(false);
+        }
+
+        let rows = RowSet::new((&self.plan.database, &name.table), Mode::Append, None);
+        Ok(!self.has_rows_of_others(rows).await?)
     }
 
     async fn can_copy_kept_rows(&self, old: &ExistingTable, new: &ExistingTable) -> Result<bool, SinkError> {
@@ -141,6 +158,9 @@ impl StepJob {
             archive = self.archive(&old.columns);
             archive.has_gap |= self.destination.rebuild.as_ref().is_none_or(|rebuild| rebuild.has_gap);
             archive.is_foreign = !archive.is_history && self.has_foreign_rows(&old).await?;
+            if archive.is_history && self.is_reloaded_history().await? {
+                archive = Archive::MIRROR;
+            }
 
             let mut carried = extra.carried();
             carried.retain(|name| name != DELETED_AT);

@@ -1,0 +1,39 @@
+//! Warns of rows and tables that pile up in Doris because a job in the source reloads a table or a partition.
+
+use crate::text::some_of;
+use crate::topology::Topology;
+
+/// From this number of dated tables on, a table is taken to be reloaded regularly.
+const REGULAR: usize = 3;
+
+pub(crate) fn warnings(topology: &Topology) -> Vec<String> {
+    let mut reloaded = Vec::new();
+    let mut refilled = Vec::new();
+    for (name, source) in topology.sources() {
+        let notes = &source.notes;
+        if notes.reload_tables.len() >= REGULAR {
+            reloaded.push(name.to_string());
+        }
+        if notes.keeps_rows && notes.reuses_partition {
+            refilled.push(name.to_string());
+        }
+    }
+
+    let mut warnings = Vec::new();
+    if !reloaded.is_empty() {
+        warnings.push(format!(
+            "each time these tables are created again, Doris keeps one more dated table: {}. To replace their targets \
+             instead, set schema.reloads = \"replace\"",
+            some_of(&reloaded)
+        ));
+    }
+    if !refilled.is_empty() {
+        warnings.push(format!(
+            "Doris keeps the old rows of a truncated or exchanged partition beside the new ones, so queries can count \
+             both: {}. If you do not need the old rows, set drops = \"follow\" for the table, restart, and reload it \
+             with `millstream resync -c FILE --truncate DB.TABLE`",
+            some_of(&refilled)
+        ));
+    }
+    warnings
+}

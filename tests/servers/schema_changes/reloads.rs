@@ -1,0 +1,116 @@
+//! Jobs that reload a table or a partition every night, and `schema.reloads`.
+
+use millstream_tests::rig::{Rig, assert_says};
+use millstream_tests::server;
+
+const PARTITIONED: &str = "(id INT PRIMARY KEY, v INT)
+    PARTITION BY RANGE (id) (PARTITION p0 VALUES LESS THAN (10), PARTITION p1 VALUES LESS THAN MAXVALUE)";
+
+fn rig(database: &str, tables: &str, settings: &str) -> Option<Rig> {
+    let mut rig = Rig::create(server::lease()?, database, tables)?;
+    rig.source_sql("GRANT LOCK TABLES ON $db.* TO repl");
+    rig.appends = false;
+    rig.sink = "keyless = \"append\"".to_owned();
+    rig.tail = settings.to_owned();
+    Some(rig)
+}
+
+/// Replaces `keyed` and `bag` with tables that have one other row.
+fn night(n: u32) -> String {
+    format!(
+        "DROP TABLE IF EXISTS keyed, bag;
+         CREATE TABLE keyed (id INT PRIMARY KEY) SELECT {n} AS id; CREATE TABLE bag SELECT {n} AS id"
+    )
+}
+
+#[test]
+fn a_reload_replaces_the_target_and_leaves_no_table() {
+    let tables = format!(
+        "{}; CREATE TABLE dropped (id INT PRIMARY KEY) SELECT 1 AS id;
+         CREATE TABLE rotated {PARTITIONED}; INSERT INTO rotated VALUES (1, 0), (11, 0);
+         CREATE TABLE rotated_bag (id INT) PARTITION BY LIST (id) (PARTITION p0 VALUES IN (1), PARTITION p1 VALUES IN (2));
+         INSERT INTO rotated_bag VALUES (1), (2)",
+        night(0)
+    );
+    let Some(rig) = rig("reload_replace", &tables, "[schema]\nreloads = \"replace\"\n") else { return };
+    rig.go_live();
+
+    for n in 1..=3 {
+        rig.source_sql(&night(n));
+        if n == 2 {
+            rig.launch();
+        }
+        rig.catch_up(&[]);
+
+        for table in ["keyed", "bag"] {
+            assert_eq!(rig.query(&format!("SELECT id FROM up_$db.{table}")), [n.to_string()], "{table}");
+            assert_eq!(rig.old_tables(&rig.up, table), Vec::<String>::new());
+        }
+    }
+
+    rig.source_sql(
+        "DROP TABLE dropped; ALTER TABLE rotated DROP PARTITION p0; ALTER TABLE rotated_bag DROP PARTITION p0",
+    );
+    rig.catch_up(&[]);
+    assert_eq!(rig.query("SELECT id FROM up_$db.dropped"), ["1"]);
+
+    // The rows of dropped partitions were kept for another reason.
+    rig.source_sql(
+        "DROP TABLE rotated, rotated_bag;
+         CREATE TABLE rotated (id INT PRIMARY KEY, v INT) SELECT 12 AS id; CREATE TABLE rotated_bag SELECT 12 AS id",
+    );
+    rig.catch_up(&[]);
+    for table in ["rotated", "rotated_bag"] {
+        assert_eq!(rig.query(&format!("SELECT id FROM up_$db.{table}")), ["12"], "{table}");
+        let dated = rig.old_tables(&rig.up, table);
+        assert_eq!(dated.len(), 1, "{table}");
+        assert_eq!(rig.query(&format!("SELECT id FROM up_$db.{} WHERE id = 1", dated[0])), ["1"], "{table}");
+    }
+}
+
+#[test]
+fn without_the_setting_each_night_is_kept_and_one_warning_names_the_setting() {
+    let Some(rig) = rig("reload_keep", &night(0), "") else { return };
+    rig.go_live();
+
+    for n in 1..=3 {
+        assert!(!rig.status_text().contains("schema.reloads"), "{}", rig.status_text());
+        rig.source_sql(&night(n));
+        rig.catch_up(&[]);
+    }
+
+    for table in ["keyed", "bag"] {
+        assert_eq!(rig.query(&format!("SELECT id FROM up_$db.{table}")), ["3"], "{table}");
+        let dated = rig.old_tables(&rig.up, table).into_iter();
+        let mut kept = Vec::from_iter(dated.flat_map(|name| rig.query(&format!("SELECT id FROM up_$db.{name}"))));
+        kept.sort();
+        assert_eq!(kept, ["0", "1", "2"], "{table}");
+    }
+
+    rig.until("the warning", || rig.status_text().contains("reload_keep.bag, reload_keep.keyed"));
+    let status = rig.expect("status --exit-code", 0, "");
+    assert_eq!(status.matches("schema.reloads = \"replace\"").count(), 1, "{status}");
+}
+
+#[test]
+fn a_truncated_or_exchanged_partition_keeps_its_rows_with_a_warning() {
+    let tables = ["dropped", "exchanged", "truncated"]
+        .map(|table| format!("CREATE TABLE {table} {PARTITIONED}; INSERT INTO {table} VALUES (1, 0), (11, 0);"));
+    let Some(mut rig) = rig("reload_partition", &tables.concat(), "") else { return };
+    rig.run_well();
+
+    rig.source_sql(
+        "ALTER TABLE dropped DROP PARTITION p0;
+         ALTER TABLE truncated TRUNCATE PARTITION p0; INSERT INTO truncated VALUES (2, 0);
+         CREATE TABLE fresh (id INT PRIMARY KEY, v INT); INSERT INTO fresh VALUES (2, 0);
+         ALTER TABLE exchanged EXCHANGE PARTITION p0 WITH TABLE fresh",
+    );
+    rig.run_well();
+    assert_eq!(rig.query("SELECT id FROM up_$db.truncated"), ["1", "11", "2"]);
+    assert_says(&rig.status_text(), &["can count both: reload_partition.exchanged, reload_partition.truncated."]);
+
+    rig.tail = "[schema]\ndrops = \"follow\"\n".to_owned();
+    rig.expect("resync --truncate $db.exchanged $db.truncated", 0, "");
+    rig.ends_equal(&["exchanged", "truncated"]);
+    assert!(!rig.status_text().contains("can count both"), "{}", rig.status_text());
+}
