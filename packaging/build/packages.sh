@@ -57,7 +57,8 @@ END
 make_rpm() {
   local top="$stage/$1/rpm"
   system_root "$1" "$top/files"
+  # GitHub would rename a file with the tilde of a release candidate, which SHA256SUMS then would not list.
   rpmbuild --quiet -bb --target "$1-linux" --dbpath "$top/db" -D "_topdir $top" -D "_rpmdir $dist" \
-    -D '_rpmfilename %%{NAME}-%%{VERSION}-%%{RELEASE}.%%{ARCH}.rpm' \
+    -D "_rpmfilename %%{NAME}-$version-%%{RELEASE}.%%{ARCH}.rpm" \
     -D "our_version ${version/-/\~}" -D "our_release $release" packaging/rpm/millstream.spec
 }
