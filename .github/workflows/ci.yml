@@ -4,6 +4,8 @@ on:
   push:
     branches: [main]
   pull_request:
+  # The workflow "Release" runs it for each tag.
+  workflow_call:
 
 permissions:
   contents: read

@@ -9,6 +9,9 @@ permissions:
   contents: read
 
 jobs:
+  ci:
+    uses: ./.github/workflows/ci.yml
+
   build:
     runs-on: ubuntu-24.04
     container:
@@ -31,9 +34,36 @@ jobs:
           path: target/dist
           if-no-files-found: error
 
+  # Replicates with the files that will be published.
+  replicate:
+    needs: build
+    runs-on: ubuntu-24.04
+    container:
+      image: rust:1.95-bookworm
+      # The tests start systemd and mount the image.
+      options: --init --privileged
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v7
+        with:
+          persist-credentials: false
+      - uses: mamba-org/setup-micromamba@v3
+        with:
+          init-shell: none
+          micromamba-binary-path: /usr/local/bin/micromamba
+      - uses: actions/download-artifact@v8
+        with:
+          name: dist
+          path: target/dist
+      - name: Let root use the checkout, which another user owns
+        run: git config --global --add safe.directory '*'
+      - run: .ci/long install
+        env:
+          MILLSTREAM_DIST: target/dist
+
   # A separate job, so that the build scripts of dependencies cannot reach a token with write access.
   publish:
-    needs: build
+    needs: [ci, replicate]
     runs-on: ubuntu-24.04
     timeout-minutes: 20
     permissions:
