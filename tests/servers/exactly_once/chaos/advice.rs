@@ -5,7 +5,7 @@ use serde_json::Value;
 /// A quarantined target, or a refused table.
 pub(crate) struct Advice {
     pub(crate) table: String,
-    /// The target's name; empty for a refused table.
+    /// The target's name; empty for a refused table, and for the histories of a table.
     pub(crate) target: String,
     /// The reason and the fix, as `status` reports them.
     pub(crate) text: String,
@@ -38,9 +38,19 @@ impl Advice {
                     target: target.to_owned(),
                     text: format!("{reason} {}", text(&gap["way_out"])),
                 });
+            } else if gap["accepted"] == false
+                && let Some((table, _)) = reason.strip_prefix("the history of ").and_then(|rest| rest.split_once(' '))
+            {
+                let advice = format!("{reason} {}", text(&gap["way_out"]));
+                all.push(Self { table: table.to_owned(), target: String::new(), text: advice });
             }
         }
         all
+    }
+
+    /// Whether this is about a history that gets every change, but whose current rows are wrong.
+    pub(crate) fn is_for_history(&self) -> bool {
+        self.text.starts_with("the history of ")
     }
 
     /// Whether `status` promises that the target recovers automatically.
