@@ -88,6 +88,19 @@ fn a_history_that_the_user_asked_for_continues_when_its_table_is_replaced() {
 }
 
 #[test]
+fn a_history_whose_table_loses_its_key_is_named() {
+    let Some(rig) = rig("stand_in_lost", "CREATE TABLE asked (id INT PRIMARY KEY, v INT) SELECT 1 AS id") else {
+        return;
+    };
+    rig.run_well();
+
+    rig.source_sql("UPDATE asked SET v = 1; ALTER TABLE asked DROP PRIMARY KEY");
+    rig.run_well();
+    assert_eq!(named(&rig), ["asked: warning"]);
+    assert!(rig.status_text().contains("before the table lost its key"), "{}", rig.status_text());
+}
+
+#[test]
 fn a_table_that_lacks_its_key_for_a_while_ends_as_an_upsert_target() {
     let tables = ["altered", "emptied", "replaced"];
     let create =

@@ -18,6 +18,8 @@ pub(crate) enum FaultCause {
     MissingMarker,
     /// A parent row has changed, so a foreign key cascade may have changed rows.
     Cascade,
+    /// The table has lost its key. Earlier updates have no delete that would cancel their old rows.
+    LostKey,
     /// Earlier rows were written with another filter or other expressions.
     Settings,
 }
@@ -69,7 +71,7 @@ impl HistoryFaults {
                 FaultCause::MissingValues(_) | FaultCause::MissingMarker => true,
                 // Otherwise an upsert target would keep these rows too.
                 FaultCause::DroppedPartition => policy.drops == Drops::Follow,
-                FaultCause::Statement | FaultCause::Cascade | FaultCause::Settings => false,
+                FaultCause::Statement | FaultCause::Cascade | FaultCause::LostKey | FaultCause::Settings => false,
             };
 
             let is_stand_in = is_stand_in(&fault.target);

@@ -88,6 +88,7 @@ fn describe_fault(cause: &FaultCause) -> String {
         FaultCause::DroppedPartition => "lacks the deletes of a dropped or truncated partition".to_owned(),
         FaultCause::MissingMarker => "lacks a truncate marker after the table was truncated or replaced".to_owned(),
         FaultCause::Cascade => "may lack changes that foreign key cascades made".to_owned(),
+        FaultCause::LostKey => "lacks the old rows of updates from before the table lost its key".to_owned(),
         FaultCause::Settings => "has earlier rows that were written with another filter or other columns".to_owned(),
     }
 }

@@ -12,6 +12,10 @@ impl Change<'_> {
             return Some(FaultCause::MissingValues(column));
         }
 
+        if self.evolution.schema.key.is_empty() && !self.before.key.is_empty() {
+            return Some(FaultCause::LostKey);
+        }
+
         let has_marker = steps.iter().any(|step| matches!(step, Step::Mark(_)));
         let has_same_key = self.before.key == self.evolution.schema.key;
         match self.evolution.rows {
