@@ -167,7 +167,7 @@ impl Dispatcher {
             let reason = format!(
                 "{database}.{name}: this server does not write the generated column {0} to the binlog, so its value \
                  after an UPDATE is unknown. Remove it from any filter or expression, exclude it ([[table]] match = \"{database}.{name}\", exclude = \
-                 [\"{0}\"]), then run `millstream resync -c FILE --rebuild {1}`",
+                 [\"{0}\"]), restart millstream, and then run `millstream resync -c FILE --rebuild {1}`",
                 column.name,
                 argument(format_args!("{database}.{name}"))
             );

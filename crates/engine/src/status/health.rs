@@ -184,7 +184,7 @@ impl Overview {
         let mut uncompared =
             self.detail.uncompared.iter().map(|it| finding(Kind::OTHER, it.reason.clone(), &it.way_out));
         add_some(&mut all, &mut uncompared, "table", "to be compared");
-        add_some(&mut all, &mut gaps(Kind::ACCEPTED_GAP), "table", "with an accepted gap");
+        add_some(&mut all, &mut gaps(Kind::ACCEPTED_GAP), "table", "with such a warning");
         if let Some((_, kept)) =
             self.lag_seconds.zip(self.log_retention_seconds).filter(|(lag, kept)| *lag > *kept as f64 / 2.0)
         {

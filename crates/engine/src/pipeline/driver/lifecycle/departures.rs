@@ -66,7 +66,7 @@ impl Lifecycle<'_> {
         self.apply(TableEvent::RemovalsPlanned(departure.removals))?;
 
         let done = if !gone {
-            "another table now has this name: upsert targets are rebuilt, and histories continue with its rows"
+            "another table now has this name: its targets get a snapshot of that table"
         } else if emptied {
             "table dropped in the source: replication stopped, and its upsert targets are emptied (schema.drops = \
              \"follow\")"
