@@ -48,6 +48,20 @@ fn truncated_history_keeps_its_gap_across_a_restart() {
 }
 
 #[test]
+fn truncation_is_found_right_after_a_sweep() {
+    let Some(rig) = on_mariadb() else { return };
+    rig.go_live();
+    rig.catch_up(&[]);
+    rig.expect("resync --sweep $db.a", 0, "");
+    rig.logs("sweep done");
+
+    rig.query("TRUNCATE TABLE up_$db.a");
+    rig.logs("lacks changes");
+    close_gap(&rig, "a", "--sweep");
+    rig.assert_tables_equal(&["a"]);
+}
+
+#[test]
 fn truncation_is_found_in_a_table_that_was_empty_at_its_last_check() {
     let Some(rig) = on_mariadb() else { return };
     rig.source_sql("DELETE FROM a");

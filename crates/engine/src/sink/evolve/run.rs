@@ -119,6 +119,8 @@ impl StepJob {
         let replaces = |step: &Step| match step {
             Step::Rewrite { .. } => true,
             Step::Empty | Step::Reset | Step::Clear => self.destination.shard.is_none(),
+            // A sweep starts from whatever the table has, so it has forgotten the earlier versions.
+            Step::Adopt => self.destination.shard.is_none() && self.destination.sweep.is_some(),
             _ => false,
         };
         let is_last = next.saturating_add(1) == steps.len() && self.versions.before.is_none();
