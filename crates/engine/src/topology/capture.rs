@@ -392,7 +392,7 @@ impl Topology {
                         // Rows of a full table scan have lower sequence numbers than all changes, so a truncate marker
                         // row cannot precede them.
                         let marks = (context.policy)(name).marks_truncates && !table.whole;
-                        if !marks && detached.is_none_or(|target| target.last > notes.marked_at) {
+                        if !marks && detached.is_none_or(|target| target.last.is_some()) {
                             let is_in_new_table = false;
                             notes.history_faults.add(&destination.name, FaultCause::MissingMarker, is_in_new_table);
                         }
