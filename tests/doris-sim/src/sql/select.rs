@@ -128,7 +128,8 @@ fn read(shared: &Shared, session: &Session, s: &Select) -> Result<Selected, Fail
             if shared.release() < Release::V3_0 {
                 needs_select(shared, session, table, &[])?;
             }
-            let counting = shared.opts.counting && name.table != crate::knob::CLAIMS
+            let keeps_rows = db.eq_ignore_ascii_case("information_schema") || name.table == crate::knob::CLAIMS;
+            let counting = shared.opts.counting && !keeps_rows
                 || shared.world().table(&db, &name.table).is_some_and(|t| t.usage.has_discarded_rows);
             let selected = select(shared, session, s, found, counting)?;
             needs_select(shared, session, table, &s.columns())?;

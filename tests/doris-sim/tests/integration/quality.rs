@@ -207,5 +207,7 @@ async fn counting_mode_counts_lines_and_keeps_nothing() {
     let mut c = sql(&sim).await;
     assert_eq!(rows(&mut c, "SELECT COUNT(*) FROM d.a").await, [[Some("3".to_owned())]]);
     assert!(refusal(&mut c, "SELECT * FROM d.a").await.contains("counting mode"));
+    let catalog = "SELECT COLUMN_NAME FROM information_schema.columns WHERE TABLE_NAME = 'a' AND COLUMN_NAME = 'k'";
+    assert_eq!(rows(&mut c, catalog).await, [[Some("k".to_owned())]]);
     assert!(sim.rows("d", "a").is_empty());
 }
