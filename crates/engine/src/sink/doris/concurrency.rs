@@ -15,7 +15,10 @@ const MAX_DEFAULT: usize = 32;
 /// The default allows one load for this much of `memory`. Each one has buffers of about half a MiB.
 const MEMORY_PER_LOAD: u64 = 4 << 20;
 /// Small loads and commits mostly wait for the FE, so even one BE gets this many.
-pub(super) const MIN_SMALL: usize = 8;
+const MIN_SMALL: usize = 8;
+/// A commit carries no rows. The next epoch's small loads wait for all commits, so more of them run at once.
+const COMMITS_PER_LOAD: usize = 4;
+const MAX_COMMITS: usize = 64;
 /// The least time between two increases of a reduced limit.
 const STEP: Duration = Duration::from_secs(2);
 
@@ -70,6 +73,12 @@ impl Concurrency {
         self.reduced.map(|reduced| reduced.limit).or(self.configured).unwrap_or_else(|| self.normal().max(MIN_SMALL))
     }
 
+    /// The number of commits that may run now.
+    pub(super) fn commits(&self) -> usize {
+        let per_load = if self.is_reduced() { 1 } else { COMMITS_PER_LOAD };
+        self.normal().saturating_mul(per_load).clamp(MIN_SMALL, MAX_COMMITS)
+    }
+
     pub(crate) const fn is_reduced(&self) -> bool {
         self.reduced.is_some()
     }
@@ -103,16 +112,16 @@ mod tests {
     #[test]
     fn the_default_follows_the_backends_within_the_memory_and_the_setting_overrides_it() {
         for (configured, mib, backends, limits) in [
-            (None, 128, 1, (4, 8)),
-            (None, 128, 6, (12, 12)),
-            (None, 1024, 100, (32, 32)),
-            (None, 16, 100, (4, 8)),
-            (Some(1), 128, 6, (1, 1)),
-            (Some(64), 128, 1, (64, 64)),
+            (None, 128, 1, (4, 8, 16)),
+            (None, 128, 6, (12, 12, 48)),
+            (None, 1024, 100, (32, 32, 64)),
+            (None, 16, 100, (4, 8, 16)),
+            (Some(1), 128, 6, (1, 1, 8)),
+            (Some(64), 128, 1, (64, 64, 64)),
         ] {
             let mut concurrency = Concurrency::new(configured, mib << 20);
             concurrency.set_backends(backends);
-            assert_eq!((concurrency.bulk(), concurrency.small()), limits);
+            assert_eq!((concurrency.bulk(), concurrency.small(), concurrency.commits()), limits);
         }
     }
 
@@ -125,7 +134,7 @@ mod tests {
             concurrency.reduce(concurrency.bulk() / 2, at(0), at(1));
         }
         concurrency.recover(at(0), at(9));
-        assert_eq!(concurrency.bulk(), 6);
+        assert_eq!((concurrency.bulk(), concurrency.commits()), (6, 12));
         concurrency.reduce(3, at(9), at(10));
         let limits = [10, 11, 13, 15, 17, 19].map(|began| {
             concurrency.recover(at(began), at(began + 1));

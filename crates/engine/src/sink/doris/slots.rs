@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::concurrency::{Concurrency, MIN_SMALL};
+use super::concurrency::Concurrency;
 use crate::delivery::TargetNo;
 
 /// If a whole round of tables gets no answer, as when a BE hangs, each of them adds this many slots. Only its own load
@@ -160,7 +160,7 @@ impl Slots {
 
     fn next_small(&self, kind: Kind) -> Option<(Ticket, Queue)> {
         let (limit, is_strict) = match kind {
-            Kind::Commit => (self.concurrency.normal().max(MIN_SMALL), false),
+            Kind::Commit => (self.concurrency.commits(), false),
             _ => (self.concurrency.small(), self.concurrency.is_strict()),
         };
 
@@ -239,6 +239,12 @@ mod tests {
             slots.silence(0);
             assert_eq!(admitted(&mut slots), [2]);
         }
+    }
+
+    #[test]
+    fn commits_have_more_slots_than_loads() {
+        let started = [Kind::Load, Kind::Commit].map(|kind| admitted(&mut slots(Some(12), kind, 0..100)).len());
+        assert_eq!(started, [12, 48]);
     }
 
     #[test]
