@@ -14,6 +14,7 @@ mod freshness;
 mod gaps;
 mod isolation;
 mod lossless;
+mod many_tables;
 mod parking;
 mod passwords;
 mod postponed;

@@ -36,6 +36,7 @@ mod probe;
 mod remnants;
 mod replace;
 mod replicas;
+mod sessions;
 mod shards;
 mod spelling;
 mod sql;
@@ -82,6 +83,8 @@ pub(crate) use pool::IDLE;
 pub use probe::Probe;
 #[doc(hidden)]
 pub use remnants::Remnant;
+#[doc(hidden)]
+pub use sessions::{SESSIONS, on_session};
 pub use shards::Shard;
 pub(crate) use shards::is_shard;
 #[doc(hidden)]

@@ -9,6 +9,7 @@ use millstream_wire::{ConnectOptions, Connection, Error, ResultSet};
 use tokio::time::Instant;
 
 use super::endpoint::split_host_port;
+use super::sessions::Sessions;
 use super::{ClientOptions, IDLE, SQL_PORT};
 use crate::classify::{FatalCause, says};
 use crate::cluster::Cluster;
@@ -41,13 +42,12 @@ pub(crate) struct SqlPort {
     others: Vec<(String, ConnectOptions)>,
     /// The index of the current FE; 0 means `first`.
     current: AtomicUsize,
-    /// The open session, and the time of its last statement.
-    session: tokio::sync::Mutex<Option<(Connection, Instant)>>,
+    pub(super) sessions: Box<Sessions>,
     user: String,
     pub(super) secrets: Arc<Secrets>,
     /// The compute group that each new session selects.
     pub(crate) compute_group: Option<String>,
-    /// The cached version string of the session's FE. `Some(None)` if the FE reports none.
+    /// The cached version string of the main session's FE. `Some(None)` if the FE reports none.
     version: Mutex<Option<Option<String>>>,
     /// The cached result of probing the FE.
     pub(super) cluster: Mutex<Option<Cluster>>,
@@ -90,7 +90,7 @@ impl SqlPort {
             first,
             others,
             current: AtomicUsize::new(0),
-            session: tokio::sync::Mutex::new(None),
+            sessions: Box::default(),
             user: options.user.clone(),
             secrets: Arc::new(Secrets::new(&options.user, &options.password)),
             compute_group: None,
@@ -174,16 +174,20 @@ impl SqlPort {
     /// Statements take turns on one session, so that each sees the earlier ones even behind a load balancer. A slow one
     /// keeps its session but gives up its turn, so that one table cannot block the statements of all others.
     async fn run(&self, sql: &str) -> Result<ResultSet, Error> {
-        let mut turn = self.session.lock().await;
+        let mut turn = self.sessions.current().lock().await;
         // Take the session out while it is in use, so that a cancelled call drops it.
         let mut idle = turn.take().filter(|(session, used)| session.is_usable() && used.elapsed() < IDLE);
         loop {
             let is_new = idle.is_none();
             let mut session = match idle.take() {
                 Some((session, _)) => session,
-                // The new session may reach another FE, or an upgraded one.
-                None => self.connect().await.inspect(|_| self.forget())?,
+                None => self.connect().await?,
             };
+            if is_new && self.sessions.is_on_main() {
+                // The new session may have reached another FE, or an upgraded one.
+                self.forget();
+            }
+
             let result = {
                 let mut query = core::pin::pin!(session.query_all(sql));
                 if let Ok(result) = tokio::time::timeout(TURN, &mut query).await {
@@ -191,7 +195,7 @@ impl SqlPort {
                 } else {
                     drop(turn);
                     let result = query.await;
-                    turn = self.session.lock().await;
+                    turn = self.sessions.current().lock().await;
                     result
                 }
             };

@@ -438,7 +438,8 @@ impl TablePreparer {
 
         let mut all_notes = BTreeMap::from([(source.clone(), notes.clone())]);
         let (floor, unfit) =
-            prepare_targets(&self.config, client, &Patience::default(), &targets, &annotations, &mut all_notes).await?;
+            prepare_targets(&self.config, client, &Patience::default(), &targets, &annotations, &mut all_notes, None)
+                .await?;
         if let Some((_, problem)) = unfit.into_iter().next() {
             return Err(PrepareError::Refused(problem));
         }

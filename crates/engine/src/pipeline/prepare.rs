@@ -1,10 +1,9 @@
 //! Carries out the planner's decisions about Doris tables, at startup and for a table that is added later.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
-use std::collections::hash_map::{Entry, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
+use millstream_doris_sink::Replication;
 use millstream_doris_sink::SinkError;
 use millstream_doris_sink::client::DorisClient;
 use millstream_doris_sink::table::FoundTable;
@@ -20,10 +19,12 @@ use crate::reason::StopReason;
 use crate::schema::annotations::Annotations;
 use crate::schema::ident::QualifiedName;
 use crate::sink::batch::sequence::era_above;
+use crate::sink::doris::each_table::{StartStep, each_table};
 use crate::sink::doris::empty::empty_for_snapshot;
 use crate::sink::doris::freshness::FreshnessTable;
 use crate::sink::doris::observed::Observed;
 use crate::sink::doris::patience::Patience;
+use crate::status::Board;
 use crate::verify::kept;
 
 /// Converts an error from describing a Doris table. The cause is either a missing privilege or a cluster problem.
@@ -41,12 +42,6 @@ pub(super) fn with_sources<'t>(
     targets.map(|target| Ok((target, source_of(spec(target), target)?))).collect()
 }
 
-fn log_progress(done: usize, of: usize) {
-    if done > 0 && done.is_multiple_of(1000) {
-        tracing::info!(done, of, "preparing the targets");
-    }
-}
-
 /// The stored `targets` whose Doris tables are missing or incompatible, each with the reason. Changes nothing.
 pub(crate) async fn unfit_targets(
     config: &Config,
@@ -55,33 +50,43 @@ pub(crate) async fn unfit_targets(
     tables: &[TableSpec],
     pending: &PendingChanges,
     targets: &[&StoredTarget],
+    board: Option<&Board>,
 ) -> Result<Vec<(TargetNo, String)>, RunError> {
-    let mut unfit = Vec::new();
-    let mut merged = HashMap::new();
-    for (done, (target, spec)) in with_sources(tables, targets.iter().copied())?.into_iter().enumerate() {
-        log_progress(done, targets.len());
+    // The shards of a merged table need only one description.
+    let by_sink = grouped(with_sources(tables, targets.iter().copied())?, |(target, _)| &target.sink);
 
-        let (database, table) = &target.sink;
-        let QualifiedName { table: visible, .. } = pending.visible(target);
-        let answer = match merged.remove(&target.sink) {
-            None => {
-                patience.ask(&(&target.sink).into(), || client.find_table(database, table)).await.map_err(unread)?
-            }
-            known => known,
-        };
-        let Some(found) = answer else { continue };
+    let step = StartStep { board, name: "comparing the targets with Doris" };
+    let unfit = each_table(client, step, by_sink, |(sink, targets)| async move {
+        let (database, table) = sink;
+        let answer = patience.ask(&sink.into(), || client.find_table(database, table)).await.map_err(unread)?;
+        let Some(found) = answer else { return Ok(Vec::new()) };
 
-        let notes = &pending.notes(&target.source.0, &target.source.1);
-        let planned =
-            Target { config, spec, notes, sink: (database, &visible), mode: target.mode, is_returning: false };
-        if let Some(why) = changed_in_doris(&planned, table, found.as_ref())? {
-            unfit.push((target.target, why));
+        let mut unfit = Vec::new();
+        for (target, spec) in targets {
+            let QualifiedName { table: visible, .. } = pending.visible(target);
+            let notes = &pending.notes(&target.source.0, &target.source.1);
+            let planned =
+                Target { config, spec, notes, sink: (database, &visible), mode: target.mode, is_returning: false };
+            unfit.extend(changed_in_doris(&planned, table, found.as_ref())?.map(|why| (target.target, why)));
         }
-        if spec.shard((database, table)).is_some() {
-            merged.insert(&target.sink, found);
+        Ok::<_, RunError>(unfit)
+    });
+    Ok(unfit.await?.concat())
+}
+
+/// Groups items by a key, in the order in which the keys first appear.
+fn grouped<K: Clone + Ord, T>(items: impl IntoIterator<Item = T>, key: impl Fn(&T) -> K) -> Vec<(K, Vec<T>)> {
+    let mut groups = Vec::<(K, Vec<T>)>::new();
+    let mut places = BTreeMap::new();
+    for item in items {
+        let key = key(&item);
+        let place = *places.entry(key.clone()).or_insert(groups.len());
+        match groups.get_mut(place) {
+            Some((_, group)) => group.push(item),
+            None => groups.push((key, vec![item])),
         }
     }
-    Ok(unfit)
+    groups
 }
 
 /// The route from a source table to a Doris table that it has not loaded before.
@@ -104,87 +109,53 @@ pub(crate) async fn prepare_targets(
     targets: &[NewRoute<'_>],
     annotations: &Annotations,
     all_notes: &mut BTreeMap<QualifiedName, TableNotes>,
+    board: Option<&Board>,
 ) -> Result<(u32, Vec<(usize, String)>), RunError> {
-    let mut floor = 0;
-    let mut unfit = Vec::new();
-    let mut replicas = HashMap::new();
     let mut shards = Vec::new();
-    let logs_each = targets.len() <= crate::dispatch::LOGGED_TABLES;
-    let mut created = 0usize;
+    let mut others = Vec::new();
+    for (index, target @ &NewRoute { spec, mode, is_returning, .. }) in targets.iter().enumerate() {
+        let sink = target.sink.parts();
+        let Some(name) = spec.shard(sink) else {
+            others.push(target);
+            continue;
+        };
 
-    for (index, target) in targets.iter().enumerate() {
-        log_progress(index, targets.len());
-
-        let spec = target.spec;
-        let source = QualifiedName::of(&target.spec.schema);
-        let QualifiedName { database, table } = &target.sink;
-        let mapping = spec.mapping((database, table))?;
-        let plan = spec.plan(&mapping, (database, table), target.mode)?;
+        let mapping = spec.mapping(sink)?;
+        let plan = spec.plan(&mapping, sink, mode)?;
         let layout = spec.layout(config, &mapping, &plan, annotations);
-
-        let replicas = match replicas.entry(database) {
-            Entry::Occupied(known) => known.into_mut(),
-            Entry::Vacant(new) => {
-                client.ensure_database(database).await.map_err(failed)?;
-                // Check the privilege before anything is created or emptied.
-                client.may_load(database, table).await.map_err(failed)?;
-                new.insert(client.replication(database).await.map_err(failed)?)
-            }
-        };
-
-        let is_returning = target.is_returning;
-        if let Some(name) = spec.shard((database, table)) {
-            shards.push(PlannedShard { index, name, plan, layout, spec, is_returning });
-            continue;
-        }
-
-        let notes = all_notes.get(&source).cloned().unwrap_or_default();
-        let planned = Target { config, spec, notes: &notes, sink: (database, table), mode: target.mode, is_returning };
-        let name = format!("{database}.{table}");
-        let observed = patience.ask_unless_rejected(&target.sink, || Observed::read(client, planned.sink));
-        let Some(observed) = observed.await.map_err(unread)? else {
-            kept::note(config, &name, None)?;
-            continue;
-        };
-
-        match planned.decide(&layout, &observed)? {
-            Decision::Reject { code, why } => return Err(code.refused(why)),
-            Decision::Create => {
-                kept::note(config, &name, None)?;
-                let layout = layout.replicated(replicas);
-                let create = patience.ask_unless_rejected(&target.sink, || client.create_table_with(&plan, &layout));
-                if create.await.map_err(failed)?.is_none() {
-                    continue;
-                }
-                created = created.saturating_add(1);
-                if logs_each {
-                    tracing::info!(table = name, "created target table");
-                } else {
-                    tracing::debug!(table = name, "created target table");
-                }
-            }
-            Decision::Replace { columns, further_keys, .. } => {
-                let notes = all_notes.entry(source).or_default();
-                notes.adopt_key(planned.sink, further_keys);
-                notes.replace(target.sink.clone(), columns);
-                tracing::info!(table = name, "filling a new table, which will replace the existing one");
-            }
-            Decision::Use { rows, further_keys } => {
-                let notes = all_notes.entry(source).or_default();
-                notes.adopt_key(planned.sink, further_keys);
-                let greatest = use_table(config, client, target, rows).await?;
-                if rows == Rows::Keep && target.mode.mirrors_source() {
-                    notes.keep_rows(greatest.unwrap_or_default());
-                }
-                floor = floor.max(greatest.map_or(0, era_above));
-            }
-        }
+        shards.push(PlannedShard { index, name, plan, layout, spec, is_returning });
     }
 
+    let replicas = &prepare_databases(client, targets, board).await?;
+    let logs_each = targets.len() <= crate::dispatch::LOGGED_TABLES;
+    let preparation = &Preparation { config, client, patience, annotations, replicas, logs_each };
+
+    // The targets of a source table share its notes, so they are prepared in turn.
+    let by_source = grouped(others, |target| QualifiedName::of(&target.spec.schema));
+    let step = StartStep { board, name: "preparing the targets of new tables" };
+    let prepared = each_table(client, step, by_source, |(source, targets)| {
+        let mut prepared = Prepared { notes: all_notes.get(&source).cloned(), ..Prepared::default() };
+        async move {
+            for target in targets {
+                preparation.prepare(target, &mut prepared).await?;
+            }
+            Ok::<_, RunError>((source, prepared))
+        }
+    })
+    .await?;
+
+    let mut floor = 0;
+    let mut created = 0usize;
+    for (source, prepared) in prepared {
+        floor = floor.max(prepared.least_era);
+        created = created.saturating_add(prepared.created);
+        all_notes.extend(prepared.notes.map(|notes| (source, notes)));
+    }
     if !logs_each && created > 0 {
         tracing::info!(tables = created, "created target tables");
     }
 
+    let mut unfit = Vec::new();
     let merged = shards.iter().filter_map(|shard| Some(&targets.get(shard.index)?.sink));
     for QualifiedName { database, table } in BTreeSet::from_iter(merged) {
         reset_freshness(config, &format!("{database}.{table}")).await?;
@@ -200,6 +171,102 @@ pub(crate) async fn prepare_targets(
         }
     }
     Ok((floor.max(shard_floor), unfit))
+}
+
+/// Creates the databases of new targets. Returns the replication that each one gives its new tables.
+async fn prepare_databases<'t>(
+    client: &DorisClient,
+    targets: &'t [NewRoute<'_>],
+    board: Option<&Board>,
+) -> Result<HashMap<&'t str, Replication>, RunError> {
+    let mut seen = BTreeSet::new();
+    let sinks = targets.iter().map(|target| target.sink.parts());
+    let first_tables = Vec::from_iter(sinks.filter(|(database, _)| seen.insert(*database)));
+
+    let step = StartStep { board, name: "preparing the databases in Doris" };
+    let replicas = each_table(client, step, first_tables, |(database, table)| async move {
+        client.ensure_database(database).await?;
+        // Check the privilege before any table is created or emptied.
+        client.may_load(database, table).await?;
+        Ok((database, client.replication(database).await?))
+    });
+    Ok(HashMap::from_iter(replicas.await.map_err(failed)?))
+}
+
+/// What preparing the targets of one source table has changed.
+#[derive(Default)]
+struct Prepared {
+    notes: Option<TableNotes>,
+    /// The lowest era whose sequence numbers exceed those of the kept rows.
+    least_era: u32,
+    /// The number of new Doris tables.
+    created: usize,
+}
+
+/// What all new targets are prepared with.
+struct Preparation<'p> {
+    config: &'p Config,
+    client: &'p DorisClient,
+    patience: &'p Patience,
+    annotations: &'p Annotations,
+    replicas: &'p HashMap<&'p str, Replication>,
+    logs_each: bool,
+}
+
+impl Preparation<'_> {
+    /// Creates, empties or reuses the Doris table of a target that is not a shard.
+    async fn prepare(&self, target: &NewRoute<'_>, prepared: &mut Prepared) -> Result<(), RunError> {
+        let Self { config, client, patience, .. } = *self;
+        let NewRoute { spec, mode, is_returning, .. } = *target;
+        let sink @ (database, table) = target.sink.parts();
+        let name = format!("{database}.{table}");
+
+        let mapping = spec.mapping(sink)?;
+        let plan = spec.plan(&mapping, sink, mode)?;
+        let layout = spec.layout(config, &mapping, &plan, self.annotations);
+
+        let observed = patience.ask_unless_rejected(&target.sink, || Observed::read(client, sink));
+        let Some(observed) = observed.await.map_err(unread)? else { return kept::note(config, &name, None) };
+
+        let notes = prepared.notes.clone().unwrap_or_default();
+        match (Target { config, spec, notes: &notes, sink, mode, is_returning }).decide(&layout, &observed)? {
+            Decision::Reject { code, why } => return Err(code.refused(why)),
+            Decision::Create => {
+                kept::note(config, &name, None)?;
+                let layout = match self.replicas.get(database) {
+                    Some(replicas) => layout.replicated(replicas),
+                    None => layout,
+                };
+                let create = patience.ask_unless_rejected(&target.sink, || client.create_table_with(&plan, &layout));
+                if create.await.map_err(failed)?.is_none() {
+                    return Ok(());
+                }
+
+                prepared.created = prepared.created.saturating_add(1);
+                if self.logs_each {
+                    tracing::info!(table = name, "created target table");
+                } else {
+                    tracing::debug!(table = name, "created target table");
+                }
+            }
+            Decision::Replace { columns, further_keys, .. } => {
+                let notes = prepared.notes.get_or_insert_default();
+                notes.adopt_key(sink, further_keys);
+                notes.replace(target.sink.clone(), columns);
+                tracing::info!(table = name, "filling a new table, which will replace the existing one");
+            }
+            Decision::Use { rows, further_keys } => {
+                let notes = prepared.notes.get_or_insert_default();
+                notes.adopt_key(sink, further_keys);
+                let greatest = use_table(config, client, target, rows).await?;
+                if rows == Rows::Keep && mode.mirrors_source() {
+                    notes.keep_rows(greatest.unwrap_or_default());
+                }
+                prepared.least_era = prepared.least_era.max(greatest.map_or(0, era_above));
+            }
+        }
+        Ok(())
+    }
 }
 
 /// Resets a table's watermark in `ms_freshness`, because the table is about to be incomplete.

@@ -40,7 +40,7 @@ pub(super) async fn wait(
         };
         let lacks_password = passwords.is_err();
         let checked = match passwords {
-            Ok(()) => Box::pin(preflight::before_run(config, store)).await,
+            Ok(()) => Box::pin(preflight::before_run(config, store, board)).await,
             Err((side, why)) if has_run => Err(Refused::by_outage(side, why)),
             Err((_, why)) => return Err(StopReason::Preflight.refused(why)),
         };

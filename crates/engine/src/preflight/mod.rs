@@ -66,7 +66,7 @@ use crate::schema::ident::QualifiedName;
 use crate::sink::doris::checked::FEW_TARGETS;
 use crate::snapshot::dialect::ChunkReadMode;
 use crate::snapshot::watermark::dialect_facts;
-use crate::status::Side;
+use crate::status::{Board, Side};
 use crate::text::advice::with_route_hint;
 use crate::text::{lines, one_line};
 use settings::Facts;
@@ -236,6 +236,8 @@ struct Findings {
     seen: Vec<String>,
     /// Whether the caller is `millstream check`, which reports more than the startup of a run does.
     is_check: bool,
+    /// Where a start shows its progress.
+    board: Option<Board>,
     /// The statements that create the targets.
     ddl: Vec<String>,
     /// Whether the pipeline was created before foreign key cascades were replicated by default.
@@ -475,8 +477,10 @@ async fn check_once(config: &Config) -> Result<(Checked, Option<Store<MemoryBack
 pub(crate) fn before_run<'c>(
     config: &'c Config,
     store: &DynStore<'_>,
+    board: &Board,
 ) -> impl Future<Output = Result<Checked, Refused>> + use<'c> {
     let mut found = Findings::of(config, store);
+    found.board = Some(board.clone());
     found.trusts_known = found.known.as_ref().is_some_and(|known| known.len() > FEW_TARGETS);
     inspect(config, found)
 }

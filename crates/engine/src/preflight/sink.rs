@@ -10,7 +10,7 @@ use millstream_doris_sink::{Cluster, DorisClient, SinkError, TargetTable};
 
 use super::listing::Listing;
 use super::planned::Planned;
-use super::{partitions, replicas};
+use super::{partitions, replicas, target};
 use crate::config::{Config, Delivery, Doris, Jsonl, REMOTE_LABELS};
 use crate::delivery::ModeQuestions;
 use crate::planner::merged::MergedTable;
@@ -18,6 +18,7 @@ use crate::preflight::atomic::atomic;
 use crate::preflight::{Findings, Plan, chain, login};
 use crate::schema::catalog::Catalog;
 use crate::schema::ident::QualifiedName;
+use crate::sink::doris::each_table::{StartStep, each_table};
 use crate::sink::doris::patience::TABLE_TIMEOUT;
 use crate::status::Side;
 
@@ -259,22 +260,29 @@ async fn check_targets(
     targets: Vec<&Planned<'_>>,
     found: &mut Findings,
 ) -> Result<(), (String, SinkError)> {
-    let mut replaces = false;
-    let mut listing = Listing::default();
+    let targets = targets.into_iter().filter(|it| !found.was_tried(&it.schema.database, &it.schema.table));
+    let targets = Vec::from_iter(targets);
     let can_park = found.has_run && found.is_check;
     let limit = if can_park { TABLE_TIMEOUT } else { core::time::Duration::MAX };
-    for planned in targets {
-        if found.was_tried(&planned.schema.database, &planned.schema.table) {
-            continue;
-        }
-        let target = &planned.target;
-        let name = QualifiedName::new(&target.database, &target.table);
-        let fate = match tokio::time::timeout(limit, super::target::fate(config, client, planned, found)).await {
+
+    let known = &*found;
+    let step = StartStep { board: known.board.as_ref(), name: "checking the targets in Doris" };
+    let inspections = each_table(client, step, targets, |planned| async move {
+        let name = QualifiedName::new(&planned.target.database, &planned.target.table);
+        let inspection = match tokio::time::timeout(limit, target::inspect(config, client, planned, known)).await {
             Ok(Err(e)) if can_park && !e.is_auth() => Err(chain(&e)),
-            Ok(fate) => Ok(fate.map_err(|e| (format!("the Doris table {name}"), e))?),
+            Ok(inspection) => Ok(inspection.map_err(|e| (format!("the Doris table {name}"), e))?),
             Err(_) => Err("no response".to_owned()),
         };
-        replaces |= fate.as_ref().is_ok_and(|fate| *fate == super::target::REPLACED);
+        Ok::<_, (String, SinkError)>((planned, name, inspection))
+    })
+    .await?;
+
+    let mut replaces = false;
+    let mut listing = Listing::default();
+    for (planned, name, inspection) in inspections {
+        let fate = inspection.map(|inspection| target::fate(config, planned, inspection, found));
+        replaces |= fate.as_ref().is_ok_and(|fate| *fate == target::REPLACED);
         match fate {
             Ok(fate) => listing.add(planned, fate),
             Err(why) => {
@@ -334,8 +342,11 @@ async fn rights(
     let load = client.may_load(database, tables.first().unwrap_or(&"")).await;
     let Some(grant) = missing(all).await? else { return load.map(|()| None).map_err(failed) };
     let mut must_create = all.contains(&Right::Drop) || missing(&[Right::Select, Right::Load]).await?.is_some();
-    for table in tables {
-        must_create = must_create || client.describe_table(database, table).await.map_err(failed)?.is_none();
+    if !must_create {
+        let exists = each_table(client, StartStep::default(), tables.to_vec(), |table| async move {
+            client.describe_table(database, table).await.map(|found| found.is_some())
+        });
+        must_create = exists.await.map_err(failed)?.contains(&false);
     }
     if must_create {
         let load = load.err().filter(|e| !e.is_auth()).map(|e| format!("; {}", chain(&e))).unwrap_or_default();

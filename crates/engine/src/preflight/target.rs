@@ -9,6 +9,7 @@ use super::planned::Planned;
 use super::{Findings, Stored, partitions};
 use crate::config::Config;
 use crate::delivery::ModeQuestions;
+use crate::error::RunError;
 use crate::planner::prediction::Action;
 use crate::planner::{Decision, Rows, Target};
 use crate::schema::ident::QualifiedName;
@@ -19,29 +20,81 @@ use crate::text::advice::argument;
 pub(super) const RESUMED: &str = "will be resumed";
 pub(super) const REPLACED: &str = "will be replaced";
 
-/// Returns the predicted action for the report, such as "will be created". Adds problems and warnings to `found`.
-pub(super) async fn fate(
+/// What Doris has answered about a target.
+pub(super) struct Inspection {
+    outlook: Outlook,
+    remarks: Remarks,
+}
+
+enum Outlook {
+    /// The predicted action for a target that needs no decision.
+    Known(&'static str),
+    New {
+        decision: Result<Decision, RunError>,
+        /// The GRANT statement that a replacement still needs.
+        missing_grant: Option<String>,
+    },
+}
+
+/// What is wrong with the definition of an existing table.
+#[derive(Default)]
+struct Remarks {
+    warnings: Vec<String>,
+    problem: Option<String>,
+}
+
+/// Sends the statements about one target. [`fate`] reports the result.
+pub(super) async fn inspect(
     config: &Config,
     client: &DorisClient,
     planned: &Planned<'_>,
-    found: &mut Findings,
-) -> Result<&'static str, SinkError> {
+    found: &Findings,
+) -> Result<Inspection, SinkError> {
     let Planned { schema, spec, notes, mode, layout, is_returning, .. } = planned;
     let sink @ (database, table) = planned.sink();
     if let Some(stored) = found.stored(schema, sink) {
-        return resumed(config, client, planned, stored, found).await;
+        return inspect_stored(config, client, planned, stored, found).await;
     }
     if config.existing_rows() == crate::config::on_existing::ExistingRows::Fail
         && found.removals.contains(&QualifiedName::new(database, table))
     {
-        return Ok("the rows of a dropped table will be removed");
+        let outlook = Outlook::Known("the rows of a dropped table will be removed");
+        return Ok(Inspection { outlook, remarks: Remarks::default() });
     }
+
     let target = Target { config, spec, notes, sink, mode: *mode, is_returning: *is_returning };
     let observed = Observed::read(client, sink).await?;
     let decision = target.decide(layout, &observed);
-    if let Some(there) = observed.table.as_ref().filter(|_| !matches!(decision, Ok(Decision::Replace { .. }))) {
-        warn_of_definition(config, client, planned, there, found).await?;
+
+    let mut remarks = Remarks::default();
+    let mut missing_grant = None;
+    if matches!(decision, Ok(Decision::Replace { .. })) {
+        missing_grant = client.missing_grant(database, &[Right::Create, Right::Alter]).await?;
+    } else if let Some(there) = &observed.table {
+        remarks = review_definition(config, client, planned, there, found).await?;
     }
+    Ok(Inspection { outlook: Outlook::New { decision, missing_grant }, remarks })
+}
+
+/// Returns the predicted action for the report, such as "will be created". Adds problems and warnings to `found`.
+pub(super) fn fate(
+    config: &Config,
+    planned: &Planned<'_>,
+    Inspection { outlook, remarks }: Inspection,
+    found: &mut Findings,
+) -> &'static str {
+    found.warnings.extend(remarks.warnings);
+    if let Some(problem) = remarks.problem {
+        found.partial_problem(problem);
+    }
+    let (decision, missing_grant) = match outlook {
+        Outlook::Known(fate) => return fate,
+        Outlook::New { decision, missing_grant } => (decision, missing_grant),
+    };
+
+    let Planned { schema, spec, notes, mode, is_returning, .. } = planned;
+    let sink @ (database, table) = planned.sink();
+    let target = Target { config, spec, notes, sink, mode: *mode, is_returning: *is_returning };
     let existing = match &decision {
         Ok(Decision::Replace { .. }) => Some("is read into a new table, which replaces the existing one"),
         Ok(Decision::Use { rows: Rows::Truncate, .. }) => Some("is emptied, and then read"),
@@ -60,12 +113,12 @@ pub(super) async fn fate(
         found.target_problem(&schema.database, &schema.table, why);
         "rejected"
     };
-    Ok(match decision {
+    match decision {
         Err(e) => reject(e.to_string()),
         Ok(Decision::Reject { why, .. }) => reject(why),
         Ok(Decision::Create) => "will be created",
         Ok(Decision::Replace { changes, .. }) => {
-            if let Some(grant) = client.missing_grant(database, &[Right::Create, Right::Alter]).await? {
+            if let Some(grant) = missing_grant {
                 reject(format!(
                     "the Doris user (sink.user) may not replace tables in database {database}. Run: {grant}"
                 ));
@@ -89,39 +142,43 @@ pub(super) async fn fate(
                 "keeps its rows"
             }
         },
-    })
+    }
 }
 
 /// Predicts the action for a target that is in the state. Its columns are not checked here: a run compares them with
 /// the stored schema, which may be older than the source's current one.
-async fn resumed(
+async fn inspect_stored(
     config: &Config,
     client: &DorisClient,
     planned: &Planned<'_>,
     stored: Stored,
-    found: &mut Findings,
-) -> Result<&'static str, SinkError> {
+    found: &Findings,
+) -> Result<Inspection, SinkError> {
     let (database, table) = planned.sink();
     let there = client.find_table(database, table).await?;
-    if let Some(there) = &there {
-        warn_of_definition(config, client, planned, there, found).await?;
-    }
-    Ok(match (stored, there) {
+    let remarks = match &there {
+        Some(there) => review_definition(config, client, planned, there, found).await?,
+        None => Remarks::default(),
+    };
+
+    let fate = match (stored, there) {
         (Stored::Quarantined, _) => "quarantined",
         (Stored::Loading, None) => "missing",
         (_, None) => "will be created",
         (_, Some(_)) => RESUMED,
-    })
+    };
+    Ok(Inspection { outlook: Outlook::Known(fate), remarks })
 }
 
-async fn warn_of_definition(
+async fn review_definition(
     config: &Config,
     client: &DorisClient,
     planned @ Planned { target, layout, .. }: &Planned<'_>,
     there: &FoundTable,
-    found: &mut Findings,
-) -> Result<(), SinkError> {
+    found: &Findings,
+) -> Result<Remarks, SinkError> {
     let (database, table) = planned.sink();
+    let mut remarks = Remarks::default();
     let required = target
         .columns
         .iter()
@@ -135,7 +192,7 @@ async fn warn_of_definition(
     });
     let required = Vec::from_iter(required.map(|column| &*column.name)).join(", ");
     if config.recovery().max_bad_values.is_some() && !required.is_empty() {
-        found.warnings.push(format!(
+        remarks.warnings.push(format!(
             "{database}.{table} has NOT NULL columns in Doris ({required}), where sink.on_bad_value = \"null\" cannot \
              apply. A bad value there quarantines the target. Make them nullable"
         ));
@@ -144,7 +201,7 @@ async fn warn_of_definition(
         && target.mode.replaces_by_key()
         && found.row_image.as_deref().is_some_and(|i| !matches!(i, "" | "FULL"))
     {
-        found.partial_problem(format!(
+        remarks.problem = Some(format!(
             "the Doris table {database}.{table} uses CLUSTER BY and does not accept partial updates, but the source \
              does not log full row images. Recreate the table without CLUSTER BY, or change the source: {}",
             found.full_images
@@ -155,7 +212,7 @@ async fn warn_of_definition(
         && flexible::is_supported(target, client.cluster().await?)
         && !client.accepts_flexible_updates(database, table)
     {
-        found.warnings.push(format!(
+        remarks.warnings.push(format!(
    "{database}.{table} needs one load for each set of updated columns, so it is loaded less often. Run this in Doris, \
              and restart: {}", flexible::enable_sql(target)));
     }
@@ -171,7 +228,7 @@ async fn warn_of_definition(
         Vec::new()
     };
     if !differences.is_empty() {
-        found.warnings.push(format!(
+        remarks.warnings.push(format!(
             "{database}.{table} exists and differs from these settings: {}. To apply them, start or restart \
              the pipeline and run `millstream resync -c FILE --layout {}`",
             differences.join("; "),
@@ -180,15 +237,15 @@ async fn warn_of_definition(
     }
     if found.is_check {
         let source = QualifiedName::of(planned.schema).to_string();
-        found.warnings.extend(
+        remarks.warnings.extend(
             tablets::warning(client, &source, (database, table), there.partitions == Partitions::Automatic).await,
         );
     }
     if there.partitions == Partitions::Fixed {
-        found.warnings.push(format!(
+        remarks.warnings.push(format!(
             "{database}.{table} has partitions that are not created automatically: a load fails if one of its rows \
              matches no partition"
         ));
     }
-    Ok(())
+    Ok(remarks)
 }

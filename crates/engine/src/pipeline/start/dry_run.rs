@@ -187,7 +187,7 @@ impl DryRun<'_> {
         let removal = survey.unroute(&mut executor)?;
         survey.stop_unfit(&mut executor)?;
         if let Some(client) = doris {
-            survey.stop_changed(config, client, patience, state, &|_| false, &mut executor).await?;
+            survey.stop_changed(config, client, patience, state, &|_| false, &mut executor, None).await?;
             // A running process may have replaced a table since it sent its state.
             if *checks_binlog && *past == StartMode::Kept {
                 went_back.extend(Box::pin(super::versions::check(client, store, &mut executor, &|_| false)).await?);

@@ -37,6 +37,7 @@ use crate::sink::doris::takeover::{Found, Hold, Marks, nothing_is_lost};
 use crate::sink::doris::unanswered::StoredUnanswered;
 use crate::sink::unanswered;
 use crate::source::SourceServer;
+use crate::status::Board;
 
 /// The tables and targets of a run, with their recovered positions.
 pub(crate) struct Layout {
@@ -62,6 +63,7 @@ pub(crate) async fn lay_out(
     store: &mut DynStore<'_>,
     hold: &mut Hold,
     has_warned_of_markers: &mut bool,
+    board: &Board,
 ) -> Result<Layout, RunError> {
     let patience = &patience(&known.config, &known.state, known.past);
     let mut executor = restore(known, options, store, patience).await?;
@@ -120,8 +122,9 @@ pub(crate) async fn lay_out(
             Box::pin(super::versions::check(&client, store, &mut layout.executor, &|table| claims.is_shared(table)))
                 .await?;
         }
-        Box::pin(layout.recover(known, &client, patience, options, store, &found)).await?;
-        let least_era = Box::pin(layout.prepare(known, &client, patience, store, &mut claims)).await?;
+        Box::pin(layout.recover(known, &client, patience, options, store, &found, board)).await?;
+        let least_era = Box::pin(layout.prepare(known, &client, patience, store, &mut claims, board)).await?;
+        board.starting("marking the databases in Doris");
         layout.mark(known, store, least_era, has_warned_of_markers).await?;
         layout.postpone_checks(patience, found.postponed, store)?;
         layout.claims = Some(claims.into_ledger(layout.era));
@@ -219,7 +222,12 @@ impl Layout {
         options: &RunOptions,
         store: &mut DynStore<'_>,
         found: &Found,
+        board: &Board,
     ) -> Result<(), RunError> {
+        if state.record.as_ref().is_some_and(|record| !record.committed) {
+            board.starting("finishing the loads of the last run");
+        }
+
         let Survey { plan, pending, continued, .. } = &self.survey;
         let (committed, stored) = Box::pin(saved::examine(client, state, pending, store)).await?;
         self.unanswered = stored;
@@ -270,14 +278,16 @@ impl Layout {
         patience: &Patience,
         store: &mut DynStore<'_>,
         claims: &mut StartClaims,
+        board: &Board,
     ) -> Result<u32, RunError> {
+        board.starting("preparing the targets");
         let Self { survey, executor, .. } = self;
         swaps::forget_dropped(client, &mut survey.pending).await;
 
         let routing = &survey.plan.routing;
         let checked = store.metadata(MetadataKey::CheckedTargets)?;
         let unchanged = Unchanged::find(client, checked, &survey.plan.tables, &routing.targets).await;
-        survey.stop_changed(config, client, patience, state, &|no| unchanged.has(no), executor).await?;
+        survey.stop_changed(config, client, patience, state, &|no| unchanged.has(no), executor, Some(board)).await?;
 
         let is_left = |t: &&StoredTarget| {
             if survey.continued.contains(&t.target) {
@@ -313,8 +323,9 @@ impl Layout {
             }
         }
 
-        let prepare =
-            async || prepare_targets(config, client, patience, &routes, &annotations, &mut pending.notes).await;
+        let prepare = async || {
+            prepare_targets(config, client, patience, &routes, &annotations, &mut pending.notes, Some(board)).await
+        };
         let source = SourceServer::new(connect, &facts.server_uuid);
         let (least_era, unfit) = Box::pin(claims.claim_and_prepare(config, source, prepare)).await?;
 

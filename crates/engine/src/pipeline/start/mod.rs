@@ -127,10 +127,10 @@ async fn attempt(
         session.board.starting("connecting to the source and the sink");
         let mut known = identify(config, store, &mut carried.hosts).await?;
 
-        session.board.starting("finishing the loads of the last run and preparing the targets");
+        session.board.starting("taking ownership of the pipeline and its targets");
+        let RetryState { hold, has_warned_of_markers, .. } = carried;
         let mut layout =
-            Box::pin(lay_out(&mut known, options, store, &mut carried.hold, &mut carried.has_warned_of_markers))
-                .await?;
+            Box::pin(lay_out(&mut known, options, store, hold, has_warned_of_markers, &session.board)).await?;
 
         session.board.starting("finding the binlog position");
         if let Some(offset) =

@@ -16,6 +16,7 @@ use crate::pipeline::start::resend::{ABANDONED, REJECTED, Resender, has_rows};
 use crate::reason::StopReason;
 use crate::sink;
 use crate::sink::doris::atomic::{Group, Moved, make_positions};
+use crate::sink::doris::each_table::{StartStep, each_table};
 use crate::sink::doris::patience::Patience;
 use crate::sink::doris::takeover::Owned;
 
@@ -35,14 +36,17 @@ pub(crate) async fn recover(
     let record = &restricted(record, executor);
 
     // The loads of a dropped table cannot be checked, so its target is quarantined.
-    let mut exists = BTreeMap::new();
-    for change in &record.targets {
-        let Some(target) = state.targets.iter().find(|t| t.target == change.target) else { continue };
+    let stored = BTreeMap::from_iter(state.targets.iter().map(|t| (t.target, t)));
+    let loaded = Vec::from_iter(record.targets.iter().filter_map(|change| stored.get(&change.target).copied()));
+    let sinks = Vec::from_iter(BTreeSet::from_iter(loaded.iter().map(|target| &target.sink)));
+    let exists = each_table(client, StartStep::default(), sinks, |sink| async move {
+        let found = patience.ask(&sink.into(), || client.describe_table(&sink.0, &sink.1)).await?;
+        Ok((sink, found.is_none_or(|found| found.is_some())))
+    });
+    let exists = BTreeMap::from_iter(exists.await.map_err(sink::unanswered)?);
+
+    for target in loaded {
         let (database, table) = &target.sink;
-        if !exists.contains_key(&target.sink) {
-            let found = patience.ask(&(&target.sink).into(), || client.describe_table(database, table)).await;
-            exists.insert(&target.sink, found.map_err(sink::unanswered)?.is_none_or(|found| found.is_some()));
-        }
         if !executor.is_out(target.target) && exists.get(&target.sink) == Some(&false) {
             executor.fail(
                 target.target,
@@ -87,27 +91,47 @@ pub(crate) async fn recover(
             }
         };
 
-        let mut again = false;
+        let mut by_table = BTreeMap::<_, Vec<_>>::new();
         for (no, txn, action) in in_order(&plan) {
-            let Some(stored) = state.targets.iter().find(|t| t.target == no) else { continue };
-            if action == LoadAction::Abort {
-                let outcome = client.abort(&stored.sink.0, txn).await.map_err(sink::unanswered)?;
-                again |= outcome == AbortOutcome::AlreadyCommitted;
-            } else if let Err(e) = sink::finish(client, &stored.sink.0, &stored.sink.1, txn).await {
-                tracing::warn!(reason = %e, "commit failed; reading transaction states again");
-                again = true;
-                // Later loads into the same table must not be committed before this one.
-                break;
+            if let Some(target) = stored.get(&no) {
+                by_table.entry(&target.sink).or_default().push((txn, action));
             }
         }
 
-        let stored: BTreeSet<TargetNo> = state.targets.iter().map(|t| t.target).collect();
-        targets.extend(plan.targets.into_iter().filter(|t| stored.contains(&t.target)).map(|t| (t.target, t.resume)));
+        let tables = Vec::from_iter(by_table.into_iter().map(|(sink, actions)| (&*sink.0, &*sink.1, actions)));
+        let finished = each_table(client, StartStep::default(), tables, |(database, table, actions)| {
+            finish_loads(client, database, table, actions)
+        });
+        let again = finished.await?.contains(&false);
+
+        let resumed = plan.targets.into_iter().filter(|t| stored.contains_key(&t.target));
+        targets.extend(resumed.map(|t| (t.target, t.resume)));
         if !again {
             return Ok(targets);
         }
     }
     Err(RunError::retryable("the last epoch could not be finished"))
+}
+
+/// Commits or aborts the transactions of one Doris table in order. Returns `false` if their states must be read again.
+async fn finish_loads(
+    client: &DorisClient,
+    database: &str,
+    table: &str,
+    actions: Vec<(u64, LoadAction)>,
+) -> Result<bool, RunError> {
+    let mut is_as_planned = true;
+    for (txn, action) in actions {
+        if action == LoadAction::Abort {
+            let outcome = client.abort(database, txn).await.map_err(sink::unanswered)?;
+            is_as_planned &= outcome != AbortOutcome::AlreadyCommitted;
+        } else if let Err(e) = sink::finish(client, database, table, txn).await {
+            tracing::warn!(reason = %e, "commit failed; reading transaction states again");
+            // Later loads into the same table must not be committed before this one.
+            return Ok(false);
+        }
+    }
+    Ok(is_as_planned)
 }
 
 /// Restricts the checkpoint to targets that have loads in it and are not quarantined. The others use their stored positions, which a

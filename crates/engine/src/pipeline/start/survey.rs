@@ -23,6 +23,7 @@ use crate::schema::{storage, trusted_key};
 use crate::sink::doris::patience::Patience;
 use crate::sink::unanswered;
 use crate::source::identity::SourceFacts;
+use crate::status::Board;
 use crate::topology::{Destination, FailureScope, TableEvent, TargetFailure, Topology, impossible};
 
 /// The startup plan and the inputs from which it was made.
@@ -220,6 +221,7 @@ impl Survey {
         state: &StoredState,
         trusted: &(dyn Fn(TargetNo) -> bool + Sync),
         executor: &mut Executor,
+        board: Option<&Board>,
     ) -> Result<(), RunError> {
         let is_due = |t: &&StoredTarget| {
             // If a history's new table is damaged, the main loop gives up the rebuild without a gap.
@@ -231,7 +233,7 @@ impl Survey {
 
         let due: Vec<&StoredTarget> = self.plan.routing.targets.iter().filter(is_due).collect();
         let unfit = match &self.former {
-            None => unfit_targets(config, client, patience, &self.plan.tables, &self.pending, &due).await?,
+            None => unfit_targets(config, client, patience, &self.plan.tables, &self.pending, &due, board).await?,
             // The Doris tables still have the shape of the last run.
             Some(former) => {
                 let pending = PendingChanges { notes: self.stored_notes.clone(), ..self.pending.clone() };
@@ -246,7 +248,7 @@ impl Survey {
                 };
                 let tables = state.tables.iter().filter(|t| sources.contains(&name(&t.schema))).map(before);
                 let tables = tables.collect::<Result<Vec<_>, _>>()?;
-                unfit_targets(former, client, patience, &tables, &pending, &due).await?
+                unfit_targets(former, client, patience, &tables, &pending, &due, board).await?
             }
         };
 

@@ -9,7 +9,8 @@ use tokio::time::{Instant, sleep};
 
 use super::DorisSink;
 use super::open_loads::Stage;
-use super::schema_check::{Changed, TableRole, unreadable, within};
+use super::patience::within;
+use super::schema_check::{Changed, TableRole, unreadable};
 use crate::delivery::LoadId;
 use crate::sink::batch::attached_target::AttachedTarget;
 use crate::sink::event::{Failed, SinkEvent};

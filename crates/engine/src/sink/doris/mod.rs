@@ -7,6 +7,7 @@ pub(crate) mod concurrency;
 pub(crate) mod copy;
 mod deadlock;
 mod detach;
+pub(crate) mod each_table;
 pub(crate) mod empty;
 pub(crate) mod error_log;
 pub(crate) mod finish;
@@ -61,7 +62,7 @@ use load_log::LoadLog;
 use open_loads::{OpenLoads, Stage};
 use publishing::Publishing;
 use saved_load::LoadTargets;
-use schema_check::{Changed, TableRole, Watched};
+use schema_check::{Changed, Silence, TableRole, Watched};
 use slots::Kind;
 use tablets::TabletMonitor;
 use takeover::{Marks, Owned};
@@ -127,7 +128,7 @@ pub(crate) struct DorisSink {
     /// When Doris last accepted a commit.
     last_commit: Instant,
     /// The start time of the running column check or atomic database transaction.
-    statement: Option<Instant>,
+    statement: Option<Silence>,
     /// The upload whose failure was reported last.
     rejected: Option<Upload>,
     /// The last load of each target, with its database.
@@ -288,7 +289,7 @@ impl DorisSink {
         if permit.epoch() != group.epoch {
             return;
         }
-        self.statement = Some(Instant::now());
+        self.statement = Some(Silence::begin());
         let client = Arc::clone(&self.client);
         let hooks = self.hooks.clone();
         let owned = Arc::clone(&self.owned);
@@ -346,11 +347,11 @@ impl DorisSink {
         if watched.is_empty() {
             return false;
         }
-        self.statement = Some(Instant::now());
+        let silence = self.statement.insert(Silence::begin()).clone();
         watched.extend(self.owned.watched(&watched));
         let client = Arc::clone(&self.client);
         self.tasks.spawn(supervised(async move {
-            SinkEvent::ColumnsChecked(schema_check::check_columns(&client, &watched, &optional).await)
+            SinkEvent::ColumnsChecked(schema_check::check_columns(&client, &watched, &optional, &silence).await)
         }));
         true
     }
@@ -437,8 +438,9 @@ impl DorisSink {
             return Some((since, reason));
         }
 
-        let since = self.statement.filter(|since| now.saturating_duration_since(*since) >= flight::OUTAGE)?;
-        Some((since, "a statement on the SQL port is failing or not responding".to_owned()))
+        let since = self.statement.as_ref()?.since();
+        (now.saturating_duration_since(since) >= flight::OUTAGE)
+            .then(|| (since, "a statement on the SQL port is failing or not responding".to_owned()))
     }
 
     /// Whether no FE answers. Unlike rejected loads, this cannot be the fault of one table.

@@ -19,6 +19,14 @@ pub(crate) const TABLE_TIMEOUT: Duration = Duration::from_secs(5);
 /// After this many timeouts, the remaining tables are left to the main loop without being asked.
 const MAX_TIMEOUTS: u32 = 3;
 
+/// The answer to a request, or why there was none within `limit`.
+pub(super) async fn within<T>(
+    limit: Duration,
+    request: impl Future<Output = Result<T, SinkError>>,
+) -> Result<T, String> {
+    timeout(limit, Box::pin(request)).await.map_err(|_| "no response".to_owned())?.map_err(|e| chain(&e))
+}
+
 /// The stored value of `MetadataKey::PostponedChecks`.
 pub(crate) type PostponedChecks = BTreeMap<TargetNo, PostponedCheck>;
 

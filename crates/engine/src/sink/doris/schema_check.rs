@@ -3,16 +3,18 @@
 //! written.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use millstream_doris_sink::SinkError;
 use millstream_doris_sink::client::{DorisClient, NameSum};
 use millstream_doris_sink::table::ExistingTable;
-use tokio::time::timeout;
+use tokio::time::Instant;
 
 use crate::delivery::TargetNo;
-use crate::error::{RunError, chain};
-use crate::sink::doris::patience::TABLE_TIMEOUT;
+use crate::error::RunError;
+use crate::mutex::lock;
+use crate::sink::doris::each_table::{StartStep, each_table};
+use crate::sink::doris::patience::{TABLE_TIMEOUT, within};
 use crate::sink::doris::retry::with_retries;
 use crate::sink::doris::txn::unanswered;
 
@@ -68,50 +70,86 @@ pub(crate) fn unreadable(error: &str) -> String {
     format!("its table in Doris cannot be checked: {error}")
 }
 
-/// The answer to a request, or why there was none within `limit`.
-pub(super) async fn within<T>(
-    limit: Duration,
-    request: impl Future<Output = Result<T, SinkError>>,
-) -> Result<T, String> {
-    timeout(limit, Box::pin(request)).await.map_err(|_| "no response".to_owned())?.map_err(|e| chain(&e))
+/// The time since which a check has waited for Doris. A long check is no outage while its statements are answered.
+#[derive(Clone, Debug)]
+pub(super) struct Silence(Arc<Mutex<Instant>>);
+
+impl Silence {
+    pub(super) fn begin() -> Self {
+        Self(Arc::new(Mutex::new(Instant::now())))
+    }
+
+    pub(super) fn since(&self) -> Instant {
+        *lock(&self.0)
+    }
+
+    /// Records an answer. The next one may take `allowance` longer than usual.
+    fn answered(&self, allowance: Duration) {
+        let now = Instant::now();
+        *lock(&self.0) = now.checked_add(allowance).unwrap_or(now);
+    }
 }
 
 /// Checks the column names of all tables, then describes each table that differs. An `optional` table stays unconfirmed
 /// if its statements fail or hang. All other tables are waited for.
-pub(crate) async fn check_columns(
+pub(super) async fn check_columns(
     client: &DorisClient,
     watched: &[Watched],
     optional: &BTreeSet<TableRole>,
+    silence: &Silence,
 ) -> Result<Checked, RunError> {
     with_retries("synchronizing with the master FE", || client.catch_up()).await.map_err(unanswered)?;
 
     let tables: Vec<(&str, &str)> = watched.iter().map(|w| (w.database.as_str(), w.table.as_str())).collect();
     // The query for many tables needs a BE and may wait in a queue. DESC needs only the FE.
-    let limit = TABLE_TIMEOUT.saturating_add(Duration::from_secs(tables.len() as u64 / 50));
-    let found = within(limit, client.name_sums(&tables)).await.unwrap_or_else(|reason| {
-        tracing::debug!(reason, "describing the tables one at a time");
+    let allowance = Duration::from_secs(tables.len() as u64 / 50);
+    silence.answered(allowance);
+    let found = within(TABLE_TIMEOUT.saturating_add(allowance), client.name_sums(&tables)).await;
+    let found = found.unwrap_or_else(|reason| {
+        tracing::debug!(reason, "describing each table instead of querying all together");
         vec![None; watched.len()]
     });
 
-    let mut checked = Checked::default();
-    // The marker tables are last. Begin with them, so that an outage is waited for.
-    for (Watched { role, database, table, names: expected }, names) in watched.iter().zip(found).rev() {
-        if names == Some(*expected) {
-            continue;
-        }
+    // The marker tables are last. Begin with them and the other required tables, so that an outage is waited for.
+    let differing = watched.iter().zip(found).rev().filter(|(table, names)| *names != Some(table.names));
+    let (others, required): (Vec<_>, Vec<_>) = differing.partition(|(table, _)| optional.contains(&table.role));
 
-        let describe = || client.describe_table(database, table);
-        let answer = if !optional.contains(role) {
-            Ok(with_retries(&format!("describing {database}.{table}"), describe).await.map_err(unanswered)?)
-        } else if checked.unconfirmed.len() < MAX_FAILURES {
-            within(TABLE_TIMEOUT, describe()).await
-        } else {
-            Err("the checks of other tables have failed".to_owned())
-        };
-        match answer {
-            Ok(now) => drop(checked.changed.insert(*role, Changed { role: *role, now, names })),
-            Err(reason) => drop(checked.unconfirmed.insert(*role, unreadable(&reason))),
-        }
+    let checked = Mutex::new(Checked::default());
+    for tables in [required, others] {
+        each_table(client, StartStep::default(), tables, |(table, names)| {
+            describe(client, table, names, optional.contains(&table.role), &checked, silence)
+        })
+        .await?;
     }
-    Ok(checked)
+    Ok(core::mem::take(&mut lock(&checked)))
+}
+
+/// Adds the definition of a table to `checked`, or why an optional table has not answered.
+async fn describe(
+    client: &DorisClient,
+    Watched { role, database, table, .. }: &Watched,
+    names: Option<NameSum>,
+    is_optional: bool,
+    checked: &Mutex<Checked>,
+    silence: &Silence,
+) -> Result<(), RunError> {
+    let request = || client.describe_table(database, table);
+    let failures = lock(checked).unconfirmed.len();
+    let answer = if !is_optional {
+        Ok(with_retries(&format!("describing {database}.{table}"), request).await.map_err(unanswered)?)
+    } else if failures < MAX_FAILURES {
+        within(TABLE_TIMEOUT, request()).await
+    } else {
+        Err("the checks of other tables have failed".to_owned())
+    };
+
+    let mut checked = lock(checked);
+    match answer {
+        Ok(now) => {
+            silence.answered(Duration::ZERO);
+            checked.changed.insert(*role, Changed { role: *role, now, names });
+        }
+        Err(reason) => drop(checked.unconfirmed.insert(*role, unreadable(&reason))),
+    }
+    Ok(())
 }

@@ -6,8 +6,8 @@ use std::collections::BTreeSet;
 use millstream_doris_sink::{DorisClient, SinkError};
 
 use super::claims::Ledger;
-use super::patience::TABLE_TIMEOUT;
-use super::schema_check::{Changed, Checked, Watched, unreadable, within};
+use super::patience::{TABLE_TIMEOUT, within};
+use super::schema_check::{Changed, Checked, Watched, unreadable};
 use crate::error::chain;
 use crate::schema::ident::QualifiedName;
 use crate::topology::is_copy_by_other;

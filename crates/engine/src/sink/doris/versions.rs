@@ -3,6 +3,7 @@
 //! Loads, deletes, compactions and schema changes never change a partition's ID or lower its version. A lower version
 //! is a gap. A new ID only shows that the table must be compared.
 
+use core::convert::Infallible;
 use core::time::Duration;
 
 use millstream_doris_sink::client::PartitionVersion;
@@ -10,6 +11,7 @@ use millstream_doris_sink::table::FoundTable;
 use millstream_doris_sink::{DorisClient, SinkError};
 use tokio::time::{Instant, timeout};
 
+use super::each_table::{StartStep, each_table};
 use crate::checkpoint::DynStore;
 use crate::checkpoint::versions::Versions;
 use crate::delivery::TargetNo;
@@ -197,6 +199,10 @@ fn answer_or_error(result: Result<Answer, SinkError>) -> Answer {
     }
 }
 
+async fn ask_in_time(client: &DorisClient, question: &Question) -> Answer {
+    timeout(SLOW, Box::pin(ask(client, question))).await.map_or(Answer::Slow, answer_or_error)
+}
+
 /// Answers one question. Only the read timeout of each statement limits the time.
 pub(crate) async fn check_patiently(client: &DorisClient, question: &Question) -> Answer {
     let asked = async {
@@ -211,7 +217,7 @@ pub(crate) async fn check(client: &DorisClient, questions: &[Question], limit: D
     let began = Instant::now();
     let mut answers = Vec::new();
     for question in questions {
-        answers.push(timeout(SLOW, Box::pin(ask(client, question))).await.map_or(Answer::Slow, answer_or_error));
+        answers.push(ask_in_time(client, question).await);
         if began.elapsed() >= limit {
             break;
         }
@@ -221,10 +227,29 @@ pub(crate) async fn check(client: &DorisClient, questions: &[Question], limit: D
 
 /// The check of a start or a stop.
 pub(crate) async fn check_briefly(client: &DorisClient, questions: &[Question], limit: Duration) -> Vec<Answer> {
-    if questions.is_empty() || !matches!(timeout(limit, Box::pin(client.catch_up())).await, Ok(Ok(()))) {
+    if questions.is_empty() || !catches_up(client, limit).await {
         return Vec::new();
     }
     check(client, questions, limit).await
+}
+
+/// Like [`check_briefly`], but asks about several tables at once. Opening their sessions can take seconds.
+pub(crate) async fn check_concurrently(client: &DorisClient, questions: &[Question], limit: Duration) -> Vec<Answer> {
+    if questions.is_empty() || !catches_up(client, limit).await {
+        return Vec::new();
+    }
+
+    let began = Instant::now();
+    let Ok(answers) = each_table(client, StartStep::default(), Vec::from_iter(questions), |question| async move {
+        let answer = if began.elapsed() < limit { Some(ask_in_time(client, question).await) } else { None };
+        Ok::<_, Infallible>(answer)
+    })
+    .await;
+    answers.into_iter().map_while(|answer| answer).collect()
+}
+
+async fn catches_up(client: &DorisClient, limit: Duration) -> bool {
+    matches!(timeout(limit, Box::pin(client.catch_up())).await, Ok(Ok(())))
 }
 
 /// The versions of a table that the pipeline has just replaced. After an error, the next health check reads them.

@@ -240,7 +240,7 @@ impl Tracking<'_> {
     /// Reads the versions after the last loads of a run, for the next start to compare with. A run that `has_reached_goal`
     /// reports that its targets are complete, so it checks all of them.
     pub(in crate::pipeline::driver) async fn read_last_versions(&mut self, has_reached_goal: bool) {
-        let (count, limit) = if has_reached_goal { (usize::MAX, FINAL_CHECK) } else { BRIEFLY };
+        let count = if has_reached_goal { usize::MAX } else { BRIEFLY.0 };
         self.reporter.altered.clear();
         let is_shared = |table| self.preparer.claims.as_ref().is_some_and(|ledger| ledger.is_shared(&table));
         let is_outdated =
@@ -252,7 +252,11 @@ impl Tracking<'_> {
             all.filter(|(_, it)| !is_shared(it.table.clone())).partition(|(_, it)| is_outdated(it));
         let questions: Questions = outdated.into_iter().chain(others).take(count).unzip();
         let Some(client) = self.preparer.client.clone() else { return };
-        let answers = versions::check_briefly(&client, &questions.1, limit).await;
+        let answers = if has_reached_goal {
+            versions::check_concurrently(&client, &questions.1, FINAL_CHECK).await
+        } else {
+            versions::check_briefly(&client, &questions.1, BRIEFLY.1).await
+        };
         self.versions_read(questions, answers, &mut Checked::default());
     }
 }
