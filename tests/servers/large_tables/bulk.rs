@@ -155,6 +155,34 @@ fn a_backlog_arrives_in_bulk_loads_on_mysql_5_7() {
 }
 
 #[test]
+fn a_backlog_shows_its_progress_and_keeps_its_advice_when_slots_become_free() {
+    let Some(server) = server::lease_of(Flavor::Mariadb1011) else { return };
+    let Some(mut rig) = pipeline_on(server, "exactly-once", 0) else { return };
+    rig.appends = false;
+    rig.flush = "{ interval = '100ms', concurrency = 2 }".to_owned();
+    let tables = ["t0", "t1", "t2", "t3", "t4", "t5"];
+    rig.source_sql(&tables.map(|table| format!("CREATE TABLE {table} LIKE big;")).concat());
+    rig.run_counting_rows();
+
+    // The other tables' loads fill the slots only for a moment.
+    let inserts = tables.map(|table| insert(table, 0..100) + ";").concat();
+    rig.source_sql(&format!("{OLD}; BEGIN; {inserts} {}; COMMIT", insert("big", 0..300)));
+    rig.sim().set(Knob::always(SLOW).table(".big"));
+    let mut engine = rig.spawn();
+    let one_load = 300 << 10..400 << 10;
+    rig.status_when(&engine, |status| {
+        status["backlog"]["unread_bytes"] == 0
+            && status["backlog"]["unsent_bytes"].as_u64().is_some_and(|bytes| one_load.contains(&bytes))
+            && status["bottleneck"]["advice"].as_str().is_some_and(|advice| advice.contains("concurrency (now 2)"))
+    });
+    assert_contains(&rig.status_text(), "backlog 0 B of binlog to read, 3");
+
+    rig.release();
+    rig.wait_until_equal(&mut engine, "big");
+    rig.status_when(&engine, |status| status["backlog"].is_null());
+}
+
+#[test]
 fn tables_that_share_a_backlog_get_bulk_loads_and_survive_a_kill() {
     let Some(server) = server::lease_of(Flavor::Mariadb1011) else { return };
     for delivery in deliveries("exactly-once") {

@@ -75,6 +75,9 @@ pub(super) async fn report(observer: Observer, terminal: bool) -> Infallible {
                     let table = board.snapshots(|all| all.current());
                     tracing::info!(table, "copying tables; snapshot {progress}");
                 }
+                (Phase::Running, None) if let Some(backlog) = summary.backlog => {
+                    tracing::info!("catching up; {backlog}");
+                }
                 _ => {}
             }
         }

@@ -13,6 +13,7 @@ use tokio::time::Instant;
 use crate::config::{Config, Sink};
 use crate::error::Fix;
 use crate::mutex::lock;
+use crate::status::backlog::Backlog;
 use crate::status::failures::Task;
 use crate::status::freshness::Reached;
 use crate::status::link::{Link, LinkState};
@@ -60,6 +61,10 @@ impl Side {
 #[derive(Debug, Default)]
 pub(crate) struct Pulse {
     pub(crate) committed: Option<Reached>,
+    /// How far the binlog was read.
+    pub(crate) read: Option<Position>,
+    /// The encoded rows that Doris has not received.
+    pub(crate) unsent_bytes: u64,
     /// The source time up to which changes are visible in the sink.
     pub(crate) visible: Option<Time>,
     /// Whether all changes of the source are visible in the sink.
@@ -526,12 +531,18 @@ impl Board {
             Phase::Running if notes.overview.paused.stream => Phase::Paused,
             state => state,
         };
+
+        let source_delay_seconds = notes.upstream.0.max(notes.pulse.transit);
+        let own_lag = notes.stream_lag(Time::now()).map_or(0.0, |lag| lag - source_delay_seconds);
+        let unread_bytes = notes.pulse.read.as_ref().and_then(|read| notes.log.bytes_behind(read));
+        let backlog = Backlog { unread_bytes, unsent_bytes: notes.pulse.unsent_bytes };
         Overview {
             state,
             doing: notes.watchdog.stall().or_else(|| notes.overview.doing.clone()),
             paced: state == Phase::Running && notes.overview.doing.is_some() && notes.watchdog.stall().is_none(),
             lag_seconds,
-            source_delay_seconds: notes.upstream.0.max(notes.pulse.transit),
+            source_delay_seconds,
+            backlog: (state == Phase::Running && backlog.is_notable(own_lag)).then_some(backlog),
             backlog_bytes: if notes.stream_lag(Time::now()) == Some(0.0) { Some(0) } else { behind() },
             log_retention_seconds: notes.log.retention_seconds,
             snapshot: notes.snapshots.progress(),

@@ -9,6 +9,8 @@ use tokio::time::Instant;
 
 /// After this time, a wait counts half as much.
 const HALF_LIFE: Duration = Duration::from_secs(3);
+/// Slots count as too few for this long after they were last full. They empty while each epoch is checked and committed.
+const SLOTS_MEMORY: Duration = Duration::from_secs(60);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -44,13 +46,21 @@ pub(crate) struct Waits {
     seconds: BTreeMap<Resource, f64>,
     current: (Option<Resource>, Instant),
     halved: Instant,
+    /// When all slots for loads or commits were last in use.
+    slots_full_at: Option<Instant>,
     /// What the main loop's own work is charged to. While loads queue up for Doris, more CPU time would not help.
     pub(crate) working: Resource,
 }
 
 impl Waits {
     pub(crate) const fn new(now: Instant) -> Self {
-        Self { seconds: BTreeMap::new(), current: (None, now), halved: now, working: Resource::Cpu }
+        Self {
+            seconds: BTreeMap::new(),
+            current: (None, now),
+            halved: now,
+            slots_full_at: None,
+            working: Resource::Cpu,
+        }
     }
 
     /// Charges the time from `now` on to `resource`, or to none while the pipeline is idle.
@@ -76,6 +86,15 @@ impl Waits {
             *self.seconds.entry(Resource::Cpu).or_default() -= time.as_secs_f64();
             *self.seconds.entry(Resource::Disk).or_default() += time.as_secs_f64();
         }
+    }
+
+    pub(crate) const fn slots_are_full(&mut self, now: Instant) {
+        self.slots_full_at = Some(now);
+    }
+
+    /// Whether more slots would have helped recently.
+    pub(crate) fn lacks_slots(&self, now: Instant) -> bool {
+        self.slots_full_at.is_some_and(|at| now.saturating_duration_since(at) < SLOTS_MEMORY)
     }
 
     pub(crate) fn longest(&self) -> Option<Resource> {

@@ -1,6 +1,7 @@
 //! The status of a pipeline. The run writes it to a shared [`Board`], from which `millstream status`, the log, the
 //! metrics and the status page read it.
 
+mod backlog;
 mod board;
 pub(crate) mod bottleneck;
 pub(crate) mod delay;

@@ -6,6 +6,7 @@ use crate::checkpoint::exposure::Exposure;
 use crate::delivery::TargetNo;
 use crate::metrics::Report;
 use crate::reason::StopReason;
+use crate::status::backlog::Backlog;
 use crate::status::bottleneck::Bottleneck;
 use crate::status::delay::Delay;
 use crate::status::gaps::Gap;
@@ -445,6 +446,9 @@ pub(crate) struct Overview {
     pub(crate) source_delay_seconds: f64,
     /// The bytes of binlog after the committed position.
     pub(crate) backlog_bytes: Option<u64>,
+    /// Present while the pipeline works off a backlog.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) backlog: Option<Backlog>,
     pub(crate) last_commit: Option<Time>,
     /// The source's binlog retention, if it is limited.
     pub(crate) log_retention_seconds: Option<u64>,

@@ -95,6 +95,7 @@ impl Overview {
             let backlog = self.backlog_bytes.map(|backlog| format!(", backlog {}", bytes(backlog)));
             lines.push(format!("lag      {}{}", self.lag(), backlog.unwrap_or_default()));
         }
+        lines.extend(self.backlog.map(|backlog| format!("backlog  {backlog}")));
         lines.extend(self.snapshot.as_ref().map(|progress| format!("snapshot {progress}")));
         lines.extend(self.detail.bottleneck.as_ref().map(|bottleneck| format!("speed    {bottleneck}")));
         lines.extend(self.detail.cascades.map(|cascades| {
@@ -128,6 +129,7 @@ impl Overview {
         let state = match &self.snapshot {
             _ if self.state != Phase::Running || self.paused.is_any() => return self.headline(),
             Some(progress) => format!("snapshot {progress}"),
+            None if let Some(backlog) = self.backlog => format!("catching up, lag {}: {backlog}", self.lag()),
             None if self.unproven => format!("catching up, lag {}", self.lag()),
             None => format!(
                 "{}, {}, lag {}",

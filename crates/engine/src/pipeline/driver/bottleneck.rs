@@ -15,6 +15,8 @@ pub(super) fn before_wait(driver: &mut Driver<'_>, has_events: bool) {
     let dispatcher = &driver.core.dispatcher;
     let bulk = &driver.core.dispatcher.outputs().bulk;
     let is_saturated = driver.core.sink.doris().is_some_and(|doris| doris.flights.is_saturated());
+    let are_slots_full = is_saturated
+        || driver.core.sink.doris().is_some_and(|doris| bulk.loads().count() >= doris.flights.concurrency().bulk());
     let is_paused = bulk.pressure.pauses_snapshots || !driver.may_read();
     let has_read_all = dispatcher.is_live() && !is_old(driver, driver.read_as_of());
 
@@ -32,6 +34,9 @@ pub(super) fn before_wait(driver: &mut Driver<'_>, has_events: bool) {
 
     let waits = &mut driver.core.reporter.waits;
     waits.waited_for_disk(disk_time);
+    if are_slots_full {
+        waits.slots_are_full(Instant::now());
+    }
     let is_idle = resource == Resource::Source && has_read_all && !dispatcher.is_inside() && !dispatcher.has_parked();
     waits.enter((!is_idle).then_some(resource), Instant::now());
     waits.working = if is_saturated { Resource::Doris } else { Resource::Cpu };
@@ -83,7 +88,7 @@ fn doris_advice(driver: &Driver<'_>) -> Option<String> {
             "it is overloaded; if that lasts, add BEs or lower sink.flush.concurrency (now {})",
             concurrency.normal()
         )
-    } else if flights.is_saturated() || outputs.bulk.loads().count() >= concurrency.bulk() {
+    } else if driver.core.reporter.waits.lacks_slots(Instant::now()) {
         format!("raise sink.flush.concurrency (now {}) if the BEs have spare capacity", concurrency.bulk())
     } else if outputs.bulk.is_active() {
         "its loads are slow; check the BEs, or raise sink.flush.bulk_bytes".to_owned()

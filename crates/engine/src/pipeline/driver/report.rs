@@ -280,6 +280,8 @@ impl Driver<'_> {
         (reporter.paused, reporter.clock_ahead) = self.core.session.board.pulse(Pulse {
             visible: held_back.or(committed.as_of),
             committed: Some(committed),
+            read: dispatcher.merge().position().cloned(),
+            unsent_bytes: dispatcher.outputs().unsent_bytes() as u64,
             caught_up: at_end && nothing_new && held_back.is_none() && reporter.freshness.is_settled(),
             blocked: reporter.busy.saturating_duration_since(reporter.heard) > HEARTBEAT && reporter.busy == now,
             transit: if is_recent { dispatcher.activity().transit() } else { 0.0 },

@@ -128,6 +128,12 @@ impl Batcher {
         Ok(())
     }
 
+    /// The size of the rows in all batches and in the large loads that wait for Doris.
+    pub(crate) fn unsent_bytes(&self) -> usize {
+        let batches: usize = self.active().map(|(index, _)| self.batch_bytes(index)).sum();
+        batches.saturating_add(self.bulk.pending.unsent(None))
+    }
+
     /// The rows that each bulk table has ready for a load.
     pub(crate) fn collected(&self) -> BTreeMap<TargetNo, Collected> {
         if !self.bulk.has_tables() {
