@@ -119,6 +119,82 @@ fn a_snapshot_arrives_in_bulk_loads() {
     }
 }
 
+/// Makes `big` a table that is read with a full table scan, into a history.
+fn without_key(rig: &mut Rig) {
+    rig.source_sql("ALTER TABLE big DROP PRIMARY KEY; GRANT LOCK TABLES ON $db.* TO repl");
+    rig.upserts = false;
+}
+
+#[track_caller]
+fn assert_keyless_history_is_exact(rig: &Rig) {
+    assert_eq!(rig.bag_faults(&rig.server.endpoint(), &rig.log, (rig.database, "big")), [""; 0]);
+}
+
+#[test]
+fn a_full_table_scan_arrives_in_bulk_loads() {
+    for delivery in DELIVERIES {
+        let Some(mut rig) = pipeline(delivery, ROWS) else { return };
+        without_key(&mut rig);
+        assert_eq!(rig.run_counting_rows(), ROWS);
+        assert_loads_grow_to_full_size(&rig, &rig.log);
+        assert_keyless_history_is_exact(&rig);
+    }
+}
+
+#[test]
+fn a_scan_with_slow_bulk_loads_delays_no_other_table_and_survives_changes_and_a_kill() {
+    for (delivery, kills) in [("exactly-once", false), ("label", true)] {
+        let Some(mut rig) = pipeline(delivery, ROWS) else { return };
+        without_key(&mut rig);
+        rig.snapshot += "\nrows_per_second = 80";
+        let mut engine = rig.spawn();
+        engine.logs(SWITCH);
+        rig.wait_for_rows(&mut engine, &rig.log, "big", 16);
+
+        rig.sim().set(Knob::always(SLOW).table(".big"));
+        change_rows(&rig, 1);
+        rig.succeeds(&["set", "rows_per_second=0"]);
+        let uploads = || {
+            let all = rig.sim().transactions(&rig.log);
+            all.iter().filter(|txn| txn.table == "big" && txn.state == TxnState::Prepare).count()
+        };
+        engine.wait_until("concurrent loads", || uploads() >= if kills { 1 } else { 4 });
+        change_rows(&rig, 2);
+        rig.source_sql("INSERT INTO small VALUES ()");
+        rig.wait_for_rows(&mut engine, &rig.log, "small", 1);
+
+        rig.snapshot.clear();
+        if kills {
+            engine.kill9().unwrap();
+            rig.release();
+        } else {
+            rig.release();
+            rig.succeeds(&["wait"]);
+            engine.stop();
+        }
+        assert_eq!(rig.run_counting_rows() > 0, kills);
+        assert_keyless_history_is_exact(&rig);
+    }
+}
+
+#[test]
+fn a_scan_whose_deletes_wait_for_its_last_bulk_load_ends() {
+    let Some(mut rig) = pipeline("exactly-once", ROWS) else { return };
+    rig.source_sql("ALTER TABLE big ENGINE = MyISAM; GRANT LOCK TABLES ON $db.* TO repl");
+    rig.configure("allow_read_lock = true");
+    rig.snapshot += "\nrows_per_second = 80";
+    let mut engine = rig.spawn();
+    engine.logs(SWITCH);
+    change_rows(&rig, 1);
+    rig.source_sql("INSERT INTO small VALUES ()");
+    rig.wait_for_rows(&mut engine, &rig.up, "small", 1);
+
+    rig.succeeds(&["set", "rows_per_second=0"]);
+    rig.succeeds(&["wait", "--timeout", "50s"]);
+    assert_mostly_bulk(&rig, &rig.up, 50);
+    rig.finish(engine);
+}
+
 #[test]
 fn shards_share_bulk_loads() {
     for delivery in deliveries("label") {

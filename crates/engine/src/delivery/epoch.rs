@@ -366,6 +366,11 @@ impl Delivery {
         self.is_late(target) || self.loads.iter().any(|(id, load)| id.target == target && !load.committed)
     }
 
+    /// The number of a target's loads that are not committed.
+    pub(crate) fn count_uncommitted(&self, target: TargetNo) -> usize {
+        self.loads.iter().filter(|(id, load)| id.target == target && !load.committed).count()
+    }
+
     /// Returns, for each target with uncommitted loads, the epoch of the first one.
     #[must_use]
     pub fn first_uncommitted(&self) -> BTreeMap<TargetNo, u64> {

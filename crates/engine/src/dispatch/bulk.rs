@@ -56,8 +56,7 @@ impl Dispatcher {
     /// Remembers the state that an epoch would store for a target now. The rows that follow can then wait for the next
     /// full load, instead of becoming a small one when the epoch closes.
     fn note_sealed_state(&mut self, target: TargetIndex) {
-        let is_plain = |t: &&AttachedTarget| self.role(t.source).is_none() && !self.merge.reads_whole(t.group);
-        let state = self.target(target).filter(is_plain).map(|t| {
+        let state = self.target(target).filter(|t| self.role(t.source).is_none()).map(|t| {
             let ahead = Some(self.merge.place(t.group, self.offset_of(t.source)));
             Box::new(TargetState { ahead, ..self.state_of(t) })
         });
@@ -84,12 +83,15 @@ impl Dispatcher {
         let reading = BTreeSet::from_iter(
             self.merge.not_live().flat_map(|group| self.targets_in(group)).map(AttachedTarget::lane),
         );
+        // A finished scan may have to wait until its last rows are committed.
+        let scanned = self.merge.whole_due().flat_map(|group| self.targets_in(group));
+        let scanned = BTreeSet::from_iter(scanned.filter(|t| t.has_scan_rows).map(AttachedTarget::lane));
 
         let mut decisions = BTreeMap::new();
         for (lane, mut table) in collected {
             table.is_in_snapshot = reading.contains(&lane);
             table.is_late = late.contains(&lane);
-            table.is_urgent |= close == Close::Flush;
+            table.is_urgent |= close == Close::Flush || scanned.contains(&lane);
             if let Some(is_due) = self.outputs.bulk.is_due(lane, table) {
                 decisions.insert(lane, is_due);
             }

@@ -26,6 +26,11 @@ use crate::snapshot::rate_limit::Reads;
 const ROWS: u64 = 1_000_000;
 /// The initial and maximum delay between attempts to lock a table.
 const PAUSES: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(60));
+/// A scan pauses while one of its targets has this many uncommitted loads. Doris limits the open transactions.
+const MAX_OPEN_LOADS: usize = 64;
+/// While its loads wait for Doris, a scan still reads one batch in this time. After a longer pause, it would copy its
+/// table into a file, or be cancelled for lack of disk space.
+const SLOWEST_PACE: Duration = Duration::from_secs(2);
 
 /// The state of all full table scans.
 #[derive(Default)]
@@ -46,6 +51,7 @@ struct Reading {
     hw: Option<Position>,
     /// Rows reserved from the rate limiter and not yet received.
     asked: Option<u64>,
+    last_asked: Instant,
     piece: Option<Piece>,
 }
 
@@ -134,6 +140,7 @@ impl Driver<'_> {
                 ),
                 hw: None,
                 asked: None,
+                last_asked: now,
                 piece: None,
             });
             state.snapshot_began.get_or_insert(now);
@@ -261,6 +268,27 @@ impl Driver<'_> {
         Ok(())
     }
 
+    /// Whether the memory, the disk and Doris can take a scan's next batch.
+    fn has_room_for(&self, reading: &Reading, now: Instant) -> bool {
+        // One load fills while another uploads. The last quarter is left to the stream.
+        if self.output_bytes() >= (self.limits.output / 4).saturating_mul(3) {
+            return false;
+        }
+
+        let dispatcher = &self.core.dispatcher;
+        let is_stuck = |no| self.core.commits.stuck.contains_key(&no);
+        let targets = dispatcher.targets_of(reading.id).into_iter();
+        let targets = Vec::from_iter(targets.filter_map(|index| Some(dispatcher.target(index)?.no)));
+        if targets.iter().any(|no| dispatcher.delivery().count_uncommitted(*no) >= MAX_OPEN_LOADS) {
+            return false;
+        }
+
+        !dispatcher.waits_for_bulk_loads(reading.id, is_stuck)
+            || now.saturating_duration_since(reading.last_asked) >= SLOWEST_PACE
+                && !dispatcher.outputs().bulk.pressure.pauses_stream
+                && !targets.into_iter().any(is_stuck)
+    }
+
     /// Emits the received scan rows and requests more. Call it between transactions. Returns whether a table became live.
     pub(crate) fn advance_full_scans(&mut self, now: Instant) -> Result<bool, RunError> {
         // Until the stream has reached a scan, a statement may still show that its rows belong to another table.
@@ -268,7 +296,7 @@ impl Driver<'_> {
 
         let mut at = 0;
         while at < self.core.chunks.full_scans.count() {
-            let has_room = self.output_bytes() < self.limits.output / 2;
+            let has_room = self.core.chunks.full_scans.reading.get(at).is_some_and(|it| self.has_room_for(it, now));
             let Some(reading) = self.core.chunks.full_scans.reading.get_mut(at) else { break };
             let Some(hw) = reading.hw.as_ref().filter(|_| !ahead.contains(&reading.id)) else {
                 at = at.saturating_add(1);
@@ -291,6 +319,7 @@ impl Driver<'_> {
             {
                 let asked = reading.reader.ask(Quota { rows, bytes: self.limits.chunk_bytes });
                 reading.asked = asked.then_some(rows);
+                reading.last_asked = now;
             }
 
             if goes_on {

@@ -677,9 +677,9 @@ impl Batcher {
             return usize::MAX;
         }
 
-        // Loads above `flush_bytes` are built in the spill file. Partial updates and full table scan rows cannot be
-        // spilled, so their limit never grows.
-        let full = if t.partial_updates || t.has_scan_rows {
+        // Loads above `flush_bytes` are built in the spill file. Partial updates are never spilled, and the rows of a
+        // full table scan only for bulk loads.
+        let full = if t.partial_updates || t.has_scan_rows && !self.is_bulk(target) {
             self.flush_bytes
         } else if self.bulk.has(t.lane()) {
             self.bulk.load_limit(t.lane()).max(load_size(self.flush_bytes, self.loads))

@@ -16,10 +16,10 @@ const RESERVED_BYTES: usize = 16 << 20;
 const CACHED_BYTES: usize = 1 << 20;
 
 impl AttachedTarget {
-    /// Whether the target can use bulk loads. Partial rows cannot be spilled, and full table scans and atomic databases
-    /// depend on the order of their epochs.
+    /// Whether the target can use bulk loads. Partial rows cannot be spilled, and atomic databases depend on the order
+    /// of their epochs.
     const fn allows_bulk(&self) -> bool {
-        !self.partial_updates && !self.has_scan_rows && self.staging.is_none()
+        !self.partial_updates && self.staging.is_none()
     }
 }
 
