@@ -94,6 +94,7 @@ fn measure(args: &Args, scenario: &Scenario, source: &mut Source) -> Vec<Goal> {
     }
     let is_missed = |goal: &Goal| match *goal {
         Goal::MinStreams(min) => median(&current, |run| run.streams) < Some(min),
+        Goal::MaxSeconds(max) => median(&current, |run| run.seconds) > Some(max),
         Goal::MaxLoads(max) => median(&current, |run| run.loads) > Some(max),
         Goal::AllBackends => median(&current, |run| run.backends) < Some(cluster::BACKENDS as f64),
         Goal::MaxRoundTrips(max) => median(&current, |run| run.round_trips) > Some(max),

@@ -23,6 +23,7 @@ pub(crate) enum Work {
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Goal {
     MinStreams(f64),
+    MaxSeconds(f64),
     MaxLoads(f64),
     AllBackends,
     MaxRoundTrips(f64),
@@ -67,7 +68,7 @@ impl Scenario {
 
 /// Consecutive scenarios with the same data and flavor share their source.
 pub(crate) fn all() -> Vec<Scenario> {
-    use Goal::{AllBackends, MaxLoadRatio, MaxLoads, MaxRoundTrips, MaxTimeRatio, MinStreams};
+    use Goal::{AllBackends, MaxLoadRatio, MaxLoads, MaxRoundTrips, MaxSeconds, MaxTimeRatio, MinStreams};
     use Speed::{PerLoad, Shared, Unlimited};
     use Work::{Backlog, Burst, DistantSnapshot, Live, Snapshot};
 
@@ -79,6 +80,8 @@ pub(crate) fn all() -> Vec<Scenario> {
     let numbers = new("far_numbers", Data::Big, DistantSnapshot, Unlimited, &[MaxRoundTrips(400.0)]);
     let uuids = new("far_uuids", Data::Uuids, DistantSnapshot, Unlimited, &[MaxRoundTrips(300.0)]);
     let tables = new("far_tables", Data::ManyTables, DistantSnapshot, Unlimited, &[MaxRoundTrips(600.0)]);
+    let backlog_100 = new("backlog_100", Data::Spread(100), Backlog, PerLoad, &[MaxSeconds(28.0)]);
+    let keyless = new("keyless", Data::Keyless, Snapshot, PerLoad, &[MaxSeconds(25.0)]);
     vec![
         snapshot,
         snapshot.decoupled("snapshot_decoupled"),
@@ -95,6 +98,12 @@ pub(crate) fn all() -> Vec<Scenario> {
         numbers.on_mysql("far_numbers_mysql"),
         uuids.on_mysql("far_uuids_mysql"),
         tables.on_mysql("far_tables_mysql"),
+        new("snapshot_100", Data::Spread(100), Snapshot, PerLoad, &[MaxSeconds(25.0)]),
+        backlog_100,
+        Scenario { goals: &[MaxSeconds(45.0)], ..backlog_100.decoupled("backlog_100_decoupled") },
+        new("snapshot_1000", Data::Spread(1000), Snapshot, PerLoad, &[MaxSeconds(75.0)]),
+        new("backlog_1000", Data::Spread(1000), Backlog, PerLoad, &[MaxSeconds(90.0)]),
+        Scenario { settings: "sink.keyless = 'append'", ..keyless },
         new("burst", Data::Empty, Burst, PerLoad, &[AllBackends]),
         new("live", Data::Empty, Live(2000), PerLoad, &[MaxLoadRatio(NOISE)]),
         new("live_heavy", Data::Empty, Live(10_000), PerLoad, &[MaxLoadRatio(NOISE)]),

@@ -8,6 +8,9 @@ use millstream_tests::server::{Flavor, Server, ServerOptions, Session};
 const SEED_ROWS: u32 = 1000;
 const BIG_COPIES: u32 = 2000;
 const BIG_TABLE: &str = "CREATE TABLE t (id BIGINT PRIMARY KEY, n INT, at DATETIME, note VARCHAR(500))";
+const BIG_VALUES: &str = "$id, i, NOW(), REPEAT(digest, 14)";
+/// The transactions that fill each table of [`Data::Spread`].
+const SPREAD_ROUNDS: u32 = 100;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Data {
@@ -15,6 +18,10 @@ pub(crate) enum Data {
     Big,
     /// The same table without rows.
     Empty,
+    /// The rows of [`Data::Big`] in this many tables, which take turns in the binlog.
+    Spread(u32),
+    /// The rows of [`Data::Big`] in a table without a key.
+    Keyless,
     /// 2,000,000 narrow rows with a `CHAR(32)` key.
     Uuids,
     /// 500 tables of 100 rows.
@@ -76,6 +83,23 @@ impl Source {
                 self.sql(&format!("{BIG_TABLE}; {LOG_AS_OLD}"));
                 self.write_burst();
             }
+            Data::Spread(tables) => {
+                let rows = BIG_COPIES * SEED_ROWS / tables / SPREAD_ROUNDS;
+                let names = Vec::from_iter((0..self.scaled(tables)).map(|table| format!("t{table}")));
+                for name in &names {
+                    self.sql(&BIG_TABLE.replace("TABLE t", &format!("TABLE {name}")));
+                }
+
+                self.sql(LOG_AS_OLD);
+                for _ in 0..SPREAD_ROUNDS {
+                    names.iter().for_each(|name| self.insert(name, BIG_VALUES, rows));
+                }
+                return;
+            }
+            Data::Keyless => {
+                self.sql(&BIG_TABLE.replace(" PRIMARY KEY", ""));
+                self.write_burst();
+            }
             Data::Uuids => {
                 self.sql("CREATE TABLE t (id CHAR(32) PRIMARY KEY, n INT)");
                 // The keys are evenly spread, and ascend because that is the fastest order to insert.
@@ -104,7 +128,7 @@ impl Source {
     }
 
     fn insert_big(&mut self, rows: u32) {
-        self.insert("t", "$id, i, NOW(), REPEAT(digest, 14)", rows);
+        self.insert("t", BIG_VALUES, rows);
     }
 
     pub(crate) fn truncate(&mut self) {
