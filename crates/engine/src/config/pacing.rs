@@ -39,11 +39,6 @@ pub(super) fn own_interval(r: &mut Reading<'_>, section: &mut Section) -> Option
 }
 
 impl Config {
-    /// A target's flush interval: that of its table, else of its route, else of the sink.
-    pub(crate) fn interval(&self, source: (&str, &str), sink: (&str, &str), case: NameCase) -> Duration {
-        self.own_interval(source, sink, case).unwrap_or_else(|| self.sink.flush().interval)
-    }
-
     /// Returns the flush interval set for a target's table or route. If several pipelines take turns loading a merged
     /// table, this interval also overrides their schedule.
     pub(crate) fn own_interval(

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use super::Dispatcher;
 use crate::delivery::TargetNo;
+use crate::sink::batch::load_budget::LoadRequest;
 use crate::sink::batch::schedule::Schedule;
 use crate::sink::batch::throttle::Close;
 use crate::sink::index::TargetIndex;
@@ -23,6 +24,34 @@ struct Lane {
 }
 
 impl Dispatcher {
+    /// Returns the database and the number of pending changes of each Doris table that waits only for its next regular
+    /// load.
+    fn waiting_lanes(&self) -> BTreeMap<TargetNo, (String, u64)> {
+        let mut lanes = BTreeMap::new();
+        for (index, t) in self.outputs.active() {
+            let is_held = t.gate.holds_loads() || t.throttle.is_behind();
+            let is_paced = t.loads == 0 && t.staging.is_none() && !self.outputs.bulk.has(t.lane());
+            if is_paced && !is_held && self.outputs.batch_bytes(index) > 0 {
+                let (_, changes) = lanes.entry(t.lane()).or_insert_with(|| (t.database.clone(), 0_u64));
+                *changes = changes.saturating_add(t.account.pending());
+            }
+        }
+        lanes
+    }
+
+    /// Divides `loads_per_minute` among the tables that are due. Call this before a regular close.
+    pub(crate) fn allot_loads(&mut self, schedule: &mut Schedule, now: u64) {
+        let lanes = if schedule.needs_allotment() { self.waiting_lanes() } else { BTreeMap::new() };
+
+        let mut requests = BTreeMap::<String, Vec<LoadRequest>>::new();
+        for (lane, (database, changes)) in lanes {
+            let Some(throttle) = self.outputs.throttle_of(lane) else { continue };
+            let request = throttle.request(lane, changes, now, schedule.tick(), schedule.table_gap(lane));
+            requests.entry(database).or_default().extend(request);
+        }
+        schedule.allot(requests);
+    }
+
     /// Selects the targets that the next epoch skips: those that are not due and, in rotation, those that would exceed a database's open
     /// transactions. Returns whether that limit was hit.
     pub(crate) fn select_throttled(&mut self, schedule: &Schedule, close: Close, now: u64) -> bool {

@@ -128,11 +128,16 @@ pub(crate) fn output(
         }
     };
 
+    let throttle = match config.own_interval(name(&table.schema), (&database, &visible), table.case) {
+        Some(interval) => Throttle::with_own_interval(millis(interval)),
+        None => Throttle::every(millis(config.sink.flush().interval)),
+    };
+
     Ok(AttachedTarget {
         no,
         shared_lane: None,
         mode,
-        throttle: Throttle::every(millis(config.interval(name(&table.schema), (&database, &visible), table.case))),
+        throttle,
         database,
         table: destination.loads_into().to_owned(),
         visible,

@@ -301,6 +301,9 @@ impl Driver<'_> {
         self.core.lifecycle().apply_table_events()?;
 
         self.observe_strain(clock);
+        if close == Close::Regular {
+            self.core.dispatcher.allot_loads(&mut self.core.commits.schedule, clock);
+        }
         let overflow = self.core.dispatcher.select_throttled(&self.core.commits.schedule, close, clock);
         let closed = self.core.dispatcher.close_epoch(self.core.sink.output_bytes())?;
         if closed {

@@ -39,11 +39,16 @@ impl RowAccount {
 
     /// Counts every row that is not accounted for yet as discarded.
     pub(crate) const fn write_off(&mut self) {
-        self.give_up(self.accepted.saturating_sub(self.settled()));
+        self.give_up(self.pending());
     }
 
     const fn settled(&self) -> u64 {
         self.sealed.saturating_add(self.replaced).saturating_add(self.filtered).saturating_add(self.given_up)
+    }
+
+    /// The rows that wait for a load, including those that a later row of the same key will replace.
+    pub(crate) const fn pending(&self) -> u64 {
+        self.accepted.saturating_sub(self.settled())
     }
 
     /// Whether the counts agree while this many rows wait for a later load.

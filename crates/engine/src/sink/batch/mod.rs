@@ -8,6 +8,7 @@ pub(crate) mod deferred;
 pub(crate) mod encoder_job;
 pub(crate) mod encoder_pool;
 mod job_queue;
+pub(crate) mod load_budget;
 pub(crate) mod pending;
 pub(crate) mod schedule;
 pub(crate) mod sequence;

@@ -1,50 +1,22 @@
 //! Decides when epochs close, and limits their loads when Doris is overloaded. Does no I/O; times are milliseconds on a
 //! monotonic clock.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 
 use rustc_hash::FxHashMap;
 
 use crate::delivery::TargetNo;
+use crate::sink::batch::load_budget::{LoadBudget, LoadRequest, MINUTE};
 use crate::sink::batch::throttle::Close;
 
 /// The upper and lower bound of the limit on loads per database and epoch. A large transaction may exceed it. Doris 2.1 allows 1,000
 /// running transactions per database, and two epochs are in flight at a time.
 const OPEN_LOADS: (usize, usize) = (400, 16);
-const MINUTE: u64 = 60_000;
 /// Publishing counts as slow if a committed load is not visible after this many milliseconds.
 pub(crate) const SLOW_PUBLISH: u64 = 4000;
 
 pub(crate) fn millis(time: core::time::Duration) -> u64 {
     u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
-}
-
-/// The loads of a database in the last minute.
-#[derive(Debug, Default)]
-struct Recent {
-    loads: VecDeque<(u64, TargetNo)>,
-    /// The number of loads of each target that had any.
-    targets: FxHashMap<TargetNo, u32>,
-}
-
-impl Recent {
-    fn expire(&mut self, now: u64) {
-        while let Some((_, target)) = self.loads.pop_front_if(|(at, _)| now.saturating_sub(*at) >= MINUTE) {
-            if let Some(count @ 2..) = self.targets.remove(&target) {
-                self.targets.insert(target, count.saturating_sub(1));
-            }
-        }
-    }
-
-    /// Returns the minimum time between one target's loads that keeps the database within `limit` loads per minute. It
-    /// is 0 below 75 % of that limit.
-    fn gap(&self, limit: usize) -> u64 {
-        if self.loads.len() < limit.saturating_sub(limit / 4) {
-            return 0;
-        }
-        let gap = self.targets.len().saturating_mul(60_000).checked_div(limit);
-        gap.and_then(|gap| u64::try_from(gap).ok()).unwrap_or(0)
-    }
 }
 
 /// The length of each pipeline's time slot for loading a merged table. Together they send two loads per second.
@@ -73,16 +45,21 @@ impl Turns {
     }
 }
 
+/// The number of pipelines that load into a database.
+fn sharers(pipelines: &BTreeMap<String, usize>, database: &str) -> u64 {
+    pipelines.get(database).map_or(1, |count| (*count).max(1) as u64)
+}
+
 /// Tracks when epochs close and whether Doris is overloaded.
 #[derive(Debug)]
 pub(crate) struct Schedule {
     /// The time between two scheduled epoch closes: the shortest flush interval of any target.
     tick: u64,
     /// `sink.loads_per_minute`; 0: no limit.
-    loads_per_minute: usize,
+    loads_per_minute: u64,
     last_close: u64,
     overflow: bool,
-    recent: BTreeMap<String, Recent>,
+    budgets: BTreeMap<String, LoadBudget>,
     /// The number of pipelines that share each database's `loads_per_minute`.
     pipelines: BTreeMap<String, usize>,
     /// Merged tables that have other owners, each with the time of its last load.
@@ -103,10 +80,10 @@ impl Schedule {
             turns: FxHashMap::default(),
             now: 0,
             tick,
-            loads_per_minute,
+            loads_per_minute: loads_per_minute as u64,
             last_close: 0,
             overflow: false,
-            recent: BTreeMap::new(),
+            budgets: BTreeMap::new(),
             unpublished: FxHashMap::default(),
             open_loads: OPEN_LOADS.0,
             crowded: false,
@@ -135,10 +112,24 @@ impl Schedule {
     pub(crate) fn observe(&mut self, now: u64, unpublished: FxHashMap<TargetNo, u64>) {
         self.now = now;
         self.unpublished = unpublished;
-        self.recent.retain(|_, recent| {
-            recent.expire(now);
-            !recent.loads.is_empty()
+        self.budgets.retain(|database, budget| {
+            budget.advance(now, self.loads_per_minute.div_ceil(sharers(&self.pipelines, database)));
+            !budget.is_unused()
         });
+    }
+
+    /// Whether a database has more active tables than `loads_per_minute` allows in every epoch.
+    pub(crate) fn needs_allotment(&self) -> bool {
+        self.budgets.iter().any(|(database, budget)| budget.longest_gap(self.limit(database), self.tick) > 0)
+    }
+
+    /// Decides which of the tables that are due, listed by database, wait because of `loads_per_minute`. Call this after
+    /// `observe`, before a regular close.
+    pub(crate) fn allot(&mut self, mut requests: BTreeMap<String, Vec<LoadRequest>>) {
+        for (database, budget) in &mut self.budgets {
+            let limit = self.loads_per_minute.div_ceil(sharers(&self.pipelines, database));
+            budget.allot(requests.remove(database).unwrap_or_default(), self.now, limit, self.tick);
+        }
     }
 
     /// Records the other pipelines that load into the same databases and tables.
@@ -153,8 +144,8 @@ impl Schedule {
     }
 
     /// This pipeline's part of a database's `loads_per_minute`.
-    fn limit(&self, database: &str) -> usize {
-        self.loads_per_minute.div_ceil(self.pipelines.get(database).map_or(1, |n| (*n).max(1)))
+    fn limit(&self, database: &str) -> u64 {
+        self.loads_per_minute.div_ceil(sharers(&self.pipelines, database))
     }
 
     /// Records that an epoch has closed. `overflow` means that it had no capacity for some targets that were due for a
@@ -176,9 +167,7 @@ impl Schedule {
             *last = Some(now);
         }
 
-        let recent = self.recent.entry(database.to_owned()).or_default();
-        recent.loads.push_back((now, target));
-        recent.targets.entry(target).and_modify(|count| *count = count.saturating_add(1)).or_insert(1);
+        self.budgets.entry(database.to_owned()).or_insert_with(|| LoadBudget::new(now)).loaded(target, now);
     }
 
     /// Records that Doris rejected a load with this message.
@@ -191,27 +180,39 @@ impl Schedule {
         self.open_loads.saturating_sub(self.unpublished.len()).max(OPEN_LOADS.1)
     }
 
-    /// Returns the minimum time between two loads of a target. It is 0 unless Doris is overloaded or the pipeline has
-    /// already used its time slot for a merged table.
+    /// Returns the minimum time between two loads of a target. It is 0 unless Doris is overloaded, the target waits
+    /// because of `loads_per_minute`, or the pipeline has already used its time slot for a merged table.
     pub(crate) fn gap(&self, database: &str, target: TargetNo) -> u64 {
+        let budget = self.budgets.get(database).filter(|budget| budget.defers(target));
+        let deferred = budget.map_or(0, |budget| budget.longest_gap(self.limit(database), self.tick));
+        deferred.max(self.table_gap(target))
+    }
+
+    /// Like `gap`, but without `loads_per_minute`.
+    pub(crate) fn table_gap(&self, target: TargetNo) -> u64 {
         let is_used = |(turns, last): &&(Turns, Option<u64>)| {
             last.is_some_and(|last| turns.number(last) >= turns.number(self.now))
         };
         let turn = self.turns.get(&target).filter(is_used).map_or(0, |(turns, _)| turns.period);
-        turn.max(self.strain_gap(database, target))
+        turn.max(self.publish_gap(target))
     }
 
-    /// The time between a target's loads that the settings cause: `loads_per_minute`, and a merged table's time slots.
+    fn publish_gap(&self, target: TargetNo) -> u64 {
+        self.unpublished.get(&target).map_or(0, |waited| (waited / 2).min(MINUTE))
+    }
+
+    /// The longest time between a target's loads that the settings cause: `loads_per_minute`, and a merged table's time
+    /// slots.
     pub(crate) fn planned_gap(&self, database: &str, target: TargetNo) -> u64 {
-        let paced = |recent: &Recent| recent.targets.len().saturating_mul(60_000).checked_div(self.limit(database));
-        let paced = self.recent.get(database).and_then(paced).unwrap_or(0) as u64;
+        let paced = self.budgets.get(database).map_or(0, |budget| budget.longest_gap(self.limit(database), self.tick));
         paced.max(self.tick).max(self.turns.get(&target).map_or(0, |(turns, _)| turns.period))
     }
 
-    /// Like `gap`, but for an urgent load, which does not wait for the pipeline's time slot.
+    /// Like `gap`, but for an urgent load. It does not wait for the pipeline's time slot, and gets an equal share of
+    /// `loads_per_minute`.
     pub(crate) fn strain_gap(&self, database: &str, target: TargetNo) -> u64 {
-        let labels = self.recent.get(database).map_or(0, |recent| recent.gap(self.limit(database)));
-        labels.max(self.unpublished.get(&target).map_or(0, |waited| (waited / 2).min(MINUTE)))
+        let budget = self.budgets.get(database).filter(|budget| budget.is_limited());
+        budget.map_or(0, |budget| budget.equal_gap(self.limit(database))).max(self.publish_gap(target))
     }
 
     /// Why tables are loaded less often than configured.
@@ -221,55 +222,20 @@ impl Schedule {
         } else if self.open_loads < OPEN_LOADS.0 {
             Some("loading fewer tables at a time because Doris has too many running transactions")
         } else {
-            let limited = self.recent.iter().any(|(database, recent)| recent.gap(self.limit(database)) > self.tick);
-            limited.then_some("loading busy tables less often to stay within sink.loads_per_minute")
+            let is_limited = self.budgets.values().any(LoadBudget::is_limited);
+            is_limited.then_some("loading some tables less often to stay within sink.loads_per_minute")
         }
     }
 }
+
+#[cfg(test)]
+mod traffic_tests;
 
 #[cfg(test)]
 #[allow(clippy::arithmetic_side_effects, reason = "an overflow in a test is a failure")]
 mod tests {
     use super::*;
     use crate::sink::batch::throttle::Throttle;
-
-    /// Simulates busy tables for 20 minutes. Returns the loads per minute and the longest interval between loads of one table.
-    fn busy(tables: u32, interval: u64, tick: u64) -> (u64, u64) {
-        let mut schedule = Schedule::new(tick, 2000);
-        let mut paces = vec![(Throttle::every(interval), 0); tables.try_into().unwrap()];
-        let mut loads = 0;
-        let mut longest = 0;
-        for now in (0..=20 * MINUTE).step_by(500) {
-            let Some(close) = schedule.due(now) else { continue };
-            schedule.observe(now, FxHashMap::default());
-            let mut room = schedule.open_loads();
-            let mut overflow = false;
-            for (no, (throttle, last)) in (0..).map(TargetNo).zip(&mut paces) {
-                if !throttle.is_due(close, now, tick, schedule.gap("d", no)) {
-                    continue;
-                }
-                overflow = room == 0;
-                if !overflow {
-                    throttle.taken(now);
-                    schedule.loaded("d", no, now);
-                    longest = longest.max(if *last > 0 { now - *last } else { 0 });
-                    room -= 1;
-                    loads += 1;
-                    *last = now;
-                }
-            }
-            schedule.closed(close, now, overflow);
-        }
-        (loads / 20, longest)
-    }
-
-    #[test]
-    fn the_interval_limits_row_age_and_grows_only_under_overload() {
-        assert_eq!(busy(20, 2000, 2000), (600, 2000));
-        assert_eq!(busy(20, 30_000, 2000), (40, 30_000));
-        assert!(matches!(busy(2000, 2 * MINUTE, 2 * MINUTE), (900..=1000, 120_000)));
-        assert!(matches!(busy(200, 2000, 2000), (1500..=2100, 6000)));
-    }
 
     #[test]
     fn the_owners_of_a_merged_table_take_turns() {
@@ -295,15 +261,6 @@ mod tests {
         let within = |from: u64, time: u64| loads.iter().filter(|at| (from..from + time).contains(at)).count();
         assert_eq!(within(MINUTE, 8 * MINUTE), 8 * 120);
         assert!((MINUTE..9 * MINUTE).step_by(100).all(|from| within(from, 2000) <= 8));
-    }
-
-    #[test]
-    fn pipelines_divide_the_loads_of_a_database() {
-        let mut schedule = Schedule::new(100, 200);
-        (0..100).for_each(|now| schedule.loaded("d", TargetNo(1), now));
-        assert_eq!(schedule.gap("d", TargetNo(1)), 0);
-        schedule.share([("d".to_owned(), 2)].into(), []);
-        assert_eq!(schedule.gap("d", TargetNo(1)), 600);
     }
 
     #[test]

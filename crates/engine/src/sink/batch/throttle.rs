@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use crate::delivery::TargetNo;
+use crate::sink::batch::load_budget::LoadRequest;
 
 /// Why an epoch is closed. This determines which targets are flushed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,6 +42,8 @@ pub(crate) struct Throttle {
     behind: bool,
     /// The configured maximum time that the target's rows wait for a load.
     age: u64,
+    /// Whether `age` comes from a `[[table]]` or `[[route]]`, and not from the sink.
+    has_own_interval: bool,
     /// When the pending rows reach `age`.
     deadline: Option<u64>,
     /// Whether the pending rows were already due for a load at the last scheduled epoch close.
@@ -57,17 +60,45 @@ impl Throttle {
         Self { age, ..Self::default() }
     }
 
+    /// Like [`every`](Self::every), for a target with its own interval.
+    pub(crate) fn with_own_interval(age: u64) -> Self {
+        Self { has_own_interval: true, ..Self::every(age) }
+    }
+
     /// Whether the pending rows belong in the closing epoch. The next regular close is `tick` later. `gap` is the minimum interval between
     /// loads while Doris is overloaded.
     pub(crate) fn is_due(&mut self, close: Close, now: u64, tick: u64, gap: u64) -> bool {
         if close == Close::Regular {
-            // The rows may have arrived just after the previous epoch closed, so count their age from then.
-            let deadline = *self.deadline.get_or_insert_with(|| now.saturating_add(self.age).saturating_sub(tick));
-            let gap = gap.max(self.partial_wait());
-            let rests = self.is_held(now) || self.taken.is_some_and(|taken| now < taken.saturating_add(gap));
-            self.overdue = deadline < now.saturating_add(tick) && !rests;
+            self.deadline = Some(self.deadline(now, tick));
+            self.overdue = self.is_ready(now, tick, gap);
         }
         close == Close::Flush || self.overdue
+    }
+
+    fn deadline(&self, now: u64, tick: u64) -> u64 {
+        // The rows may have arrived just after the previous epoch closed, so count their age from then.
+        self.deadline.unwrap_or_else(|| now.saturating_add(self.age).saturating_sub(tick))
+    }
+
+    fn is_ready(&self, now: u64, tick: u64, gap: u64) -> bool {
+        self.deadline(now, tick) < now.saturating_add(tick) && !self.rests(now, gap)
+    }
+
+    /// Whether the target is backing off, or its last load is too recent.
+    fn rests(&self, now: u64, gap: u64) -> bool {
+        let gap = gap.max(self.partial_wait());
+        self.is_held(now) || self.taken.is_some_and(|taken| now < taken.saturating_add(gap))
+    }
+
+    /// Asks for a part of `loads_per_minute`, if a regular close would now load the `changes` that are pending.
+    pub(crate) fn request(&self, lane: TargetNo, changes: u64, now: u64, tick: u64, gap: u64) -> Option<LoadRequest> {
+        let waited = self.taken.map_or(u64::MAX, |taken| now.saturating_sub(taken));
+        self.is_ready(now, tick, gap).then_some(LoadRequest {
+            lane,
+            changes,
+            waited,
+            has_own_interval: self.has_own_interval,
+        })
     }
 
     /// Partial updates need one load per set of columns. Waiting this long after several keeps the average at two loads
