@@ -158,6 +158,10 @@ fn each_mistake_is_named_with_its_key_and_the_way_out() {
         (change("\"128MiB\"", "\"1MiB\""), &["memory: 1MiB is not allowed: use a size from 16MiB to"]),
         (change("\"2s\"", "\"2\""), &["sink.flush.interval: must be a duration such as \"2s\""]),
         (
+            change("\"2s\"", "\"fast\""),
+            &["sink.flush.interval: must be a duration such as \"2s\" (ms, s, m, h), or \"auto\""],
+        ),
+        (
             change("\"exactly-once\"", "\"at-least-once\""),
             &["sink.delivery: \"at-least-once\" can duplicate rows in histories after a failure"],
         ),

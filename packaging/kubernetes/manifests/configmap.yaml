@@ -25,6 +25,7 @@ data:
     user = "millstream"
     password_file = "/run/secrets/millstream/doris-password"
     keyless = "append"  # tables without a key get one row for each change
+    flush.interval = "auto"  # every 2 s, and sooner while there are few loads
     on_bad_value = "null"  # a value that Doris cannot store becomes NULL, and is listed in ms_errors
     # Set the source's time zone before the first start, so that TIMESTAMP values read the same. The default is UTC.
     # time_zone = "Asia/Shanghai"

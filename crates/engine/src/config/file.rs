@@ -124,6 +124,7 @@ pub(crate) struct Doris {
 pub(crate) struct Flush {
     bulk_bytes: Option<u64>,
     concurrency: Option<i64>,
+    is_auto: bool,
     pub(crate) interval: Option<Duration>,
     pub(crate) bytes: Option<u64>,
 }
@@ -211,6 +212,7 @@ pub(crate) fn read(r: &mut Reading<'_>, table: Table) -> RawConfig {
         // An explicit load size limit disables bulk loads by default, since a proxy may require that limit.
         pacing.bulk_bytes = doris.flush.bulk_bytes.or_else(|| doris.flush.bytes.map(|_| 0));
         pacing.concurrency = doris.flush.concurrency;
+        pacing.is_auto = doris.flush.is_auto;
     }
     let route_sections = top.sections(r, "route");
     let any_route = !route_sections.is_empty();
@@ -475,7 +477,8 @@ fn flush(r: &mut Reading<'_>, s: &mut Section) -> Flush {
     let flush = Flush {
         bulk_bytes,
         concurrency: f.integer(r, "concurrency", 1, 64),
-        interval: pacing::interval(r, &mut f),
+        is_auto: f.take_word(r, "interval", "auto"),
+        interval: pacing::sink_interval(r, &mut f),
         bytes: f.size(r, "bytes", 64 << 10, 4 << 30),
     };
     f.finish(r);

@@ -6,6 +6,7 @@ use core::time::Duration;
 use crate::config::section::{Reading, Section};
 use crate::config::{Config, NameCase, Pattern, Route};
 
+const MIN_INTERVAL: Duration = Duration::from_millis(10);
 /// The longest flush interval: half of the 3600 s after which Doris aborts a precommitted load.
 const MAX_INTERVAL: Duration = Duration::from_secs(1800);
 /// The default of `sink.loads_per_minute`. Doris keeps this many labels per database by default
@@ -17,6 +18,8 @@ const RETRY_QUARANTINED: Duration = Duration::from_secs(60);
 /// The flush settings as written, without defaults.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Pacing {
+    /// Whether `sink.flush.interval` is `"auto"`.
+    pub(super) is_auto: bool,
     pub(super) bulk_bytes: Option<u64>,
     pub(super) concurrency: Option<i64>,
     pub(super) tables: Vec<(Pattern, Duration)>,
@@ -25,9 +28,19 @@ pub(crate) struct Pacing {
     pub(super) retry_quarantined: Option<Duration>,
 }
 
-/// The key `interval` of a section.
-pub(super) fn interval(r: &mut Reading<'_>, section: &mut Section) -> Option<Duration> {
-    section.duration(r, "interval", Duration::from_millis(10), MAX_INTERVAL)
+/// Reads `sink.flush.interval`, unless it was `"auto"`.
+pub(super) fn sink_interval(r: &mut Reading<'_>, flush: &mut Section) -> Option<Duration> {
+    flush.duration_or(r, "interval", MIN_INTERVAL, MAX_INTERVAL, ", or \"auto\"")
+}
+
+/// The key `interval` of a table or route.
+fn interval(r: &mut Reading<'_>, section: &mut Section) -> Option<Duration> {
+    if section.take_word(r, "interval", "auto") {
+        let message =
+            "\"auto\" is allowed only for sink.flush.interval. Use a duration such as \"2s\", or remove the key";
+        r.problems.push(section.key("interval"), message);
+    }
+    section.duration(r, "interval", MIN_INTERVAL, MAX_INTERVAL)
 }
 
 /// Reads the interval of a table or route. As in `[sink]`, it may also be written `flush.interval`.
@@ -51,6 +64,18 @@ impl Config {
         let tables = pacing.tables.iter().filter(|(pattern, _)| pattern.matches(database, table, case));
         let routes = pacing.routes.iter().filter(|(route, _)| route.leads((database, table), sink, case));
         tables.map(|of| of.1).chain(routes.map(|of| of.1)).next()
+    }
+
+    /// Whether `flush.interval = "auto"` closes epochs early. It does not where an epoch is expensive: with a state in an
+    /// object store, and with an atomic database.
+    pub(crate) fn closes_epochs_early(&self) -> bool {
+        let is_plain_doris = matches!(&self.sink, super::Sink::Doris(doris) if doris.atomic.is_none());
+        self.routes.added.pacing.is_auto && is_plain_doris && self.remote_state().is_none()
+    }
+
+    /// Makes `flush.interval = "auto"` a fixed interval.
+    pub(crate) const fn disable_early_closes(&mut self) {
+        self.routes.added.pacing.is_auto = false;
     }
 
     /// The shortest flush interval of any target.

@@ -69,6 +69,12 @@ impl Section {
         self.table.get(key).and_then(Value::as_str).map(str::to_owned)
     }
 
+    /// Consumes a key if its value is `word` after its variables are expanded. Returns whether it was.
+    pub(crate) fn take_word(&mut self, r: &Reading<'_>, key: &'static str, word: &str) -> bool {
+        let expanded = self.typed(key).and_then(|text| expand::expand(&text, Context::Plain, r.env).ok());
+        expanded.as_deref() == Some(word) && self.take(key).is_some()
+    }
+
     /// Reads an array of strings. Errors name the entry, such as `source.tables[2]`.
     pub(crate) fn strings(&mut self, r: &mut Reading<'_>, key: &'static str, context: Context) -> Option<Vec<String>> {
         let value = self.take(key)?;
@@ -215,6 +221,18 @@ impl Section {
         min: Duration,
         max: Duration,
     ) -> Option<Duration> {
+        self.duration_or(r, key, min, max, "")
+    }
+
+    /// Like [`duration`](Self::duration). The error for another value also names the `alternative`.
+    pub(crate) fn duration_or(
+        &mut self,
+        r: &mut Reading<'_>,
+        key: &'static str,
+        min: Duration,
+        max: Duration,
+        alternative: &str,
+    ) -> Option<Duration> {
         let hint = self.typed(key).and_then(|text| units::whole_duration(&text)).unwrap_or_default();
         let value = self.take(key)?;
         let name = self.key(key);
@@ -225,7 +243,7 @@ impl Section {
         match value {
             Some(d) if d >= min && d <= max => return Some(d),
             Some(d) => r.problems.push(name, format!("{d:?} is not allowed: use a duration from {min:?} to {max:?}")),
-            None => r.problems.push(name, format!("must be {}{hint}", units::DURATION_FORM)),
+            None => r.problems.push(name, format!("must be {}{alternative}{hint}", units::DURATION_FORM)),
         }
         None
     }

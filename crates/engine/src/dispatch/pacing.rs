@@ -28,10 +28,10 @@ impl Dispatcher {
     /// load.
     fn waiting_lanes(&self) -> BTreeMap<TargetNo, (String, u64)> {
         let mut lanes = BTreeMap::new();
-        for (index, t) in self.outputs.active() {
+        for (_, t) in self.outputs.active() {
             let is_held = t.gate.holds_loads() || t.throttle.is_behind();
             let is_paced = t.loads == 0 && t.staging.is_none() && !self.outputs.bulk.has(t.lane());
-            if is_paced && !is_held && self.outputs.batch_bytes(index) > 0 {
+            if is_paced && !is_held && t.account.pending() > t.deferred.count() {
                 let (_, changes) = lanes.entry(t.lane()).or_insert_with(|| (t.database.clone(), 0_u64));
                 *changes = changes.saturating_add(t.account.pending());
             }
@@ -50,6 +50,17 @@ impl Dispatcher {
             requests.entry(database).or_default().extend(request);
         }
         schedule.allot(requests);
+    }
+
+    /// Makes all tables due that use the sink's interval, so that an early close splits no source transaction. Returns
+    /// whether any of them can be loaded now.
+    pub(crate) fn expedite_loads(&mut self, schedule: &Schedule, now: u64) -> bool {
+        let mut is_any_due = false;
+        for (lane, (database, _)) in self.waiting_lanes() {
+            let gap = schedule.gap(&database, lane);
+            is_any_due |= self.outputs.throttle_of(lane).is_some_and(|throttle| throttle.expedite(now, gap));
+        }
+        is_any_due
     }
 
     /// Selects the targets that the next epoch skips: those that are not due and, in rotation, those that would exceed a database's open

@@ -13,6 +13,8 @@ const TARGET_BYTES: u32 = 256 * 1024;
 /// The minimum sleep. Shorter ones are skipped, because timers are not precise enough.
 const SHORTEST: Duration = Duration::from_millis(2);
 const LONGEST: Duration = Duration::from_millis(400);
+/// The longest sleep while `flush.interval = "auto"` can close epochs early.
+pub(crate) const BEFORE_EARLY_CLOSE: Duration = Duration::from_millis(50);
 
 /// The longest sleep for a pipeline with this flush interval.
 pub(crate) fn max_delay(flush_interval: Duration) -> Duration {

@@ -25,7 +25,7 @@ pub(super) const CHOICES: &[(&str, &[&str])] = &[
     ("format", &["auto", "auto", "json"]),
     ("drops", &["keep", "keep", "follow"]),
     ("memory", &["16MiB", "128MiB"]),
-    ("interval", &["200ms", "500ms", "1s"]),
+    ("interval", &["200ms", "500ms", "1s", "auto"]),
     ("load", &["64MiB", "64KiB"]),
     ("chunk", &["15", "50"]),
     ("rate", &["100", "400", "0"]),
@@ -186,6 +186,7 @@ dir = "state"
         );
         if self.is_init() {
             config = INIT_OMITS.split_whitespace().fold(config, |config, key| without_key(&config, key));
+            config = config.replace("[sink]\n", "[sink]\nflush.interval = \"auto\"\n");
         }
         if self.is_decoupled() {
             config = without_key(&config, "delivery");

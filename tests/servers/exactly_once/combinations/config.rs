@@ -49,6 +49,7 @@ pub(super) fn file(shared: &Shared, doris: &DorisTarget, cells: &[Cell]) -> Stri
     let tables: String = captured().map(|cell| format!(", \"{DATABASE}.{}*\"", cell.prefix)).collect();
     let sections: String = captured().map(sections).collect();
     let mode = if *takes_snapshots { "initial" } else { "never" };
+    let interval = if shared.is_from_init { "auto" } else { "100ms" };
 
     format!(
         r#"name = "combinations"
@@ -69,7 +70,7 @@ user = "{user}"
 password_file = {sink_file:?}
 time_zone = "{time_zone}"
 loads_per_minute = 0
-flush.interval = "100ms"
+flush.interval = "{interval}"
 {sink}[state]
 dir = "state"
 [[route]]

@@ -277,6 +277,8 @@ impl Driver<'_> {
         let is_hurried = self.blocking.hurry_for_parked(&mut self.core.lifecycle(), now);
         self.core.dispatcher.seal_bulk_loads()?;
 
+        let is_early =
+            self.may_close_early(clock) && self.core.dispatcher.expedite_loads(&self.core.commits.schedule, clock);
         let bulk = &self.core.dispatcher.outputs().bulk;
         let delivery = self.core.dispatcher.delivery();
         let has_waiting_loads =
@@ -284,7 +286,7 @@ impl Driver<'_> {
         let close = match self.core.commits.schedule.due(clock) {
             _ if !self.core.dispatcher.delivery().may_close() => return Ok(()),
             _ if self.shutdown.has_begun() || self.pausing => Close::Flush,
-            _ if self.core.dispatcher.outputs().wants_close() => Close::Regular,
+            _ if is_early || self.core.dispatcher.outputs().wants_close() => Close::Regular,
             Some(close) => close,
             None if has_waiting_loads || is_hurried || self.hurry_for_verifier(clock) => Close::Overflow,
             None => return Ok(()),
@@ -320,6 +322,20 @@ impl Driver<'_> {
             self.core.commits.schedule.closed(close, clock, overflow);
         }
         Ok(())
+    }
+
+    /// Whether `flush.interval = "auto"` lets the epoch close now: the pipeline has sent few loads, all of them are
+    /// visible, and it is not working through a snapshot or a backlog.
+    fn may_close_early(&self, clock: u64) -> bool {
+        let dispatcher = &self.core.dispatcher;
+        self.core.commits.schedule.until_early(clock) == Some(0)
+            && dispatcher.outputs().has_emitted()
+            && self.stream.backlog.is_empty()
+            && dispatcher.is_live()
+            && !dispatcher.outputs().bulk.is_active()
+            && dispatcher.delivery().is_at_rest()
+            && !dispatcher.delivery().has_loads()
+            && self.core.sink.doris().is_some_and(|doris| doris.publishing().is_all_visible())
     }
 
     fn observe_strain(&mut self, clock: u64) {

@@ -82,8 +82,13 @@ impl Driver<'_> {
         // A heartbeat means that the end of the binlog was reached. Regular ticks are then needed to detect that the
         // source is idle.
         let follows_traffic = !dispatcher.activity().is_at_end() && !self.is_stream_awaited();
-        let until_close =
-            Duration::from_millis(self.core.commits.schedule.until_due(self.core.commits.clock(Instant::now())));
+        let clock = self.core.commits.clock(Instant::now());
+        let schedule = &self.core.commits.schedule;
+        let mut until_close = Duration::from_millis(schedule.until_due(clock));
+        if let Some(until_early) = schedule.until_early(clock).filter(|_| dispatcher.outputs().has_emitted()) {
+            // An early close also waits until the last loads are visible, which only a tick notices.
+            until_close = until_close.min(Duration::from_millis(until_early));
+        }
 
         if ticks.in_a_row >= SETTLING && self.is_settled() && is_all_closed(&self.core.dispatcher) {
             TickWait::Rest

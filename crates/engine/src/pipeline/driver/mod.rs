@@ -289,7 +289,11 @@ impl<'r> Driver<'r> {
 
         let throttle = ReadThrottle::start(workers.sessions(), &config.routes.added.read_limits, session.board.clone());
         let stream = StreamState::new(now, config.shortest_interval());
-        let schedule = Schedule::new(millis(config.shortest_interval()), config.loads_per_minute());
+        let mut schedule = Schedule::new(millis(config.shortest_interval()), config.loads_per_minute());
+        if config.closes_epochs_early() {
+            tracing::info!("flushing every 2 s, and sooner while there are few loads");
+            schedule.allow_early_closes();
+        }
 
         let verifier = verify::verifier(&parts.preparer, &workers, throttle.clone(), era);
         let reporter = Reporter::new(dispatcher.closed_at().passed.clone(), now);

@@ -101,9 +101,17 @@ impl Driver<'_> {
 
     /// Lets the reader batch live traffic while nothing waits for it.
     pub(super) fn pace_reader(&self) {
-        if let Some(source) = &self.stream.source {
-            source.set_max_delay(if self.is_stream_awaited() { Duration::ZERO } else { self.stream.max_delay });
-        }
+        let Some(source) = &self.stream.source else { return };
+        let schedule = &self.core.commits.schedule;
+        let until_early = schedule.until_early(self.core.commits.clock(Instant::now()));
+
+        source.set_max_delay(if self.is_stream_awaited() {
+            Duration::ZERO
+        } else if until_early.is_some_and(|wait| wait < schedule.tick()) {
+            self.stream.max_delay.min(pacer::BEFORE_EARLY_CLOSE)
+        } else {
+            self.stream.max_delay
+        });
     }
 
     /// Takes new probes, or restarts the pipeline if the current source host should no longer be used. Startup then checks

@@ -142,6 +142,10 @@ async fn with_cluster_defaults(
             doris.delivery = config::Delivery::Label;
             store.set_metadata(MetadataKey::ChoseLabels, &true)?;
         }
+        if cluster.is_cloud() {
+            // Each load writes an object for each tablet.
+            config.disable_early_closes();
+        }
     }
     Ok(config)
 }

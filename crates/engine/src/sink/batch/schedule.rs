@@ -15,6 +15,11 @@ const OPEN_LOADS: (usize, usize) = (400, 16);
 /// Publishing counts as slow if a committed load is not visible after this many milliseconds.
 pub(crate) const SLOW_PUBLISH: u64 = 4000;
 
+/// With `flush.interval = "auto"`, epochs close early only while the pipeline stays below this many loads per minute.
+pub(crate) const EARLY_LOADS_PER_MINUTE: u64 = 150;
+/// How far the loads may be ahead of that rate, in milliseconds.
+const EARLY_BURST: u64 = 1000;
+
 pub(crate) fn millis(time: core::time::Duration) -> u64 {
     u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }
@@ -59,6 +64,8 @@ pub(crate) struct Schedule {
     loads_per_minute: u64,
     last_close: u64,
     overflow: bool,
+    /// If epochs may close early, the time at which `EARLY_LOADS_PER_MINUTE` has paid for the loads so far.
+    paid_at: Option<u64>,
     budgets: BTreeMap<String, LoadBudget>,
     /// The number of pipelines that share each database's `loads_per_minute`.
     pipelines: BTreeMap<String, usize>,
@@ -83,11 +90,22 @@ impl Schedule {
             loads_per_minute: loads_per_minute as u64,
             last_close: 0,
             overflow: false,
+            paid_at: None,
             budgets: BTreeMap::new(),
             unpublished: FxHashMap::default(),
             open_loads: OPEN_LOADS.0,
             crowded: false,
         }
+    }
+
+    /// Lets epochs close early, as `flush.interval = "auto"` does.
+    pub(crate) const fn allow_early_closes(&mut self) {
+        self.paid_at = Some(0);
+    }
+
+    /// The time until the recent loads allow an early close. `None` if epochs never close early.
+    pub(crate) fn until_early(&self, now: u64) -> Option<u64> {
+        Some(self.paid_at?.saturating_sub(EARLY_BURST).saturating_sub(now))
     }
 
     pub(crate) const fn tick(&self) -> u64 {
@@ -168,6 +186,16 @@ impl Schedule {
         }
 
         self.budgets.entry(database.to_owned()).or_insert_with(|| LoadBudget::new(now)).loaded(target, now);
+
+        // An early close must not exceed a lower `loads_per_minute` either.
+        let rate = match self.loads_per_minute {
+            0 => EARLY_LOADS_PER_MINUTE,
+            limit => limit.min(EARLY_LOADS_PER_MINUTE),
+        };
+        let cost = MINUTE.saturating_mul(sharers(&self.pipelines, database)).checked_div(rate).unwrap_or(0);
+        if let Some(paid_at) = &mut self.paid_at {
+            *paid_at = now.max(*paid_at).saturating_add(cost).min(now.saturating_add(MINUTE));
+        }
     }
 
     /// Records that Doris rejected a load with this message.

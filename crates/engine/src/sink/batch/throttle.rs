@@ -101,6 +101,16 @@ impl Throttle {
         })
     }
 
+    /// Makes the pending rows due at a regular close, although they have not reached their age. Returns `false` if the
+    /// target has its own interval or must wait.
+    pub(crate) fn expedite(&mut self, now: u64, gap: u64) -> bool {
+        let may = !self.has_own_interval && !self.rests(now, gap);
+        if may {
+            self.deadline = Some(now);
+        }
+        may
+    }
+
     /// Partial updates need one load per set of columns. Waiting this long after several keeps the average at two loads
     /// per flush interval.
     fn partial_wait(&self) -> u64 {

@@ -101,6 +101,11 @@ impl Publishing {
         lock(&self.known).unseen.get(&target).is_none_or(|unseen| unseen.first.epoch > epoch)
     }
 
+    /// Whether every committed load is known to be visible.
+    pub(crate) fn is_all_visible(&self) -> bool {
+        lock(&self.known).unseen.is_empty()
+    }
+
     pub(crate) fn has_unseen_before(&self, target: TargetNo, time: Instant) -> bool {
         lock(&self.known).unseen.get(&target).is_some_and(|unseen| unseen.first.at <= time)
     }

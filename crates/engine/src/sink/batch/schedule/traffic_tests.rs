@@ -82,10 +82,19 @@ fn run(schedule: &mut Schedule, tables: &mut [Table]) {
     let tick = schedule.tick();
     let mut planned = 0;
     for now in (0..WARM_UP + MEASURED_MINUTES * MINUTE).step_by(usize::try_from(STEP).unwrap()) {
-        let Some(close) = schedule.due(now) else { continue };
+        let may_close_early = schedule.until_early(now) == Some(0);
+        if !may_close_early && schedule.due(now).is_none() {
+            continue;
+        }
+
         tables.iter_mut().for_each(|table| table.change(now, &mut rng));
         let mut waiting =
             Vec::from_iter((0..).map(TargetNo).zip(&mut *tables).filter(|(_, table)| !table.pending.is_empty()));
+        let mut is_early = false;
+        for (no, table) in waiting.iter_mut().filter(|_| may_close_early) {
+            is_early |= table.throttle.expedite(now, schedule.gap("d", *no));
+        }
+        let Some(close) = is_early.then_some(Close::Regular).or_else(|| schedule.due(now)) else { continue };
 
         schedule.observe(now, FxHashMap::default());
         planned = planned.max(schedule.planned_gap("d", TargetNo(0)));
@@ -117,8 +126,6 @@ fn loads_go_where_the_changes_are() {
     run(&mut schedule, &mut tables);
 
     let loads = [0, 9, 39, 159].map(|n| tables[n].loads);
-    let results = (median_lag(&tables[..1]), median_lag(&tables[1000..]), longest_lag(&tables));
-    println!("{results:?} {loads:?} {}", loads_per_minute(&tables));
     assert!(matches!(loads_per_minute(&tables), 1900..=2050));
     assert!(median_lag(&tables[..1]) <= 1200);
     assert!(median_lag(&tables[1000..]) <= 24_000);
@@ -147,15 +154,14 @@ fn a_table_with_its_own_interval_keeps_it_first() {
     assert!(longest_lag(&tables) <= 9000);
 }
 
-/// With equal shares, these tables wait for 95 s and cause 630 loads a minute.
+/// With equal shares, these tables wait for 60 s and cause 950 loads a minute.
 #[test]
 fn the_busiest_table_stays_fresh_among_more_tables_than_loads() {
     let mut tables = Vec::from_iter((0..1000).map(|n| Table::new(if n == 0 { 100.0 } else { 0.05 })));
     run(&mut Schedule::new(2000, 400), &mut tables);
-    println!("{} {} {}", median_lag(&tables[..1]), longest_lag(&tables), loads_per_minute(&tables));
     assert!(median_lag(&tables[..1]) <= 2500);
-    assert!(longest_lag(&tables) <= 142_000);
-    assert!(loads_per_minute(&tables) <= 630);
+    assert!(longest_lag(&tables) <= 90_000);
+    assert!(loads_per_minute(&tables) <= 1000);
 }
 
 #[test]
@@ -177,4 +183,36 @@ fn nothing_waits_below_the_limit_and_pipelines_divide_it() {
     run(&mut Schedule::new(2000, 2000), &mut tables);
     assert_eq!(loads_per_minute(&tables), 40);
     assert!(longest_lag(&tables) <= 30_000);
+}
+
+fn auto(pipelines: usize) -> Schedule {
+    let mut schedule = Schedule::new(2000, 2000);
+    schedule.allow_early_closes();
+    schedule.share([("d".to_owned(), pipelines)].into(), []);
+    schedule
+}
+
+#[test]
+fn early_closes_stay_within_their_budget() {
+    let mut tables = Vec::from_iter(rarely_changed());
+    run(&mut auto(1), &mut tables);
+    assert!(median_lag(&tables) <= STEP);
+    assert!(loads_per_minute(&tables) <= 50);
+
+    for (pipelines, loads, lag) in [(1, 145..=155, 300), (2, 70..=80, 800)] {
+        let mut tables = vec![Table::new(500.0)];
+        tables.extend(rarely_changed());
+        run(&mut auto(pipelines), &mut tables);
+        assert!(loads.contains(&loads_per_minute(&tables)), "{}", loads_per_minute(&tables));
+        assert!(median_lag(&tables[..1]) <= lag, "{}", median_lag(&tables[..1]));
+    }
+
+    // Busy pipelines and tables with their own interval get no additional loads.
+    let mut tables = Vec::from_iter((0..6).map(|_| Table::new(20.0)));
+    run(&mut auto(1), &mut tables);
+    assert_eq!(loads_per_minute(&tables), 6 * 30);
+
+    let mut tables = vec![Table::with_throttle(20.0, Throttle::with_own_interval(30_000)), Table::new(20.0)];
+    run(&mut auto(1), &mut tables);
+    assert!(matches!(tables[0].loads, 6..=7), "{}", tables[0].loads);
 }
