@@ -4,6 +4,7 @@ mod commands;
 mod counters;
 mod health;
 mod http;
+mod load_frequency;
 mod outages;
 mod reconfigure;
 mod scale;

@@ -15,6 +15,7 @@ pub(crate) mod future_tables;
 pub(crate) mod generated;
 mod images;
 mod keys;
+mod labels;
 mod listing;
 pub(crate) mod login;
 mod oldest_binlog;

@@ -86,6 +86,7 @@ pub(crate) async fn doris(
     if let Some(catalog) = catalog.filter(|_| found.is_check) {
         let used = databases.keys().copied().collect();
         found.warnings.extend(super::future_tables::doris(&client, config, catalog.case, &used).await);
+        super::labels::check(config, &client, catalog.case, &targets, found).await;
     }
     let mut closed = BTreeSet::new();
     for (database, mut tables) in databases {
