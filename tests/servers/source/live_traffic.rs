@@ -1,4 +1,4 @@
-//! Live traffic, which is read in batches, and compressed loads. `benches/live.rs` measures what they cost.
+//! Live traffic, which is read in batches, and compressed loads. `benches/live` measures what they cost.
 
 use millstream_tests::doris::{Fault, Knob, Profile, SimOptions};
 use millstream_tests::lab::traffic::Traffic;
