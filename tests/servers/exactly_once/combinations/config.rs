@@ -1,5 +1,6 @@
 //! The configuration file of a pipeline with many test cases.
 
+use millstream_test_runner::is_long;
 use millstream_tests::doris::DorisTarget;
 
 use super::cell::{Cell, DORIS_DATABASE};
@@ -49,7 +50,8 @@ pub(super) fn file(shared: &Shared, doris: &DorisTarget, cells: &[Cell]) -> Stri
     let tables: String = captured().map(|cell| format!(", \"{DATABASE}.{}*\"", cell.prefix)).collect();
     let sections: String = captured().map(sections).collect();
     let mode = if *takes_snapshots { "initial" } else { "never" };
-    let interval = if shared.is_from_init { "auto" } else { "100ms" };
+    // With `auto`, a pipeline of many tables takes 2 s for each step.
+    let interval = if shared.is_from_init && is_long() { "auto" } else { "100ms" };
 
     format!(
         r#"name = "combinations"
