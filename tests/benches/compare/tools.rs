@@ -167,8 +167,10 @@ impl Job<'_> {
         };
         let wait_seconds = if self.settings == Settings::Recommended && !is_snapshot { 15 } else { 0 };
         let is_for_throughput = self.settings == Settings::Tuned && self.work != Work::Live;
-        let (writers, batch_rows) = if is_for_throughput { (12, 20_000) } else { (8, 5000) };
-        let (buffer_rows, buffer_mib) = if is_for_throughput { (480_000, 1024) } else { (100_000, 200) };
+        let writers = if is_for_throughput { 12 } else { 8 };
+        let batch_rows = if is_for_throughput { 20_000 } else { 5000 };
+        let buffer_rows = if is_for_throughput { 480_000 } else { 100_000 };
+        let buffer_mib = if is_for_throughput { 1024 } else { 200 };
 
         let login = format!("mysql://{}:{}", sim.user(), sim.password());
         let lines = [

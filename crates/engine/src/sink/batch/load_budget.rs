@@ -104,7 +104,7 @@ impl LoadBudget {
 
     /// Decides which of the tables that are due must wait for a later epoch.
     pub(super) fn allot(&mut self, mut requests: Vec<LoadRequest>, now: u64, limit: u64, tick: u64) {
-        let reserved_until = |time: u64| time.saturating_mul(limit) / (MINUTE * RESERVED);
+        let reserved_until = |time: u64| time.saturating_mul(limit) / MINUTE / RESERVED;
         let reserved = reserved_until(now).saturating_sub(reserved_until(self.allotted_at));
         self.allotted_at = now;
         self.deferred.clear();
