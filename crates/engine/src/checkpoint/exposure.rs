@@ -32,6 +32,10 @@ pub(crate) struct Exposure {
     /// If set, the first search also looks for shards of the merged table other than these, of which the state knows nothing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) known_shards: Option<Vec<String>>,
+    /// Whether the mask or exclusion was removed again. The entry stays until the target runs without it, because the
+    /// user may still restore the setting.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub(crate) is_unmasked: bool,
 }
 
 impl Exposure {
@@ -62,7 +66,16 @@ impl Exposure {
             present: Vec::new(),
             identified: Vec::new(),
             known_shards: None,
+            is_unmasked: false,
         }
+    }
+
+    /// Whether a `later` exposure is about the same column of the same rows. A shard whose source table is not known
+    /// goes with all others.
+    pub(crate) fn has_column_of(&self, later: &Self) -> bool {
+        let has_same_rows = self.sink == later.sink && (self.shard == later.shard || self.source.table.is_empty());
+        has_same_rows
+            && (self.column.eq_ignore_ascii_case(&later.column) || has_column_name(&self.column, &later.earlier_names))
     }
 
     /// Those of a table's `columns` that may have the clear text. A table that `is_old` has missed later renames.

@@ -377,6 +377,14 @@ impl TableNotes {
 
     /// Prevents the table's quarantined targets from resuming from the binlog.
     pub(crate) fn forbid_resuming(&mut self, why: &str) {
+        self.forbid_resuming_until_undone(why);
+        for stop in &mut self.stops {
+            stop.point.definition = None;
+        }
+    }
+
+    /// Like `forbid_resuming`, but a target that changed settings have stopped still resumes if they are restored.
+    pub(crate) fn forbid_resuming_until_undone(&mut self, why: &str) {
         for stop in &mut self.stops {
             stop.obstacle.get_or_insert_with(|| why.to_owned());
         }

@@ -17,6 +17,10 @@ pub(crate) struct ResumePoint {
     pub(crate) xa: XaCheckpoint,
     /// The source's time at this point, in Unix seconds.
     pub(crate) as_of: Option<u64>,
+    /// Set if changed settings have stopped the target: a digest of its definition before that change. The target can
+    /// resume when the settings produce this definition again.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) definition: Option<u64>,
 }
 
 /// A target's last quarantine. Earlier releases discard this entry when they rewrite `TableNotes`; the target then

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::resume::Stop;
 use super::change::Step;
 use super::record::{SHARDS_LAST, shards_last};
 use super::versions;
@@ -97,8 +98,9 @@ impl TargetUpdate {
     /// Whether the Doris table's earlier versions no longer matter: the pipeline replaces the table, or all rows.
     fn outdates_versions(&self, notes: &TableNotes) -> bool {
         let is_shard = notes.shard(self.name.parts()).is_some();
+        let cannot_resume = |stop: &Stop| stop.obstacle.is_some() && stop.point.definition.is_none();
         let needs_refill =
-            self.quarantine.is_some() && notes.stops.iter().any(|it| it.target == self.no && it.obstacle.is_some());
+            self.quarantine.is_some() && notes.stops.iter().any(|it| it.target == self.no && cannot_resume(it));
         let replaces = |step: &Step| match step {
             // The old table's versions are compared once more before its kept rows are copied.
             Step::Replace => {

@@ -63,7 +63,7 @@ impl Dispatcher {
             // The stream has read everything before the resume point and found no XA PREPARE, so a replay need not
             // start earlier.
             state.read_from.take_if(|_| !xa.has_prepared && activity.times().is_some());
-            Some(ResumePoint { progress, xa: state, as_of: as_of(no) })
+            Some(ResumePoint { progress, xa: state, as_of: as_of(no), definition: None })
         };
 
         let policy = &|name: &QualifiedName| rules.schema(&name.database, &name.table, names.case);

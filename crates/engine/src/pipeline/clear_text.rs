@@ -126,6 +126,7 @@ impl ClearTextSearch {
     /// same Doris table, shard and column.
     pub(crate) fn add(&mut self, new: Exposure, store: &mut DynStore<'_>) -> Result<(), StoreError> {
         let mut all: Vec<Exposure> = store.metadata(MetadataKey::Exposures)?.unwrap_or_default();
+        all.retain(|it| !(it.is_unmasked && it.has_column_of(&new)));
         if all.iter().all(|it| (&it.sink, &it.shard, &it.column) != (&new.sink, &new.shard, &new.column)) {
             all.push(new);
             store.set_metadata(MetadataKey::Exposures, &all)?;
@@ -214,6 +215,9 @@ async fn search_all(client: Arc<DorisClient>, jobs: Vec<Job>) -> Vec<Exposure> {
     let mut left = Vec::new();
     let mut jobs = std::collections::VecDeque::from(jobs);
     while let Some(Job { mut exposure, is_changing, is_gone }) = jobs.pop_front() {
+        if !is_changing && exposure.is_unmasked {
+            continue;
+        }
         if !is_changing {
             let found = async {
                 let unknown = unknown_shards(&client, &mut exposure).await?;

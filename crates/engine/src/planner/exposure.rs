@@ -9,7 +9,7 @@ use crate::config::{Config, NameCase};
 use crate::delivery::TableMode;
 use crate::schema::hidden::has_column_name;
 use crate::schema::ident::QualifiedName;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Returns a test for whether the configuration masks or excludes a column.
 fn hides(config: &Config, case: NameCase, table: (&str, &str), notes: &TableNotes) -> impl Fn(&str) -> bool + use<> {
@@ -34,17 +34,49 @@ pub(crate) fn newly_hidden(
     columns.iter().filter(|column| new(column) && !old(column)).cloned().collect()
 }
 
-/// Finds the newly hidden columns in all present and former targets. Rows up to the sequence number `up_to` were
-/// written under the first configuration.
-pub(crate) fn all<'r>(
+/// Returns the `stored` exposures with the changes that follow from an edit of the configuration. Rows up to the
+/// sequence number `up_to` were written under the `old` one.
+pub(crate) fn after_edit(
+    stored: &[Exposure],
+    [old, new]: [&Config; 2],
+    plan: &StartPlan,
+    pending: &PendingChanges,
+    reshaped: &[&Reshaped],
+    up_to: i64,
+) -> Vec<Exposure> {
+    let mut hidden = all([old, new], plan, pending, reshaped, |target| &target.exposed, up_to);
+    let unmasked = all([new, old], plan, pending, reshaped, |target| &target.unmasked, up_to);
+
+    let mut stored = stored.to_vec();
+    for exposure in &mut stored {
+        if unmasked.iter().any(|later| exposure.has_column_of(later)) {
+            exposure.is_unmasked = true;
+            exposure.found.clear();
+        } else if hidden.iter().any(|later| exposure.has_column_of(later)) {
+            exposure.is_unmasked = false;
+        }
+    }
+
+    // A target that was stopped as soon as its mask was removed has got no clear text.
+    let restored = BTreeSet::from_iter(reshaped.iter().filter(|target| target.is_undo).map(|target| target.no));
+    for target in plan.routing.targets.iter().filter(|target| restored.contains(&target.target)) {
+        hidden.retain(|it| !target.is_of(&it.source) || it.sink != pending.visible(target));
+    }
+    [hidden, stored].concat()
+}
+
+/// Finds the columns in all present and former targets that only the second configuration hides. `hidden_in` returns
+/// those of a reshaped target.
+fn all(
     configs: [&Config; 2],
     plan: &StartPlan,
     pending: &PendingChanges,
-    reshaped: impl Iterator<Item = &'r Reshaped>,
+    reshaped: &[&Reshaped],
+    hidden_in: fn(&Reshaped) -> &[String],
     up_to: i64,
 ) -> Vec<Exposure> {
     let mut all = Vec::new();
-    let reshaped = BTreeMap::from_iter(reshaped.map(|target| (target.no, target)));
+    let reshaped = BTreeMap::from_iter(reshaped.iter().map(|target| (target.no, *target)));
     let tables = BTreeMap::from_iter(plan.tables.iter().map(|table| (name(&table.schema), &table.schema)));
     let mut add = |(source, notes): ((&str, &str), &TableNotes),
                    (sink, mode): &(QualifiedName, TableMode),
@@ -56,7 +88,7 @@ pub(crate) fn all<'r>(
         let schema = tables.get(&source);
         let names = schema.into_iter().flat_map(|schema| &schema.columns).map(|column| &column.name);
         let present = Vec::from_iter(names.chain(columns).chain(changed.iter().flat_map(|it| &it.columns)).cloned());
-        for column in hidden.into_iter().chain(changed.iter().flat_map(|it| it.exposed.clone())) {
+        for column in hidden.into_iter().chain(changed.into_iter().flat_map(hidden_in).cloned()) {
             let exposure =
                 Exposure::new(QualifiedName::new(source.0, source.1), notes, sink.clone(), *mode, column, up_to);
             all.push(Exposure { present: present.clone(), ..exposure });
@@ -119,7 +151,7 @@ fn add_earlier_names(all: &mut Vec<Exposure>, pending: &PendingChanges) {
 
 /// Has a merged table searched as a whole for a column that all of its present shards hide.
 fn cover_merged_tables(all: &mut [Exposure], config: &Config, case: NameCase, pending: &PendingChanges) {
-    let mut seen = std::collections::BTreeSet::new();
+    let mut seen = BTreeSet::new();
     for exposure in all.iter_mut().filter(|it| it.shard.is_some() && seen.insert((it.sink.clone(), it.column.clone())))
     {
         let present = || pending.notes.iter().filter(|(_, notes)| notes.shard(exposure.sink.parts()).is_some());

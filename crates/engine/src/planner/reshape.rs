@@ -20,6 +20,7 @@ use crate::schema::shape::{Formula, Origin};
 use crate::sink::evolve::plan::Read;
 use crate::sink::evolve::reshape::{self, ColumnDefinition, Recipe, Reshape, TargetDefinition, TargetFacts};
 use crate::sink::mapping::values::is_timestamp;
+use crate::topology::names::name_hash;
 
 /// A target whose shape has changed.
 pub(crate) struct Reshaped {
@@ -44,6 +45,11 @@ pub(crate) struct Reshaped {
     pub(crate) allows_retry: bool,
     /// Whether the table in Doris can hold the rows of the new shape exactly as it is.
     pub(crate) fits: bool,
+    /// A digest of the target's definition before the change, if that is known.
+    pub(crate) old_definition: Option<u64>,
+    /// Whether the change restores the settings of a target that an earlier change has stopped. Its table has never
+    /// had the shape in between.
+    pub(crate) is_undo: bool,
     /// The steps to apply, or the reason why a resync is required. `None` if nothing is needed or the target starts
     /// empty.
     pub(crate) plan: Option<Result<Reshape, String>>,
@@ -98,6 +104,11 @@ fn holds(old: &TargetDefinition, new: &TargetDefinition) -> bool {
                     == (&now.name, &now.source, now.ty, &now.conversion, &now.recipe.zone)
             })
         })
+}
+
+/// Identifies a definition. Another version of millstream may get another result, and then asks for a resync.
+fn digest(definition: &TargetDefinition) -> u64 {
+    name_hash(&format!("{definition:?}"))
 }
 
 /// The definition of a target under `config`.
@@ -240,6 +251,8 @@ fn plan_target(
         is_shard,
         allows_retry: false,
         fits: false,
+        old_definition: old.as_ref().ok().map(digest),
+        is_undo: false,
         plan: None,
     };
     if let Ok(old) = &old {
@@ -281,6 +294,8 @@ fn plan_target(
         is_rebuilding: pending.beside.contains_key(&no),
     };
     if is_emptied || target.quarantine.is_some() {
+        let stopped_with = notes.stops.iter().find(|stop| stop.target == no).and_then(|stop| stop.point.definition);
+        reshaped.is_undo = !is_emptied && new.as_ref().is_ok_and(|new| stopped_with == Some(digest(new)));
         if let (Ok(old), Ok(new)) = (&old, &new)
             && mode.mirrors_source()
             && reshaped.unmasked.is_empty()

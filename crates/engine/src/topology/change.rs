@@ -165,12 +165,18 @@ impl Topology {
 
         self.report_missed_change(&name)?;
         self.judge_histories(&name, &mut notes.history_faults);
+        // At startup, only the settings change.
+        let is_starting = !self.started;
         let source = self.source_mut(&name)?;
         notes.frozen_columns = core::mem::take(&mut source.notes.frozen_columns);
         notes.retries = core::mem::take(&mut source.notes.retries);
         notes.stops = core::mem::take(&mut source.notes.stops);
         notes.parked = source.notes.parked.take();
-        notes.forbid_resuming(TableNotes::SCHEMA_CHANGED);
+        if is_starting {
+            notes.forbid_resuming_until_undone(TableNotes::SCHEMA_CHANGED);
+        } else {
+            notes.forbid_resuming(TableNotes::SCHEMA_CHANGED);
+        }
 
         let keeps_more = notes.last_kept != source.notes.last_kept || notes.all_kept() != source.notes.all_kept();
         source.notes = notes;
@@ -191,7 +197,6 @@ impl Topology {
         let plans = accepted;
 
         let mut leftovers = Vec::new();
-        let is_starting = !self.started;
         for (no, plan) in &plans {
             let destination = self.destination_mut(*no)?;
             if let DestinationState::Altering(change) = &mut destination.state

@@ -395,6 +395,8 @@ pub(crate) enum TableEvent {
     Resumed(TargetNo, Box<TargetState>),
     /// A quarantined target's resume point is unusable, for this reason.
     CannotResume(TargetNo, String),
+    /// At startup: the change of the settings that has quarantined this target is undone.
+    SettingsRestored(TargetNo),
     /// A quarantined target must be compared with the source when it resumes: it misses a repair of foreign key
     /// cascades, or it is empty.
     CascadesMissed(TargetNo),

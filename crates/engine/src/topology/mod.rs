@@ -286,6 +286,7 @@ impl Topology {
                 self.cannot_resume(target, &why)?;
                 self.recover_if_unserved(&self.source_of(target)?.clone(), context)?;
             }
+            TableEvent::SettingsRestored(target) => self.settings_restored(target)?,
             TableEvent::Parked(tables) => self.set_parking(tables)?,
             TableEvent::Renamed(from, to) => self.renamed(&from, to),
             TableEvent::Departed(name, departed) => self.note_departure(&name, departed)?,

@@ -52,7 +52,8 @@ impl Topology {
 
     /// Whether a new process tries to resume a quarantined target at once.
     pub(crate) fn resumes_at_start(&self, no: TargetNo) -> bool {
-        self.resumable(no).is_some_and(|stop| self.policy.retries || stop.slice.is_some())
+        self.resumable(no)
+            .is_some_and(|stop| self.policy.retries || stop.slice.is_some() || stop.point.definition.is_some())
     }
 
     /// Why a target that fails now could not resume from the binlog.
@@ -62,20 +63,25 @@ impl Topology {
         failure: &TargetFailure,
         point: Option<&ResumePoint>,
     ) -> Result<Option<&'static str>, RunError> {
+        Ok(match failure.why {
+            StopReason::TargetChanged => Some("its table or one of its columns was changed or dropped"),
+            StopReason::LogPurged => Some("the source no longer has those binlogs"),
+            StopReason::LoadRefused | StopReason::ValueRefused => self.unusable_point(no, point)?,
+            _ => Some("it would stop again at the same change"),
+        })
+    }
+
+    /// Why a target could not resume from `point`, whatever stops it now.
+    fn unusable_point(&self, no: TargetNo, point: Option<&ResumePoint>) -> Result<Option<&'static str>, RunError> {
         let destination = self.destination(no)?;
         let is_scanned = self.source(self.source_of(no)?)?.is_scanned();
 
-        Ok(match (point, failure.why) {
-            (_, StopReason::TargetChanged) => Some("its table or one of its columns was changed or dropped"),
-            (_, StopReason::LogPurged) => Some("the source no longer has those binlogs"),
-            (_, why) if !matches!(why, StopReason::LoadRefused | StopReason::ValueRefused) => {
-                Some("it would stop again at the same change")
-            }
+        Ok(match point {
             _ if destination.is_changing() => Some("it stopped during a rebuild, a sweep or a schema change"),
-            (Some(point), _) if is_scanned && point.progress.state.done.is_empty() => {
+            Some(point) if is_scanned && point.progress.state.done.is_empty() => {
                 Some("it stopped during a full table scan")
             }
-            (Some(_), _) if !destination.is_atomic(&self.policy) => None,
+            Some(_) if !destination.is_atomic(&self.policy) => None,
             _ => Some("its exact position is not known"),
         })
     }
@@ -107,6 +113,9 @@ impl Topology {
         let obstacle = self.resume_obstacle(no, failure, point.as_ref())?;
 
         let mut point = point.unwrap_or_default();
+        if self.unusable_point(no, Some(&point))?.is_some() {
+            point.definition = None;
+        }
         if let Some(parking) = &source.notes.parked {
             point.xa.clone_from(&parking.xa);
         }
@@ -175,6 +184,20 @@ impl Topology {
         self.change_stop(no, |stop| {
             stop.obstacle = Some(why.to_owned());
             stop.slice = None;
+        })
+    }
+
+    /// Lets a target resume that changed settings have stopped, because those are restored.
+    pub(super) fn settings_restored(&mut self, no: TargetNo) -> Result<(), RunError> {
+        if self.stop_of(no).is_none_or(|stop| stop.point.definition.is_none()) {
+            return Ok(());
+        }
+
+        // Cascades are recorded only for targets that can resume.
+        let may_lack_cascades = self.destination(no)?.mode.mirrors_source();
+        self.change_stop(no, |stop| {
+            stop.obstacle = None;
+            stop.missed_cascades |= may_lack_cascades;
         })
     }
 

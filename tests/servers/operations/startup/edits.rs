@@ -203,3 +203,55 @@ fn common_mistakes_name_their_fix() {
     rig.command_with(&one_table, &["check"]).expect(0, &["write {table} instead"]);
     rig.expect("stop", 2, "SIGTERM");
 }
+
+#[test]
+fn a_target_that_an_edit_has_stopped_resumes_when_the_edit_is_undone() {
+    let Some(mut rig) = fixture(&["t", "u"]) else { return };
+    rig.upserts = false;
+    let original = section("*.u", "columns.w = 'w * 0'");
+    rig.tail.clone_from(&original);
+    rig.run_well();
+
+    // `t` gets a mask, and `u` loses one.
+    for mask in ["columns.v = 'v * 0'", "columns.v = 'v + 1'"] {
+        rig.tail = section("*.t", mask);
+        rig.source_sql("UPDATE t SET v = v + 1 WHERE id = 1; UPDATE u SET v = v + 1 WHERE id = 1");
+        rig.expect("run --until current", 1, "2 quarantined targets");
+    }
+
+    rig.tail = original;
+    assert_eq!(predicted(&rig, &rig.config()), ["log.t retried", "log.u retried"]);
+    rig.run_well();
+    assert_eq!(rig.query("SELECT _ms_op, id, v FROM log_$db.t"), ["r 1 10", "r 2 20", "u 1 11", "u 1 12"]);
+    assert_eq!(rig.query("SELECT _ms_op, id, w FROM log_$db.u"), ["r 1 0", "r 2 0", "u 1 0", "u 1 0"]);
+    let status = rig.expect("status --exit-code", 0, "");
+    assert!(!status.contains("clear text") && !status.contains("_until_"), "{status}");
+}
+
+#[test]
+fn clear_text_is_reported_only_while_its_column_has_a_mask() {
+    let Some(mut rig) = fixture(&["t"]) else { return };
+    rig.upserts = false;
+    rig.run_well();
+
+    let masked = section("*.t", "columns.v = 'v * 0'");
+    rig.tail.clone_from(&masked);
+    rig.expect("resync --rebuild $db.t", 0, "");
+    rig.run_well();
+    rig.expect("status --exit-code", 3, "has column v in clear text");
+
+    // The mask is removed by mistake, and restored.
+    rig.tail.clear();
+    rig.expect("run --until current", 1, "would be loaded in clear text");
+    rig.tail = masked;
+    rig.run_well();
+    let status = rig.expect("status --exit-code", 3, "has column v in clear text");
+    assert!(!status.contains(&rig.expand("log_$db.t has column")), "{status}");
+
+    rig.tail.clear();
+    rig.expect("run --until current", 1, "would be loaded in clear text");
+    rig.expect("resync $db.t", 0, "");
+    rig.run_well();
+    assert_eq!(rig.query("SELECT v FROM log_$db.t"), ["10", "20"]);
+    rig.expect("status --exit-code", 0, "");
+}

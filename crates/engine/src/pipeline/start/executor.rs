@@ -10,6 +10,7 @@ use crate::delivery::Progress;
 use crate::delivery::{TargetNo, TargetOffset, TargetState};
 use crate::error::RunError;
 use crate::mutants::Rules;
+use crate::offset::XaCheckpoint;
 use crate::pipeline::clock::unix_seconds;
 use crate::reason::StopReason;
 use crate::schema::ident::QualifiedName;
@@ -68,6 +69,7 @@ impl Executor {
                     progress: Progress { state, loads: Vec::new() },
                     xa: record.xa.previous.clone(),
                     as_of: None,
+                    definition: None,
                 };
                 self.points.entry(load.id.target).or_insert_with(new).progress.loads.push(load.clone());
             }
@@ -82,6 +84,17 @@ impl Executor {
         self.stream.clone_from(stream);
         self.points.clear();
         self.committed.extend(states.clone());
+    }
+
+    /// Sets the resume point of a target that changed settings are about to stop. `xa` is the XA state of the stream,
+    /// and `definition` is as in [`ResumePoint`].
+    pub(crate) fn prepare_for_undo(&mut self, target: TargetNo, xa: &XaCheckpoint, definition: Option<u64>) {
+        let Some(state) = self.committed.get(&target).cloned() else { return };
+        let ahead = Some(state.ahead.unwrap_or_else(|| self.stream.clone()));
+        let progress = Progress { state: TargetState { ahead, ..state }, loads: Vec::new() };
+
+        let xa = xa.clone().anchored(&self.stream.passed);
+        self.points.insert(target, ResumePoint { progress, xa, as_of: None, definition });
     }
 
     pub(crate) const fn set_era(&mut self, era: u32) {

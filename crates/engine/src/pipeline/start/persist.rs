@@ -205,15 +205,20 @@ pub(super) fn store_tables(
     stop_returning(config, survey, executor)?;
 
     if let Some(former) = former {
-        let changed = reshaped.iter().flat_map(|(_, targets)| targets);
-        let up_to = first_number(*era).saturating_sub(1);
-        let mut exposures = exposure::all([former, config], plan, pending, changed, up_to);
-        if !exposures.is_empty() && matches!(config.sink, config::Sink::Doris(_)) {
-            exposures.extend(store.metadata::<Vec<Exposure>>(MetadataKey::Exposures)?.unwrap_or_default());
-            store.set_metadata(MetadataKey::Exposures, &exposures)?;
-            on_hidden();
+        if matches!(config.sink, config::Sink::Doris(_)) {
+            let changed = Vec::from_iter(reshaped.iter().flat_map(|(_, targets)| targets));
+            let up_to = first_number(*era).saturating_sub(1);
+            let stored: Vec<Exposure> = store.metadata(MetadataKey::Exposures)?.unwrap_or_default();
+            let exposures = exposure::after_edit(&stored, [former, config], plan, pending, &changed, up_to);
+            if exposures != stored {
+                store.set_metadata(MetadataKey::Exposures, &exposures)?;
+            }
+            if exposures.len() > stored.len() {
+                on_hidden();
+            }
         }
-        reshape::apply(reshaped, *era, executor, recovered)?;
+
+        reshape::apply(reshaped, *era, &offset.xa, executor, recovered)?;
         for renewal in &pending.renewals {
             if let Some(ended) = reshape::end_histories([former, config], plan.case, renewal) {
                 executor.apply(TableEvent::RenewalChanged(Box::new(ended)))?;

@@ -10,6 +10,7 @@ use crate::config::{Config, NameCase};
 use crate::delivery::{TargetNo, TargetState};
 use crate::error::RunError;
 use crate::key::KeyRange;
+use crate::offset::XaCheckpoint;
 use crate::pipeline::clock::unix_seconds;
 use crate::planner::TableSpec;
 use crate::planner::exposure::newly_hidden;
@@ -24,10 +25,11 @@ use crate::topology::{AllCommitted, Outcome, TableEvent, TargetPlan, impossible}
 const CAUSE: &str = "a change of the configuration";
 
 /// Passes the shape changes to the topology. The last checkpoint must already be marked as committed. `recovered` holds
-/// the positions of the targets that receive rows, and is updated.
+/// the positions of the targets that receive rows, and is updated. `xa` is the XA state at the start position.
 pub(super) fn apply(
     tables: Vec<(&TableSpec, Vec<Reshaped>)>,
     era: u32,
+    xa: &XaCheckpoint,
     executor: &mut Executor,
     recovered: &mut BTreeMap<TargetNo, TargetState>,
 ) -> Result<(), RunError> {
@@ -40,6 +42,11 @@ pub(super) fn apply(
             }
         }
 
+        for target in changed.iter().filter(|target| matches!(target.plan, Some(Err(_)))) {
+            executor.prepare_for_undo(target.no, xa, target.old_definition);
+        }
+        let restored = Vec::from_iter(changed.iter().filter(|target| target.is_undo).map(|target| target.no));
+
         let mut notes = executor.topology().source(&QualifiedName::of(&table.schema))?.notes.clone();
         note(&mut notes, &changed);
         let plans =
@@ -50,6 +57,9 @@ pub(super) fn apply(
         let notes = Box::new(notes);
         let statement = CAUSE.to_owned();
         executor.apply(TableEvent::Changed { proof, table, notes, statement, plans })?;
+        for no in restored {
+            executor.apply(TableEvent::SettingsRestored(no))?;
+        }
 
         // A feed has no snapshot to take, and a new one starts at the position of its target.
         for (no, destination) in executor.topology().targets_of(executor.topology().source(&name)?) {
@@ -90,6 +100,12 @@ pub(super) fn restart_layout_copies(
 fn note(notes: &mut TableNotes, changed: &[Reshaped]) {
     let mut done = Vec::new();
     for target in changed {
+        if target.is_undo {
+            notes.outdated.remove(&target.name);
+            notes.unmasked.remove(&target.name);
+            continue;
+        }
+
         notes.supersede(target.columns.iter().cloned());
         if target.is_outdated {
             notes.outdated.insert(target.name.clone());

@@ -79,6 +79,11 @@ pub(super) async fn to_gtids(
         return Ok(None);
     }
 
+    // Resume points are not converted.
+    for stop in to.notes.values_mut().flat_map(|notes| &mut notes.stops) {
+        stop.point.definition = None;
+    }
+
     forget_passed_schemas(&mut to);
     let positions = offsets(&mut to).filter_map(|at| Some(at.place()?.position.clone())).collect();
     let Some(sets) = gtid_sets(control, connect, positions).await? else { return Ok(None) };
