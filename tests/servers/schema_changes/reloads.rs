@@ -6,6 +6,8 @@ use millstream_tests::server;
 const PARTITIONED: &str = "(id INT PRIMARY KEY, v INT)
     PARTITION BY RANGE (id) (PARTITION p0 VALUES LESS THAN (10), PARTITION p1 VALUES LESS THAN MAXVALUE)";
 
+const REPLACE: &str = "[schema]\nreloads = \"replace\"\n";
+
 fn rig(database: &str, tables: &str, settings: &str) -> Option<Rig> {
     let mut rig = Rig::create(server::lease()?, database, tables)?;
     rig.source_sql("GRANT LOCK TABLES ON $db.* TO repl");
@@ -32,7 +34,7 @@ fn a_reload_replaces_the_target_and_leaves_no_table() {
          INSERT INTO rotated_bag VALUES (1), (2)",
         night(0)
     );
-    let Some(rig) = rig("reload_replace", &tables, "[schema]\nreloads = \"replace\"\n") else { return };
+    let Some(rig) = rig("reload_replace", &tables, REPLACE) else { return };
     rig.go_live();
 
     for n in 1..=3 {
@@ -81,10 +83,7 @@ fn without_the_setting_each_night_is_kept_and_one_warning_names_the_setting() {
 
     for table in ["keyed", "bag"] {
         assert_eq!(rig.query(&format!("SELECT id FROM up_$db.{table}")), ["3"], "{table}");
-        let dated = rig.old_tables(&rig.up, table).into_iter();
-        let mut kept = Vec::from_iter(dated.flat_map(|name| rig.query(&format!("SELECT id FROM up_$db.{name}"))));
-        kept.sort();
-        assert_eq!(kept, ["0", "1", "2"], "{table}");
+        assert_eq!(dated_rows(&rig, table, "id"), ["0", "1", "2"], "{table}");
     }
 
     rig.until("the warning", || rig.status_text().contains("reload_keep.bag, reload_keep.keyed"));
@@ -113,4 +112,44 @@ fn a_truncated_or_exchanged_partition_keeps_its_rows_with_a_warning() {
     rig.expect("resync --truncate $db.exchanged $db.truncated", 0, "");
     rig.ends_equal(&["exchanged", "truncated"]);
     assert!(!rig.status_text().contains("can count both"), "{}", rig.status_text());
+}
+
+/// The rows of all dated tables of a target.
+fn dated_rows(rig: &Rig, table: &str, columns: &str) -> Vec<String> {
+    let dated = rig.old_tables(&rig.up, table).into_iter();
+    let mut rows = Vec::from_iter(dated.flat_map(|name| rig.query(&format!("SELECT {columns} FROM up_$db.{name}"))));
+    rows.sort();
+    rows
+}
+
+#[test]
+fn a_reload_keeps_a_history_that_was_asked_for_or_rotated() {
+    let tables = format!("{}; CREATE TABLE renamed SELECT 0 AS id; CREATE TABLE swapped SELECT 0 AS id", night(0));
+    let asked = "[[table]]\nregex = '.*\\.(keyed|bag)'\nmode = 'append'\n";
+    let Some(mut rig) = rig("reload_history", &tables, &format!("{REPLACE}{asked}")) else { return };
+    rig.tables.push("!$db.old_*".to_owned());
+    rig.run_well();
+    rig.source_sql("UPDATE keyed SET id = 7; DELETE FROM bag");
+    rig.run_well();
+
+    rig.tail = REPLACE.to_owned();
+    rig.expect("check", 0, "up_$db.keyed is read again into a new table (changed: the mode)");
+    rig.run_well();
+    assert_eq!(rig.query("SELECT * FROM up_$db.keyed"), ["7"]);
+
+    rig.source_sql(
+        "RENAME TABLE renamed TO old_renamed; CREATE TABLE renamed SELECT 1 AS id;
+         CREATE TABLE old_next SELECT 1 AS id; RENAME TABLE swapped TO old_swapped, old_next TO swapped",
+    );
+    for n in 1..=2 {
+        rig.source_sql(&night(n));
+        rig.run_well();
+        assert_eq!(rig.query("SELECT id FROM up_$db.bag"), [n.to_string()]);
+        assert_eq!(dated_rows(&rig, "keyed", "_ms_op, id"), ["c 7", "d 0", "r 0"]);
+        assert_eq!(dated_rows(&rig, "bag", "_ms_op, id"), ["d 0", "r 0"]);
+    }
+    for table in ["renamed", "swapped"] {
+        assert_eq!(rig.query(&format!("SELECT id FROM up_$db.{table}")), ["1"], "{table}");
+        assert_eq!(dated_rows(&rig, table, "id"), ["0"], "{table}");
+    }
 }

@@ -6,10 +6,11 @@ use std::collections::BTreeSet;
 use millstream_binlog::Column;
 use serde::{Deserialize, Serialize};
 
-use super::history_faults::HistoryFaults;
+use super::history_faults::{FaultCause, HistoryFaults};
 use super::parking::{Departed, Parking};
 use super::resume::Stop;
 use crate::checkpoint::state::StoredTarget;
+use crate::config::{Drops, Reloads, SchemaPolicy};
 use crate::delivery::{SourceOffset, TableMode, TargetNo};
 use crate::schema::hidden::has_column_name;
 use crate::schema::ident::QualifiedName;
@@ -91,6 +92,9 @@ pub(crate) struct TableNotes {
     /// Whether a target is a history only because the table once had no key.
     #[serde(skip_serializing_if = "core::ops::Not::not")]
     pub(crate) has_late_key: bool,
+    /// The Doris tables with a history that the configuration asks for, or has asked for since it began.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) requested_histories: BTreeSet<QualifiedName>,
     /// Set if append targets hold the history of an earlier table with this name, which a restarted full scan must
     /// preserve. The values are the current table's first sequence numbers for snapshot rows and for changes.
     pub(crate) history_end: Option<(i64, i64)>,
@@ -345,6 +349,28 @@ impl TableNotes {
         const DAY: u64 = 86_400;
         let is_young = self.keyless_since.is_some_and(|since| time.saturating_sub(since) < DAY);
         self.shards.is_empty() && (is_young || self.has_lost_key)
+    }
+
+    /// Whether the history in `sink` becomes an upsert target as soon as the configuration allows that. It does if an
+    /// edit or a lost key has made it a history, but not if `sink.keyless` has chosen it from the beginning.
+    pub(crate) fn awaits_upsert(&self, sink: &QualifiedName) -> bool {
+        let may_change = !self.has_late_key && self.shard(sink.parts()).is_none();
+        may_change && (self.has_lost_key || self.requested_histories.contains(sink))
+    }
+
+    /// Whether nothing has happened to the table. The configuration alone makes the entries of `requested_histories`.
+    pub(crate) fn is_untouched(&self) -> bool {
+        *self == Self { requested_histories: self.requested_histories.clone(), ..Self::default() }
+    }
+
+    /// Whether `schema.reloads = "replace"` may drop a stand-in history: it has no rows that are kept for another reason.
+    pub(crate) fn is_replaceable(&self, history: &QualifiedName, policy: SchemaPolicy) -> bool {
+        let has_partitions = self.history_lacks_rows
+            || self.history_faults.of(history).any(|cause| *cause == FaultCause::DroppedPartition);
+        let is_kept = has_partitions && policy.drops == Drops::Keep
+            || self.requested_histories.contains(history)
+            || self.of_dropped_table.contains(history);
+        policy.reloads == Reloads::Replace && !is_kept
     }
 
     pub(crate) fn kept_up_to(&self) -> Option<i64> {

@@ -51,7 +51,10 @@ impl Routing {
         for TableSpec { schema: table, .. } in tables {
             let source = QualifiedName::of(table);
             let stored = |sink: &QualifiedName| known.get(&(source.clone(), sink.clone())).copied();
-            let is_history = |sink: &_| past != StartMode::Dropped && stored(sink).is_some_and(|t| t.mode.is_history());
+            let awaits_upsert = |sink: &_| pending.notes.get(&source).is_some_and(|notes| notes.awaits_upsert(sink));
+            let is_history = |sink: &_| {
+                past != StartMode::Dropped && stored(sink).is_some_and(|t| t.mode.is_history()) && !awaits_upsert(sink)
+            };
             let request = pending.requests.get(&source);
             let empties = past == StartMode::Dropped || request.is_some_and(|request| request.starts_over());
             let targets = targets_of(config, table, case, is_history);

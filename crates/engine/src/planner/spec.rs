@@ -279,6 +279,11 @@ pub(crate) fn follow_configuration(config: &Config, case: NameCase, table: (&str
         notes.reload_tables.clear();
     }
 
+    if matches!(config.sink, config::Sink::Doris(_)) {
+        let histories = config.routes.targets(table.0, table.1, case).into_iter().filter(|it| it.mode.is_history());
+        notes.requested_histories.extend(histories.map(|it| QualifiedName::new(&it.database, &it.table)));
+    }
+
     notes.keeps_deleted = config.keeps_deleted(table, case);
     notes.shaped.prune(&config.protection(table, &notes.shaped.origins, case).sections());
 }

@@ -400,7 +400,7 @@ impl Findings {
     /// Whether DDL may have dropped or renamed this column of a captured table.
     fn may_have_lost(&self, database: &str, table: &str, column: &str) -> bool {
         let key = QualifiedName::new(database, table);
-        let was_altered = self.notes.get(&key).is_some_and(|notes| *notes != TableNotes::default());
+        let was_altered = self.notes.get(&key).is_some_and(|notes| !notes.is_untouched());
         was_altered
             || self.columns.get(&key).is_none_or(|columns| crate::schema::hidden::has_column_name(column, columns))
     }

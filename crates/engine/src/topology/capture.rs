@@ -426,7 +426,7 @@ impl Topology {
                     let policy = (context.policy)(name);
                     let was_history = detached.is_some_and(|target| target.mode.is_history());
                     if is_rebuilt && was_history && may_stand_in {
-                        note_replaced_history(&mut notes, &destination.name, policy);
+                        note_replaced_history(&mut notes, &destination.name, renewal, policy);
                     } else if mode.mirrors_source() {
                         note_replaced_mirror(&mut notes, &destination.name, renewal, policy);
                     }

@@ -117,7 +117,12 @@ impl Topology {
             _ => None,
         };
 
+        let is_requested_history = mode.is_history() && !self.has_stand_in(&name, &table);
+
         let notes = &mut self.source_mut(&name)?.notes;
+        if matches!(step, Some(Step::Replace | Step::Reset)) && !is_requested_history {
+            notes.requested_histories.remove(&table);
+        }
         // No snapshot brings back the deleted rows that an upsert target has missed. A requested resync accepts that.
         let is_permanent = |cause| cause == GapCause::Unread && mode.mirrors_source();
         notes

@@ -3,7 +3,7 @@
 use super::Topology;
 use super::cause::MUST_ASK;
 use super::event::Description;
-use crate::checkpoint::{DetachedTable, FaultCause, Quarantine, Request, TableNotes, Unfinished};
+use crate::checkpoint::{DetachedTable, Quarantine, Request, TableNotes, Unfinished};
 use crate::config::{Drops, Reloads, SchemaPolicy};
 use crate::delivery::TableMode;
 use crate::schema::ident::QualifiedName;
@@ -58,12 +58,18 @@ pub(super) fn note_replaced_mirror(
 }
 
 /// Records whether a rebuild must keep a stand-in history whose source table was replaced.
-pub(super) fn note_replaced_history(notes: &mut TableNotes, target: &QualifiedName, policy: SchemaPolicy) {
-    let has_partitions =
-        notes.history_lacks_rows || notes.history_faults.of(target).any(|cause| *cause == FaultCause::DroppedPartition);
-    let keeps_partitions = has_partitions && policy.drops == Drops::Keep;
+pub(super) fn note_replaced_history(
+    notes: &mut TableNotes,
+    target: &QualifiedName,
+    renewal: &DetachedTable,
+    policy: SchemaPolicy,
+) {
+    // A RENAME may rotate a log instead of reloading it. So may a statement that was not applied to the table.
+    let was_dropped = renewal.notes.renamed_to.is_none() && !renewal.altered;
+    // A history that has outlasted its reason has readers of its own.
+    let was_only_stand_in = !renewal.notes.has_late_key;
 
-    if policy.reloads == Reloads::Replace && !keeps_partitions {
+    if was_dropped && was_only_stand_in && notes.is_replaceable(target, policy) {
         notes.reloaded_histories.insert(target.clone());
     } else {
         notes.reloaded_histories.remove(target);

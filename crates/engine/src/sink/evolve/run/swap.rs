@@ -95,7 +95,9 @@ impl StepJob {
     async fn is_reloaded_history(&self) -> Result<bool, SinkError> {
         let name = &self.destination.name;
         let may_be_foreign = self.notes.replaces.contains(name) || self.notes.unprepared.contains(name);
-        if !self.notes.reloaded_histories.contains(name) || may_be_foreign {
+        // The user may have asked for the history since its rebuild began.
+        let is_requested = self.notes.requested_histories.contains(name);
+        if !self.notes.reloaded_histories.contains(name) || may_be_foreign || is_requested {
             return Ok(false);
         }
 
