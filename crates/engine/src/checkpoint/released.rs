@@ -16,6 +16,9 @@ pub(crate) struct ReleasedTarget {
     pub(crate) hidden: Option<Vec<String>>,
     /// Whether the user has dismissed the notice that the target is stale.
     pub(crate) is_dismissed: bool,
+    /// Why the last start has not brought the target back, although it has a route again.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) refusal: Option<String>,
 }
 
 /// The released targets, by source table and Doris table. An entry outlasts its source table's other state, and stays
@@ -50,6 +53,7 @@ impl ReleasedTargets {
                     shard: notes.shard(sink.parts()).map(str::to_owned),
                     hidden: None,
                     is_dismissed: false,
+                    refusal: None,
                 });
             }
         }
@@ -66,6 +70,15 @@ impl ReleasedTargets {
 
     pub(crate) fn remove(&mut self, source: QualifiedName, sink: QualifiedName) {
         self.0.remove(&(source, sink));
+    }
+
+    /// Whether a target has a route, but is left out of this run.
+    pub(crate) fn is_refused(&self, source: &QualifiedName, sink: &QualifiedName) -> bool {
+        self.get(source, sink).is_some_and(|target| target.refusal.is_some())
+    }
+
+    pub(crate) fn iter_mut(&mut self) -> impl Iterator<Item = &mut ReleasedTarget> {
+        self.0.values_mut()
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = &ReleasedTarget> {

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::collections::HashMap;
 
+use crate::checkpoint::released::ReleasedTargets;
 use crate::checkpoint::{Backend, DynStore, PendingChanges, ResyncRequest, Store, StoreError, StoredState, TableWrite};
 use crate::checkpoint::{MetadataKey, RebuildWhen};
 use crate::config::{Config, NameCase, Sink};
@@ -129,7 +130,12 @@ pub(crate) fn stored_tables(store: &DynStore<'_>, state: &StoredState) -> Result
     let mut tables = Tables::from(status);
     tables.note_states(&topology, &store.metadata::<Vec<_>>(MetadataKey::FirstSnapshots)?.unwrap_or_default());
     tables.note_shards(&topology);
-    tables.note_gaps(&topology, store.metadata(MetadataKey::AcceptedGaps)?.unwrap_or_default());
+
+    let released: ReleasedTargets = store.metadata(MetadataKey::Released)?.unwrap_or_default();
+    let mut gaps: Vec<_> = store.metadata(MetadataKey::AcceptedGaps)?.unwrap_or_default();
+    gaps.extend(released.iter().filter_map(crate::status::released::refusal));
+    tables.note_gaps(&topology, gaps);
+
     tables.note_clear_text(&store.metadata::<Vec<_>>(MetadataKey::Exposures)?.unwrap_or_default(), &topology);
     tables.warnings = crate::status::released::warnings(store, &topology)?;
     let remnants: Remnants = store.metadata(MetadataKey::Remnants)?.unwrap_or_default();

@@ -169,7 +169,8 @@ impl TablePreparer {
                     .and_then(|renewal| renewal.detached(sink))
                     .is_some_and(|t| t.mode.is_history())
         };
-        let routes = targets_of(&self.config, &table.schema, self.case, is_history);
+        let mut routes = targets_of(&self.config, &table.schema, self.case, is_history);
+        routes.retain(|(sink, _)| !self.released.is_refused(&QualifiedName::of(&table.schema), sink));
 
         if ancestry.needs_consent && renewal.is_none_or(|renewal| renewal.columns.is_empty()) && !request.is_any() {
             let why = "it was made from a table whose mask or exclusion was removed from the configuration, so it would be \

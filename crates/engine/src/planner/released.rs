@@ -37,6 +37,27 @@ pub(crate) fn awaits_resync(
     })
 }
 
+/// Removes the returning targets that another pipeline owns from the plan. `owned` has the message for each.
+///
+/// A table that keeps another target runs without them until the next start. Any other table waits for the owner.
+pub(crate) fn leave_out(plan: &mut StartPlan, released: &mut ReleasedTargets, owned: &BTreeMap<TargetNo, String>) {
+    let targets = &mut plan.routing.targets;
+    let refused = Vec::from_iter(targets.extract_if(.., |target| owned.contains_key(&target.target)));
+
+    for target in released.iter_mut() {
+        target.refusal = None;
+        let Some(planned) = refused.iter().find(|it| it.is_of(&target.source) && it.sink_name() == target.sink) else {
+            continue;
+        };
+
+        if targets.iter().any(|other| other.is_of(&target.source)) {
+            target.refusal = owned.get(&planned.target).cloned();
+        } else {
+            plan.without_targets.insert(target.source.clone());
+        }
+    }
+}
+
 /// The released targets after a start. `last_run` and `stored_notes` are the configuration and the metadata from before
 /// it, and `continued` has the stored targets that it keeps.
 pub(crate) fn after_start(
@@ -63,7 +84,7 @@ pub(crate) fn after_start(
 
         let shard = notes.shard(sink.parts()).map(str::to_owned);
         let hidden = last_run.protection(source.parts(), &notes.shaped.origins, plan.case).hidden_in(sink.parts());
-        released.insert(ReleasedTarget { source, sink, shard, hidden: Some(hidden), is_dismissed: false });
+        released.insert(ReleasedTarget { source, sink, shard, hidden: Some(hidden), is_dismissed: false, refusal: None });
     }
     released
 }

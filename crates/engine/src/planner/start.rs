@@ -58,6 +58,8 @@ pub(crate) struct StartPlan {
     pub(crate) altered: BTreeSet<QualifiedName>,
     /// Missing tables that receive no rows, and whose removal the binlog will not show.
     pub(crate) vanished: Vec<QualifiedName>,
+    /// Stored tables whose only targets belong to other pipelines. The main loop adds them again once it can.
+    pub(crate) without_targets: BTreeSet<QualifiedName>,
     /// Stored tables whose rows can no longer be identified as before, and why.
     pub(crate) unfit: Vec<(QualifiedName, String)>,
     /// Tables whose configured key has no unique index and has not been checked for duplicates yet.

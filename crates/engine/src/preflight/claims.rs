@@ -10,7 +10,7 @@ use crate::preflight::{Findings, Plan};
 use crate::reason::StopReason;
 use crate::schema::catalog::Catalog;
 use crate::schema::ident::QualifiedName;
-use crate::sink::doris::claims::{Claimant, History, obstacles};
+use crate::sink::doris::claims::{Claimant, History, Wanted, obstacles};
 use crate::source::{SourceServer, liveness};
 
 /// Returns the source tables that are rejected because another pipeline owns one of their targets.
@@ -52,11 +52,13 @@ pub(super) async fn check(
     }
     let refused = obstacles(client, &wanted, may_be_own).await.unwrap_or_default();
     for (wanted, obstacle) in &refused {
-        found.table_problem(
-            &wanted.source.database,
-            &wanted.source.table,
-            StopReason::Claimed.marked(&wanted.explain(obstacle)),
-        );
+        let Wanted { source, sink, .. } = wanted;
+        let problem = StopReason::Claimed.marked(&wanted.explain(obstacle));
+        if found.released.get(source, sink).is_some() && found.is_known(&source.database, &source.table) {
+            found.predictions.reject((source.clone(), sink.clone()), &problem);
+        } else {
+            found.table_problem(&source.database, &source.table, problem);
+        }
     }
     refused.into_iter().map(|(wanted, _)| wanted.source.clone()).collect()
 }

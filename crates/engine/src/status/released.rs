@@ -1,5 +1,6 @@
-//! Reports the stale targets: released ones whose source table is still captured.
+//! Reports the released targets whose source table is still captured: stale ones, and those that cannot return.
 
+use super::gaps::Gap;
 use crate::checkpoint::released::{ReleasedTarget, ReleasedTargets};
 use crate::checkpoint::{DynStore, MetadataKey, StoreError};
 use crate::text::advice::argument;
@@ -18,7 +19,7 @@ pub(crate) fn stale(store: &DynStore<'_>, topology: &Topology) -> Result<Vec<Rel
         let has_other_targets = source.is_captured() || source.renewal.is_some();
         let is_back = topology.targets_of(source).any(|(_, it)| it.name == target.sink)
             || source.renewal.as_ref().is_some_and(|renewal| renewal.owns(&target.sink));
-        has_other_targets && !is_back && !target.is_dismissed
+        has_other_targets && !is_back && !target.is_dismissed && target.refusal.is_none()
     };
     Ok(released.iter().filter(is_stale).cloned().collect())
 }
@@ -30,6 +31,17 @@ pub(crate) fn notice(ReleasedTarget { source, sink, shard, .. }: &ReleasedTarget
          rebuild it, or run `millstream dismiss -c FILE {}`",
         argument(sink)
     )
+}
+
+/// The problem of a target that has a route again, but belongs to another pipeline.
+pub(crate) fn refusal(target: &ReleasedTarget) -> Option<Gap> {
+    let why = target.refusal.as_ref()?;
+    Some(Gap {
+        reason: format!("{} is refused, and gets no rows from {}", target.sink, target.source),
+        way_out: format!("{why}. Then restart this pipeline."),
+        accepted: false,
+        at: None,
+    })
 }
 
 /// The warnings of `status`.

@@ -2,7 +2,7 @@
 
 use millstream_test_runner::is_long;
 use millstream_tests::doris::{Fault, Knob};
-use millstream_tests::rig::PATIENCE;
+use millstream_tests::rig::{Machine, PATIENCE};
 
 use super::{Claims as _, shared_cluster};
 
@@ -195,4 +195,47 @@ fn verification_forgets_tables_dropped_on_both_sides() {
     rig.create_table("prune_c", "u");
     engine.wait_until("the new table", || rig.ods_rows("u").len() == 2 && rig.ods_rows("history").len() == 2);
     pipeline.command(&["verify", "prune_c.u"]).expect(0, &["ods.history"]);
+}
+
+#[test]
+fn a_returning_route_is_refused_alone_while_another_pipeline_owns_its_table() {
+    let Some(rig) = shared_cluster() else { return };
+    let first = rig.pipeline("back_a");
+    let second = rig.pipeline("back_b");
+    for database in ["back_a", "back_b"] {
+        rig.create_table(database, "u");
+    }
+
+    // `t` has a second target, and `u` has none.
+    let route = "[[route]]\nmatch = '*.t'\nto = 'ods.copy'\n";
+    let original = first.config.clone() + route;
+    first.try_run(&original).expect(0, &[]);
+    first.try_run(&original.replace("ods.{table}", "ods.{table}_moved")).expect(0, &[]);
+    second.try_run(&second.with("[sink]", "on_existing = 'truncate'")).expect(0, &[]);
+
+    let first = Machine::new(first.home, original);
+    first.command(&["check"]).expect(0, &["ods.t is rejected", "ods.u is rejected", "belongs to pipeline \"back_b\""]);
+    rig.server.sql("DELETE FROM back_a.t WHERE id = 1; DELETE FROM back_a.u WHERE id = 1");
+    first.try_run(&first.config).expect(1, &["skipped table: back_a.u"]);
+    assert_eq!(rig.ods_rows("copy"), ["2 back_a"]);
+    first.command(&["status", "--exit-code"]).expect(3, &["ods.t is refused", "ods.u belongs to pipeline"]);
+
+    // Reading the table again does not bring the route back, nor stop its other target.
+    first.command(&["resync", "--rebuild", "back_a.t"]).expect(0, &[]);
+    rig.server.sql("INSERT INTO back_a.t VALUES (3, 'new')");
+    let mut engine = first.spawn();
+    engine.logs("rebuild done");
+    first.command(&["wait", "ods.copy"]).expect(0, &[]);
+    first.command(&["wait", "--timeout", "1s", "ods.t"]).expect(1, &["ods.t is refused"]);
+    engine.kill9().unwrap();
+    assert_eq!(rig.ods_rows("copy"), ["2 back_a", "3 new"]);
+    for table in ["t", "u"] {
+        assert_eq!(rig.ods_rows(table), ["1 back_b", "2 back_b"]);
+    }
+
+    first.command(&["retire", "back_b"]).expect(0, &[]);
+    first.run();
+    assert_eq!(rig.ods_rows("t"), ["2 back_a", "3 new"]);
+    assert_eq!(rig.ods_rows("u"), ["2 back_a"]);
+    first.command(&["status", "--exit-code"]).expect(0, &[]);
 }

@@ -17,6 +17,7 @@ use crate::schema::ident::QualifiedName;
 use crate::sink::Sink;
 use crate::sink::doris::error_log::ErrorLog;
 use crate::sink::index::TableIndex;
+use crate::status::released;
 use crate::status::TargetOwners;
 use crate::status::bottleneck::Waits;
 use crate::status::loaded::Loaded;
@@ -435,7 +436,9 @@ impl Driver<'_> {
     /// Records the gaps with which the run ends, as `status` would show them.
     pub(super) fn report_open_gaps(&mut self) {
         let mut tables = Tables::default();
-        tables.note_gaps(self.core.dispatcher.topology(), Vec::from_iter(self.watermarks.marks.gap()));
+        let mut gaps = Vec::from_iter(self.watermarks.marks.gap());
+        gaps.extend(self.core.preparer.released.iter().filter_map(released::refusal));
+        tables.note_gaps(self.core.dispatcher.topology(), gaps);
         self.core.session.open_gaps = tables.open_gaps().cloned().collect();
     }
 
@@ -461,6 +464,7 @@ impl Driver<'_> {
 
         let mut gaps: Vec<_> = self.core.store.metadata(MetadataKey::AcceptedGaps)?.unwrap_or_default();
         gaps.extend(self.watermarks.marks.gap());
+        gaps.extend(self.core.preparer.released.iter().filter_map(released::refusal));
         tables.note_gaps(self.core.dispatcher.topology(), gaps);
 
         for (index, captured) in self.core.dispatcher.tables() {
@@ -513,7 +517,7 @@ impl Driver<'_> {
         );
         tables.warnings.extend(tracker.missed().map(super::xa::missed_warning));
         tables.warnings.extend(self.xa.warning());
-        tables.warnings.extend(crate::status::released::warnings(self.core.store, self.core.dispatcher.topology())?);
+        tables.warnings.extend(released::warnings(self.core.store, self.core.dispatcher.topology())?);
         tables.warnings.extend(crate::status::reloads::warnings(self.core.dispatcher.topology()));
 
         tables.throttled = self.throttle.reason();

@@ -226,6 +226,8 @@ pub(super) fn store_tables(
         }
     }
 
+    release_without_targets(&plan.without_targets, executor)?;
+
     recovered.retain(|no, _| !executor.is_out(*no));
     let writes = [core::mem::take(removal), executor.take_writes()].concat();
     Ok(store.reshape(*era, config.shaping(), config.shapes().hash_version, &writes)?)
@@ -241,6 +243,16 @@ fn store_released(config: &Config, survey: &Survey, store: &mut DynStore<'_>) ->
     let released = released::after_start(former.as_ref().unwrap_or(config), plan, pending, stored_notes, continued);
     if store.metadata::<ReleasedTargets>(MetadataKey::Released)?.unwrap_or_default() != released {
         store.set_metadata(MetadataKey::Released, &released)?;
+    }
+    Ok(())
+}
+
+/// Ends the capture of these tables. They keep their metadata, and the main loop tries to add them again.
+fn release_without_targets(tables: &BTreeSet<QualifiedName>, executor: &mut Executor) -> Result<(), RunError> {
+    let proof = AllCommitted::when(true).ok_or_else(|| impossible("the last checkpoint is not settled"))?;
+    for table in tables.iter().cloned() {
+        let statement = "a change of its routes".to_owned();
+        executor.apply(TableEvent::Replaced { proof, table, statement, gone: false, emptied: false })?;
     }
     Ok(())
 }
@@ -268,6 +280,12 @@ fn log_removal(Survey { plan, pending, .. }: &Survey) {
             table = format!("{database}.{table}"),
             "table dropped or no longer matched by source.tables: capture stopped, target tables kept"
         );
+    }
+
+    for target in pending.released.iter() {
+        if let Some(reason) = &target.refusal {
+            tracing::error!(table = %target.sink, reason, "this target gets no rows; the other targets continue");
+        }
     }
 
     let forgotten: HashSet<_> = plan.forgotten.iter().collect();

@@ -6,6 +6,7 @@ use millstream_doris_sink::client::DorisClient;
 use millstream_wire::Connection;
 
 use super::executor::Executor;
+use crate::checkpoint::released::ReleasedTargets;
 use crate::checkpoint::{
     Backend, PendingChanges, Store, StoredState, StoredTable, StoredTarget, TableNotes, TableWrite,
 };
@@ -14,12 +15,13 @@ use crate::delivery::TargetNo;
 use crate::error::RunError;
 use crate::pipeline::masks;
 use crate::pipeline::prepare::unfit_targets;
-use crate::planner::{Start, StartMode, StartPlan, TableSpec, name, reshape, unlogged};
+use crate::planner::{Start, StartMode, StartPlan, TableSpec, name, released, reshape, unlogged};
 use crate::preflight::generated;
 use crate::reason::StopReason;
 use crate::schema::catalog::{self, Catalog};
 use crate::schema::ident::QualifiedName;
 use crate::schema::{storage, trusted_key};
+use crate::sink::doris::claims::{Claimant, History, obstacles};
 use crate::sink::doris::patience::Patience;
 use crate::sink::unanswered;
 use crate::source::identity::SourceFacts;
@@ -79,6 +81,43 @@ async fn omit_generated(config: &Config, catalog: &mut Catalog, pending: &Pendin
     Ok(())
 }
 
+/// Finds the released targets that have a route again, and that another pipeline has claimed meanwhile. Returns the
+/// message for each.
+async fn owned_by_others(
+    config: &Config,
+    claimant: &Claimant,
+    state: &StoredState,
+    plan: &StartPlan,
+    released: &ReleasedTargets,
+) -> Result<BTreeMap<TargetNo, String>, RunError> {
+    let continued = continued(state, StartMode::Kept, plan);
+    let is_returning = |target: &&StoredTarget| {
+        !continued.contains(&target.target) && released.get(&target.source_name(), &target.sink_name()).is_some()
+    };
+    let returning = Vec::from_iter(plan.routing.targets.iter().filter(is_returning));
+    if returning.is_empty() {
+        return Ok(BTreeMap::new());
+    }
+
+    let client = config.doris_client().map_err(|e| StopReason::Preflight.refused(e.to_string()))?;
+    let Some(client) = client else { return Ok(BTreeMap::new()) };
+    let wants = |it: &&StoredTarget| claimant.wants(config, &it.source_name(), &it.sink_name(), it.mode, History::New);
+    let wanted = Vec::from_iter(returning.iter().map(wants));
+    let found = match obstacles(&client, &wanted, |_| false).await {
+        Ok(found) => found,
+        // The start decides later whether it can continue without claims.
+        Err(e) if e.is_auth() => Vec::new(),
+        Err(e) => return Err(unanswered(e)),
+    };
+
+    let mut owned = BTreeMap::new();
+    for (wanted, obstacle) in found.iter().filter(|(wanted, obstacle)| !wanted.succeeds(obstacle.claim())) {
+        let target = returning.iter().find(|it| it.is_of(&wanted.source) && it.sink_name() == wanted.sink);
+        owned.extend(target.map(|it| (it.target, wanted.explain(obstacle))));
+    }
+    Ok(owned)
+}
+
 /// Computes [`Survey::continued`].
 pub(super) fn continued(state: &StoredState, past: StartMode, plan: &StartPlan) -> HashSet<TargetNo> {
     if past == StartMode::Dropped {
@@ -129,7 +168,14 @@ impl Survey {
                 && (!state.stream.passed.is_superset(&facts.now()) || topology.parked().next().is_some()),
             empties_silently: storage::may_empty_silently(control.version()),
         };
-        let plan = StartPlan::new(start, &mut pending)?;
+        let mut plan = StartPlan::new(start, &mut pending)?;
+
+        let claimant = Claimant { pipeline: state.pipeline, server: facts.server_uuid.clone(), case: facts.case };
+        let owned = match past {
+            StartMode::Kept => Box::pin(owned_by_others(config, &claimant, state, &plan, &pending.released)).await?,
+            StartMode::New | StartMode::Dropped => BTreeMap::new(),
+        };
+        released::leave_out(&mut plan, &mut pending.released, &owned);
 
         for table in &plan.unproved {
             let problem = trusted_key::problem(control, table).await.map_err(|e| RunError::retryable(e.to_string()))?;

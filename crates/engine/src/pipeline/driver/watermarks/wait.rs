@@ -102,9 +102,20 @@ impl Tracking<'_> {
         named.map_or(Ok(()), |target| Err(invalid(released::notice(target))))
     }
 
+    /// Fails if the command names a refused target, or waits for all targets.
+    fn reject_refused(&self, wait: &Wait) -> Result<(), WaitReply> {
+        let is_named = |name: String| wait.tables.iter().any(|argument| self.preparer.case.same(argument, &name));
+        let refused = self.preparer.released.iter().filter(|target| target.refusal.is_some());
+        let mut awaited = refused.filter(|target| wait.tables.is_empty() || is_named(target.sink.to_string()));
+
+        let gap = awaited.find_map(released::refusal);
+        gap.map_or(Ok(()), |gap| Err(blocked(format!("{}. {}", gap.reason, gap.way_out))))
+    }
+
     /// The Doris tables that the command's names and patterns select.
     fn awaited_tables(&self, wait: &Wait, is_read: bool) -> Result<BTreeSet<QualifiedName>, WaitReply> {
         self.reject_stale(wait)?;
+        self.reject_refused(wait)?;
 
         let targets = &self.watermarks.targets;
         let case = self.preparer.case;
