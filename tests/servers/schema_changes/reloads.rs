@@ -153,3 +153,51 @@ fn a_reload_keeps_a_history_that_was_asked_for_or_rotated() {
         assert_eq!(dated_rows(&rig, table, "id"), ["0"], "{table}");
     }
 }
+
+#[test]
+fn a_job_that_alters_its_new_table_needs_no_command_and_leaves_no_table() {
+    let create = |n: u32| {
+        format!(
+            "DROP TABLE IF EXISTS keyed, bag; CREATE TABLE bag SELECT {n} AS id;
+             CREATE TABLE keyed (id INT PRIMARY KEY) SELECT {n} AS id, {n} AS helper"
+        )
+    };
+    let tables = format!("{}; CREATE TABLE archive (id INT PRIMARY KEY) SELECT 0 AS id, 5 AS old", create(0));
+    let Some(rig) = rig("reload_altered", &tables, REPLACE) else { return };
+    rig.go_live();
+
+    for n in 1..=2 {
+        rig.source_sql(&create(n));
+        rig.catch_up(&[]);
+        rig.source_sql("ALTER TABLE keyed DROP helper; ALTER TABLE bag ADD flag INT DEFAULT 7");
+        rig.catch_up(&[]);
+
+        assert_eq!(rig.query("SELECT id FROM up_$db.keyed"), [n.to_string()]);
+        assert_eq!(rig.query("SELECT _ms_op, id, flag FROM up_$db.bag"), [format!("r {n} 7")]);
+        for table in ["keyed", "bag"] {
+            assert_eq!(rig.old_tables(&rig.up, table), Vec::<String>::new());
+        }
+    }
+
+    // The new table does not have this column, so its values are not last night's.
+    rig.source_sql("ALTER TABLE archive DROP old");
+    rig.catch_up(&[]);
+    rig.source_sql("DROP TABLE archive; CREATE TABLE archive (id INT PRIMARY KEY) SELECT 1 AS id");
+    rig.catch_up(&[]);
+    assert_eq!(dated_rows(&rig, "archive", "id, old"), ["0 5"]);
+}
+
+#[test]
+fn dated_tables_that_pile_up_in_spite_of_the_setting_get_a_warning() {
+    let Some(mut rig) = rig("reload_rotated", "CREATE TABLE log SELECT 0 AS id", REPLACE) else { return };
+    rig.tables.push("!$db.log_*".to_owned());
+    rig.go_live();
+
+    for n in 1..=3 {
+        assert!(!rig.status_text().contains("pile up"), "{}", rig.status_text());
+        rig.source_sql(&format!("RENAME TABLE log TO log_{n}; CREATE TABLE log SELECT {n} AS id"));
+        rig.catch_up(&[]);
+    }
+    assert_eq!(dated_rows(&rig, "log", "id"), ["0", "1", "2"]);
+    rig.until("the warning", || rig.status_text().contains("\"replace\": reload_rotated.log."));
+}

@@ -143,6 +143,16 @@ pub(crate) struct TableNotes {
     /// Stand-in histories of a replaced table, which `schema.reloads = "replace"` allows a rebuild to drop.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) reloaded_histories: BTreeSet<QualifiedName>,
+    /// The targets that are being rebuilt after a reload with `schema.reloads = "replace"`, each with the columns that
+    /// the new source table had at first. The old values of these columns are replaced, even if they are dropped again.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) reloaded_columns: Vec<(QualifiedName, Vec<String>)>,
+    /// When a reload last began a stand-in history in place of one that it could drop, in Unix seconds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) reloaded_at: Option<u64>,
+    /// The names of the `old_tables` that a reload has kept in spite of `schema.reloads = "replace"`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) unreplaced_tables: Vec<String>,
     /// Targets that still have the kept rows of a dropped table with the same name.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) of_dropped_table: BTreeSet<QualifiedName>,
@@ -231,6 +241,9 @@ pub(crate) enum RetryPhase {
 
 /// How many renames are remembered.
 const RENAMES: usize = 32;
+
+/// For this many seconds after a table is created, a statement may still belong to the job that has created it.
+const DAY: u64 = 86_400;
 
 fn add_names(to: &mut Vec<String>, names: impl IntoIterator<Item = String>) {
     for name in names {
@@ -346,9 +359,18 @@ impl TableNotes {
     /// Whether a key that arrives at `time` turns the histories that `sink.keyless` chose into upsert targets. Dumps add
     /// keys after the rows, and nobody relies on so young a history. A former upsert target always expects its key.
     pub(crate) fn expects_key(&self, time: u64) -> bool {
-        const DAY: u64 = 86_400;
         let is_young = self.keyless_since.is_some_and(|since| time.saturating_sub(since) < DAY);
         self.shards.is_empty() && (is_young || self.has_lost_key)
+    }
+
+    /// Whether a statement at `time` counts as a part of the table's last reload.
+    pub(crate) fn is_being_reloaded(&self, time: u64) -> bool {
+        self.reloaded_at.is_some_and(|at| time.saturating_sub(at) < DAY)
+    }
+
+    /// The columns whose old values a reload replaces in `target`. `None` unless it is being rebuilt for one.
+    pub(crate) fn reloaded_columns_of(&self, target: &QualifiedName) -> Option<&[String]> {
+        self.reloaded_columns.iter().find(|(name, _)| name == target).map(|(_, columns)| &**columns)
     }
 
     /// Whether the history in `sink` becomes an upsert target as soon as the configuration allows that. It does if an

@@ -8,7 +8,7 @@ use millstream_binlog::Position;
 use super::Topology;
 use super::cause::RebuildCause;
 use super::event::{Barrier, Context, Described, Description, NotCreated, TableAction};
-use super::resumption::{Resumption, note_replaced_history, note_replaced_mirror};
+use super::resumption::{Resumption, note_reload, note_replaced_history, note_replaced_mirror};
 use super::shard::ShardRefill;
 use super::state::{CaptureState, Destination, DestinationState, SourceTable};
 use crate::checkpoint::Altering;
@@ -425,8 +425,12 @@ impl Topology {
                 if renewal.is_replaced() {
                     let policy = (context.policy)(name);
                     let was_history = detached.is_some_and(|target| target.mode.is_history());
+                    if is_rebuilt && destination.shard.is_none() {
+                        note_reload(&mut notes, &destination.name, table.column_names(), policy);
+                    }
                     if is_rebuilt && was_history && may_stand_in {
                         note_replaced_history(&mut notes, &destination.name, renewal, policy);
+                        notes.reloaded_at = notes.reloaded_histories.contains(&destination.name).then_some(context.now);
                     } else if mode.mirrors_source() {
                         note_replaced_mirror(&mut notes, &destination.name, renewal, policy);
                     }

@@ -131,7 +131,9 @@ impl Topology {
         if closes_gaps {
             notes.history_restarted();
         }
-        if notes.of_dropped_table.contains(&table) {
+        if notes.reloaded_columns_of(&table).is_some() {
+            notes.unreplaced_tables.extend(dated.clone());
+        } else if notes.of_dropped_table.contains(&table) {
             notes.reload_tables.extend(dated.clone());
         }
         notes.keep_old_table(&table.database, dated);
@@ -160,6 +162,7 @@ impl Topology {
                 notes.unprepared.remove(&table);
                 notes.of_dropped_table.remove(&table);
                 notes.reloaded_histories.remove(&table);
+                notes.reloaded_columns.retain(|(name, _)| *name != table);
                 notes.outdated.remove(&table);
                 notes.taken_over.remove(&table);
                 notes.unmasked.remove(&table);

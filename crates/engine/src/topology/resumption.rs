@@ -43,6 +43,14 @@ impl<'r> Resumption<'r> {
     }
 }
 
+/// Records that a target is rebuilt because a table with these `columns` has replaced its source table.
+pub(super) fn note_reload(notes: &mut TableNotes, target: &QualifiedName, columns: Vec<String>, policy: SchemaPolicy) {
+    notes.reloaded_columns.retain(|(name, _)| name != target);
+    if policy.reloads == Reloads::Replace {
+        notes.reloaded_columns.push((target.clone(), columns));
+    }
+}
+
 /// Records whether a rebuild must keep the old rows of an upsert target whose source table was replaced.
 pub(super) fn note_replaced_mirror(
     notes: &mut TableNotes,

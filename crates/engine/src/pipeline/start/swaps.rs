@@ -55,6 +55,7 @@ pub(super) async fn forget_dropped(client: &DorisClient, pending: &mut PendingCh
                 Ok(Ok(None)) => {
                     notes.old_tables.retain(|table| *table != old);
                     notes.reload_tables.retain(|table| *table != old.1);
+                    notes.unreplaced_tables.retain(|table| *table != old.1);
                 }
                 Ok(_) => {}
                 Err(_) => return,

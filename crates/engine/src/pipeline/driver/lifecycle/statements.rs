@@ -9,7 +9,7 @@ use super::Lifecycle;
 use crate::checkpoint::Marker;
 use crate::checkpoint::MetadataKey;
 use crate::checkpoint::Step;
-use crate::checkpoint::{LogPlace, StoredTable, TableNotes};
+use crate::checkpoint::{FaultCause, LogPlace, StoredTable, TableNotes};
 use crate::config::Drops;
 use crate::config::Reread;
 use crate::config::SchemaPolicy;
@@ -111,6 +111,7 @@ impl Lifecycle<'_> {
         notes.since = is_placed.then(|| behind.passed.clone());
         notes.last = Some(summary(self.dispatcher, &plans, &changed.statement));
 
+        let has_first_key = before.schema.key.is_empty() && !evolution.schema.key.is_empty();
         let mut placed = Vec::new();
         for (no, plan) in plans {
             let target = self.target(no)?;
@@ -121,7 +122,7 @@ impl Lifecycle<'_> {
                 state: plan.state(target.mode, now),
                 reread: plan.read != Read::No,
                 fits: plan.fits,
-                gains_key: target.mode.is_history() && plan.read == Read::Rebuild && before.schema.key.is_empty(),
+                gains_key: target.mode.is_history() && plan.read == Read::Rebuild && has_first_key,
                 steps: plan.steps,
                 sweep: None,
             };
@@ -461,7 +462,28 @@ fn plan_target(
         && keeps_earlier_rows
         && let Some(cause) = shapes.and_then(|shapes| change.history_fault(shapes, &plan.steps))
     {
-        notes.history_faults.add(&QualifiedName::new(&target.database, &target.visible), cause, standing.rebuilding);
+        let name = QualifiedName::new(&target.database, &target.visible);
+        if ends_reload(change, &cause, &name, notes) {
+            notes.supersede(shapes.iter().flat_map(|[old, _]| &old.table.columns).map(|column| column.name.clone()));
+            // A running rebuild has already decided what becomes of the old table.
+            notes.reloaded_histories.extend((!standing.rebuilding).then_some(name));
+            return Ok(Plan { done: "is rebuilt, because the statement completes a reload", ..Plan::rebuild() });
+        }
+        notes.history_faults.add(&name, cause, standing.rebuilding);
     }
     Ok(plan)
+}
+
+/// Whether a statement that would leave a stand-in `history` with a `fault` belongs to the job that reloads its table.
+/// The history is then replaced once more, as if the table had been created in its final form.
+fn ends_reload(change: &Change<'_>, fault: &FaultCause, history: &QualifiedName, notes: &TableNotes) -> bool {
+    let changes_values = matches!(fault, FaultCause::MissingValues(_) | FaultCause::Statement);
+    let is_keyless = change.before.key.is_empty() && change.evolution.schema.key.is_empty();
+
+    changes_values
+        && is_keyless
+        && change.policy.reread != Reread::Ask
+        && notes.shard(history.parts()).is_none()
+        && notes.is_being_reloaded(change.marker.time / 1_000_000)
+        && notes.is_replaceable(history, change.policy)
 }

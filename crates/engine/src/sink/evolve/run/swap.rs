@@ -166,6 +166,12 @@ impl StepJob {
 
             let mut carried = extra.carried();
             carried.retain(|name| name != DELETED_AT);
+            // Kept rows still need their values.
+            if grant(Reason::ReadAgain, archive).and_then(Permit::full).is_some() {
+                let reloaded = self.notes.reloaded_columns_of(&self.destination.name).unwrap_or_default();
+                carried.retain(|name| !has_column_name(name, reloaded));
+            }
+
             let reuses_name = self.plan.columns.iter().any(|column| has_column_name(&column.name, &carried));
             if let Some(permit) = grant(Reason::ReadAgain, archive).filter(|permit| permit.full().is_none())
                 && !reuses_name
