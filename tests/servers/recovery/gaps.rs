@@ -78,6 +78,33 @@ fn only_a_complete_and_equal_comparison_of_an_upsert_target_closes_a_gap() {
 }
 
 #[test]
+fn a_replaced_partition_is_compared_in_spite_of_a_retention() {
+    let Some(mut rig) = on_mariadb() else { return };
+    rig.appends = false;
+    rig.source_sql(
+        "CREATE TABLE dated (id INT PRIMARY KEY, day DATE NOT NULL);
+         INSERT INTO dated VALUES (1, '2100-01-01'), (2, '2100-02-01'), (3, '2100-02-02')",
+    );
+    rig.tail = "[[table]]\nmatch = '$db.dated'\npartition = { by = 'day', every = 'month' }
+                properties = { 'partition.retention_count' = '3' }"
+        .to_owned();
+    rig.run_well();
+    rig.run_well();
+
+    // A stale copy of the later partition takes its place.
+    let (_, partitions) = rig.sql(&rig.expand("SHOW PARTITIONS FROM up_$db.dated")).unwrap();
+    let later = partitions.iter().filter_map(|row| row[1].clone()).max().unwrap();
+    rig.sql(&rig.expand(&format!("ALTER TABLE up_$db.dated DROP PARTITION {later}"))).unwrap();
+    let insert = "INSERT INTO up_$db.dated (id, day, __DORIS_SEQUENCE_COL__) VALUES (2, '2100-02-01', 1)";
+    rig.sql(&rig.expand(insert)).unwrap();
+
+    rig.expect("run --until current", 1, "the run ended with a gap: up_$db.dated");
+    rig.follow(&rig.expect("status --exit-code", 3, "lacks changes"), "resync");
+    rig.run_well();
+    assert_eq!(rig.query("SELECT id FROM up_$db.dated"), ["1", "2", "3"]);
+}
+
+#[test]
 fn gap_in_a_target_with_kept_rows_needs_the_advised_resync() {
     let Some(mut rig) = on_mariadb() else { return };
     rig.appends = false;

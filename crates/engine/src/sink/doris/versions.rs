@@ -171,8 +171,7 @@ pub(crate) async fn ask(client: &DorisClient, question: &Question) -> Result<Ans
         // In decoupled mode, each FE caches versions.
         Difference::LowerVersion if client.cluster().await?.is_cloud() => Verdict::Intact,
         Difference::LowerVersion => Verdict::WentBack,
-        Difference::PartlyReplaced if client.has_retention(database, table).await? => Verdict::Intact,
-        // A history with a retention cannot be compared.
+        // The retention has dropped all remembered partitions. That would be a gap, since such a history cannot be compared.
         Difference::None | Difference::Replaced
             if question.is_history
                 && has_only_later_periods(&before, &now)
