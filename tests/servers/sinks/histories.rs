@@ -2,8 +2,8 @@
 //!
 //! The simulator cannot execute them, so they run on the source server, over a copy of each history.
 
-use millstream_tests::rig::Rig;
-use millstream_tests::server;
+use millstream_tests::rig::{Rig, assert_says};
+use millstream_tests::server::{self, Flavor};
 
 const PAGE: &str = include_str!("../../../docs/histories.md");
 
@@ -84,4 +84,55 @@ fn the_documented_queries_return_the_current_rows() {
         replicate_and_compare(&rig, if is_truncated { "TRUNCATE visits" } else { "DO 0" });
         assert!(!rig.status_text().contains("truncate marker"), "{}", rig.status_text());
     }
+}
+
+#[test]
+fn a_missed_cascade_is_reported_for_a_table_with_only_a_history() {
+    let tables = "CREATE TABLE parent (id INT PRIMARY KEY); INSERT INTO parent VALUES (1), (2);
+        CREATE TABLE child (id INT PRIMARY KEY, FOREIGN KEY (id) REFERENCES parent (id) ON DELETE CASCADE);
+        INSERT INTO child VALUES (1), (2)";
+    let Some(server) = server::lease_of(Flavor::Mariadb1011) else { return };
+    let Some(mut rig) = Rig::create(server, server::database(), tables) else { return };
+    rig.upserts = false;
+    rig.tail = "[schema]\ntruncate_markers = true\n".to_owned();
+    assert_says(&rig.run_well().stderr, &["histories contain only the changes in the binlog"]);
+    assert!(!rig.status_text().contains("cascades made"), "{}", rig.status_text());
+
+    rig.source_sql("DELETE FROM parent WHERE id = 1");
+    rig.run_well();
+    assert_eq!(rig.history("child"), "r1 r2");
+    let status = rig.expect("status --exit-code", 0, "$db.child may lack changes that foreign key cascades made");
+
+    rig.follow(&status, "resync");
+    rig.run_well();
+    assert_eq!(rig.history("child"), "r2");
+    assert!(!rig.status_text().contains("cascades made"), "{}", rig.status_text());
+}
+
+#[test]
+fn a_table_loses_its_trusted_key_with_the_setting() {
+    let table = "CREATE TABLE t (id INT, v INT); INSERT INTO t VALUES (1, 0), (2, 0)";
+    let Some(server) = server::lease() else { return };
+    let Some(mut rig) = Rig::create(server, server::database(), table) else { return };
+    rig.source_sql("GRANT LOCK TABLES ON $db.* TO repl");
+    rig.sink = "keyless = 'append'".to_owned();
+    let markers = "[schema]\ntruncate_markers = true\n";
+    let trusted = format!("{markers}[[table]]\nmatch = '$db.t'\nkey = ['id']\ntrust_key = true\n");
+    rig.tail.clone_from(&trusted);
+    rig.run_well();
+    rig.source_sql("UPDATE t SET v = 1 WHERE id = 1");
+    rig.run_well();
+
+    // The former upsert target must not merge the duplicates.
+    rig.tail = markers.to_owned();
+    rig.run_well();
+    rig.source_sql("INSERT INTO t VALUES (2, 9); UPDATE t SET v = 2 WHERE id = 1");
+    rig.run_well();
+    assert_eq!(rig.query("SELECT _ms_op, id, v FROM up_$db.t"), ["c 1 2", "c 2 9", "d 1 1", "r 1 1", "r 2 0"]);
+    rig.expect("status --exit-code", 0, "from before the table lost its key");
+
+    rig.source_sql("DELETE FROM t WHERE v = 9");
+    rig.tail = trusted;
+    rig.run_well();
+    assert_eq!(rig.query("SELECT * FROM up_$db.t"), ["1 2", "2 0"]);
 }

@@ -66,22 +66,29 @@ impl Scope {
         self.config.table_rules.capture().allows_any_read_lock()
     }
 
-    /// Why cascades are not replicated to any target of a captured table, or `None` if they are.
+    /// Why the cascades into a captured table are not tracked, or `None` if they are.
     fn refusal(&self, name: &QualifiedName) -> Option<Reason> {
         let Sink::Doris(_) = &self.config.sink else { return Some(Reason::Lines) };
-        match self.config.table_rules.cascades(&name.database, &name.table, self.case) {
-            _ if !self.has_target(name, TableMode::mirrors_source) => Some(Reason::Append),
+        let rules = &self.config.table_rules;
+        let refusal = match rules.cascades(&name.database, &name.table, self.case) {
             Some(false) => Some(Reason::Ignored),
             None if !self.by_default => Some(Reason::OlderPipeline),
             _ => None,
+        };
+        if self.has_target(name, TableMode::mirrors_source) {
+            return refusal;
         }
+
+        // A history gets no cascades, but with truncate markers `status` reports that its current rows may lack them.
+        let is_reported = refusal.is_none() && rules.schema(&name.database, &name.table, self.case).marks_truncates;
+        (!is_reported).then_some(Reason::Append)
     }
 
     fn has_target(&self, name: &QualifiedName, is_wanted: fn(TableMode) -> bool) -> bool {
         self.config.routes.targets(&name.database, &name.table, self.case).iter().any(|target| is_wanted(target.mode))
     }
 
-    /// Whether cascades are replicated to the table's upsert targets.
+    /// Whether cascades are replicated to the table's upsert targets, and reported for its histories.
     pub(crate) fn follows(&self, name: &QualifiedName) -> bool {
         self.captures(name) && self.refusal(name).is_none()
     }

@@ -45,6 +45,8 @@ pub(crate) struct Reshaped {
     pub(crate) allows_retry: bool,
     /// Whether the table in Doris can hold the rows of the new shape exactly as it is.
     pub(crate) fits: bool,
+    /// Whether the table had a key, and now has none.
+    pub(crate) loses_key: bool,
     /// A digest of the target's definition before the change, if that is known.
     pub(crate) old_definition: Option<u64>,
     /// Whether the change restores the settings of a target that an earlier change has stopped. Its table has never
@@ -251,6 +253,7 @@ fn plan_target(
         is_shard,
         allows_retry: false,
         fits: false,
+        loses_key: tables.is_rekeyed && table.schema.key.is_empty(),
         old_definition: old.as_ref().ok().map(digest),
         is_undo: false,
         plan: None,

@@ -180,6 +180,19 @@ impl StartPlan {
             return Ok(rekeyed);
         }
         let Some(now) = now else { return Ok(table) };
+        // An upsert target that cannot become a history continues with its key.
+        let may_lose_key =
+            start.config.may_lack_key(&key.database, &key.table, case) && (notes.shards.is_empty() || !has_upserts());
+        let is_trust_removed = trusted_key::is_trusted(stored.index.as_deref())
+            && !rules.capture().trusts_key(&key.database, &key.table, case);
+        if is_trust_removed && (now.has_identity() || may_lose_key) {
+            let new = NewKey::of(now);
+            let rekeyed = new.apply(&table).ok_or_else(|| rejected(format!("{key}: {CATCH_UP}")))?;
+            now.key_codec(&start.catalog.collations).map_err(|e| rejected(e.to_string()))?;
+            notes.has_lost_key |= has_upserts() && rekeyed.schema.key.is_empty();
+            self.keys.insert(key, new);
+            return Ok(rekeyed);
+        }
         // The stream will deliver the schema changes since the checkpoint.
         if start.is_behind && rules.schema(&key.database, &key.table, case).changes == Changes::Follow {
             let columns = |schema: &TableSchema| {

@@ -114,6 +114,10 @@ fn note(notes: &mut TableNotes, changed: &[Reshaped]) {
             notes.unmasked.insert(target.name.clone());
         }
         notes.add_renames(target.renames.iter().cloned());
+        if target.mode.is_history() && target.loses_key {
+            let is_in_new_table = true;
+            notes.history_faults.add(&target.name, FaultCause::LostKey, is_in_new_table);
+        }
 
         let Some(Ok(plan)) = &target.plan else { continue };
         tracing::warn!(table = %target.name, "the configuration has changed: this target {} (changed: {})", plan.action, plan.changed);
