@@ -132,7 +132,8 @@ fn https_with_a_private_ca_and_a_client_certificate() {
     Init::new(&rig).flag("--https-ca", &ca).fails(&["needs https://"]);
 
     let init = init.flag("--https-ca", &ca);
-    init.fails(&[&fe, "set ?sslCert=FILE&sslKey=FILE in --doris"]);
+    let text = init.fails(&[&fe, "set ?sslCert=FILE&sslKey=FILE in --doris"]);
+    assert!(text.contains("\nnote: --https-ca"), "{text}");
     init.fe(&rig.cluster.fe_url).fails(&[&be, "set ?sslCert=FILE&sslKey=FILE in --doris"]);
     init.doris_options(&format!("?sslCert={ca}")).fails(&["?sslKey= in --doris: is missing"]);
     let text = init.doris_options(&client_certificate()).replicates();
@@ -147,8 +148,22 @@ fn self_signed_certificates_on_all_ports_of_doris() {
 
     let init = Init::new(&rig).fe(&fe).flag("--be", &be);
     init.fails(&["is self-signed, set --https-ca"]);
+    init.flag("--https-ca", &path("ca.pem")).fails(&["is self-signed, add it to the file of --https-ca"]);
     Init::new(&rig).doris_options(&format!("?sslCa={}", path("ca.pem"))).fails(&["self-signed", "?sslCa= in --doris"]);
     init.doris_options(&format!("?sslMode=VERIFY_IDENTITY&sslCa={}", path("self-signed.pem"))).replicates();
+}
+
+#[test]
+fn an_fe_with_https_and_a_plain_be_need_the_address_of_the_be() {
+    let Some(rig) = rig_with(SimOptions::default()) else { return };
+    let Some((_nginx, [fe, _])) = https(&rig, "server.pem", "") else { return };
+
+    let other_ca = Init::new(&rig).fe(&fe).flag("--https-ca", &path("client-ca.pem"));
+    other_ca.fails(&["add the CA that signed the server's certificate to the file of --https-ca"]);
+
+    let init = Init::new(&rig).fe(&fe).flag("--https-ca", &path("ca.pem"));
+    init.fails(&["without TLS; list the BEs in --be"]);
+    init.flag("--be", &format!("http://{}", rig.sim().be_addrs()[0])).replicates();
 }
 
 #[test]
@@ -190,6 +205,10 @@ fn a_self_signed_source_that_requires_a_client_certificate() {
     let init = Init::new(&rig);
     init.fails(&["REQUIRE X509", "set ?sslCert=FILE&sslKey=FILE in --source"]);
     init.source_options("?allowCleartextPasswords=true").fails(&["requires ?sslCa=FILE in --source"]);
+    let text = init
+        .source_options(&format!("?sslCert={}&sslKey=/nowhere/client.key", path("client.pem")))
+        .fails(&["/nowhere/client.key: cannot read this file", "check ?sslCert=FILE&sslKey=FILE in --source"]);
+    assert!(!text.contains("sslCa"), "{text}");
     let trusting = |ca| format!("{}&sslMode=VERIFY_IDENTITY&sslCa={}", client_certificate(), path(ca));
     init.source_options(&trusting("ca.pem")).fails(&["self-signed", "?sslCa= in --source"]);
     init.source_options(&trusting("self-signed.pem")).replicates();

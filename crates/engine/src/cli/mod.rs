@@ -437,7 +437,7 @@ impl Failure {
     pub fn write_to(&self, out: &mut impl Write) -> io::Result<()> {
         let file = file::name();
         for line in self.message.lines() {
-            let prefix = if line.starts_with(VERDICT) { "" } else { "error: " };
+            let prefix = if line.starts_with(VERDICT) || line.starts_with("note: ") { "" } else { "error: " };
             writeln!(out, "{prefix}{}", with_file(&one_line(line), file.as_deref()))?;
         }
         for cause in &self.causes {

@@ -51,6 +51,8 @@ pub(crate) fn source(config: &Config, address: &Address, e: &Error) -> String {
         &format!("; check {origin}{}{certificate}", source.password.doubts())
     } else if e.needs_cleartext_password() {
         " (source.allow_cleartext_password = true, with source.ssl_mode = \"verify-identity\")"
+    } else if e.is_tls() && source.password.login().certificate.as_ref().is_some_and(|it| it.check().is_err()) {
+        "; check source.ssl_cert and source.ssl_key"
     } else if e.is_tls() {
         "; check source.ssl_mode and source.ssl_ca. For a client certificate, check source.ssl_cert and source.ssl_key"
     } else if e.is_connect() {

@@ -55,6 +55,15 @@ const OPTIONS: &[(&str, &str)] = &[
 const DORIS_CA: &str = "sink.tls_ca";
 const SSL_CA: &str = "?sslCa= in --doris";
 
+/// The advice for an unknown certificate, and its form for a CA file that is given already. Other ports may need it.
+const EXTENDED_CA: [(&str, &str); 2] = [
+    (
+        "set sink.tls_ca to the PEM file of the CA that signed the server's certificate",
+        "add the CA that signed the server's certificate to the file of sink.tls_ca",
+    ),
+    ("set sink.tls_ca to its PEM file", "add it to the file of sink.tls_ca"),
+];
+
 /// Replaces the settings in `text` with options. `ca_option` replaces `sink.tls_ca`.
 fn with_options(text: &str, ca_option: &str) -> String {
     let options = OPTIONS.iter().copied().chain([(DORIS_CA, ca_option)]);
@@ -102,11 +111,24 @@ pub(super) fn source(config: &Config, error: &Error) -> String {
     }
 }
 
+/// The message for a `problem` that is about an FE with HTTPS which redirects to a BE without it.
+pub(super) fn plain_backend(problem: &str) -> Option<String> {
+    let (what, _) = problem.split_once("; set sink.allow_plain_be")?;
+    Some(format!(
+        "{what}; list the BEs in --be: with https:// if they have TLS, or with http:// to send rows and the password \
+         unencrypted"
+    ))
+}
+
 /// The message for a Doris cluster that cannot be used.
 pub(super) fn doris(servers: &Servers, doris: &Doris, error: &SinkError) -> String {
     let of_sql_port = core::error::Error::source(error).and_then(|cause| cause.downcast_ref::<Error>());
     let ca_option = if of_sql_port.is_some() { SSL_CA } else { https_ca_option(servers) };
-    let text = with_options(&login::doris(doris, error), ca_option);
+    let mut text = login::doris(doris, error);
+    if doris.tls_ca.is_some() {
+        text = EXTENDED_CA.iter().fold(text, |text, (set, add)| text.replace(set, add));
+    }
+    let text = plain_backend(&text).unwrap_or_else(|| with_options(&text, ca_option));
 
     let shares_ca = servers.doris.options.ssl_ca.is_some() && servers.uses_https();
     if shares_ca && of_sql_port.is_some_and(Error::is_tls) {

@@ -23,6 +23,7 @@ use millstream_doris_sink::Cluster;
 use super::file::default_file;
 use super::{FAILED, Failure, ignore_closed, runtime};
 use crate::config::{Config, Sink};
+use crate::preflight::Refused;
 use crate::text::advice::shell_word;
 use crate::text::{one_line, plural, some_of};
 use draft::Draft;
@@ -111,6 +112,10 @@ pub(super) fn init(args: &InitArgs) -> Result<(), Failure> {
     }
     let config = parse(&draft)?;
     let checked = runtime.block_on(Box::pin(crate::pipeline::check(&config)));
+    let problems = checked.as_ref().err().map(Refused::problems).unwrap_or_default();
+    if let Some(problem) = problems.iter().find_map(|problem| advice::plain_backend(problem)) {
+        return Err(Failure::refused(crate::text::lines(&[problem, format!("{} was not written", path.display())])));
+    }
     create(path, &draft.to_string()).map_err(|e| unwritable(path, &e))?;
 
     let mut lines = vec![format!("Wrote {} for {}.", path.display(), plural(draft.tables as u64, "table"))];
