@@ -47,8 +47,13 @@ fn a_migration_of_alibaba_dms_needs_no_snapshot() {
         "CREATE TABLE tp_123_ogl_t (id BIGINT PRIMARY KEY); CREATE TABLE tp_123_ogt_t LIKE t;
          ALTER TABLE tp_123_ogt_t ADD z INT DEFAULT 7; INSERT INTO tp_123_ogt_t (id, v, w) SELECT id, v, w FROM t",
     );
-    assert_says(&rig.run_well().stderr, &["table skipped", "sc_dms.tp_123_ogt_t"]);
-    assert_says(&rig.command(&["check"]).stdout, &["Alibaba DMS seems to be changing sc_dms.t (tp_123_ogt_t)"]);
+    let log = rig.run_well().stderr;
+    assert_says(&log, &["table skipped", "sc_dms.tp_123_ogt_t"]);
+    // Only a pipeline that begins now misses the start of the migration.
+    assert!(!log.contains("seems to be changing"), "{log}");
+    let new_pipeline = rig.config().replace("dir = \"state\"", "dir = \"other\"").replace("_{db}.", "_{db}.new_");
+    let check = rig.command_with(&new_pipeline, &["check"]).stdout;
+    assert_says(&check, &["Alibaba DMS seems to be changing sc_dms.t (tp_123_ogt_t)"]);
 
     rig.source_sql("RENAME TABLE t TO tp_123_del_t, tp_123_ogt_t TO t; INSERT INTO t (id, v) VALUES (9, 9)");
     assert_eq!(report(&rig.ends_equal(&["t"]))["chunks"], 0);

@@ -75,7 +75,12 @@ const COPIES: &str = "SELECT TABLE_SCHEMA AS db, TABLE_NAME AS tbl FROM informat
                       OR TABLE_NAME LIKE 'tp\\_%\\_ogt\\_%')";
 
 /// Warns about online schema change tools that are working on captured tables. They finish with a RENAME.
-pub(crate) async fn schema_changes(connection: &mut Connection, catalog: &Catalog) -> Result<Vec<String>, Error> {
+/// `is_followed` says whether the pipeline already applies a table's schema changes, and so also that RENAME.
+pub(crate) async fn schema_changes(
+    connection: &mut Connection,
+    catalog: &Catalog,
+    is_followed: impl Fn(&str, &str) -> bool,
+) -> Result<Vec<String>, Error> {
     let mut marks = Vec::new();
     let databases = |column| among(column, catalog.tables.iter().map(|t| &*t.schema.database));
     let mut triggers = format!("{TRIGGERS} AND {}", databases("EVENT_OBJECT_SCHEMA"));
@@ -99,6 +104,7 @@ pub(crate) async fn schema_changes(connection: &mut Connection, catalog: &Catalo
     let same = |a: &str, b: &str| catalog.case.same(a, b);
     let captured = |database: &str, table: &str| {
         catalog.tables.iter().any(|t| same(&t.schema.database, database) && same(&t.schema.table, table))
+            && !is_followed(database, table)
     };
     Ok(changes(&marks, captured))
 }

@@ -50,7 +50,7 @@ use crate::checkpoint::released::ReleasedTargets;
 use crate::checkpoint::{
     DynStore, MemoryBackend, MetadataKey, PendingChanges, Request, Store, StoredState, TableNotes,
 };
-use crate::config::{Address, Config, NameCase, Sink, SnapshotMode, Target};
+use crate::config::{Changes, Address, Config, NameCase, Sink, SnapshotMode, Target};
 use crate::connect::is_permanent;
 use crate::connect::prepare_pipelined;
 use crate::delivery::SourceKind;
@@ -653,7 +653,12 @@ async fn examine(
     }
     found.warnings.extend(values::zone_warning(config, &facts, &catalog));
     found.warnings.extend(environment::statements(connection).await?);
-    found.warnings.extend(environment::schema_changes(connection, &catalog).await?);
+    let is_followed = |database: &str, table: &str| {
+        let follows = config.table_rules.schema(database, table, catalog.case).changes == Changes::Follow;
+        found.has_run && found.is_known(database, table) && follows
+    };
+    let migrations = environment::schema_changes(connection, &catalog, is_followed).await?;
+    found.warnings.extend(migrations);
     found.warnings.extend(xa::warnings(connection, &account).await);
     found.warnings.extend(retention::warnings(connection, &account, &facts, &to_try, config.snapshot.mode).await?);
     found.lines.push(format!(
