@@ -69,3 +69,24 @@ fn a_generated_column_that_is_needed_is_never_omitted() {
     assert_says(&output.stderr, &["does not write the generated column total"]);
     assert_eq!(values(&rig, "t"), ["1 1 2", "2 2 4"]);
 }
+
+#[test]
+fn a_dropped_column_that_returns_as_a_generated_one_is_omitted() {
+    let Some(rig) = rig("gc_return") else { return };
+    rig.source_sql("ALTER TABLE t ADD tax INT DEFAULT 3");
+    rig.run_well();
+
+    rig.source_sql("ALTER TABLE t DROP tax; ALTER TABLE t ADD tax INT AS (net + 1) STORED");
+    assert_says(&rig.run_well().stderr, &[&omitted("gc_return.t", "total, tax")]);
+    rig.source_sql("UPDATE t SET net = 5 WHERE id = 1");
+    rig.run_well();
+    assert_eq!(rig.query("SELECT id, net FROM up_$db.t"), ["1 5", "2 2"]);
+    assert_eq!(rig.query("SELECT tax FROM log_$db.t WHERE _ms_op = 'r'"), ["3", "3"]);
+
+    // A new description of the table finds the kept column in Doris.
+    rig.expect("resync --rebuild $db.t", 0, "");
+    rig.run_well();
+    rig.source_sql("UPDATE t SET net = 6 WHERE id = 2");
+    rig.expect("run --until current --verify", 0, "");
+    assert_eq!(rig.query("SELECT id, net FROM up_$db.t"), ["1 5", "2 6"]);
+}

@@ -199,7 +199,7 @@ impl TablePreparer {
         }
 
         if self.omits_generated {
-            let omitted = generated::omit(&self.config, self.case, self.client.as_deref(), &mut table, &notes.shaped);
+            let omitted = generated::omit(&self.config, self.case, self.client.as_deref(), &mut table, &notes);
             Box::pin(omitted).await.map_err(crate::sink::unanswered)?;
         }
 

@@ -56,7 +56,7 @@ pub(crate) fn omitted_names(schema: &TableSchema, defaults: &[ColumnDefault]) ->
 }
 
 /// Omits those `unused` columns of `now` that a statement has added, or that were omitted before it. `was` has each
-/// column's ordinal in `before`, and `in_targets` lists further columns that the targets have.
+/// column's ordinal in `before`, and `in_targets` lists the columns that other shards load.
 pub(crate) fn follow(
     before: &StoredTable,
     now: &mut StoredTable,

@@ -4,28 +4,30 @@ use millstream_doris_sink::SinkError;
 use millstream_doris_sink::client::DorisClient;
 
 use super::Findings;
+use crate::checkpoint::TableNotes;
 use crate::config::{Config, NameCase, TableRules};
 use crate::planner::unlogged;
 use crate::schema::catalog::{Catalog, CatalogTable};
 use crate::schema::default::ColumnDefault;
 use crate::schema::hidden::{self, has_column_name};
 use crate::schema::ident::QualifiedName;
-use crate::schema::shape::ColumnHistory;
 
 /// Omits the generated columns of a table from the catalog, except those that a setting uses or a Doris table has.
+/// A column that Doris only keeps after the source has dropped it does not count.
 pub(crate) async fn omit(
     config: &Config,
     case: NameCase,
     client: Option<&DorisClient>,
     table: &mut CatalogTable,
-    history: &ColumnHistory,
+    notes: &TableNotes,
 ) -> Result<(), SinkError> {
-    let mut unused = unlogged::unused(config, case, &table.schema, &table.defaults, history);
+    let kept = notes.all_kept();
+    let mut unused = unlogged::unused(config, case, &table.schema, &table.defaults, &notes.shaped);
     for target in config.routes.targets(&table.schema.database, &table.schema.table, case) {
         let Some(client) = client.filter(|_| !unused.is_empty()) else { break };
         let Some(found) = client.describe_table(&target.database, &target.table).await? else { continue };
         let in_doris = Vec::from_iter(found.columns.into_iter().map(|column| column.name));
-        unused.retain(|(_, name)| !has_column_name(name, &in_doris));
+        unused.retain(|(_, name)| !has_column_name(name, &in_doris) || has_column_name(name, &kept));
     }
 
     for (ordinal, _) in unused {
@@ -41,16 +43,16 @@ pub(super) async fn check(config: &Config, catalog: &mut Catalog, found: &mut Fi
 
     for table in &mut catalog.tables {
         let name = QualifiedName::of(&table.schema);
-        let history = found.notes.get(&name).map(|notes| notes.shaped.clone()).unwrap_or_default();
+        let notes = found.notes.get(&name).cloned().unwrap_or_default();
 
         if let Some(stored) = found.columns.get(&name) {
             let omitted = found.omitted.get(&name).map_or(&[][..], Vec::as_slice);
-            let mut unused = unlogged::unused(config, catalog.case, &table.schema, &table.defaults, &history);
+            let mut unused = unlogged::unused(config, catalog.case, &table.schema, &table.defaults, &notes.shaped);
             unused.retain(|(_, name)| has_column_name(name, omitted) || !has_column_name(name, stored));
             unused.into_iter().for_each(|(ordinal, _)| unlogged::omit(&mut table.defaults, ordinal));
         } else if can_ask_doris {
             // The checks of Doris report why it does not answer.
-            can_ask_doris = omit(config, catalog.case, client.as_ref(), table, &history).await.is_ok();
+            can_ask_doris = omit(config, catalog.case, client.as_ref(), table, &notes).await.is_ok();
         }
 
         found.warnings.extend(unlogged::warning(&table.schema, &table.defaults));

@@ -74,9 +74,9 @@ async fn read_catalog(
 async fn omit_generated(config: &Config, catalog: &mut Catalog, pending: &PendingChanges) -> Result<(), RunError> {
     let client = config.doris_client().map_err(|e| StopReason::Preflight.refused(e.to_string()))?;
     for table in &mut catalog.tables {
-        let mut history = pending.notes(&table.schema.database, &table.schema.table).shaped;
-        history.origins.extend(pending.lineage.of(name(&table.schema), catalog.case).origins);
-        generated::omit(config, catalog.case, client.as_ref(), table, &history).await.map_err(unanswered)?;
+        let mut notes = pending.notes(&table.schema.database, &table.schema.table);
+        notes.shaped.origins.extend(pending.lineage.of(name(&table.schema), catalog.case).origins);
+        generated::omit(config, catalog.case, client.as_ref(), table, &notes).await.map_err(unanswered)?;
     }
     Ok(())
 }

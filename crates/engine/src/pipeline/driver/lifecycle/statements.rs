@@ -240,8 +240,7 @@ impl Lifecycle<'_> {
         let mut now = before.evolved(evolution);
         if self.preparer.omits_generated {
             let unused = unlogged::unused(config, case, &now.schema, &now.defaults, &notes.shaped);
-            let in_targets = [notes.all_kept(), self.merged_columns(index)].concat();
-            unlogged::follow(before, &mut now, &evolution.was, unused, &in_targets);
+            unlogged::follow(before, &mut now, &evolution.was, unused, &self.merged_columns(index));
         }
 
         let mut table = TableSpec::new(config, case, now, &notes).map_err(|e| e.to_string())?;
