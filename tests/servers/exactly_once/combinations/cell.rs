@@ -37,8 +37,10 @@ impl Combination {
                 {
                     continue;
                 }
-                // The start between an edit and its undo would end most other conditions.
-                if matches!(event.action, Action::EditAndUndo(_)) && condition != Condition::Live {
+                // A released target is rebuilt when it returns, so it cannot resume from the binlog.
+                if matches!(event.action, Action::EditAndUndo(_))
+                    && matches!(condition, Condition::Corrected | Condition::Rejected)
+                {
                     continue;
                 }
                 let kinds = kinds.iter().filter(|kind| condition.fits(**kind) && (event.fits)(**kind));

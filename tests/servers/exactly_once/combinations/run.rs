@@ -241,9 +241,13 @@ impl<'s> Run<'s> {
             return Ok(());
         }
 
+        let was_running = self.pipeline.is_running();
         self.start()?;
         self.sql(&updates);
         self.settle(Goal::CaughtUp)?;
+        if !was_running {
+            self.pipeline.stop()?;
+        }
 
         for (number, settings) in earlier {
             self.cells[number].settings = settings;
