@@ -1,4 +1,4 @@
-//! The effect of BACKUP, and of a RESTORE over the existing table. The statements themselves are not simulated.
+//! The effects of BACKUP, of a RESTORE over the existing table, and of REPLACE PARTITION. The statements themselves are not simulated.
 
 use crate::DorisSim;
 
@@ -20,5 +20,15 @@ impl DorisSim {
             assert!(table.schema.columns == schema.columns, "the backup has other columns");
             (table.data, table.rows, table.version, table.usage) = (data, rows, version, usage);
         }
+    }
+
+    /// Replaces a partition with a complete copy, as `ALTER TABLE … REPLACE PARTITION` does. The copy has another ID.
+    ///
+    /// # Panics
+    /// If the table is missing.
+    pub fn replace_partition(&self, db: &str, name: &str, partition: &str) {
+        let mut world = self.shared.world();
+        let table = world.dbs.get_mut(db).and_then(|db| db.tables.get_mut(name)).expect("a partitioned table");
+        table.usage.drop_partition(partition.to_owned());
     }
 }

@@ -91,12 +91,10 @@ fn a_replaced_partition_is_compared_in_spite_of_a_retention() {
     rig.run_well();
     rig.run_well();
 
-    // A stale copy of the later partition takes its place.
     let (_, partitions) = rig.sql(&rig.expand("SHOW PARTITIONS FROM up_$db.dated")).unwrap();
     let later = partitions.iter().filter_map(|row| row[1].clone()).max().unwrap();
-    rig.sql(&rig.expand(&format!("ALTER TABLE up_$db.dated DROP PARTITION {later}"))).unwrap();
-    let insert = "INSERT INTO up_$db.dated (id, day, __DORIS_SEQUENCE_COL__) VALUES (2, '2100-02-01', 1)";
-    rig.sql(&rig.expand(insert)).unwrap();
+    rig.sql(&rig.expand("DELETE FROM up_$db.dated WHERE id = 3")).unwrap();
+    rig.sim().replace_partition(&rig.up, "dated", &later);
 
     rig.expect("run --until current", 1, "the run ended with a gap: up_$db.dated");
     rig.follow(&rig.expect("status --exit-code", 3, "lacks changes"), "resync");

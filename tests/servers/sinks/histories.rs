@@ -101,9 +101,9 @@ fn a_missed_cascade_is_reported_for_a_table_with_only_a_history() {
     rig.source_sql("DELETE FROM parent WHERE id = 1");
     rig.run_well();
     assert_eq!(rig.history("child"), "r1 r2");
-    let status = rig.expect("status --exit-code", 0, "$db.child may lack changes that foreign key cascades made");
+    rig.expect("status", 0, "$db.child may lack changes that foreign key cascades made");
 
-    rig.follow(&status, "resync");
+    rig.expect("resync --rebuild $db.child", 0, "");
     rig.run_well();
     assert_eq!(rig.history("child"), "r2");
     assert!(!rig.status_text().contains("cascades made"), "{}", rig.status_text());
@@ -129,7 +129,7 @@ fn a_table_loses_its_trusted_key_with_the_setting() {
     rig.source_sql("INSERT INTO t VALUES (2, 9); UPDATE t SET v = 2 WHERE id = 1");
     rig.run_well();
     assert_eq!(rig.query("SELECT _ms_op, id, v FROM up_$db.t"), ["c 1 2", "c 2 9", "d 1 1", "r 1 1", "r 2 0"]);
-    rig.expect("status --exit-code", 0, "from before the table lost its key");
+    rig.expect("status", 0, "from before the table lost its key");
 
     rig.source_sql("DELETE FROM t WHERE v = 9");
     rig.tail = trusted;

@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::resume::Stop;
 use super::change::Step;
 use super::record::{SHARDS_LAST, shards_last};
+use super::resume::Stop;
 use super::versions;
 use crate::checkpoint::change::{
     ALTERING, Altering, BEFORE, BESIDE, LAYOUT_REQUEST, LEFTOVER, NOTES, OVERLAP, REBUILD, REBUILD_REQUEST, RECOVER,

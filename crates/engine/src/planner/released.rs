@@ -84,7 +84,14 @@ pub(crate) fn after_start(
 
         let shard = notes.shard(sink.parts()).map(str::to_owned);
         let hidden = last_run.protection(source.parts(), &notes.shaped.origins, plan.case).hidden_in(sink.parts());
-        released.insert(ReleasedTarget { source, sink, shard, hidden: Some(hidden), is_dismissed: false, refusal: None });
+        released.insert(ReleasedTarget {
+            source,
+            sink,
+            shard,
+            hidden: Some(hidden),
+            is_dismissed: false,
+            refusal: None,
+        });
     }
     released
 }

@@ -50,7 +50,7 @@ use crate::checkpoint::released::ReleasedTargets;
 use crate::checkpoint::{
     DynStore, MemoryBackend, MetadataKey, PendingChanges, Request, Store, StoredState, TableNotes,
 };
-use crate::config::{Changes, Address, Config, NameCase, Sink, SnapshotMode, Target};
+use crate::config::{Address, Changes, Config, NameCase, Sink, SnapshotMode, Target};
 use crate::connect::is_permanent;
 use crate::connect::prepare_pipelined;
 use crate::delivery::SourceKind;

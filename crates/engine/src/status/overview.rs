@@ -335,7 +335,9 @@ impl Tables {
         self.clear_text = std::collections::BTreeSet::from_iter(found).into_iter().map(problem).collect();
         let is_changing = |it: &&Exposure| {
             let mut targets = topology.source(&it.source).into_iter().flat_map(|source| topology.targets_of(source));
-            it.found.is_empty() && !it.is_unmasked && targets.any(|(_, target)| target.name == it.sink && target.is_changing())
+            it.found.is_empty()
+                && !it.is_unmasked
+                && targets.any(|(_, target)| target.name == it.sink && target.is_changing())
         };
         let pending = std::collections::BTreeSet::from_iter(
             exposures.iter().filter(is_changing).map(|it| (&it.sink, &it.column)),

@@ -42,7 +42,9 @@ impl ClientCertificate {
     }
 
     pub(super) fn load(&self) -> Result<CertifiedKey, Error> {
-        let read = |path| read_pem(path).map(Zeroizing::new).map_err(|e| unusable(path, &format!("cannot read this file: {e}")));
+        let read = |path| {
+            read_pem(path).map(Zeroizing::new).map_err(|e| unusable(path, &format!("cannot read this file: {e}")))
+        };
         let chain = CertificateDer::pem_slice_iter(&read(&self.chain)?).collect::<Result<Vec<_>, _>>();
         let chain = chain.ok().filter(|chain| !chain.is_empty());
         let chain = chain.ok_or_else(|| unusable(&self.chain, "the file contains no PEM certificate"))?;

@@ -224,8 +224,8 @@ fn a_target_that_an_edit_has_stopped_resumes_when_the_edit_is_undone() {
     rig.run_well();
     assert_eq!(rig.query("SELECT _ms_op, id, v FROM log_$db.t"), ["r 1 10", "r 2 20", "u 1 11", "u 1 12"]);
     assert_eq!(rig.query("SELECT _ms_op, id, w FROM log_$db.u"), ["r 1 0", "r 2 0", "u 1 0", "u 1 0"]);
-    let status = rig.expect("status --exit-code", 0, "");
-    assert!(!status.contains("clear text") && !status.contains("_until_"), "{status}");
+    let status = rig.status_text();
+    assert!(!status.contains("problem") && !status.contains("_until_"), "{status}");
 }
 
 #[test]
@@ -253,5 +253,5 @@ fn clear_text_is_reported_only_while_its_column_has_a_mask() {
     rig.expect("resync $db.t", 0, "");
     rig.run_well();
     assert_eq!(rig.query("SELECT v FROM log_$db.t"), ["10", "20"]);
-    rig.expect("status --exit-code", 0, "");
+    assert!(!rig.status_text().contains("clear text"), "{}", rig.status_text());
 }

@@ -2,7 +2,7 @@
 
 use millstream_test_runner::is_long;
 use millstream_tests::doris::{Fault, Knob};
-use millstream_tests::rig::{Machine, PATIENCE};
+use millstream_tests::rig::PATIENCE;
 
 use super::{Claims as _, shared_cluster};
 
@@ -200,7 +200,7 @@ fn verification_forgets_tables_dropped_on_both_sides() {
 #[test]
 fn a_returning_route_is_refused_alone_while_another_pipeline_owns_its_table() {
     let Some(rig) = shared_cluster() else { return };
-    let first = rig.pipeline("back_a");
+    let mut first = rig.pipeline("back_a");
     let second = rig.pipeline("back_b");
     for database in ["back_a", "back_b"] {
         rig.create_table(database, "u");
@@ -213,7 +213,7 @@ fn a_returning_route_is_refused_alone_while_another_pipeline_owns_its_table() {
     first.try_run(&original.replace("ods.{table}", "ods.{table}_moved")).expect(0, &[]);
     second.try_run(&second.with("[sink]", "on_existing = 'truncate'")).expect(0, &[]);
 
-    let first = Machine::new(first.home, original);
+    first.config = original;
     first.command(&["check"]).expect(0, &["ods.t is rejected", "ods.u is rejected", "belongs to pipeline \"back_b\""]);
     rig.server.sql("DELETE FROM back_a.t WHERE id = 1; DELETE FROM back_a.u WHERE id = 1");
     first.try_run(&first.config).expect(1, &["skipped table: back_a.u"]);
@@ -237,5 +237,5 @@ fn a_returning_route_is_refused_alone_while_another_pipeline_owns_its_table() {
     first.run();
     assert_eq!(rig.ods_rows("t"), ["2 back_a", "3 new"]);
     assert_eq!(rig.ods_rows("u"), ["2 back_a"]);
-    first.command(&["status", "--exit-code"]).expect(0, &[]);
+    assert_eq!(first.status()["gaps"], serde_json::Value::Null);
 }

@@ -17,10 +17,10 @@ use crate::schema::ident::QualifiedName;
 use crate::sink::Sink;
 use crate::sink::doris::error_log::ErrorLog;
 use crate::sink::index::TableIndex;
-use crate::status::released;
 use crate::status::TargetOwners;
 use crate::status::bottleneck::Waits;
 use crate::status::loaded::Loaded;
+use crate::status::released;
 use crate::status::table_totals::{TableCounts, TableTotals};
 use crate::status::{Board, Freshness, Paused, Pulse, Reached, Side, Tables, Time};
 
