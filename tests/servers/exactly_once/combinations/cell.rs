@@ -43,6 +43,10 @@ impl Combination {
                 {
                     continue;
                 }
+                // After a binlog gap, a table that the state does not know inherits the masks of those with its columns.
+                if event.name == "undo_remove_table" && condition.is_purged() {
+                    continue;
+                }
                 let kinds = kinds.iter().filter(|kind| condition.fits(**kind) && (event.fits)(**kind));
                 all.extend(kinds.map(|&kind| Self { condition, event, kind }));
             }
