@@ -14,6 +14,9 @@ use crate::delivery::TargetNo;
 pub(super) const MINUTE: u64 = 60_000;
 /// The size of the bucket, as the time that it takes to refill.
 const BURST: u64 = 45_000;
+/// The most that the bucket holds once the last minute had 75 % of the limit. Larger epochs would take Doris so long that
+/// they delay the busiest tables.
+const BUSY_BURST: u64 = 6000;
 /// Tables with their own interval may overdraw the bucket up to this size.
 const OWN_INTERVAL_BURST: u64 = 60_000;
 /// Loads that cannot wait overdraw the bucket without a limit, but only this much is remembered.
@@ -71,6 +74,10 @@ impl LoadBudget {
             if let Some(count @ 2..) = self.tables.remove(&lane) {
                 self.tables.insert(lane, count.saturating_sub(1));
             }
+        }
+
+        if self.loads.len() as u64 >= limit.saturating_sub(limit / 4) {
+            self.spent = self.spent.max(BURST.saturating_sub(BUSY_BURST).saturating_mul(limit));
         }
     }
 

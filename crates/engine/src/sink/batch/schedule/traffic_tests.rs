@@ -216,3 +216,17 @@ fn early_closes_stay_within_their_budget() {
     run(&mut auto(1), &mut tables);
     assert!(matches!(tables[0].loads, 6..=7), "{}", tables[0].loads);
 }
+
+/// A Doris that is barely faster than the limit would otherwise get epochs of 400 loads for minutes.
+#[test]
+fn epochs_become_small_as_soon_as_a_database_is_near_its_limit() {
+    let mut schedule = Schedule::new(2000, 2000);
+    for n in 0..1500 {
+        schedule.loaded("d", TargetNo(n % 1000), u64::from(n) * 25);
+    }
+
+    schedule.observe(38_000, FxHashMap::default());
+    let request = |n| LoadRequest { lane: TargetNo(n), changes: 1, waited: 10_000, has_own_interval: false };
+    schedule.allot([("d".to_owned(), (0..1000).map(request).collect())].into());
+    assert_eq!((0..1000).filter(|n| schedule.gap("d", TargetNo(*n)) == 0).count(), 200);
+}
