@@ -242,7 +242,7 @@ fn the_only_target_resumes_after_rejected_loads_instead_of_ending_the_run() {
     rig.catch_up(&[]);
     rig.fault("$db.a", REJECTED);
     rig.write(&["a"]);
-    rig.logs("quarantined");
+    rig.logs("resuming a quarantined target");
     rig.clear_faults();
     rig.catch_up(&[]);
     assert_eq!(rig.query("SELECT id FROM log_$db.a").len(), 2 + 4);
