@@ -163,8 +163,10 @@ impl Cluster {
 
     fn bad_column(self, name: &str, non_ascii: bool) -> Option<&'static str> {
         let lower = name.to_ascii_lowercase();
-        // `_ms_deleted_at` is allowed, because millstream itself adds it to the source's columns for `keep_deleted`.
-        if lower.starts_with("_ms_") && name != "_ms_deleted_at" || lower.starts_with("__doris_") {
+        // millstream itself adds two such columns to the source's, for `keep_deleted` and for mirrors.
+        if lower.starts_with("_ms_") && !["_ms_deleted_at", crate::table::ROW_ID].contains(&name)
+            || lower.starts_with("__doris_")
+        {
             return Some("names that start with _ms_ or __DORIS_ are reserved for millstream and Doris");
         }
         if name.is_empty() || length(name) > LONGEST.1 {

@@ -38,24 +38,30 @@ pub(crate) fn merged(old: &[u8], key_at: usize, new: &[u8], out: &mut Vec<u8>) -
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Field<'a> {
+pub(crate) struct Field<'a> {
     /// The field's offset in its line.
-    at: usize,
+    pub(crate) at: usize,
     /// The name with its quotes.
-    name: &'a [u8],
+    pub(crate) name: &'a [u8],
     /// Name, colon and value.
-    whole: &'a [u8],
+    pub(crate) whole: &'a [u8],
+}
+
+impl<'a> Field<'a> {
+    pub(crate) fn value(&self) -> &'a [u8] {
+        self.whole.get(self.name.len().saturating_add(1)..).unwrap_or_default()
+    }
 }
 
 /// The fields of an object in order.
 #[derive(Clone, Debug)]
-struct Fields<'a> {
+pub(crate) struct Fields<'a> {
     at: usize,
     rest: &'a [u8],
 }
 
 impl<'a> Fields<'a> {
-    fn of(line: &'a [u8]) -> Self {
+    pub(crate) fn of(line: &'a [u8]) -> Self {
         let inner = line.strip_suffix(b"\n").unwrap_or(line);
         Self { at: 1, rest: inner.strip_prefix(b"{").and_then(|l| l.strip_suffix(b"}")).unwrap_or_default() }
     }

@@ -41,6 +41,8 @@ pub mod jsonl;
 pub mod label;
 pub mod layout;
 pub mod merged;
+#[doc(hidden)]
+pub mod mirror;
 mod mutex;
 mod plan;
 mod privileges;

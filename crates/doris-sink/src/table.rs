@@ -13,6 +13,9 @@ pub const APPEND_SEQ: &str = "_ms_seq";
 /// The column that replaces [`DELETE_SIGN`] in a staging table, where deletes are stored as ordinary rows.
 pub const STAGED_DELETE: &str = "_ms_delete";
 
+/// The key column of the mirror of a table without a key: the sequence number of the row's insert.
+pub const ROW_ID: &str = "_ms_id";
+
 /// How row changes are stored in the target table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[allow(clippy::exhaustive_enums, reason = "the two modes differ everywhere; a third has to be a compile error")]
@@ -23,8 +26,7 @@ pub enum Mode {
     Append,
 }
 
-/// Code asks the question that it depends on instead of comparing modes. A mirror of a table without a key would
-/// mirror its source, but not replace rows by key.
+/// Code asks the question that it depends on instead of comparing modes.
 impl Mode {
     /// Whether the table holds the source's current rows. It is then a merge-on-write table with Doris' hidden sequence
     /// and delete columns.

@@ -7,7 +7,7 @@ pub(crate) mod auto;
 #[doc(hidden)]
 pub mod bad_value;
 mod bad_value_reason;
-mod csv;
+pub(crate) mod csv;
 mod error;
 mod escape;
 mod float;

@@ -84,7 +84,7 @@ const PLAIN: [(DorisType, &[&str]); 8] = [
 ];
 
 /// The expression for the text of `c`, a value of this type.
-pub(super) fn printed(c: &str, ty: DorisType) -> String {
+pub(crate) fn printed(c: &str, ty: DorisType) -> String {
     match ty {
         DorisType::Boolean => format!("CAST(CAST({c} AS INT) AS STRING)"),
         DorisType::Float => format!("CAST(CAST({c} AS DOUBLE) AS STRING)"),
@@ -159,14 +159,14 @@ impl Dialect {
     }
 
     /// The expected text of a DOUBLE. `None` if Doris returns NULL for it.
-    pub(super) fn double(&self, n: f64) -> Option<String> {
+    pub(crate) fn double(&self, n: f64) -> Option<String> {
         match GREATEST.iter().zip(&self.greatest).find(|(greatest, _)| **greatest == n) {
             Some((_, text)) => text.clone(),
             None => self.double.map(|way| way.exactly(n)),
         }
     }
 
-    pub(super) fn float(&self, n: f32) -> Option<String> {
+    pub(crate) fn float(&self, n: f32) -> Option<String> {
         self.float.map(|way| way.print(n.into()))
     }
 }

@@ -3,7 +3,7 @@
 use md5::{Digest as _, Md5};
 
 /// The MD5 of a row's text.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct RowHash([u8; 16]);
 
 impl RowHash {
@@ -25,7 +25,7 @@ impl RowHash {
 
 /// A row count and the sums of both halves of the rows' hashes. It can also hold the difference between two such
 /// values.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Sums(pub(super) [i128; 3]);
 
 impl Sums {

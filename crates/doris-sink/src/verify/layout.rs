@@ -187,6 +187,13 @@ impl Layout {
         self
     }
 
+    /// Leaves the key out of a row's text. For a mirror, whose key the source does not have.
+    #[must_use]
+    pub fn without_key(mut self) -> Self {
+        self.columns.retain(|column| self.key.iter().all(|key| key.ordinal != column.ordinal));
+        self
+    }
+
     /// Ignores the rows in Doris in which this column is not NULL.
     #[must_use]
     pub fn only_where_null(self, column: &str) -> Self {

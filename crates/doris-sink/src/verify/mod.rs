@@ -14,6 +14,7 @@ mod text;
 mod value;
 
 pub use dialect::Dialect;
+pub(crate) use dialect::printed;
 pub use hash::{RowHash, Sums};
 pub use key::{KeyPart, SinkKey, SinkRange};
 pub use layout::{Layout, LeftOut};

@@ -44,6 +44,8 @@ pub struct Session {
     connection: Option<(Connection, Instant)>,
     /// Detected again for each connection, because the cluster may have been upgraded.
     dialect: Option<Dialect>,
+    /// Whether queries use only one thread of each BE.
+    is_gentle: bool,
 }
 
 /// SUM over no rows is NULL.
@@ -69,7 +71,13 @@ impl Session {
     /// Creates a session. It does not connect yet.
     #[must_use]
     pub const fn new(client: Arc<DorisClient>) -> Self {
-        Self { client, connection: None, dialect: None }
+        Self { client, connection: None, dialect: None, is_gentle: true }
+    }
+
+    /// Creates a session for queries that replication waits for. They may use all threads of a BE.
+    #[must_use]
+    pub const fn urgent(client: Arc<DorisClient>) -> Self {
+        Self { client, connection: None, dialect: None, is_gentle: false }
     }
 
     /// Detects how the cluster prints values.
@@ -95,12 +103,13 @@ impl Session {
         self.dialect = None;
         let port = &self.client.sql;
         let mut connection = port.fresh_session(WHAT, Rows::Live, SCAN_TIMEOUT).await?;
-        // A comparison uses one thread of each BE.
-        connection.execute("SET parallel_pipeline_task_num = 1").await.map_err(|e| port.error(WHAT, e))?;
+        if self.is_gentle {
+            connection.execute("SET parallel_pipeline_task_num = 1").await.map_err(|e| port.error(WHAT, e))?;
+        }
         Ok(connection)
     }
 
-    async fn select<T>(
+    pub(crate) async fn select<T>(
         &mut self,
         sql: &str,
         read: impl Fn(&[Option<&[u8]>]) -> Option<T>,
@@ -188,6 +197,17 @@ impl Session {
         let range = layout.in_range(&SinkRange { lo: after, hi: None });
         let which = format!("({condition}) AND {range} ORDER BY {} LIMIT {limit}", layout.key_names());
         self.stored(layout, &format!("MD5({})", layout.row_expression()), &which, RowHash::from_hex).await
+    }
+
+    /// Returns up to `limit` rows that match a [condition](Layout::has_values).
+    pub async fn matching_rows(
+        &mut self,
+        layout: &Layout,
+        condition: &str,
+        limit: usize,
+    ) -> Result<Vec<StoredRow<RowText>>, SinkError> {
+        let which = format!("({condition}) ORDER BY {} LIMIT {limit}", layout.key_names());
+        self.stored(layout, &layout.row_expression(), &which, |text| Some(RowText(text.to_vec()))).await
     }
 
     /// Returns the rows with these keys. `keys` must not be empty.

@@ -1,0 +1,118 @@
+//! Finds the rows that the deletes of a load remove from the mirror of a table without a key. Not a stable interface.
+//!
+//! A mirror's key is [`ROW_ID`](crate::table::ROW_ID). Each line is encoded with its own sequence number there, which is
+//! final for an insert. A delete names its row only by its values, so it needs the ID of an equal row before it is sent.
+//! The IDs of all deletes of a load are its *choice*.
+
+mod choice;
+mod compared;
+mod lines;
+mod lookup;
+#[cfg(test)]
+mod tests;
+
+use std::io::{self, Write};
+
+pub use choice::{Change, Choice};
+pub use compared::{ComparedColumn, without_zero_fractions};
+use lines::LoadLines;
+pub use lookup::Lookup;
+
+use crate::client::LoadBody;
+use crate::verify::Dialect;
+
+/// The most different rows that one lookup asks for. Doris passes longer lists than 1,024 values to no index.
+const MAX_LOOKUP_ROWS: usize = 1000;
+
+/// Whether a load of a mirror has a delete. `header` is its `columns` header.
+///
+/// # Errors
+/// The body cannot be read, or is no load of a mirror.
+pub fn has_deletes(header: &str, body: &LoadBody) -> io::Result<bool> {
+    let mut lines = LoadLines::new(header, body)?;
+    while lines.advance()? {
+        if lines.is_delete()? {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// Makes the choice of one load. Its methods read the body, and so may block.
+#[derive(Debug)]
+pub struct Chooser {
+    header: String,
+    body: LoadBody,
+    columns: Vec<ComparedColumn>,
+    dialect: Dialect,
+    choice: Choice,
+    /// The lines that no lookup has covered yet.
+    rest: LoadLines,
+}
+
+impl Chooser {
+    /// Reads a load, and chooses the rows that it inserts itself. Only the `columns` that the load has are compared.
+    ///
+    /// # Errors
+    /// The body cannot be read, or is no load of a mirror. The same applies to the other methods.
+    pub fn new(header: &str, body: LoadBody, mut columns: Vec<ComparedColumn>, dialect: Dialect) -> io::Result<Self> {
+        let mut lines = LoadLines::new(header, &body)?;
+        columns.retain(|column| lines.has_field(&column.name));
+
+        let mut changes = Vec::new();
+        while lines.advance()? {
+            let line = lines.parse()?;
+            changes.push(Change {
+                row: compared::hash_of_line(&columns, &line, &dialect),
+                sequence: line.sequence,
+                id: line.id,
+                is_delete: line.is_delete,
+            });
+        }
+
+        let rest = LoadLines::new(header, &body)?;
+        Ok(Self { header: header.to_owned(), body, columns, dialect, choice: Choice::new(changes), rest })
+    }
+
+    /// The next lookup, or `None` if all deletes have been looked up.
+    pub fn next_lookup(&mut self) -> io::Result<Option<Lookup>> {
+        let mut lookup = Lookup::new(&self.columns);
+        while lookup.rows().len() < MAX_LOOKUP_ROWS && self.choice.missing() > 0 && self.rest.advance()? {
+            if !self.rest.is_delete()? {
+                continue;
+            }
+            let line = self.rest.parse()?;
+            let row = compared::hash_of_line(&self.columns, &line, &self.dialect);
+            if self.choice.missing_of(row) > 0 {
+                lookup.add(row, &line);
+            }
+        }
+        Ok(Some(lookup).filter(|lookup| !lookup.rows().is_empty()))
+    }
+
+    /// Takes the next rows that a lookup has found, as ID and hash, in the order of their IDs.
+    pub fn offer(&mut self, found: &[(i64, u128)]) {
+        for (id, row) in found {
+            self.choice.offer(*id, *row);
+        }
+    }
+
+    /// The number of deletes that a lookup has still to find rows for.
+    #[must_use]
+    pub fn missing(&self, lookup: &Lookup) -> usize {
+        lookup.rows().iter().map(|row| self.choice.missing_of(*row)).sum()
+    }
+
+    /// Writes the body with the chosen IDs. Fails if a delete has none.
+    pub fn write(self, out: &mut dyn Write) -> io::Result<()> {
+        let ids = self.choice.into_ids().ok_or_else(|| io::Error::other("a delete has no row"))?;
+
+        let mut lines = LoadLines::new(&self.header, &self.body)?;
+        while lines.advance()? {
+            let sequence = if lines.is_delete()? { Some(lines.parse()?.sequence) } else { None };
+            let at = sequence.and_then(|sequence| ids.binary_search_by_key(&sequence, |(own, _)| *own).ok());
+            lines.write(at.and_then(|at| ids.get(at)).map(|(_, id)| *id), out)?;
+        }
+        Ok(())
+    }
+}
