@@ -103,8 +103,9 @@ impl Scope {
                 Some(reason) => has_keys.then_some(reason).into_iter().collect(),
                 None => {
                     let hidden = graph.with_ancestors(name).into_iter().filter(is_hidden).cloned().map(Reason::Hidden);
-                    let appends =
-                        has_keys && (self.lacks_key(name, table) || self.has_target(name, TableMode::is_history));
+                    let is_mirrored = self.config.mirrors_keyless(&name.database, &name.table, self.case);
+                    let lacks_key = self.lacks_key(name, table) && !is_mirrored;
+                    let appends = has_keys && (lacks_key || self.has_target(name, TableMode::is_history));
                     hidden.chain(appends.then_some(Reason::Append)).collect()
                 }
             };

@@ -555,6 +555,10 @@ impl<B: Backend + ?Sized> Store<B> {
 
     /// Applies a batch, skipping the write if it is empty.
     fn apply(&mut self, batch: &[(String, String)], remove: &[String]) -> Result<(), StoreError> {
+        if batch.iter().any(|(key, _)| key == format::FORMAT) && self.allows_mirrors()? {
+            let rest = Vec::from_iter(batch.iter().filter(|(key, _)| key != format::FORMAT).cloned());
+            return self.apply(&rest, remove);
+        }
         if batch.is_empty() && remove.is_empty() { Ok(()) } else { self.backend.apply(batch, remove) }
     }
 

@@ -95,6 +95,9 @@ pub(crate) struct TableNotes {
     /// The Doris tables with a history that the configuration asks for, or has asked for since it began.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) requested_histories: BTreeSet<QualifiedName>,
+    /// Whether a history that `sink.keyless` chose would be a mirror if it were created now.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub(crate) could_be_mirror: bool,
     /// Set if append targets hold the history of an earlier table with this name, which a restarted full scan must
     /// preserve. The values are the current table's first sequence numbers for snapshot rows and for changes.
     pub(crate) history_end: Option<(i64, i64)>,
@@ -320,7 +323,7 @@ impl TableNotes {
     }
 
     /// Whether the source can supply all rows of a target again. Only then may its undelivered changes be discarded unasked.
-    pub(crate) fn is_mirrored(&self, mode: TableMode) -> bool {
+    pub(crate) fn keeps_no_rows(&self, mode: TableMode) -> bool {
         mode.mirrors_source()
             && !self.keeps_rows
             && !self.keeps_deleted
@@ -393,6 +396,12 @@ impl TableNotes {
             || self.requested_histories.contains(history)
             || self.of_dropped_table.contains(history);
         policy.reloads == Reloads::Replace && !is_kept
+    }
+
+    /// Records whether a history of the table would be an upsert target if it were created now.
+    pub(crate) fn note_could_upsert(&mut self, could_upsert: bool, table: &millstream_binlog::TableSchema) {
+        self.has_late_key = could_upsert && !table.key.is_empty();
+        self.could_be_mirror = could_upsert && table.key.is_empty();
     }
 
     pub(crate) fn kept_up_to(&self) -> Option<i64> {
@@ -513,7 +522,14 @@ impl TableNotes {
             self.history_lacks_rows.then(|| "its histories lack rows that EXCHANGE PARTITION added".to_owned()),
             self.has_late_key.then(|| format!("it has a key now, but its target stays a history: `millstream resync -c FILE --rebuild {}` makes it an \
                      upsert target, and keeps the history under a dated name", argument(name))),
-listed("its histories lack the changes of binlog gaps, which ended at", &self.gaps),
+            self.could_be_mirror.then(|| {
+                format!(
+                    "its target stays a history: `millstream resync -c FILE --rebuild {}` makes it a mirror, and keeps the \
+                     history under a dated name",
+                    argument(name)
+                )
+            }),
+            listed("its histories lack the changes of binlog gaps, which ended at", &self.gaps),
             listed(
                 "its merged table keeps the earlier name of",
                 &Vec::from_iter(self.aliases.iter().map(|alias| alias.name.clone())),

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use millstream_binlog::Position;
 use serde::{Deserialize, Serialize};
 
-use crate::checkpoint::format::{CURRENT, FORMAT, WITH_HIDDEN_WORK};
+use crate::checkpoint::format::{CURRENT, FORMAT, WITH_MIRRORS};
 use crate::checkpoint::schema::{self, StoredTable};
 use crate::checkpoint::{RECORD, StoreError, decode, encode};
 use crate::delivery::{EpochRecord, SourceOffset, TableMode, TargetNo, TargetOffset, TargetState};
@@ -148,6 +148,15 @@ pub struct StoredState {
 }
 
 impl StoredState {
+    /// The upsert targets of tables without a key. Their loads cannot be replayed from the binlog.
+    pub(crate) fn mirrors(&self) -> BTreeSet<TargetNo> {
+        let keyless = self.tables.iter().map(|table| &table.schema).filter(|schema| schema.key.is_empty());
+        let keyless = BTreeSet::from_iter(keyless.map(|schema| (&schema.database, &schema.table)));
+        let is_mirror =
+            |it: &&StoredTarget| it.mode.mirrors_source() && keyless.contains(&(&it.source.0, &it.source.1));
+        self.targets.iter().filter(is_mirror).map(|target| target.target).collect()
+    }
+
     /// Whether all targets of a source table are quarantined, so that the table is not replicated at all.
     #[must_use]
     pub fn is_left_out(&self, database: &str, table: &str) -> bool {
@@ -255,8 +264,8 @@ pub(crate) fn read(values: &BTreeMap<String, String>) -> Result<StoredState, Sto
         values.get(key).ok_or_else(|| StoreError::Corrupt { key: key.to_owned(), reason: "it is missing".to_owned() })
     };
     let found: u32 = decode(FORMAT, need(FORMAT)?)?;
-    if !(CURRENT..=WITH_HIDDEN_WORK).contains(&found) {
-        return Err(StoreError::Format { found, known: WITH_HIDDEN_WORK });
+    if !(CURRENT..=WITH_MIRRORS).contains(&found) {
+        return Err(StoreError::Format { found, known: WITH_MIRRORS });
     }
     let pipeline: String = decode(PIPELINE, need(PIPELINE)?)?;
     let pipeline = u64::from_str_radix(&pipeline, 16)

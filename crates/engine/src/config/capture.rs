@@ -12,6 +12,8 @@ pub(crate) enum Keyless {
     Refuse,
     /// All targets of the table become append targets.
     Append,
+    /// Its upsert targets get a key of their own. Those that cannot become append targets.
+    Mirror,
     /// The table is not captured.
     Skip,
 }
@@ -36,7 +38,12 @@ impl CaptureRules {
             sink.elsewhere(r, &["keyless"], "is only valid with sink.type = \"doris\"");
             return Self::default();
         }
-        let choices = [("refuse", Keyless::Refuse), ("append", Keyless::Append), ("skip", Keyless::Skip)];
+        let choices = [
+            ("refuse", Keyless::Refuse),
+            ("append", Keyless::Append),
+            ("mirror", Keyless::Mirror),
+            ("skip", Keyless::Skip),
+        ];
         Self { keyless: sink.choice(r, "keyless", &choices).unwrap_or_default(), ..Self::default() }
     }
 

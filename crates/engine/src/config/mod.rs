@@ -11,6 +11,7 @@ mod foreign;
 mod layout;
 mod locator;
 mod login;
+mod mirror;
 mod misplaced;
 mod name_case;
 pub(crate) mod on_existing;
@@ -509,11 +510,15 @@ impl Config {
         self.table_rules.capture().keyless == Keyless::Skip && !self.may_lack_key(database, table, case)
     }
 
-    /// The targets of a table. If it has no key, `sink.keyless = "append"` turns them into append targets.
+    /// The targets of a table. If it has no key, `sink.keyless` turns those that are no mirrors into append targets.
     pub(crate) fn targets(&self, schema: &millstream_binlog::TableSchema, case: NameCase) -> Vec<Target> {
         let mut targets = self.routes.targets(&schema.database, &schema.table, case);
         if schema.key.is_empty() && self.appends_keyless(&schema.database, &schema.table, case) {
-            targets.iter_mut().for_each(|target| target.mode = TableMode::Append);
+            for target in &mut targets {
+                if !self.has_mirrors() || self.mirror_obstacle(schema, target, case).is_some() {
+                    target.mode = TableMode::Append;
+                }
+            }
         }
         targets
     }

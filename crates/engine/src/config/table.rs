@@ -67,9 +67,10 @@ impl TableRules {
         &self.1.capture
     }
 
-    /// Whether `sink.keyless` gives this table append targets if it has no key. `[[table]] mode` takes precedence.
+    /// Whether `sink.keyless` may give this table append targets if it has no key. `[[table]] mode` takes precedence.
     pub(crate) fn appends_keyless(&self, database: &str, table: &str, case: NameCase) -> bool {
-        self.capture().keyless == Keyless::Append && self.mode(database, table, case).is_none()
+        matches!(self.capture().keyless, Keyless::Append | Keyless::Mirror)
+            && self.mode(database, table, case).is_none()
     }
 
     /// Whether a history of `source` in the Doris table `sink` stands in for the upsert target that its route asks for.

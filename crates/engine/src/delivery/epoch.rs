@@ -315,7 +315,9 @@ impl Delivery {
     /// Returns when the oldest uncommitted load was PRECOMMITTED.
     #[must_use]
     pub fn oldest_precommit(&self) -> Option<u64> {
-        self.loads.values().filter(|l| !l.committed).filter_map(|l| l.precommitted.map(|(_, at)| at)).min()
+        let open = self.loads.values().filter(|load| !load.committed).filter_map(|load| load.precommitted);
+        // A saved load has no transaction that could expire.
+        open.filter(|(txn, _)| *txn != LoadRecord::AHEAD).map(|(_, at)| at).min()
     }
 
     /// Returns the age of the oldest uncommitted PRECOMMITTED load. `now` comes from the same clock as the pre-commit

@@ -6,6 +6,7 @@
 //! checkpoint waits for that mark.
 
 mod atomic;
+mod choices;
 mod epoch;
 mod mode;
 mod record;
@@ -16,6 +17,7 @@ mod shared;
 
 pub use crate::offset::{BinlogOffset, PartialTxn, SourceKind, SourceOffset, TargetOffset, TxnId};
 pub use atomic::{PublishStep, Waiting, next_move};
+pub(crate) use choices::ChoiceFact;
 pub use epoch::{Delivery, Extra, PrecommitAge, PutOff, Sealed, Step};
 pub(crate) use mode::ModeQuestions;
 pub(crate) use record::sink_mode;

@@ -1,8 +1,7 @@
 //! The questions that the engine asks about a target's mode.
 //!
-//! Code asks the question that it depends on instead of comparing modes. Several questions have the same answers for
-//! today's two modes, but for different reasons: a mirror of a table without a key would mirror its source, yet could
-//! neither replace rows by key nor have its loads replayed.
+//! Code asks the question that it depends on instead of comparing modes. The mirror of a table without a key is an
+//! upsert target with a key of its own. Its loads cannot be replayed, which only the target's mapping shows.
 
 use millstream_doris_sink::Mode;
 

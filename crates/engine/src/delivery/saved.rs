@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::choices::{ChoiceFact, ChoicePlan, plan_choices};
 use super::record::{LoadRecord, TargetNo};
 
 /// What Doris shows of a saved load.
@@ -25,16 +26,23 @@ pub(crate) struct SavedPlan<'r> {
     pub(crate) committed: BTreeSet<&'r str>,
     /// The last run may have sent these completely, so its request may still arrive.
     pub(crate) unanswered: BTreeSet<&'r str>,
+    /// These cannot be sent, because a choice is missing. Their changes are read from the binlog again.
+    pub(crate) unsent: BTreeSet<&'r str>,
 }
 
 /// `loads` has the loads of each target in their order.
-pub(crate) fn plan_saved<'r>(loads: &[&'r LoadRecord], fact: impl Fn(&str) -> SavedFact) -> SavedPlan<'r> {
+pub(crate) fn plan_saved<'r>(
+    loads: &[&'r LoadRecord],
+    fact: impl Fn(&str) -> SavedFact,
+    choice: impl Fn(&str) -> ChoiceFact,
+) -> SavedPlan<'r> {
     let mut targets: BTreeMap<TargetNo, Vec<&LoadRecord>> = BTreeMap::new();
     for load in loads {
         targets.entry(load.id.target).or_default().push(load);
     }
 
-    let mut plan = SavedPlan::default();
+    let ChoicePlan { committed, unsent } = plan_choices(loads, choice);
+    let mut plan = SavedPlan { committed, unsent, unanswered: BTreeSet::new() };
     for loads in targets.values_mut() {
         loads.sort_by_key(|load| load.id);
         let mut is_before_commit = false;
@@ -46,7 +54,7 @@ pub(crate) fn plan_saved<'r>(loads: &[&'r LoadRecord], fact: impl Fn(&str) -> Sa
     }
 
     // A load that shards share was not sent completely if any of them had an earlier one missing.
-    let mut never_sent = BTreeSet::new();
+    let mut never_sent = plan.unsent.clone();
     for loads in targets.values() {
         let is_missing =
             |load: &&LoadRecord| fact(&load.label) == SavedFact::Missing && !plan.committed.contains(&*load.label);
@@ -94,7 +102,7 @@ mod tests {
             _ => SavedFact::Unknown,
         };
 
-        let plan = plan_saved(&Vec::from_iter(&loads), fact);
+        let plan = plan_saved(&Vec::from_iter(&loads), fact, |_| ChoiceFact::NotNeeded);
         let verdict = |load: &LoadRecord| match &*load.label {
             label if plan.committed.contains(label) => '+',
             label if plan.unanswered.contains(label) => '?',

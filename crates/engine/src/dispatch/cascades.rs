@@ -39,6 +39,11 @@ impl Dispatcher {
         self.events.extend(name.cloned().map(TableEvent::HistoriesMissedCascade));
     }
 
+    /// Has a mirror rebuilt, because a comparison has found a difference.
+    pub(crate) fn note_mirror_differs(&mut self, no: TargetNo) {
+        self.events.extend(Some(TableEvent::MirrorDiffers(no)));
+    }
+
     #[inline]
     pub(super) fn note_cascades(&mut self, rows: &RowsEvent<'_>) -> Result<(), RunError> {
         self.cascades.count(Some(rows));

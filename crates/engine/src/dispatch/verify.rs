@@ -329,6 +329,21 @@ impl Dispatcher {
         self.outputs.emit_unshaped(target, &meta, 0, row)
     }
 
+    /// Like [`Self::emit_cascaded`], for a source row that a mirror lacks. Its shape gives it an ID.
+    pub(crate) fn emit_cascaded_insert(
+        &mut self,
+        target: TargetIndex,
+        row: &[(usize, ColumnValue<'_>)],
+        bytes: usize,
+    ) -> Result<(), RunError> {
+        let seq = self.outputs.next_seq()?;
+        let at = self.cursor.at.position();
+        let meta = RowMeta { seq, op: Op::Read, gtid: None, file: &at.file, pos: at.offset, row: 0, ts_micros: None };
+
+        self.outputs.accept(target, 1);
+        self.outputs.emit_sized(target, &meta, bytes, || None, || Some(row.iter().copied()))
+    }
+
     /// Emits a repair for a row of about `bytes` that a cascade has changed. It is treated like a change in the binlog.
     pub(crate) fn emit_cascaded(
         &mut self,

@@ -45,6 +45,10 @@ pub(crate) struct Computed(Stored);
 impl Computed {
     pub(crate) const NULL: Self = Self(Stored::Plain(ColumnValue::Null));
 
+    pub(crate) const fn integer(value: i64) -> Self {
+        Self(Stored::Plain(ColumnValue::Int(value)))
+    }
+
     /// A time in microseconds since 1970 UTC, as a DATETIME in the target's time zone.
     pub(crate) fn time(micros: u64, settings: &Settings) -> Result<Self, Fault> {
         settings.civil(micros).map(|at| Self(Stored::Plain(ColumnValue::DateTime(at)))).ok_or(Fault::DateRange)

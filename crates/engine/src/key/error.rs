@@ -50,7 +50,7 @@ impl fmt::Display for UnsupportedKey {
             )?,
         }
         f.write_str(
-            ", or keep it as a history ([[table]] with mode = \"append\", or sink.keyless = \"append\" for all such tables), or exclude it with \
+            ", or keep it as a history ([[table]] with mode = \"append\", or sink.keyless = \"append\" for all such tables), or set sink.keyless = \"mirror\" for its current rows, or exclude it with \
              \"!",
         )?;
         write!(f, "{table}\" in source.tables")

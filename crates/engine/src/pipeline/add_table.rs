@@ -179,9 +179,10 @@ impl TablePreparer {
         }
 
         let mut notes = renewal.map(DetachedTable::next_notes).unwrap_or_default();
-        notes.has_late_key = routes.iter().any(|(sink, mode)| {
+        let could_upsert = routes.iter().any(|(sink, mode)| {
             mode.is_history() && prefers_upsert(&self.config, self.case, &table.schema, sink.parts())
         });
+        notes.note_could_upsert(could_upsert, &table.schema);
         let (before, has_gap) = renewal.map_or((&[][..], false), |renewal| (&*renewal.columns, renewal.has_gap));
         protection::reload(&self.config, self.case, before, &table.schema, ancestry, has_gap, &mut notes);
         // Learn from the other shards which columns must be masked or excluded. Metadata left by a dropped or renamed
@@ -430,7 +431,7 @@ impl TablePreparer {
         let pipeline = self.claims.as_ref().map_or(0, |ledger| ledger.claimant.pipeline);
         for NewRoute { sink: QualifiedName { database, table }, mode, .. } in &targets {
             if spec.shard((database, table)).is_none() {
-                let mapping = spec.mapping((database, table))?;
+                let mapping = spec.mapping((database, table), *mode)?;
                 let plan = spec.plan(&mapping, (database, table), *mode)?;
                 let layout = spec.layout(&self.config, &mapping, &plan, &annotations);
                 unused.update(client, pipeline, &plan, layout).await.map_err(failed)?;

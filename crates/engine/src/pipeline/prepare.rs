@@ -120,7 +120,7 @@ pub(crate) async fn prepare_targets(
             continue;
         };
 
-        let mapping = spec.mapping(sink)?;
+        let mapping = spec.mapping(sink, mode)?;
         let plan = spec.plan(&mapping, sink, mode)?;
         let layout = spec.layout(config, &mapping, &plan, annotations);
         shards.push(PlannedShard { index, name, plan, layout, spec, is_returning });
@@ -221,7 +221,7 @@ impl Preparation<'_> {
         let sink @ (database, table) = target.sink.parts();
         let name = format!("{database}.{table}");
 
-        let mapping = spec.mapping(sink)?;
+        let mapping = spec.mapping(sink, mode)?;
         let plan = spec.plan(&mapping, sink, mode)?;
         let layout = spec.layout(config, &mapping, &plan, self.annotations);
 
@@ -286,7 +286,7 @@ pub(super) fn changed_in_doris(
 ) -> Result<Option<String>, RunError> {
     let Target { spec, sink: sink @ (database, _), mode, .. } = *target;
     if spec.shard(sink).is_some() {
-        return Ok(shards::changed(&spec.plan(&spec.mapping(sink)?, sink, mode)?, found));
+        return Ok(shards::changed(&spec.plan(&spec.mapping(sink, mode)?, sink, mode)?, found));
     }
 
     let Some(found) = found else {

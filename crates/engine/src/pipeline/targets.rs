@@ -59,7 +59,7 @@ pub(crate) fn planned(
     visible: Option<&String>,
 ) -> Result<TargetTable, RunError> {
     let table = source_of(table, target)?;
-    let mapping = table.mapping((&target.sink.0, visible.unwrap_or(&target.sink.1)))?;
+    let mapping = table.mapping((&target.sink.0, visible.unwrap_or(&target.sink.1)), target.mode)?;
     table.plan(&mapping, (&target.sink.0, &target.sink.1), target.mode)
 }
 
@@ -89,7 +89,7 @@ pub(crate) fn output(
     let mode = destination.mode;
     let (database, visible) = destination.name.pair();
 
-    let mut mapping = table.mapping((&database, &visible))?;
+    let mut mapping = table.mapping((&database, &visible), mode)?;
     if errors.is_some() {
         mapping.tolerate_faults();
     }

@@ -49,7 +49,7 @@ impl TableSpec {
     ) {
         let key = QualifiedName::new(sink.0, sink.1);
         self.aliases.retain(|alias| alias.sink != key);
-        if let Ok(mapping) = self.mapping(sink) {
+        if let Ok(mapping) = self.mapping(sink, mode) {
             self.aliases.extend(required(&mapping, mode).into_iter().filter_map(|at| {
                 let stored = stored(&mapping, at).filter(|stored| !has(&mapping, stored))?;
                 Some(Alias { sink: key.clone(), name: name(&mapping, at)?.clone(), stored })

@@ -152,7 +152,7 @@ impl Target<'_> {
     pub(crate) fn differences(&self, found: &FoundTable) -> Result<Vec<String>, RunError> {
         let schema = &self.spec.schema;
         let plan = self.plan()?;
-        let mut differences = partition::differences(&self.spec.mapping(self.sink)?, &plan, found);
+        let mut differences = partition::differences(&self.spec.mapping(self.sink, self.mode)?, &plan, found);
         // Do not report an excluded column as present in Doris if the Doris column only shares its name, and was
         // retained from a column that the source dropped earlier.
         let is_kept =
@@ -170,7 +170,7 @@ impl Target<'_> {
     }
 
     fn plan(&self) -> Result<TargetTable, RunError> {
-        self.spec.plan(&self.spec.mapping(self.sink)?, self.sink, self.mode)
+        self.spec.plan(&self.spec.mapping(self.sink, self.mode)?, self.sink, self.mode)
     }
 }
 

@@ -115,7 +115,7 @@ fn digest(definition: &TargetDefinition) -> u64 {
 
 /// The definition of a target under `config`.
 fn form(config: &Config, table: &TableSpec, sink: (&str, &str), mode: TableMode) -> Result<TargetDefinition, RunError> {
-    let mapping = table.mapping(sink)?;
+    let mapping = table.mapping(sink, mode)?;
     let Shaping { zone, hash_key, .. } = config.shaping();
     let plan = table.plan(&mapping, sink, mode)?;
     let values = table.values(&mapping);
@@ -157,6 +157,7 @@ fn form(config: &Config, table: &TableSpec, sink: (&str, &str), mode: TableMode)
             Origin::Source(_, name) => (Some(name), zoned(reads_timestamp(origin.inputs()))),
             Origin::Computed { formula, replaces } => (replaces.as_ref().map(|(_, name)| name), computed(formula)),
             Origin::DeletedAt => (None, zoned(true)),
+            Origin::RowId => (None, Recipe::default()),
         };
         form.columns.push(ColumnDefinition {
             name: column.name.clone(),

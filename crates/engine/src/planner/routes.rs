@@ -58,11 +58,11 @@ impl Routing {
             let request = pending.requests.get(&source);
             let empties = past == StartMode::Dropped || request.is_some_and(|request| request.starts_over());
             let targets = targets_of(config, table, case, is_history);
-            let has_late_key = targets
+            let could_upsert = targets
                 .iter()
                 .any(|(sink, mode)| !mode.replaces_by_key() && prefers_upsert(config, case, table, sink.parts()));
-            if has_late_key || pending.notes.contains_key(&source) {
-                pending.notes.entry(source.clone()).or_default().has_late_key = has_late_key;
+            if could_upsert || pending.notes.contains_key(&source) {
+                pending.notes.entry(source.clone()).or_default().note_could_upsert(could_upsert, table);
             }
             for (sink, mode) in targets {
                 let stored = stored(&sink);

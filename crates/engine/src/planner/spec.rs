@@ -43,6 +43,8 @@ pub(crate) struct TableSpec {
     pub(crate) excluded: Vec<usize>,
     /// Whether the table needs a full table scan, because it cannot be read in chunks.
     whole: bool,
+    /// Whether the table has no key, and `sink.keyless` gives its upsert targets one.
+    needs_row_id: bool,
     /// Whether the source compares table names case-sensitively.
     pub(crate) case: NameCase,
     /// The shape of each target, or why its settings do not fit. Empty if the table has no shape settings.
@@ -92,6 +94,7 @@ impl TableSpec {
             }
         }
         Ok(Self {
+            needs_row_id: schema.key.is_empty() && config.mirrors_keyless(&schema.database, &schema.table, case),
             aliases: notes.aliases.clone(),
             shards: config
                 .shards_of(name(&schema), case)
@@ -132,7 +135,7 @@ impl TableSpec {
     /// Fails if the shape settings of any target do not fit the table.
     pub(crate) fn check_shapes(&self) -> Result<(), RunError> {
         let mut sinks = self.shapes.iter().map(|(sink, _)| sink).chain(self.partitionings.iter().map(|(sink, _)| sink));
-        sinks.try_for_each(|sink| self.mapping(sink.parts()).map(drop))
+        sinks.try_for_each(|sink| self.columns(sink.parts()).map(drop))
     }
 
     /// Builds the definition of the Doris table `database.table` for the rows of `mapping`.
@@ -209,7 +212,16 @@ impl TableSpec {
     }
 
     /// The row mapping for one target. `sink` is the name from the route, even during a rebuild.
-    pub(crate) fn mapping(&self, sink: (&str, &str)) -> Result<RowMapping, RunError> {
+    pub(crate) fn mapping(&self, sink: (&str, &str), mode: TableMode) -> Result<RowMapping, RunError> {
+        let mapping = self.columns(sink)?;
+        if self.needs_row_id && mode.mirrors_source() {
+            return mapping.with_row_id().map_err(|why| StopReason::TableRefused.refused(why));
+        }
+        Ok(mapping)
+    }
+
+    /// The part of [`mapping`](Self::mapping) that is the same in every mode.
+    fn columns(&self, sink: (&str, &str)) -> Result<RowMapping, RunError> {
         let mapping = self.unpartitioned(sink)?;
         let is_it = |name: &QualifiedName| name.parts() == sink;
         let mapping = match self.partitionings.iter().find(|(name, _)| is_it(name)) {
@@ -223,9 +235,13 @@ impl TableSpec {
 
     /// The additional key columns needed by a user-created table for the upsert target `sink`.
     pub(crate) fn further_keys(&self, sink: (&str, &str), found: &FoundTable) -> Result<Vec<String>, RunError> {
+        if self.needs_row_id {
+            return Ok(Vec::new());
+        }
+
         let mut table = self.clone();
         table.partitionings.iter_mut().for_each(|(_, partitioning)| partitioning.adopted.clear());
-        let mapping = table.mapping(sink)?;
+        let mapping = table.columns(sink)?;
         Ok(partition::further_keys(&mapping, &table.plan(&mapping, sink, TableMode::Upsert)?, found))
     }
 
@@ -289,7 +305,7 @@ pub(crate) fn follow_configuration(config: &Config, case: NameCase, table: (&str
 }
 
 /// The targets of one table, each with its mode. `is_history` says whether a target is an append target that is not to
-/// be emptied. Under `sink.keyless = "append"`, such a target keeps its mode when a key is added to its source table.
+/// be emptied. Under `sink.keyless`, such a target keeps its mode when it could become an upsert target.
 pub(crate) fn targets_of(
     config: &Config,
     schema: &TableSchema,

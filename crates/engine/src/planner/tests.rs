@@ -41,7 +41,7 @@ fn planned(config: &Config, ty: ColumnType, mode: TableMode, whole: bool) -> (Ta
     let schema = TableSchema { database: "d".into(), table: "t".into(), columns, key: vec![0] };
     let table = StoredTable { schema, index: None, defaults: Vec::new(), whole };
     let spec = TableSpec::new(config, NameCase::Sensitive, table, &TableNotes::default()).unwrap();
-    let plan = spec.plan(&spec.mapping(SINK).unwrap(), SINK, mode).unwrap();
+    let plan = spec.plan(&spec.mapping(SINK, mode).unwrap(), SINK, mode).unwrap();
     (spec, plan)
 }
 

@@ -30,7 +30,7 @@ impl Loaded {
                         Origin::Computed { formula, replaces: Some((_, name)) } => {
                             loaded.masked.push((name.clone(), formula.key.clone()));
                         }
-                        Origin::Computed { .. } | Origin::DeletedAt => {}
+                        Origin::Computed { .. } | Origin::DeletedAt | Origin::RowId => {}
                     }
                 }
             }

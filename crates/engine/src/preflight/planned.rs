@@ -36,7 +36,7 @@ impl<'c> Planned<'c> {
         notes.excluded = found.renamed(source.0, source.1).to_vec();
         let spec = TableSpec::new(config, catalog.case, table.clone().into(), &notes).ok()?;
         spec.unpartitioned(sink).ok()?;
-        let mapping = match spec.mapping(sink) {
+        let mapping = match spec.mapping(sink, mode) {
             Ok(mapping) => mapping,
             // The settings may not fit the table because of an ALTER that the stream has not reached yet.
             Err(problem) if shapes::is_altered(table, found) || !notes.frozen_columns.is_empty() => {

@@ -41,6 +41,8 @@ pub(crate) enum Origin {
     Computed { formula: Box<Formula>, replaces: Option<(usize, String)> },
     /// The deletion time for `keep_deleted` ([`DELETED_AT`]).
     DeletedAt,
+    /// The key of a mirror whose source has none ([`ROW_ID`](millstream_doris_sink::table::ROW_ID)).
+    RowId,
 }
 
 impl Origin {
@@ -49,7 +51,7 @@ impl Origin {
         match self {
             Self::Source(ordinal, _) => core::slice::from_ref(ordinal),
             Self::Computed { formula, .. } => formula.program.inputs(),
-            Self::DeletedAt => &[],
+            Self::DeletedAt | Self::RowId => &[],
         }
     }
 
@@ -58,7 +60,7 @@ impl Origin {
         match self {
             Self::Source(..) => false,
             Self::Computed { formula, .. } => formula.program.reads_change_time(),
-            Self::DeletedAt => true,
+            Self::DeletedAt | Self::RowId => true,
         }
     }
 }
@@ -112,6 +114,11 @@ impl Shape {
         shape
     }
 
+    /// Whether the target is the mirror of a table without a key.
+    pub(crate) fn has_row_id(&self) -> bool {
+        self.origins.iter().any(|origin| matches!(origin, Origin::RowId))
+    }
+
     pub(crate) fn formulas(&self) -> impl Iterator<Item = &Formula> {
         let computed = self.origins.iter().filter_map(|origin| match origin {
             Origin::Computed { formula, .. } => Some(&**formula),
@@ -138,7 +145,8 @@ impl Shape {
         });
         let formula = self.filter.as_ref().or(self.keep_deleted.as_ref()).or(reads_others);
         let extra_key = (!self.extra_key.is_empty()).then_some("a key column that is not in the source's key");
-        formula.map(|formula| formula.key.as_str()).or(extra_key)
+        let row_id = self.has_row_id().then_some("sink.keyless");
+        formula.map(|formula| formula.key.as_str()).or(extra_key).or(row_id)
     }
 
     /// With `keep_deleted`, the value of [`DELETED_AT`] for a row that is marked as deleted at `micros` since 1970 UTC.

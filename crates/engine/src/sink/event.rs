@@ -45,6 +45,8 @@ pub(crate) struct Uploaded {
     pub(crate) txn: u64,
     /// How often Doris rejected the load because the table had too many tablet versions.
     pub(crate) too_many_versions: u32,
+    /// Whether it is a saved load of a mirror, whose deleted rows are still to be looked up.
+    pub(crate) needs_choice: bool,
 }
 
 /// Why a load or a commit did not work.
@@ -62,6 +64,8 @@ pub(crate) enum Failed {
     OfTable(String),
     /// Doris repeatedly rejected the load because of its rows.
     OfRows(String),
+    /// A mirror lacks a row that the load deletes. The load was not sent.
+    LacksRows(String),
 }
 
 impl Failed {

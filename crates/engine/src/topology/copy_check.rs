@@ -9,11 +9,12 @@ use super::state::SourceTable;
 use super::{MUST_ASK, Topology};
 use crate::checkpoint::TableUpdate;
 use crate::config::Reread;
-use crate::delivery::TargetState;
+use crate::delivery::{TargetNo, TargetState};
 use crate::error::RunError;
 use crate::schema::ident::QualifiedName;
 
 const CAUSE: &str = "an online migration";
+const MIRROR_CAUSE: &str = "a comparison with the source";
 
 impl Topology {
     /// The tables that wait for their comparison, each with the id of that request.
@@ -78,6 +79,22 @@ impl Topology {
         Ok(())
     }
 
+    /// Has a mirror rebuilt at the next barrier. After a restart before then, it is compared again.
+    pub(super) fn mirror_differs(&mut self, no: TargetNo) -> Result<(), RunError> {
+        // A rebuild that is running gets a round of its own.
+        if self.is_feed(no) || !self.destination(no).is_ok_and(|it| it.rebuild.is_none() && !it.is_quarantined()) {
+            return Ok(());
+        }
+
+        let name = self.source_of(no)?.clone();
+        self.source_mut(&name)?.notes.request_check();
+        self.differing
+            .insert(name.clone(), "it differs from the source, and has no key to repair single rows".to_owned());
+        let update = self.build_update(&name, [])?;
+        self.store_update(update);
+        Ok(())
+    }
+
     /// Rebuilds the upsert targets of a table that differs from the source. The stream must be paused, with all loads
     /// committed.
     pub(super) fn rebuild_differing(&mut self, name: &QualifiedName, context: &Context<'_>) -> Result<(), RunError> {
@@ -86,19 +103,20 @@ impl Topology {
         let source = self.source(name)?;
         let upserts = self.targets_of(source).filter(|(_, d)| d.mode.mirrors_source() && !d.is_quarantined());
         let upserts: Vec<_> = upserts.map(|(no, _)| no).collect();
+        let cause = if upserts.iter().any(|no| self.has_row_id(*no)) { MIRROR_CAUSE } else { CAUSE };
         let must_ask = (context.policy)(name).reread == Reread::Ask;
 
         let mut leftovers = Vec::new();
         let mut rebuilt = Vec::new();
         for no in upserts {
             if must_ask {
-                self.wait_for_resync(no, CAUSE, &format!("{why}; {MUST_ASK}"), context)?;
+                self.wait_for_resync(no, cause, &format!("{why}; {MUST_ASK}"), context)?;
                 continue;
             }
 
-            tracing::warn!(table = %self.destination(no)?.name, reason = why, "rebuilding the target after {CAUSE}");
+            tracing::warn!(table = %self.destination(no)?.name, reason = why, "rebuilding the target after {cause}");
             let feeding = Feeding { at: (context.committed)(no).ahead, is_exact: false };
-            leftovers.extend(self.rebuild(no, RebuildCause::automatic(CAUSE), Some(feeding), context)?);
+            leftovers.extend(self.rebuild(no, RebuildCause::automatic(cause), Some(feeding), context)?);
             rebuilt.push((no, TargetState { ahead: (context.committed)(no).ahead, ..TargetState::default() }));
         }
 

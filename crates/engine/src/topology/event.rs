@@ -400,6 +400,8 @@ pub(crate) enum TableEvent {
     /// A quarantined target must be compared with the source when it resumes: it misses a repair of foreign key
     /// cascades, or it is empty.
     CascadesMissed(TargetNo),
+    /// The mirror of a table without a key differs from its source.
+    MirrorDiffers(TargetNo),
     /// A foreign key cascade may have changed rows of this table. Its histories do not get such changes.
     HistoriesMissedCascade(QualifiedName),
     /// Doris does not accept a target's loads. A resync of its table would wait for them.

@@ -48,6 +48,11 @@ impl Topology {
         self.feeds.contains_key(&no)
     }
 
+    /// The target whose old table this feed keeps current.
+    pub(crate) fn target_of_feed(&self, feed: TargetNo) -> Option<TargetNo> {
+        self.feeds.get(&feed).copied()
+    }
+
     /// Whether a target that is read again needs the changes of unread rows, because no feed gets them.
     ///
     /// A takeover is a first snapshot. The rows of a full table scan cannot follow changes, which have higher numbers.

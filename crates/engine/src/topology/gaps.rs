@@ -93,7 +93,7 @@ impl Topology {
         let has_gap = notes.gap(&table).is_some_and(|gap| !gap.is_suspected);
         let is_rebuilt = destination.rebuild.is_some() || self.is_feed(no);
         // A history is compared with the checksums of its loads.
-        let is_comparable = destination.mode.is_history() || notes.is_mirrored(destination.mode);
+        let is_comparable = destination.mode.is_history() || notes.keeps_no_rows(destination.mode);
         if has_gap || is_rebuilt || !is_comparable {
             return self.went_back(no, context);
         }
@@ -131,7 +131,7 @@ impl Topology {
         let is_proof = if destination.mode.is_history() {
             gap.is_suspected
         } else {
-            gap.cause == GapCause::WentBack && notes.is_mirrored(destination.mode)
+            gap.cause == GapCause::WentBack && notes.keeps_no_rows(destination.mode)
         };
         if !is_proof {
             return Ok(());

@@ -112,7 +112,7 @@ impl Topology {
 
         let read_from = match step {
             Some(Step::Replace | Step::Reset) => Some(i64::MAX),
-            Some(Step::Empty) if rebuild.is_none() && self.source(&name)?.notes.is_mirrored(mode) => Some(i64::MAX),
+            Some(Step::Empty) if rebuild.is_none() && self.source(&name)?.notes.keeps_no_rows(mode) => Some(i64::MAX),
             Some(Step::Sweep) => self.destination(no)?.sweep.map(|sweep| sweep.up_to.saturating_add(1)),
             _ => None,
         };

@@ -296,6 +296,7 @@ impl Topology {
             TableEvent::Doubted(target) => self.doubted(target)?,
             TableEvent::Stuck(tables) => self.stuck = tables,
             TableEvent::CascadesMissed(target) => self.cascades_missed(target)?,
+            TableEvent::MirrorDiffers(target) => self.mirror_differs(target)?,
             TableEvent::HistoriesMissedCascade(table) => self.histories_missed_cascade(&table)?,
             TableEvent::Checked { table, id, result } => self.checked(&table, id, result, context)?,
             TableEvent::Blocked(target) => self.blocked(target, context)?,

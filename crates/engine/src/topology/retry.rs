@@ -46,7 +46,14 @@ impl Topology {
     /// Whether the source can supply all rows of a target again.
     pub(crate) fn is_mirror(&self, no: TargetNo) -> bool {
         let source = self.source_of(no).and_then(|name| self.source(name));
-        source.is_ok_and(|source| self.destination(no).is_ok_and(|it| source.notes.is_mirrored(it.mode)))
+        source.is_ok_and(|source| self.destination(no).is_ok_and(|it| source.notes.keeps_no_rows(it.mode)))
+    }
+
+    /// Whether a target is the mirror of a table without a key.
+    pub(crate) fn has_row_id(&self, no: TargetNo) -> bool {
+        let state = self.source_of(no).and_then(|name| self.source(name)).map(|source| &source.state);
+        let lacks_key = matches!(state, Ok(super::CaptureState::Captured { schema, .. }) if schema.key.is_empty());
+        lacks_key && self.destination(no).is_ok_and(|it| it.mode.mirrors_source())
     }
 
     /// Whether a quarantined target may give up its replay for a rebuild without a request.

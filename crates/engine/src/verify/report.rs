@@ -12,6 +12,9 @@ use crate::verify::proof::Tally;
 /// A target's verification stops after this many differences. This also limits its repairs.
 pub(crate) const MAX_FINDINGS: usize = 10_000;
 
+/// What stands in [`Outcome::not_repaired`] if a rebuild repairs a mirror instead.
+pub(crate) const BEING_REBUILT: &str = "the table has no key, so it is rebuilt; `millstream status` shows the progress";
+
 /// Seconds since 1970.
 pub(crate) fn now() -> u64 {
     SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).map_or(0, |since| since.as_secs())

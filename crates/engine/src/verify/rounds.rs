@@ -38,6 +38,8 @@ const REST_FACTOR: u32 = 10;
 const MAX_TIME_PER_ROW: Duration = Duration::from_micros(200);
 
 const LEAST_REST: Duration = Duration::from_secs(1);
+/// A comparison of a whole mirror may start a rebuild, which briefly locks the source table.
+const LEAST_MIRROR_REST: Duration = Duration::from_secs(60);
 const MOST_REST: Duration = Duration::from_secs(10);
 /// For a repair round with at least this many rows, `MAX_TIME_PER_ROW` does not apply, so that a throttled or busy
 /// source gets a longer pause.
@@ -156,7 +158,9 @@ impl Rounds {
                 pace.refused_since = None;
                 pace.retrying = None;
                 if let Some(rows) = rows {
-                    pace.compare = now.checked_add(rest_after_comparing(duration, rows));
+                    let is_mirror = upsert_targets(dispatcher, table).iter().any(|(_, it)| it.mapping.has_row_id());
+                    let least = if is_mirror { LEAST_MIRROR_REST } else { LEAST_REST };
+                    pace.compare = now.checked_add(rest_after_comparing(duration, rows).max(least));
                     if !round.is_whole {
                         // This lookup was large or fell back to a full comparison. The next one probably will too, so
                         // it gets the same pause.
@@ -233,6 +237,7 @@ fn is_traceable(dispatcher: &Dispatcher, setup: &Setup, table: &QualifiedName) -
         // `keep_deleted` flags a row as deleted outside of any checkpoint, so a crash could lose track of the cascades
         // from that row.
         target.mapping.shape().is_none_or(|shape| shape.filter.is_none() && shape.keep_deleted.is_none())
+            && !target.mapping.has_row_id()
             && !subject::is_being_read(dispatcher, target)
             && dispatcher.table(target.source).is_some_and(|t| !t.access.sql.is_filtered())
     };

@@ -86,6 +86,11 @@ impl Source {
         Ok(HighWatermark { position, unlogged })
     }
 
+    /// The high watermark of a read that is running on another connection.
+    pub(crate) async fn high_watermark(&self) -> Result<HighWatermark, Halt> {
+        self.high(self.connection().await?).await
+    }
+
     pub(crate) async fn end_of_log(&self) -> Result<HighWatermark, Halt> {
         let connection = self.connection().await?;
         Ok(HighWatermark { unlogged: BTreeSet::new(), ..self.high(connection).await? })
@@ -277,6 +282,6 @@ impl Source {
                 (rows, ..) => drop(to.send(Ok((rows, None))).await),
             }
         }
-        Ok((last.unwrap_or_default(), Some(self.high(self.connection().await?).await?)))
+        Ok((last.unwrap_or_default(), Some(self.high_watermark().await?)))
     }
 }

@@ -109,6 +109,9 @@ fn verdict(TargetReport { mode, outcome, .. }: &TargetReport) -> String {
             let result = if is_finished || !except.is_empty() { format!("equal{except}: ") } else { String::new() };
             format!("{result}{all}, each verified at or after {} ({} to {})", from.position, from.utc(), to.utc())
         }
+        (1, _) if outcome.findings.iter().any(|found| is_whole_table(*mode, found)) => {
+            "differs from the source".to_owned()
+        }
         (1, _) => format!("1 {what} differs, of {all}"),
         _ => format!("{} {what}s differ, of {all}", count(differ)),
     };
@@ -144,7 +147,22 @@ fn changed(found: &Finding, show_values: bool) -> String {
     format!("{} {} (--show-values)", columns.join(", "), if columns.len() == 1 { "differs" } else { "differ" })
 }
 
+/// Whether a finding is about all rows of a mirror, whose source has no key to tell them apart.
+const fn is_whole_table(mode: TableMode, found: &Finding) -> bool {
+    mode.mirrors_source() && found.key.is_empty()
+}
+
 fn difference(mode: TableMode, found: &Finding, show_values: bool) -> String {
+    if is_whole_table(mode, found) {
+        let in_doris =
+            if found.kind == Kind::Changed { "as many, with other values".to_owned() } else { count(found.rows_found) };
+        return format!(
+            "the source has {} and Doris has {in_doris}; found at {}",
+            rows(found.rows_expected),
+            found.position
+        );
+    }
+
     let key: Vec<String> =
         found.key.iter().map(|(column, text)| format!("{column}={}", value(text.as_deref()))).collect();
     let how = match found.kind {
@@ -204,7 +222,11 @@ fn advice(TargetReport { table, mode, outcome, .. }: &TargetReport, repairs: boo
     let mut lines = Vec::from_iter(
         (repaired > 0).then(|| format!("{} repaired; old and new rows are in {}", count(repaired), kept.display())),
     );
-    if outcome.findings.iter().any(|found| mode.replaces_by_key() && found.rows_expected > 1) {
+    if outcome
+        .findings
+        .iter()
+        .any(|found| mode.replaces_by_key() && !is_whole_table(*mode, found) && found.rows_expected > 1)
+    {
         lines.push(
             "different source keys become one key in Doris, which keeps only one of their rows. Correct those keys in \
              the source, or use a history"
@@ -217,6 +239,7 @@ fn advice(TargetReport { table, mode, outcome, .. }: &TargetReport, repairs: boo
     let why_not = match &outcome.not_repaired {
         _ if outcome.schema_differs => Some("a schema change was not replicated"),
         _ if left == 0 => return lines,
+        Some(reason) if reason == report::BEING_REBUILT => return vec![reason.clone()],
         Some(reason) => Some(reason.as_str()),
         _ if mode.is_history() => Some("a history cannot be rewritten"),
         _ if outcome.findings.len() > MAX_FINDINGS => Some("too many keys differ"),

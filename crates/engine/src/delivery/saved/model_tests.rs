@@ -9,7 +9,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use super::{SavedFact, plan_saved};
-use crate::delivery::{LoadEnd, LoadId, LoadRecord, TableMode, TargetNo, TargetOffset};
+use crate::delivery::{ChoiceFact, LoadEnd, LoadId, LoadRecord, TableMode, TargetNo, TargetOffset};
 
 const SEEDS: u64 = 200;
 const STEPS: usize = 120;
@@ -215,7 +215,7 @@ impl World {
             load if self.doris.aborted.contains(&load) || self.has(Flaw::UnknownIsMissing) => SavedFact::Missing,
             _ => SavedFact::Unknown,
         };
-        let plan = plan_saved(&Vec::from_iter(&records), fact);
+        let plan = plan_saved(&Vec::from_iter(&records), fact, |_| ChoiceFact::NotNeeded);
 
         let is_skipped = |load: &Load| {
             if self.has(Flaw::ExpiredIsResent) {

@@ -165,6 +165,8 @@ impl Driver<'_> {
                 }
             }
             Failed::OfTable(text) | Failed::OfRows(text) => text,
+            // A replay would stop at the same delete, so this leads to a rebuild.
+            Failed::LacksRows(text) => return self.fail(id.target, StopReason::TargetChanged, text),
         };
         self.fail_load(id, &text)
     }

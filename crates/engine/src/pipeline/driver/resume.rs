@@ -149,6 +149,7 @@ impl Resumer {
                     last_sequence: run.store.last_sequence(target)?,
                     emptied_at: emptied.iter().find(|(no, _)| *no == target).map(|(_, at)| *at),
                     may_rebuild: !wanted.is_manual && topology.is_rebuilt_automatically(target),
+                    has_row_id: topology.has_row_id(target),
                 });
             }
 
@@ -191,7 +192,7 @@ impl Resumer {
                 }
                 Verdict::Resume(state) => {
                     tracing::info!(%table, "resuming a quarantined target from the binlog");
-                    if content == Content::Emptied {
+                    if matches!(content, Content::Emptied | Content::Uncertain) {
                         run.apply(TableEvent::CascadesMissed(no))?;
                     }
                     run.resume(no, state)?;

@@ -91,7 +91,7 @@ impl Driver<'_> {
         }
 
         let failed = |t: &&AttachedTarget| {
-            let is_late = !self.core.sink.uses_two_phase_commit() || t.shared_lane.is_some();
+            let is_late = !self.core.sink.uses_two_phase_commit() || t.shared_lane.is_some() || t.mapping.has_row_id();
             Some((t.no, damage_after_loads(t, changed.now.as_ref(), is_late)?))
         };
         let failed: Vec<_> = targets.iter().filter_map(failed).collect();

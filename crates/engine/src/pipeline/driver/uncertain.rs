@@ -28,6 +28,8 @@ pub(super) struct Candidate {
     /// The sequence number at which the pipeline last emptied the target.
     pub(super) emptied_at: Option<i64>,
     pub(super) may_rebuild: bool,
+    /// Whether the target is the mirror of a table without a key.
+    pub(super) has_row_id: bool,
 }
 
 impl Candidate {
@@ -52,7 +54,18 @@ impl Candidate {
         }
 
         let found = content(client, destination, stop, self.last_sequence, self.emptied_at).await?;
-        Ok((settle(client, destination, stop, found).await?, found))
+        if found == Content::Lost {
+            return Ok((Verdict::Never("its table in Doris was dropped or emptied".to_owned()), found));
+        }
+
+        let statuses = match final_statuses(client, destination, stop).await? {
+            Ok(statuses) => statuses,
+            Err(why) => return Ok((Verdict::Later(why), found)),
+        };
+        if self.has_row_id {
+            return resume_mirror(client, destination, stop, &statuses, found).await;
+        }
+        Ok((resume_position(client, destination, stop, &statuses).await?, found))
     }
 }
 
@@ -70,6 +83,8 @@ pub(super) enum Content {
     /// No rows, and signs that the source has removed them. A `DELETE` in Doris leaves the same signs, so the target is
     /// compared with the source after it has resumed.
     Emptied,
+    /// It is not certain whether a load of deletes has arrived, so the target is compared after it has resumed.
+    Uncertain,
     Lost,
 }
 
@@ -119,22 +134,13 @@ async fn final_status(client: &DorisClient, database: &str, load: &LoadRecord) -
     Ok(TxnStatus::Committed)
 }
 
-/// Decides whether a quarantined target can resume, and from which position.
-/// No other target may need its loads.
-async fn settle(
+/// The final status of each load after the resume point, or why one is not known yet. No other target may need them.
+async fn final_statuses(
     client: &DorisClient,
     destination: &Destination,
     stop: &Stop,
-    content: Content,
-) -> Result<Verdict, SinkError> {
+) -> Result<Result<Vec<TxnStatus>, String>, SinkError> {
     let database = &*destination.name.database;
-    let table = &*destination.name.table;
-    let rows = RowSet::new((database, table), sink_mode(destination.mode), destination.shard.as_deref());
-    let mut progress = stop.point.progress.clone();
-
-    if content == Content::Lost {
-        return Ok(Verdict::Never("its table in Doris was dropped or emptied".to_owned()));
-    }
 
     // Earlier releases did not store their unanswered loads.
     let may_be_in_flight = destination.quarantine().is_some_and(|why| {
@@ -143,7 +149,7 @@ async fn settle(
     });
 
     let mut statuses = Vec::new();
-    for load in &progress.loads {
+    for load in &stop.point.progress.loads {
         if let Ok(label) = load.label.parse() {
             client.settle_load(database, label, request_lifetime()).await?;
         }
@@ -151,10 +157,51 @@ async fn settle(
         if status == TxnStatus::Committed
             || status != TxnStatus::Visible && load.txn == LoadRecord::AHEAD && may_be_in_flight
         {
-            return Ok(Verdict::Later(format!("its load {} may still become visible", load.label)));
+            return Ok(Err(format!("its load {} may still become visible", load.label)));
         }
         statuses.push(status);
     }
+    Ok(Ok(statuses))
+}
+
+/// Decides from which position a mirror resumes. It must get no change twice, and its loads commit in order.
+async fn resume_mirror(
+    client: &DorisClient,
+    destination: &Destination,
+    stop: &Stop,
+    statuses: &[TxnStatus],
+    content: Content,
+) -> Result<(Verdict, Content), SinkError> {
+    let mut progress = stop.point.progress.clone();
+    let name = &destination.name;
+
+    // Doris forgets labels, but each row and each delete marker has its sequence number.
+    let last = client.max_sequence(&name.database, &name.table, sink_mode(destination.mode)).await?;
+    let has_arrived =
+        |(load, status): (&LoadRecord, &TxnStatus)| *status == TxnStatus::Visible || Some(load.seq.0) <= last;
+    let arrived = progress.loads.iter().zip(statuses).rposition(has_arrived).map_or(0, |at| at.saturating_add(1));
+
+    let next = progress.loads.get(arrived).zip(statuses.get(arrived));
+    if next.is_none() && progress.loads.last().is_some_and(|load| load.seq.1 < stop.last_sequence) {
+        return Ok((Verdict::Never("too many of its loads have an unknown outcome".to_owned()), content));
+    }
+
+    // Compaction removes delete markers, so a load of only deletes can leave no trace.
+    let is_uncertain =
+        next.is_some_and(|(load, status)| load.txn == LoadRecord::AHEAD && *status != TxnStatus::Aborted);
+    progress.advance(arrived);
+    Ok((Verdict::Resume(Box::new(progress.state)), if is_uncertain { Content::Uncertain } else { content }))
+}
+
+/// Decides whether any other target can resume, and from which position.
+async fn resume_position(
+    client: &DorisClient,
+    destination: &Destination,
+    stop: &Stop,
+    statuses: &[TxnStatus],
+) -> Result<Verdict, SinkError> {
+    let rows = RowSet::new(destination.name.parts(), sink_mode(destination.mode), destination.shard.as_deref());
+    let mut progress = stop.point.progress.clone();
 
     if destination.mode.may_replay_loads() {
         // Advance past the visible loads, except for a shard: its merged table's load may have been resent under the

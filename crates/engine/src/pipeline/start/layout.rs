@@ -229,15 +229,22 @@ impl Layout {
         }
 
         let Survey { plan, pending, continued, .. } = &self.survey;
-        let (committed, stored) = Box::pin(saved::examine(client, state, pending, store)).await?;
+        let load_log = LoadLog::new(&config.state_dir).shared(store.lease());
+        let (outcomes, stored) = Box::pin(saved::examine(client, state, pending, &load_log, store)).await?;
         self.unanswered = stored;
 
         // A full resync skips recovery: the last epoch's remaining transactions are aborted before anything is loaded.
         if *past != StartMode::Dropped {
-            let load_log = LoadLog::new(&config.state_dir).shared(store.lease());
             let owned = self.marks.as_ref().map(Marks::owned).unwrap_or_default();
-            let resender =
-                Resender { state, pending, client, load_log, concurrency: Concurrency::of(config), committed };
+            let resender = Resender {
+                state,
+                pending,
+                client,
+                load_log,
+                concurrency: Concurrency::of(config),
+                outcomes,
+                mirrors: state.mirrors(),
+            };
             self.recovered = recover(&resender, patience, &options.hooks, &owned, &mut self.executor).await?;
             self.recovered.retain(|no, _| continued.contains(no));
             self.unanswered.update(store, client)?;

@@ -48,7 +48,11 @@ pub(crate) async fn persist(
     }
 
     store.set_lineage(era, &layout.survey.pending.lineage)?;
+    if config.has_mirrors() {
+        store.allow_mirrors(true)?;
+    }
     store_tables(config, past, layout, offset, store, || delete_repairs(config))?;
+    store.allow_mirrors(config.has_mirrors())?;
     store.begin_new()?;
     if let Some(marks) = &layout.marks {
         store.accept(era, is_early(config), &marks.stale_marks())?;

@@ -17,7 +17,7 @@ use crate::checkpoint::{PendingChanges, StoredState, StoredTarget};
 use crate::delivery::{EpochRecord, LoadId, LoadRecord, TargetNo, saved_in_order};
 use crate::error::RunError;
 use crate::pipeline::start::executor::Executor;
-use crate::pipeline::start::saved::{loaded_rows, parse_label};
+use crate::pipeline::start::saved::{Outcomes, loaded_rows, parse_label};
 use crate::reason::StopReason;
 use crate::sink::doris::concurrency::Concurrency;
 use crate::sink::doris::finish::PATIENCE;
@@ -39,8 +39,9 @@ pub(super) struct Resender<'r> {
     pub(super) client: &'r DorisClient,
     pub(super) load_log: LoadLog,
     pub(super) concurrency: Concurrency,
-    /// The labels that are known to be committed.
-    pub(super) committed: BTreeSet<String>,
+    pub(super) outcomes: Outcomes,
+    /// See [`StoredState::mirrors`].
+    pub(super) mirrors: BTreeSet<TargetNo>,
 }
 
 /// The results so far, which all tables share.
@@ -180,7 +181,7 @@ impl Resender<'_> {
         let abandoned = progress.into_inner().abandoned;
         for load in &mut resent.loads {
             if abandoned.get(&load.id.target).is_some_and(|first| load.id >= *first) {
-                load.txn = if load.mode.may_replay_loads() { ABANDONED } else { REJECTED };
+                load.txn = if self.may_replay(load) { ABANDONED } else { REJECTED };
             }
         }
         Ok(resent)
@@ -204,13 +205,16 @@ impl Resender<'_> {
 
         let mut early = VecDeque::new();
         // The committed loads. The shards of a merged table share loads, and each is sent once.
-        let mut done = BTreeSet::from_iter(self.committed.iter().map(String::as_str));
+        let mut done = BTreeSet::from_iter(self.outcomes.committed.iter().map(String::as_str));
         for (index, load) in loads.iter().enumerate() {
             let no = load.id.target;
             let Some(target) = self.target(no).filter(|_| !is_out(no)) else { continue };
 
             let sent = if done.contains(&*load.label) {
                 Some(Ok(()))
+            } else if self.outcomes.unsent.contains(&load.label) {
+                progress.borrow_mut().abandoned.entry(no).or_insert(load.id);
+                break;
             } else if is_abandoned(&load.label) {
                 let is_visible = has_rows(self.client, target, self.pending, load).await?;
                 is_visible
@@ -226,7 +230,7 @@ impl Resender<'_> {
                     let label = &*next.label;
                     let is_new =
                         label != load.label && !done.contains(label) && early.iter().all(|it| it.label != label);
-                    if is_new && !is_abandoned(label) && !is_out(no) {
+                    if is_new && !is_abandoned(label) && !is_out(no) && !self.outcomes.unsent.contains(label) {
                         early.extend(self.target(no).map(|target| self.upload(next, target, record)).transpose()?);
                     }
                 }
@@ -234,11 +238,10 @@ impl Resender<'_> {
                 // The shards of a merged table share loads, so none of them can continue alone.
                 let waiting = BTreeSet::from_iter(loads.iter().skip(index).map(|it| it.id.target));
                 let waiting = Vec::from_iter(waiting.into_iter().filter(|no| !is_out(*no)));
-                let may_give_up = async |stall| {
-                    load.mode.may_replay_loads() || self.may_quarantine(target, &waiting, stall, progress).await
-                };
+                let may_give_up =
+                    async |stall| self.may_replay(load) || self.may_quarantine(target, &waiting, stall, progress).await;
                 let sent = upload.commit(&mut early, self.patience(load)?, may_give_up).await;
-                if sent.is_none() && !load.mode.may_replay_loads() {
+                if sent.is_none() && !self.may_replay(load) {
                     let reason = format!(
                         "{}: load {} got no answer. The table resumes automatically once its outcome is certain",
                         target.sink_name(),
@@ -268,7 +271,12 @@ impl Resender<'_> {
                     executor.fail(no, StopReason::LoadRefused, &reason)?;
                 }
                 Some(Err(Failed::Run(e) | Failed::GaveUp(_, e))) => return Err(e),
-                Some(Err(Failed::TooLarge(reason) | Failed::OfTable(reason) | Failed::OfRows(reason))) => {
+                Some(Err(
+                    Failed::TooLarge(reason)
+                    | Failed::OfTable(reason)
+                    | Failed::OfRows(reason)
+                    | Failed::LacksRows(reason),
+                )) => {
                     executor.fail(no, StopReason::LoadRefused, &reason)?;
                 }
                 None | Some(Err(Failed::LabelUsedUp(_))) => {
@@ -281,6 +289,11 @@ impl Resender<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Whether the changes of a load may be read from the binlog again, although it may have committed.
+    fn may_replay(&self, load: &LoadRecord) -> bool {
+        load.mode.may_replay_loads() && !self.mirrors.contains(&load.id.target)
     }
 
     fn target(&self, no: TargetNo) -> Option<&StoredTarget> {
@@ -296,7 +309,8 @@ impl Resender<'_> {
         stall: Stall,
         progress: &RefCell<Progress<'_>>,
     ) -> bool {
-        if stall == Stall::Rejected || !progress.borrow().executor.can_continue_without(histories) {
+        let waits_for_doris = stall == Stall::Rejected && !self.mirrors.contains(&target.target);
+        if waits_for_doris || !progress.borrow().executor.can_continue_without(histories) {
             return false;
         }
         let probe = Box::pin(self.client.probe_for(Some(&target.sink.0)));

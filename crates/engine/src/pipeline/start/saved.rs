@@ -9,11 +9,12 @@ use millstream_doris_sink::txn::TxnStatus;
 use millstream_doris_sink::{Label, SinkError};
 
 use crate::checkpoint::{DynStore, PendingChanges, StoredState, StoredTarget};
-use crate::delivery::{LoadRecord, SavedFact, plan_saved, saved_in_order};
+use crate::delivery::{ChoiceFact, LoadRecord, SavedFact, plan_saved, saved_in_order};
 use crate::error::RunError;
 use crate::reason::StopReason;
 use crate::schema::ident::QualifiedName;
 use crate::sink;
+use crate::sink::doris::load_log::LoadLog;
 use crate::sink::doris::unanswered::StoredUnanswered;
 
 /// The number of labels that are looked up or aborted at once.
@@ -29,17 +30,26 @@ pub(super) fn parse_label(load: &LoadRecord) -> Result<Label, RunError> {
     load.label.parse().map_err(|e| StopReason::StateDamaged.stopped(format!("{}: {e:?}", load.label)))
 }
 
-/// Returns the labels that are known to be committed. Stores the loads that may still commit, also those of targets
-/// which do not continue.
+/// What is certain about the labels of the last checkpoint.
+#[derive(Default)]
+pub(super) struct Outcomes {
+    pub(super) committed: BTreeSet<String>,
+    /// The loads of mirrors that never got their choice, and those after them.
+    pub(super) unsent: BTreeSet<String>,
+}
+
+/// Returns the labels whose outcome is known. Stores the loads that may still commit, also those of targets which do not
+/// continue.
 pub(super) async fn examine(
     client: &DorisClient,
     state: &StoredState,
     pending: &PendingChanges,
+    load_log: &LoadLog,
     store: &mut DynStore<'_>,
-) -> Result<(BTreeSet<String>, StoredUnanswered), RunError> {
+) -> Result<(Outcomes, StoredUnanswered), RunError> {
     let mut stored = StoredUnanswered::restore(store, client)?;
 
-    let mut committed = BTreeSet::new();
+    let mut outcomes = Outcomes::default();
     if let Some(record) = state.record.as_ref().filter(|record| !record.committed) {
         let loads = saved_in_order(record);
         let tables = tables_of(&loads, state, pending)?;
@@ -50,7 +60,18 @@ pub(super) async fn examine(
         let lookups = stream::iter(Vec::from_iter(tables.iter().map(look_up))).buffer_unordered(AT_ONCE);
         let facts: BTreeMap<String, SavedFact> = lookups.try_collect().await.map_err(sink::unanswered)?;
 
-        let plan = plan_saved(&loads, |label| facts.get(label).copied().unwrap_or(SavedFact::Unknown));
+        let mirrors = state.mirrors();
+        let mut choices = BTreeMap::new();
+        for load in loads.iter().filter(|load| mirrors.contains(&load.id.target)) {
+            choices.insert(load.label.as_str(), load_log.recover_choice(&load.label)?);
+        }
+
+        let plan = plan_saved(
+            &loads,
+            |label| facts.get(label).copied().unwrap_or(SavedFact::Unknown),
+            |label| choices.get(label).copied().unwrap_or(ChoiceFact::NotNeeded),
+        );
+        outcomes.unsent = plan.unsent.iter().map(|label| (*label).to_owned()).collect();
         if !stored.covers(record) {
             for (label, table) in plan.unanswered.iter().filter_map(|label| tables.get(label)) {
                 let (database, table) = table.parts();
@@ -61,7 +82,7 @@ pub(super) async fn examine(
         // The rows of a history are better evidence than the order of its loads.
         for load in loads.iter().filter(|load| plan.committed.contains(load.label.as_str())) {
             if load.mode.mirrors_source() || facts.get(&load.label) == Some(&SavedFact::Committed) {
-                committed.insert(load.label.clone());
+                outcomes.committed.insert(load.label.clone());
             }
         }
     }
@@ -69,7 +90,7 @@ pub(super) async fn examine(
     if stored.update(store, client)? {
         store.flush()?;
     }
-    Ok((committed, stored))
+    Ok((outcomes, stored))
 }
 
 /// The Doris table of each label.

@@ -202,9 +202,14 @@ impl AttachedTarget {
         }
     }
 
+    /// Whether a change replaces the row with the same key in the source.
+    pub(crate) const fn has_source_key(&self) -> bool {
+        self.mode.replaces_by_key() && !self.mapping.has_row_id()
+    }
+
     /// Whether a later read of the source can replace a change. An atomic database would show half a transaction.
     pub(crate) const fn accepts_rereads(&self) -> bool {
-        matches!(self.writer, Writer::Doris { .. }) && self.mode.replaces_by_key() && self.staging.is_none()
+        matches!(self.writer, Writer::Doris { .. }) && self.has_source_key() && self.staging.is_none()
     }
 
     /// The error for a partial update in an atomic database, which needs full rows.

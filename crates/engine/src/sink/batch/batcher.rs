@@ -53,6 +53,9 @@ const GROWING_LOADS: usize = 100;
 /// The upper limit for growing loads, since a failed load is resent in full.
 const MAX_LOAD_BYTES: usize = 1 << 30;
 
+/// The largest load of changes for a mirror without a key. Choosing its deleted rows needs about as much memory.
+const MAX_MIRROR_LOAD_BYTES: usize = 8 << 20;
+
 /// The size at which a batch is sealed when the epoch already has `loads` loads. It starts at `full`.
 fn load_size(full: usize, loads: usize) -> usize {
     let doublings = u32::try_from(loads.saturating_sub(SMALL_LOADS / 2) / GROWING_LOADS).unwrap_or(u32::MAX);
@@ -686,7 +689,8 @@ impl Batcher {
         } else {
             load_size(self.flush_bytes, self.loads)
         };
-        t.throttle.limit(full)
+        let may_need_choice = t.mapping.has_row_id() && !t.has_scan_rows;
+        t.throttle.limit(if may_need_choice { full.min(MAX_MIRROR_LOAD_BYTES) } else { full })
     }
 
     /// Whether a target's batch must be sealed before a snapshot chunk, which can be half as large as a load.

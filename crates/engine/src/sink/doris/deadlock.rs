@@ -11,7 +11,7 @@ use std::time::Duration;
 use tokio::task::AbortHandle;
 use tokio::time::Instant;
 
-use super::{CommitStrategy, DorisSink};
+use super::DorisSink;
 use crate::delivery::LoadId;
 use crate::sink::batch::attached_target::AttachedTarget;
 use crate::sink::event::{Deadlock, SinkEvent};
@@ -24,12 +24,12 @@ impl DorisSink {
     /// with the rejected load that it waits for.
     pub(crate) fn find_deadlock<'t>(&mut self, waiting: impl Iterator<Item = (&'t AttachedTarget, LoadId, u64)>) {
         let is_recent = |(began, task): &(Instant, AbortHandle)| began.elapsed() < INTERVAL || !task.is_finished();
-        if !matches!(self.strategy, CommitStrategy::TwoPhases) || self.job_search.as_ref().is_some_and(is_recent) {
+        if !self.uses_two_phase_commit() || self.job_search.as_ref().is_some_and(is_recent) {
             return;
         }
 
-        // Loads into a staging table leave no transaction open.
-        let waiting = waiting.filter(|(target, ..)| target.staging.is_none());
+        // Loads into a staging table or a mirror leave no transaction open.
+        let waiting = waiting.filter(|(target, ..)| target.staging.is_none() && !target.mapping.has_row_id());
         let mut waiting =
             Vec::from_iter(waiting.map(|(t, load, txn)| (txn, load, t.database.clone(), t.table.clone())));
         waiting.sort_unstable();

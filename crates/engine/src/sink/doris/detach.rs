@@ -1,10 +1,10 @@
 //! Stops the pending loads of a target that no longer receives rows. None of them may reach Doris after the table is
 //! reloaded.
 
-use crate::delivery::{Delivery, LoadId, TargetNo};
+use crate::delivery::{Delivery, LoadId, LoadRecord, TargetNo};
 use crate::sink::batch::attached_target::AttachedTarget;
 use crate::sink::doris::open_loads::OpenLoad;
-use crate::sink::doris::{CommitStrategy, DorisSink, TableRole};
+use crate::sink::doris::{DorisSink, TableRole};
 use crate::sink::event::SinkEvent;
 use crate::tasks::supervised;
 
@@ -83,7 +83,7 @@ impl DorisSink {
 
     /// Aborts a transaction in the background. If that fails, Doris drops it within the hour.
     pub(super) fn abort(&mut self, database: String, txn: u64) {
-        if !matches!(self.strategy, CommitStrategy::TwoPhases) {
+        if !self.uses_two_phase_commit() || txn == LoadRecord::AHEAD {
             return;
         }
         let client = std::sync::Arc::clone(&self.client);

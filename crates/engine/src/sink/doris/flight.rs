@@ -410,6 +410,14 @@ impl InFlightGuard {
         });
     }
 
+    /// Records that Doris has answered a query that the load needs.
+    pub(super) fn advanced(&self) {
+        self.update(|flight| {
+            flight.refused = None;
+            flight.progress.last = Some(Instant::now());
+        });
+    }
+
     /// Records that Doris has accepted the request.
     pub(crate) fn succeeded(&self) {
         let mut state = self.flights.lock();

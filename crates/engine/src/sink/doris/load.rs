@@ -7,7 +7,7 @@ use millstream_doris_sink::classify::FatalCause;
 use millstream_doris_sink::client::{DorisClient, Load, LoadBody, LoadStyle, Loaded, Pacing};
 use millstream_doris_sink::request::TwoPhase;
 use millstream_doris_sink::retry::Backoff;
-use millstream_doris_sink::{Format, GroupCommit, Label, SinkError};
+use millstream_doris_sink::{Format, GroupCommit, Label, SinkError, mirror};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
@@ -94,6 +94,7 @@ impl DorisSink {
             database: target.database.clone(),
             table: target.table.clone(),
             columns,
+            has_row_id: target.mapping.has_row_id(),
             upload: upload.clone(),
         };
 
@@ -123,17 +124,15 @@ impl DorisSink {
 
         let is_partial = upload.columns.is_some();
         let after = self.last.get(&target.lane()).filter(|_| is_partial).cloned();
-        match &self.strategy {
-            CommitStrategy::LoadLog(load_log) => Route::LoadLog(load_log.clone(), Arc::clone(&self.saving)),
-            CommitStrategy::TwoPhases => {
-                Route::Table { after, two_phase: TwoPhase::Yes, group_commit: GroupCommit::Off }
-            }
-            CommitStrategy::AtLeastOnce(mode) => {
+        match (self.strategy.load_log_of(target), &self.strategy) {
+            (Some(load_log), _) => Route::LoadLog(load_log.clone(), Arc::clone(&self.saving)),
+            (None, CommitStrategy::AtLeastOnce(mode)) => {
                 // Doris ignores the `group_commit` header for partial updates.
                 let is_grouped = !is_partial && upload.body.size() <= MAX_GROUPED_BYTES;
                 let group_commit = if is_grouped { *mode } else { GroupCommit::Off };
                 Route::Table { after, two_phase: TwoPhase::No, group_commit }
             }
+            (None, _) => Route::Table { after, two_phase: TwoPhase::Yes, group_commit: GroupCommit::Off },
         }
     }
 
@@ -183,6 +182,7 @@ struct Job {
     table: String,
     /// The `columns` header.
     columns: String,
+    has_row_id: bool,
     upload: Upload,
 }
 
@@ -228,12 +228,13 @@ impl Job {
             csv: upload.format()? == Format::Csv,
             partial: upload.columns.is_some(),
             rows: upload.rows,
+            needs_choice: false,
         };
         let _turn = if upload.is_bulk { saving.acquire().await.ok() } else { None };
-        save_in_log(load_log, upload.label, head, upload.body.clone()).await?;
+        let needs_choice = save_in_log(load_log, upload.label, head, upload.body.clone(), self.has_row_id).await?;
 
         self.failpoint(Point::AfterLoad).await?;
-        Ok(Uploaded { txn: LoadRecord::AHEAD, too_many_versions: 0 })
+        Ok(Uploaded { txn: LoadRecord::AHEAD, too_many_versions: 0, needs_choice })
     }
 
     async fn send(&self, two_phase: TwoPhase, group_commit: GroupCommit) -> Result<Uploaded, Failed> {
@@ -256,7 +257,7 @@ impl Job {
             let label = upload.label;
             RunError::retryable(format!("{database}.{table}: Doris returned no transaction ID for load {label}"))
         })?;
-        Ok(Uploaded { txn, too_many_versions: loaded.too_many_versions })
+        Ok(Uploaded { txn, too_many_versions: loaded.too_many_versions, needs_choice: false })
     }
 
     async fn stage(&self, staging: &Staging) -> Result<Uploaded, Failed> {
@@ -274,18 +275,26 @@ impl Job {
         visible(client, database, upload.label).await?;
         self.failpoint(Point::AfterLoad).await?;
         let txn = loaded.txn_id.unwrap_or(LoadRecord::AHEAD);
-        Ok(Uploaded { txn, too_many_versions: loaded.too_many_versions })
+        Ok(Uploaded { txn, too_many_versions: loaded.too_many_versions, needs_choice: false })
     }
 }
 
-/// Saves a load in the load log.
-async fn save_in_log(load_log: LoadLog, label: Label, head: Head, body: LoadBody) -> Result<(), RunError> {
+/// Saves a load in the load log. Returns whether it needs a choice.
+async fn save_in_log(
+    load_log: LoadLog,
+    label: Label,
+    mut head: Head,
+    body: LoadBody,
+    has_row_id: bool,
+) -> Result<bool, RunError> {
     let failed = |e: std::io::Error| {
         StopReason::StateDirectory.stopped(format!("could not save a load in the state directory: {e}")).with_source(e)
     };
     let kept = tokio::task::spawn_blocking(move || {
+        head.needs_choice = has_row_id && mirror::has_deletes(&head.columns, &body).map_err(failed)?;
         load_log.keep(&label.to_string(), &head, &body).map_err(failed)?;
-        Ok(load_log.upload(&label.to_string())?)
+        load_log.upload(&label.to_string())?;
+        Ok(head.needs_choice)
     });
     kept.await.map_err(|e| failed(std::io::Error::other(e)))?
 }

@@ -1,10 +1,13 @@
 //! The load log, which stores load bodies before they are sent. With `delivery = "label"`, a load is sent only after
 //! its label and bytes are durable, so that a restart sends the same bytes with the same label.
+//!
+//! Mirrors of tables without a key always use it. If one of their loads has deletes, a second file holds its *choice*:
+//! the body with the IDs of the deleted rows. Only that is sent.
 
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::Read;
-use std::io::{self, BufRead as _, BufReader, Write as _};
+use std::io::{self, BufRead as _, BufReader, BufWriter, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -15,6 +18,7 @@ use serde::{Deserialize, Serialize};
 use crate::checkpoint::remote::Lease;
 use crate::checkpoint::{FileBackend, StoreError};
 use crate::config::state_dir::LOADS;
+use crate::delivery::ChoiceFact;
 use crate::sink::batch::spill::Pieces;
 
 /// In the object store, a larger file is stored in parts, so that it is never in memory as a whole.
@@ -24,6 +28,10 @@ const PART: u64 = 8 << 20;
 
 fn part_name(label: &str, index: u64) -> String {
     format!("{label}.{index}")
+}
+
+fn choice_name(label: &str) -> String {
+    format!("{label}_choice")
 }
 
 /// Returns the names of the objects that store a load file of this size.
@@ -48,6 +56,9 @@ pub(crate) struct Head {
     pub(crate) partial: bool,
     /// The number of rows.
     pub(crate) rows: u64,
+    /// Whether the body's deletes lack the IDs of their rows, so that only its choice may be sent.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub(crate) needs_choice: bool,
 }
 
 /// Stores each load in its own file: a JSON header line, then the body.
@@ -110,18 +121,17 @@ impl LoadLog {
             file.sync_data()?;
             std::fs::create_dir_all(&self.folder)?;
             std::fs::rename(&incomplete, &path)?;
-            File::open(&self.folder)?.sync_all()
+            self.sync_folder()
         };
         finish().map_err(failed)
     }
 
     /// The size of a saved load, or 0. Downloads it if only the object store has it.
     pub(crate) fn size(&self, label: &str) -> Result<u64, StoreError> {
-        let local = || self.path(label).and_then(std::fs::metadata).map_or(0, |file| file.len());
-        if local() == 0 {
+        if self.local_size(label) == 0 {
             self.download(label)?;
         }
-        Ok(local())
+        Ok(self.local_size(label))
     }
 
     /// Downloads all saved loads from the object store.
@@ -158,11 +168,54 @@ impl LoadLog {
     /// Saves a load's metadata and body. The file is durable when this returns.
     pub(crate) fn keep(&self, label: &str, head: &Head, body: &LoadBody) -> io::Result<()> {
         let named = |e: io::Error| io::Error::new(e.kind(), format!("{}: {e}", self.folder.join(label).display()));
-        self.write(label, head, body).map_err(named)
+        let copy = |out: &mut dyn Write| body.parts().try_for_each(|part| out.write_all(&part?));
+        self.write(label, head, copy).and_then(|()| self.sync_folder()).map_err(named)
     }
 
-    fn write(&self, label: &str, head: &Head, body: &LoadBody) -> io::Result<()> {
-        let mut file = FileBackend::create_private(&self.path(label)?)?;
+    /// Saves the choice of the load with this `head`. No checkpoint confirms it, so it appears whole or not at all.
+    pub(crate) fn keep_choice(
+        &self,
+        label: &str,
+        head: &Head,
+        body: impl FnOnce(&mut dyn Write) -> io::Result<()>,
+    ) -> io::Result<()> {
+        let incomplete = format!("{label}_incomplete");
+        self.write(&incomplete, &Head { needs_choice: false, ..head.clone() }, body)?;
+        std::fs::rename(self.path(&incomplete)?, self.path(&choice_name(label))?)?;
+        self.sync_folder()
+    }
+
+    /// Like [`upload`](Self::upload), for a load's choice.
+    pub(crate) fn upload_choice(&self, label: &str) -> Result<(), StoreError> {
+        self.upload(&choice_name(label))
+    }
+
+    /// Finds out whether a saved load has its choice. A stored one is then here, and in the object store.
+    pub(crate) fn recover_choice(&self, label: &str) -> Result<ChoiceFact, StoreError> {
+        // A load that is lost has the same error as any other when it is sent.
+        if self.size(label)? == 0 || !self.body(label).is_ok_and(|(head, _)| head.needs_choice) {
+            return Ok(ChoiceFact::NotNeeded);
+        }
+
+        let name = choice_name(label);
+        if self.local_size(&name) > 0 {
+            // The last run may have ended before its upload.
+            self.upload(&name)?;
+        }
+        Ok(if self.size(&name)? > 0 { ChoiceFact::Stored } else { ChoiceFact::Missing })
+    }
+
+    fn local_size(&self, name: &str) -> u64 {
+        self.path(name).and_then(std::fs::metadata).map_or(0, |file| file.len())
+    }
+
+    /// Makes the directory entries durable.
+    fn sync_folder(&self) -> io::Result<()> {
+        File::open(&self.folder)?.sync_all()
+    }
+
+    fn write(&self, name: &str, head: &Head, body: impl FnOnce(&mut dyn Write) -> io::Result<()>) -> io::Result<()> {
+        let mut file = BufWriter::new(FileBackend::create_private(&self.path(name)?)?);
         let mut line = serde_json::to_string(head)?;
         if flexible::is_flexible(&head.columns) {
             // Rename the field so that an older release fails to parse the file. It would send absent columns as NULL.
@@ -172,10 +225,14 @@ impl LoadLog {
         line.push(b'\n');
 
         file.write_all(&line)?;
-        body.parts().try_for_each(|part| file.write_all(&part?))?;
-        file.sync_data()?;
-        // Make the directory entry durable too.
-        File::open(&self.folder)?.sync_all()
+        body(&mut file)?;
+        file.into_inner()?.sync_data()
+    }
+
+    /// Reads what is to be sent under this label: the saved load, or its choice.
+    pub(crate) fn body_to_send(&self, label: &str) -> io::Result<(Head, LoadBody)> {
+        let (head, body) = self.body(label)?;
+        if head.needs_choice { self.body(&choice_name(label)) } else { Ok((head, body)) }
     }
 
     /// Reads the saved load with this label.
@@ -188,10 +245,21 @@ impl LoadLog {
         Ok((head, LoadBody::Stored(Arc::new(body))))
     }
 
-    /// Deletes one saved load.
+    /// Deletes a load and its choice, if they are saved.
     pub(crate) fn forget(&self, label: &str) {
+        if self.forget_file(label) {
+            self.forget_file(&choice_name(label));
+        }
+    }
+
+    /// Returns whether the file existed.
+    fn forget_file(&self, label: &str) -> bool {
+        let size = self.local_size(label);
+        if size == 0 {
+            return false;
+        }
+
         if let Some(lease) = &self.lease {
-            let size = self.path(label).and_then(std::fs::metadata).map_or(0, |file| file.len());
             for name in object_names(label, size) {
                 lease.forget_load(&name);
             }
@@ -200,6 +268,7 @@ impl LoadLog {
         if let Ok(path) = self.path(label) {
             let _gone = std::fs::remove_file(path);
         }
+        true
     }
 
     /// Deletes all saved loads.
@@ -228,7 +297,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let spill = LoadLog::new(dir.path());
         spill.clear().unwrap();
-        let head = Head { columns: "`a\n`".to_owned(), csv: true, partial: true, rows: 7 };
+        let head = Head { columns: "`a\n`".to_owned(), csv: true, partial: true, rows: 7, needs_choice: false };
         let body = |text: &'static [u8]| LoadBody::from(Bytes::from_static(text));
         spill.keep("ms1_a", &head, &body(b"\n{}\n")).unwrap();
         spill.keep("ms1_b", &head, &body(b"[]\n")).unwrap();

@@ -2,6 +2,7 @@
 
 pub(crate) mod atomic;
 pub(crate) mod checked;
+mod choice;
 pub(crate) mod claims;
 pub(crate) mod concurrency;
 pub(crate) mod copy;
@@ -48,7 +49,7 @@ use tokio::time::Instant;
 use crate::checkpoint::DynStore;
 use crate::checkpoint::remote::Lease;
 use crate::config::{self, Config};
-use crate::delivery::{CommitPermit, LoadId, TargetNo};
+use crate::delivery::{CommitPermit, LoadId, LoadRecord, TargetNo};
 use crate::error::RunError;
 use crate::failpoint::{Hooks, Point, Subject};
 use crate::reason::StopReason;
@@ -57,6 +58,7 @@ use crate::sink::batch::sequence::staged_range;
 use crate::sink::event::{Failed, SinkEvent};
 use crate::tasks::supervised;
 use atomic::Group;
+use choice::LookupSessions;
 use flight::{Flights, Stuck};
 use load_log::LoadLog;
 use open_loads::{OpenLoads, Stage};
@@ -78,7 +80,8 @@ const STAGED_EPOCHS: u32 = 64;
 #[derive(Clone, Debug)]
 pub(crate) enum CommitStrategy {
     /// Two-phase commit: pre-commit, write the checkpoint, commit.
-    TwoPhases,
+    /// The load log is there if mirrors of tables without a key need it.
+    TwoPhases(Option<LoadLog>),
     /// One-phase commit: save the label and body durably, write the checkpoint, load.
     LoadLog(LoadLog),
     /// One-phase commit: load, then write the checkpoint.
@@ -87,15 +90,27 @@ pub(crate) enum CommitStrategy {
 
 impl CommitStrategy {
     pub(crate) fn of(config: &Config, lease: Option<&Lease>) -> Self {
+        let load_log = LoadLog::new(&config.state_dir).shared(lease);
         match &config.sink {
-            config::Sink::Doris(doris) if doris.delivery == config::Delivery::Label => {
-                Self::LoadLog(LoadLog::new(&config.state_dir).shared(lease))
-            }
+            config::Sink::Doris(doris) if doris.delivery == config::Delivery::Label => Self::LoadLog(load_log),
             config::Sink::Doris(doris) if doris.delivery == config::Delivery::AtLeastOnce => {
                 Self::AtLeastOnce(doris.group_commit)
             }
-            _ => Self::TwoPhases,
+            _ => Self::TwoPhases(config.has_mirrors().then_some(load_log)),
         }
+    }
+
+    const fn load_log(&self) -> Option<&LoadLog> {
+        match self {
+            Self::TwoPhases(load_log) => load_log.as_ref(),
+            Self::LoadLog(load_log) => Some(load_log),
+            Self::AtLeastOnce(_) => None,
+        }
+    }
+
+    /// The load log, if this target's loads go through it. A mirror's lookups could not see pre-committed rows.
+    fn load_log_of(&self, target: &AttachedTarget) -> Option<&LoadLog> {
+        self.load_log().filter(|_| matches!(self, Self::LoadLog(_)) || target.mapping.has_row_id())
     }
 }
 
@@ -111,6 +126,7 @@ pub(crate) struct DorisSink {
     backends_counted: Option<Instant>,
     /// Lets one bulk load at a time be copied into the load log.
     saving: Arc<Semaphore>,
+    lookups: Arc<LookupSessions>,
     loads: OpenLoads,
     /// What the state has of the client's unanswered loads.
     pub(crate) unanswered: StoredUnanswered,
@@ -171,6 +187,7 @@ impl DorisSink {
             aborts: 0,
             backends_counted: None,
             saving: Arc::new(Semaphore::new(1)),
+            lookups: Arc::new(LookupSessions::new(Arc::clone(marks.client()))),
             loads: OpenLoads::default(),
             unanswered: StoredUnanswered::default(),
             reduced_overlap: BTreeMap::new(),
@@ -234,8 +251,8 @@ impl DorisSink {
         }
 
         match &self.strategy {
-            CommitStrategy::TwoPhases => self.commit_precommitted(target, id, txn),
-            CommitStrategy::LoadLog(_) => self.commit_saved(target, id, targets),
+            CommitStrategy::TwoPhases(_) if txn != LoadRecord::AHEAD => self.commit_precommitted(target, id, txn),
+            CommitStrategy::TwoPhases(_) | CommitStrategy::LoadLog(_) => self.commit_saved(target, id, targets),
             // The load needs no separate commit.
             CommitStrategy::AtLeastOnce(_) => {
                 let done = async move { SinkEvent::Committed { id, result: Ok(Some(txn)) } };
@@ -400,6 +417,14 @@ impl DorisSink {
         }
     }
 
+    /// Makes a new feed wait for the last load that the rebuilt target has sent to their table.
+    pub(crate) fn hand_over(&mut self, rebuilt: TargetNo, feed: &AttachedTarget) {
+        if let Some(label) = self.last_label(rebuilt).filter(|_| self.last_label(feed.lane()).is_none()) {
+            self.publishing.committed(feed.lane(), &feed.database, label);
+            self.last.insert(feed.lane(), (feed.database.clone(), label));
+        }
+    }
+
     /// The label of a target's last committed load. If it is from an earlier run, it may have been aborted instead.
     pub(crate) fn last_label(&self, target: TargetNo) -> Option<Label> {
         self.last.get(&target).map(|(_, label)| *label)
@@ -475,11 +500,11 @@ impl DorisSink {
     }
 
     pub(crate) const fn uses_two_phase_commit(&self) -> bool {
-        matches!(self.strategy, CommitStrategy::TwoPhases)
+        matches!(self.strategy, CommitStrategy::TwoPhases(_))
     }
 
     const fn saves_loads(&self) -> bool {
-        matches!(self.strategy, CommitStrategy::LoadLog(_))
+        self.strategy.load_log().is_some()
     }
 
     /// Whether rows can be seen before an epoch's checkpoint is written.
@@ -489,7 +514,7 @@ impl DorisSink {
 
     /// Removes loads from the load log once their epoch is marked as committed.
     pub(crate) fn forget<'l>(&self, labels: impl Iterator<Item = &'l str>) {
-        if let CommitStrategy::LoadLog(load_log) = &self.strategy {
+        if let Some(load_log) = self.strategy.load_log() {
             for label in labels {
                 load_log.forget(label);
             }

@@ -36,6 +36,8 @@ pub(super) struct OpenLoad {
     pub(super) bytes: u64,
     pub(super) is_partial: bool,
     pub(super) is_staged: bool,
+    /// Whether it has deletes whose rows must be looked up. This is known once it is saved.
+    pub(super) needs_choice: bool,
     /// Whether its task still runs although no target needs its rows any more.
     pub(super) is_abandoned: bool,
     /// If an early upload of it was cancelled: the signal that its transaction is aborted.
@@ -53,6 +55,7 @@ impl OpenLoad {
             bytes: upload.body.size(),
             is_partial: upload.columns.is_some(),
             is_staged: target.staging.is_some(),
+            needs_choice: false,
             is_abandoned: false,
             aborted: None,
             stage,
@@ -81,6 +84,11 @@ impl OpenLoad {
 
     pub(super) const fn is_commit_requested(&self) -> bool {
         matches!(self.stage, Stage::Committing(_) | Stage::Moving | Stage::Failed)
+    }
+
+    /// Whether it depends on the rows that the earlier loads of its table leave, and so cannot upload early.
+    pub(super) const fn reads_table(&self) -> bool {
+        self.is_partial || self.needs_choice
     }
 
     fn memory(&self) -> usize {
@@ -197,6 +205,7 @@ mod tests {
             bytes: 0,
             is_partial: false,
             is_staged: false,
+            needs_choice: false,
             is_abandoned: false,
             aborted: None,
             stage: Stage::Uploading(task, upload),

@@ -56,7 +56,9 @@ impl DorisSink {
     fn on_uploaded(&mut self, load: OpenLoad, result: &Result<Uploaded, Failed>) -> Option<OpenLoad> {
         self.rejected = None;
         match result {
-            Ok(_) if !load.is_abandoned => return Some(OpenLoad { stage: Stage::Uploaded, ..load }),
+            Ok(uploaded) if !load.is_abandoned => {
+                return Some(OpenLoad { stage: Stage::Uploaded, needs_choice: uploaded.needs_choice, ..load });
+            }
             // Rows in a staging table stay invisible until they are moved to the target.
             _ if load.is_staged => {}
             Ok(uploaded) => {

@@ -12,13 +12,14 @@ use millstream_doris_sink::{Format, Label};
 use tokio::task::AbortHandle;
 use tokio::time::timeout;
 
+use super::DorisSink;
+use super::choice::{ChoiceJob, compared_columns};
 use super::flight::InFlightGuard;
 use super::load::load_with_retries;
 use super::load_log::LoadLog;
 use super::open_loads::{OpenLoad, Stage};
 use super::turn::Turn;
 use super::txn::visible;
-use super::{CommitStrategy, DorisSink};
 use crate::delivery::{Delivery, LoadId, TargetNo};
 use crate::failpoint::{Point, Subject};
 use crate::reason::StopReason;
@@ -94,14 +95,13 @@ impl DorisSink {
     }
 
     fn upload_after(&mut self, target: &AttachedTarget, first: LoadId, targets: &LoadTargets<'_>) {
-        // A partial update reads the table while it uploads.
-        if self.loads.get(first).is_none_or(|load| load.is_partial) {
+        if self.loads.get(first).is_none_or(OpenLoad::reads_table) {
             return;
         }
 
         let overlap = self.overlap(target.lane());
         for id in targets.delivery.commits_after(first).into_iter().take(overlap) {
-            let Some(load) = self.loads.get(id).filter(|load| !load.is_partial) else { break };
+            let Some(load) = self.loads.get(id).filter(|load| !load.reads_table()) else { break };
             if !matches!(load.stage, Stage::Uploaded) {
                 continue;
             }
@@ -172,8 +172,10 @@ impl DorisSink {
         rows: Option<LoadedRows>,
         turn: Option<Turn>,
     ) -> Option<AbortHandle> {
-        let CommitStrategy::LoadLog(load_log) = self.strategy.clone() else { return None };
-        let &OpenLoad { kind, bytes, label, ref aborted, .. } = self.loads.get(id)?;
+        let load_log = self.strategy.load_log()?.clone();
+        let &OpenLoad { kind, bytes, label, needs_choice, ref aborted, .. } = self.loads.get(id)?;
+        let compared = needs_choice.then(|| compared_columns(target));
+        let sessions = Arc::clone(&self.lookups);
         let aborted = aborted.clone();
         let client = Arc::clone(&self.client);
         let hooks = self.hooks.clone();
@@ -202,6 +204,15 @@ impl DorisSink {
                     turn.wait().await;
                     flight.set_held(false);
                 }
+                if let Some(columns) = compared {
+                    if let Some((database, before)) = &before {
+                        visible(&client, database, *before).await?;
+                    }
+                    let job = ChoiceJob { load: &saved, load_log: &load_log, sessions: &sessions, flight };
+                    Box::pin(job.run(columns)).await?;
+                }
+
+                // Ownership is confirmed after the choice is stored: a successor that finds none reads the rows again.
                 hooks.at(Point::BeforeCommit, here).await?;
                 owned.confirm_recent(&client, &saved.database).await?;
                 may_commit.give();
@@ -234,6 +245,10 @@ pub(crate) struct SavedLoad {
 }
 
 impl SavedLoad {
+    pub(super) fn name(&self) -> String {
+        format!("{}.{}", self.database, self.table)
+    }
+
     /// Sends the load with one-phase commit; its label makes retries idempotent. Returns the transaction ID if known.
     /// `before` is the target's previous load, which must be visible before a partial update reads its missing columns.
     pub(crate) async fn send(
@@ -243,8 +258,8 @@ impl SavedLoad {
         before: Option<&(String, Label)>,
         pacing: &dyn Pacing,
     ) -> Result<Option<u64>, Failed> {
-        let name = format!("{}.{}", self.database, self.table);
-        let (head, body) = load_log.body(&self.label).map_err(|e| {
+        let name = self.name();
+        let (head, body) = load_log.body_to_send(&self.label).map_err(|e| {
             StopReason::StateDirectory
                 .stopped(format!("{name}: could not read the saved load {} from the state directory: {e}", self.label))
         })?;

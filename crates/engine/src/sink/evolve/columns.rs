@@ -4,7 +4,7 @@
 //! table.
 
 use millstream_binlog::{Column, ColumnValue, TableSchema};
-use millstream_doris_sink::table::{Source, TargetColumn};
+use millstream_doris_sink::table::{ROW_ID, Source, TargetColumn};
 use millstream_doris_sink::{DorisType, EncodeOptions, Format, Mode, Op, RowEncoder, RowMeta, TargetTable, ValueRules};
 
 use super::shaped;
@@ -124,13 +124,15 @@ pub(crate) fn changes(
 
     for column in &old.table.columns {
         let is_from_source = matches!(column.source, Source::Column(at) if at != usize::MAX);
-        if is_from_source && !carried.contains(&column) {
+        let is_row_id = old.mapping.has_row_id() && column.name == ROW_ID;
+        if is_from_source && !is_row_id && !carried.contains(&column) {
             all.column_dropped(column, upsert && drops == Drops::Follow);
         }
     }
 
     // A partition column may have joined or left the key.
     all.needs_rebuild |= old.table.key_columns != new.table.key_columns;
+    all.needs_rebuild |= old.mapping.has_row_id() != new.mapping.has_row_id();
     all.steps.extend(order_renames(renames));
     all.steps.extend(last);
     all

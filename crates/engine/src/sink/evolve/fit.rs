@@ -204,7 +204,10 @@ impl ExtraColumns {
             if has_column_name(&name, &kept) {
                 extra.kept.push(name);
             } else if has_column_name(&name, &planned) {
-            } else if name.starts_with(SWAPPED) || has_column_name(&name, &notes.superseded) {
+            } else if name.starts_with(SWAPPED)
+                || name == millstream_doris_sink::table::ROW_ID
+                || has_column_name(&name, &notes.superseded)
+            {
                 extra.superseded.push(name);
             } else {
                 extra.own.push(name);

@@ -9,10 +9,10 @@ pub(crate) mod values;
 
 use std::sync::Arc;
 
-use millstream_binlog::{ColumnValue, TableSchema};
+use millstream_binlog::{Charset, Column, ColumnType, ColumnValue, TableSchema};
 use millstream_doris_sink::TargetTable;
 use millstream_doris_sink::layout::Period;
-use millstream_doris_sink::table::FoundTable;
+use millstream_doris_sink::table::{FoundTable, ROW_ID};
 
 use crate::schema::shape::{Origin, Shape};
 
@@ -31,6 +31,7 @@ pub(crate) struct RowMapping {
     shape: Option<Arc<Shape>>,
     /// Whether rows must pass through a `Shaper`, because the shape does more than select and rename columns.
     needs_shaper: bool,
+    has_row_id: bool,
     /// The ordinal in `schema` of the column that `partition` names, and the period.
     pub(crate) partition: Option<(usize, Period)>,
 }
@@ -55,7 +56,7 @@ impl RowMapping {
     }
 
     const fn of(schema: TableSchema, ordinals: Option<Arc<[Option<usize>]>>) -> Self {
-        Self { schema, ordinals, shape: None, needs_shaper: false, partition: None }
+        Self { schema, ordinals, shape: None, needs_shaper: false, has_row_id: false, partition: None }
     }
 
     /// The mapping of a target that has shape settings.
@@ -68,10 +69,11 @@ impl RowMapping {
             }
         }
 
-        let needs_shaper = shape.formulas().next().is_some() || !shape.extra_key.is_empty();
+        let needs_shaper = shape.formulas().next().is_some() || !shape.extra_key.is_empty() || shape.has_row_id();
         Self {
             schema: shape.schema.clone(),
             ordinals: Some(ordinals.into()),
+            has_row_id: shape.has_row_id(),
             shape: Some(Arc::new(shape)),
             needs_shaper,
             partition: None,
@@ -105,6 +107,37 @@ impl RowMapping {
         }
 
         Ok(if shape.extra_key.is_empty() { self } else { Self::shaped(shape) })
+    }
+
+    /// Adds the key column of a mirror whose source has no key.
+    ///
+    /// # Errors
+    /// Another column has its name.
+    pub(crate) fn with_row_id(&self) -> Result<Self, String> {
+        let mut shape = self.to_shape();
+        if shape.schema.columns.iter().any(|column| column.name.eq_ignore_ascii_case(ROW_ID)) {
+            let TableSchema { database, table, .. } = &shape.schema;
+            return Err(format!(
+                "{database}.{table}: a mirror needs the column name {ROW_ID}. Rename or exclude that column in a [[table]] section"
+            ));
+        }
+
+        let ty = ColumnType::BigInt { unsigned: false };
+        shape.schema.key = vec![shape.schema.columns.len()];
+        shape.schema.columns.push(Column {
+            name: ROW_ID.to_owned(),
+            ty,
+            nullable: false,
+            charset: Charset::Binary,
+            collation: 63,
+        });
+        shape.origins.push(Origin::RowId);
+        Ok(Self::shaped(shape))
+    }
+
+    /// Whether the target is the mirror of a table without a key.
+    pub(crate) const fn has_row_id(&self) -> bool {
+        self.has_row_id
     }
 
     pub(crate) fn partitioned(self, partition: Option<(usize, Period)>) -> Self {

@@ -77,6 +77,8 @@ pub(crate) struct SourceChange {
     pub(crate) moved: bool,
     /// Microseconds since 1970 UTC.
     pub(crate) time: u64,
+    /// The change's sequence number.
+    pub(crate) sequence: i64,
     /// Whether the target needs the before image of an update, as JSON lines do.
     pub(crate) both_images: bool,
 }
@@ -84,7 +86,13 @@ pub(crate) struct SourceChange {
 impl SourceChange {
     /// Uses the row's commit time, or the current time for a snapshot row, which has none.
     pub(crate) fn of(meta: &RowMeta<'_>) -> Self {
-        Self { op: meta.op, moved: false, time: meta.ts_micros.unwrap_or_else(now), both_images: false }
+        Self {
+            op: meta.op,
+            moved: false,
+            time: meta.ts_micros.unwrap_or_else(now),
+            sequence: meta.seq,
+            both_images: false,
+        }
     }
 }
 
@@ -153,7 +161,7 @@ impl Shaper {
         row: impl Iterator<Item = (usize, ColumnValue<'v>)>,
         mut read: impl FnMut(&ShapedRow<'_>) -> T,
     ) -> Shaped<Option<T>> {
-        let change = SourceChange { op: Op::Read, moved: false, time: now(), both_images: false };
+        let change = SourceChange { op: Op::Read, moved: false, time: now(), sequence: 0, both_images: false };
         let mut result = None;
         self.change(shape, change, [None, Some(row)], &mut |_, _, after| result = after.map(&mut read))?;
         Ok(result)
@@ -167,7 +175,7 @@ impl Shaper {
         write: &mut Write<'_>,
     ) -> Shaped<()> {
         let Self { computed, text, .. } = self;
-        let mut step = Evaluation { shape, time: change.time, text };
+        let mut step = Evaluation { shape, time: change.time, sequence: change.sequence, text };
         let before = step.if_matches_filter(before)?;
         let after = step.if_matches_filter(after)?;
 
@@ -259,6 +267,7 @@ fn is_tolerated(shape: &Shape, column: &Origin, fault: Fault) -> bool {
 struct Evaluation<'e> {
     shape: &'e Shape,
     time: u64,
+    sequence: i64,
     text: &'e mut Vec<u8>,
 }
 
@@ -291,6 +300,7 @@ impl Evaluation<'_> {
                 }
                 Origin::DeletedAt if is_deleted => ("keep_deleted", Computed::time(self.time, &shape.settings)),
                 Origin::DeletedAt => ("keep_deleted", Ok(Computed::NULL)),
+                Origin::RowId => ("sink.keyless", Ok(Computed::integer(self.sequence))),
             };
             if let Err(fault) = value
                 && fault != Fault::Absent
@@ -326,7 +336,7 @@ mod tests {
             (_, "") => Op::Delete,
             _ => Op::Update,
         };
-        SourceChange { op, moved, time: 86_400_000_000, both_images: false }
+        SourceChange { op, moved, time: 86_400_000_000, sequence: 0, both_images: false }
     }
 
     fn shaped(shape: &Shape, before: &str, after: &str, moved: bool) -> Result<String, Fault> {

@@ -3,6 +3,7 @@
 //! MySQL 5.7 prints the number 1.0 as `1`, and later versions as `1.0`. After an upgrade, Doris has rows from both.
 
 use millstream_binlog::ColumnType;
+use millstream_doris_sink::mirror::without_zero_fractions;
 use millstream_doris_sink::verify::Field;
 
 use super::rows::Rows;
@@ -24,26 +25,6 @@ pub(super) fn is_only_printed_differently(rows: &Rows, Difference { source, stor
             }
             (a, b) => a == b,
         })
-}
-
-fn without_zero_fractions(mut json: &[u8]) -> Vec<u8> {
-    let mut out = Vec::with_capacity(json.len());
-    let mut in_string = false;
-    loop {
-        json = match json {
-            [] => return out,
-            [b'.', b'0', rest @ ..] if !in_string && !rest.first().is_some_and(u8::is_ascii_digit) => rest,
-            [b'\\', escaped, rest @ ..] => {
-                out.extend([b'\\', *escaped]);
-                rest
-            }
-            [byte, rest @ ..] => {
-                in_string ^= *byte == b'"';
-                out.push(*byte);
-                rest
-            }
-        };
-    }
 }
 
 #[cfg(test)]

@@ -1,6 +1,8 @@
 //! Implements the comparison's `Sides` trait with the real source, stream and Doris.
 
 mod cascades;
+mod mirror;
+mod mirror_cascades;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -26,8 +26,8 @@ use crate::snapshot::pool::TableReader;
 use crate::verify::context::{Context, Described};
 use crate::verify::link::{Halt, Setup};
 use crate::verify::proof::{self, Sides as _};
-use crate::verify::report::count;
-use crate::verify::state::Progress;
+use crate::verify::report::{BEING_REBUILT, count};
+use crate::verify::state::{Progress, Slot};
 use live::Live;
 use rows::{Omitted, Rows};
 
@@ -39,6 +39,10 @@ const FEW_KEYS: u64 = 100;
 
 /// Verifies a target, resuming from the saved cursor.
 pub(crate) async fn sweep(context: &mut Context, described: Described) -> Result<(), Halt> {
+    if described.subject.mapping.has_row_id() {
+        return compare_mirror(context, &described).await;
+    }
+
     let mut rows = rows(&context.link.setup, &described)?;
     if !context.omits_rows {
         rows.omitted = Omitted::None;
@@ -84,6 +88,36 @@ pub(crate) async fn sweep(context: &mut Context, described: Described) -> Result
     Ok(())
 }
 
+/// Compares the mirror of a table without a key as a whole. That does not show which rows differ, so only a rebuild
+/// can repair it.
+async fn compare_mirror(context: &mut Context, described: &Described) -> Result<(), Halt> {
+    let rows = rows(&context.link.setup, described)?;
+    let total = context.doris.count(&rows.layout, &SinkRange::default()).await?;
+    context.progress.with(|_, cursor| (cursor.form, cursor.expected) = (Some(described.form), total));
+
+    let is_ordered = false;
+    let mut live = Live::open(context, Arc::clone(&described.subject), rows, is_ordered).await?;
+    if Box::pin(live.compare_mirror()).await? {
+        return Ok(());
+    }
+
+    // The result of a background comparison leads to a rebuild by itself.
+    let is_requested = context.options.repair && context.progress.slot != Slot::Check;
+    let is_round = context.link.lane != Lane::Verify;
+    let no = described.subject.no;
+    let rebuild = context.link.call(move |stream, _| {
+        let topology = stream.dispatcher.topology();
+        let is_rebuilt = is_round || is_requested && topology.source_of(no).is_ok_and(|name| !topology.must_ask(name));
+        if is_rebuilt {
+            stream.dispatcher.note_mirror_differs(no);
+        }
+        Ok(Some(is_rebuilt))
+    });
+    let why = if rebuild.await { BEING_REBUILT } else { "the table has no key" };
+    context.progress.with(|outcome, _| outcome.not_repaired = Some(why.to_owned()));
+    Ok(())
+}
+
 /// What may still be wrong in a target after a cascade round has looked up rows by their foreign key values.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Left {
@@ -102,7 +136,11 @@ pub(crate) async fn repair_suspects(context: &mut Context, described: &Described
     let mut left = Left::Nothing;
     for (columns, values) in &work.values {
         let sets_null = columns.iter().any(|column| work.updated.get(column) == Some(&true));
-        left = left.max(Box::pin(live.repair_values(columns, sets_null, values)).await?);
+        left = left.max(if described.subject.mapping.has_row_id() {
+            Box::pin(live.repair_mirror(columns, sets_null, values)).await?
+        } else {
+            Box::pin(live.repair_values(columns, sets_null, values)).await?
+        });
     }
     live.wait_for_loads().await.map(|()| left)
 }

@@ -54,6 +54,9 @@ impl ShapedRows {
             at
         };
         let places = shape.schema.columns.iter().zip(&shape.origins).map(&mut place).collect();
+        if shape.has_row_id() {
+            compared.key = Vec::from_iter(compared.columns.len().checked_sub(1));
+        }
         Self { shape: Arc::clone(shape), shaper: Shaper::default(), compared, places }
     }
 
@@ -63,6 +66,9 @@ impl ShapedRows {
 
     /// Excludes from the comparison the columns that depend on the time of the change, since they cannot be recomputed.
     pub(super) fn restrict(&self, mut layout: Layout) -> Layout {
+        if self.shape.has_row_id() {
+            layout = layout.without_key();
+        }
         for (column, origin) in self.shape.schema.columns.iter().zip(&self.shape.origins) {
             if origin.is_volatile() {
                 layout = layout.without(&column.name, "it depends on the time of the change");

@@ -61,7 +61,7 @@ fn consequence(run: &Lifecycle<'_>, no: TargetNo, answer: &Answer) -> Result<Opt
     Ok(match changed_in_doris(&planned, target.loads_into(), answer.table.as_ref())? {
         Some(text) => failed(StopReason::TargetChanged, text, FailureScope::Rejection),
         None if !answer.has_unknown_rows => None,
-        None if !mode.may_replay_loads() => {
+        None if !mode.may_replay_loads() || spec.schema.key.is_empty() => {
             let text = format!(
                 "{name} contains changes that are newer than the checkpoint, and continuing would duplicate them. \
                  The state directory was an old copy"

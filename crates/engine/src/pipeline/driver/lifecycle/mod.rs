@@ -261,7 +261,7 @@ impl Lifecycle<'_> {
             let mut target = self.output(no, &table, state)?;
             let Inherited { throttles, partial_row_images, partial_updates, .. } = &mut *self.inherited;
             let gets_parts = *partial_row_images || partial_updates.contains(&no);
-            target.partial_updates = gets_parts && target.mode.replaces_by_key() && target.staging.is_none();
+            target.partial_updates = gets_parts && target.has_source_key() && target.staging.is_none();
             target.throttle = throttles.remove(&no).unwrap_or(target.throttle);
             if target.last.done.is_empty() {
                 self.verifier.read_again(&name.to_string(), &target);
@@ -293,6 +293,14 @@ impl Lifecycle<'_> {
         for target in
             self.dispatcher.target_indexes(index).into_iter().filter_map(|index| self.dispatcher.target(index))
         {
+            // A lookup of deleted rows must see all earlier loads.
+            if let (Sink::Doris(sink), Some(rebuilt)) =
+                (&mut *self.sink, self.dispatcher.topology().target_of_feed(target.no))
+                && target.mapping.has_row_id()
+            {
+                sink.hand_over(rebuilt, target);
+            }
+
             let last = self.inherited.last_loads.of(&QualifiedName::new(&target.database, &target.table));
             if let (Sink::Doris(sink), Some(label)) = (&mut *self.sink, last) {
                 sink.inherit(target, label, self.era);

@@ -13,7 +13,7 @@ use crate::checkpoint::{FaultCause, LogPlace, StoredTable, TableNotes};
 use crate::config::Drops;
 use crate::config::Reread;
 use crate::config::SchemaPolicy;
-use crate::delivery::{TableMode, TargetNo, TargetOffset, TargetState};
+use crate::delivery::{TargetNo, TargetOffset, TargetState};
 use crate::dispatch::Dispatcher;
 use crate::dispatch::{ChangedTable, PendingStatement, TableVersion};
 use crate::error::RunError;
@@ -257,16 +257,20 @@ impl Lifecycle<'_> {
         }
 
         let version = table.version(config, case, self.collations).map_err(|e| e.to_string())?;
-        // An upsert target needs a key, so the table waits for a statement that adds one, regardless of `sink.keyless`.
-        let mut modes = self
-            .dispatcher
-            .target_indexes(index)
-            .into_iter()
-            .filter_map(|index| Some(self.dispatcher.target(index)?.mode));
-        if schema.key.is_empty() && modes.any(TableMode::replaces_by_key) {
-            return Err("it has no key any more".to_owned());
+        // An upsert target that cannot be a mirror waits for a statement that adds a key.
+        let lacks_key = |target: &AttachedTarget| {
+            let is_mirror = config.mirrors_keyless(&schema.database, &schema.table, case)
+                && prefers_upsert(config, case, schema, (&target.database, &target.visible));
+            target.mode.replaces_by_key() && !is_mirror
+        };
+        let mut targets = self.dispatcher.target_indexes(index).into_iter().filter_map(|it| self.dispatcher.target(it));
+        if schema.key.is_empty() && targets.any(lacks_key) {
+            let why =
+                if before.schema.key.is_empty() { "it cannot be a mirror any more" } else { "it has no key any more" };
+            return Err(why.to_owned());
         }
         notes.has_late_key &= !schema.key.is_empty();
+        notes.could_be_mirror &= schema.key.is_empty();
 
         let change = Change {
             before: &before.schema,
@@ -411,7 +415,7 @@ fn plan_target(
     notes: &mut TableNotes,
 ) -> Result<Plan, String> {
     let merge = dispatcher.merge();
-    let mapping = table.mapping((&target.database, &target.visible)).map_err(|e| e.to_string())?;
+    let mapping = table.mapping((&target.database, &target.visible), target.mode).map_err(|e| e.to_string())?;
     let values = table.values(&mapping);
 
     let new;
@@ -438,6 +442,7 @@ fn plan_target(
 
     if target.mode.is_history()
         && change.before.key.is_empty()
+        && !table.schema.key.is_empty()
         && prefers_upsert(&preparer.config, preparer.case, &table.schema, (&target.database, &target.visible))
     {
         if notes.expects_key(change.marker.time / 1_000_000) && change.policy.reread != Reread::Ask {

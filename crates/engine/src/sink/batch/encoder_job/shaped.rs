@@ -126,7 +126,7 @@ impl Written {
         let mut meta = *first;
         for (row, image) in (first.row..).zip(images) {
             let [before, after] = image.both(data);
-            let change = SourceChange { op: image.op, moved: image.moved, ..change };
+            let change = SourceChange { op: image.op, moved: image.moved, sequence: meta.seq, ..change };
             let count = Cell::new(0_u64);
             let write: &mut Write<'_> = &mut |op, old, new| {
                 // With `keep_deleted`, a delete becomes an update that is built from the before image.

@@ -27,6 +27,8 @@ pub(crate) struct Search<'t> {
     pub(crate) pending: &'t PendingChanges,
     /// Whether the run continues from the stored targets.
     pub(crate) continues: bool,
+    /// The upsert targets whose loads cannot be replayed, like those of a history.
+    pub(crate) mirrors: BTreeSet<TargetNo>,
     /// Also check upsert targets whose snapshot is complete.
     pub(crate) live_too: bool,
     /// Whether loads become visible before their checkpoint is written. If so, append targets may hold rows that no
@@ -119,7 +121,11 @@ impl Marks {
         let known = |target: &StoredTarget| reached.get(&target.target).map_or(i64::MAX, |reach| reach.number);
         // Without a marker table, only the rows show which eras were used.
         let asked = |target: &&&StoredTarget| {
-            target.mode.is_history() || search.live_too || !is_live(target) || self.mark_of(target).is_none()
+            target.mode.is_history()
+                || search.mirrors.contains(&target.target)
+                || search.live_too
+                || !is_live(target)
+                || self.mark_of(target).is_none()
         };
         // Without a current marker table, only the rows show which era is free.
         let is_optional = |target: &&StoredTarget| {
@@ -156,6 +162,9 @@ impl Marks {
                     if search.pending.shard(target).is_none()
                         && self.is_from_other_pipeline(&numbers(target, known(target), last), search).await? => {}
                 TableMode::Append => check.unknown.push(target),
+                TableMode::Upsert if search.mirrors.contains(&target.target) && is_live(target) => {
+                    check.unknown.push(target)
+                }
                 TableMode::Upsert => drop(check.found.more.insert(target.target)),
             }
         }

@@ -3,7 +3,7 @@
 
 use millstream_doris_sink::client::{Copied, RowSet, StaleRows};
 use millstream_doris_sink::table::ExistingTable;
-use millstream_doris_sink::table::SEQUENCE_COL;
+use millstream_doris_sink::table::{ROW_ID, SEQUENCE_COL};
 use millstream_doris_sink::{DorisClient, Mode, SinkError};
 
 use super::{StepJob, kept_table};
@@ -159,6 +159,8 @@ impl StepJob {
 
             archive = self.archive(&old.columns);
             archive.has_gap |= self.destination.rebuild.as_ref().is_none_or(|rebuild| rebuild.has_gap);
+            // Without a source key, a copied row would not be overwritten by the same row of the new snapshot.
+            archive.has_gap |= old.keys.iter().chain(&new.keys).any(|key| key == ROW_ID);
             archive.is_foreign = !archive.is_history && self.has_foreign_rows(&old).await?;
             if archive.is_history && self.is_reloaded_history().await? {
                 archive = Archive::MIRROR;

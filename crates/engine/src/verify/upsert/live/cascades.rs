@@ -73,7 +73,7 @@ impl Live<'_> {
 
     /// Builds the SQL conditions that select the rows with these values, for Doris and for the source. The first is
     /// `None` if Doris cannot be searched by these columns.
-    fn conditions(
+    pub(super) fn conditions(
         &mut self,
         columns: &[String],
         sets_null: bool,
@@ -148,7 +148,7 @@ impl Live<'_> {
     }
 
     /// Discards the tapped changes up to a transaction boundary at or after the pending high watermark, if any.
-    async fn mark(&mut self) -> Result<(), Halt> {
+    pub(super) async fn mark(&mut self) -> Result<(), Halt> {
         let hw = self.hw.take();
         while self.watch.next(hw.clone()).await?.1.is_none() {}
         if core::mem::take(&mut self.watch.was_lost) && hw.is_some() {

@@ -1,0 +1,63 @@
+//! Decides which targets of a table without a key can be mirrors (`sink.keyless = "mirror"`).
+
+use millstream_binlog::{Column, TableSchema};
+use millstream_doris_sink::Conversion;
+
+use super::{Config, Delivery, Keyless, NameCase, OnExisting, Sink, SnapshotMode, Target};
+
+impl Config {
+    /// Whether `sink.keyless` is `"mirror"`.
+    pub(crate) fn has_mirrors(&self) -> bool {
+        self.table_rules.capture().keyless == Keyless::Mirror
+    }
+
+    /// Whether `sink.keyless` asks for mirrors of this table if it has no key.
+    pub(crate) fn mirrors_keyless(&self, database: &str, table: &str, case: NameCase) -> bool {
+        self.has_mirrors() && self.appends_keyless(database, table, case)
+    }
+
+    /// Why a target of a table without a key cannot be a mirror. This is decided nowhere else.
+    pub(crate) fn mirror_obstacle(
+        &self,
+        schema: &TableSchema,
+        target: &Target,
+        case: NameCase,
+    ) -> Option<&'static str> {
+        let Sink::Doris(doris) = &self.sink else { return Some("the sink is not Doris") };
+        let source = (&*schema.database, &*schema.table);
+        let sink = (&*target.database, &*target.table);
+        let sections = self.shapes().of_target(source, sink, case);
+
+        let has_column = |name: &str| schema.columns.iter().any(|it| it.name.to_lowercase() == name.to_lowercase());
+        let is_computed = |name: &str| {
+            let renamed = sections.iter().flat_map(|section| &section.rename).map(|(_, to)| to);
+            let computed = sections.iter().flat_map(|section| &section.columns).map(|(name, _)| name);
+            renamed.chain(computed).any(|own| own.to_lowercase() == name.to_lowercase())
+        };
+        let is_partitioned = self
+            .partitions(source, sink, case)
+            .iter()
+            .any(|(setting, is_optional)| !is_optional || has_column(&setting.by) || is_computed(&setting.by));
+
+        let values = self.values().of(source.0, source.1, case);
+        let types = Vec::from_iter(sections.iter().flat_map(|section| section.types.clone()));
+        let is_parsed = |column: &Column| {
+            let is_boolean = false;
+            let conversion = values.conversion(&column.name, is_boolean, column, &types);
+            matches!(conversion, Some(Conversion::Json | Conversion::Variant))
+        };
+
+        let obstacles = [
+            (self.routes.shard_of(source, sink, case).is_some(), "it is a shard of a merged table"),
+            (doris.is_atomic(sink.0), "it is in an atomic database"),
+            (doris.delivery == Delivery::AtLeastOnce, "sink.delivery is \"at-least-once\""),
+            (doris.on_existing == OnExisting::Keep, "sink.on_existing is \"keep\""),
+            (self.snapshot.mode == SnapshotMode::Never, "snapshot.mode is \"never\""),
+            (self.table_rules.filter(source.0, source.1, case).is_some(), "it has a \"where\" setting"),
+            (sections.iter().any(|section| section.keep_deleted.is_some()), "it has a \"keep_deleted\" setting"),
+            (is_partitioned, "it has a \"partition\" setting"),
+            (schema.columns.iter().any(is_parsed), "\"types\" gives it a JSON or VARIANT column"),
+        ];
+        obstacles.into_iter().find(|(applies, _)| *applies).map(|(_, why)| why)
+    }
+}
