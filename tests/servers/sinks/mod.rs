@@ -5,6 +5,7 @@ pub(crate) mod degraded;
 mod doris_errors;
 mod histories;
 mod jsonl;
+mod mirrors;
 mod one_table;
 mod rejected_loads;
 mod releases;

@@ -113,6 +113,28 @@ impl Rig {
         faults
     }
 
+    /// Lists the rows of which a plain SELECT of the upsert target returns another number than one of the source.
+    pub fn mirror_differences(&self, endpoint: &Endpoint, database: &str, table: &str) -> Vec<String> {
+        let source = SourceTable::describe(endpoint, database, table).unwrap();
+        let Some((columns, rows)) = self.table(&format!("up_{database}"), table) else {
+            return vec![format!("{table} is missing")];
+        };
+        let place = |column: &crate::source::SourceColumn| columns.iter().position(|name| *name == column.name);
+        let Some(order) = source.columns.iter().map(place).collect::<Option<Vec<_>>>() else {
+            return vec![format!("{table} has the columns {columns:?}")];
+        };
+
+        let mut surplus: BTreeMap<TextRow, i64> = BTreeMap::new();
+        for row in rows {
+            let values = order.iter().zip(&source.columns).map(|(at, column)| Some(column.normal(row[*at].clone()?)));
+            *surplus.entry(values.collect()).or_default() += 1;
+        }
+        for row in source.read(endpoint).unwrap() {
+            *surplus.entry(row).or_default() -= 1;
+        }
+        surplus.iter().filter(|(_, n)| **n != 0).map(|(row, n)| format!("{n} too many of {row:?}")).collect()
+    }
+
     /// Checks an append table whose source may have duplicate rows. Returns duplicate changes, deletes of absent rows,
     /// snapshot rows after a change, and final row counts that differ from the source.
     pub fn bag_faults(&self, endpoint: &Endpoint, sink_db: &str, (database, table): (&str, &str)) -> Vec<String> {

@@ -52,12 +52,19 @@ pub(super) const CHOICES: &[(&str, &[&str])] = &[
     ("be", &["redirected", "redirected", "listed"]),
     // `yes` replaces `doris` and `delivery`.
     ("decoupled", &["no", "no", "no", "yes"]),
+    ("keyless", &["mirror", "mirror", "append"]),
 ];
 
 /// The settings for `config=init`. Only `retry` differs from what `init` writes, so that a run does not wait for
 /// minutes.
-const INIT: [(&str, &str); 5] =
-    [("state", "file"), ("bad_values", "null"), ("password", "file"), ("on_purged", "stop"), ("retry", "1s")];
+const INIT: [(&str, &str); 6] = [
+    ("keyless", "append"),
+    ("state", "file"),
+    ("bad_values", "null"),
+    ("password", "file"),
+    ("on_purged", "stop"),
+    ("retry", "1s"),
+];
 /// The keys that `init` leaves at their defaults.
 const INIT_OMITS: &str = "memory threads on_purged workers chunk_rows rows_per_second throttle_query drops on_invalid_date \
     retry_max_delay delivery format compression flush";
@@ -128,7 +135,8 @@ impl Settings {
     ) -> String {
         let [memory, chunk, rate, drops, delivery, format, interval, load] =
             ["memory", "chunk", "rate", "drops", "delivery", "format", "interval", "load"].map(|name| self.get(name));
-        let [zone, compression, threads] = ["zone", "compression", "threads"].map(|name| self.get(name));
+        let [zone, compression, threads, keyless] =
+            ["zone", "compression", "threads", "keyless"].map(|name| self.get(name));
         let concurrency = self.get("concurrency").parse().map_or(String::new(), |n: u8| format!(", concurrency = {n}"));
         let [bulk, retry, max_delay, on_purged] =
             ["bulk", "retry", "max_delay", "on_purged"].map(|name| self.get(name));
@@ -172,7 +180,7 @@ user = "{user}"
 on_bad_value = "{on_bad_value}"
 freshness_database = "up_{DATABASE}"
 on_invalid_date = "fail"
-keyless = "append"
+keyless = "{keyless}"
 time_zone = "{zone}"
 retry_quarantined = "{retry}"
 retry_max_delay = "{max_delay}"
@@ -202,8 +210,12 @@ dir = "state"
         config.push_str(&super::cascades::route());
         for table in tables {
             for target in &table.targets {
-                // `sink.keyless` overrides the route of a table without a key.
-                let mode = if target.is_history && table.key != Key::None { "append" } else { "upsert" };
+                // `keyless = "append"` overrides the route of a table without a key.
+                let mode = if target.is_history && (table.key != Key::None || keyless == "mirror") {
+                    "append"
+                } else {
+                    "upsert"
+                };
                 writeln!(config, "[[route]]\nmatch = \"{table}\"\nto = \"{}\"\nmode = \"{mode}\"", target.name)
                     .unwrap();
                 if let Some(shard) = target.shard {

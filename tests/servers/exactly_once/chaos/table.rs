@@ -164,6 +164,9 @@ pub(super) fn tables(settings: &Settings, rng: &mut Rng) -> Vec<Table> {
         tables[3].targets.extend([target("up", "slow_kept", true), target("up", "parts_kept", true)]);
         tables[4].targets.push(target("log", "keyless_shaped", false));
     }
+    if settings.get("keyless") == "mirror" && settings.get("image") == "FULL" {
+        tables[4].targets.extend([target("up", "keyless", false), target("up", "keyless_shaped", true)]);
+    }
     if settings.get("image") == "MINIMAL" {
         // A history needs full row images.
         tables.iter_mut().for_each(|table| table.targets.retain(|target| !target.is_history));

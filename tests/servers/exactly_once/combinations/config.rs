@@ -36,10 +36,12 @@ pub(super) fn file(shared: &Shared, doris: &DorisTarget, cells: &[Cell]) -> Stri
         (shared.has_throttle, &format!("throttle_query = \"SELECT COUNT(*) FROM {ASIDE}.throttle\"")),
     ]);
     let schema = lines(&[(shared.is_from_init, "reloads = \"replace\"")]);
+    let has_mirrors = cells.iter().any(|cell| cell.combination.kind.has(Feature::Mirror));
     let sink = lines(&[
         (shared.has_bulk_loads, "flush.bytes = \"64KiB\"\nflush.bulk_bytes = \"64KiB\"\nflush.concurrency = 3"),
         (shared.uses_labels, "delivery = \"label\""),
-        (shared.is_from_init, "keyless = \"append\""),
+        (shared.is_from_init && !has_mirrors, "keyless = \"append\""),
+        (has_mirrors, "keyless = \"mirror\""),
         // Without retries, a quarantine lasts until the test runs the advised command, however slow the machine is.
         (!shared.is_from_init, "on_invalid_date = \"fail\"\nretry_quarantined = \"0s\"\nretry_max_delay = \"1s\""),
         (shared.nulls_bad_values, "on_bad_value = \"null\""),

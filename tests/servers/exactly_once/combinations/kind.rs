@@ -3,8 +3,8 @@
 use std::fmt;
 
 use Feature::{
-    BadValue, Bulk, Cascade, Filter, History, Init, KeepDeleted, Keyless, Mask, Minimal, MyIsam, Never, Partitioned,
-    Shard, TakenOver,
+    BadValue, Bulk, Cascade, Filter, History, Init, KeepDeleted, Keyless, Mask, Minimal, Mirror, MyIsam, Never,
+    Partitioned, Shard, TakenOver,
 };
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -17,7 +17,10 @@ pub(super) enum Feature {
     Shard,
     /// The child of a foreign key whose cascades are not in the binlog.
     Cascade,
+    /// The history of a table without a key.
     Keyless,
+    /// The mirror of a table without a key.
+    Mirror,
     MyIsam,
     /// Another tool has filled the Doris table before the first start.
     TakenOver,
@@ -36,7 +39,7 @@ pub(super) enum Feature {
 /// The features that need pipeline-wide settings.
 pub(super) const PIPELINE_FEATURES: [Feature; 5] = [Init, Never, Bulk, Minimal, BadValue];
 
-const FEATURES: [(Feature, &str); 15] = [
+const FEATURES: [(Feature, &str); 16] = [
     (History, "history"),
     (Filter, "filter"),
     (Mask, "mask"),
@@ -45,6 +48,7 @@ const FEATURES: [(Feature, &str); 15] = [
     (Shard, "shard"),
     (Cascade, "cascade"),
     (Keyless, "keyless"),
+    (Mirror, "mirror"),
     (MyIsam, "myisam"),
     (TakenOver, "taken_over"),
     (Never, "never"),
@@ -55,10 +59,16 @@ const FEATURES: [(Feature, &str); 15] = [
 ];
 
 /// The pairs that the manual or the server rules out.
-const INVALID: [(Feature, Feature); 21] = [
+const INVALID: [(Feature, Feature); 29] = [
     (Init, Never),
-    // A table without a key always has an append target, so this pair would only repeat `Keyless`.
+    // These would only repeat `Keyless`, because such a table gets a history.
     (History, Keyless),
+    (Mirror, Keyless),
+    (Mirror, History),
+    (Mirror, KeepDeleted),
+    (Mirror, Partitioned),
+    (Mirror, Shard),
+    (Mirror, Never),
     // These need an upsert target.
     (History, KeepDeleted),
     (History, Cascade),
@@ -73,11 +83,13 @@ const INVALID: [(Feature, Feature); 21] = [
     // Bulk loads need a snapshot in chunks, and full row images.
     (Bulk, Never),
     (Bulk, Keyless),
+    (Bulk, Mirror),
     (Bulk, MyIsam),
     (Bulk, Minimal),
     // These need full row images.
     (Minimal, History),
     (Minimal, Keyless),
+    (Minimal, Mirror),
     (Minimal, MyIsam),
     (Minimal, Filter),
     (Minimal, KeepDeleted),
@@ -112,6 +124,10 @@ impl Kind {
 
     pub(super) fn is_valid(self) -> bool {
         !INVALID.iter().any(|(a, b)| self.has(*a) && self.has(*b))
+    }
+
+    pub(super) const fn lacks_key(self) -> bool {
+        self.has(Keyless) || self.has(Mirror)
     }
 
     pub(super) const fn is_append(self) -> bool {

@@ -116,7 +116,7 @@ fn unrecorded(doris: &DorisSim, cell: &Cell, rows: &[Row]) -> Option<String> {
         it["target_table"].starts_with(&cell.prefix) && it["column_name"] == "seen" && it["reason"] == "invalid_date"
     });
     let has_key = |record: &Row, uid: u64| {
-        cell.has(Feature::Keyless)
+        cell.settings.kind.lacks_key()
             || record["row_key"].split(|c: char| !c.is_ascii_digit()).any(|part| part.parse() == Ok(uid))
     };
     let mut replaced =

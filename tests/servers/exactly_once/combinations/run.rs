@@ -99,7 +99,8 @@ impl<'s> Run<'s> {
         let doris = self.rig.sim();
         doris.create_database(DORIS_DATABASE);
         for cell in self.cells.iter().filter(|cell| cell.has(Feature::TakenOver)) {
-            let (target, model) = (&cell.targets()[0], if cell.has(Feature::Keyless) { "DUPLICATE" } else { "UNIQUE" });
+            let (target, model) =
+                (&cell.targets()[0], if cell.settings.kind.lacks_key() { "DUPLICATE" } else { "UNIQUE" });
             let layout =
                 format!("{model} KEY(id) DISTRIBUTED BY HASH(id) BUCKETS 1 PROPERTIES ('replication_num' = '1')");
             doris.sql(&format!("CREATE TABLE {target} (id INT NOT NULL, uid INT, step INT, a INT) {layout}")).unwrap();

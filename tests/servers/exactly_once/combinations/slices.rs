@@ -9,7 +9,7 @@ fn run(pattern: &str) {
 #[test]
 fn live() {
     run(
-        "live/add_default,widen_key,rename_inputs,truncate,swap/plain,history,shard,filter+mask,keep_deleted+partitioned",
+        "live/add_default,widen_key,rename_inputs,truncate,swap/plain,history,shard,filter+mask,keep_deleted+partitioned,mask+mirror",
     );
 }
 
@@ -21,14 +21,14 @@ fn snapshot() {
 #[test]
 fn rebuilding() {
     run(
-        "rebuilding/widen,reuse_dropped_name,other_key,truncate,resync_truncate/plain,history,shard,filter+mask,partitioned",
+        "rebuilding/widen,reuse_dropped_name,other_key,truncate,resync_truncate/plain,history,shard,filter+mask,partitioned,mirror",
     );
 }
 
 #[test]
 fn quarantined() {
     run(
-        "quarantined/add_generated,rename_column,drop_column,swap,resync_sweep/plain,history,shard,filter+mask,keep_deleted",
+        "quarantined/add_generated,rename_column,drop_column,swap,resync_sweep/plain,history,shard,filter+mask,keep_deleted,mirror",
     );
 }
 
@@ -66,12 +66,14 @@ fn autorebuild() {
 
 #[test]
 fn parked() {
-    run("parked/add_column,widen_key,truncate,swap,resync_rebuild/plain,history,shard,filter+mask,keep_deleted");
+    run(
+        "parked/add_column,widen_key,truncate,swap,resync_rebuild/plain,history,shard,filter+mask,keep_deleted,cascade+mirror",
+    );
 }
 
 #[test]
 fn unanswered() {
-    run("unanswered/add_column,truncate,swap,resync_rebuild/plain,history,shard,keep_deleted");
+    run("unanswered/add_column,truncate,swap,resync_rebuild/plain,history,shard,keep_deleted,mirror");
 }
 
 #[test]

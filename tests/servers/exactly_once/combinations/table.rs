@@ -78,7 +78,7 @@ pub(super) struct Table {
 impl Table {
     pub(super) fn new(name: String, kind: Kind) -> Self {
         let parent = kind.has(Feature::Cascade).then(|| format!("{ASIDE}.{name}_parent"));
-        let primary = (!kind.has(Feature::Keyless)).then(|| "PRIMARY KEY (id)".to_owned());
+        let primary = (!kind.lacks_key()).then(|| "PRIMARY KEY (id)".to_owned());
         let foreign = parent.iter().map(|to| format!("FOREIGN KEY (parent) REFERENCES {to} (id) ON DELETE CASCADE"));
         let mut leeway = Leeway::default();
         if kind.has(Feature::Never) {

@@ -8,14 +8,14 @@ use millstream_tests::engine::{Home, Output};
 use millstream_tests::rig::{PATIENCE, Rig, assert_says};
 use millstream_tests::server::{self, Flavor, Server, ServerOptions};
 
-const PASSWORD: &str = "p@ss \"${word}";
+pub(super) const PASSWORD: &str = "p@ss \"${word}";
 
-fn home(rig: &Rig, password: &str) -> Home {
+pub(super) fn home(rig: &Rig, password: &str) -> Home {
     Home::new().unwrap().env("MYSQL_PASSWORD", password).env("DORIS_PASSWORD", &*rig.cluster.password)
 }
 
 /// Runs `init` for a source database, with `up_DATABASE` as its Doris database.
-fn init(home: &Home, rig: &Rig, server: &Server, database: &str) -> Output {
+pub(super) fn init(home: &Home, rig: &Rig, server: &Server, database: &str) -> Output {
     let source = format!("mysql://{database}@127.0.0.1:{}/{database}", server.port());
     let doris = format!("{}/up_{database}", rig.cluster.fe_url.replace("://", &format!("://{}@", rig.cluster.user)));
     home.finish(None, &["init", "--source", &source, "--doris", &doris, "--sql", &rig.cluster.sql_addr], PATIENCE)

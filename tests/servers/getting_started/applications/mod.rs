@@ -3,6 +3,7 @@
 mod engines;
 mod init;
 mod keys;
+mod nightly;
 mod replace;
 
 use millstream_tests::engine::Output;

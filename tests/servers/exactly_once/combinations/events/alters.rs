@@ -1,7 +1,7 @@
 //! Each kind of `ALTER TABLE` in docs/schema-changes.md.
 
 use super::super::cell::Cell;
-use super::super::kind::Feature::{Filter, Keyless, Mask, Shard};
+use super::super::kind::Feature::{Filter, Mask, Shard};
 use super::super::table::Step::BeforeEvent;
 use super::{Event, follow_drops, in_history, settings, source};
 
@@ -23,8 +23,8 @@ pub(super) const EVENTS: &[Event] = &[
     }),
     // Skip shards: a shard whose key differs from the merged table's would need a different target.
     source("other_key", |cell| alter(cell, "DROP PRIMARY KEY, ADD PRIMARY KEY (uid, id)"))
-        .only(|kind| !kind.has(Keyless) && !kind.has(Shard)),
-    source("add_key", |cell| alter(cell, "ADD PRIMARY KEY (id)")).only(|kind| kind.has(Keyless)),
+        .only(|kind| !kind.lacks_key() && !kind.has(Shard)),
+    source("add_key", |cell| alter(cell, "ADD PRIMARY KEY (id)")).only(|kind| kind.lacks_key()),
     source("rename_column", |cell| rename(cell, &[("a", "a2")])),
     source("rename_key", |cell| in_all_shards(cell, |cell| rename(cell, &[("id", "id2")]))),
     source("unsigned_key", |cell| in_all_shards(cell, |cell| alter(cell, "MODIFY id BIGINT UNSIGNED NOT NULL")))

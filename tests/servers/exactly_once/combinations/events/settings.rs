@@ -68,7 +68,8 @@ pub(super) const EVENTS: &[Event] = &[
     .only(|kind| kind.has(Mask)),
     change("toggle_keep_deleted", |cell| toggle(cell, KeepDeleted)).only(|kind| kind.toggled(KeepDeleted).is_valid()),
     // A merged table is never rebuilt.
-    change("toggle_partition", |cell| toggle(cell, Partitioned)).only(|kind| !kind.has(Shard) && !kind.has(Minimal)),
+    change("toggle_partition", |cell| toggle(cell, Partitioned))
+        .only(|kind| !kind.has(Shard) && !kind.has(Minimal) && !kind.has(Feature::Mirror)),
     change("resync_layout", |cell| cell.settings.buckets = Some(5)),
     Event::new("set_time_zone", Action::Restart(Restart::TimeZone("+08:00"))),
 ];

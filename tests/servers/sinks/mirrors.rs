@@ -1,0 +1,311 @@
+//! `keyless = "mirror"`: a plain SELECT has each row of a table without a key as often as the source.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use millstream_engine::checkpoint::{Backend as _, FileBackend};
+use millstream_tests::doris::{Fault, Knob, Limits, LostAt, Op, Profile, SimOptions};
+use millstream_tests::rig::{self, Rig, assert_says};
+use millstream_tests::server::{self, Flavor, Server};
+
+const BAG: &str = "CREATE TABLE bag (n INT, t VARCHAR(20)); INSERT INTO bag VALUES (1, 'a'), (1, 'a'), (1, 'a'), (2, NULL), (2, NULL);
+    CREATE TABLE keyed (id INT AUTO_INCREMENT PRIMARY KEY, n INT)";
+
+/// A pipeline whose Doris discards delete markers at once.
+fn rig_on(server: &Server, profile: Profile, database: &str, tables: &str) -> Option<Rig> {
+    let limits = Limits { forgets_deletes: true, ..Limits::default() };
+    let mut rig = Rig::create_with(server, database, tables, SimOptions { limits, ..SimOptions::profile(profile) })?;
+    rig.source_sql("GRANT LOCK TABLES ON $db.* TO repl");
+    rig.appends = false;
+    rig.sink = "keyless = \"mirror\"\nretry_quarantined = \"1s\"\n".to_owned();
+    Some(rig)
+}
+
+fn rig(database: &str, tables: &str) -> Option<Rig> {
+    rig_on(server::lease_of(Flavor::Mariadb1011)?, Profile::V4_0, database, tables)
+}
+
+fn differences(rig: &Rig, table: &str) -> Vec<String> {
+    rig.mirror_differences(&rig.server.endpoint(), rig.database, table)
+}
+
+#[track_caller]
+fn assert_equal(rig: &Rig, tables: &[&str]) {
+    for table in tables {
+        assert_eq!(differences(rig, table), Vec::<String>::new(), "{table}\n{}", rig.engine_log());
+    }
+}
+
+/// The IDs of a mirror's rows, which a rebuild changes.
+fn ids(rig: &Rig, table: &str) -> Vec<String> {
+    rig.query(&format!("SELECT _ms_id FROM up_$db.{table}"))
+}
+
+fn slow_lookup() -> Knob {
+    Knob::once(Fault::SlowSelect { before_ms: 200_000, after_ms: 0 }).label("SELECT `_ms_id`")
+}
+
+/// Each column with values that are easily taken for one another.
+const VALUES: [(&str, &[&str]); 17] = [
+    ("TINYINT(1)", &["0", "1"]),
+    ("BIGINT UNSIGNED", &["0", "18446744073709551615"]),
+    ("DECIMAL(12,4)", &["0", "-1.5", "100", "1.0001"]),
+    ("FLOAT", &["0", "0.1", "718.71", "16777217", "3.4e38"]),
+    ("DOUBLE", &["0.3", "0.30000000000000004", "1e300", "1.7976931348623157e308", "5e-324"]),
+    ("BIT(9)", &["0", "257"]),
+    ("YEAR", &["0", "2026"]),
+    ("DATE", &["'0001-01-01'", "'2026-02-03'", "'2026-00-00'"]),
+    ("DATETIME(6)", &["'2026-01-01 00:00:00'", "'2026-01-01 00:00:00.1'", "'2026-01-01 00:00:10'"]),
+    ("TIMESTAMP(2) NULL", &["'2026-01-01 00:00:00'", "'2026-01-01 00:00:00.01'"]),
+    ("TIME(3)", &["'-838:59:59'", "'00:00:00.5'"]),
+    ("CHAR(5) CHARSET latin1", &["''", "'a'", "'A'", "'é'"]),
+    ("VARCHAR(20)", &["''", "'a'", "'A'", "'a '", "'it''s'", "'\\\\N'", "X'0102'", "'😀'", "'a\\nb'"]),
+    ("MEDIUMTEXT", &["REPEAT('x', 70000)", "CONCAT(REPEAT('x', 69999), 'y')", "'\"_ms_id\":1'"]),
+    ("VARBINARY(8)", &["''", "X'00'", "X'0000'", "X'ff'"]),
+    ("SET('a', 'b')", &["''", "'a,b'"]),
+    ("JSON", &["'null'", "'{\"a\": [1.5, \"é\"]}'", "'1.0'", "'\"1.0\"'"]),
+];
+
+#[test]
+fn a_deleted_row_is_found_by_values_of_every_type() {
+    for (server, format) in rig::servers().zip(["auto", "json", "auto", "json"]) {
+        let columns = Vec::from_iter(VALUES.iter().enumerate().map(|(at, (ty, _))| format!("c{at} {ty}")));
+        let mut inserts = "SET sql_mode = ''; INSERT INTO all_types () VALUES ();".to_owned();
+        for (at, (_, values)) in VALUES.iter().enumerate() {
+            inserts += &format!("INSERT INTO all_types (c{at}) VALUES ({});", values.join("), ("));
+        }
+
+        let tables = format!("CREATE TABLE all_types ({}); {inserts} {inserts}", columns.join(", "));
+        let Some(mut rig) = rig_on(server, Profile::V4_0, "mirror_types", &tables) else { return };
+        rig.sink += &format!("format = \"{format}\"\non_bad_value = \"null\"\ntime_zone = \"+08:00\"");
+        rig.go_live();
+        rig.source_sql(&inserts);
+        rig.catch_up(&[]);
+        let rows = ids(&rig, "all_types");
+
+        // Each value loses one copy, then every second value another, and then all the rest.
+        for step in [1, 2] {
+            let mut deletes = String::new();
+            for (at, (_, values)) in VALUES.iter().enumerate() {
+                for offset in (0..values.len()).step_by(step) {
+                    deletes += &format!(
+                        "SET @v = (SELECT DISTINCT HEX(CONCAT(c{at})) AS v FROM all_types WHERE c{at} IS NOT NULL ORDER BY v LIMIT {offset}, 1);
+                         DELETE FROM all_types WHERE HEX(CONCAT(c{at})) = @v LIMIT 1;"
+                    );
+                }
+            }
+            rig.source_sql(&deletes);
+            rig.expect("verify", 0, "equal");
+            let left = ids(&rig, "all_types");
+            assert_eq!(left.len().to_string(), rig.source_sql("SELECT COUNT(*) FROM all_types")[0][0]);
+            assert!(left.len() < rows.len() && left.iter().all(|id| rows.contains(id)), "{}", rig.engine_log());
+        }
+
+        rig.source_sql("DELETE FROM all_types");
+        rig.catch_up(&[]);
+        assert_eq!(ids(&rig, "all_types"), Vec::<String>::new());
+        assert!(!rig.engine_log().contains("differs from its source"), "{}", rig.engine_log());
+    }
+}
+
+#[test]
+fn kills_and_lost_replies_delete_no_copy_twice() {
+    for (profile, database) in [(Profile::V4_0, "mirror_kills"), (Profile::parse("cloud").unwrap(), "mirror_cloud")] {
+        let Some(server) = server::lease_of(Flavor::Mariadb1011) else { return };
+        let Some(mut rig) = rig_on(server, profile, database, BAG) else { return };
+        rig.source_sql("INSERT INTO bag SELECT seq % 3, 'many' FROM seq_1_to_6000");
+        rig.flush = "{ interval = \"100ms\", bytes = \"64KiB\" }".to_owned();
+        rig.go_live();
+        let rows = ids(&rig, "bag");
+
+        // The process dies before a choice, with a load that has committed, and with one that has not begun.
+        let faults = [
+            slow_lookup(),
+            Knob::once(Fault::SlowReply { op: Op::Load, ms: 200_000 }).table(&format!("{}.bag", rig.up)),
+            Knob::once(Fault::LateBegin { ms: 200_000 }).table(&format!("{}.bag", rig.up)),
+        ];
+        for (round, fault) in faults.into_iter().enumerate() {
+            let fired = rig.sim().knobs_fired();
+            rig.sim().set(fault);
+            rig.source_sql(&format!(
+                "BEGIN; DELETE FROM bag WHERE n = {round} AND t = 'many' LIMIT 5; UPDATE bag SET t = 'moved' WHERE t = 'many' LIMIT 1200;
+                 INSERT INTO bag VALUES (7, 'new'), (7, 'new'); DELETE FROM bag WHERE n = 7 LIMIT 1; INSERT INTO keyed (n) VALUES (1); COMMIT"
+            ));
+            rig.until("the fault", || rig.sim().knobs_fired() > fired);
+            rig.launch();
+            rig.catch_up(&[]);
+            rig.sim().advance(Duration::from_millis(200_000));
+            assert_equal(&rig, &["bag", "keyed"]);
+        }
+
+        rig.sim().set(
+            Knob::once(Fault::ReplyLost { op: Op::Load, state: LostAt::Visible }).table(&format!("{}.bag", rig.up)),
+        );
+        rig.source_sql("DELETE FROM bag WHERE t = 'a' LIMIT 1");
+        rig.catch_up(&[]);
+        assert_equal(&rig, &["bag"]);
+        assert!(ids(&rig, "bag").iter().any(|id| rows.contains(id)), "it was rebuilt");
+    }
+}
+
+#[test]
+fn inserts_need_no_lookup_and_a_slow_lookup_delays_only_its_table() {
+    let Some(rig) = rig("mirror_cost", BAG) else { return };
+    rig.go_live();
+    let lookups = || rig.sim().take_statements().iter().filter(|sql| sql.starts_with("SELECT `_ms_id`")).count();
+
+    rig.source_sql("INSERT INTO bag SELECT seq, 'purged' FROM seq_1_to_2500; BEGIN; INSERT INTO bag VALUES (0, 'own'); DELETE FROM bag WHERE n = 0; COMMIT");
+    rig.catch_up(&[]);
+    assert_eq!(lookups(), 0);
+    rig.source_sql("DELETE FROM bag WHERE t = 'purged'");
+    rig.catch_up(&[]);
+    assert_eq!(lookups(), 3);
+
+    let fired = rig.sim().knobs_fired();
+    rig.sim().set(slow_lookup());
+    rig.source_sql("DELETE FROM bag WHERE n = 1 LIMIT 1");
+    rig.until("the lookup", || rig.sim().knobs_fired() > fired);
+    rig.source_sql("DELETE FROM bag WHERE n = 1 LIMIT 1; INSERT INTO keyed (n) VALUES (1)");
+    rig.catch_up(&["keyed"]);
+    assert_eq!(ids(&rig, "bag").len(), 5);
+
+    rig.sim().advance(Duration::from_millis(200_000));
+    rig.catch_up(&[]);
+    assert_equal(&rig, &["bag", "keyed"]);
+}
+
+#[test]
+fn schema_changes_masks_and_filters_keep_rows_recognizable() {
+    let tables = format!(
+        "{BAG}; CREATE TABLE shaped (n INT, secret VARCHAR(20)); INSERT INTO shaped VALUES (1, 'ab1'), (1, 'ab2'), (0, 'cd')"
+    );
+    let Some(mut rig) = rig("mirror_alter", &tables) else { return };
+    rig.tail = "[[table]]\nmatch = \"*.shaped\"\nfilter = \"n > 0\"\ncolumns = { secret = \"left(secret, 2)\", at = \"change_time()\" }\n".to_owned();
+    rig.go_live();
+    let rows = ids(&rig, "bag");
+
+    rig.source_sql(
+        "ALTER TABLE bag ADD empty INT, ADD price DECIMAL(6,2) NOT NULL DEFAULT 1.5 FIRST; DELETE FROM bag WHERE n = 1 LIMIT 1;
+         ALTER TABLE bag CHANGE n m BIGINT; DELETE FROM bag WHERE m = 2 LIMIT 1;
+         ALTER TABLE bag DROP t; DELETE FROM bag WHERE m = 1 LIMIT 1;
+         DELETE FROM shaped WHERE secret = 'ab2'; UPDATE shaped SET n = 5 WHERE n = 0",
+    );
+    rig.catch_up(&[]);
+    assert_equal(&rig, &["bag"]);
+    assert!(ids(&rig, "bag").iter().all(|id| rows.contains(id)), "it was read again");
+    assert_eq!(rig.query("SELECT n, secret FROM up_$db.shaped"), ["1 ab", "5 cd"]);
+
+    // A table that gains or loses a key is rebuilt.
+    rig.source_sql("INSERT INTO keyed (n) VALUES (1), (1); ALTER TABLE keyed MODIFY id INT, DROP PRIMARY KEY; DELETE FROM keyed LIMIT 1");
+    rig.catch_up(&[]);
+    assert_eq!(rig.columns("keyed"), "_ms_id id n");
+    assert_equal(&rig, &["keyed"]);
+
+    rig.source_sql("ALTER TABLE keyed ADD PRIMARY KEY (id); UPDATE keyed SET n = 2; TRUNCATE bag; INSERT INTO bag (m) VALUES (3), (3)");
+    rig.catch_up(&[]);
+    assert_eq!(rig.columns("keyed"), "id n");
+    assert_equal(&rig, &["keyed", "bag"]);
+    assert_eq!(rig.old_tables(&rig.up, "keyed"), Vec::<String>::new());
+}
+
+#[test]
+fn cascades_are_repaired_without_a_new_scan() {
+    let tables = "CREATE TABLE parent (id INT PRIMARY KEY, code VARCHAR(5) UNIQUE); INSERT INTO parent VALUES (1, 'a'), (2, 'b'), (3, 'c'), (4, 'd');
+        CREATE TABLE deleted (id INT, n INT, FOREIGN KEY (id) REFERENCES parent (id) ON DELETE CASCADE ON UPDATE CASCADE);
+        CREATE TABLE nulled (code VARCHAR(5), n INT, FOREIGN KEY (code) REFERENCES parent (code) ON DELETE SET NULL);
+        CREATE TABLE masked (id INT, FOREIGN KEY (id) REFERENCES parent (id) ON DELETE CASCADE ON UPDATE CASCADE);
+        INSERT INTO deleted VALUES (1, 0), (1, 0), (2, 0), (2, 0), (3, 0), (4, 0); INSERT INTO masked VALUES (1), (4);
+        INSERT INTO nulled VALUES ('a', 0), ('A', 0), ('a ', 0), (NULL, 0), ('d', 0)";
+    let Some(mut rig) = rig("mirror_cascades", tables) else { return };
+    rig.tail = "[[table]]\nmatch = \"*.masked\"\ncolumns.id = \"id + 10\"\n".to_owned();
+    rig.go_live();
+    let untouched =
+        ["SELECT _ms_id FROM up_$db.deleted WHERE id = 4", "SELECT _ms_id FROM up_$db.nulled WHERE code = 'd'"];
+    let before = untouched.map(|query| rig.query(query));
+
+    rig.source_sql(
+        "DELETE FROM parent WHERE id = 1; UPDATE parent SET id = 20 WHERE id = 2;
+         DELETE FROM parent WHERE id = 3; INSERT INTO parent VALUES (3, 'c'); INSERT INTO deleted VALUES (3, 0)",
+    );
+    rig.catch_up(&[]);
+    assert_equal(&rig, &["deleted", "nulled"]);
+    assert_eq!(untouched.map(|query| rig.query(query)), before);
+
+    // Doris cannot be searched for a masked value, so this table is compared and rebuilt.
+    assert_eq!(rig.query("SELECT id FROM up_$db.masked"), ["14"]);
+    rig.expect("verify", 0, "equal");
+}
+
+#[test]
+fn a_difference_is_found_by_verify_or_by_the_next_delete() {
+    let Some(rig) = rig("mirror_damage", BAG) else { return };
+    rig.go_live();
+    rig.expect("verify $db.bag", 0, "equal: 5 rows");
+
+    let damage = |condition: &str, how| rig.sim().damage(&rig.up, "bag", condition, &how).unwrap();
+    damage("n = 2 LIMIT 1", millstream_tests::doris::Damage::alter("t", "x"));
+    let said = rig.expect("verify $db.bag", 3, "the source has 5 rows and Doris has as many, with other values");
+    assert_says(&said, &["cannot repair, because the table has no key", "--rebuild"]);
+    rig.expect("verify --repair $db.bag", 3, "so it is rebuilt");
+    rig.catch_up(&[]);
+    assert_equal(&rig, &["bag"]);
+
+    damage("n = 2", millstream_tests::doris::Damage::Lose);
+    rig.source_sql("DELETE FROM bag WHERE n = 2 LIMIT 1");
+    rig.logs("Doris lacks at least 1 row that the source has just updated or deleted");
+    rig.until("the rebuild", || differences(&rig, "bag").is_empty());
+    rig.expect("verify $db.bag", 0, "equal: 4 rows");
+}
+
+#[test]
+fn a_rejected_load_resumes_without_a_new_scan() {
+    let Some(rig) = rig("mirror_resume", BAG) else { return };
+    rig.go_live();
+    let rows = ids(&rig, "bag");
+
+    rig.sim().set(Knob::always(Fault::FilterRows { rows: 1 }).table(&format!("{}.bag", rig.up)));
+    rig.source_sql("DELETE FROM bag WHERE n = 1 LIMIT 1");
+    rig.logs("resuming a quarantined target");
+    rig.sim().clear_faults();
+    rig.source_sql("DELETE FROM bag WHERE n = 2 LIMIT 1");
+    rig.until("equal rows", || differences(&rig, "bag").is_empty());
+    rig.catch_up(&[]);
+    assert!(ids(&rig, "bag").iter().all(|id| rows.contains(id)), "it was read again\n{}", rig.engine_log());
+}
+
+#[test]
+fn a_history_becomes_a_mirror_on_request_and_other_tables_say_why_they_get_none() {
+    let Some(mut rig) = rig("mirror_switch", BAG) else { return };
+    let mirror = std::mem::replace(&mut rig.sink, "keyless = \"append\"".to_owned());
+    rig.run_well();
+    rig.source_sql(
+        "DELETE FROM bag WHERE n = 1 LIMIT 1; CREATE TABLE partial SELECT 1 AS n; CREATE TABLE kept SELECT 1 AS n",
+    );
+
+    rig.sink = mirror;
+    rig.tail =
+        "[[table]]\nmatch = \"*.partial\"\nwhere = \"n > 0\"\n[[table]]\nmatch = \"*.kept\"\nkeep_deleted = \"true\"\n"
+            .to_owned();
+    let said = rig.expect("check", 0, "no mirror if it has a \"where\" setting: mirror_switch.partial");
+    assert_says(&said, &["no mirror if it has a \"keep_deleted\" setting: mirror_switch.kept"]);
+
+    rig.launch();
+    rig.catch_up(&[]);
+    let operations = BTreeMap::from_iter(
+        ["bag", "partial"].map(|table| (table, rig.query(&format!("SELECT _ms_op FROM up_$db.{table}")).concat())),
+    );
+    assert_eq!(operations, [("bag", "drrrrr".to_owned()), ("partial", "r".to_owned())].into());
+    assert_says(&rig.status_text(), &["--rebuild mirror_switch.bag` makes it a mirror"]);
+
+    rig.expect("resync --rebuild $db.bag", 0, "");
+    rig.source_sql("DELETE FROM bag WHERE n = 2 LIMIT 1");
+    rig.catch_up(&[]);
+    assert_equal(&rig, &["bag"]);
+    assert_eq!(rig.old_tables(&rig.up, "bag").len(), 1);
+    assert!(!rig.status_text().contains("makes it a mirror"));
+
+    // Releases without mirrors refuse this format.
+    rig.kill();
+    let state = FileBackend::open(&rig.home.path().join("state")).unwrap();
+    assert_eq!(state.value("format").unwrap().as_deref(), Some("6"));
+}
