@@ -215,7 +215,7 @@ impl World {
     }
 
     fn body(&self, label: &str) -> Vec<Change> {
-        self.choices.get(label).unwrap_or(&self.saved[label]).clone()
+        self.choices.get(label).unwrap_or_else(|| &self.saved[label]).clone()
     }
 
     /// Takes the next step for the first uncommitted load of a target, or marks the checkpoint.

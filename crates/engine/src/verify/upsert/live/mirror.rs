@@ -177,7 +177,7 @@ impl Live<'_> {
                 changes.add(load, after.minus(before));
             }
 
-            if changes.maybe_seen.len() > self.context.link.room() / size_of::<Sums>() / 4 {
+            if changes.maybe_seen.len().saturating_mul(size_of::<Sums>()) > self.context.link.room() / 4 {
                 return Err(Halt::Away(
                     "the table changes too fast to verify; increase `memory` in the configuration".to_owned(),
                 ));

@@ -148,7 +148,7 @@ impl Live<'_> {
         loop {
             let (tapped, mark) = self.watch.next(None).await?;
             family.note_changed(&mut self.rows, &tapped, changed);
-            wanted = wanted.or(mark.map(|mark| mark.complete));
+            wanted = wanted.or_else(|| mark.map(|mark| mark.complete));
 
             let visible = self.watch.visible().await?;
             if wanted.is_some_and(|wanted| wanted <= visible) {
