@@ -74,7 +74,7 @@ fn run_samples(pages: &[&str]) {
             printed = output();
             let mut lines = Vec::from_iter(printed.lines().filter(|line| !line.is_empty()));
             // `verify` reports its progress only on a slow machine.
-            lines.retain(|line| !line.contains(" differ   (target "));
+            lines.retain(|line| !(line.contains(" %   ") && line.contains(" differ")));
             // This warning and its fix depend on the machine.
             if let Some(at) = lines.iter().position(|line| line.starts_with("warning  the disk of the state")) {
                 lines.drain(at..at + 2);
@@ -97,7 +97,15 @@ fn readme_shows_real_output() {
 
 #[test]
 fn manual_shows_real_output() {
-    run_samples(&["docs/getting-started.md", "docs/status.md"]);
+    // Each page continues with the pipeline that the previous one has left.
+    run_samples(&[
+        "docs/getting-started.md",
+        "docs/on-call.md",
+        "docs/verify.md",
+        "docs/schema-changes.md",
+        "docs/operations.md",
+        "docs/tasks.md",
+    ]);
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Doris behind proxies and private addresses (`docs/deployments.md`).
+//! Doris behind proxies and private addresses (`docs/sink-doris.md`).
 
 use millstream_tests::doris::{Fault, Knob, Op, Side};
 use millstream_tests::engine::Home;
@@ -7,7 +7,7 @@ use millstream_tests::server::{Nginx, or_skip};
 
 use super::two_tables::{Recovery as _, on_mariadb};
 
-const MANUAL: &str = include_str!("../../../docs/deployments.md");
+const MANUAL: &str = include_str!("../../../docs/sink-doris.md");
 
 fn drops(at: Side, containing: &str) -> Knob {
     Knob::always(Fault::DropHeaders { at, containing: containing.to_owned() })

@@ -10,6 +10,8 @@ mod every_io;
 mod layering;
 mod layout;
 mod manual;
+mod manual_links;
+mod manual_size;
 mod markdown;
 mod model;
 mod outsider;

@@ -30,18 +30,24 @@ user = "millstream"
 dir = "./state"
 "#;
 
-/// An example is a whole file, keys to add to a section, a replacement for a section, or sections to append.
+/// An example is a whole file, keys to set in a section, a replacement for a section, or sections to append.
 fn paste(example: &str) -> String {
     let first = example.lines().next().unwrap();
     if first.starts_with("name = ") {
         example.to_owned()
-    } else if let Some(header) = first.strip_prefix("# Add to the end of ") {
-        BASE.replace(section(header), &format!("{}\n{example}", section(header)))
+    } else if let Some(header) = first.strip_prefix("# Set in ") {
+        let keys = Vec::from_iter(example.lines().filter_map(key_of));
+        let kept = section(header).lines().filter(|line| key_of(line).is_none_or(|key| !keys.contains(&key)));
+        BASE.replace(section(header), &format!("{}\n{example}", Vec::from_iter(kept).join("\n")))
     } else if let Some(header) = first.strip_prefix("# Replaces ") {
         BASE.replace(section(header), example)
     } else {
         format!("{BASE}{example}")
     }
+}
+
+fn key_of(line: &str) -> Option<&str> {
+    line.split_once(" = ").map(|(key, _)| key)
 }
 
 fn section(header: &str) -> &'static str {
@@ -65,7 +71,9 @@ fn load(example: &str) -> Result<(), String> {
 #[test]
 fn every_toml_example_loads() {
     let (mut examples, mut failures) = (0, Vec::new());
-    let entries = ["", "docs", "docs/internals"].into_iter().flat_map(|d| fs::read_dir(repo_root().join(d)).unwrap());
+    let entries = ["", "docs", "docs/reference", "docs/internals"]
+        .into_iter()
+        .flat_map(|d| fs::read_dir(repo_root().join(d)).unwrap());
     for page in entries.map(|entry| entry.unwrap().path()).filter(|path| path.extension().is_some_and(|e| e == "md")) {
         for block in fs::read_to_string(&page).unwrap().split("```toml").skip(1) {
             let example = block.split_once("```").unwrap().0.split_once('\n').unwrap().1.trim_start();
@@ -82,7 +90,7 @@ fn examples_that_cannot_be_pasted_fail() {
     for (example, error) in [
         ("filter = 'id > 0'", "unknown key"),
         ("[sink]\ntime_zone = 'UTC'", "duplicate"),
-        ("# Add to the end of [sink]\ntime_zoen = 'UTC'", "unknown key"),
+        ("# Set in [sink]\ntime_zoen = 'UTC'", "unknown key"),
     ] {
         assert!(load(example).unwrap_err().contains(error), "{example}");
     }

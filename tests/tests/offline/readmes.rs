@@ -1,4 +1,4 @@
-//! The translated READMEs have the same sections as the English one, with the same commands, links and figures.
+//! Translated pages have the same sections as the English ones, with the same commands, links and figures.
 
 use std::fs;
 
@@ -19,8 +19,9 @@ struct Section {
 fn facts(line: &str) -> Vec<String> {
     let code = line.split('`').skip(1).step_by(2);
     let links = line.split("](").skip(1).filter_map(|rest| rest.split(')').next());
-    // Anchors within the page are translated, and each README links to the other two.
-    let links = links.filter(|target| !target.starts_with('#') && !target.starts_with("README"));
+    // Anchors within the page are translated, and links to a translated page depend on the language.
+    let is_translated = |target: &str| target.contains("README.") || target.contains("getting-started.");
+    let links = links.filter(|target| !target.starts_with('#') && !is_translated(target));
     let numbers = line.split(|c: char| !c.is_ascii_digit() && !".,".contains(c));
     let numbers = numbers.map(|number| number.trim_matches(['.', ','])).filter(|number| !number.is_empty());
     let months = MONTHS.split(' ').zip(1_u8..).filter(|(name, _)| line.split(' ').any(|word| word == *name));
@@ -34,7 +35,7 @@ fn sections(text: &str) -> Vec<Section> {
         if !in_code && line.starts_with('#') {
             sections.push(Section::default());
         }
-        let section = sections.last_mut().expect("a README starts with a heading");
+        let section = sections.last_mut().expect("a page starts with a heading");
         if in_code {
             section.outline.extend(line.split(" # ").next().map(|code| code.trim_end().to_owned()));
         } else if line.starts_with(['#', '-', '|']) {
@@ -47,10 +48,14 @@ fn sections(text: &str) -> Vec<Section> {
 }
 
 #[test]
-fn translations_match_the_english_readme() {
+fn translations_match_the_english_pages() {
     let read = |file| sections(&fs::read_to_string(repo_root().join(file)).unwrap());
-    let english = read("README.md");
-    for file in ["README.zh-CN.md", "README.ko.md"] {
+    for (page, file) in [
+        ("README.md", "README.zh-CN.md"),
+        ("README.md", "README.ko.md"),
+        ("docs/getting-started.md", "docs/getting-started.zh-CN.md"),
+    ] {
+        let english = read(page);
         let translation = read(file);
         assert_eq!(translation.len(), english.len(), "the number of headings in {file}");
         for (number, (translated, original)) in (1..).zip(translation.iter().zip(&english)) {

@@ -1,12 +1,12 @@
 //! Recognizes configuration keys of Flink CDC and Debezium, and suggests what to use instead. The keys are read from
-//! the tables in `migrating.md`, so there is only one list.
+//! the tables in `other-tools.md`, so there is only one list.
 
 use std::sync::LazyLock;
 
-/// A link to docs/migrating.md.
-const PAGE: &str = include_str!("migrating.md");
+/// A link to docs/reference/other-tools.md.
+const PAGE: &str = include_str!("other-tools.md");
 
-/// A key of another tool, from a table row in `migrating.md`.
+/// A key of another tool, from a table row in `other-tools.md`.
 struct Entry {
     /// The heading above the table, which names the tool.
     tool: &'static str,

@@ -93,7 +93,7 @@ fn upgrade_makes_the_state_private_and_keeps_a_backup_until_the_first_commit() {
     let before = state.join("millstream.redb.before-upgrade");
     assert_eq!(fs::read(before.join("loads/ms_old")).unwrap(), b"rows");
 
-    let page = include_str!("../../../../docs/upgrading.md");
+    let page = include_str!("../../../../docs/installing.md");
     let way_back = page.split_once("```sh way-back\n").unwrap().1.split_once("```").unwrap().0;
     let steps = format!("set -e; ({})", way_back.replace("/var/lib/millstream", "state"));
     let (ok, said) = behind(&rig, &steps, RUN);

@@ -15,11 +15,16 @@ fn blocks(page: &str, language: &str) -> Vec<String> {
 fn migration_example_needs_exactly_the_documented_privileges() {
     let Some(server) = server::lease() else { return };
     let Some(rig) = Rig::simulated(server, &["shop.*"]) else { return };
-    let doris = &blocks("security.md", "sql").remove(0);
+    let doris = &blocks("sink-doris.md", "sql").remove(0);
     assert!(blocks("getting-started.md", "sql").contains(doris));
     // source/privileges.rs tests that each of these source privileges is needed.
     let source = blocks("source.md", "sql").remove(0);
-    server.sql("CREATE DATABASE shop; USE shop; CREATE TABLE t (id INT PRIMARY KEY); CREATE TABLE tmp_1 LIKE t; INSERT INTO t VALUES (1)");
+    server.sql(
+        "CREATE DATABASE shop; USE shop;
+         CREATE TABLE orders (id INT PRIMARY KEY, total INT); INSERT INTO orders VALUES (1, 10), (2, 20);
+         CREATE TABLE customers (id INT PRIMARY KEY, name TEXT, phone TEXT); INSERT INTO customers VALUES (1, 'a', '5');
+         CREATE TABLE tmp_1 LIKE orders",
+    );
     server.sql(source.trim().trim_end_matches(';'));
     // The migrated pipeline routes its tables to another database.
     let doris = doris.replace("internal.shop.*", "internal.ods.*");
@@ -43,9 +48,12 @@ fn migration_example_needs_exactly_the_documented_privileges() {
     }
     assert!(!says(&rig, &config, CHECK, 0, &[]).contains("GRANT"));
     says(&rig, &config, RUN, 0, &[]);
-    server.sql("ALTER TABLE shop.t ADD v INT; INSERT INTO shop.t VALUES (2, 2)");
+    server.sql("ALTER TABLE shop.orders ADD v INT; INSERT INTO shop.orders VALUES (3, 30, 3)");
     says(&rig, &config, RUN, 0, &[]);
     says(&rig, &config, &["status"], 0, &["live"]);
-    assert_eq!(rig.row_count("ods", "t"), 2);
+    assert_eq!(rig.row_count("ods", "orders"), 2);
+    let (columns, rows) = rig.sql("SELECT * FROM ods.customers").unwrap();
+    assert_eq!(columns, ["id", "name", "label"]);
+    assert_eq!(Vec::from_iter(rows.concat().into_iter().flatten()), ["1", "a", "A"]);
     assert!(rig.table("ods", "tmp_1").is_none());
 }

@@ -13,7 +13,7 @@ use millstream_engine::selftest::{Options, Report, SelfTest, Status};
 use millstream_tests::doris::{DorisSim, Fault, Knob, Profile, Role, SimOptions};
 use millstream_wire::{ByteStream, Dial, Dialer, Dialing};
 
-const SECURITY: &str = include_str!("../../../../docs/security.md");
+const MANUAL: &str = include_str!("../../../../docs/sink-doris.md");
 const PASSWORD: &str = "se:cr@t/é pass";
 
 struct Pipes(Arc<DorisSim>);
@@ -40,7 +40,7 @@ impl Cluster {
         sim.sql(&format!("CREATE USER 'millstream' IDENTIFIED BY '{PASSWORD}'")).unwrap();
         let grants = ["GRANT SELECT_PRIV", "GRANT USAGE_PRIV ON COMPUTE", "GRANT USAGE_PRIV ON STORAGE"];
         for start in &grants[..if profile == Profile::Cloud { 3 } else { 1 }] {
-            let grant = SECURITY.lines().find(|line| line.starts_with(start)).unwrap();
+            let grant = MANUAL.lines().find(|line| line.starts_with(start)).unwrap();
             sim.sql(&grant.trim_end_matches(';').replace("internal.shop.", "internal.ods.")).unwrap();
         }
         let (fe, sql) = (vec![sim.fe_url()], vec![sim.sql_addr().to_string()]);
