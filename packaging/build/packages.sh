@@ -17,6 +17,7 @@ lay_out() {
   install -D -t "$tree/share/millstream" packaging/linux/after-install
   install -Dm644 -t "$doc" README.md CHANGELOG.md LICENSE
   install -Dm644 -t "$doc/docs" docs/*.md docs/*.png
+  install -Dm644 -t "$doc/docs/reference" docs/reference/*.md
   install -Dm644 -t "$doc/docs/internals" docs/internals/*.md
   python3 packaging/build/sbom.py "$1-unknown-linux-gnu" "$2" "$bom" "$doc/THIRD-PARTY-LICENSES"
   install -m644 "$bom" "$doc/sbom.cdx.json"

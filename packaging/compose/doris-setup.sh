@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Waits until Doris can create a table, then creates the user with the privileges of docs/security.md.
+# Waits until Doris can create a table, then creates the user with the privileges of docs/sink-doris.md.
 set -euo pipefail
 
 doris() { mysql --host=fe --port=9030 --user=root --connect-timeout=5 --execute="$1"; }

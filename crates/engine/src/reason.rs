@@ -1,5 +1,5 @@
 //! The error codes. Each one is a reason why a run stops or a table is no longer replicated, with its cause and its
-//! fix. `millstream explain` prints these texts, and docs/troubleshooting.md is generated from them.
+//! fix. `millstream explain` prints these texts, and docs/reference/errors.md is generated from them.
 
 use core::fmt;
 
@@ -129,8 +129,8 @@ reasons! {
     ValueRefused "E0205" "a value cannot be stored in Doris unchanged"
         "The value is an invalid date, a text that exceeds the size limit of STRING, or a text that is not valid in \
          its character set."
-        "Set `sink.on_bad_value`, `sink.on_invalid_date` or `sink.string_limit` (see docs/types.md), then restart \
-         millstream: the target usually resumes from the binlog. Or add the column to `exclude`, then \
+        "Set `sink.on_bad_value`, `sink.on_invalid_date` or `sink.string_limit` (see docs/reference/types.md), then \
+         restart millstream: the target usually resumes from the binlog. Or add the column to `exclude`, then \
          start millstream again. You can also fix the row in the source. If the run has stopped, then run `millstream \
          resync -c FILE --rebuild DB.TABLE` to skip the old value. For a quarantined target, run the command that \
          `millstream status` shows.";
@@ -245,11 +245,11 @@ mod tests {
         assert_eq!(StopReason::parse("0103"), None);
     }
 
-    /// `MILLSTREAM_BLESS=1` regenerates docs/troubleshooting.md.
+    /// `MILLSTREAM_BLESS=1` regenerates docs/reference/errors.md.
     #[test]
     fn the_page_has_a_section_for_each() {
         let mut page =
-            "# Troubleshooting\n\nAn error that stops a run or the replication of a table ends with a code, such as \
+            "# Error codes\n\nAn error that stops a run or the replication of a table ends with a code, such as \
              E0103. `millstream explain E0103` prints the section for that code.\nA lost connection or a busy Doris \
              cluster does not stop a run: millstream retries automatically.\n"
                 .to_owned();
@@ -264,7 +264,7 @@ mod tests {
             )
             .unwrap();
         }
-        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/troubleshooting.md");
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/errors.md");
         if std::env::var_os("MILLSTREAM_BLESS").is_some() {
             std::fs::write(path, &page).unwrap();
         }

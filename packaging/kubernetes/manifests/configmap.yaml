@@ -29,8 +29,6 @@ data:
     on_bad_value = "null"  # a value that Doris cannot store becomes NULL, and is listed in ms_errors
     # Set the source's time zone before the first start, so that TIMESTAMP values read the same. The default is UTC.
     # time_zone = "Asia/Shanghai"
-    # Doris in compute-storage decoupled mode needs this.
-    # delivery = "label"
 
     [schema]
     truncate_markers = true  # a history gets a row with _ms_op = 't' at a TRUNCATE

@@ -1,4 +1,4 @@
-# Use this instead of the StatefulSet if the configuration has state.url. See docs/operations.md.
+# Use this instead of the StatefulSet if the configuration has state.url. See docs/installing.md.
 apiVersion: apps/v1
 kind: Deployment
 metadata:

@@ -1,4 +1,4 @@
-//! The features of `docs/large-tables.md`, with sizes scaled down. The `large` benchmark runs the real sizes.
+//! The features of `docs/tasks.md`, with sizes scaled down. The `large` benchmark runs the real sizes.
 
 mod big_table;
 mod buckets;

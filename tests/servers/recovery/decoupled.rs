@@ -1,4 +1,4 @@
-//! Doris in compute-storage decoupled mode (`docs/deployments.md`).
+//! Doris in compute-storage decoupled mode (`docs/sink-doris.md`).
 
 use millstream_tests::doris::{Fault, Knob, LostAt, Op, Profile, SimOptions};
 use millstream_tests::rig::Rig;

@@ -1,4 +1,4 @@
-//! Unattended recovery, as `docs/recovery.md` describes it.
+//! Unattended recovery, as `docs/reference/recovery.md` describes it.
 
 mod bad_values;
 mod catalog_waits;

@@ -1,4 +1,4 @@
-//! Delivery into Doris (`docs/sink-doris.md`) and into JSON Lines (`docs/jsonl.md`).
+//! Delivery into Doris (`docs/sink-doris.md`) and into JSON Lines (`docs/reference/jsonl.md`).
 
 pub(crate) mod conformance;
 pub(crate) mod degraded;

@@ -1,4 +1,4 @@
-//! Every type of docs/types.md, as a value and as a key.
+//! Every type of docs/reference/types.md, as a value and as a key.
 
 use millstream_tests::doris::{Damage, Profile, SimOptions};
 use millstream_tests::rig::Rig;

@@ -123,7 +123,7 @@ fn packaged_configurations_load_and_have_the_settings_of_init() {
         }
         let config = lines.join("\n");
         assert_eq!(load(&config), Ok(()), "{file}");
-        for key in ["server_id", "time_zone", "delivery"] {
+        for key in ["server_id", "time_zone"] {
             let uncommented = config.replace(&format!("# {key} = "), &format!("{key} = "));
             assert_ne!(uncommented, config, "{file} does not suggest {key}");
             assert_eq!(load(&uncommented), Ok(()), "{file} with {key}");

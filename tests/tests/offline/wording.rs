@@ -101,7 +101,7 @@ fn documentation_and_messages_use_plain_words() {
             found.extend(findings(file, &fs::read_to_string(&path).unwrap()));
         }
     }
-    assert!(found.is_empty(), "use the terms of docs/concepts.md:\n{}", found.join("\n"));
+    assert!(found.is_empty(), "use the terms of docs/reference/glossary.md:\n{}", found.join("\n"));
 }
 
 #[test]

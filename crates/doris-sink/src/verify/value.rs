@@ -1,4 +1,4 @@
-//! Formats a source value as the text that Doris prints for its column (docs/types.md).
+//! Formats a source value as the text that Doris prints for its column (docs/reference/types.md).
 
 use base64::Engine as _;
 use millstream_binlog::value::{Decimal, write_uuid};

@@ -1,4 +1,4 @@
-//! Follows foreign key cascades that the server does not write to the binlog (docs/foreign-keys.md).
+//! Follows foreign key cascades that the server does not write to the binlog (docs/reference/source-servers.md).
 //!
 //! Cascades are not imitated. When a parent row is deleted or its referenced columns change, its values become
 //! *suspects* of the child table. A *round* (`verify/rounds.rs`) later finds the child's rows with these values, in

@@ -278,7 +278,8 @@ mod tests {
     fn the_manual_lists_every_metric_with_its_type() {
         let text = encode(Overview::default(), 0);
         let declared = text.lines().filter_map(|line| line.strip_prefix("# TYPE ")?.split_once(' '));
-        let page = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/metrics.md")).unwrap();
+        let page =
+            std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/metrics.md")).unwrap();
         let rows = page.lines().filter(|line| line.starts_with("| `millstream_")).filter_map(|line| {
             let (name, rest) = line.strip_prefix("| `")?.split_once("` | ")?;
             Some((name.trim_end_matches("_total"), rest.split_once(' ')?.0))

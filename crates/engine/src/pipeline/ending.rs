@@ -1,5 +1,5 @@
 //! Decides which errors end a pipeline that has run before, and stores how a run has ended.
-//! docs/operations.md has the same list.
+//! docs/reference/commands.md has the same list.
 
 use crate::checkpoint::{DynStore, MetadataKey, StoreError};
 use crate::error::RunError;
@@ -60,7 +60,8 @@ mod tests {
 
     #[test]
     fn the_manual_lists_the_same_errors() {
-        let manual = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/operations.md")).unwrap();
+        let manual =
+            std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/commands.md")).unwrap();
         let section = manual.split("\n#").find(|section| section.contains("# What ends a run")).unwrap();
         let table = String::from_iter(section.lines().filter(|line| line.starts_with('|')));
         for reason in StopReason::ALL {

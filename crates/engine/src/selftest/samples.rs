@@ -1,5 +1,5 @@
 //! Values at the limits of each source type, and tables filled with them. Each value comes with the text that Doris
-//! must return for it (docs/types.md). These texts are literals, so they do not depend on any encoder.
+//! must return for it (docs/reference/types.md). These texts are literals, so they do not depend on any encoder.
 
 use millstream_binlog::ColumnType as T;
 use millstream_binlog::ColumnValue as V;

@@ -38,7 +38,7 @@ pub(super) fn normalize(data_type: &str, text: String) -> String {
     }
 }
 
-/// The server's text for a column, in the form of docs/types.md.
+/// The server's text for a column, in the form of docs/reference/types.md.
 fn expression(name: &str, data_type: &str) -> String {
     match data_type {
         "tinyint" | "smallint" | "mediumint" | "int" | "bigint" | "decimal" | "year" => format!("{name} + 0"),
@@ -57,7 +57,7 @@ fn has_odd_labels(text: &str) -> bool {
 }
 
 /// Whether millstream may have to read the statement's result from the catalog. That is exact only while millstream is
-/// running and caught up (docs/schema-changes.md, Limits).
+/// running and caught up (docs/limitations.md, Schema changes).
 fn needs_catalog(clauses: &[String], columns: &[Column]) -> bool {
     let converts = clauses.iter().any(|clause| clause.starts_with("CONVERT"));
     clauses
@@ -67,7 +67,8 @@ fn needs_catalog(clauses: &[String], columns: &[Column]) -> bool {
 }
 
 /// Whether MariaDB would store labels that are not valid text: 4-byte characters from a utf8mb3 session, bytes in a
-/// binary column, or unconverted bytes after CONVERT. That ends in a rejected table or a quarantine (`docs/types.md`).
+/// binary column, or unconverted bytes after CONVERT. That ends in a rejected table or a quarantine
+/// (`docs/reference/types.md`).
 fn has_malformed_labels(table: &Table, settings: &str, statement: &str) -> bool {
     let is_binary = |sql: &str| sql.contains("CHARSET binary") || sql.contains("CHARACTER SET binary");
     let is_cut = settings.starts_with("NAMES utf8,") && statement.chars().any(|c| c.len_utf8() == 4);

@@ -1,5 +1,5 @@
-//! Formats events as JSON Lines: one object for each row change and each other event. docs/binlog-tool.md lists the
-//! fields.
+//! Formats events as JSON Lines: one object for each row change and each other event.
+//! docs/reference/binlog-tool.md lists the fields.
 
 use std::fmt::Display;
 

@@ -1,4 +1,4 @@
-//! Each kind of `ALTER TABLE` in docs/schema-changes.md.
+//! Each kind of `ALTER TABLE` in docs/reference/ddl.md.
 
 use super::super::cell::Cell;
 use super::super::kind::Feature::{Filter, Mask, Shard};

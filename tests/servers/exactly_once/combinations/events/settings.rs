@@ -1,4 +1,4 @@
-//! Each change in "Changing the configuration" of docs/configuration.md that affects targets.
+//! Each change in docs/reference/edits.md that affects targets.
 
 use super::super::cell::Cell;
 use super::super::kind::Feature::{
