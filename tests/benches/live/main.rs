@@ -50,11 +50,11 @@ struct Args {
 
 impl Args {
     fn interval(&self) -> &str {
-        self.interval.as_deref().unwrap_or(if self.freshness.is_some() { "auto" } else { "2s" })
+        self.interval.as_deref().unwrap_or_else(|| if self.freshness.is_some() { "auto" } else { "2s" })
     }
 
     fn seconds(&self) -> u32 {
-        self.seconds.unwrap_or(if self.freshness.is_some() { 40 } else { 10 })
+        self.seconds.unwrap_or_else(|| if self.freshness.is_some() { 40 } else { 10 })
     }
 }
 
