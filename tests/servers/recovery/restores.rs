@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use millstream_tests::doris::Fault;
+use millstream_tests::doris::{Fault, Knob};
 use millstream_tests::rig::Rig;
 
 use super::two_tables::{Recovery as _, on_mariadb};
@@ -57,6 +57,33 @@ fn truncation_is_found_right_after_a_sweep() {
 
     rig.query("TRUNCATE TABLE up_$db.a");
     rig.logs("lacks changes");
+    close_gap(&rig, "a", "--sweep");
+    rig.assert_tables_equal(&["a"]);
+}
+
+#[test]
+fn a_sweep_does_not_close_the_gap_of_a_table_that_is_truncated_again_after_a_kill() {
+    let Some(mut rig) = on_mariadb() else { return };
+    rig.appends = false;
+    rig.snapshot = "chunk_rows = 10".to_owned();
+    rig.source_sql("INSERT INTO a (id) SELECT seq FROM seq_100_to_1000");
+    rig.go_live();
+    rig.query("TRUNCATE TABLE up_$db.a");
+    rig.assert_blocked("$db.a", "it has a gap");
+
+    // No health check may see the sweep's rows.
+    rig.sim().set(Knob::always(SLOW_LIST));
+    rig.expect("set rows_per_second=20", 0, "");
+    rig.expect("resync --sweep $db.a", 0, "");
+    rig.until("two loads", || rig.row_count(&rig.up, "a") > 0);
+    let first = rig.row_count(&rig.up, "a");
+    rig.until("two loads", || rig.row_count(&rig.up, "a") > first);
+    rig.kill();
+    rig.clear_faults();
+    rig.query("TRUNCATE TABLE up_$db.a");
+
+    rig.launch();
+    rig.logs("sweep done");
     close_gap(&rig, "a", "--sweep");
     rig.assert_tables_equal(&["a"]);
 }

@@ -34,7 +34,8 @@ pub(crate) struct Question {
     pub(crate) before: Option<Versions>,
     /// The present value of [`Versions::last`].
     pub(crate) last: Option<i64>,
-    /// Whether it is a merged table that had no writes `before`, and has been loaded. Such a table has no `last`.
+    /// Whether it has no `last`, but may have been loaded since `before`. That applies to a merged table that had no
+    /// writes then, and to a table that is being read again.
     is_newly_loaded: bool,
 }
 
@@ -44,9 +45,10 @@ impl Question {
         let destination = topology.destination(no)?;
         let table = QualifiedName::new(&destination.name.database, destination.loads_into());
         let before = store.versions(&table)?;
-        let is_newly_loaded = destination.shard.is_some()
+        let has_first_shard_rows = destination.shard.is_some()
             && before.as_ref().is_some_and(|before| !has_writes(before))
             && topology.shards_of(&table).any(|(no, _)| matches!(store.last_sequence(no), Ok(Some(_))));
+        let is_newly_loaded = has_first_shard_rows || destination.shard.is_none() && destination.sweep.is_some();
         let last = topology.last_change(no, store.last_sequence(no)?);
         Ok(Self { table, is_history: destination.mode.is_history(), before, last, is_newly_loaded })
     }
