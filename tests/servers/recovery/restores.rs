@@ -71,11 +71,11 @@ fn a_sweep_does_not_close_the_gap_of_a_table_that_is_truncated_again_after_a_kil
     rig.query("TRUNCATE TABLE up_$db.a");
     rig.assert_blocked("$db.a", "it has a gap");
 
-    // No health check may see the sweep's rows.
-    rig.sim().set(Knob::always(SLOW_LIST));
     rig.expect("set rows_per_second=20", 0, "");
     rig.expect("resync --sweep $db.a", 0, "");
-    rig.until("two loads", || rig.row_count(&rig.up, "a") > 0);
+    rig.until("a load", || rig.row_count(&rig.up, "a") > 0);
+    // No later health check may see the sweep's rows.
+    rig.sim().set(Knob::always(SLOW_LIST));
     let first = rig.row_count(&rig.up, "a");
     rig.until("two loads", || rig.row_count(&rig.up, "a") > first);
     rig.kill();
