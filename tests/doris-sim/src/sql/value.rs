@@ -14,6 +14,7 @@ use crate::table::{Model, Schema, VERSION_COL};
 use crate::types::{ColType, Form};
 use crate::{Release, Shared};
 use std::borrow::Cow;
+use std::collections::HashSet;
 
 pub(super) type Value<'a> = Option<Cow<'a, [u8]>>;
 
@@ -41,6 +42,8 @@ pub(super) enum Node {
     And(Box<Bound>, Box<Bound>),
     /// True if any of the conditions is true. Represents both OR and IN.
     Any(Vec<Bound>),
+    /// An IN list of constants, as their sort keys in this type. Like Doris, it takes one lookup for each row.
+    Among(ColType, Box<Bound>, HashSet<Vec<u8>>),
     Not(Box<Bound>),
     IsNull(Box<Bound>),
     Like(Box<Bound>, Box<Bound>),
@@ -167,9 +170,11 @@ impl Scope<'_> {
             Expr::Not(inner) => boolean(Node::Not(Box::new(self.bind(inner)?))),
             Expr::IsNull(inner) => boolean(Node::IsNull(Box::new(self.bind(inner)?))),
             Expr::Like(text, pattern) => boolean(Node::Like(Box::new(self.bind(text)?), Box::new(self.bind(pattern)?))),
-            Expr::In(inner, values) => boolean(Node::Any(
-                values.iter().map(|value| self.compare("=", inner, value)).collect::<Result<_, _>>()?,
-            )),
+            Expr::In(inner, values) => {
+                let each: Vec<_> = values.iter().map(|it| self.compare("=", inner, it)).collect::<Result<_, _>>()?;
+                let among = as_set(&each);
+                boolean(among.unwrap_or(Node::Any(each)))
+            }
             Expr::Binary("AND", a, b) => boolean(Node::And(Box::new(self.bind(a)?), Box::new(self.bind(b)?))),
             Expr::Binary("OR", ..) => {
                 // Iterate instead of recursing, since a chain may have thousands of ORs.
@@ -317,6 +322,19 @@ fn ordered(ty: &ColType, value: &[u8]) -> Option<Vec<u8>> {
     Some(key)
 }
 
+/// Combines the comparisons of an IN list, if all have the same type and a valid constant.
+fn as_set(comparisons: &[Bound]) -> Option<Node> {
+    let Node::Compare(_, ty, inner, _) = &comparisons.first()?.node else { return None };
+    let key = |comparison: &Bound| match &comparison.node {
+        Node::Compare(_, own_ty, _, value) if own_ty == ty => match &value.node {
+            Node::Constant(value) => ordered(ty, value.as_deref()?),
+            _ => None,
+        },
+        _ => None,
+    };
+    Some(Node::Among(*ty, inner.clone(), comparisons.iter().map(key).collect::<Option<_>>()?))
+}
+
 fn truth(b: bool) -> Value<'static> {
     Some(Cow::Borrowed(if b { b"1" } else { b"0" }))
 }
@@ -381,6 +399,7 @@ impl Bound {
                 }
                 otherwise
             }
+            Node::Among(ty, inner, keys) => truth(keys.contains(&ordered(ty, &inner.value(row)?)?)),
             Node::Not(inner) => truth(!inner.test(row)?),
             Node::IsNull(inner) => truth(inner.value(row).is_none()),
             Node::Like(text, pattern) => {
