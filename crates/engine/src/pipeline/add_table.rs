@@ -228,6 +228,11 @@ impl TablePreparer {
         }
 
         table.check_shapes()?;
+        // A stored target that Doris cannot have would stop every start.
+        for (route, mode) in routes.iter().filter(|_| self.client.is_some()) {
+            table.plan(&table.mapping(route.parts(), *mode)?, route.parts(), *mode)?;
+        }
+
         let version =
             table.version(&self.config, self.case, &collations).map_err(|e| PrepareError::Refused(e.to_string()))?;
         let access = &version.access;
