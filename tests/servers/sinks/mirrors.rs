@@ -309,3 +309,39 @@ fn a_history_becomes_a_mirror_on_request_and_other_tables_say_why_they_get_none(
     let state = FileBackend::open(&rig.home.path().join("state")).unwrap();
     assert_eq!(state.value("format").unwrap().as_deref(), Some("6"));
 }
+
+#[test]
+fn a_reserved_column_name_stops_only_its_table_also_after_a_resync() {
+    for (database, table, column) in [("mirror_name", "bag", "_ms_id"), ("keyed_name", "keyed", "_ms_own")] {
+        let Some(rig) = rig(database, BAG) else { return };
+        rig.go_live();
+        rig.source_sql(&format!("ALTER TABLE {table} ADD {column} INT"));
+        rig.until("the quarantine", || rig.status_text().contains("1 quarantined"));
+        rig.expect(&format!("resync $db.{table}"), 0, "");
+        rig.until("the refusal", || rig.status_text().contains("1 refused"));
+
+        let other = if table == "bag" { "keyed" } else { "bag" };
+        rig.launch();
+        rig.source_sql(&format!("INSERT INTO {other} (n) VALUES (9)"));
+        rig.catch_up(&[other]);
+        assert_equal(&rig, &[other]);
+        assert_says(&rig.status_text(), &[column]);
+    }
+}
+
+#[test]
+fn an_edit_that_leaves_a_history_without_a_setting_is_rejected_and_changes_nothing() {
+    let Some(mut rig) = rig("mirror_unset", BAG) else { return };
+    rig.sink = "keyless = \"append\"".to_owned();
+    rig.run_well();
+
+    let append = std::mem::take(&mut rig.sink);
+    for command in ["check", "run --until current"] {
+        rig.expect(command, 2, "cannot become an upsert target");
+    }
+
+    rig.sink = append;
+    rig.run_well();
+    assert_eq!(rig.query("SELECT _ms_op FROM up_$db.bag").concat(), "rrrrr");
+    assert_eq!(rig.old_tables(&rig.up, "bag"), Vec::<String>::new());
+}

@@ -64,6 +64,8 @@ impl Routing {
             if could_upsert || pending.notes.contains_key(&source) {
                 pending.notes.entry(source.clone()).or_default().note_could_upsert(could_upsert, table);
             }
+
+            let can_upsert = !table.key.is_empty() || config.mirrors_keyless(&source.database, &source.table, case);
             for (sink, mode) in targets {
                 let stored = stored(&sink);
                 let mut notes = pending.notes(&source.database, &source.table);
@@ -84,6 +86,13 @@ impl Routing {
                             "{}.{} is a merged table, whose mode cannot change. Restore the mode, or route its shards \
                              to a new table",
                             sink.database, sink.table
+                        )));
+                    }
+                    Some(_) if mode.replaces_by_key() && !can_upsert => {
+                        return Err(StopReason::TableRefused.refused(format!(
+                            "{source} has no usable key, so its history {sink} cannot become an upsert target. Restore the \
+                             setting that made it a history, or set sink.keyless = \"mirror\". If you have just added a key, \
+                             let millstream replicate that ALTER first"
                         )));
                     }
                     _ => {
