@@ -16,10 +16,10 @@ use tokio::time::{Instant, sleep};
 
 use super::flight::InFlightGuard;
 use super::load_log::LoadLog;
-use super::saved_load::SavedLoad;
 use crate::error::RunError;
 use crate::mutex::lock;
 use crate::reason::StopReason;
+use crate::schema::ident::QualifiedName;
 use crate::sink::batch::attached_target::{AttachedTarget, Writer};
 use crate::sink::event::Failed;
 use crate::text::plural;
@@ -55,8 +55,8 @@ impl LookupSessions {
         let mut session = self.take();
         let answer = match query {
             Query::Dialect => Answer { dialect: session.dialect().await?, rows: Vec::new() },
-            Query::Page { lookup, load, after, limit } => {
-                let rows = lookup.page(&mut session, &load.database, &load.table, after, limit).await?;
+            Query::Page { lookup, table, after, limit } => {
+                let rows = lookup.page(&mut session, &table.database, &table.table, after, limit).await?;
                 Answer { rows, dialect: Dialect::default() }
             }
         };
@@ -68,7 +68,7 @@ impl LookupSessions {
 #[derive(Clone, Copy)]
 enum Query<'q> {
     Dialect,
-    Page { lookup: &'q Lookup, load: &'q SavedLoad, after: i64, limit: usize },
+    Page { lookup: &'q Lookup, table: &'q QualifiedName, after: i64, limit: usize },
 }
 
 struct Answer {
@@ -94,7 +94,8 @@ pub(super) fn compared_columns(target: &AttachedTarget) -> Vec<ComparedColumn> {
 
 /// The work for the choice of one load.
 pub(super) struct ChoiceJob<'j> {
-    pub(super) load: &'j SavedLoad,
+    pub(super) table: &'j QualifiedName,
+    pub(super) label: &'j str,
     pub(super) load_log: &'j LoadLog,
     pub(super) sessions: &'j LookupSessions,
     pub(super) flight: &'j InFlightGuard,
@@ -106,7 +107,7 @@ impl ChoiceJob<'_> {
         let needs_dialect = columns.iter().any(ComparedColumn::needs_dialect);
         let dialect = if needs_dialect { self.ask(Query::Dialect).await?.dialect } else { Dialect::default() };
 
-        let (head, body) = self.load_log.body(&self.load.label).map_err(|e| self.unreadable(e))?;
+        let (head, body) = self.load_log.body(self.label).map_err(|e| self.unreadable(e))?;
         let header = head.columns.clone();
         let mut chooser = self.blocking(move || Chooser::new(&header, body, columns, dialect)).await?;
         loop {
@@ -117,7 +118,7 @@ impl ChoiceJob<'_> {
         }
 
         let load_log = self.load_log.clone();
-        let label = self.load.label.clone();
+        let label = self.label.to_owned();
         let stored = self.blocking(move || {
             load_log.keep_choice(&label, &head, |out| chooser.write(out))?;
             Ok(load_log.upload_choice(&label))
@@ -129,7 +130,7 @@ impl ChoiceJob<'_> {
         let mut after = 0;
         let mut limit = chooser.missing(lookup).saturating_mul(ROWS_PER_DELETE).min(MAX_PAGE_ROWS);
         loop {
-            let rows = self.ask(Query::Page { lookup, load: self.load, after, limit }).await?.rows;
+            let rows = self.ask(Query::Page { lookup, table: self.table, after, limit }).await?.rows;
             chooser.offer(&rows);
 
             let missing = chooser.missing(lookup);
@@ -157,10 +158,10 @@ impl ChoiceJob<'_> {
 
             let reason = format!("cannot look up the deleted rows: {error}");
             if error.is_retryable() && began.elapsed() >= GIVE_UP {
-                return Err(self.flight.attribute(Failed::of(&self.load.name(), error)));
+                return Err(self.flight.attribute(Failed::of(&self.table.to_string(), error)));
             }
             if !error.is_retryable() && backoff.tries() >= TABLE_TRIES {
-                return Err(Failed::OfTable(format!("{}: {reason}", self.load.name())));
+                return Err(Failed::OfTable(format!("{}: {reason}", self.table)));
             }
             self.flight.refused(&reason);
             sleep(backoff.next(&mut fastrand::Rng::new())).await;
@@ -171,7 +172,7 @@ impl ChoiceJob<'_> {
         Failed::LacksRows(format!(
             "{} differs from its source: Doris lacks at least {} that the source has just updated or deleted. The table \
              may have been changed in Doris, or in the source without a binlog entry",
-            self.load.name(),
+            self.table,
             plural(missing as u64, "row")
         ))
     }
@@ -185,11 +186,8 @@ impl ChoiceJob<'_> {
     }
 
     fn unreadable(&self, e: io::Error) -> RunError {
-        let text = format!(
-            "{}: could not rewrite the saved load {} in the state directory: {e}",
-            self.load.name(),
-            self.load.label
-        );
+        let text =
+            format!("{}: could not rewrite the saved load {} in the state directory: {e}", self.table, self.label);
         StopReason::StateDirectory.stopped(text).with_source(e)
     }
 }

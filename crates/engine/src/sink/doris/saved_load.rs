@@ -23,6 +23,7 @@ use super::txn::visible;
 use crate::delivery::{Delivery, LoadId, TargetNo};
 use crate::failpoint::{Point, Subject};
 use crate::reason::StopReason;
+use crate::schema::ident::QualifiedName;
 use crate::sink::batch::attached_target::AttachedTarget;
 use crate::sink::event::{Failed, SinkEvent};
 use crate::tasks::supervised;
@@ -208,7 +209,9 @@ impl DorisSink {
                     if let Some((database, before)) = &before {
                         visible(&client, database, *before).await?;
                     }
-                    let job = ChoiceJob { load: &saved, load_log: &load_log, sessions: &sessions, flight };
+                    let table = &QualifiedName::new(&saved.database, &saved.table);
+                    let job =
+                        ChoiceJob { table, label: &saved.label, load_log: &load_log, sessions: &sessions, flight };
                     Box::pin(job.run(columns)).await?;
                 }
 
