@@ -231,7 +231,7 @@ fn a_backlog_arrives_in_bulk_loads_on_mysql_5_7() {
 }
 
 #[test]
-fn a_backlog_shows_its_progress_and_keeps_its_advice_when_slots_become_free() {
+fn a_backlog_shows_its_advice_and_its_progress() {
     let Some(server) = server::lease_of(Flavor::Mariadb1011) else { return };
     let Some(mut rig) = pipeline_on(server, "exactly-once", 0) else { return };
     rig.appends = false;
@@ -240,16 +240,20 @@ fn a_backlog_shows_its_progress_and_keeps_its_advice_when_slots_become_free() {
     rig.source_sql(&tables.map(|table| format!("CREATE TABLE {table} LIKE big;")).concat());
     rig.run_counting_rows();
 
-    // The other tables' loads fill the slots only for a moment.
     let inserts = tables.map(|table| insert(table, 0..100) + ";").concat();
     rig.source_sql(&format!("{OLD}; BEGIN; {inserts} {}; COMMIT", insert("big", 0..300)));
     rig.sim().set(Knob::always(SLOW).table(".big"));
+    rig.sim().set(Knob::always(Fault::LoadCost { load_ms: 900, tablet_ms: 0, mib_ms: 0 }).table(".t"));
     let mut engine = rig.spawn();
+    rig.status_when(&engine, |status| {
+        status["bottleneck"]["advice"].as_str().is_some_and(|advice| advice.contains("concurrency (now 2)"))
+    });
+
+    // Once only the held load is left, `status` reports its table as delayed instead of giving advice.
     let one_load = 300 << 10..400 << 10;
     rig.status_when(&engine, |status| {
         status["backlog"]["unread_bytes"] == 0
             && status["backlog"]["unsent_bytes"].as_u64().is_some_and(|bytes| one_load.contains(&bytes))
-            && status["bottleneck"]["advice"].as_str().is_some_and(|advice| advice.contains("concurrency (now 2)"))
     });
     assert_contains(&rig.status_text(), "backlog 0 B of binlog to read, 3");
 

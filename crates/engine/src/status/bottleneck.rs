@@ -107,6 +107,17 @@ mod tests {
     use super::*;
 
     #[test]
+    fn slots_count_as_too_few_for_a_while_after_they_were_full() {
+        let now = Instant::now();
+        let mut waits = Waits::new(now);
+        assert!(!waits.lacks_slots(now));
+
+        waits.slots_are_full(now);
+        assert!(waits.lacks_slots(now + Duration::from_secs(30)));
+        assert!(!waits.lacks_slots(now + Duration::from_secs(90)));
+    }
+
+    #[test]
     fn recent_waits_outweigh_long_earlier_ones() {
         let mut now = Instant::now();
         let mut waits = Waits::new(now);
