@@ -101,7 +101,7 @@ async fn compare_mirror(context: &mut Context, described: &Described) -> Result<
         return Ok(());
     }
 
-    // The result of a background comparison leads to a rebuild by itself.
+    // A background comparison that finds a difference starts a rebuild automatically.
     let is_requested = context.options.repair && context.progress.slot != Slot::Check;
     let is_round = context.link.lane != Lane::Verify;
     let no = described.subject.no;
