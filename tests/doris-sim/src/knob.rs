@@ -113,6 +113,9 @@ pub enum Fault {
     /// The lookup of an unused label fails, as after the meta service has died while it began a transaction.
     #[serde(rename = "half_written_label")]
     HalfWrittenLabel,
+    /// The FE cannot look up the labels of the databases whose name contains `Knob::table`.
+    #[serde(rename = "label_lookup_fails")]
+    LabelLookupFails,
     /// A Stream Load stays in PREPARE after its body has arrived, for the sum of these delays.
     #[serde(rename = "load_cost")]
     LoadCost {

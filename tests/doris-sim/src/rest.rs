@@ -214,6 +214,10 @@ fn backends(shared: &Shared, head: &Head) -> Answer {
 
 fn label_state(shared: &Shared, head: &Head, db: &str) -> Answer {
     let Some(label) = head.param("label").filter(|l| !l.is_empty()) else { return bad_request("No label selected") };
+    if shared.knob(db, &label, |fault| (*fault == Fault::LabelLookupFails).then_some(())).is_some() {
+        return error(&Refusal::front_end("getLabelState failed".to_owned()).words(Dialect::ErrCode));
+    }
+
     let world = shared.world();
     let Some(entry) = world.dbs.get(db) else {
         return if is_system_database(db) { success(quoted("UNKNOWN")) } else { error(&unknown_db(db)) };

@@ -107,6 +107,41 @@ fn a_start_continues_without_a_history_whose_load_gets_no_answer() {
 }
 
 #[test]
+fn a_start_continues_without_a_table_whose_saved_load_cannot_be_looked_up() {
+    for (database, lookup) in [("up", "label"), ("log", "label"), ("log", "rows")] {
+        let Some(mut rig) = on_mariadb() else { return };
+        rig.sink = "delivery = 'label'\nretry_quarantined = '1s'".to_owned();
+        rig.go_live();
+
+        let database = if database == "up" { &rig.up } else { &rig.log };
+        // A label has the number of its target.
+        let target = format!("_{:08}_", if *database == rig.up { 1 } else { 2 });
+        let fired = rig.sim().knobs_fired();
+        rig.sim().set(Knob::once(Fault::LateBegin { ms: HOLD_MS }).table(&format!("{database}.a")));
+        rig.write(&["a"]);
+        rig.until("the withheld load", || rig.sim().knobs_fired() > fired);
+        rig.kill();
+
+        let no_replica = Fault::StatementFails { message: "tablet 1 has no queryable replicas".to_owned() };
+        rig.sim().set(match lookup {
+            "label" => Knob::always(Fault::LabelLookupFails).label(&target),
+            _ => Knob::always(no_replica).table(&format!("FROM `{database}`.`a` WHERE")),
+        });
+        rig.launch();
+        rig.logs("cannot find out whether load");
+        rig.write(&["b"]);
+        rig.assert_exact_after_wait(&["b"]);
+
+        rig.clear_faults();
+        rig.sim().advance(Duration::from_millis(HOLD_MS));
+        rig.until("no quarantine", || rig.table_status("a")["quarantine"][0].is_null());
+        rig.write(&["a"]);
+        rig.assert_exact_after_wait(&["a"]);
+        rig.assert_resumed();
+    }
+}
+
+#[test]
 fn a_rejected_load_delays_no_rebuild_after_a_restart() {
     let Some(rig) = pipeline("label") else { return };
     rig.fault("up_$db.a", Fault::LoadFails { message: "[E-9999]an error of this table".to_owned() });

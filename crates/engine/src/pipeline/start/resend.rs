@@ -17,7 +17,7 @@ use crate::checkpoint::{PendingChanges, StoredState, StoredTarget};
 use crate::delivery::{EpochRecord, LoadId, LoadRecord, TargetNo, saved_in_order};
 use crate::error::RunError;
 use crate::pipeline::start::executor::Executor;
-use crate::pipeline::start::saved::{Outcomes, loaded_rows, parse_label};
+use crate::pipeline::start::saved::{Outcomes, is_doris_up, loaded_rows, parse_label, with_retries};
 use crate::reason::StopReason;
 use crate::sink::doris::concurrency::Concurrency;
 use crate::sink::doris::finish::PATIENCE;
@@ -203,6 +203,10 @@ impl Resender<'_> {
             !abandoned.is_empty() && loads.iter().any(|it| it.label == label && abandoned.contains_key(&it.id.target))
         };
 
+        let targets = Vec::from_iter(BTreeSet::from_iter(loads.iter().map(|load| load.id.target)));
+        let may_stop_alone = progress.borrow().executor.can_continue_without(&targets);
+        let unexamined = loads.iter().find_map(|load| Some((&load.label, self.outcomes.unexamined.get(&load.label)?)));
+
         let mut early = VecDeque::new();
         // The committed loads. The shards of a merged table share loads, and each is sent once.
         let mut done = BTreeSet::from_iter(self.outcomes.committed.iter().map(String::as_str));
@@ -210,7 +214,9 @@ impl Resender<'_> {
             let no = load.id.target;
             let Some(target) = self.target(no).filter(|_| !is_out(no)) else { continue };
 
-            let sent = if done.contains(&*load.label) {
+            let sent = if let Some((label, why)) = unexamined {
+                Some(Err(unknown_outcome(target, label, why, may_stop_alone)))
+            } else if done.contains(&*load.label) {
                 Some(Ok(()))
             } else if self.outcomes.unsent.contains(&load.label) {
                 progress.borrow_mut().abandoned.entry(no).or_insert(load.id);
@@ -221,7 +227,7 @@ impl Resender<'_> {
                     .then(|| Err(Failed::OfTable(format!("load {} is visible, but an earlier one is not", load.label))))
             } else {
                 let own = early.pop_front_if(|it: &mut Upload<'_>| it.label == load.label);
-                let upload = own.map_or_else(|| self.upload(load, target, record), Ok)?;
+                let upload = own.map_or_else(|| self.upload(load, target, record, may_stop_alone), Ok)?;
                 for next in loads.iter().skip(index) {
                     if early.len().saturating_add(1) >= slots {
                         break;
@@ -231,7 +237,11 @@ impl Resender<'_> {
                     let is_new =
                         label != load.label && !done.contains(label) && early.iter().all(|it| it.label != label);
                     if is_new && !is_abandoned(label) && !is_out(no) && !self.outcomes.unsent.contains(label) {
-                        early.extend(self.target(no).map(|target| self.upload(next, target, record)).transpose()?);
+                        early.extend(
+                            self.target(no)
+                                .map(|target| self.upload(next, target, record, may_stop_alone))
+                                .transpose()?,
+                        );
                     }
                 }
 
@@ -313,8 +323,7 @@ impl Resender<'_> {
         if waits_for_doris || !progress.borrow().executor.can_continue_without(histories) {
             return false;
         }
-        let probe = Box::pin(self.client.probe_for(Some(&target.sink.0)));
-        matches!(timeout(PATIENCE, probe).await, Ok(Ok(_)))
+        is_doris_up(self.client, &target.sink.0).await
     }
 
     fn patience(&self, load: &LoadRecord) -> Result<Duration, RunError> {
@@ -327,6 +336,7 @@ impl Resender<'_> {
         load: &'u LoadRecord,
         target: &'u StoredTarget,
         record: &EpochRecord,
+        may_stop_alone: bool,
     ) -> Result<Upload<'u>, RunError> {
         let (database, table) = &target.sink;
         let turn = Turn::default();
@@ -343,15 +353,29 @@ impl Resender<'_> {
         let label = parse_label(load)?;
         let tracked = Rc::new(self.client.track_load(database, table, label, loaded_rows(target, self.pending, load)));
         let result = async move {
-            if has_rows(self.client, target, self.pending, load).await? {
-                self.client.forget_unanswered(label);
-                return Ok(());
+            if let Some(rows) = loaded_rows(target, self.pending, load) {
+                let found =
+                    with_retries(self.client, database, || self.client.has_loaded_rows(database, table, &rows)).await?;
+                if found.map_err(|why| unknown_outcome(target, &load.label, &why, may_stop_alone))? {
+                    self.client.forget_unanswered(label);
+                    return Ok(());
+                }
             }
 
             let saved = SavedLoad { database: database.clone(), table: table.clone(), label: load.label.clone() };
             saved.send(self.client, &self.load_log, before.as_ref(), &signals).await.map(drop)
         };
         Ok(Upload { label: &load.label, turn, refused, progressed, result: maybe_done(result.boxed_local()), tracked })
+    }
+}
+
+/// The failure of a target whose saved load may or may not have committed. The start is repeated unless `may_stop_alone`.
+fn unknown_outcome(target: &StoredTarget, label: &str, why: &str, may_stop_alone: bool) -> Failed {
+    let reason = format!("{}: cannot find out whether load {label} has committed: {why}", target.sink_name());
+    if may_stop_alone {
+        Failed::OfTable(format!("{reason}. The table resumes automatically once that is certain"))
+    } else {
+        Failed::Run(RunError::retryable(reason))
     }
 }
 

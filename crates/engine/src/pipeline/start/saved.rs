@@ -1,12 +1,14 @@
 //! Finds out what became of the saved loads of the last checkpoint, and aborts those that are still open.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use millstream_doris_sink::classify::AbortOutcome;
 use millstream_doris_sink::client::{DorisClient, LoadedRows, UnansweredLoad};
 use millstream_doris_sink::txn::TxnStatus;
 use millstream_doris_sink::{Label, SinkError};
+use tokio::time::{sleep, timeout};
 
 use crate::checkpoint::{DynStore, PendingChanges, StoredState, StoredTarget};
 use crate::delivery::{ChoiceFact, LoadRecord, SavedFact, plan_saved, saved_in_order};
@@ -14,11 +16,13 @@ use crate::error::RunError;
 use crate::reason::StopReason;
 use crate::schema::ident::QualifiedName;
 use crate::sink;
+use crate::sink::doris::finish::PATIENCE;
 use crate::sink::doris::load_log::LoadLog;
 use crate::sink::doris::unanswered::StoredUnanswered;
 
 /// The number of labels that are looked up or aborted at once.
 const AT_ONCE: usize = 32;
+const RETRY_PAUSES: [Duration; 3] = [Duration::from_millis(200), Duration::from_secs(1), Duration::from_secs(3)];
 
 /// The rows that show whether a history has a load. `None` for an upsert target, whose rows may be overwritten.
 pub(super) fn loaded_rows(target: &StoredTarget, pending: &PendingChanges, load: &LoadRecord) -> Option<LoadedRows> {
@@ -30,12 +34,40 @@ pub(super) fn parse_label(load: &LoadRecord) -> Result<Label, RunError> {
     load.label.parse().map_err(|e| StopReason::StateDamaged.stopped(format!("{}: {e:?}", load.label)))
 }
 
+/// Whether an FE and a BE answer, so that a failure is likely to be that of one table.
+pub(super) async fn is_doris_up(client: &DorisClient, database: &str) -> bool {
+    matches!(timeout(PATIENCE, Box::pin(client.probe_for(Some(database)))).await, Ok(Ok(_)))
+}
+
+/// Makes a request about one table's load. The inner error means that it keeps failing although Doris is up.
+pub(super) async fn with_retries<T, F: Future<Output = Result<T, SinkError>>>(
+    client: &DorisClient,
+    database: &str,
+    request: impl Fn() -> F,
+) -> Result<Result<T, String>, RunError> {
+    let mut pauses = RETRY_PAUSES.into_iter();
+    loop {
+        let error = match request().await {
+            Ok(answer) => return Ok(Ok(answer)),
+            Err(error) => error,
+        };
+        if error.is_auth() || !is_doris_up(client, database).await {
+            return Err(sink::unanswered(error));
+        }
+
+        let Some(pause) = pauses.next() else { return Ok(Err(error.to_string())) };
+        sleep(pause).await;
+    }
+}
+
 /// What is certain about the labels of the last checkpoint.
 #[derive(Default)]
 pub(super) struct Outcomes {
     pub(super) committed: BTreeSet<String>,
     /// The loads of mirrors that never got their choice, and those after them.
     pub(super) unsent: BTreeSet<String>,
+    /// The labels that Doris could not look up or abort, each with the error. No load of their tables may be sent.
+    pub(super) unexamined: BTreeMap<String, String>,
 }
 
 /// Returns the labels whose outcome is known. Stores the loads that may still commit, also those of targets which do not
@@ -54,11 +86,17 @@ pub(super) async fn examine(
         let loads = saved_in_order(record);
         let tables = tables_of(&loads, state, pending)?;
         let look_up = async |(label, (parsed, table)): (&&str, &(Label, QualifiedName))| {
-            let fact = fact(client, &table.database, *parsed).await?;
-            Ok::<_, SinkError>(((*label).to_owned(), fact))
+            let fact = with_retries(client, &table.database, || fact(client, &table.database, *parsed)).await?;
+            Ok::<_, RunError>(((*label).to_owned(), fact))
         };
-        let lookups = stream::iter(Vec::from_iter(tables.iter().map(look_up))).buffer_unordered(AT_ONCE);
-        let facts: BTreeMap<String, SavedFact> = lookups.try_collect().await.map_err(sink::unanswered)?;
+        let mut lookups = stream::iter(Vec::from_iter(tables.iter().map(look_up))).buffer_unordered(AT_ONCE);
+        let mut facts = BTreeMap::new();
+        while let Some((label, fact)) = lookups.try_next().await? {
+            match fact {
+                Ok(fact) => drop(facts.insert(label, fact)),
+                Err(why) => drop(outcomes.unexamined.insert(label, why)),
+            }
+        }
 
         let mirrors = state.mirrors();
         let mut choices = BTreeMap::new();
