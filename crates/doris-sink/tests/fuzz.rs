@@ -1,8 +1,11 @@
-//! The bodies of the fuzz targets `doris_reply` and `doris_definition`, and a test that runs their seeds.
+//! The bodies of the fuzz targets `doris_reply`, `doris_definition` and `doris_mirror`, and a test that runs their seeds.
 
+use bytes::Bytes;
 use millstream_doris_sink::classify::{self, LoadOutcome};
 use millstream_doris_sink::definition::recreate;
+use millstream_doris_sink::mirror::{Chooser, ComparedColumn, has_deletes};
 use millstream_doris_sink::request::TwoPhase;
+use millstream_doris_sink::verify::Dialect;
 use millstream_doris_sink::{DorisType, response};
 
 /// One byte that selects the HTTP status, and the body of a reply.
@@ -32,14 +35,47 @@ pub(crate) fn definition(data: &[u8]) {
     }
 }
 
+/// The saved load of a mirror with its choice, if it deletes only rows that it inserts.
+fn chosen(load: &[u8], part_bytes: usize) -> Option<Vec<u8>> {
+    let header = "`__DORIS_DELETE_SIGN__`,`n`,`note`,`doc`,`_ms_id`,`_ms_seq`";
+    let types =
+        [("n", DorisType::Decimal { precision: 9, scale: 2 }), ("note", DorisType::String), ("doc", DorisType::String)];
+    let columns = types.map(|(name, ty)| ComparedColumn::new(name.to_owned(), ty, name == "doc"));
+    let body = Vec::from_iter(load.chunks(part_bytes).map(Bytes::copy_from_slice)).into();
+    has_deletes(header, &body).ok()?;
+
+    let mut chooser = Chooser::new(header, body, columns.into(), Dialect::default()).ok()?;
+    while let Some(lookup) = chooser.next_lookup().ok()? {
+        assert!(chooser.missing(&lookup) > 0);
+    }
+
+    let mut out = Vec::new();
+    chooser.write(&mut out).ok()?;
+    Some(out)
+}
+
+/// The saved load of a mirror. Its choice changes only numbers, and does not depend on how the load is read.
+pub(crate) fn mirror(data: &[u8]) {
+    let whole = chosen(data, usize::MAX);
+    assert_eq!(whole, chosen(data, 3));
+
+    let without_numbers =
+        |load: &[u8]| Vec::from_iter(load.iter().copied().filter(|it| !matches!(it, b'0'..=b'9' | b'-')));
+    if let Some(out) = whole {
+        assert_eq!(without_numbers(&out), without_numbers(data));
+    }
+}
+
 #[test]
 fn the_seeds_pass_at_every_length() {
-    for (name, run) in [("doris_reply", reply as fn(&[u8])), ("doris_definition", definition)] {
+    for (name, run) in [("doris_reply", reply as fn(&[u8])), ("doris_definition", definition), ("doris_mirror", mirror)]
+    {
         let seeds = std::fs::read_dir(format!("{}/../../fuzz/corpus/{name}", env!("CARGO_MANIFEST_DIR"))).unwrap();
         let seeds: Vec<Vec<u8>> = seeds.map(|entry| std::fs::read(entry.unwrap().path()).unwrap()).collect();
         assert!(!seeds.is_empty(), "{name}");
         for seed in &seeds {
-            assert!(name == "doris_reply" || recreate(str::from_utf8(seed).unwrap()).is_some());
+            assert!(name != "doris_definition" || recreate(str::from_utf8(seed).unwrap()).is_some());
+            assert!(name != "doris_mirror" || chosen(seed, usize::MAX).is_some_and(|out| out != *seed));
             (0..=seed.len()).for_each(|end| run(&seed[..end]));
         }
     }

@@ -1,0 +1,8 @@
+//! The saved loads of a mirror.
+#![no_main]
+
+#[path = "../../crates/doris-sink/tests/fuzz.rs"]
+#[allow(dead_code, reason = "the bodies of several targets")]
+mod fuzz;
+
+libfuzzer_sys::fuzz_target!(|data: &[u8]| fuzz::mirror(data));
