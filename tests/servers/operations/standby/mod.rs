@@ -2,6 +2,7 @@
 
 mod late;
 mod losses;
+mod mirrors;
 mod moving;
 mod shapes;
 mod stores;
