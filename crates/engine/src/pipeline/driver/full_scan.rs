@@ -307,10 +307,12 @@ impl Driver<'_> {
             let mut goes_on = self.core.dispatcher.merge().reads_whole(reading.id);
             if goes_on && let Some(piece) = reading.piece.take() {
                 self.core.dispatcher.emit_scan_rows(reading.id, &piece.rows, hw)?;
-                if piece.last {
-                    self.core.dispatcher.full_scan_read(reading.id);
-                    goes_on = false;
+                if !piece.last {
+                    // Request the next batch now, because nothing may wake the loop before its next tick.
+                    continue;
                 }
+                self.core.dispatcher.full_scan_read(reading.id);
+                goes_on = false;
             } else if goes_on
                 && reading.asked.is_none()
                 && has_room
