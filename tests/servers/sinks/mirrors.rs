@@ -300,6 +300,7 @@ fn a_history_becomes_a_mirror_on_request_and_other_tables_say_why_they_get_none(
     rig.expect("resync --rebuild $db.bag", 0, "");
     rig.source_sql("DELETE FROM bag WHERE n = 2 LIMIT 1");
     rig.catch_up(&[]);
+    rig.until("a status without the difference", || !rig.status_text().contains("differs from the source in"));
     assert_equal(&rig, &["bag"]);
     assert_eq!(rig.old_tables(&rig.up, "bag").len(), 1);
     assert!(!rig.status_text().contains("makes it a mirror"));

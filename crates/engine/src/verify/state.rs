@@ -13,7 +13,7 @@ use crate::delivery::TableMode;
 use crate::mutex::lock;
 use crate::verify::files;
 use crate::verify::report::OtherRows;
-use crate::verify::report::{Options, Outcome, Stage, Summary, TargetReport, now};
+use crate::verify::report::{BEING_REBUILT, Options, Outcome, Stage, Summary, TargetReport, now};
 
 /// The progress within the current target.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -218,6 +218,11 @@ impl State {
         outcome.stage = stage;
         // The differences of a table that was replaced in Doris are reported as its gap.
         if slot == Slot::Check && !sweep.options.repair {
+            return;
+        }
+
+        // The rebuild discards the target's results, and may already have done so.
+        if outcome.not_repaired.as_deref() == Some(BEING_REBUILT) {
             return;
         }
 
