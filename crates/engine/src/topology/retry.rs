@@ -130,7 +130,12 @@ impl Topology {
             earlier => (earlier.map_or(0, |(attempts, _)| attempts), 0),
         };
 
-        let is_possible = self.destination(no)?.mode.mirrors_source() || self.resumable(no).is_some();
+        // A gap is repaired only by a command, also once it has made a delete miss its row.
+        let destination = self.destination(no)?;
+        let has_gap = self.source(self.source_of(no)?)?.notes.gap(&destination.name).is_some();
+        let needs_command = has_gap && self.has_row_id(no);
+
+        let is_possible = destination.mode.mirrors_source() && !needs_command || self.resumable(no).is_some();
         let retry = (attempts, RetryPhase::Waiting { since: now, spent });
         self.set_retry(no, (is_inside_doris && is_possible).then_some(retry))
     }
