@@ -209,6 +209,62 @@ fn schema_changes_masks_and_filters_keep_rows_recognizable() {
 }
 
 #[test]
+fn a_column_that_is_dropped_again_during_a_swap_does_not_stop_the_next_reload() {
+    for (database, key) in [("mirror_redrop", ""), ("keyed_redrop", "(PRIMARY KEY (n))")] {
+        let Some(rig) = rig(database, &format!("{BAG}; CREATE TABLE job {key} SELECT 1 AS n, NULLIF(1, 0) AS x"))
+        else {
+            return;
+        };
+        rig.go_live();
+        rig.source_sql("ALTER TABLE job DROP x");
+        rig.catch_up(&[]);
+
+        // The swap asks whether the old table has values in the kept column.
+        let fired = rig.sim().knobs_fired();
+        rig.sim().set(Knob::once(Fault::SlowSelect { before_ms: 200_000, after_ms: 0 }).label("`x` IS NOT NULL"));
+        rig.source_sql(&format!("CREATE OR REPLACE TABLE job {key} SELECT 2 AS n, NULLIF(2, 0) AS x"));
+        rig.until("the swap", || rig.sim().knobs_fired() > fired);
+        rig.source_sql("ALTER TABLE job DROP x; INSERT INTO keyed (n) VALUES (1)");
+        rig.until("the later row", || rig.row_count(&rig.up, "keyed") == 1);
+        rig.sim().advance(Duration::from_millis(200_000));
+        rig.catch_up(&[]);
+
+        rig.source_sql(&format!("CREATE OR REPLACE TABLE job {key} SELECT 3 AS n"));
+        rig.catch_up(&[]);
+        assert_eq!(rig.query("SELECT n FROM up_$db.job"), ["3"]);
+    }
+}
+
+#[test]
+fn a_column_that_is_added_and_dropped_twice_in_a_backlog_does_not_stop_the_next_reload() {
+    let Some(rig) = rig("mirror_twice", BAG) else { return };
+    rig.run_well();
+    for table in ["bag", "keyed"] {
+        rig.source_sql(&format!("ALTER TABLE {table} ADD x INT; ALTER TABLE {table} DROP x;").repeat(2));
+    }
+    rig.run_well();
+
+    rig.source_sql(&format!("DROP TABLE bag, keyed; {BAG}; INSERT INTO keyed (n) VALUES (1); DELETE FROM bag LIMIT 1"));
+    rig.run_well();
+    assert_equal(&rig, &["bag", "keyed"]);
+}
+
+#[test]
+fn a_mirror_with_a_gap_waits_for_a_command_after_a_missed_delete() {
+    let Some(rig) = rig("mirror_gap", BAG) else { return };
+    rig.run_well();
+    rig.query("TRUNCATE TABLE up_$db.bag");
+    rig.launch();
+    rig.until("the gap", || rig.status_text().contains("lacks changes"));
+
+    rig.source_sql("DELETE FROM bag LIMIT 1");
+    rig.logs("Doris lacks at least 1 row");
+    assert!(!rig.engine_log().contains("rebuilds this target automatically"), "{}", rig.engine_log());
+    rig.expect("resync --rebuild $db.bag", 0, "");
+    rig.until("the rebuild", || differences(&rig, "bag").is_empty());
+}
+
+#[test]
 fn cascades_are_repaired_without_a_new_scan() {
     let tables = "CREATE TABLE parent (id INT PRIMARY KEY, code VARCHAR(5) UNIQUE); INSERT INTO parent VALUES (1, 'a'), (2, 'b'), (3, 'c'), (4, 'd');
         CREATE TABLE deleted (id INT, n INT, FOREIGN KEY (id) REFERENCES parent (id) ON DELETE CASCADE ON UPDATE CASCADE);

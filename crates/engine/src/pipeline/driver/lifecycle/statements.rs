@@ -160,6 +160,13 @@ impl Lifecycle<'_> {
             return Ok(false);
         }
 
+        // A step that is under way ends by updating the list of kept columns, and would not know of this one.
+        let drops_column = evolution.was.iter().flatten().count() < before.schema.columns.len();
+        let is_changing = |no: TargetNo| self.dispatcher.topology().destination(no).is_ok_and(|to| to.is_changing());
+        if drops_column && plans.iter().any(|(no, _)| is_changing(*no)) {
+            return Ok(false);
+        }
+
         self.dispatcher.drain_encoders()?;
         let moved = evolution.schema.columns.iter().map(|column| &column.name).ne(&before.column_names());
         // After an encoding failure, the plans may include a target that is about to be quarantined.
