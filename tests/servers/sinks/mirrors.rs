@@ -304,6 +304,7 @@ fn a_difference_is_found_by_verify_or_by_the_next_delete() {
     assert_says(&said, &["cannot repair, because the table has no key", "--rebuild"]);
     rig.expect("verify --repair $db.bag", 3, "so it is rebuilt");
     rig.catch_up(&[]);
+    rig.until("a status without the difference", || !rig.status_text().contains("differs from the source in"));
     assert_equal(&rig, &["bag"]);
 
     damage("n = 2", millstream_tests::doris::Damage::Lose);
@@ -348,15 +349,15 @@ fn a_history_becomes_a_mirror_on_request_and_other_tables_say_why_they_get_none(
     rig.launch();
     rig.catch_up(&[]);
     let operations = BTreeMap::from_iter(
-        ["bag", "partial"].map(|table| (table, rig.query(&format!("SELECT _ms_op FROM up_$db.{table}")).concat())),
+        ["bag", "partial_ms_history"]
+            .map(|table| (table, rig.query(&format!("SELECT _ms_op FROM up_$db.{table}")).concat())),
     );
-    assert_eq!(operations, [("bag", "drrrrr".to_owned()), ("partial", "r".to_owned())].into());
+    assert_eq!(operations, [("bag", "drrrrr".to_owned()), ("partial_ms_history", "r".to_owned())].into());
     assert_says(&rig.status_text(), &["--rebuild mirror_switch.bag` makes it a mirror"]);
 
     rig.expect("resync --rebuild $db.bag", 0, "");
     rig.source_sql("DELETE FROM bag WHERE n = 2 LIMIT 1");
     rig.catch_up(&[]);
-    rig.until("a status without the difference", || !rig.status_text().contains("differs from the source in"));
     assert_equal(&rig, &["bag"]);
     assert_eq!(rig.old_tables(&rig.up, "bag").len(), 1);
     assert!(!rig.status_text().contains("makes it a mirror"));
@@ -365,6 +366,81 @@ fn a_history_becomes_a_mirror_on_request_and_other_tables_say_why_they_get_none(
     rig.kill();
     let state = FileBackend::open(&rig.home.path().join("state")).unwrap();
     assert_eq!(state.value("format").unwrap().as_deref(), Some("6"));
+}
+
+/// The tables in the pipeline's Doris database, except its helper tables.
+fn doris_tables(rig: &Rig) -> String {
+    let mut tables = rig.sim().tables(&rig.up);
+    tables.retain(|table| !table.starts_with("ms_"));
+    tables.sort();
+    tables.join(" ")
+}
+
+#[test]
+fn a_history_in_place_of_a_mirror_has_its_own_name_and_the_masks_of_its_route() {
+    let Some(mut rig) = rig("mirror_fallback", BAG) else { return };
+    rig.tail = format!(
+        "[[table]]\nmatch = '*.*'\nwhere = 'n > 0'\n[[route]]\nmatch = '*.bag'\nto = '{}.masked'\ncolumns.t = \"'***'\"\n",
+        rig.up
+    );
+    rig.expect("check", 0, "mirror_fallback.bag (in up_mirror_fallback.bag_ms_history)");
+    rig.go_live();
+
+    rig.source_sql("CREATE TABLE later SELECT 1 AS n; DELETE FROM bag WHERE n = 1 LIMIT 1");
+    rig.logs("mirror_fallback.later (in up_mirror_fallback.later_ms_history)");
+    rig.catch_up(&[]);
+    rig.launch();
+    rig.source_sql("INSERT INTO later VALUES (2)");
+    rig.catch_up(&[]);
+    assert_eq!(doris_tables(&rig), "bag_ms_history keyed later_ms_history masked_ms_history");
+    assert_eq!(rig.query("SELECT t FROM up_$db.masked_ms_history"), ["***"; 6]);
+    rig.expect("status --exit-code", 0, "have no key and no mirror");
+    rig.expect("verify", 0, "");
+
+    // A dump adds the key after the rows.
+    rig.source_sql("ALTER TABLE later ADD PRIMARY KEY (n); DELETE FROM later WHERE n = 1");
+    rig.catch_up(&[]);
+    rig.launch();
+    rig.source_sql("INSERT INTO later VALUES (3)");
+    rig.catch_up(&[]);
+    assert_eq!(rig.query("SELECT n FROM up_$db.later"), ["2", "3"]);
+    assert_eq!(rig.query("SELECT n, _ms_op FROM up_$db.later_ms_history"), ["1 r", "2 c"]);
+    assert!(!rig.status_text().contains("is stale"));
+}
+
+#[test]
+fn an_edit_that_rules_out_a_mirror_can_be_undone() {
+    let Some(mut rig) = rig("mirror_undo", BAG) else { return };
+    rig.run_well();
+
+    for _ in 0..2 {
+        rig.tail = "[[table]]\nmatch = '*.bag'\nwhere = 'n > 0'\n".to_owned();
+        rig.expect("check", 0, "up_mirror_undo.bag_ms_history takes its place");
+        rig.run_well();
+        assert_eq!(rig.columns("bag"), "_ms_id n t");
+        assert_eq!(rig.row_count(&rig.up, "bag_ms_history"), rig.row_count(&rig.up, "bag"));
+        assert_says(&rig.status_text(), &["up_mirror_undo.bag is stale"]);
+
+        rig.tail.clear();
+        rig.source_sql("DELETE FROM bag WHERE n = 1 LIMIT 1");
+        rig.run_well();
+        assert_equal(&rig, &["bag"]);
+        assert_says(&rig.status_text(), &["up_mirror_undo.bag_ms_history is stale"]);
+    }
+
+    let mirror = std::mem::replace(&mut rig.sink, "keyless = 'append'".to_owned());
+    rig.run_well();
+    rig.sink = mirror;
+    rig.run_well();
+    assert_eq!(rig.columns("bag"), "_ms_id n t");
+    assert_equal(&rig, &["bag"]);
+}
+
+#[test]
+fn a_history_in_place_of_a_mirror_cannot_take_the_target_of_another_table() {
+    let Some(mut rig) = rig("mirror_clash", &format!("{BAG}; CREATE TABLE bag_ms_history LIKE keyed")) else { return };
+    rig.tail = "[[table]]\nmatch = '*.bag'\nwhere = 'n > 0'\n".to_owned();
+    rig.expect("check", 2, "would both write to up_mirror_clash.bag_ms_history");
 }
 
 #[test]

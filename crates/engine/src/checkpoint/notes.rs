@@ -380,7 +380,8 @@ impl TableNotes {
     /// edit or a lost key has made it a history, but not if `sink.keyless` has chosen it from the beginning.
     pub(crate) fn awaits_upsert(&self, sink: &QualifiedName) -> bool {
         let may_change = !self.has_late_key && self.shard(sink.parts()).is_none();
-        may_change && (self.has_lost_key || self.requested_histories.contains(sink))
+        let was_upsert = self.former_targets.contains(&(sink.clone(), TableMode::Upsert));
+        may_change && (was_upsert || self.has_lost_key || self.requested_histories.contains(sink))
     }
 
     /// Whether nothing has happened to the table. The configuration alone makes the entries of `requested_histories`.
@@ -521,7 +522,7 @@ impl TableNotes {
             }),
             self.history_lacks_rows.then(|| "its histories lack rows that EXCHANGE PARTITION added".to_owned()),
             self.has_late_key.then(|| format!("it has a key now, but its target stays a history: `millstream resync -c FILE --rebuild {}` makes it an \
-                     upsert target, and keeps the history under a dated name", argument(name))),
+                     upsert target, and keeps the history as a separate table", argument(name))),
             self.could_be_mirror.then(|| {
                 format!(
                     "its target stays a history: `millstream resync -c FILE --rebuild {}` makes it a mirror, and keeps the \

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::notes::TableNotes;
+use crate::config::fallback;
 use crate::schema::ident::QualifiedName;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -46,7 +47,8 @@ impl ReleasedTargets {
     pub(super) fn from_notes(all_notes: &BTreeMap<QualifiedName, TableNotes>) -> Self {
         let mut all = Self::default();
         for (source, notes) in all_notes {
-            for (sink, _) in &notes.former_targets {
+            // A fallback history can also end without an edit.
+            for (sink, _) in notes.former_targets.iter().filter(|(sink, _)| !sink.table.ends_with(fallback::SUFFIX)) {
                 all.insert(ReleasedTarget {
                     source: source.clone(),
                     sink: sink.clone(),

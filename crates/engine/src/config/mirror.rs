@@ -3,7 +3,7 @@
 use millstream_binlog::{Column, TableSchema};
 use millstream_doris_sink::Conversion;
 
-use super::{Config, Delivery, Keyless, NameCase, OnExisting, Sink, SnapshotMode, Target};
+use super::{Config, Delivery, Keyless, NameCase, OnExisting, Sink, SnapshotMode, TableMode, Target, fallback};
 
 impl Config {
     /// Whether `sink.keyless` is `"mirror"`.
@@ -16,16 +16,25 @@ impl Config {
         self.has_mirrors() && self.appends_keyless(database, table, case)
     }
 
+    /// The Doris tables that can be targets of a table, whatever its definition is.
+    pub(crate) fn possible_targets(&self, database: &str, table: &str, case: NameCase) -> Vec<Target> {
+        let mut targets = self.routes.targets(database, table, case);
+        if self.mirrors_keyless(database, table, case) {
+            let history = |to: Target| Target { table: fallback::name(&to.table), mode: TableMode::Append, ..to };
+            targets.extend(targets.clone().into_iter().map(history));
+        }
+        targets
+    }
+
     /// Why a target of a table without a key cannot be a mirror. This is decided nowhere else.
     pub(crate) fn mirror_obstacle(
         &self,
         schema: &TableSchema,
-        target: &Target,
+        sink: (&str, &str),
         case: NameCase,
     ) -> Option<&'static str> {
         let Sink::Doris(doris) = &self.sink else { return Some("the sink is not Doris") };
         let source = (&*schema.database, &*schema.table);
-        let sink = (&*target.database, &*target.table);
         let sections = self.shapes().of_target(source, sink, case);
 
         let has_column = |name: &str| schema.columns.iter().any(|it| it.name.to_lowercase() == name.to_lowercase());

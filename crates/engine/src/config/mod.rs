@@ -6,6 +6,7 @@ mod capture;
 mod connect;
 mod error;
 mod expand;
+pub(crate) mod fallback;
 mod file;
 mod foreign;
 mod layout;
@@ -510,12 +511,15 @@ impl Config {
         self.table_rules.capture().keyless == Keyless::Skip && !self.may_lack_key(database, table, case)
     }
 
-    /// The targets of a table. If it has no key, `sink.keyless` turns those that are no mirrors into append targets.
+    /// The targets of a table, with the names of their routes. If it has no key, `sink.keyless` turns those that are no
+    /// mirrors into append targets.
     pub(crate) fn targets(&self, schema: &millstream_binlog::TableSchema, case: NameCase) -> Vec<Target> {
         let mut targets = self.routes.targets(&schema.database, &schema.table, case);
         if schema.key.is_empty() && self.appends_keyless(&schema.database, &schema.table, case) {
             for target in &mut targets {
-                if !self.has_mirrors() || self.mirror_obstacle(schema, target, case).is_some() {
+                if !self.has_mirrors()
+                    || self.mirror_obstacle(schema, (&target.database, &target.table), case).is_some()
+                {
                     target.mode = TableMode::Append;
                 }
             }

@@ -4,7 +4,7 @@ use core::fmt;
 
 use super::Template;
 use super::Writers;
-use crate::config::{Added, NameCase, Pattern};
+use crate::config::{Added, NameCase, Pattern, fallback};
 pub use crate::delivery::TableMode;
 
 /// One `[[route]]` section. A table gets one target for each route that matches it.
@@ -25,7 +25,7 @@ impl Route {
     pub(super) fn leads(&self, (database, table): (&str, &str), sink: (&str, &str), case: NameCase) -> bool {
         self.pattern.matches(database, table, case) && {
             let (to_database, to_table) = self.to((database, table), case);
-            (&*to_database, &*to_table) == sink
+            fallback::is_target((&to_database, &to_table), sink)
         }
     }
 
@@ -140,10 +140,19 @@ impl Routes {
         tables: impl IntoIterator<Item = (&'t str, &'t str)>,
         case: NameCase,
     ) -> Vec<TargetClash> {
+        self.clashes_among(tables.into_iter().map(|table| (table, self.targets(table.0, table.1, case))), case)
+    }
+
+    /// Like [`Self::clashes`], for tables with the given targets.
+    pub(crate) fn clashes_among<'t>(
+        &self,
+        tables: impl Iterator<Item = ((&'t str, &'t str), Vec<Target>)>,
+        case: NameCase,
+    ) -> Vec<TargetClash> {
         let mut writers = Writers::default();
         let mut clashes = Vec::new();
-        for (database, table) in tables {
-            for target in self.targets(database, table, case) {
+        for ((database, table), targets) in tables {
+            for target in targets {
                 let shard = self.shard_of((database, table), (&target.database, &target.table), case);
                 let source = format!("{database}.{table}");
                 let target = format!("{}.{}", target.database, target.table);
@@ -154,6 +163,12 @@ impl Routes {
             }
         }
         clashes
+    }
+
+    /// Whether the Doris table `sink` is a [fallback history](fallback) of a source table.
+    pub(crate) fn has_fallback(&self, source: (&str, &str), sink: (&str, &str), case: NameCase) -> bool {
+        let is_its_route = |to: &Target| fallback::is_fallback((&to.database, &to.table), sink);
+        sink.1.ends_with(fallback::SUFFIX) && self.targets(source.0, source.1, case).iter().any(is_its_route)
     }
 
     /// The shard name of a source table in the target `sink`; `None` unless that is a merged table.

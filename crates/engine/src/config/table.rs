@@ -3,7 +3,7 @@
 use millstream_binlog::TableSchema;
 
 use crate::config::schema::SchemaRules;
-use crate::config::{Keyless, NameCase, Pattern, Routes, SchemaPolicy, TableMode, Target};
+use crate::config::{Keyless, NameCase, Pattern, Routes, SchemaPolicy, TableMode, Target, fallback};
 
 /// One `[[table]]` section.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -82,7 +82,8 @@ impl TableRules {
         case: NameCase,
     ) -> bool {
         let (database, table) = source;
-        let is_upsert = |route: &Target| (&*route.database, &*route.table) == sink && route.mode.mirrors_source();
+        let is_upsert =
+            |route: &Target| fallback::is_target((&route.database, &route.table), sink) && route.mode.mirrors_source();
         self.appends_keyless(database, table, case) && routes.targets(database, table, case).iter().any(is_upsert)
     }
 

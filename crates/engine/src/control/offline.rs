@@ -141,6 +141,7 @@ pub(crate) fn stored_tables(store: &DynStore<'_>, state: &StoredState) -> Result
     let remnants: Remnants = store.metadata(MetadataKey::Remnants)?.unwrap_or_default();
     tables.warnings.extend(remnants.warnings(&topology));
     tables.warnings.extend(crate::status::reloads::warnings(&topology));
+    tables.warnings.extend(crate::status::fallbacks::warning(&topology));
     topology.quarantined().into_iter().for_each(|target| tables.quarantine(target));
     Ok(tables)
 }

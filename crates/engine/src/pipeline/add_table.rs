@@ -35,7 +35,9 @@ use crate::key::Collations;
 use crate::pipeline::prepare::{NewRoute, prepare_targets};
 use crate::pipeline::shards::failed;
 use crate::pipeline::unused::UnusedTables;
-use crate::planner::{Decision, TableSpec, Target, follow_configuration, name_shard, targets_of, unlogged};
+use crate::planner::{
+    Decision, Existing, TableSpec, Target, follow_configuration, name_shard, targets_of, unlogged, unmirrored,
+};
 use crate::preflight::generated;
 use crate::schema::annotations::{self, Annotations};
 use crate::schema::catalog::{self, Catalog, CatalogTable};
@@ -162,14 +164,13 @@ impl TablePreparer {
             return Err(PrepareError::Refused(problem));
         }
 
-        let is_history = |sink: &QualifiedName| {
-            !empties
-                && renewal
-                    .filter(|renewal| !renewal.notes.expects_key(unix_seconds()))
-                    .and_then(|renewal| renewal.detached(sink))
-                    .is_some_and(|t| t.mode.is_history())
+        let existing = |sink: &QualifiedName| {
+            let Some(renewal) = renewal.filter(|renewal| renewal.owns(sink)) else { return Existing::Nothing };
+            let is_history = renewal.detached(sink).is_some_and(|target| target.mode.is_history());
+            let continues = is_history && !empties && !renewal.notes.expects_key(unix_seconds());
+            if continues { Existing::History } else { Existing::Target }
         };
-        let mut routes = targets_of(&self.config, &table.schema, self.case, is_history);
+        let mut routes = targets_of(&self.config, &table.schema, self.case, existing);
         routes.retain(|(sink, _)| !self.released.is_refused(&QualifiedName::of(&table.schema), sink));
 
         if ancestry.needs_consent && renewal.is_none_or(|renewal| renewal.columns.is_empty()) && !request.is_any() {
@@ -262,6 +263,12 @@ impl TablePreparer {
             }
         }
 
+        if renewal.is_none() {
+            let targets = routes.iter().map(|(sink, mode)| (&*table.schema, sink.clone(), *mode));
+            for warning in unmirrored(&self.config, self.case, targets) {
+                tracing::warn!("{warning}");
+            }
+        }
         if let Some(warning) = unlogged::warning(&table.schema, &table.defaults) {
             tracing::warn!("{warning}");
         }

@@ -17,6 +17,7 @@ mod shard_name;
 pub(crate) mod siblings;
 mod spec;
 mod start;
+mod targets;
 #[cfg(test)]
 pub(crate) mod tests;
 pub(crate) mod unlogged;
@@ -25,5 +26,6 @@ mod upgrade;
 pub(crate) use decide::{Decision, Rows, Target, shard_rows};
 pub(crate) use mode::StartMode;
 pub(crate) use shard_name::name_shard;
-pub(crate) use spec::{TableSpec, by_name, follow_configuration, name, prefers_upsert, targets_of};
+pub(crate) use spec::{TableSpec, by_name, follow_configuration, name};
 pub(crate) use start::{Start, StartPlan};
+pub(crate) use targets::{Existing, prefers_upsert, targets_of, unmirrored};

@@ -6,6 +6,7 @@ use serde::Serialize;
 
 use super::start::StartPlan;
 use crate::checkpoint::Altering;
+use crate::config::fallback::is_fallback;
 use crate::delivery::{TargetNo, TargetState};
 use crate::key::KeyRange;
 use crate::schema::ident::QualifiedName;
@@ -221,7 +222,15 @@ impl Trace {
         }
         let found = source.and_then(|source| topology.targets_of(source).find(|(_, it)| it.name == *target));
         let Some((no, destination)) = found else {
-            let advice = source.map_or_else(String::new, |_| {
+            let advice = source.map_or_else(String::new, |source| {
+                let mut others = topology.targets_of(source).map(|(_, it)| &it.name);
+                let has_same_route = |other: &&QualifiedName| {
+                    is_fallback(target.parts(), other.parts()) || is_fallback(other.parts(), target.parts())
+                };
+                if let Some(successor) = others.find(has_same_route) {
+                    return format!(". With these settings, {successor} takes its place");
+                }
+
                 format!(
                     ". To keep it current, add a [[route]] with match = \"{name}\", to = \"{target}\" and its earlier \
                      settings"

@@ -4,8 +4,8 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 
 use super::mode::StartMode;
 use super::shard_name::name_shard;
-use super::spec::prefers_upsert;
-use super::spec::{TableSpec, targets_of};
+use super::spec::TableSpec;
+use super::targets::{Existing, prefers_upsert, targets_of};
 use crate::checkpoint::{PendingChanges, StoredState, StoredTarget};
 use crate::config::{Config, NameCase};
 use crate::delivery::{TableMode, TargetNo, TargetState};
@@ -52,12 +52,14 @@ impl Routing {
             let source = QualifiedName::of(table);
             let stored = |sink: &QualifiedName| known.get(&(source.clone(), sink.clone())).copied();
             let awaits_upsert = |sink: &_| pending.notes.get(&source).is_some_and(|notes| notes.awaits_upsert(sink));
-            let is_history = |sink: &_| {
-                past != StartMode::Dropped && stored(sink).is_some_and(|t| t.mode.is_history()) && !awaits_upsert(sink)
+            let existing = |sink: &_| match stored(sink).filter(|target| target.mode.is_history()) {
+                Some(_) if past == StartMode::Dropped || awaits_upsert(sink) => Existing::Target,
+                Some(_) => Existing::History,
+                None => Existing::Nothing,
             };
             let request = pending.requests.get(&source);
             let empties = past == StartMode::Dropped || request.is_some_and(|request| request.starts_over());
-            let targets = targets_of(config, table, case, is_history);
+            let targets = targets_of(config, table, case, existing);
             let could_upsert = targets
                 .iter()
                 .any(|(sink, mode)| !mode.replaces_by_key() && prefers_upsert(config, case, table, sink.parts()));

@@ -8,9 +8,10 @@ use millstream_doris_sink::layout::TableLayout;
 use millstream_doris_sink::table::FoundTable;
 use millstream_doris_sink::{TargetTable, ValueRules};
 
+use super::targets::routed_targets;
 use crate::checkpoint::Alias;
 use crate::checkpoint::{StoredTable, StoredTarget, TableNotes};
-use crate::config::{self, Config, NameCase};
+use crate::config::{self, Config, NameCase, fallback};
 use crate::delivery::{TableMode, sink_mode};
 use crate::error::RunError;
 use crate::key::{Collations, KeyCodec, UnsupportedKey};
@@ -88,7 +89,7 @@ impl TableSpec {
         let partitionings = targets.into_iter().map(partitioning).collect();
         let mut shapes = Vec::new();
         if !protection.sections().is_empty() {
-            for (sink, mode) in targets_of(config, &schema, case, |_| false) {
+            for (sink, mode) in routed_targets(config, &schema, case) {
                 let shape = shape::bind(config, case, source, sink.parts(), mode);
                 shapes.push((sink, shape));
             }
@@ -223,7 +224,7 @@ impl TableSpec {
     /// The part of [`mapping`](Self::mapping) that is the same in every mode.
     fn columns(&self, sink: (&str, &str)) -> Result<RowMapping, RunError> {
         let mapping = self.unpartitioned(sink)?;
-        let is_it = |name: &QualifiedName| name.parts() == sink;
+        let is_it = |name: &QualifiedName| fallback::is_target(name.parts(), sink);
         let mapping = match self.partitionings.iter().find(|(name, _)| is_it(name)) {
             Some((_, partitioning)) => {
                 partitioning.apply(mapping).map_err(|why| StopReason::TableRefused.refused(why))?
@@ -249,7 +250,7 @@ impl TableSpec {
         let shape = match self.shapes.as_slice() {
             [] => Ok(None),
             [(_, only)] => only.clone(),
-            all => all.iter().find(|(name, _)| (&*name.database, &*name.table) == sink).map_or_else(
+            all => all.iter().find(|(name, _)| fallback::is_target(name.parts(), sink)).map_or_else(
                 || Err(format!("no route leads to {}.{}, so its shape is unknown", sink.0, sink.1)),
                 |(_, shape)| shape.clone(),
             ),
@@ -302,29 +303,4 @@ pub(crate) fn follow_configuration(config: &Config, case: NameCase, table: (&str
 
     notes.keeps_deleted = config.keeps_deleted(table, case);
     notes.shaped.prune(&config.protection(table, &notes.shaped.origins, case).sections());
-}
-
-/// The targets of one table, each with its mode. `is_history` says whether a target is an append target that is not to
-/// be emptied. Under `sink.keyless`, such a target keeps its mode when it could become an upsert target.
-pub(crate) fn targets_of(
-    config: &Config,
-    schema: &TableSchema,
-    case: NameCase,
-    is_history: impl Fn(&QualifiedName) -> bool,
-) -> Vec<(QualifiedName, TableMode)> {
-    let with_mode = |config::Target { database, table, mode }| {
-        let sink = QualifiedName::new(&database, &table);
-        let appends = matches!(config.sink, config::Sink::Jsonl(_))
-            || is_history(&sink) && config.appends_keyless(&schema.database, &schema.table, case);
-        (sink, if appends { TableMode::Append } else { mode })
-    };
-    config.targets(schema, case).into_iter().map(with_mode).collect()
-}
-
-/// Whether the table `sink` would be an upsert target if it were created now. A merged table never changes its mode.
-pub(crate) fn prefers_upsert(config: &Config, case: NameCase, schema: &TableSchema, sink: (&str, &str)) -> bool {
-    config.routes.shard_of(name(schema), sink, case).is_none()
-        && targets_of(config, schema, case, |_| false)
-            .iter()
-            .any(|(name, mode)| name.parts() == sink && mode.replaces_by_key())
 }

@@ -23,7 +23,7 @@ pub(crate) async fn omit(
 ) -> Result<(), SinkError> {
     let kept = notes.all_kept();
     let mut unused = unlogged::unused(config, case, &table.schema, &table.defaults, &notes.shaped);
-    for target in config.routes.targets(&table.schema.database, &table.schema.table, case) {
+    for target in config.possible_targets(&table.schema.database, &table.schema.table, case) {
         let Some(client) = client.filter(|_| !unused.is_empty()) else { break };
         let Some(found) = client.describe_table(&target.database, &target.table).await? else { continue };
         let in_doris = Vec::from_iter(found.columns.into_iter().map(|column| column.name));

@@ -1,11 +1,10 @@
 //! Reports the effects of `sink.keyless`, and checks trusted keys.
 
-use std::collections::BTreeMap;
-
 use millstream_wire::{Connection, Error};
 
 use super::Findings;
 use crate::config::{Config, column_names};
+use crate::planner::unmirrored;
 use crate::schema::catalog::{Catalog, CatalogTable};
 use crate::schema::ident::QualifiedName;
 use crate::schema::trusted_key;
@@ -27,7 +26,15 @@ pub(super) fn configure(config: &Config, catalog: &mut Catalog, found: &mut Find
             found.warnings.push(text);
         }
     }
-    found.warnings.extend(unmirrored(config, catalog));
+
+    let mut targets = Vec::new();
+    for CatalogTable { schema, .. } in catalog.tables.iter().filter(|table| table.schema.key.is_empty()) {
+        for to in found.targets_of(config, schema, catalog.case) {
+            targets.push((schema, QualifiedName::new(&to.database, &to.table), to.mode));
+        }
+    }
+    found.warnings.extend(unmirrored(config, catalog.case, targets.into_iter()));
+
     let is_appended = |t: &&CatalogTable| {
         t.schema.key.is_empty()
             && !config.has_mirrors()
@@ -36,29 +43,6 @@ pub(super) fn configure(config: &Config, catalog: &mut Catalog, found: &mut Find
     found.warnings.extend(listed(catalog.tables.iter().filter(is_appended)).map(|names| {
         format!("tables without a usable key become histories, which hold one row for each change (sink.keyless = \"append\"): {names}")
     }));
-}
-
-/// The warnings about tables that get a history instead of a mirror, one for each reason.
-fn unmirrored(config: &Config, catalog: &Catalog) -> Vec<String> {
-    let mut reasons: BTreeMap<&str, Vec<String>> = BTreeMap::new();
-    for CatalogTable { schema, .. } in &catalog.tables {
-        if !schema.key.is_empty() || !config.mirrors_keyless(&schema.database, &schema.table, catalog.case) {
-            continue;
-        }
-        let targets = config.routes.targets(&schema.database, &schema.table, catalog.case);
-        let upserts = targets.iter().filter(|target| target.mode.mirrors_source());
-        for why in upserts.filter_map(|target| config.mirror_obstacle(schema, target, catalog.case)) {
-            reasons.entry(why).or_default().push(QualifiedName::of(schema).to_string());
-        }
-    }
-
-    let warning = |(why, tables): (&str, Vec<String>)| {
-        format!(
-            "a table without a usable key gets a history, which holds one row for each change, and no mirror if {why}: {}",
-            crate::text::some_of(&tables)
-        )
-    };
-    reasons.into_iter().map(warning).collect()
 }
 
 /// Checks the trusted keys of tables that are not captured yet.

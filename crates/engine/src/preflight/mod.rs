@@ -56,8 +56,7 @@ use crate::connect::prepare_pipelined;
 use crate::delivery::SourceKind;
 use crate::error::chain;
 use crate::planner::prediction::Predictions;
-use crate::planner::reshape;
-use crate::planner::unlogged;
+use crate::planner::{Existing, reshape, targets_of, unlogged};
 use crate::schema::account::{Account, Object};
 use crate::schema::annotations::{self, Annotations};
 use crate::schema::catalog::{self, Catalog};
@@ -228,6 +227,8 @@ struct Findings {
     /// The condition of each stored target, keyed by source table and by the Doris table that users query. `None` if
     /// the state is unavailable.
     targets: Option<BTreeMap<(QualifiedName, QualifiedName), Stored>>,
+    /// Those of the `targets` that keep their names if their tables cannot be mirrored.
+    existing: BTreeMap<(QualifiedName, QualifiedName), Existing>,
     /// The stored column names of each source table.
     columns: BTreeMap<QualifiedName, Vec<String>>,
     /// The generated columns among them that are not replicated.
@@ -278,7 +279,35 @@ fn stored_targets(state: &StoredState, pending: &PendingChanges) -> BTreeMap<(Qu
     captured.chain(detached).collect()
 }
 
+fn existing_targets(
+    state: &StoredState,
+    pending: &PendingChanges,
+) -> BTreeMap<(QualifiedName, QualifiedName), Existing> {
+    let mut existing = BTreeMap::new();
+    for renewal in &pending.renewals {
+        let source = QualifiedName::new(&renewal.database, &renewal.table);
+        existing.extend(renewal.targets.iter().map(|sink| ((source.clone(), sink.clone()), Existing::Target)));
+    }
+
+    for target in state.targets.iter().filter(|target| target.mode.is_history()) {
+        let source = target.source_name();
+        let sink = pending.visible(target);
+        let may_change = pending.notes.get(&source).is_some_and(|notes| notes.awaits_upsert(&sink));
+        existing.insert((source, sink), if may_change { Existing::Target } else { Existing::History });
+    }
+    existing
+}
+
 impl Findings {
+    /// The targets of a table under the names that a run gives them, with the modes that new ones would get.
+    fn targets_of(&self, config: &Config, table: &TableSchema, case: NameCase) -> Vec<Target> {
+        let existing = |sink: &QualifiedName| {
+            self.existing.get(&(QualifiedName::of(table), sink.clone())).copied().unwrap_or(Existing::Nothing)
+        };
+        let named = config.targets(table, case).into_iter().zip(targets_of(config, table, case, existing));
+        named.map(|(target, (sink, _))| Target { table: sink.table.to_string(), ..target }).collect()
+    }
+
     /// Returns a target's stored condition, or `None` if it must be checked as a new target.
     ///
     /// When an existing pipeline restarts, this is always `Stored::Other`, because the run checks new targets itself.
@@ -302,7 +331,7 @@ impl Findings {
         let is_stored = |target: &Target| self.stored(table, (&target.database, &target.table)).is_some();
         let is_edited = |former| reshape::settings_differ([former, config], case, (&table.database, &table.table));
         self.has_run
-            && config.targets(table, case).iter().all(is_stored)
+            && self.targets_of(config, table, case).iter().all(is_stored)
             && !self.former.as_deref().is_some_and(is_edited)
     }
 
@@ -327,6 +356,7 @@ impl Findings {
         let has_file_position = state.as_ref().is_some_and(|state| state.stream.passed.place().is_some());
         let keeps_two_phase = state.as_ref().is_some_and(|state| store.keeps_two_phase(state).unwrap_or_default());
         let targets = state.as_ref().map(|state| stored_targets(state, &pending));
+        let existing = state.as_ref().map(|state| existing_targets(state, &pending)).unwrap_or_default();
         let known: Option<BTreeSet<_>> = state.map(|state| {
             let left_out = state.left_out();
             let followed = state.tables.iter().filter(|t| !left_out.contains(&(&*t.schema.database, &*t.schema.table)));
@@ -352,6 +382,7 @@ impl Findings {
             ignores_cascades,
             known,
             targets,
+            existing,
             columns,
             omitted,
             seen,
@@ -840,7 +871,9 @@ impl Findings {
 fn targets(config: &Config, catalog: &Catalog, found: &mut Findings) -> Vec<Plan> {
     let names: Vec<(String, String)> =
         catalog.tables.iter().map(|t| (t.schema.database.clone(), t.schema.table.clone())).collect();
-    let clashes = config.routes.clashes(names.iter().map(|(d, t)| (d.as_str(), t.as_str())), catalog.case);
+    let targets = Vec::from_iter(catalog.tables.iter().map(|t| found.targets_of(config, &t.schema, catalog.case)));
+    let sources = names.iter().map(|(d, t)| (d.as_str(), t.as_str()));
+    let clashes = config.routes.clashes_among(sources.zip(targets.iter().cloned()), catalog.case);
     for clash in clashes {
         let is_new =
             |source: &String| !names.iter().any(|(d, t)| found.is_known(d, t) && format!("{d}.{t}") == *source);
@@ -861,10 +894,8 @@ fn targets(config: &Config, catalog: &Catalog, found: &mut Findings) -> Vec<Plan
         found.unused_route.get_or_insert_with(|| warning.clone());
         found.warnings.push(warning);
     }
-    let plans = |(table, t): (usize, &catalog::CatalogTable)| {
-        config.targets(&t.schema, catalog.case).into_iter().map(move |target| Plan { table, target })
-    };
-    let plans = Vec::from_iter(catalog.tables.iter().enumerate().flat_map(plans));
+    let plans = |(table, targets): (usize, Vec<Target>)| targets.into_iter().map(move |target| Plan { table, target });
+    let plans = Vec::from_iter(targets.into_iter().enumerate().flat_map(plans));
 
     if let Some(Plan { target, .. }) = plans.iter().find(|plan| found.is_check && plan.target.table.contains("<>")) {
         found.warnings.push(with_route_hint(format!("a target is named {}.{}", target.database, target.table)));

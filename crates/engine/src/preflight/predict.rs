@@ -20,7 +20,11 @@ pub(super) fn new_targets(config: &Config, catalog: &Catalog, plans: &[Plan], fo
         }
     }
     for (source, why) in &found.rejected {
-        for target in config.routes.targets(&source.database, &source.table, catalog.case) {
+        let targets = match catalog.tables.iter().find(|table| QualifiedName::of(&table.schema) == *source) {
+            Some(table) => found.targets_of(config, &table.schema, catalog.case),
+            None => config.routes.targets(&source.database, &source.table, catalog.case),
+        };
+        for target in targets {
             let names = (source.clone(), QualifiedName::new(&target.database, &target.table));
             found.predictions.reject(names, why);
         }

@@ -6,6 +6,7 @@ mod board;
 pub(crate) mod bottleneck;
 pub(crate) mod delay;
 pub(crate) mod failures;
+pub(crate) mod fallbacks;
 mod freshness;
 pub(crate) mod gaps;
 mod health;

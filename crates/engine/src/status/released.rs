@@ -27,7 +27,7 @@ pub(crate) fn stale(store: &DynStore<'_>, topology: &Topology) -> Result<Vec<Rel
 pub(crate) fn notice(ReleasedTarget { source, sink, shard, .. }: &ReleasedTarget) -> String {
     let what = shard.as_ref().map_or_else(|| sink.to_string(), |shard| format!("the shard {shard:?} of {sink}"));
     format!(
-        "{what} is stale: it was released, and gets no more rows from {source}. Restore its route and restart to \
+        "{what} is stale: it was released, and gets no more rows from {source}. Undo that edit and restart to \
          rebuild it, or run `millstream dismiss -c FILE {}`",
         argument(sink)
     )

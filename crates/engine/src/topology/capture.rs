@@ -337,6 +337,7 @@ impl Topology {
             notes.reconcile(&renewal.columns, &table.column_names(), keeps && renewal.altered);
             notes.recovered(&table.column_names(), keeps);
             notes.supersede(excluded);
+            self.end_fallbacks(renewal, &routes, &mut notes);
         }
         let is_keyless = table.schema.key.is_empty();
         if renewal.is_none() && is_keyless {

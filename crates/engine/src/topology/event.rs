@@ -359,6 +359,11 @@ pub(crate) enum TableEvent {
         table: QualifiedName,
         what: String,
     },
+    /// A table with a fallback history has got a key. It is captured again, with an upsert target instead.
+    GainedKey {
+        table: QualifiedName,
+        statement: String,
+    },
     Checked {
         table: QualifiedName,
         id: u64,

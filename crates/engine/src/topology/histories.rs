@@ -3,8 +3,10 @@
 //! A *stand-in* is a history that `sink.keyless` chose in place of an upsert target. Its readers expect the source's rows,
 //! so it is rebuilt when its table is replaced, and a known difference is a problem instead of a warning.
 
-use super::{Destination, Policy, Topology};
-use crate::checkpoint::{FaultCause, HistoryFaults};
+use super::{CaptureState, Destination, Policy, SourceTable, Topology};
+use crate::checkpoint::{DetachedTable, FaultCause, HistoryFaults, TableNotes};
+use crate::config::Keyless;
+use crate::delivery::TableMode;
 use crate::error::RunError;
 use crate::schema::ident::QualifiedName;
 
@@ -13,6 +15,48 @@ impl Topology {
     pub(super) fn has_stand_in(&self, source: &QualifiedName, sink: &QualifiedName) -> bool {
         let Policy { tables, routes, case, .. } = &self.policy;
         routes.as_ref().is_some_and(|routes| tables.has_stand_in(routes, source.parts(), sink.parts(), *case))
+    }
+
+    /// Whether the Doris table `sink` is a [fallback history](crate::config::fallback).
+    pub(crate) fn has_fallback(&self, source: &QualifiedName, sink: &QualifiedName) -> bool {
+        let Policy { routes, case, .. } = &self.policy;
+        routes.as_ref().is_some_and(|routes| routes.has_fallback(source.parts(), sink.parts(), *case))
+    }
+
+    /// The histories of a table without a key whose settings rule out the mirrors that `sink.keyless` asks for.
+    pub(crate) fn unmirrored(&self, name: &QualifiedName, source: &SourceTable) -> Vec<QualifiedName> {
+        let is_keyless = matches!(&source.state, CaptureState::Captured { schema, .. } if schema.key.is_empty());
+        if !is_keyless || self.policy.tables.capture().keyless != Keyless::Mirror || source.notes.could_be_mirror {
+            return Vec::new();
+        }
+
+        let histories = self.targets_of(source).map(|(_, it)| it).filter(|it| it.mode.is_history());
+        histories.filter(|it| self.has_stand_in(name, &it.name)).map(|it| it.name.clone()).collect()
+    }
+
+    /// Whether a stand-in can give way to an upsert target without a command. That of a fallback history has another name,
+    /// so the table is captured again, and its other histories would miss changes.
+    pub(crate) fn may_replace_stand_in(&self, name: &QualifiedName, sink: &QualifiedName) -> bool {
+        let mut targets = self.source(name).into_iter().flat_map(|source| self.targets_of(source));
+        !self.has_fallback(name, sink)
+            || targets.all(|(_, it)| !it.mode.is_history() || self.has_fallback(name, &it.name))
+    }
+
+    /// Records the fallback histories that end because their table is captured again with these `routes`.
+    pub(super) fn end_fallbacks(
+        &self,
+        renewal: &DetachedTable,
+        routes: &[(QualifiedName, TableMode)],
+        notes: &mut TableNotes,
+    ) {
+        let name = QualifiedName::new(&renewal.database, &renewal.table);
+        for sink in renewal.targets.iter().filter(|sink| self.has_fallback(&name, sink)) {
+            if routes.iter().all(|(route, _)| route != sink) {
+                notes.history_faults.clear(sink);
+                notes.former_targets.insert((sink.clone(), TableMode::Append));
+                notes.keep_old_table(&sink.database, Some(sink.table.to_string()));
+            }
+        }
     }
 
     pub(super) fn judge_histories(&self, name: &QualifiedName, faults: &mut HistoryFaults) {

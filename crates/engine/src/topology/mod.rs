@@ -276,6 +276,9 @@ impl Topology {
             }
             TableEvent::RowsDoNotMatch { table, what } => self.rows_do_not_match(&table, &what, context)?,
             TableEvent::RowsDoNotFit { table, what } => self.rows_do_not_fit(&table, &what, context)?,
+            TableEvent::GainedKey { table, statement } => {
+                self.release_table(&table, &statement, context, |renewal| renewal.altered = true)?;
+            }
             TableEvent::Failed(target, failure) => self.failed(target, &failure, context)?,
             TableEvent::Damaged(members) => self.damaged(members, context)?,
             TableEvent::ResyncRequested(requests) => self.resync_requested(requests, context)?,

@@ -1,10 +1,8 @@
 //! Names of the tables that millstream creates in Doris for its own work.
 
+use crate::config::fallback::NAME_BYTES;
 use crate::delivery::TargetNo;
 use std::time::{Duration, UNIX_EPOCH};
-
-/// Doris' limit for a table name.
-const NAME_BYTES: usize = 64;
 
 /// Hashes a table name for use in other names, which are limited to 64 bytes. Uses FNV-1a, since the hash must be stable across releases.
 pub(crate) fn name_hash(table: &str) -> u64 {

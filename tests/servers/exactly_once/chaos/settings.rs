@@ -210,14 +210,11 @@ dir = "state"
         config.push_str(&super::cascades::route());
         for table in tables {
             for target in &table.targets {
-                // `keyless = "append"` overrides the route of a table without a key.
-                let mode = if target.is_history && (table.key != Key::None || keyless == "mirror") {
-                    "append"
-                } else {
-                    "upsert"
-                };
-                writeln!(config, "[[route]]\nmatch = \"{table}\"\nto = \"{}\"\nmode = \"{mode}\"", target.name)
-                    .unwrap();
+                let to = target.name.trim_end_matches("_ms_history");
+                // `keyless` overrides the mode of these routes.
+                let is_stand_in = table.key == Key::None && keyless == "append" || to != target.name;
+                let mode = if target.is_history && !is_stand_in { "append" } else { "upsert" };
+                writeln!(config, "[[route]]\nmatch = \"{table}\"\nto = \"{to}\"\nmode = \"{mode}\"").unwrap();
                 if let Some(shard) = target.shard {
                     writeln!(config, "shard = \"{shard}\"").unwrap();
                 }

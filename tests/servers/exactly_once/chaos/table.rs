@@ -166,6 +166,8 @@ pub(super) fn tables(settings: &Settings, rng: &mut Rng) -> Vec<Table> {
     }
     if settings.get("keyless") == "mirror" && settings.get("image") == "FULL" {
         tables[4].targets.extend([target("up", "keyless", false), target("up", "keyless_shaped", true)]);
+        // Its partitions rule out a mirror.
+        tables[4].targets.push(Target { is_partitioned: true, ..target("log", "keyless_parts_ms_history", false) });
     }
     if settings.get("image") == "MINIMAL" {
         // A history needs full row images.

@@ -58,7 +58,7 @@ pub(super) fn give_up(driver: &Driver<'_>, now: Instant) -> Option<RunError> {
         if let Some(table) = dispatcher.table_index(name) {
             return blocked(table);
         }
-        let targets = config.routes.targets(&name.database, &name.table, *case);
+        let targets = config.possible_targets(&name.database, &name.table, *case);
         let mut targets = targets.iter().map(|to| QualifiedName::new(&to.database, &to.table));
         overdue(name, targets.find_map(|target| background.last_failure(topology, &target, name))?)
     });

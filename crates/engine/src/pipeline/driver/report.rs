@@ -519,6 +519,7 @@ impl Driver<'_> {
         tables.warnings.extend(self.xa.warning());
         tables.warnings.extend(released::warnings(self.core.store, self.core.dispatcher.topology())?);
         tables.warnings.extend(crate::status::reloads::warnings(self.core.dispatcher.topology()));
+        tables.warnings.extend(crate::status::fallbacks::warning(self.core.dispatcher.topology()));
 
         tables.throttled = self.throttle.reason();
         tables.concurrency = self.core.sink.doris().map(|doris| doris.flights.concurrency().bulk());

@@ -106,12 +106,23 @@ impl Lifecycle<'_> {
             Err(why) => return self.renew(changed, &format!("{}; {why}", changed.what)),
         };
 
+        let has_first_key = before.schema.key.is_empty() && !evolution.schema.key.is_empty();
+        let topology = self.dispatcher.topology();
+        let ends_fallback = |(no, plan): &(TargetNo, Result<Plan, String>)| {
+            plan.as_ref().is_ok_and(|plan| plan.read == Read::Rebuild)
+                && topology.destination(*no).is_ok_and(|to| topology.has_fallback(&changed.name, &to.name))
+        };
+        if has_first_key && plans.iter().any(ends_fallback) {
+            self.dispatcher.report_mut().followed();
+            return self
+                .apply(TableEvent::GainedKey { table: changed.name.clone(), statement: changed.statement.clone() });
+        }
+
         self.interrupt_scans(&self.chunks.full_scans_of(self.dispatcher, index), "the table was altered")?;
         let is_placed = self.rules.hold(Broken::SchemaPlace);
         notes.since = is_placed.then(|| behind.passed.clone());
         notes.last = Some(summary(self.dispatcher, &plans, &changed.statement));
 
-        let has_first_key = before.schema.key.is_empty() && !evolution.schema.key.is_empty();
         let mut placed = Vec::new();
         for (no, plan) in plans {
             let target = self.target(no)?;
@@ -452,7 +463,11 @@ fn plan_target(
         && !table.schema.key.is_empty()
         && prefers_upsert(&preparer.config, preparer.case, &table.schema, (&target.database, &target.visible))
     {
-        if notes.expects_key(change.marker.time / 1_000_000) && change.policy.reread != Reread::Ask {
+        let sink = QualifiedName::new(&target.database, &target.visible);
+        if notes.expects_key(change.marker.time / 1_000_000)
+            && change.policy.reread != Reread::Ask
+            && dispatcher.topology().may_replace_stand_in(&QualifiedName::of(&table.schema), &sink)
+        {
             return Ok(Plan {
                 done: "is rebuilt as an upsert target, and its history gets a dated name",
                 fits: plan.fits,

@@ -19,6 +19,7 @@ use tokio::time::Instant;
 
 use super::catch_up::CatchUp;
 use crate::checkpoint::{DynStore, MetadataKey, RemovalCause};
+use crate::config::fallback::is_fallback;
 use crate::delivery::TargetNo;
 use crate::dispatch::Dispatcher;
 use crate::error::RunError;
@@ -178,7 +179,11 @@ impl<'d> Tracking<'d> {
                 is_frozen: true,
                 activity: if source.is_refused() { Activity::Stopped } else { Activity::Streaming },
             });
-            let planned = routes.iter().flatten().map(|to| (None, QualifiedName::new(&to.database, &to.table), hold));
+            let planned = routes.iter().flatten().map(|to| {
+                let mut owned = source.renewal.iter().flat_map(|renewal| &renewal.targets);
+                let history = owned.find(|sink| is_fallback((&to.database, &to.table), sink.parts()));
+                (None, history.cloned().unwrap_or_else(|| QualifiedName::new(&to.database, &to.table)), hold)
+            });
             for (no, table, hold) in captured.chain(planned) {
                 let key = (table, name.clone());
                 let feed = no.and_then(|no| topology.destination(no).ok()?.feed());
