@@ -24,7 +24,7 @@ data:
     sql = "doris:9030"
     user = "millstream"
     password_file = "/run/secrets/millstream/doris-password"
-    keyless = "append"  # tables without a key get one row for each change
+    keyless = "mirror"  # tables without a key have their current rows, numbered in the column _ms_id
     flush.interval = "auto"  # every 2 s, and sooner while there are few loads
     on_bad_value = "null"  # a value that Doris cannot store becomes NULL, and is listed in ms_errors
     # Set the source's time zone before the first start, so that TIMESTAMP values read the same. The default is UTC.

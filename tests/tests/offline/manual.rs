@@ -104,7 +104,7 @@ fn read(file: &str) -> String {
 fn packaged_configurations_load_and_have_the_settings_of_init() {
     let fixed = [
         "max_threads_running = 32",
-        "keyless = \"append\"",
+        "keyless = \"mirror\"",
         "flush.interval = \"auto\"",
         "on_bad_value = \"null\"",
         "truncate_markers = true",

@@ -58,7 +58,7 @@ pub(super) const CHOICES: &[(&str, &[&str])] = &[
 /// The settings for `config=init`. Only `retry` differs from what `init` writes, so that a run does not wait for
 /// minutes.
 const INIT: [(&str, &str); 6] = [
-    ("keyless", "append"),
+    ("keyless", "mirror"),
     ("state", "file"),
     ("bad_values", "null"),
     ("password", "file"),

@@ -40,8 +40,7 @@ pub(super) fn file(shared: &Shared, doris: &DorisTarget, cells: &[Cell]) -> Stri
     let sink = lines(&[
         (shared.has_bulk_loads, "flush.bytes = \"64KiB\"\nflush.bulk_bytes = \"64KiB\"\nflush.concurrency = 3"),
         (shared.uses_labels, "delivery = \"label\""),
-        (shared.is_from_init && !has_mirrors, "keyless = \"append\""),
-        (has_mirrors, "keyless = \"mirror\""),
+        (shared.is_from_init || has_mirrors, "keyless = \"mirror\""),
         // Without retries, a quarantine lasts until the test runs the advised command, however slow the machine is.
         (!shared.is_from_init, "on_invalid_date = \"fail\"\nretry_quarantined = \"0s\"\nretry_max_delay = \"1s\""),
         (shared.nulls_bad_values, "on_bad_value = \"null\""),

@@ -131,10 +131,7 @@ fn an_application_is_replicated_from_two_urls() {
         let path = home.path().join("millstream.toml");
         let config = std::fs::read_to_string(&path).unwrap();
         println!("{}{config}", printed.stdout);
-        assert_says(
-            &config,
-            &["time_zone = \"+08:00\"", "Writers wait under 1 s (MyISAM", "for each change: forum.visit"],
-        );
+        assert_says(&config, &["time_zone = \"+08:00\"", "Writers wait under 1 s (MyISAM", "_ms_id: forum.visit"]);
         assert!(!config.contains("p@ss") && !config.contains("digest"), "{config}");
         let accepted = config.replace("# [[table]]\n# match", "[[table]]\nmatch").replace("# binary =", "binary =");
         std::fs::write(&path, accepted).unwrap();
@@ -164,7 +161,7 @@ fn an_application_is_replicated_from_two_urls() {
 
         // Also compare the tables without `verify`.
         rig.assert_upsert_equal(&server.endpoint(), "forum", &["post", "word", "online"]);
-        assert_eq!(rig.bag_faults(&server.endpoint(), "up_forum", ("forum", "visit")), Vec::<String>::new());
+        assert_eq!(rig.mirror_differences(&server.endpoint(), "forum", "visit"), Vec::<String>::new());
         for (table, columns) in
             [("member", "id, name, joined"), ("thread", "id, author, IF(published = 0, NULL, published)")]
         {

@@ -1,4 +1,4 @@
-//! Jobs that reload their tables every night, with the file of `init` and mirrors for the tables without a key.
+//! Jobs that reload their tables every night, with the file of `init`.
 
 use millstream_test_runner::is_long;
 use millstream_tests::rig::{PATIENCE, Rig};
@@ -52,9 +52,6 @@ fn nightly_jobs_need_no_command_and_leave_no_more_tables() {
     let Some(rig) = Rig::simulated(server, &["nightly.*"]) else { return };
     let home = home(&rig, PASSWORD);
     init(&home, &rig, server, "nightly").expect(0, &[]);
-    let path = home.path().join("millstream.toml");
-    let file = std::fs::read_to_string(&path).unwrap();
-    std::fs::write(&path, file.replace("keyless = \"append\"", "keyless = \"mirror\"")).unwrap();
     let mut engine = home.spawn(None, &["run"]).unwrap();
     engine.logs("every table is live");
 

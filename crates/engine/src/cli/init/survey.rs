@@ -94,7 +94,7 @@ fn no_tables(database: &str, account: &Account) -> String {
     format!("{problem}, or {}", account.lacks("SELECT", Object::Database(database)))
 }
 
-/// Names the privilege that `keyless = "append"` needs once a table without a key is created.
+/// Names the privilege that `keyless = "mirror"` needs once a table without a key is created.
 async fn suggest_lock_grants(connection: &mut Connection, draft: &mut Draft) -> Result<(), Error> {
     let account = Account::read(connection).await?;
     let open = draft.servers.tables.iter().filter(|it| is_pattern(it) && !it.starts_with('!'));
@@ -166,10 +166,9 @@ async fn settings(connection: &mut Connection, tables: &[CatalogTable], draft: &
         tables.iter().filter(|t| t.schema.key.is_empty()).map(|t| full_name(&t.schema)).collect();
     let now = if keyless.is_empty() { "none at present".to_owned() } else { some_of(&keyless) };
     draft.sink.push(format!(
-        "keyless = \"append\"  {}",
-        comment(&format!("tables without a key get one row for each change: {now}"))
+        "keyless = \"mirror\"  {}",
+        comment(&format!("tables without a key have their current rows, numbered in the column _ms_id: {now}"))
     ));
-    draft.histories = keyless;
 
     let mut waits = Vec::new();
     for CatalogTable { schema, engine, .. } in tables {
