@@ -86,7 +86,7 @@ fn init_reaches_private_backends_and_selects_tables() {
     };
     init(&[]).expect(2, &["the FE redirects loads to", "--be"]);
     init(&["--be", &be, "--tables", "a,x"]).expect(2, &[".x does not exist"]);
-    init(&["--be", &be, "--tables", "a,c"]).expect(0, &["for 2 tables", "counts deleted rows", "Next: millstream run"]);
+    init(&["--be", &be, "--tables", "a,c"]).expect(0, &["for 2 tables", "c has no usable key", "Next: millstream run"]);
     let file = std::fs::read_to_string(home.path().join("millstream.toml")).unwrap();
     assert!(file.contains("# [http]\n# listen"));
     let file = file
@@ -94,6 +94,7 @@ fn init_reaches_private_backends_and_selects_tables() {
         .replace("${DORIS_PASSWORD}", &cluster.password);
     home.finish(Some(&file), &["run", "--until", "current"], PATIENCE).expect(0, &[]);
     assert!(rig.row_count(&rig.up, "a") == 2 && rig.table(&rig.up, "b").is_none());
+    assert_eq!(rig.columns("c"), "_ms_id n");
 }
 
 #[test]
