@@ -259,6 +259,7 @@ impl Driver<'_> {
         let lag = self.read_as_of().map_or(0.0, |as_of| Time::now().since(as_of));
         self.core.dispatcher.outputs_mut().bulk.observe(self.core.commits.clock(now), lag);
 
+        let holds_stream = self.holds_stream();
         let wait = self.current_wait();
         let as_of = self.read_as_of();
         let dispatcher = &self.core.dispatcher;
@@ -284,7 +285,7 @@ impl Driver<'_> {
             read: dispatcher.merge().position().cloned(),
             unsent_bytes: dispatcher.outputs().unsent_bytes() as u64,
             caught_up: at_end && nothing_new && held_back.is_none() && reporter.freshness.is_settled(),
-            blocked: reporter.busy.saturating_duration_since(reporter.heard) > HEARTBEAT && reporter.busy == now,
+            blocked: holds_stream && now.saturating_duration_since(reporter.heard) > HEARTBEAT,
             transit: if is_recent { dispatcher.activity().transit() } else { 0.0 },
             writer: dispatcher.activity().writer(),
             counters: dispatcher.report().into(),
@@ -341,11 +342,16 @@ impl Driver<'_> {
         }
     }
 
+    /// Whether the loop leaves the stream unread. A stalled process does not count, because its probes have stalled too.
+    fn holds_stream(&self) -> bool {
+        !self.may_read() || self.core.dispatcher.has_unfinished_event()
+    }
+
     /// Reports a silent stream. Returns whether the source has nothing more to send.
     fn report_source(&mut self, now: Instant) -> bool {
         let has_stalled =
             now.saturating_duration_since(core::mem::replace(&mut self.core.reporter.checked, now)) >= STALL;
-        if has_stalled || !self.may_read() || self.core.dispatcher.has_unfinished_event() {
+        if has_stalled || self.holds_stream() {
             self.core.reporter.busy = now;
             return false;
         }
