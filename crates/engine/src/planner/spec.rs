@@ -224,8 +224,7 @@ impl TableSpec {
     /// The part of [`mapping`](Self::mapping) that is the same in every mode.
     fn columns(&self, sink: (&str, &str)) -> Result<RowMapping, RunError> {
         let mapping = self.unpartitioned(sink)?;
-        let is_it = |name: &QualifiedName| fallback::is_target(name.parts(), sink);
-        let mapping = match self.partitionings.iter().find(|(name, _)| is_it(name)) {
+        let mapping = match entry_of(&self.partitionings, sink) {
             Some((_, partitioning)) => {
                 partitioning.apply(mapping).map_err(|why| StopReason::TableRefused.refused(why))?
             }
@@ -250,7 +249,7 @@ impl TableSpec {
         let shape = match self.shapes.as_slice() {
             [] => Ok(None),
             [(_, only)] => only.clone(),
-            all => all.iter().find(|(name, _)| fallback::is_target(name.parts(), sink)).map_or_else(
+            all => entry_of(all, sink).map_or_else(
                 || Err(format!("no route leads to {}.{}, so its shape is unknown", sink.0, sink.1)),
                 |(_, shape)| shape.clone(),
             ),
@@ -275,6 +274,12 @@ impl TableSpec {
         let sql = TableSql::new(&self.schema, &codec, self.index.as_deref()).without(&self.unread()).filtered(filter);
         Ok(TableReader { schema: Arc::clone(&self.schema), sql, codec })
     }
+}
+
+/// The entry of the route to `sink`, or else of the route whose fallback history it is.
+fn entry_of<'e, T>(entries: &'e [(QualifiedName, T)], sink: (&str, &str)) -> Option<&'e (QualifiedName, T)> {
+    let own = entries.iter().find(|(name, _)| name.parts() == sink);
+    own.or_else(|| entries.iter().find(|(name, _)| fallback::is_fallback(name.parts(), sink)))
 }
 
 /// Database and name.
