@@ -444,6 +444,30 @@ fn a_history_in_place_of_a_mirror_cannot_take_the_target_of_another_table() {
 }
 
 #[test]
+fn a_route_to_the_name_of_a_fallback_history_keeps_its_own_settings() {
+    let tables =
+        format!("{BAG}; CREATE TABLE users (id INT PRIMARY KEY, t VARCHAR(9)); INSERT INTO users VALUES (1, 'a')");
+    let Some(mut rig) = rig("mirror_pair", &tables) else { return };
+    let route =
+        |to: &str, settings: &str| format!("[[route]]\nmatch = '*.users'\nto = '{}.{to}'\n{settings}\n", rig.up);
+    let current = route("x", "filter = 'id > 1'\ncolumns.t = \"'first'\"");
+    let history = route("x_ms_history", "mode = 'append'\ncolumns.t = \"'second'\"");
+    rig.tail = current + &history;
+
+    rig.run_well();
+    rig.source_sql("INSERT INTO users VALUES (2, 'b')");
+    rig.run_well();
+    assert_eq!(rig.query("SELECT id, t FROM up_$db.x"), ["2 first"]);
+    assert_eq!(rig.query("SELECT id, t, _ms_op FROM up_$db.x_ms_history"), ["1 second r", "2 second c"]);
+
+    rig.tail = format!(
+        "[[table]]\nmatch = '*.bag'\nwhere = 'n > 0'\n[[route]]\nmatch = '*.bag'\nto = '{}.bag_ms_history'\nmode = 'append'\n",
+        rig.up
+    );
+    rig.expect("check", 2, "two routes send mirror_pair.bag to up_mirror_pair.bag_ms_history");
+}
+
+#[test]
 fn a_reserved_column_name_stops_only_its_table_also_after_a_resync() {
     for (database, table, column) in [("mirror_name", "bag", "_ms_id"), ("keyed_name", "keyed", "_ms_own")] {
         let Some(rig) = rig(database, BAG) else { return };

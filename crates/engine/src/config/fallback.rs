@@ -27,11 +27,6 @@ pub(crate) fn is_fallback(routed: (&str, &str), sink: (&str, &str)) -> bool {
     routed.0 == sink.0 && sink.1.ends_with(SUFFIX) && name(routed.1) == sink.1
 }
 
-/// Whether the settings of a route to `routed` apply to the Doris table `sink`.
-pub(crate) fn is_target(routed: (&str, &str), sink: (&str, &str)) -> bool {
-    routed == sink || is_fallback(routed, sink)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -98,21 +98,20 @@ pub(super) fn read(r: &mut Reading<'_>, s: &mut Section, is_doris: bool) -> Opti
         .filter(|s| *s != Settings::default())
 }
 
-impl Layouts {
+impl Config {
     /// The sections for a target, each with its pattern. The first one has priority.
-    fn sections(
+    fn layout_sections(
         &self,
         (database, table): (&str, &str),
         sink: (&str, &str),
         case: NameCase,
     ) -> Vec<(&Pattern, &Settings)> {
-        let tables = self.tables.iter().filter(|(pattern, _)| pattern.matches(database, table, case));
-        let routes = self.routes.iter().filter(|(route, _)| route.leads((database, table), sink, case));
+        let all = &self.routes.added.layouts;
+        let tables = all.tables.iter().filter(|(pattern, _)| pattern.matches(database, table, case));
+        let routes = all.routes.iter().filter(|(route, _)| self.routes.leads(route, (database, table), sink, case));
         tables.map(|(pattern, s)| (pattern, s)).chain(routes.map(|(route, s)| (&route.pattern, s))).collect()
     }
-}
 
-impl Config {
     /// See [`as_written`].
     pub(crate) fn layout_settings(&self) -> &str {
         &self.routes.added.layouts.written
@@ -137,7 +136,7 @@ impl Config {
         sink: (&str, &str),
         case: NameCase,
     ) -> Vec<(Partition, bool)> {
-        let sections = self.routes.added.layouts.sections(source, sink, case).into_iter();
+        let sections = self.layout_sections(source, sink, case).into_iter();
         sections.filter_map(|(pattern, settings)| Some((settings.partition.clone()?, !pattern.is_exact()))).collect()
     }
 
@@ -148,7 +147,7 @@ impl Config {
     pub(crate) fn layout(&self, source: (&str, &str), sink: (&str, &str), case: NameCase) -> TableLayout {
         let Sink::Doris(doris) = &self.sink else { return TableLayout::default() };
         let all = &self.routes.added.layouts;
-        let sections: Vec<&Settings> = all.sections(source, sink, case).into_iter().map(|(_, s)| s).collect();
+        let sections: Vec<&Settings> = self.layout_sections(source, sink, case).into_iter().map(|(_, s)| s).collect();
         let buckets = sections.iter().find_map(|s| s.buckets);
         let computes_buckets = buckets.is_none() && !all.sink_has_buckets;
         let buckets = buckets.map_or_else(|| doris.buckets.map(u32::from), |n| u32::try_from(n?).ok());

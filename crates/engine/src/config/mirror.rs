@@ -35,7 +35,7 @@ impl Config {
     ) -> Option<&'static str> {
         let Sink::Doris(doris) = &self.sink else { return Some("the sink is not Doris") };
         let source = (&*schema.database, &*schema.table);
-        let sections = self.shapes().of_target(source, sink, case);
+        let sections = self.shape_sections(source, sink, case);
 
         let has_column = |name: &str| schema.columns.iter().any(|it| it.name.to_lowercase() == name.to_lowercase());
         let is_computed = |name: &str| {

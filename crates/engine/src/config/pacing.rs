@@ -62,7 +62,7 @@ impl Config {
     ) -> Option<Duration> {
         let pacing = &self.routes.added.pacing;
         let tables = pacing.tables.iter().filter(|(pattern, _)| pattern.matches(database, table, case));
-        let routes = pacing.routes.iter().filter(|(route, _)| route.leads((database, table), sink, case));
+        let routes = pacing.routes.iter().filter(|(route, _)| self.routes.leads(route, (database, table), sink, case));
         tables.map(|of| of.1).chain(routes.map(|of| of.1)).next()
     }
 

@@ -59,7 +59,7 @@ impl<'c> Protection<'c> {
     /// The sections that apply to the target `sink`. Inherited route sections apply whatever target they name.
     pub(crate) fn of_target(&self, sink: (&str, &str)) -> Vec<&'c ShapeSection> {
         let mut sections = self.sections();
-        let own = self.config.shapes().of_target(self.table, sink, self.case);
+        let own = self.config.shape_sections(self.table, sink, self.case);
         sections.retain(|section| self.is_inherited(section) || own.iter().any(|own| own.path == section.path));
         sections
     }
@@ -86,7 +86,7 @@ impl<'c> Protection<'c> {
             let (database, table) = self.origins.iter().find(|(d, t)| section.pattern.matches(d, t, self.case))?;
             let of_route = |target: super::Target| {
                 let sections =
-                    self.config.shapes().of_target((database, table), (&target.database, &target.table), self.case);
+                    self.config.shape_sections((database, table), (&target.database, &target.table), self.case);
                 let filter = sections.iter().filter(|s| s.is_route()).find_map(|s| s.filter.as_ref())?;
                 Some(filter.expr.canonical(&str::to_owned))
             };

@@ -21,14 +21,6 @@ pub struct Route {
 }
 
 impl Route {
-    /// Whether the route maps this source table to this target.
-    pub(super) fn leads(&self, (database, table): (&str, &str), sink: (&str, &str), case: NameCase) -> bool {
-        self.pattern.matches(database, table, case) && {
-            let (to_database, to_table) = self.to((database, table), case);
-            fallback::is_target((&to_database, &to_table), sink)
-        }
-    }
-
     /// The target database and table for a source table that matches this route.
     fn to(&self, source: (&str, &str), case: NameCase) -> (String, String) {
         (self.database.fill(&self.pattern, source, case), self.table.fill(&self.pattern, source, case))
@@ -165,15 +157,39 @@ impl Routes {
         clashes
     }
 
-    /// Whether the Doris table `sink` is a [fallback history](fallback) of a source table.
+    /// Whether the Doris table `sink` is a [fallback history](fallback) of a source table. It is not if a route names it.
     pub(crate) fn has_fallback(&self, source: (&str, &str), sink: (&str, &str), case: NameCase) -> bool {
-        let is_its_route = |to: &Target| fallback::is_fallback((&to.database, &to.table), sink);
-        sink.1.ends_with(fallback::SUFFIX) && self.targets(source.0, source.1, case).iter().any(is_its_route)
+        if !sink.1.ends_with(fallback::SUFFIX) {
+            return false;
+        }
+
+        let targets = self.targets(source.0, source.1, case);
+        let names = || targets.iter().map(|to| (&*to.database, &*to.table));
+        names().all(|routed| routed != sink) && names().any(|routed| fallback::is_fallback(routed, sink))
+    }
+
+    /// Whether the settings of a route from `source` to `routed` apply to the Doris table `sink`.
+    pub(crate) fn is_target(
+        &self,
+        source: (&str, &str),
+        routed: (&str, &str),
+        sink: (&str, &str),
+        case: NameCase,
+    ) -> bool {
+        routed == sink || fallback::is_fallback(routed, sink) && self.has_fallback(source, sink, case)
+    }
+
+    /// Whether `route` maps this source table to this target.
+    pub(super) fn leads(&self, route: &Route, source: (&str, &str), sink: (&str, &str), case: NameCase) -> bool {
+        route.pattern.matches(source.0, source.1, case) && {
+            let (database, table) = route.to(source, case);
+            self.is_target(source, (&database, &table), sink, case)
+        }
     }
 
     /// The shard name of a source table in the target `sink`; `None` unless that is a merged table.
     pub(crate) fn shard_of(&self, source: (&str, &str), sink: (&str, &str), case: NameCase) -> Option<String> {
-        let (route, shard) = self.added.shards.iter().find(|(route, _)| route.leads(source, sink, case))?;
+        let (route, shard) = self.added.shards.iter().find(|(route, _)| self.leads(route, source, sink, case))?;
         Some(shard.fill(&route.pattern, source, case))
     }
 

@@ -222,18 +222,23 @@ impl ShapeRules {
     pub(crate) fn of_table(&self, (database, table): (&str, &str), case: NameCase) -> Vec<&ShapeSection> {
         self.sections.iter().filter(|section| section.pattern.matches(database, table, case)).collect()
     }
-
-    /// The sections for one target.
-    pub(crate) fn of_target(&self, source: (&str, &str), sink: (&str, &str), case: NameCase) -> Vec<&ShapeSection> {
-        let mut sections = self.of_table(source, case);
-        sections.retain(|section| section.route.as_ref().is_none_or(|route| route.leads(source, sink, case)));
-        sections
-    }
 }
 
 impl Config {
     pub(crate) const fn shapes(&self) -> &ShapeRules {
         &self.routes.added.shapes
+    }
+
+    /// The sections for one target.
+    pub(crate) fn shape_sections(
+        &self,
+        source: (&str, &str),
+        sink: (&str, &str),
+        case: NameCase,
+    ) -> Vec<&ShapeSection> {
+        let mut sections = self.shapes().of_table(source, case);
+        sections.retain(|it| it.route.as_ref().is_none_or(|route| self.routes.leads(route, source, sink, case)));
+        sections
     }
 
     /// Applies the pipeline's default if the file does not set `sink.hash_version`.
@@ -252,7 +257,7 @@ impl Config {
     /// Whether any upsert target of the table has `keep_deleted`.
     pub(crate) fn keeps_deleted(&self, (database, table): (&str, &str), case: NameCase) -> bool {
         let keeps = |target: &Target| {
-            let sections = self.shapes().of_target((database, table), (&target.database, &target.table), case);
+            let sections = self.shape_sections((database, table), (&target.database, &target.table), case);
             target.mode.replaces_by_key() && sections.iter().any(|section| section.keep_deleted.is_some())
         };
         !self.shapes().sections.is_empty() && self.routes.targets(database, table, case).iter().any(keeps)

@@ -3,7 +3,7 @@
 use millstream_binlog::TableSchema;
 
 use crate::config::schema::SchemaRules;
-use crate::config::{Keyless, NameCase, Pattern, Routes, SchemaPolicy, TableMode, Target, fallback};
+use crate::config::{Keyless, NameCase, Pattern, Routes, SchemaPolicy, TableMode, Target};
 
 /// One `[[table]]` section.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -82,8 +82,9 @@ impl TableRules {
         case: NameCase,
     ) -> bool {
         let (database, table) = source;
-        let is_upsert =
-            |route: &Target| fallback::is_target((&route.database, &route.table), sink) && route.mode.mirrors_source();
+        let is_upsert = |route: &Target| {
+            routes.is_target(source, (&route.database, &route.table), sink, case) && route.mode.mirrors_source()
+        };
         self.appends_keyless(database, table, case) && routes.targets(database, table, case).iter().any(is_upsert)
     }
 

@@ -45,7 +45,11 @@ pub(crate) fn targets_of(
         let fallback = QualifiedName::new(&routed.database, &fallback::name(&routed.table));
         // Other shards, also those of other pipelines, may be loading a merged table under its name.
         let is_merged = config.routes.shard_of(source, routed.parts(), case).is_some();
-        match (existing(&routed), existing(&fallback)) {
+        // Another route may use that name. A table that needs it as well is then rejected for the clash.
+        let is_own = config.routes.has_fallback(source, fallback.parts(), case);
+        let existing_fallback = if is_own { existing(&fallback) } else { Existing::Nothing };
+
+        match (existing(&routed), existing_fallback) {
             (Existing::History, _) => (routed, TableMode::Append),
             (_, Existing::History) if !schema.key.is_empty() => (fallback, TableMode::Append),
             _ if !mode.is_history() => (routed, mode),
@@ -59,10 +63,11 @@ pub(crate) fn targets_of(
 
 /// Whether the route of `sink` would get an upsert target if that were created now. A merged table never changes its mode.
 pub(crate) fn prefers_upsert(config: &Config, case: NameCase, schema: &TableSchema, sink: (&str, &str)) -> bool {
-    config.routes.shard_of((&schema.database, &schema.table), sink, case).is_none()
+    let source = (&*schema.database, &*schema.table);
+    config.routes.shard_of(source, sink, case).is_none()
         && routed_targets(config, schema, case)
             .iter()
-            .any(|(routed, mode)| fallback::is_target(routed.parts(), sink) && mode.replaces_by_key())
+            .any(|(routed, mode)| config.routes.is_target(source, routed.parts(), sink, case) && mode.replaces_by_key())
 }
 
 /// The warnings about those `targets` that are histories because they cannot be mirrors, one for each reason.

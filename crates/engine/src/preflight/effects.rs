@@ -45,7 +45,7 @@ impl Effects {
         {
             let source = (&*table.database, &*table.table);
             let sink = (&*target.database, &*target.table);
-            let own = config.shapes().of_target(source, sink, case);
+            let own = config.shape_sections(source, sink, case);
             for section in config.shapes().of_table(source, case) {
                 *routed.entry(&section.path).or_default() |= own.iter().any(|own| own.path == section.path);
             }

@@ -88,8 +88,7 @@ pub(super) fn check(config: &Config, catalog: &Catalog, plans: &[Plan], found: &
                 found.warnings.extend(warnings.iter().map(|warning| format!("{} {warning}", formula.key)));
             }
         }
-        effects
-            .add(&config.shapes().of_target((database, name), (&target.database, &target.table), catalog.case), &shape);
+        effects.add(&config.shape_sections((database, name), (&target.database, &target.table), catalog.case), &shape);
         // Describe a merged table only once, using its first shard.
         if !found.is_unchanged(config, catalog.case, &table.schema) && described.insert(target) {
             let settings = config.values().of(database, name, catalog.case);

@@ -276,7 +276,7 @@ pub(crate) fn bind(
     let filter = binder.filter().map_err(explained)?;
     let omitted = binder.omitted().map_err(explained)?;
     // The remaining settings are not inherited from other tables, so use only this table's own sections.
-    let sections = config.shapes().of_target((&source.database, &source.table), sink, case);
+    let sections = config.shape_sections((&source.database, &source.table), sink, case);
     let mut renames = table.renames(&sections)?;
     let mut columns = Vec::new();
     let mut origins = Vec::new();

@@ -181,7 +181,9 @@ impl<'d> Tracking<'d> {
             });
             let planned = routes.iter().flatten().map(|to| {
                 let mut owned = source.renewal.iter().flat_map(|renewal| &renewal.targets);
-                let history = owned.find(|sink| is_fallback((&to.database, &to.table), sink.parts()));
+                let history = owned.find(|sink| {
+                    is_fallback((&to.database, &to.table), sink.parts()) && topology.has_fallback(name, sink)
+                });
                 (None, history.cloned().unwrap_or_else(|| QualifiedName::new(&to.database, &to.table)), hold)
             });
             for (no, table, hold) in captured.chain(planned) {

@@ -65,7 +65,7 @@ impl Claimant {
     /// since shards are altered at different times.
     fn fingerprint(&self, config: &Config, source: &QualifiedName, sink: &QualifiedName, mode: TableMode) -> String {
         let sections =
-            config.shapes().of_target((&source.database, &source.table), (&sink.database, &sink.table), self.case);
+            config.shape_sections((&source.database, &source.table), (&sink.database, &sink.table), self.case);
         let columns = || sections.iter().flat_map(|section| &section.columns);
         let names: BTreeSet<String> = columns().map(|(name, _)| name.to_lowercase()).collect();
         let zone = config.values().zone.as_ref().filter(|zone| !zone.is_utc());
