@@ -31,6 +31,11 @@ fn withhold_load(rig: &Rig) {
 /// Expects that only `a` waits for the withheld load, and lets that arrive.
 fn deliver_load(rig: &Rig) {
     rig.logs(WAITING);
+    end_faults(rig);
+}
+
+/// Expects that `b` flows despite the faults of `a`, and that `a` recovers without them.
+fn end_faults(rig: &Rig) {
     rig.write(&["b"]);
     rig.assert_exact_after_wait(&["b"]);
 
@@ -101,6 +106,7 @@ fn a_start_continues_without_a_history_whose_load_gets_no_answer() {
     rig.until("the withheld load", || rig.sim().knobs_fired() > fired);
     rig.launch();
     rig.quarantined("a", 1);
+    rig.until("the wait in the status", || rig.table_status("a")["quarantine"].to_string().contains(WAITING));
 
     deliver_load(&rig);
     rig.assert_resumed();
@@ -129,14 +135,8 @@ fn a_start_continues_without_a_table_whose_saved_load_cannot_be_looked_up() {
         });
         rig.launch();
         rig.logs("cannot find out whether load");
-        rig.write(&["b"]);
-        rig.assert_exact_after_wait(&["b"]);
 
-        rig.clear_faults();
-        rig.sim().advance(Duration::from_millis(HOLD_MS));
-        rig.until("no quarantine", || rig.table_status("a")["quarantine"][0].is_null());
-        rig.write(&["a"]);
-        rig.assert_exact_after_wait(&["a"]);
+        end_faults(&rig);
         rig.assert_resumed();
     }
 }

@@ -361,7 +361,7 @@ impl Tables {
     pub(crate) fn quarantine(&mut self, quarantined: QuarantinedTarget) {
         let age = quarantined.as_of.map(|as_of| Time::now().since(Time(as_of as f64)));
         self.resume_age_seconds =
-            self.resume_age_seconds.into_iter().chain(age.filter(|_| quarantined.can_resume)).reduce(f64::max);
+            self.resume_age_seconds.into_iter().chain(age.filter(|_| quarantined.resumable.is_some())).reduce(f64::max);
         let Some(table) = self.find(&quarantined.target.source) else { return };
         table.lag_seconds = table.lag_seconds.into_iter().chain(age).reduce(f64::max);
         table.quarantine.push(Problem::quarantine(quarantined));

@@ -168,8 +168,8 @@ impl Topology {
         }
 
         let advice = self.recovery_advice(no, &name, self.source(&name)?, &target.reason);
-        let can_resume = self.resumable(no).is_some();
-        QuarantinedTarget { advice, target, as_of: None, can_resume }.log();
+        let resumable = self.resumable(no).map(|_| no);
+        QuarantinedTarget { advice, target, as_of: None, resumable }.log();
 
         // The quarantine must be durable before any checkpoint that omits the target.
         let update = self.build_update(&name, [(no, Some((context.committed)(no)))])?;

@@ -17,8 +17,8 @@ pub(crate) struct QuarantinedTarget {
     pub(crate) target: Quarantined,
     /// The source time up to which the target is current, in Unix seconds.
     pub(crate) as_of: Option<u64>,
-    /// Whether the target can resume by replaying the binlog.
-    pub(crate) can_resume: bool,
+    /// The target's number, if it can resume by replaying the binlog.
+    pub(crate) resumable: Option<TargetNo>,
     /// What to do, with the exact command.
     pub(crate) advice: String,
 }
@@ -42,17 +42,17 @@ impl Topology {
     pub(crate) fn quarantined(&self) -> Vec<QuarantinedTarget> {
         let mut all = Vec::new();
         for (name, source) in &self.sources {
-            let mut add = |target: &QualifiedName, at: &TargetOffset, reason: &str, advice, as_of, can_resume| {
+            let mut add = |target: &QualifiedName, at: &TargetOffset, reason: &str, advice, as_of, resumable| {
                 let target = Quarantined::new(name.to_string(), target.to_string(), at, reason.to_owned());
-                all.push(QuarantinedTarget { target, as_of, can_resume, advice });
+                all.push(QuarantinedTarget { target, as_of, resumable, advice });
             };
 
             for (no, destination) in self.targets_of(source) {
                 let Some(why) = destination.quarantine() else { continue };
                 let as_of = self.stop_of(no).and_then(|stop| stop.point.as_of).unwrap_or(why.since);
                 let advice = self.recovery_advice(no, name, source, &why.reason);
-                let can_resume = self.resumable(no).is_some();
-                add(&destination.name, &why.at, &why.reason, advice, Some(as_of), can_resume);
+                let resumable = self.resumable(no).map(|_| no);
+                add(&destination.name, &why.at, &why.reason, advice, Some(as_of), resumable);
             }
 
             if source.is_refused()
@@ -68,8 +68,8 @@ impl Topology {
                 for target in &renewal.targets {
                     let at = renewal.detached(target).map(|detached| detached.at.clone()).unwrap_or_default();
                     let since = renewal.detached(target).and_then(|detached| Some(detached.quarantine.as_ref()?.since));
-                    let can_resume = false;
-                    add(target, &at, &StopReason::Statement.marked(reason), advice.clone(), since, can_resume);
+                    let resumable = None;
+                    add(target, &at, &StopReason::Statement.marked(reason), advice.clone(), since, resumable);
                 }
             }
         }

@@ -488,7 +488,10 @@ impl Driver<'_> {
                 reporter.reading.get(&index).and_then(|(name, ..)| board.snapshots(|all| all.percent_of(name)));
         }
 
-        for target in self.core.dispatcher.topology().quarantined() {
+        for mut target in self.core.dispatcher.topology().quarantined() {
+            if let Some(wait) = target.resumable.and_then(|no| self.resumer.explain_wait(no)) {
+                target.advice = format!("{wait} If it stays quarantined: {}", target.advice);
+            }
             tables.quarantine(target);
         }
         for (name, count) in self.core.sink.errors().into_iter().flat_map(ErrorLog::counts) {

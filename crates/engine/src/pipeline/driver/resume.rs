@@ -34,6 +34,8 @@ struct Wanted {
     is_examined: bool,
     /// The pauses so far, and the end of the last one.
     postponed: Option<(Backoff, Instant)>,
+    /// Why the last examination had no result.
+    obstacle: Option<String>,
 }
 
 #[derive(Default)]
@@ -48,6 +50,12 @@ impl Resumer {
     /// Whether a target has yet to get its first verdict. A run with a stop condition waits for that.
     pub(super) fn is_pending(&self) -> bool {
         self.wanted.values().any(|wanted| wanted.postponed.is_none())
+    }
+
+    /// Explains the wait of a target that is due to resume, but cannot yet.
+    pub(super) fn explain_wait(&self, no: TargetNo) -> Option<String> {
+        let obstacle = self.wanted.get(&no)?.obstacle.as_ref()?;
+        Some(format!("The target cannot resume yet, and millstream keeps trying: {}.", obstacle.trim_end_matches('.')))
     }
 
     /// A new process retries every resumable target, because the configuration may have been corrected.
@@ -175,6 +183,7 @@ impl Resumer {
             let topology = run.dispatcher.topology();
             let Some(wanted) = self.wanted.get_mut(&no) else { continue };
             wanted.is_examined = false;
+            wanted.obstacle = None;
             if topology.resumable(no).is_none_or(|stop| stop.point != point) {
                 continue;
             }
@@ -203,6 +212,7 @@ impl Resumer {
                         wanted.postponed.take().map_or(Backoff::new(PAUSES.0, PAUSES.1), |(backoff, _)| backoff);
                     let pause = backoff.next_exact();
                     wanted.postponed = Instant::now().checked_add(pause).map(|until| (backoff, until));
+                    wanted.obstacle = Some(reason);
                 }
                 Verdict::Never(why) => run.apply(TableEvent::CannotResume(no, why))?,
             }

@@ -90,7 +90,7 @@ pub(crate) async fn lay_out(
     let removal = survey.unroute(&mut executor)?;
     if *past != StartMode::Dropped {
         for stopped in executor.topology().quarantined() {
-            if stopped.can_resume && config.retry_quarantined().is_some() {
+            if stopped.resumable.is_some() && config.retry_quarantined().is_some() {
                 let table = stopped.target.target;
                 let reason = stopped.target.reason;
                 tracing::info!(table, reason, "this target was quarantined earlier, and will be retried");
