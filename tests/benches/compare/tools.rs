@@ -155,16 +155,13 @@ impl Job<'_> {
 
         let is_snapshot = self.work == Work::Snapshot;
         let Position { file, offset } = self.start;
-        let extract = if is_snapshot {
-            "extract_type=snapshot\nbatch_size=10000".to_owned()
-        } else {
-            format!("extract_type=cdc\nserver_id=2000\nbinlog_filename={file}\nbinlog_position={offset}")
+        let extract = match self.settings {
+            _ if !is_snapshot => format!("cdc\nserver_id=2000\nbinlog_filename={file}\nbinlog_position={offset}"),
+            Settings::Recommended => "snapshot\nbatch_size=10000".to_owned(),
+            Settings::Tuned => "snapshot\nbatch_size=10000\nparallel_type=chunk\nparallel_size=4".to_owned(),
         };
-        let parallel_type = match self.settings {
-            _ if is_snapshot => "snapshot",
-            Settings::Recommended => "table",
-            Settings::Tuned => "rdb_merge",
-        };
+        // This follows the tutorial. With the template's "table", each change becomes a load of its own.
+        let parallel_type = if is_snapshot { "snapshot" } else { "rdb_merge" };
         let wait_seconds = if self.settings == Settings::Recommended && !is_snapshot { 15 } else { 0 };
         let is_for_throughput = self.settings == Settings::Tuned && self.work != Work::Live;
         let writers = if is_for_throughput { 12 } else { 8 };
@@ -172,16 +169,22 @@ impl Job<'_> {
         let buffer_rows = if is_for_throughput { 480_000 } else { 100_000 };
         let buffer_mib = if is_for_throughput { 1024 } else { 200 };
 
+        // Without this file, ape-dts does not print its errors.
+        let logging = dir.join("log4rs.yaml");
+        fs::write(&logging, "{appenders: {out: {kind: console}}, root: {level: warn, appenders: [out]}}")?;
+
+        let source = format!("{}?ssl-mode=disabled", self.server.url("repl"));
         let login = format!("mysql://{}:{}", sim.user(), sim.password());
         let lines = [
-            format!("[extractor]\ndb_type=mysql\nurl={}?ssl-mode=disabled\n{extract}", self.server.url("repl")),
+            format!("[extractor]\ndb_type=mysql\nurl={source}\nextract_type={extract}"),
             format!("[filter]\ndo_tbs={}.t\ndo_events=insert,update,delete", self.database()),
             format!("[sinker]\ndb_type=doris\nsink_type=write\nbatch_size={batch_rows}"),
-            format!("url={login}@{}\nstream_load_url={login}@{}", sim.sql_addr(), sim.be_addrs()[0]),
+            // `url` only provides the table's definition, through statements that the simulator lacks.
+            format!("url={source}\nstream_load_url={login}@{}", sim.be_addrs()[0]),
             format!("[parallelizer]\nparallel_type={parallel_type}\nparallel_size={writers}"),
             format!("[pipeline]\nbuffer_size={buffer_rows}\nbuffer_memory_mb={buffer_mib}"),
             format!("checkpoint_interval_secs=10\nbatch_sink_interval_secs={wait_seconds}"),
-            format!("[runtime]\nlog_dir={}", dir.display()),
+            format!("[runtime]\nlog_dir={}\nlog4rs_file={}", dir.display(), logging.display()),
         ];
         let config = dir.join("task.ini");
         fs::write(&config, lines.join("\n"))?;
