@@ -21,7 +21,8 @@ const BUSY_BURST: u64 = 6000;
 const OWN_INTERVAL_BURST: u64 = 60_000;
 /// Loads that cannot wait overdraw the bucket without a limit, but only this much is remembered.
 const MAX_SPENT: u64 = 75_000;
-/// The first tables get one in this many loads of the limit even if the bucket is overdrawn.
+/// The first tables with their own interval get one in this many loads of the limit even if the bucket is overdrawn, and
+/// so do the first of the others.
 const RESERVED: u64 = 8;
 
 /// A Doris table whose rows are due for a load.
@@ -128,9 +129,15 @@ impl LoadBudget {
             let urgency = request.changes.saturating_mul(request.waited.saturating_add(tick));
             core::cmp::Reverse((request.has_own_interval, urgency))
         });
+
+        let with_own_interval = requests.partition_point(|request| request.has_own_interval) as u64;
         for (rank, request) in (0..).zip(requests) {
-            let burst = if request.has_own_interval { OWN_INTERVAL_BURST } else { BURST };
-            if affordable(burst).max(reserved) <= rank {
+            let granted = if request.has_own_interval {
+                affordable(OWN_INTERVAL_BURST).max(reserved)
+            } else {
+                affordable(BURST).max(with_own_interval.saturating_add(reserved))
+            };
+            if granted <= rank {
                 self.deferred.insert(request.lane);
                 self.limited_at = Some(now);
             }

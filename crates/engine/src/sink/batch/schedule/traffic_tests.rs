@@ -154,6 +154,18 @@ fn a_table_with_its_own_interval_keeps_it_first() {
     assert!(longest_lag(&tables) <= 9000);
 }
 
+#[test]
+fn an_own_interval_leaves_loads_for_the_busiest_table() {
+    let mut tables = vec![Table::new(65.0), Table::with_throttle(3.0, Throttle::with_own_interval(1000))];
+    tables.extend((0..40).map(|_| Table::new(0.08)));
+    run(&mut Schedule::new(1000, 120), &mut tables);
+
+    // An equal share is a load every 21 s.
+    assert!(longest_lag(&tables[..2]) <= 4000, "{}", longest_lag(&tables[..2]));
+    assert!(tables[1].loads > tables[0].loads);
+    assert!(loads_per_minute(&tables) <= 125, "{}", loads_per_minute(&tables));
+}
+
 /// With equal shares, these tables wait for 60 s and cause 950 loads a minute.
 #[test]
 fn the_busiest_table_stays_fresh_among_more_tables_than_loads() {
