@@ -468,6 +468,22 @@ fn a_route_to_the_name_of_a_fallback_history_keeps_its_own_settings() {
 }
 
 #[test]
+fn status_shows_a_running_scan_and_blames_doris_once_its_rows_are_read() {
+    let Some(mut rig) = rig("mirror_speed", "CREATE TABLE bag SELECT seq AS n FROM seq_1_to_1000") else { return };
+    rig.snapshot = "rows_per_second = 5".to_owned();
+    let engine = rig.spawn();
+    rig.status_when(&engine, |status| status["tables"][0]["ranges"] == serde_json::json!([0, 1, 0]));
+
+    // The delete waits until the rows of the scan are committed.
+    rig.source_sql("DELETE FROM bag WHERE n = 1000");
+    rig.sim().set(Knob::always(Fault::LoadCost { load_ms: 9000, tablet_ms: 0, mib_ms: 0 }));
+    rig.succeeds(&["set", "rows_per_second=0"]);
+    rig.status_when(&engine, |status| {
+        status["tables"][0]["ranges"][1] == 1 && status["bottleneck"]["resource"] == "doris"
+    });
+}
+
+#[test]
 fn a_reserved_column_name_stops_only_its_table_also_after_a_resync() {
     for (database, table, column) in [("mirror_name", "bag", "_ms_id"), ("keyed_name", "keyed", "_ms_own")] {
         let Some(rig) = rig(database, BAG) else { return };

@@ -18,7 +18,7 @@ pub(super) fn before_wait(driver: &mut Driver<'_>, has_events: bool) {
     let are_slots_full = is_saturated
         || driver.core.sink.doris().is_some_and(|doris| bulk.loads().count() >= doris.flights.concurrency().bulk());
     let is_paused = bulk.pressure.pauses_snapshots || !driver.may_read();
-    let has_read_all = dispatcher.is_live() && !is_old(driver, driver.read_as_of());
+    let has_read_all = unread_tables(driver) == 0 && !is_old(driver, driver.read_as_of());
 
     let resource = if is_saturated {
         Resource::Doris
@@ -40,6 +40,12 @@ pub(super) fn before_wait(driver: &mut Driver<'_>, has_events: bool) {
     let is_idle = resource == Resource::Source && has_read_all && !dispatcher.is_inside() && !dispatcher.has_parked();
     waits.enter((!is_idle).then_some(resource), Instant::now());
     waits.working = if is_saturated { Resource::Doris } else { Resource::Cpu };
+}
+
+/// The number of snapshots that still need rows from the source. A finished scan may have to wait for its loads.
+fn unread_tables(driver: &Driver<'_>) -> usize {
+    let merge = driver.core.dispatcher.merge();
+    merge.not_live().len().saturating_sub(merge.whole_due().count())
 }
 
 fn is_old(driver: &Driver<'_>, time: Option<Time>) -> bool {
@@ -69,6 +75,9 @@ pub(super) fn find(driver: &Driver<'_>) -> Option<Bottleneck> {
         Resource::Source => match driver.read_obstacle(Instant::now()) {
             Some(obstacle) => obstacle,
             None if driver.core.session.rate.rows_per_second() > 0 => "raise snapshot.rows_per_second",
+            None if unread_tables(driver) <= driver.core.chunks.full_scans.count() => {
+                "a full table scan has only one reader"
+            }
             None => "raise snapshot.workers if the source has spare capacity",
         },
         Resource::Cpu => "raise threads if cores are idle, or divide the tables among pipelines",

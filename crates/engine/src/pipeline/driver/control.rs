@@ -153,14 +153,16 @@ impl Driver<'_> {
         let groups = || captured.into_iter().flat_map(|captured| &captured.groups);
 
         let mut ranges = [0usize; 3];
-        for (_, state) in groups().filter_map(|group| merge.ranges(group.id)).flat_map(|ranges| ranges.iter()) {
-            let [done, reading, unread] = &mut ranges;
-            let count = match state {
-                RangeState::Done(_) => done,
-                RangeState::Reading(_) => reading,
-                RangeState::Unread => unread,
-            };
-            *count = count.saturating_add(1);
+        for group in groups() {
+            for (_, state) in merge.ranges(group.id).into_iter().flat_map(|ranges| ranges.iter()) {
+                let [done, reading, unread] = &mut ranges;
+                let count = match state {
+                    RangeState::Done(_) => done,
+                    RangeState::Unread if !merge.reads_whole(group.id) => unread,
+                    RangeState::Reading(_) | RangeState::Unread => reading,
+                };
+                *count = count.saturating_add(1);
+            }
         }
 
         let is_rebuilt = topology
