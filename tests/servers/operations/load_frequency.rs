@@ -56,6 +56,19 @@ fn auto_flushes_whole_transactions_early_except_where_loads_are_expensive() {
 }
 
 #[test]
+fn rows_that_wait_for_their_interval_are_no_backlog() {
+    let Some(mut rig) = pipeline(&["a", "slow"], Profile::V4_0) else { return };
+    rig.tail = "[[table]]\nmatch = '*.slow'\ninterval = '30m'".to_owned();
+    rig.go_live();
+
+    rig.source_sql("INSERT INTO slow (id) VALUES (10)");
+    rig.until("a lag without a backlog", || {
+        let status = rig.status();
+        status["lag_seconds"].as_f64() > Some(12.0) && status["backlog"].is_null()
+    });
+}
+
+#[test]
 fn the_busy_table_gets_the_loads_of_a_limited_database() {
     const ROUNDS: usize = 8;
     let names = Vec::from_iter((0..30).map(|n| format!("t{n}")));

@@ -65,6 +65,8 @@ pub(crate) struct Pulse {
     pub(crate) read: Option<Position>,
     /// The encoded rows that Doris has not received.
     pub(crate) unsent_bytes: u64,
+    /// Whether rows only wait for their flush interval, or for `loads_per_minute`.
+    pub(crate) keeps_up: bool,
     /// The source time up to which changes are visible in the sink.
     pub(crate) visible: Option<Time>,
     /// Whether all changes of the source are visible in the sink.
@@ -542,7 +544,8 @@ impl Board {
             paced: state == Phase::Running && notes.overview.doing.is_some() && notes.watchdog.stall().is_none(),
             lag_seconds,
             source_delay_seconds,
-            backlog: (state == Phase::Running && backlog.is_notable(own_lag)).then_some(backlog),
+            backlog: (state == Phase::Running && !notes.pulse.keeps_up && backlog.is_notable(own_lag))
+                .then_some(backlog),
             backlog_bytes: if notes.stream_lag(Time::now()) == Some(0.0) { Some(0) } else { behind() },
             log_retention_seconds: notes.log.retention_seconds,
             snapshot: notes.snapshots.progress(),

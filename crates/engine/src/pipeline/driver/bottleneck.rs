@@ -52,6 +52,13 @@ fn is_old(driver: &Driver<'_>, time: Option<Time>) -> bool {
     time.is_some_and(|time| Time::now().since(time) > BEHIND + driver.core.commits.schedule.tick() as f64 / 500.0)
 }
 
+/// Whether the binlog is read as it is written, and Doris takes each load soon.
+pub(super) fn keeps_up(driver: &Driver<'_>) -> bool {
+    let bulk = &driver.core.dispatcher.outputs().bulk;
+    let is_read = driver.read_as_of().is_some_and(|time| Time::now().since(time) < BEHIND);
+    is_read && !bulk.is_active() && (bulk.age_of_oldest_load() as f64) < BEHIND * 1000.0
+}
+
 /// The bottleneck, while a snapshot or a backlog is in progress. `status` reports pauses and rejected loads otherwise.
 pub(super) fn find(driver: &Driver<'_>) -> Option<Bottleneck> {
     let dispatcher = &driver.core.dispatcher;

@@ -259,6 +259,7 @@ impl Driver<'_> {
         let lag = self.read_as_of().map_or(0.0, |as_of| Time::now().since(as_of));
         self.core.dispatcher.outputs_mut().bulk.observe(self.core.commits.clock(now), lag);
 
+        let keeps_up = super::bottleneck::keeps_up(self);
         let holds_stream = self.holds_stream();
         let wait = self.current_wait();
         let as_of = self.read_as_of();
@@ -284,6 +285,7 @@ impl Driver<'_> {
             committed: Some(committed),
             read: dispatcher.merge().position().cloned(),
             unsent_bytes: dispatcher.outputs().unsent_bytes() as u64,
+            keeps_up,
             caught_up: at_end && nothing_new && held_back.is_none() && reporter.freshness.is_settled(),
             blocked: holds_stream && now.saturating_duration_since(reporter.heard) > HEARTBEAT,
             transit: if is_recent { dispatcher.activity().transit() } else { 0.0 },

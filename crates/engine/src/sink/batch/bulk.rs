@@ -168,6 +168,11 @@ impl Bulk {
         self.pending.loads().filter(|(_, load)| load.is_bulk).map(|(id, _)| id)
     }
 
+    /// The time since the oldest unfinished load of any size was sealed.
+    pub(crate) fn age_of_oldest_load(&self) -> u64 {
+        self.pending.loads().map(|(_, load)| self.now.saturating_sub(load.sealed_at)).max().unwrap_or(0)
+    }
+
     /// Whether the `filling` epoch has loads that should get their checkpoint at once.
     pub(crate) fn wants_checkpoint(&self, filling: u64) -> bool {
         let is_paused = self.pressure.pauses_snapshots;
