@@ -65,7 +65,7 @@ pub(super) async fn check(
              for each database (label_num_threshold), and at up to {} loads a minute, this pipeline replaces them in \
              {}. A writer with two-phase commit, such as a Flink job, then fails when it resumes from an older \
              checkpoint or savepoint. If you have one, use a separate database, or set label_num_threshold = {needed} \
-             in the FEs",
+             in the FEs, which keeps an hour of this pipeline's loads",
             count(threshold),
             count(rate),
             span(threshold as f64 * 60.0 / rate as f64),
