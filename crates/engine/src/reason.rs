@@ -112,7 +112,8 @@ reasons! {
          privileges.";
     TargetChanged "E0202" "a target table is missing or incompatible"
         "The Doris table was dropped, or its columns or its mode do not match what the source table needs."
-        "For a quarantined target, run the command that `millstream status` shows. If the run has stopped, run \
+        "For a quarantined target, run the command that `millstream status` shows. For a new target, follow the \
+         message; `millstream check` lists all such tables. If the run has stopped for another target, run \
          `millstream resync -c FILE --rebuild DB.TABLE`. Altering the table as the message says is enough only if \
          nothing was dropped: adding a column again does not restore its values.";
     TargetHasRows "E0203" "a target table of a new pipeline already has rows"

@@ -80,6 +80,30 @@ fn a_first_start_works_on_eight_tables_at_once_and_shows_its_progress() {
 }
 
 #[test]
+fn check_lists_the_targets_of_a_killed_first_start_that_no_longer_fit() {
+    let Some((rig, proxy, _)) = pipeline() else { return };
+    let gate = Arc::new(Mutex::new(()));
+    let no_creations = gate.lock().unwrap();
+    let shared = Arc::clone(&gate);
+    let creating = watch(&proxy, ["CREATE TABLE IF", "`many"], move || drop(shared.lock()));
+    rig.adopt(rig.spawn());
+    rig.until("the targets of a and b", || creating.lock().unwrap().len() >= SESSIONS);
+    rig.kill();
+    drop(no_creations);
+    rig.expect("check", 0, "");
+
+    rig.source_sql("ALTER TABLE a ADD z INT DEFAULT 4; ALTER TABLE b ADD z INT DEFAULT 4");
+    rig.expect("resync --rebuild $db.a", 2, "has no captured tables");
+    for table in ["b", "a"] {
+        rig.expect("check", 2, &format!("{}.{table} exists and differs", rig.up));
+        rig.sim().sql(&format!("DROP TABLE {}.{table}", rig.up)).unwrap();
+    }
+
+    rig.run_well();
+    assert_eq!(rig.query("SELECT z FROM up_$db.a"), ["4", "4"]);
+}
+
+#[test]
 fn a_column_check_that_describes_each_table_uses_all_sessions_and_is_no_outage() {
     let Some((rig, proxy, statements)) = pipeline() else { return };
     rig.go_live();

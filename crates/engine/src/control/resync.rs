@@ -146,6 +146,9 @@ impl Asking<'_> {
             known.iter().zip(selected).filter(is_meant).map(|(k, _)| (&k.name, k)).collect();
         let unknown = |name: &str| {
             let what = if name.contains(['*', '?', '!']) { "matches no captured table" } else { "is not captured" };
+            if names.is_empty() {
+                return format!("{name} {what}. The pipeline has no captured tables");
+            }
             format!("{name} {what}. The captured tables are: {}", some_of(names.iter().cloned()))
         };
         let mut problems: Vec<String> = unmatched.into_iter().map(unknown).collect();

@@ -352,10 +352,13 @@ impl Findings {
             omitted.map(|t| (QualifiedName::of(&t.schema), unlogged::omitted_names(&t.schema, &t.defaults))).collect();
         let columns: BTreeMap<_, _> = tables.map(|t| (QualifiedName::of(&t.schema), t.column_names())).collect();
         let pending = store.pending_changes().unwrap_or_default();
+        // A first start that was interrupted has stored no targets.
+        let is_unstarted = matches!(&state, Ok(Some(state)) if state.source.is_none() && state.targets.is_empty());
         let state = state.ok().flatten().filter(|state| state.source.is_some());
         let has_file_position = state.as_ref().is_some_and(|state| state.stream.passed.place().is_some());
         let keeps_two_phase = state.as_ref().is_some_and(|state| store.keeps_two_phase(state).unwrap_or_default());
         let targets = state.as_ref().map(|state| stored_targets(state, &pending));
+        let targets = targets.or_else(|| is_unstarted.then(BTreeMap::new));
         let existing = state.as_ref().map(|state| existing_targets(state, &pending)).unwrap_or_default();
         let known: Option<BTreeSet<_>> = state.map(|state| {
             let left_out = state.left_out();
