@@ -10,6 +10,7 @@ mod clear_text;
 mod effects;
 mod environment;
 mod files;
+mod findings;
 mod full_scan;
 pub(crate) mod future_tables;
 pub(crate) mod generated;
@@ -40,27 +41,20 @@ mod values;
 mod xa;
 
 use core::fmt;
-use std::collections::{BTreeMap, BTreeSet};
 
-use millstream_binlog::TableSchema;
 use millstream_wire::statements::{Ask, statement};
 use millstream_wire::{Connection, DumpStart, Error, Flavor};
 
-use crate::checkpoint::released::ReleasedTargets;
-use crate::checkpoint::{
-    DynStore, MemoryBackend, MetadataKey, PendingChanges, Request, Store, StoredState, TableNotes,
-};
-use crate::config::{Address, Changes, Config, NameCase, Sink, SnapshotMode, Target};
-use crate::connect::is_permanent;
+use crate::checkpoint::{DynStore, MemoryBackend, Store};
+use crate::config::{Address, Changes, Config, Sink, SnapshotMode, Target};
 use crate::connect::prepare_pipelined;
 use crate::delivery::SourceKind;
 use crate::error::chain;
 use crate::planner::prediction::Predictions;
-use crate::planner::{Existing, reshape, targets_of, unlogged};
+use crate::planner::unlogged;
 use crate::schema::account::{Account, Object};
-use crate::schema::annotations::{self, Annotations};
+use crate::schema::annotations;
 use crate::schema::catalog::{self, Catalog};
-use crate::schema::default::ColumnDefault;
 use crate::schema::exact::is_locked;
 use crate::schema::ident::QualifiedName;
 use crate::sink::doris::checked::FEW_TARGETS;
@@ -69,6 +63,7 @@ use crate::snapshot::watermark::dialect_facts;
 use crate::status::{Board, Side};
 use crate::text::advice::with_route_hint;
 use crate::text::{lines, one_line};
+use findings::{Findings, Stored};
 use settings::Facts;
 
 /// Up to this many tables are queried individually.
@@ -167,317 +162,6 @@ impl fmt::Display for Refused {
 }
 
 impl core::error::Error for Refused {}
-
-/// The condition of a target according to the stored state.
-#[derive(Clone, Copy, Debug)]
-enum Stored {
-    Loading,
-    Quarantined,
-    /// The target is about to be rebuilt or emptied, or the state is unavailable.
-    Other,
-}
-
-/// The results collected so far, and the facts that the checks share.
-#[derive(Debug, Default)]
-struct Findings {
-    lines: Vec<String>,
-    warnings: Vec<String>,
-    problems: Vec<String>,
-    /// The problems that are caused by a temporary server outage.
-    outages: Vec<(Side, String)>,
-    /// The problems that are fixed on a server: outages, settings and privileges.
-    of_servers: Vec<(Side, String)>,
-    /// Whether the state is new, so that this is the pipeline's first start.
-    fresh: bool,
-    /// The pipeline's default if `sink.on_invalid_date` is not set: whether zero dates become NULL.
-    nulls_zero_dates: bool,
-    /// The `sink.hash_version` of the last run.
-    hash_version: u8,
-    /// Whether the pipeline has started before.
-    has_run: bool,
-    /// See [`Store::keeps_two_phase`].
-    keeps_two_phase: bool,
-    /// The warning about the first route that matches no table.
-    unused_route: Option<String>,
-    /// Whether the stored position is a binlog file and offset.
-    has_file_position: bool,
-    /// Whether the pipeline is running during this check.
-    running: bool,
-    /// The source's `binlog_row_image`, once queried.
-    row_image: Option<String>,
-    /// Instructions for setting `binlog_row_image` to FULL.
-    full_images: String,
-    /// The tables that the pipeline already replicates; `None` before its first run. A problem with any other table
-    /// must not prevent these from being replicated.
-    known: Option<BTreeSet<(String, String)>>,
-    /// Whether to skip the checks of the `known` tables. A run does that if there are many; `check` never does.
-    trusts_known: bool,
-    /// Whether the shape settings are unchanged since the last run. If so, a setting that no longer fits its table is
-    /// due to a change on the source.
-    has_same_shapes: bool,
-    /// The configuration with the shape settings of the last run, if those were different.
-    former: Option<Box<Config>>,
-    released: ReleasedTargets,
-    /// The pending resync requests.
-    requests: BTreeMap<QualifiedName, Request>,
-    /// The stored metadata of each known table, such as the columns that stay excluded after a rename.
-    notes: BTreeMap<QualifiedName, TableNotes>,
-    /// The Doris tables from which the rows of a dropped table are still to be removed.
-    removals: BTreeSet<QualifiedName>,
-    /// The condition of each stored target, keyed by source table and by the Doris table that users query. `None` if
-    /// the state is unavailable.
-    targets: Option<BTreeMap<(QualifiedName, QualifiedName), Stored>>,
-    /// Those of the `targets` that keep their names if their tables cannot be mirrored.
-    existing: BTreeMap<(QualifiedName, QualifiedName), Existing>,
-    /// The stored column names of each source table.
-    columns: BTreeMap<QualifiedName, Vec<String>>,
-    /// The generated columns among them that are not replicated.
-    omitted: BTreeMap<QualifiedName, Vec<String>>,
-    /// Table names (`db.table`) that cannot be typos: those in the state, including dropped tables, and those that
-    /// `exclude` rules named at the last startup.
-    seen: Vec<String>,
-    /// Whether the caller is `millstream check`, which reports more than the startup of a run does.
-    is_check: bool,
-    /// Where a start shows its progress.
-    board: Option<Board>,
-    /// The statements that create the targets.
-    ddl: Vec<String>,
-    /// Whether the pipeline was created before foreign key cascades were replicated by default.
-    ignores_cascades: bool,
-    /// The comments and sizes of the checked tables.
-    annotations: Annotations,
-    /// What the next run will do with each new target at startup.
-    predictions: Predictions,
-    /// New source tables that are rejected, each with the first reason.
-    rejected: BTreeMap<QualifiedName, String>,
-    /// A placeholder that matches no column. `renamed` returns it so that unknown names in `exclude` are tolerated.
-    unnamed: [String; 1],
-}
-
-fn stored_targets(state: &StoredState, pending: &PendingChanges) -> BTreeMap<(QualifiedName, QualifiedName), Stored> {
-    let feeds = pending.feeds();
-    let captured = state.targets.iter().filter(|target| !feeds.contains_key(&target.target)).map(|target| {
-        let source = target.source_name();
-        let visible = pending.beside.get(&target.target);
-        let stored = match target.quarantine {
-            _ if pending.requests.contains_key(&source) => Stored::Other,
-            Some(_) => Stored::Quarantined,
-            None if visible.is_some()
-                || pending.altering.contains_key(&target.target)
-                || pending.begins_empty(target) =>
-            {
-                Stored::Other
-            }
-            None => Stored::Loading,
-        };
-        ((source, QualifiedName::new(&target.sink.0, visible.unwrap_or(&target.sink.1))), stored)
-    });
-    let detached = pending.renewals.iter().flat_map(|renewal| {
-        let source = || QualifiedName::new(&renewal.database, &renewal.table);
-        renewal.targets.iter().map(move |sink| ((source(), sink.clone()), Stored::Other))
-    });
-    captured.chain(detached).collect()
-}
-
-fn existing_targets(
-    state: &StoredState,
-    pending: &PendingChanges,
-) -> BTreeMap<(QualifiedName, QualifiedName), Existing> {
-    let mut existing = BTreeMap::new();
-    for renewal in &pending.renewals {
-        let source = QualifiedName::new(&renewal.database, &renewal.table);
-        existing.extend(renewal.targets.iter().map(|sink| ((source.clone(), sink.clone()), Existing::Target)));
-    }
-
-    for target in state.targets.iter().filter(|target| target.mode.is_history()) {
-        let source = target.source_name();
-        let sink = pending.visible(target);
-        let may_change = pending.notes.get(&source).is_some_and(|notes| notes.awaits_upsert(&sink));
-        existing.insert((source, sink), if may_change { Existing::Target } else { Existing::History });
-    }
-    existing
-}
-
-impl Findings {
-    /// The targets of a table under the names that a run gives them, with the modes that new ones would get.
-    fn targets_of(&self, config: &Config, table: &TableSchema, case: NameCase) -> Vec<Target> {
-        let existing = |sink: &QualifiedName| {
-            self.existing.get(&(QualifiedName::of(table), sink.clone())).copied().unwrap_or(Existing::Nothing)
-        };
-        let named = config.targets(table, case).into_iter().zip(targets_of(config, table, case, existing));
-        named.map(|(target, (sink, _))| Target { table: sink.table.to_string(), ..target }).collect()
-    }
-
-    /// Returns a target's stored condition, or `None` if it must be checked as a new target.
-    ///
-    /// When an existing pipeline restarts, this is always `Stored::Other`, because the run checks new targets itself.
-    fn stored(&self, source: &TableSchema, (database, table): (&str, &str)) -> Option<Stored> {
-        match &self.targets {
-            _ if self.fresh => None,
-            Some(all) if self.is_check => {
-                all.get(&(QualifiedName::of(source), QualifiedName::new(database, table))).copied()
-            }
-            _ => Some(Stored::Other),
-        }
-    }
-
-    /// Whether a table has the targets and the shape settings of the last run. The report does not describe it then.
-    fn is_unchanged(&self, config: &Config, case: NameCase, table: &TableSchema) -> bool {
-        // A start does not print the report.
-        if !self.is_check {
-            return true;
-        }
-
-        let is_stored = |target: &Target| self.stored(table, (&target.database, &target.table)).is_some();
-        let is_edited = |former| reshape::settings_differ([former, config], case, (&table.database, &table.table));
-        self.has_run
-            && self.targets_of(config, table, case).iter().all(is_stored)
-            && !self.former.as_deref().is_some_and(is_edited)
-    }
-
-    /// Records a problem that rejects a new target.
-    fn target_problem(&mut self, database: &str, table: &str, problem: String) {
-        if !self.problems.contains(&problem) {
-            self.table_problem(database, table, problem);
-        }
-    }
-
-    /// Initializes the findings from the stored state. An unreadable state is reported later, during startup.
-    fn of(config: &Config, store: &DynStore<'_>) -> Self {
-        let state = store.read();
-        let fresh = matches!((&state, store.was_emptied()), (Ok(None), Ok(false)));
-        let tables = state.iter().flatten().flat_map(|state| &state.tables);
-        let omitted = tables.clone().filter(|t| t.defaults.contains(&ColumnDefault::Omitted));
-        let omitted =
-            omitted.map(|t| (QualifiedName::of(&t.schema), unlogged::omitted_names(&t.schema, &t.defaults))).collect();
-        let columns: BTreeMap<_, _> = tables.map(|t| (QualifiedName::of(&t.schema), t.column_names())).collect();
-        let pending = store.pending_changes().unwrap_or_default();
-        // A first start that was interrupted has stored no targets.
-        let is_unstarted = matches!(&state, Ok(Some(state)) if state.source.is_none() && state.targets.is_empty());
-        let state = state.ok().flatten().filter(|state| state.source.is_some());
-        let has_file_position = state.as_ref().is_some_and(|state| state.stream.passed.place().is_some());
-        let keeps_two_phase = state.as_ref().is_some_and(|state| store.keeps_two_phase(state).unwrap_or_default());
-        let targets = state.as_ref().map(|state| stored_targets(state, &pending));
-        let targets = targets.or_else(|| is_unstarted.then(BTreeMap::new));
-        let existing = state.as_ref().map(|state| existing_targets(state, &pending)).unwrap_or_default();
-        let known: Option<BTreeSet<_>> = state.map(|state| {
-            let left_out = state.left_out();
-            let followed = state.tables.iter().filter(|t| !left_out.contains(&(&*t.schema.database, &*t.schema.table)));
-            followed.map(|t| (t.schema.database.clone(), t.schema.table.clone())).collect()
-        });
-        let ignores_cascades = known.is_some() && matches!(store.follows_cascades(), Ok(false));
-        let mut seen: Vec<String> = store.metadata(MetadataKey::ProtectedTables).ok().flatten().unwrap_or_default();
-        seen.extend(columns.keys().map(ToString::to_string));
-        seen.extend(pending.renewals.iter().map(|renewal| format!("{}.{}", renewal.database, renewal.table)));
-        let nulls_zero_dates = fresh || store.nulls_zero_dates().unwrap_or_default();
-        Self {
-            fresh,
-            nulls_zero_dates,
-            has_run: known.is_some(),
-            has_file_position,
-            keeps_two_phase,
-            hash_version: store.semantics().map_or(0, |(_, version)| version),
-            has_same_shapes: known.is_some()
-                && store.shaping(config.shaping()).is_ok_and(|stored| stored.settings == *config.shaping()),
-            former: known.as_ref().and_then(|_| reshape::former(config, store).ok().flatten()).map(Box::new),
-            released: pending.released,
-            requests: pending.requests,
-            ignores_cascades,
-            known,
-            targets,
-            existing,
-            columns,
-            omitted,
-            seen,
-            notes: pending.notes,
-            removals: pending.removals.into_values().map(|removal| removal.table).collect(),
-            ..Self::default()
-        }
-    }
-
-    /// Records a server error. `passes` means that it may be temporary.
-    fn failed(&mut self, side: Side, passes: bool, problem: String) {
-        self.outages.extend(passes.then(|| (side, problem.clone())));
-        self.of_servers.push((side, problem.clone()));
-        self.problems.push(problem);
-    }
-
-    /// Records a failed login. A denied one is never repeated, because that could lock the account.
-    fn login_failed(&mut self, side: Side, passes: bool, problem: String) {
-        if passes { self.failed(side, true, problem) } else { self.problems.push(problem) }
-    }
-
-    /// Records a problem on a server that affects only some tables, and so prevents only a first start.
-    fn partial_problem(&mut self, problem: String) {
-        if self.known.is_some() {
-            self.warnings.push(format!("{problem} (the other tables continue)"))
-        } else {
-            self.problems.push(problem)
-        }
-    }
-
-    /// The renamed columns of a table that stay excluded because `exclude` lists their former names.
-    fn renamed(&self, database: &str, table: &str) -> &[String] {
-        let notes = self.notes.get(&QualifiedName::new(database, table)).filter(|notes| !notes.excluded.is_empty());
-        match notes {
-            Some(notes) => &notes.excluded,
-            // An excluded column may have been renamed by DDL that the stream has not reached yet.
-            None if self.known.is_some() && self.is_known(database, table) => &self.unnamed,
-            None => &[],
-        }
-    }
-
-    fn is_known(&self, database: &str, table: &str) -> bool {
-        self.known.as_ref().is_none_or(|known| known.contains(&(database.to_owned(), table.to_owned())))
-    }
-
-    /// Whether DDL may have dropped or renamed this column of a captured table.
-    fn may_have_lost(&self, database: &str, table: &str, column: &str) -> bool {
-        let key = QualifiedName::new(database, table);
-        let was_altered = self.notes.get(&key).is_some_and(|notes| !notes.is_untouched());
-        was_altered
-            || self.columns.get(&key).is_none_or(|columns| crate::schema::hidden::has_column_name(column, columns))
-    }
-
-    /// Adds warnings without duplicates, since many tables may cause the same one.
-    fn warn_once(&mut self, warnings: impl IntoIterator<Item = String>) {
-        for warning in warnings {
-            if !self.warnings.contains(&warning) {
-                self.warnings.push(warning);
-            }
-        }
-    }
-
-    fn was_tried(&self, database: &str, table: &str) -> bool {
-        self.trusts_known && self.is_known(database, table)
-    }
-
-    /// The tables to check against the servers.
-    fn to_try<'c>(&self, catalog: &'c Catalog) -> Vec<(&'c str, &'c str)> {
-        let names = catalog.tables.iter().map(|t| (&*t.schema.database, &*t.schema.table));
-        names.filter(|(database, table)| !self.was_tried(database, table)).collect()
-    }
-
-    /// Records an unsupported table definition. If an ALTER of a captured table caused it, the table is quarantined
-    /// when the stream reaches that statement.
-    fn shape_problem(&mut self, database: &str, table: &str, problem: String) {
-        if self.known.is_some() && self.is_known(database, table) {
-            self.warnings.push(format!("{problem} (the other tables continue)"));
-        } else {
-            self.table_problem(database, table, problem);
-        }
-    }
-
-    /// Records that a table cannot be captured.
-    fn table_problem(&mut self, database: &str, table: &str, problem: String) {
-        if self.is_known(database, table) {
-            self.problems.push(problem);
-        } else {
-            self.rejected.entry(QualifiedName::new(database, table)).or_insert_with(|| problem.clone());
-            self.warnings.push(format!("{problem} (this table is new, and is not replicated until this is fixed)"));
-        }
-    }
-}
 
 /// Checks everything that can be checked without changing anything.
 ///
@@ -856,17 +540,6 @@ async fn probe_dump(config: &Config, address: &Address, end: Option<(String, u64
         // The privilege check has passed, but this connection has reached another server or binlog.
         Err(e) if e.is_bad_position() || e.is_purged() => Ok(()),
         first => first,
-    }
-}
-
-impl Findings {
-    /// Whether an error is an outage to wait for. A new pipeline waits only for errors that are known to be temporary.
-    fn is_outage(&self, e: &Error) -> bool {
-        if e.is_tls_handshake() {
-            return self.has_run;
-        }
-        // Optional checks ignore their errors. If one has lost the connection, the next check finds it broken.
-        !is_permanent(e) && (self.has_run || e.is_retryable() || e.is_connect() || e.is_broken() || is_locked(e))
     }
 }
 
