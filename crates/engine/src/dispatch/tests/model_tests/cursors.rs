@@ -12,7 +12,7 @@ use crate::topology::TableEvent;
 impl World {
     /// Gives the active cursor a few events. Returns whether it has reached the end of the binlog.
     fn read(&mut self) -> Checked<bool> {
-        let count = self.random.u8(1..30);
+        let count = u16::from(self.random.u8(1..30));
         let yields = self.random.u8(..4) > 0;
         for number in 0.. {
             let dispatcher = &mut self.dispatcher;
