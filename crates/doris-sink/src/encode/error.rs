@@ -87,7 +87,8 @@ Self::VariantPath => f.write_str(
             ),
             Self::InvalidRequiredDate => f.write_str(
                 "the date is zero or invalid, and Doris cannot store it. This is a key or partition column, which cannot \
-                 be NULL; set sink.on_invalid_date to \"epoch\", or correct the row",
+                 be NULL; correct the row, or set sink.on_invalid_date to \"epoch\", which writes such dates as \
+                 1970-01-01 in all tables",
             ),
             Self::UnknownLabel(n) => write!(f, "the ENUM or SET value {n} is not in the column's definition"),
             Self::NotANumber => f.write_str("the value is not a finite number"),

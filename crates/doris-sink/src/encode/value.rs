@@ -536,9 +536,9 @@ impl ValuePlan {
     #[cold]
     fn write_invalid_date<const CSV: bool>(&self, out: &mut Vec<u8>, fsp: u8) -> Result<(), Fault> {
         match self.invalid_date {
-            InvalidDate::Fail => Err(Fault::InvalidDate),
+            InvalidDate::Fail if self.nullable => Err(Fault::InvalidDate),
             InvalidDate::Null if self.nullable => self.write_null::<CSV>(out),
-            InvalidDate::Null => Err(Fault::InvalidRequiredDate),
+            InvalidDate::Fail | InvalidDate::Null => Err(Fault::InvalidRequiredDate),
             InvalidDate::Epoch => {
                 quote::<CSV>(out);
                 out.extend_from_slice(if matches!(self.kind, Kind::Date) {

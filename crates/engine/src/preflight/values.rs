@@ -7,7 +7,7 @@ use millstream_doris_sink::{Conversion, DorisType, TargetTable, Zone};
 
 use super::Findings;
 use super::settings::Facts;
-use crate::config::{Config, Sink};
+use crate::config::{Config, OnInvalidDate, Sink};
 use crate::schema::catalog::{Catalog, CatalogTable};
 use crate::sink::mapping::values::is_timestamp;
 use crate::text::{plural, some_of};
@@ -74,6 +74,13 @@ fn binary_columns(config: &Config, catalog: &Catalog, found: &mut Findings) {
 
 fn zero_dates(config: &Config, catalog: &Catalog, found: &mut Findings) {
     use ColumnType as T;
+
+    if matches!(&config.sink, Sink::Doris(doris) if doris.on_invalid_date == OnInvalidDate::Epoch) {
+        let earlier = if found.fresh { "" } else { "; `verify` reports any that were written as NULL earlier" };
+        found.lines.push(format!("values   zero and invalid dates become 1970-01-01 in all tables{earlier}"));
+        return;
+    }
+
     let dates = |table: &CatalogTable| {
         let schema = &table.schema;
         let is_date = |ty: &T| {

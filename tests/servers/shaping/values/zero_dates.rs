@@ -39,3 +39,18 @@ fn zero_dates_become_null_and_other_invalid_dates_quarantine() {
         assert_eq!(report(&output)["quarantined"].as_array().unwrap().len(), 4, "{}", output.stderr);
     }
 }
+
+#[test]
+fn the_advice_for_a_zero_date_in_a_key_works_and_names_its_effect_on_other_tables() {
+    for mut rig in rigs(server::database(), "CREATE TABLE t (d DATE PRIMARY KEY)") {
+        rig.appends = false;
+        rig.run_well();
+        rig.source_sql("SET sql_mode = ''; INSERT INTO t VALUES (0)");
+        assert_says(&rig.run().stderr, &["which cannot be NULL", "as 1970-01-01 in all tables"]);
+
+        rig.sink.insert_str(0, "on_invalid_date = 'epoch'\n");
+        rig.expect("check", 0, "1970-01-01 in all tables; `verify` reports any that were written as NULL earlier");
+        rig.run_well();
+        assert_eq!(rows(&rig, "t"), ["1970-01-01"]);
+    }
+}
