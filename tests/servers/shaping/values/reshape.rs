@@ -176,6 +176,18 @@ fn a_new_mask_rebuilds_and_a_removed_one_waits() {
 }
 
 #[test]
+fn every_column_that_gets_or_loses_a_mask_is_named() {
+    for mut rig in rigs(server::database(), &(PEOPLE.to_owned() + &plain(&["other"]))) {
+        rig.run_well();
+        shape(&mut rig, "columns = { v = 'v * 0', phone = 'mask(phone, 0, 1)' }");
+        assert_says(&rig.run().stderr, &["readers see `v`, `phone` in clear text", "has columns `v`, `phone`"]);
+
+        shape(&mut rig, "");
+        assert_says(&rig.run().stderr, &["columns `v`, `phone` are no longer replaced"]);
+    }
+}
+
+#[test]
 fn another_hash_key_refills() {
     for mut rig in rigs(server::database(), PEOPLE) {
         rig.appends = false;

@@ -20,6 +20,7 @@ use super::plan::Read;
 use crate::checkpoint::Step;
 use crate::config::{Drops, Reread, SchemaPolicy};
 use crate::delivery::TableMode;
+use crate::text::some_of;
 use crate::topology::MUST_ASK;
 
 /// How the values of a column, or the result of a filter, derive from a source row.
@@ -175,8 +176,8 @@ struct Differences {
     steps: Vec<Step>,
     renames: Vec<(String, String)>,
     kept: Vec<String>,
-    masked: Option<String>,
-    unmasked: Option<String>,
+    masked: Vec<String>,
+    unmasked: Vec<String>,
     /// Whether the new settings would produce different values for existing rows.
     values: bool,
     /// Whether the time zone or the hash key changed. A stored row does not show which setting it was written with.
@@ -234,7 +235,7 @@ impl Differences {
         self.needs_rebuild |= column.is_key;
 
         if column.is_copy() {
-            self.masked = Some(name);
+            self.masked.push(name);
         } else if drop && !column.is_mark() {
             self.steps.push(Step::Drop { name });
         } else {
@@ -249,7 +250,7 @@ impl Differences {
         self.values |= !column.is_mark();
 
         if column.is_copy() {
-            self.unmasked = Some(name.clone());
+            self.unmasked.push(name.clone());
         }
         // If `keep_deleted` is enabled again, reuse its old column, so that rows stay marked as deleted.
         if !column.is_mark() || self.kept.extract_if(.., |kept| *kept == name).count() == 0 {
@@ -278,8 +279,8 @@ impl Differences {
 
         self.what.push(format!("the values of `{name}`"));
         match (before.is_copy(), now.is_copy()) {
-            (true, false) => self.masked = Some(name.clone()),
-            (false, true) => self.unmasked = Some(name.clone()),
+            (true, false) => self.masked.push(name.clone()),
+            (false, true) => self.unmasked.push(name.clone()),
             _ => {}
         }
         self.values = true;
@@ -299,7 +300,7 @@ impl Differences {
         // A refill cannot update rows that exist only in Doris.
         let misses_rows =
             refill && !target.can_refill || target.keeps_rows && self.filter || keeps_rows && self.settings;
-        if self.needs_rebuild || self.masked.is_some() || misses_rows || target.is_altering || target.is_rebuilding {
+        if self.needs_rebuild || !self.masked.is_empty() || misses_rows || target.is_altering || target.is_rebuilding {
             Read::Rebuild
         } else if refill {
             Read::Refill
@@ -309,18 +310,23 @@ impl Differences {
     }
 
     fn read_of_append(&self, target: &TargetFacts<'_>) -> Result<Read, String> {
-        match &self.masked {
+        match self.masked.as_slice() {
             _ if !target.is_table => Ok(Read::No),
             // The table that is being rebuilt has no readers yet, so the rebuild can simply restart.
             _ if target.is_rebuilding => Ok(Read::Rebuild),
-            Some(name) => Err(format!("its history has column `{name}` in clear text")),
-            None if self.settings => Err("its history has values of another time zone or hash key".to_owned()),
-            None if target.is_altering && !self.steps.is_empty() => {
+            [name] => Err(format!("its history has column `{name}` in clear text")),
+            [] if self.settings => Err("its history has values of another time zone or hash key".to_owned()),
+            [] if target.is_altering && !self.steps.is_empty() => {
                 Err("its columns must change, and an earlier schema change is unfinished".to_owned())
             }
-            None => Ok(Read::No),
+            [] => Ok(Read::No),
+            names => Err(format!("its history has columns {} in clear text", quoted(names))),
         }
     }
+}
+
+fn quoted(columns: &[String]) -> String {
+    some_of(&Vec::from_iter(columns.iter().map(|name| format!("`{name}`"))))
 }
 
 /// Whether rows written under `old` must not be mixed with rows written under `new`: a column's values changed, a
@@ -370,10 +376,13 @@ pub(crate) fn plan(forms: [&TargetDefinition; 2], target: &TargetFacts<'_>) -> R
     }
 
     // Never unmask a column automatically: the configuration file may be an outdated copy.
-    if let Some(name) = &found.unmasked {
+    if !found.unmasked.is_empty() {
+        let subject = match found.unmasked.as_slice() {
+            [name] => format!("column `{name}` is no longer replaced or excluded, so it"),
+            names => format!("columns {} are no longer replaced or excluded, so they", quoted(names)),
+        };
         return Err(format!(
-            "column `{name}` is no longer replaced or excluded, so it would be loaded in clear text. If that is a \
-             mistake, restore the setting and restart first"
+            "{subject} would be loaded in clear text. If that is a mistake, restore the setting and restart first"
         ));
     }
 
@@ -406,18 +415,19 @@ pub(crate) fn plan(forms: [&TargetDefinition; 2], target: &TargetFacts<'_>) -> R
     };
 
     let filter_counts = true;
-    let action = match (read, &found.masked) {
-        (Read::Rebuild, Some(name)) => {
-            format!("is read again into a new table, and readers see `{name}` in clear text until that ends")
+    let action = match read {
+        Read::Rebuild if !found.masked.is_empty() => {
+            let names = quoted(&found.masked);
+            format!("is read again into a new table, and readers see {names} in clear text until that ends")
         }
-        (Read::Rebuild, None) if keeps_rows && outdates(forms, filter_counts) => {
+        Read::Rebuild if keeps_rows && outdates(forms, filter_counts) => {
             "is read again into a new table, and the rows that only Doris has stay in a dated table".to_owned()
         }
-        (Read::Rebuild, None) => "is read again into a new table".to_owned(),
-        (Read::Refill, _) if found.filter => "is read again, and rows outside the filter are removed".to_owned(),
-        (Read::Refill, _) => "is read again".to_owned(),
-        (Read::No, _) if upsert => "keeps its rows".to_owned(),
-        (Read::No, _) => "keeps its history, and later rows have the new shape".to_owned(),
+        Read::Rebuild => "is read again into a new table".to_owned(),
+        Read::Refill if found.filter => "is read again, and rows outside the filter are removed".to_owned(),
+        Read::Refill => "is read again".to_owned(),
+        Read::No if upsert => "keeps its rows".to_owned(),
+        Read::No => "keeps its history, and later rows have the new shape".to_owned(),
     };
 
     if found.what.len() > 5 {
