@@ -181,6 +181,7 @@ fn schema_changes_masks_and_filters_keep_rows_recognizable() {
     );
     let Some(mut rig) = rig("mirror_alter", &tables) else { return };
     rig.tail = "[[table]]\nmatch = \"*.shaped\"\nfilter = \"n > 0\"\ncolumns = { secret = \"left(secret, 2)\", at = \"change_time()\" }\n".to_owned();
+    rig.expect("check", 0, "n INT: copy of n");
     rig.go_live();
     let rows = ids(&rig, "bag");
 

@@ -92,7 +92,10 @@ pub(super) fn check(config: &Config, catalog: &Catalog, plans: &[Plan], found: &
         // Describe a merged table only once, using its first shard.
         if !found.is_unchanged(config, catalog.case, &table.schema) && described.insert(target) {
             let settings = config.values().of(database, name, catalog.case);
-            let mapping = RowMapping::shaped(shape.clone());
+            let mut mapping = RowMapping::shaped(shape.clone());
+            if target.mode.mirrors_source() && shape.schema.key.is_empty() {
+                mapping = mapping.with_row_id().unwrap_or(mapping);
+            }
             let rules = values::rules(&settings, &table.schema, &table.defaults, &mapping);
             let mode = sink_mode(target.mode);
             let plan = values::plan(&mapping, &rules, (&target.database, &target.table), mode).ok();
