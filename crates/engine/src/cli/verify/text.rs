@@ -240,6 +240,12 @@ fn advice(TargetReport { table, mode, outcome, .. }: &TargetReport, repairs: boo
         _ if outcome.schema_differs => Some("a schema change was not replicated"),
         _ if left == 0 => return lines,
         Some(reason) if reason == report::BEING_REBUILT => return vec![reason.clone()],
+        _ if !repairs && outcome.findings.iter().any(|found| is_whole_table(*mode, found)) => {
+            return vec![format!(
+                "the table has no key; run `millstream verify -c {file} {table} --repair` to rebuild it with a full \
+                 table scan"
+            )];
+        }
         Some(reason) => Some(reason.as_str()),
         _ if mode.is_history() => Some("a history cannot be rewritten"),
         _ if outcome.findings.len() > MAX_FINDINGS => Some("too many keys differ"),
