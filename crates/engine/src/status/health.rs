@@ -243,8 +243,12 @@ fn quarantines(table: &Table) -> impl Iterator<Item = Finding> {
 fn difference(table: &Table) -> Option<Finding> {
     let name = &table.table;
     let keys = Some(table.differing()).filter(|keys| *keys > 0)?;
-    let fix = format!("Run `millstream verify -c FILE {}` to list the keys. Add --repair to fix them.", argument(name));
-    Some(finding(Kind::DIFFERS, format!("{name} differs from the source in {}", plural(keys, "key")), &fix))
+    let subject = if table.targets.len() > 1 { format!("a target of {name}") } else { name.clone() };
+    let fix = format!(
+        "Run `millstream verify -c FILE {}` to list the keys. It says whether --repair fixes them.",
+        argument(name)
+    );
+    Some(finding(Kind::DIFFERS, format!("{subject} differs from the source in {}", plural(keys, "key")), &fix))
 }
 
 /// The problem to report for a refused table. `None` if the table has quarantined targets, which are reported instead.
