@@ -148,7 +148,7 @@ impl Overview {
             all.push(finding(Kind::STOPPED, format!("{at}{reason}{code}"), &stop.way_out));
         }
         for (name, link) in self.links().filter(|(_, link)| link.state == LinkState::Away) {
-            let text = format!("{name} is unavailable: {}", link.reason.as_deref().unwrap_or("it does not answer"));
+            let text = unavailable(name, link.reason.as_deref().unwrap_or("it does not answer"));
             all.push(finding(Kind::UNAVAILABLE, text, link.fix.unwrap_or_default().text()));
         }
         all.extend(self.stall().map(|stall| finding(Kind::STALLED, stall.to_owned(), "")));
@@ -225,6 +225,12 @@ impl Overview {
     }
 }
 
+/// Some reasons already start with the name of the server.
+fn unavailable(server: &str, reason: &str) -> String {
+    let start = format!("{server} is unavailable: ");
+    format!("{start}{}", reason.strip_prefix(&start).unwrap_or(reason))
+}
+
 fn quarantines(table: &Table) -> impl Iterator<Item = Finding> {
     table.quarantine.iter().map(|why| {
         let name = &table.table;
@@ -270,6 +276,13 @@ mod tests {
     use super::*;
     use crate::reason::StopReason;
     use crate::status::{Paused, Problem, Verified};
+
+    #[test]
+    fn an_unavailable_server_is_named_once() {
+        for reason in ["HTTP 503", "Doris is unavailable: HTTP 503"] {
+            assert_eq!(unavailable("Doris", reason), "Doris is unavailable: HTTP 503");
+        }
+    }
 
     #[test]
     fn only_a_pipeline_that_replicates_every_table_is_healthy() {
