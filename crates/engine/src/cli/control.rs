@@ -75,12 +75,7 @@ pub(super) fn engine_dir(pipeline: &Locator) -> PathBuf {
 /// Downloads the state from the object store. Also returns which process holds its lease, if any.
 pub(super) fn copy(head: &Head) -> Result<(Store<MemoryBackend>, Ownership), String> {
     let seen = head.read(None).map_err(|e| e.to_string())?;
-    let seen = seen.ok_or_else(|| {
-        format!(
-            "there is no state in {}: this pipeline has not run yet, or its first start has failed (see its log)",
-            head.place
-        )
-    })?;
+    let seen = seen.ok_or_else(|| format!("there is no state in {}: {}", head.place, Locator::WHY_NO_STATE))?;
     let header = Some(&seen.header).filter(|header| !header.free);
     let ownership = Ownership {
         owner: header.map(|header| header.writer.name.clone()),

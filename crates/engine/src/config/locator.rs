@@ -35,6 +35,10 @@ impl From<&Config> for Locator {
 }
 
 impl Locator {
+    /// The possible causes of a missing state, on a disk or in an object store.
+    pub(crate) const WHY_NO_STATE: &str = "this pipeline has not run yet, or its first start has failed (see its \
+                                           log). If it has run, see docs/on-call.md#the-state-is-lost";
+
     pub(crate) fn load(path: &Path) -> Result<Self, ConfigError> {
         let text = text_file::read(path, text_file::CONFIG_LIMIT).map_err(|e| ConfigError::unreadable(path, e))?;
         Self::parse(path, &text, &|name| std::env::var(name).ok())
@@ -100,17 +104,17 @@ impl Locator {
                  that directory, or make state.dir an absolute path",
                 dir.display()
             ),
-            None => "state.dir is relative to the working directory. If millstream was started in another directory, \
-                     run the command there, or make state.dir an absolute path. Otherwise, this pipeline has not run yet, or its first start has failed (see its log)"
-                .to_owned(),
+            None => format!(
+                "state.dir is relative to the working directory. If millstream was started in another directory, run \
+                 the command there, or make state.dir an absolute path. Otherwise, {}",
+                Self::WHY_NO_STATE
+            ),
         })
     }
 
     /// The error for a local state directory without a state.
     pub(crate) fn no_state(&self) -> String {
-        let why = self
-            .other_directory()
-            .unwrap_or_else(|| "this pipeline has not run yet, or its first start has failed (see its log)".to_owned());
+        let why = self.other_directory().unwrap_or_else(|| Self::WHY_NO_STATE.to_owned());
         format!("there is no state in {}: {why}", absolute(&self.state_dir).display())
     }
 }
@@ -141,7 +145,8 @@ mod tests {
         assert!(local.is_doris && local.remote.is_none() && local.name == "shop");
         assert_eq!(
             local.no_state(),
-            "there is no state in /nonexistent/state: this pipeline has not run yet, or its first start has failed (see its log)"
+            "there is no state in /nonexistent/state: this pipeline has not run yet, or its first start has failed \
+             (see its log). If it has run, see docs/on-call.md#the-state-is-lost"
         );
         let shared = parse(file, "dir = 's'\nurl = 's3://b/p'\naccess_key = 'a'\nsecret_key = '${KEY}'").unwrap();
         assert!(shared.remote.unwrap().unwrap_err().contains("the environment variable KEY is not set"));
