@@ -154,7 +154,10 @@ impl fmt::Display for Draft {
             writeln!(f, "be = {}  # loads go here, and not to the addresses that the FE names", list(be))?;
         }
         self.sink.iter().try_for_each(|line| writeln!(f, "{line}"))?;
-        writeln!(f, "flush.interval = \"auto\"  # every 2 s, and sooner while there are few loads")?;
+        writeln!(
+            f,
+            "flush.interval = \"auto\"  # every 2 s, or sooner while there are few loads (not in decoupled mode)"
+        )?;
         writeln!(
             f,
             "on_bad_value = \"null\"  # a value that Doris cannot store becomes NULL, and is listed in ms_errors"
