@@ -25,7 +25,7 @@ data:
     user = "millstream"
     password_file = "/run/secrets/millstream/doris-password"
     keyless = "mirror"  # tables without a key have their current rows, numbered in the column _ms_id
-    flush.interval = "auto"  # every 2 s, and sooner while there are few loads
+    flush.interval = "auto"  # every 2 s, or sooner while there are few loads (not in decoupled mode)
     on_bad_value = "null"  # a value that Doris cannot store becomes NULL, and is listed in ms_errors
     # Set the source's time zone before the first start, so that TIMESTAMP values read the same. The default is UTC.
     # time_zone = "Asia/Shanghai"
