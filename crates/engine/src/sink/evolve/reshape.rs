@@ -20,7 +20,6 @@ use super::plan::Read;
 use crate::checkpoint::Step;
 use crate::config::{Drops, Reread, SchemaPolicy};
 use crate::delivery::TableMode;
-use crate::text::some_of;
 use crate::topology::MUST_ASK;
 
 /// How the values of a column, or the result of a filter, derive from a source row.
@@ -325,8 +324,9 @@ impl Differences {
     }
 }
 
+/// Omits no column, since the user decides from this list whether to expose them.
 fn quoted(columns: &[String]) -> String {
-    some_of(&Vec::from_iter(columns.iter().map(|name| format!("`{name}`"))))
+    Vec::from_iter(columns.iter().map(|name| format!("`{name}`"))).join(", ")
 }
 
 /// Whether rows written under `old` must not be mixed with rows written under `new`: a column's values changed, a
