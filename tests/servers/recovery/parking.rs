@@ -112,6 +112,30 @@ fn partial_rows_that_fill_the_memory_are_read_again_with_their_schema() {
     assert_eq!(rig.status()["counters"]["snapshot_rows"], 202);
 }
 
+#[test]
+fn wait_includes_a_row_whose_key_changed_while_its_table_was_parked() {
+    let Some(mut rig) = on_mariadb() else { return };
+    rig.appends = false;
+    rig.go_live();
+    rig.fault("$db.a", SLOW_JOB);
+    rig.source_sql("ALTER TABLE a MODIFY n BIGINT; INSERT INTO a (id) VALUES (7); ALTER TABLE a ADD w INT");
+    rig.source_sql("SET SESSION binlog_row_image = MINIMAL; UPDATE a SET id = 900 WHERE id = 1");
+    let mut waiting = rig.spawn_command("wait --timeout 100s $db.a");
+    rig.logs("table parked");
+    rig.assert_blocked("$db.a", "its table is being changed");
+
+    // The row must be read from the source, which the lock prevents.
+    let mut session = rig.server.session().unwrap();
+    session.sql(&rig.expand("LOCK TABLES $db.a WRITE")).unwrap();
+    end_jobs(&rig);
+    rig.logs("table has caught up");
+    assert!(waiting.wait(Duration::from_secs(5)).unwrap().is_none(), "`wait` ended without the row");
+
+    session.sql("UNLOCK TABLES").unwrap();
+    waiting.finish(PATIENCE).expect(0, &["Complete"]);
+    rig.assert_tables_equal(&["a"]);
+}
+
 /// The other table gets changes, a statement and a resync, and a new table is added.
 #[test]
 fn stuck_loads_of_a_large_transaction_delay_nothing_else() {

@@ -89,6 +89,10 @@ pub(crate) struct Work {
     /// Set if the round must also supply changes that are in the binlog, but were not sent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     missing: Option<Missing>,
+    /// Whether it replaces updates that a catch-up has read. They are older than `origins` says. After a restart that
+    /// does not matter, because all watermarks are newer than `origins`.
+    #[serde(skip)]
+    is_from_catch_up: bool,
     /// The columns that cascades update, each with whether they set it to NULL. Filled in when the round starts.
     #[serde(skip)]
     pub(crate) updated: BTreeMap<String, bool>,
@@ -148,6 +152,7 @@ impl Work {
 
     fn join(&mut self, other: Self) {
         self.origins = self.origins.join(other.origins);
+        self.is_from_catch_up |= other.is_from_catch_up;
         if other.whole {
             self.make_whole();
         }
@@ -266,6 +271,17 @@ impl Suspects {
 
         self.note(table, columns, key, Origins::at(now).last());
         self.pending.entry(table.clone()).or_default().add_missing(missing);
+    }
+
+    /// Records that the table's pending work replaces an update that a catch-up has read.
+    pub(super) fn note_catch_up(&mut self, table: &QualifiedName) {
+        if let Some(work) = self.pending.get_mut(table) {
+            work.is_from_catch_up = true;
+        }
+    }
+
+    pub(super) fn is_catching_up(&self, table: &QualifiedName) -> bool {
+        self.pending.get(table).into_iter().chain(self.running.get(table)).any(|work| work.is_from_catch_up)
     }
 
     fn works(&self, table: &QualifiedName) -> impl Iterator<Item = &Work> {

@@ -197,7 +197,9 @@ impl Dispatcher {
         image.partial_keeps_key = (!whole).then_some(!moved);
 
         let value = |ordinal| after.value(ordinal).or_else(|| before.value(ordinal));
-        image.is_reread = !whole && self.may_reread(table) && self.cascades.replaces_update(schema, value, moved);
+        let is_catch_up = !self.cursor.is_main();
+        image.is_reread =
+            !whole && self.may_reread(table) && self.cascades.replaces_update(schema, value, moved, is_catch_up);
 
         if moved {
             self.delete(table, schema, before, moved)?;

@@ -17,6 +17,7 @@ impl Cascades {
         schema: &TableSchema,
         value: impl Fn(usize) -> Option<ColumnValue<'v>>,
         is_moved: bool,
+        is_catch_up: bool,
     ) -> bool {
         if !is_moved && (self.reread.is_empty() || self.suspects.is_empty()) {
             return false;
@@ -32,8 +33,17 @@ impl Cascades {
         let columns = schema.key.iter().filter_map(|at| schema.columns.get(*at));
         let names = Vec::from_iter(columns.map(|column| column.name.to_lowercase()));
         self.suspects.note_unsent(&table, &names, key, is_moved, self.now);
+        if is_catch_up {
+            self.suspects.note_catch_up(&table);
+        }
         self.reread.insert(table);
         true
+    }
+
+    /// The table may reach only the watermarks that the main cursor passed before this time. That cursor passed the
+    /// updates of a catch-up at an unknown time, so they hold back every watermark.
+    pub(crate) fn watermark_limit(&self, table: &QualifiedName) -> Option<u64> {
+        if self.suspects.is_catching_up(table) { Some(0) } else { self.oldest(Some(table)) }
     }
 
     /// Whether rounds have replaced updates of this table during this run, or are about to.

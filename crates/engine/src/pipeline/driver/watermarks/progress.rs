@@ -186,7 +186,7 @@ impl Progress {
         let has_cascades =
             target.mode.mirrors_source() && cascades.has_suspects() && self.activity() != Activity::Filling;
         let table = dispatcher.table(target.source).filter(|_| has_cascades);
-        let oldest_cascade = table.and_then(|table| cascades.oldest(Some(&cascades.name(&table.schema))));
+        let oldest_cascade = table.and_then(|table| cascades.watermark_limit(&cascades.name(&table.schema)));
         let newest = marks.newest(&view.committed.of(target.no).passed, oldest_cascade);
         self.current.advance(view.sink, target, newest, now);
         if self.hold.is_none() {
