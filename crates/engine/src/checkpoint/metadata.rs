@@ -64,6 +64,8 @@ pub(crate) enum MetadataKey {
     Unpublished,
     /// The database and label of each load that the last checkpoint has passed without listing it.
     PostponedLoads,
+    /// Where the last few starts have searched for open transactions.
+    LabelSearches,
     /// The one-phase loads that were sent without an answer, and may still commit.
     UnansweredLoads,
     /// The [`AwaitedXa`] since the stream began.
@@ -103,6 +105,7 @@ impl MetadataKey {
             | Self::Remnants
             | Self::Selection
             | Self::Floor
+            | Self::LabelSearches
             | Self::PostponedLoads => true,
             Self::History
             | Self::Accepted
@@ -135,6 +138,7 @@ impl MetadataKey {
             Self::RebuildIsAutomatic => "remark/rebuild_is_automatic",
             Self::Unpublished => "remark/unpublished",
             Self::PostponedLoads => "remark/postponed_loads",
+            Self::LabelSearches => "remark/label_searches",
             Self::UnansweredLoads => "remark/unanswered_loads",
             Self::ChoseLabels => "remark/chose_labels",
             Self::Lineage => "remark/lineage",

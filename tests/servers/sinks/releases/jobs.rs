@@ -58,3 +58,54 @@ fn a_postponed_load_is_aborted_after_a_kill_without_listing_transactions() {
     rig.ends_equal(&["t", "other"]);
     assert_eq!(open_loads(&rig), [0_i64; 0]);
 }
+
+/// Starts a pipeline whose next load of `t` waits in front of the BE.
+fn with_withheld_load() -> Option<Rig> {
+    let mut rig = fixture(SimOptions::profile(Profile::V2_1))?;
+    rig.appends = false;
+    rig.shard = "{table}".into();
+    rig.source_sql("RENAME TABLE t TO t_1");
+    rig.home.set_env("MILLSTREAM_REQUEST_LIFETIME", "40");
+    rig.go_live();
+
+    rig.sim().set(Knob::once(Fault::LateBegin { ms: 300_000 }).table(&format!("{}.t", rig.up)));
+    rig.source_sql("UPDATE t_1 SET v = 7");
+    rig.logs("closing the epoch without this table");
+    Some(rig)
+}
+
+/// Lets the withheld load arrive, and returns its transaction.
+fn release_load(rig: &Rig) -> i64 {
+    let last = || rig.transactions().iter().filter(|txn| txn.table == "t").map(|txn| txn.id).max();
+    let before = last();
+    rig.sim().advance(Duration::from_secs(300));
+    rig.until("the withheld load", || last() > before);
+    last().unwrap()
+}
+
+fn assert_aborted(rig: &Rig, id: i64) {
+    rig.until("the abort", || rig.transactions().iter().any(|txn| txn.id == id && txn.state == TxnState::Aborted));
+    rig.source_sql("ALTER TABLE t_1 MODIFY v BIGINT");
+    rig.catch_up(&[]);
+    assert_eq!(rig.query("SELECT v FROM up_$db.t"), ["7", "7"]);
+}
+
+#[test]
+fn a_load_that_arrives_after_the_next_run_is_aborted_by_a_later_one() {
+    let Some(rig) = with_withheld_load() else { return };
+    rig.kill();
+    rig.run_well();
+
+    rig.launch();
+    rig.catch_up(&[]);
+    assert_aborted(&rig, release_load(&rig));
+}
+
+#[test]
+fn a_load_that_arrives_after_its_abort_is_aborted_again() {
+    let Some(rig) = with_withheld_load() else { return };
+    rig.expect("resync --truncate $db.t_1", 0, "");
+    rig.catch_up(&[]);
+
+    assert_aborted(&rig, release_load(&rig));
+}

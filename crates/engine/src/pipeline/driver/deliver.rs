@@ -53,7 +53,6 @@ pub(super) struct CommitState {
     pub(super) schedule: Schedule,
     /// The last logged reason why tables are loaded less often than configured.
     strain: Option<&'static str>,
-    pub(super) leftovers_at: Instant,
     /// Whether the warning about old pre-committed loads was logged.
     precommit_warned: bool,
     /// When the age of pre-committed loads was last checked, in seconds since the pipeline last started or restarted.
@@ -74,7 +73,6 @@ impl CommitState {
             group: None,
             schedule,
             strain: None,
-            leftovers_at: now.checked_add(Duration::from_secs(60)).unwrap_or(now),
             precommit_warned: false,
             precommit_checked: 0,
             began: now,

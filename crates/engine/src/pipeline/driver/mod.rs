@@ -768,11 +768,8 @@ impl Driver<'_> {
         }
 
         self.core.commits.check_precommit_age(&self.core.dispatcher, now)?;
-        if now >= self.core.commits.leftovers_at {
-            self.core.commits.leftovers_at = now.checked_add(Duration::from_secs(600)).unwrap_or(now);
-            if let Some(doris) = self.core.sink.doris_mut() {
-                doris.abort_leftovers();
-            }
+        if let Some(doris) = self.core.sink.doris_mut() {
+            doris.abort_leftovers(now);
         }
 
         self.remnants.update(&mut self.core.lifecycle(), now)?;

@@ -7,6 +7,7 @@ use millstream_wire::LargePackets;
 use tokio::sync::watch;
 
 use crate::checkpoint::MetadataKey;
+use crate::pipeline::clock::unix_seconds;
 use crate::pipeline::start::bounds::check_bounds;
 use crate::pipeline::start::identify::Known;
 use crate::pipeline::start::layout::Layout;
@@ -118,7 +119,11 @@ pub(crate) async fn build<'r>(
     control.close().await;
 
     let strategy = CommitStrategy::of(&config, store.lease());
-    let labels = sink::Labels::stored(store, &state, &targets, era)?;
+    let mut labels = sink::Labels::stored(store, &state, &targets, era)?;
+    if client.is_some() && matches!(strategy, CommitStrategy::TwoPhases(_)) {
+        labels.carry_over(store, &state, &targets, unix_seconds())?;
+    }
+
     let mut sink = sink(
         &config,
         strategy,

@@ -55,30 +55,20 @@ impl DorisSink {
         sending.any(|(id, load)| id.target == no || load.is_abandoned && load.lane == lane)
     }
 
-    /// The database and label of each upload that is still running for a detached target.
+    /// The database and label of each upload of a detached target that may still be pre-committed.
     pub(crate) fn abandoned_labels(&self) -> impl Iterator<Item = (String, String)> {
         self.loads
             .iter()
             .filter(|(_, load)| load.is_abandoned && load.upload().is_some() && !load.is_staged)
             .map(|(_, load)| (load.database.clone(), load.label.to_string()))
+            .chain(self.cancelled.iter().map(|load| (load.database.clone(), load.label.to_string())))
     }
 
     /// Cancels the upload or commit of a load that is no longer needed.
     pub(crate) fn cancel(&mut self, id: LoadId) {
-        let Some(load) = self.loads.cancel(id) else { return };
-        if load.upload().is_none() || load.is_staged || !self.uses_two_phase_commit() {
-            return;
+        if let Some(load) = self.loads.cancel(id) {
+            self.give_up(load);
         }
-
-        // Doris may have pre-committed the load without a reply. The table's next ALTER job would wait for it.
-        let OpenLoad { database, label, .. } = load;
-        let client = std::sync::Arc::clone(&self.client);
-        self.tasks.spawn(supervised(async move {
-            if let Err(e) = client.abort_label(&database, label).await {
-                tracing::warn!(database, %label, reason = %e, "could not abort a Doris transaction");
-            }
-            SinkEvent::HousekeepingDone
-        }));
     }
 
     /// Aborts a transaction in the background. If that fails, Doris drops it within the hour.

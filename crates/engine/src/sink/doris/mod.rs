@@ -16,6 +16,7 @@ pub(crate) mod flight;
 pub(crate) mod freshness;
 mod held_commit;
 pub(crate) mod last_loads;
+mod leftovers;
 pub(crate) mod load;
 pub(crate) mod load_log;
 pub(crate) mod observed;
@@ -61,14 +62,14 @@ use atomic::Group;
 use choice::LookupSessions;
 use flight::{Flights, Stuck};
 use load_log::LoadLog;
-use open_loads::{OpenLoads, Stage};
+use open_loads::{Cancelled, OpenLoads, Stage};
 use publishing::Publishing;
 use saved_load::LoadTargets;
 use schema_check::{Changed, Silence, TableRole, Watched};
 use slots::Kind;
 use tablets::TabletMonitor;
 use takeover::{Marks, Owned};
-use txn::{Labels, all_visible, is_committed, let_publish, sweep, sweep_exhaustively};
+use txn::{Labels, all_visible, is_committed, let_publish};
 use unanswered::StoredUnanswered;
 
 /// A staging table is emptied after this many rows or epochs. Rows already copied to the target only waste space,
@@ -135,8 +136,10 @@ pub(crate) struct DorisSink {
     pub(crate) flights: Flights,
     /// The last search for a deadlock, and when it began.
     job_search: Option<(Instant, AbortHandle)>,
-    /// Whether the exhaustive search for transactions of earlier runs has been started.
-    has_searched_all: bool,
+    /// How often the search for transactions of earlier runs was repeated, and when it was last made.
+    sweeps: (u32, Instant),
+    /// The two-phase loads that were given up without an answer.
+    cancelled: Vec<Cancelled>,
     pub(crate) freshness: Option<freshness::FreshnessTable>,
     pub(crate) errors: Option<error_log::ErrorLog>,
     pub(crate) tablets: TabletMonitor,
@@ -193,7 +196,8 @@ impl DorisSink {
             reduced_overlap: BTreeMap::new(),
             flights,
             job_search: None,
-            has_searched_all: false,
+            sweeps: (0, Instant::now()),
+            cancelled: Vec::new(),
             errors: None,
             freshness: None,
             tablets: TabletMonitor::default(),
@@ -371,24 +375,6 @@ impl DorisSink {
             SinkEvent::ColumnsChecked(schema_check::check_columns(&client, &watched, &optional, &silence).await)
         }));
         true
-    }
-
-    /// Aborts transactions of earlier eras that are still open, in the background.
-    pub(crate) fn abort_leftovers(&mut self) {
-        let client = Arc::clone(&self.client);
-        let labels = Arc::clone(&self.labels);
-        let is_first = !core::mem::replace(&mut self.has_searched_all, true);
-        self.tasks.spawn(supervised(async move {
-            let swept = if is_first {
-                sweep_exhaustively(&client, &labels).await
-            } else {
-                sweep(&client, &labels, &[]).await.map(drop)
-            };
-            if let Err(e) = swept {
-                tracing::warn!(reason = %e, "could not check for transactions left by earlier runs; will retry later");
-            }
-            SinkEvent::HousekeepingDone
-        }));
     }
 
     /// Waits until the last committed load of every target can be read.

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use millstream_doris_sink::Label;
 use tokio::task::{AbortHandle, Id};
+use tokio::time::Instant;
 
 use super::slots::Kind;
 use super::turn::Turn;
@@ -169,6 +170,14 @@ impl OpenLoads {
     pub(super) const fn has_waiting(&self) -> bool {
         self.waiting > 0
     }
+}
+
+/// A two-phase load whose request may still arrive, although nobody waits for it.
+pub(super) struct Cancelled {
+    pub(super) database: String,
+    pub(super) label: Label,
+    pub(super) since: Instant,
+    pub(super) last_abort: Instant,
 }
 
 #[cfg(test)]

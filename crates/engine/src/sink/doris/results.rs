@@ -65,7 +65,12 @@ impl DorisSink {
                 self.forget([load.label.to_string().as_str()].into_iter());
                 self.abort(load.database, uploaded.txn);
             }
-            Err(_) => self.rejected = load.upload().cloned(),
+            Err(_) => {
+                self.rejected = load.upload().cloned();
+                if load.is_abandoned {
+                    self.give_up(load);
+                }
+            }
         }
         None
     }

@@ -10,6 +10,7 @@ use millstream_doris_sink::request::TxnRef;
 use millstream_doris_sink::retry::Backoff;
 use millstream_doris_sink::txn::{TxnFact as Seen, TxnStatus};
 use millstream_doris_sink::{Label, SinkError};
+use serde::{Deserialize, Serialize};
 
 use crate::checkpoint::{DynStore, MetadataKey, StoredState, StoredTarget};
 use crate::delivery::{LoadId, TargetNo, TxnFact, is_leftover};
@@ -30,23 +31,96 @@ const PUBLISH_TIMEOUT: Duration = Duration::from_secs(10);
 const RUNS: usize = 2000;
 /// The most epochs to search if the state is in an object store, which may lack the last checkpoints without loads.
 const DEFERRED_EPOCHS: usize = 32;
+/// The most earlier starts whose searches are repeated.
+const EARLIER_STARTS: usize = 8;
+/// Doris aborts a pre-committed load after this many seconds.
+const PRECOMMIT_SECONDS: u64 = 3600;
+
+/// The first label of each target, epoch and run, by database.
+type FirstLabels = BTreeMap<String, Vec<Label>>;
+
+/// Where a start searches for open transactions.
+#[derive(Debug, Serialize, Deserialize)]
+struct Search {
+    /// The era and epoch of the last checkpoint.
+    era: u32,
+    epoch: u64,
+    /// The era of the last run.
+    last_era: u32,
+    /// How many epochs after the checkpoint may have loads.
+    epochs: usize,
+    /// The database and label of each load of an earlier epoch.
+    postponed: Vec<(String, String)>,
+}
+
+impl Search {
+    fn after_checkpoint(state: &StoredState, own_era: u32) -> Self {
+        let (era, epoch) = state.record.as_ref().map_or((1, 0), |record| (record.era, record.epoch));
+        Self { era, epoch, last_era: own_era.saturating_sub(1).min(state.era), epochs: 2, postponed: Vec::new() }
+    }
+
+    fn stored(store: &DynStore<'_>, state: &StoredState, targets: &[StoredTarget], era: u32) -> Result<Self, RunError> {
+        let most = if store.lease().is_some() { DEFERRED_EPOCHS } else { 2 };
+        let epochs = RUNS.checked_div(targets.len()).unwrap_or(0).clamp(2, most);
+
+        let mut postponed: Vec<(String, String)> = store.metadata(MetadataKey::PostponedLoads)?.unwrap_or_default();
+        // Recovery skips the loads of quarantined targets.
+        let active = BTreeSet::from_iter(targets.iter().filter(|t| t.quarantine.is_none()).map(|t| t.target));
+        for load in state.record.iter().flat_map(|record| &record.loads).filter(|l| !active.contains(&l.id.target)) {
+            let target = state.targets.iter().find(|target| target.target == load.id.target);
+            postponed.extend(target.map(|target| (target.sink.0.clone(), load.label.clone())));
+        }
+        Ok(Self { epochs, postponed, ..Self::after_checkpoint(state, era) })
+    }
+
+    fn labels(&self, state: &StoredState, targets: &[StoredTarget]) -> FirstLabels {
+        let targets = BTreeSet::from_iter(targets.iter().chain(&state.targets).map(|t| (t.sink.0.as_str(), t.target)));
+
+        let most = RUNS.checked_div(targets.len().saturating_mul(self.epochs)).unwrap_or(RUNS).clamp(2, 64);
+        let eras = || core::iter::once(self.era).chain((self.era.saturating_add(1)..=self.last_era).rev().take(most));
+
+        let databases: BTreeSet<&str> = targets.iter().map(|(database, _)| *database).collect();
+        let all = databases.into_iter().map(|database| (database, TargetNo(ALL_TARGETS)));
+        let mut first = FirstLabels::new();
+        for (database, target) in targets.into_iter().chain(all) {
+            let labels = first.entry(database.to_owned()).or_default();
+            for era in eras() {
+                for offset in 1..=self.epochs as u64 {
+                    labels.extend(Label::new(state.pipeline, target.0, era, self.epoch.saturating_add(offset), 0).ok());
+                }
+            }
+        }
+
+        for (database, label) in &self.postponed {
+            first.entry(database.clone()).or_default().extend(label.parse::<Label>());
+        }
+        first
+    }
+}
 
 /// The labels of a pipeline's loads, and those that earlier runs may have left open.
 ///
 /// A run aborts leftover transactions before it uploads, so at most one run has left any: the one that wrote the last checkpoint, or a
 /// later one. Its loads belong to the two epochs after the checkpoint, or their labels are stored with the checkpoint.
+/// The exception is a request that was delayed in a proxy or a BE, and has begun its transaction after that search.
 #[derive(Clone, Debug)]
 pub(crate) struct Labels {
     pipeline: u64,
     era: u32,
-    /// The labels that earlier runs may have left open, by database: the first one for each target, epoch and run.
-    before: BTreeMap<String, Vec<Label>>,
+    /// The labels that earlier runs may have left open.
+    before: FirstLabels,
+    /// The labels that earlier starts have searched, perhaps too early.
+    delayed: FirstLabels,
 }
 
 impl Labels {
+    const fn new(pipeline: u64, era: u32, before: FirstLabels) -> Self {
+        Self { pipeline, era, before, delayed: FirstLabels::new() }
+    }
+
     /// The labels for a run in `era`; all eras before it are earlier runs.
     pub(crate) fn of(state: &StoredState, targets: &[StoredTarget], era: u32) -> Self {
-        Self::within(2, state, targets, era)
+        Self::new(state.pipeline, era, Search::after_checkpoint(state, era).labels(state, targets))
     }
 
     /// Like `of`, and also with the loads of earlier epochs.
@@ -56,44 +130,31 @@ impl Labels {
         targets: &[StoredTarget],
         era: u32,
     ) -> Result<Self, RunError> {
-        let most = if store.lease().is_some() { DEFERRED_EPOCHS } else { 2 };
-        let epochs = RUNS.checked_div(targets.len()).unwrap_or(0).clamp(2, most);
-        let mut labels = Self::within(epochs, state, targets, era);
-
-        let mut earlier: Vec<(String, String)> = store.metadata(MetadataKey::PostponedLoads)?.unwrap_or_default();
-        // Recovery skips the loads of quarantined targets.
-        let active = BTreeSet::from_iter(targets.iter().filter(|t| t.quarantine.is_none()).map(|t| t.target));
-        for load in state.record.iter().flat_map(|record| &record.loads).filter(|l| !active.contains(&l.id.target)) {
-            let target = state.targets.iter().find(|target| target.target == load.id.target);
-            earlier.extend(target.map(|target| (target.sink.0.clone(), load.label.clone())));
-        }
-
-        for (database, label) in earlier {
-            labels.before.entry(database).or_default().extend(label.parse::<Label>());
-        }
-        Ok(labels)
+        Ok(Self::new(state.pipeline, era, Search::stored(store, state, targets, era)?.labels(state, targets)))
     }
 
-    fn within(epochs: usize, state: &StoredState, targets: &[StoredTarget], era: u32) -> Self {
-        let targets = BTreeSet::from_iter(targets.iter().chain(&state.targets).map(|t| (t.sink.0.as_str(), t.target)));
+    /// Adds the searches of recent starts, and stores that of this start. `now` is in Unix seconds.
+    pub(crate) fn carry_over(
+        &mut self,
+        store: &mut DynStore<'_>,
+        state: &StoredState,
+        targets: &[StoredTarget],
+        now: u64,
+    ) -> Result<(), RunError> {
+        let own = Search::stored(store, state, targets, self.era)?;
+        let mut searches: Vec<(u64, Search)> = store.metadata(MetadataKey::LabelSearches)?.unwrap_or_default();
+        searches.retain(|(at, search)| now.saturating_sub(*at) < PRECOMMIT_SECONDS && search.era != own.era);
+        searches.truncate(RUNS.checked_div(targets.len()).unwrap_or(0).clamp(1, EARLIER_STARTS));
 
-        let (first, epoch) = state.record.as_ref().map_or((1, 0), |record| (record.era, record.epoch));
-        let last = era.saturating_sub(1).min(state.era);
-        let most = RUNS.checked_div(targets.len().saturating_mul(epochs)).unwrap_or(RUNS).clamp(2, 64);
-        let eras = || core::iter::once(first).chain((first.saturating_add(1)..=last).rev().take(most));
-
-        let databases: BTreeSet<&str> = targets.iter().map(|(database, _)| *database).collect();
-        let all = databases.into_iter().map(|database| (database, TargetNo(ALL_TARGETS)));
-        let mut before: BTreeMap<String, Vec<Label>> = BTreeMap::new();
-        for (database, target) in targets.into_iter().chain(all) {
-            let labels = before.entry(database.to_owned()).or_default();
-            for era in eras() {
-                for offset in 1..=epochs as u64 {
-                    labels.extend(Label::new(state.pipeline, target.0, era, epoch.saturating_add(offset), 0).ok());
-                }
-            }
+        for (database, labels) in searches.iter().flat_map(|(_, search)| search.labels(state, targets)) {
+            self.delayed.entry(database).or_default().extend(labels);
         }
-        Self { pipeline: state.pipeline, era, before }
+
+        if own.last_era > 0 {
+            searches.insert(0, (now, own));
+            store.set_metadata(MetadataKey::LabelSearches, &searches)?;
+        }
+        Ok(())
     }
 
     /// Returns a target database and a label that no load uses, for health check queries.
@@ -240,13 +301,24 @@ pub(crate) async fn sweep(client: &DorisClient, labels: &Labels, record: &[Label
     Ok(aborted)
 }
 
-/// Like [`sweep`], but with many tables it also finds a load that Doris received before the first one of its target and
-/// epoch. That needs too many lookups for a start.
-pub(super) async fn sweep_exhaustively(client: &DorisClient, labels: &Labels) -> Result<(), RunError> {
-    for (database, runs) in &labels.before {
-        for some in runs.chunks(MANY_RUNS) {
-            sweep(client, &Labels { before: [(database.clone(), some.to_vec())].into(), ..*labels }, &[]).await?;
+/// Repeats [`sweep`] during a run. `round` counts from 0, and the second round follows the lifetime of a request.
+pub(super) async fn sweep_again(client: &DorisClient, labels: &Labels, round: u32) -> Result<(), RunError> {
+    let only = |first| Labels::new(labels.pipeline, labels.era, first);
+
+    if round == 0 {
+        // With many tables, only this finds a load that Doris received before the first one of its target and epoch.
+        // It needs too many lookups for a start.
+        for (database, runs) in &labels.before {
+            for some in runs.chunks(MANY_RUNS) {
+                sweep(client, &only([(database.clone(), some.to_vec())].into()), &[]).await?;
+            }
         }
+    } else {
+        sweep(client, labels, &[]).await?;
+    }
+
+    if round < 2 {
+        sweep(client, &only(labels.delayed.clone()), &[]).await?;
     }
     Ok(())
 }
