@@ -224,7 +224,10 @@ Self::TooManySegments => "the load has too many segments (-238); reduce sink.flu
             }
             Self::Redirect => "the redirect was not followed",
             Self::ColumnNames => "Doris cannot read the column names of this table; rename or exclude the column",
-            Self::BadRequest => "Doris rejected the request as invalid; check that its version is 2.1 or later",
+            Self::BadRequest => {
+                "Doris rejected the request as invalid; check that its version is 2.1 or later, and that no proxy removes \
+                 HTTP headers"
+            },
             Self::LabelFinished => {
                 "the label is already committed; two millstream processes may be using copies of the same state \
                  directory, or a proxy has removed the header two_phase_commit"

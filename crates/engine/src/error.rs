@@ -105,6 +105,8 @@ struct Inner {
     needs_rebuild: bool,
     inside: Option<TxnId>,
     source_lost: bool,
+    /// Whether the run would have retried it, if it had not been asked to stop.
+    is_cut_short: bool,
     better_host: Option<usize>,
     reason: Option<StopReason>,
     source: Option<Box<dyn core::error::Error + Send + Sync>>,
@@ -152,6 +154,7 @@ impl RunError {
             needs_rebuild: false,
             inside: None,
             source_lost: false,
+            is_cut_short: false,
             better_host: None,
             reason: None,
             source: None,
@@ -238,6 +241,7 @@ impl RunError {
         use StopReason::{Fault, OutputFile, StateDirectory, StoppedInside, Unreachable};
         match self.reason() {
             _ if self.0.kind == RunErrorKind::Refused => false,
+            _ if self.0.is_cut_short => true,
             None | Some(Fault | StateDirectory | StoppedInside | Unreachable) => true,
             // A failed write has an underlying I/O error and may succeed later. A wrong output file needs the user's
             // action.
@@ -280,6 +284,13 @@ impl RunError {
             self.0.kind = RunErrorKind::Stopped;
         }
         self
+    }
+
+    /// Like [`Self::into_fatal`], when only a request to stop prevents the retry.
+    #[must_use]
+    pub(crate) fn cut_short(mut self) -> Self {
+        self.0.is_cut_short = true;
+        self.into_fatal()
     }
 
     /// Marks the error as one that occurred before anything was changed.

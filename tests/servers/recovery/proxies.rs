@@ -184,3 +184,21 @@ fn a_rejected_request_affects_only_its_table() {
     rig.retry();
     rig.assert_resumed();
 }
+
+#[test]
+fn a_commit_that_is_rejected_during_a_stop_is_a_temporary_error() {
+    let Some(mut rig) = on_mariadb() else { return };
+    rig.run_well();
+    rig.flush = "{ interval = \"10m\" }".to_owned();
+    let mut engine = rig.start();
+    rig.catch_up(&[]);
+    rig.sim().set(drops(Side::Be, "txn_operation"));
+    rig.write(&["a"]);
+    rig.status_when(&engine, |status| status["counters"]["changes"].as_u64() > Some(0));
+
+    engine.sigterm().unwrap();
+    engine.finish(PATIENCE).expect(1, &["no proxy removes HTTP headers"]);
+    rig.clear_faults();
+    rig.run_well();
+    rig.assert_tables_exact(&["a"]);
+}

@@ -360,7 +360,7 @@ async fn attempts(
         }
 
         if *stop.borrow() {
-            return Err(error.into_fatal());
+            return Err(error.cut_short());
         }
 
         if let Some(index) = error.better_host() {
@@ -381,7 +381,7 @@ async fn attempts(
         let mut stop = stop.clone();
         tokio::select! {
             () = tokio::time::sleep(pause) => {}
-            _ = stop.changed() => return Err(error.into_fatal()),
+            _ = stop.changed() => return Err(error.cut_short()),
         }
     }
 }
