@@ -1,7 +1,7 @@
 //! A table that blocks the stream waits alone, and catches up without a snapshot, a command or a restart.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use millstream_engine::failpoint::{Action, Point};
 use millstream_engine::pipeline::RunOptions;
@@ -11,6 +11,7 @@ use millstream_tests::rig::{PATIENCE, Rig, assert_says};
 use super::fallbacks::assert_needs_resync;
 use super::two_tables::{REJECTED, Recovery as _, on_mariadb, on_mysql, variants};
 use crate::support::gate::Gate;
+use crate::support::health::promised;
 use crate::support::script::{Run, Script};
 
 pub(super) const SLOW_JOB: Fault = Fault::HeavyJob { ms: 600_000 };
@@ -376,4 +377,32 @@ fn altering_busy_tables_twice_needs_fewer_epochs_than_tables() {
     println!("{} epochs", epochs() - before);
     assert!(epochs() - before < 1000);
     assert!(tables.iter().all(|t| rig.query(&format!("SELECT n, w, x FROM up_$db.{t}")) == ["2 NULL NULL"; 2]));
+}
+
+#[test]
+fn no_shard_is_current_before_an_agreed_rename_of_the_key() {
+    let Some(mut rig) = on_mariadb() else { return };
+    rig.appends = false;
+    rig.shard = "{table}".into();
+    rig.create_tables(&["t_1", "t_2"]);
+    rig.go_live();
+    rig.source_sql("ALTER TABLE t_1 RENAME COLUMN id TO code");
+    rig.catch_up(&[]);
+
+    rig.fault("$db", SLOW_JOB);
+    rig.source_sql("ALTER TABLE t_2 RENAME COLUMN id TO code, MODIFY n BIGINT");
+    assert_b_continues(&rig);
+    rig.assert_blocked("$db.t_1", "its table is being changed");
+
+    let is_current = |table, time| {
+        let asked = Instant::now();
+        promised(&rig.status(), &rig.expand(table), asked) > Some(time)
+    };
+    let renamed = Instant::now();
+    rig.until("a check of the targets", || is_current("$db.a", renamed));
+    assert!(!is_current("$db.t_1", renamed), "{}", rig.status());
+
+    end_jobs(&rig);
+    rig.catch_up(&["t_1"]);
+    assert_eq!(rig.query("SELECT code FROM up_$db.t WHERE _ms_shard = 't_1'"), ["1", "2"]);
 }

@@ -137,10 +137,15 @@ impl Topology {
         self.aliased.iter().filter(|table| self.is_renamable(table))
     }
 
-    pub(crate) fn is_renamable(&self, table: &QualifiedName) -> bool {
+    /// Whether all shards have renamed a key column that still has its old name in their merged table.
+    pub(crate) fn awaits_rename(&self, table: &QualifiedName) -> bool {
+        self.aliased.contains(table)
+    }
+
+    fn is_renamable(&self, table: &QualifiedName) -> bool {
         let is_behind =
             |(no, _)| self.source_of(no).is_ok_and(|name| self.misses_barriers(name) || self.pending.contains(name));
-        self.aliased.contains(table)
+        self.awaits_rename(table)
             && !self.is_any_shard_held(table)
             && !self.shards_of(table).any(is_behind)
             && !self.may_get_shard(table)

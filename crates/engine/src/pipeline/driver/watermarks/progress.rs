@@ -130,7 +130,7 @@ impl View<'_> {
         let is_rebuilt = destination.rebuild.is_some();
         let feed = destination.feed().and_then(|feed| dispatcher.topology().destination(feed).ok());
         let visible = if is_rebuilt { feed } else { Some(destination) };
-        let is_renamed = dispatcher.topology().is_renamable(&destination.name);
+        let is_renamed = dispatcher.topology().awaits_rename(&destination.name);
         let is_frozen = notes.parked.is_some()
             || is_renamed
             || visible.is_none_or(|it| it.altering().is_some_and(|change| !is_maintenance(change)));
