@@ -156,6 +156,22 @@ fn unread_changes_of_a_renamed_and_dropped_table_must_be_accepted() {
 }
 
 #[test]
+fn unread_changes_do_not_stop_a_reload_that_swaps_tables() {
+    let Some(mut rig) = on_mariadb() else { return };
+    rig.appends = false;
+    rig.tail = "[[table]]\nmatch = '*.a'\nreloads = 'replace'".to_owned();
+    park_with_unreadable_changes(&rig);
+    rig.create_tables(&["next"]);
+    rig.source_sql("RENAME TABLE a TO former, next TO a; DROP TABLE former");
+    assert_b_continues(&rig);
+
+    end_jobs(&rig);
+    rig.logs("Replication continues with the new table");
+    rig.assert_exact_after_wait(&["a"]);
+    assert_eq!(rig.query("SELECT id FROM up_$db.a"), ["1", "2"]);
+}
+
+#[test]
 fn unread_changes_of_marked_rows_must_be_accepted() {
     let Some(mut rig) = on_mariadb() else { return };
     (rig.appends, rig.sink) = (false, "[[table]]\nmatch = \"*.a\"\nkeep_deleted = \"true\"".to_owned());

@@ -8,10 +8,10 @@
 //! | If kept rows would then lack changes permanently, it waits for a `resync` | they are wrong, and nothing says so |
 //! | It does not wait if a new table takes those rows out of the target | a live table stops for changes that nobody can recover |
 
-use super::Topology;
 use super::event::Description;
+use super::{Policy, Topology};
 use crate::checkpoint::parking::Departed;
-use crate::config::{Drops, Reread};
+use crate::config::{Drops, Reloads, Reread};
 use crate::error::RunError;
 use crate::schema::ident::QualifiedName;
 use crate::text::advice::argument;
@@ -61,13 +61,23 @@ impl Topology {
     }
 
     /// Whether a new table with this name may be read without a `resync`, although the dropped one has lost changes. That
-    /// requires that the old rows move to a dated table, which marked rows and those of a renamed table do not.
+    /// requires that the old rows leave the target, which marked rows do not. Those of a renamed table get no dated
+    /// table, so the settings must allow their removal.
     pub(super) fn may_replace_incomplete(&self, name: &QualifiedName) -> bool {
         let policy = self.policy.tables.schema(&name.database, &name.table, self.policy.case);
-        let is_renamed = self.departure(name).is_some_and(|it| it.name.is_some());
+        let last_name = self.departure(name).and_then(|it| it.name.as_ref());
+        let may_remove = |new| policy.reloads == Reloads::Replace && !self.stays_shard(name, new);
+
         policy.reread == Reread::Auto
-            && !is_renamed
+            && last_name.is_none_or(may_remove)
             && self.source(name).is_ok_and(|it| !it.current_or_detached_notes().keeps_deleted)
+    }
+
+    /// Whether a merged table would keep the rows of `old` under the name `new`.
+    fn stays_shard(&self, old: &QualifiedName, new: &QualifiedName) -> bool {
+        let Policy { routes, case, .. } = &self.policy;
+        let mut sinks = self.sources.get(old).into_iter().flat_map(|it| &it.renewal).flat_map(|table| &table.targets);
+        sinks.any(|sink| routes.as_ref().is_none_or(|it| it.shard_of(new.parts(), sink.parts(), *case).is_some()))
     }
 
     /// Makes the departure due. Histories get a gap when it is applied.
