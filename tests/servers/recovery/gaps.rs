@@ -249,3 +249,20 @@ fn marked_rows_that_a_swapped_parked_table_has_missed_are_a_gap() {
     end_jobs(&rig);
     close_gap(&rig, "a", "lacks the single changes");
 }
+
+#[test]
+fn a_plain_target_does_not_share_the_gap_of_one_with_marked_rows() {
+    let Some(mut rig) = on_mariadb() else { return };
+    rig.appends = false;
+    rig.tail = "[[route]]\nmatch = '*.a'\nto = 'up_$db.kept'\nkeep_deleted = 'true'".to_owned();
+    rig.go_live();
+    alter_twice(&rig, "a");
+    rig.source_sql("DROP TABLE a");
+    rig.create_tables(&["a"]);
+    assert_b_continues(&rig);
+
+    end_jobs(&rig);
+    rig.until("both rebuilds", || rig.engine_log().matches("rebuild done").count() == 2);
+    close_gap(&rig, "a", &rig.expand("up_$db.kept (from $db.a) lacks"));
+    rig.assert_tables_equal(&["a"]);
+}

@@ -73,6 +73,9 @@ pub(crate) struct TableNotes {
     /// Whether an upsert target has `keep_deleted`. Each start sets this from the configuration.
     #[serde(skip_serializing_if = "core::ops::Not::not")]
     pub(crate) keeps_deleted: bool,
+    /// If so, the upsert targets that do not have it.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) without_keep_deleted: BTreeSet<QualifiedName>,
     /// Whether append targets lack rows that `EXCHANGE PARTITION` added.
     pub(crate) history_lacks_rows: bool,
     #[serde(skip_serializing_if = "HistoryFaults::is_empty")]

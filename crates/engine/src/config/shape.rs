@@ -256,11 +256,13 @@ impl Config {
 
     /// Whether any upsert target of the table has `keep_deleted`.
     pub(crate) fn keeps_deleted(&self, (database, table): (&str, &str), case: NameCase) -> bool {
-        let keeps = |target: &Target| {
-            let sections = self.shape_sections((database, table), (&target.database, &target.table), case);
-            target.mode.replaces_by_key() && sections.iter().any(|section| section.keep_deleted.is_some())
-        };
+        let keeps = |target: &Target| self.keeps_deleted_in(target, (database, table), case);
         !self.shapes().sections.is_empty() && self.routes.targets(database, table, case).iter().any(keeps)
+    }
+
+    pub(crate) fn keeps_deleted_in(&self, target: &Target, source: (&str, &str), case: NameCase) -> bool {
+        let sections = self.shape_sections(source, (&target.database, &target.table), case);
+        target.mode.replaces_by_key() && sections.iter().any(|section| section.keep_deleted.is_some())
     }
 
     /// The settings that expressions depend on.

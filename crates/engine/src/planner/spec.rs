@@ -307,5 +307,12 @@ pub(crate) fn follow_configuration(config: &Config, case: NameCase, table: (&str
     }
 
     notes.keeps_deleted = config.keeps_deleted(table, case);
+    notes.without_keep_deleted.clear();
+    if notes.keeps_deleted {
+        let mut others = config.routes.targets(table.0, table.1, case);
+        others.retain(|it| !it.mode.is_history() && !config.keeps_deleted_in(it, table, case));
+        notes.without_keep_deleted.extend(others.iter().map(|it| QualifiedName::new(&it.database, &it.table)));
+    }
+
     notes.shaped.prune(&config.protection(table, &notes.shaped.origins, case).sections());
 }

@@ -222,8 +222,12 @@ impl Topology {
             let is_reused = departed.as_ref().is_some_and(|it| it.is_name_reused);
             // A snapshot has neither the single changes nor the rows that were inserted and deleted meanwhile.
             let lacks_marked = renewal.notes.keeps_deleted && !is_accepted;
-            for target in renewal.detached.iter().filter(|it| is_reused && (it.mode.is_history() || lacks_marked)) {
-                renewal.notes.add_gap(target.sink.clone(), GapCause::Unread, context.sequence);
+            for target in renewal.detached.iter().filter(|_| is_reused) {
+                if target.mode.is_history()
+                    || lacks_marked && !renewal.notes.without_keep_deleted.contains(&target.sink)
+                {
+                    renewal.notes.add_gap(target.sink.clone(), GapCause::Unread, context.sequence);
+                }
             }
         };
 
