@@ -85,9 +85,12 @@ pub(super) fn differences(server: &Server, doris: &DorisSim, table: &Table) -> V
     let of_target = |target: &Target| {
         let source = read_source(server, table, target);
         let wrong = match read_target(doris, table, target) {
-            Ok(rows) if target.is_history => {
-                [unrecorded(doris, table, target, &rows), replay(table, target, &source, rows)].concat()
-            }
+            Ok(rows) if target.is_history => [
+                unrecorded(doris, table, target, &rows),
+                lost(doris, table, target),
+                replay(table, target, &source, rows),
+            ]
+            .concat(),
             Ok(rows) => [
                 unrecorded(doris, table, target, &rows),
                 compare(&source, rows, |_, _| true),
@@ -102,6 +105,16 @@ pub(super) fn differences(server: &Server, doris: &DorisSim, table: &Table) -> V
     table.targets.iter().filter_map(of_target).collect()
 }
 
+/// A row's integer key. A history keeps it in another column once a table with a wider key has replaced its source.
+fn id_of(doris: &DorisSim, target: &Target, row: &Row) -> Option<String> {
+    let id = row.get("id")?;
+    let earlier = || {
+        let this_row = target.rows_where(&format!("_ms_seq = {}", row.get("_ms_seq").filter(|_| id == "NULL")?));
+        doris.sql(&format!("SELECT id_until_1 FROM {} WHERE {this_row}", target.name)).ok()?.pop()?.pop()?
+    };
+    Some(earlier().unwrap_or_else(|| id.clone()))
+}
+
 /// Each row whose date was replaced with NULL must have a record in `ms_errors`. Only integer keys are compared.
 fn unrecorded(doris: &DorisSim, table: &Table, target: &Target, rows: &[Row]) -> Vec<String> {
     let (database, name) = target.name.split_once('.').unwrap();
@@ -112,7 +125,7 @@ fn unrecorded(doris: &DorisSim, table: &Table, target: &Target, rows: &[Row]) ->
     let keys = Vec::from_iter(doris.sql(&query).into_iter().flatten().flatten().map(Option::unwrap_or_default));
     let has = |key: &str, id: &str| key.split(|c: char| !c.is_ascii_digit() && c != '-').any(|part| part == id);
     let bad = rows.iter().filter(|row| table.bad_dates.contains(&(number(row, "uid"), number(row, "ver"))));
-    bad.filter(|row| !keys.iter().any(|key| row.get("id").is_none_or(|id| has(key, id))))
+    bad.filter(|row| !keys.iter().any(|key| id_of(doris, target, row).is_none_or(|id| has(key, &id))))
         .map(|row| format!("the bad date of uid {} is not among the records {keys:?}", row["uid"]))
         .collect()
 }
@@ -170,6 +183,31 @@ fn compare(source: &[Row], target: Vec<Row>, counts: impl Fn(&str, &Row) -> bool
     wrong
 }
 
+/// The changes that a history lacks. A stand-in may have moved them to a dated table.
+fn lost(doris: &DorisSim, table: &Table, target: &Target) -> Vec<String> {
+    let (database, name) = target.name.split_once('.').unwrap();
+    let mut tables = doris.tables(database);
+    tables.retain(|it| it == name || target.is_stand_in && it.starts_with(&format!("{name}_until_")));
+
+    let mut seen = BTreeSet::new();
+    for name in tables {
+        let query =
+            format!("SELECT uid, ver, _ms_op FROM {database}.{name} WHERE {}", target.rows_where("uid IS NOT NULL"));
+        for row in doris.sql(&query).unwrap_or_default() {
+            if let [Some(uid), Some(ver), Some(op)] = &row[..]
+                && let (Ok(uid), Ok(ver)) = (uid.parse(), ver.parse())
+                && op != "r"
+            {
+                seen.insert(Change { uid, ver, is_delete: op == "d" });
+            }
+        }
+    }
+
+    let expected = table.expected.iter().skip(if target.is_stand_in { table.reloaded_changes } else { 0 });
+    let missing = expected.filter(|change| target.has(change.ver) && !seen.contains(change));
+    missing.map(|change| format!("{change:?} is lost")).collect()
+}
+
 fn replay(table: &Table, target: &Target, source: &[Row], mut history: Vec<Row>) -> Vec<String> {
     history.sort_by_key(|row| row["_ms_seq"].parse::<i64>().unwrap());
     let (mut wrong, mut seen) = (Vec::new(), BTreeSet::new());
@@ -179,13 +217,6 @@ fn replay(table: &Table, target: &Target, source: &[Row], mut history: Vec<Row>)
             wrong.push(format!("{change:?} is repeated"));
         }
     }
-    wrong.extend(
-        table
-            .expected
-            .iter()
-            .filter(|change| target.has(change.ver) && !seen.contains(change))
-            .map(|change| format!("{change:?} is lost")),
-    );
 
     let mut state: BTreeMap<u64, Row> = BTreeMap::new();
     let (mut met, mut read, mut introduced) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());

@@ -93,7 +93,7 @@ pub(super) fn settle(run: &mut Run<'_>, tables: &mut [Table]) -> Result<(), Fail
             if run.resynced.remove(&table.to_string()) || has_other_marks {
                 table.forget_history();
             }
-            table.expect_round();
+            table.expect_round(run.settings);
         }
         let mut wrong: Vec<String> =
             tables.iter().flat_map(|table| oracle::differences(run.server, run.rig.sim(), table)).collect();

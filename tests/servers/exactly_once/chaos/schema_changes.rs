@@ -181,6 +181,7 @@ fn truncate(table: &mut Table, source: &mut Source<'_>, rng: &mut Rng) {
 fn drop_table(table: &mut Table, source: &mut Source<'_>, _: &mut Rng) {
     source.run(&format!("DROP TABLE {table}"));
     (table.exists, table.was_read_again) = (false, true);
+    table.round.was_dropped = true;
 }
 
 pub(super) fn create(table: &mut Table, source: &mut Source<'_>, rng: &mut Rng) {

@@ -10,7 +10,7 @@ use millstream_tests::server::{Flavor, ServerOptions};
 use super::list;
 use super::passwords::{Passwords, source_url};
 use super::schema_changes::ASIDE;
-use super::table::{DATABASE, KEEP_DELETED, Key, SHAPE, Table};
+use super::table::{DATABASE, KEEP_DELETED, SHAPE, Table};
 
 /// Each setting with its values. A value that is listed twice is twice as likely.
 pub(super) const CHOICES: &[(&str, &[&str])] = &[
@@ -104,6 +104,11 @@ impl Settings {
         &self.0[name]
     }
 
+    pub(super) fn reloads(&self) -> &'static str {
+        // With `drops = "follow"`, the old rows of an upsert target are removed anyway.
+        if self.is_init() || self.get("drops") == "keep" { "replace" } else { "keep" }
+    }
+
     pub(super) fn server(&self) -> ServerOptions {
         let flavor =
             Flavor::ALL.into_iter().find(|flavor| flavor.name() == self.get("source")).expect("a known source");
@@ -140,8 +145,7 @@ impl Settings {
         let concurrency = self.get("concurrency").parse().map_or(String::new(), |n: u8| format!(", concurrency = {n}"));
         let [bulk, retry, max_delay, on_purged] =
             ["bulk", "retry", "max_delay", "on_purged"].map(|name| self.get(name));
-        // With `drops = "follow"`, the old rows of an upsert target are removed anyway.
-        let reloads = if self.is_init() || drops == "keep" { "replace" } else { "keep" };
+        let reloads = self.reloads();
         let on_bad_value = if self.get("bad_values") == "null" { "null" } else { "fail" };
         let [source_password, sink_password] =
             [&passwords.source_file, &passwords.sink_file].map(|file| match self.get("password") {
@@ -212,8 +216,7 @@ dir = "state"
             for target in &table.targets {
                 let to = target.name.trim_end_matches("_ms_history");
                 // `keyless` overrides the mode of these routes.
-                let is_stand_in = table.key == Key::None && keyless == "append" || to != target.name;
-                let mode = if target.is_history && !is_stand_in { "append" } else { "upsert" };
+                let mode = if target.is_history && !target.is_stand_in { "append" } else { "upsert" };
                 writeln!(config, "[[route]]\nmatch = \"{table}\"\nto = \"{to}\"\nmode = \"{mode}\"").unwrap();
                 if let Some(shard) = target.shard {
                     writeln!(config, "shard = \"{shard}\"").unwrap();

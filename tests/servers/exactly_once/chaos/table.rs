@@ -31,6 +31,8 @@ pub(super) struct Target {
     /// `database.table` in Doris.
     pub(super) name: String,
     pub(super) is_history: bool,
+    /// Whether `sink.keyless` has chosen this history. It starts again when its table is replaced.
+    pub(super) is_stand_in: bool,
     /// The table's name in `_ms_shard`, if the target is a merged table.
     pub(super) shard: Option<&'static str>,
 
@@ -95,6 +97,9 @@ pub(super) struct Round {
     pub(super) had_snapshot: bool,
     pub(super) changed_key: bool,
     pub(super) had_unlogged_change: bool,
+    pub(super) was_dropped: bool,
+    /// Whether an ALTER may have changed the values of existing rows.
+    pub(super) changed_values: bool,
 }
 
 pub(super) struct Table {
@@ -123,6 +128,9 @@ pub(super) struct Table {
     pub(super) round: Round,
     /// The changes that the table's history must have.
     pub(super) expected: Vec<Change>,
+    /// How many of them a stand-in may have lost to `schema.reloads = "replace"`.
+    pub(super) reloaded_changes: usize,
+    was_reloaded: bool,
     /// Whether the table's key changed during a snapshot, which then repeats rows in the history.
     pub(super) may_repeat_rows: bool,
     /// Whether the table was resynced or replaced. Its history can then have changes before their rows' snapshot.
@@ -133,6 +141,8 @@ pub(super) fn tables(settings: &Settings, rng: &mut Rng) -> Vec<Table> {
     let target = |database: &str, table: &str, is_slow| Target {
         name: format!("{database}_{DATABASE}.{table}"),
         is_history: database == "log",
+        is_stand_in: table.ends_with("_ms_history")
+            || table.starts_with("keyless") && settings.get("keyless") == "append",
         shard: None,
 
         // Partial row images cannot move a row to another partition.
@@ -207,6 +217,8 @@ impl Table {
             clock: 0,
             round: Round::default(),
             expected: Vec::new(),
+            reloaded_changes: 0,
+            was_reloaded: false,
             may_repeat_rows: false,
             was_read_again: false,
         }
@@ -215,6 +227,10 @@ impl Table {
     pub(super) const fn tick(&mut self) -> u64 {
         self.clock += 1;
         self.clock
+    }
+
+    pub(super) fn last_column_change(&self) -> Option<u64> {
+        self.columns.iter().map(|column| column.since).max()
     }
 
     pub(super) fn is_shard(&self) -> bool {
@@ -262,17 +278,24 @@ impl Table {
     /// Discards the expected changes, because a resync may have truncated the table's history.
     pub(super) fn forget_history(&mut self) {
         self.expected.clear();
+        self.reloaded_changes = 0;
         self.round.had_snapshot = true;
         self.was_read_again = true;
     }
 
     /// Adds the round's changes to those that the history must have, unless a snapshot may have absorbed them.
-    pub(super) fn expect_round(&mut self) {
+    pub(super) fn expect_round(&mut self, settings: &Settings) {
         let changes = std::mem::take(&mut self.round.changes);
         if self.round.had_snapshot {
             self.may_repeat_rows |= self.round.changed_key;
         } else {
             self.expected.extend(changes);
+        }
+
+        // An ALTER that changes values within a day belongs to the reload.
+        self.was_reloaded |= self.round.was_dropped && settings.reloads() == "replace";
+        if self.was_reloaded && (self.round.was_dropped || self.round.changed_values) {
+            self.reloaded_changes = self.expected.len();
         }
     }
 }

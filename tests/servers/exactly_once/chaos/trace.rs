@@ -60,7 +60,9 @@ impl Trace {
 
     pub(super) fn intervention(&self, advice: &Advice) {
         self.note(format!("PERSON {} {}: {}", advice.table, advice.target, advice.text));
-        let is_history = advice.target.starts_with("log_") || advice.table.ends_with(".keyless");
+        // Like a history, `keep_deleted` needs every delete, which no snapshot supplies. `init` does not set it.
+        let lacks_deletes = advice.target.ends_with("_kept") && advice.text.contains("lacks the single changes");
+        let is_history = advice.target.starts_with("log_") || advice.table.ends_with(".keyless") || lacks_deletes;
         self.count(UPSERT_INTERVENTIONS, usize::from(!is_history));
         let reason = format!("{}: {}", if is_history { "history" } else { "upsert" }, advice.cause());
         *self.interventions.lock().unwrap().entry(reason).or_default() += 1;

@@ -37,11 +37,13 @@ pub(super) fn round(tables: &mut [Table], source: &mut Source<'_>, settings: &Se
             2..6 => {
                 for _ in 0..rng.u8(1..=3) {
                     let run = schema_changes.draw(rng).filter(|_| table.exists).map(|change| change.run);
+                    let before = table.last_column_change();
                     match run {
                         Some(run) => run(table, source, &mut rng.fork()),
                         None if !table.exists => schema_changes::create(table, source, &mut rng.fork()),
                         None => continue,
                     }
+                    table.round.changed_values |= table.last_column_change() > before;
                     source.trace.count("schema changes", 1);
                 }
             }
