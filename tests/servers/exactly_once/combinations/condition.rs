@@ -72,7 +72,7 @@ impl Condition {
             }
             // The automatic retry would end the quarantine at an unknown time.
             Self::Rejected => !kind.has(Feature::Init),
-            Self::Widened => !kind.is_append() && !kind.has(Feature::Shard),
+            Self::Widened => !kind.is_append() && !kind.lacks_key() && !kind.has(Feature::Shard),
             Self::Live | Self::Stopped | Self::Purged | Self::Resynced | Self::Parked | Self::Unanswered => true,
         }
     }

@@ -321,7 +321,14 @@ impl<'s> Run<'s> {
         if self.cells[0].combination.condition == Condition::Corrected {
             (self.shared.nulls_bad_values, self.has_new_settings) = (true, true);
         }
-        if self.has_new_settings { self.start() } else { Ok(()) }
+
+        // The withheld load of a dropped table fails without a trace, so a rebuild would wait ten minutes for it.
+        let has_lost_load = self.cells[0].combination.condition == Condition::Unanswered
+            && self.cells.iter().any(|cell| cell.combination.event.name == "doris_drop_table");
+        if has_lost_load {
+            self.pipeline.expire_requests();
+        }
+        if self.has_new_settings || has_lost_load { self.start() } else { Ok(()) }
     }
 
     fn configure(&mut self) {

@@ -23,6 +23,11 @@ impl Supervisor {
         Self { home: Home::new().unwrap(), process: None, began: Instant::now(), record: String::new() }
     }
 
+    /// Makes later processes assume that every unanswered load has arrived or is lost.
+    pub(super) fn expire_requests(&mut self) {
+        self.home.set_env("MILLSTREAM_REQUEST_LIFETIME", "5");
+    }
+
     pub(super) fn note(&mut self, text: impl Display) {
         self.record += &format!("== {:.2} s: {text}\n", self.began.elapsed().as_secs_f64());
     }
