@@ -20,10 +20,25 @@ fn a_restored_dump_ends_equal() {
             )
         };
         rig.source_sql(&names.iter().map(restore).collect::<String>());
-        rig.stop_when_equal(engine, &names);
-        rig.source_sql("DELETE FROM t3 WHERE id = 1");
-        rig.ends_equal(&["t3"]);
-        assert_eq!(rig.history("t3").replace('c', "r"), "r1 r2 r1 r5 d1");
+        let log = rig.stop_when_equal(engine, &names).stderr;
+        let gaps = rig.status()["gaps"].to_string();
+
+        // The statements may hold the stream for five seconds in all. Later tables are parked, which leaves a gap.
+        let has_gap = |table: &str| gaps.contains(&rig.expand(&format!("log_$db.{table} (from")));
+        assert!(!gaps.contains(&rig.up) && !has_gap("t0"), "{gaps}");
+        for table in names.iter().filter(|table| has_gap(table)) {
+            let parked = rig.expand(&format!("the others continue table=$db.{table} "));
+            assert!(log.contains(&parked), "{table}: {log}");
+            rig.expect(&format!("resync --rebuild $db.{table}"), 0, "");
+        }
+        rig.run_well();
+
+        rig.source_sql(&String::from_iter(names.iter().map(|t| format!("DELETE FROM {t} WHERE id = 1;"))));
+        rig.ends_equal(&names);
+        for table in &names {
+            let expected = if has_gap(table) { "r1 r5 d1" } else { "r1 r2 r1 r5 d1" };
+            assert_eq!(rig.history(table).replace('c', "r"), expected, "{table}");
+        }
     }
 }
 

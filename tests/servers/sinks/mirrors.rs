@@ -85,7 +85,7 @@ fn a_deleted_row_is_found_by_values_of_every_type() {
 
         // Each value loses one copy, then every second value another, and then all the rest.
         for step in [1, 2] {
-            let mut deletes = String::new();
+            let mut deletes = "SET sort_buffer_size = 64 << 20;".to_owned();
             for (at, (_, values)) in VALUES.iter().enumerate() {
                 for offset in (0..values.len()).step_by(step) {
                     deletes += &format!(
