@@ -5,6 +5,7 @@ use std::time::Duration;
 use millstream_tests::doris::{Fault, Knob, Profile, SimOptions, TxnState};
 use millstream_tests::engine::Engine;
 use millstream_tests::rig::Rig;
+use millstream_tests::wait;
 
 use super::fixture;
 
@@ -60,12 +61,12 @@ fn a_postponed_load_is_aborted_after_a_kill_without_listing_transactions() {
 }
 
 /// Starts a pipeline whose next load of `t` waits in front of the BE.
-fn with_withheld_load() -> Option<Rig> {
+fn with_withheld_load(request_lifetime: &str) -> Option<Rig> {
     let mut rig = fixture(SimOptions::profile(Profile::V2_1))?;
     rig.appends = false;
     rig.shard = "{table}".into();
     rig.source_sql("RENAME TABLE t TO t_1");
-    rig.home.set_env("MILLSTREAM_REQUEST_LIFETIME", "40");
+    rig.home.set_env("MILLSTREAM_REQUEST_LIFETIME", request_lifetime);
     rig.go_live();
 
     rig.sim().set(Knob::once(Fault::LateBegin { ms: 300_000 }).table(&format!("{}.t", rig.up)));
@@ -79,7 +80,7 @@ fn release_load(rig: &Rig) -> i64 {
     let last = || rig.transactions().iter().filter(|txn| txn.table == "t").map(|txn| txn.id).max();
     let before = last();
     rig.sim().advance(Duration::from_secs(300));
-    rig.until("the withheld load", || last() > before);
+    wait::until("the withheld load", || last() > before);
     last().unwrap()
 }
 
@@ -92,18 +93,18 @@ fn assert_aborted(rig: &Rig, id: i64) {
 
 #[test]
 fn a_load_that_arrives_after_the_next_run_is_aborted_by_a_later_one() {
-    let Some(rig) = with_withheld_load() else { return };
+    let Some(rig) = with_withheld_load("3") else { return };
     rig.kill();
     rig.run_well();
 
+    let late = release_load(&rig);
     rig.launch();
-    rig.catch_up(&[]);
-    assert_aborted(&rig, release_load(&rig));
+    assert_aborted(&rig, late);
 }
 
 #[test]
 fn a_load_that_arrives_after_its_abort_is_aborted_again() {
-    let Some(rig) = with_withheld_load() else { return };
+    let Some(rig) = with_withheld_load("120") else { return };
     rig.expect("resync --truncate $db.t_1", 0, "");
     rig.catch_up(&[]);
 

@@ -3,6 +3,7 @@
 //! One abort is not enough: a request can wait in a proxy or a BE, and Doris does not know its label until it arrives.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use millstream_doris_sink::Label;
 use tokio::time::Instant;
@@ -16,6 +17,9 @@ use crate::tasks::supervised;
 
 /// How often a cancelled load is aborted within the lifetime of its request.
 const ABORTS: u32 = 10;
+/// When the search for the loads of earlier runs is repeated. It can take thousands of lookups.
+const FIRST_SWEEP: Duration = Duration::from_secs(60);
+const LATER_SWEEPS: Duration = Duration::from_secs(600);
 
 impl DorisSink {
     /// Aborts an upload that has ended without a transaction ID, and that will not be sent again.
@@ -44,7 +48,8 @@ impl DorisSink {
         }
 
         let (round, last) = self.sweeps;
-        if now.saturating_duration_since(last) >= if round == 0 { pause } else { lifetime } {
+        let interval = if round == 0 { FIRST_SWEEP.min(lifetime) } else { LATER_SWEEPS };
+        if now.saturating_duration_since(last) >= interval {
             self.sweeps = (round.saturating_add(1), now);
             self.sweep_earlier_runs(round);
         }

@@ -144,7 +144,8 @@ impl Labels {
         let own = Search::stored(store, state, targets, self.era)?;
         let mut searches: Vec<(u64, Search)> = store.metadata(MetadataKey::LabelSearches)?.unwrap_or_default();
         searches.retain(|(at, search)| now.saturating_sub(*at) < PRECOMMIT_SECONDS && search.era != own.era);
-        searches.truncate(RUNS.checked_div(targets.len()).unwrap_or(0).clamp(1, EARLIER_STARTS));
+        let lookups = targets.len().saturating_mul(own.epochs);
+        searches.truncate(RUNS.checked_div(lookups).unwrap_or(0).clamp(2, EARLIER_STARTS));
 
         for (database, labels) in searches.iter().flat_map(|(_, search)| search.labels(state, targets)) {
             self.delayed.entry(database).or_default().extend(labels);
