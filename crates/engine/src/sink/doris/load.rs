@@ -84,6 +84,8 @@ impl DorisSink {
             self.count_backends();
         }
 
+        self.cancelled.retain(|load| load.label != upload.label);
+
         let header = upload.header.get_or_insert_with(|| target.columns.clone());
         let shared_header = upload.shared.as_ref().map(|shared| &shared.columns);
         let columns = upload.columns.as_ref().or(shared_header).unwrap_or(header).clone();
