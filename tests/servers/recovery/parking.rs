@@ -402,6 +402,9 @@ fn no_shard_is_current_before_an_agreed_rename_of_the_key() {
     rig.until("a check of the targets", || is_current("$db.a", renamed));
     assert!(!is_current("$db.t_1", renamed), "{}", rig.status());
 
+    rig.source_sql("ALTER TABLE t_2 ADD w INT");
+    rig.until("the shard beside the parked one", || is_current("$db.t_1", renamed));
+
     end_jobs(&rig);
     rig.catch_up(&["t_1"]);
     assert_eq!(rig.query("SELECT code FROM up_$db.t WHERE _ms_shard = 't_1'"), ["1", "2"]);

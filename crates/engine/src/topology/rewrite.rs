@@ -137,17 +137,18 @@ impl Topology {
         self.aliased.iter().filter(|table| self.is_renamable(table))
     }
 
-    /// Whether all shards have renamed a key column that still has its old name in their merged table.
+    /// Whether a merged table is about to get the key name on which its shards agree. A parked or stuck shard postpones
+    /// that for an unknown time, which must not count against the other shards.
     pub(crate) fn awaits_rename(&self, table: &QualifiedName) -> bool {
-        self.aliased.contains(table)
+        let is_behind = |(no, _)| self.source_of(no).is_ok_and(|name| self.misses_barriers(name));
+        self.aliased.contains(table) && !self.shards_of(table).any(is_behind)
     }
 
     fn is_renamable(&self, table: &QualifiedName) -> bool {
-        let is_behind =
-            |(no, _)| self.source_of(no).is_ok_and(|name| self.misses_barriers(name) || self.pending.contains(name));
+        let is_pending = |(no, _)| self.source_of(no).is_ok_and(|name| self.pending.contains(name));
         self.awaits_rename(table)
             && !self.is_any_shard_held(table)
-            && !self.shards_of(table).any(is_behind)
+            && !self.shards_of(table).any(is_pending)
             && !self.may_get_shard(table)
     }
 
