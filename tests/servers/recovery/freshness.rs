@@ -1,6 +1,6 @@
 //! `millstream wait` and the table `ms_freshness` never claim more than is visible.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use millstream_tests::doris::{Fault, Knob, Op, Port, TxnState};
 use millstream_tests::proxy::Proxy;
@@ -453,6 +453,7 @@ fn ten_thousand_tables_advance_in_one_load_without_queries_on_mariadb_10_11() {
     let (sim, database) = (rig.sim(), rig.expand("up_$db"));
     let questions = || server.sql("SHOW GLOBAL STATUS LIKE 'Questions'")[0][1].parse::<u64>().unwrap();
     let (asked, last_load) = (questions(), sim.transactions(&database).iter().map(|txn| txn.id).max());
+    let began = Instant::now();
     sim.take_statements();
     sim.clear_requests();
     for _ in 0..2 {
@@ -467,9 +468,16 @@ fn ten_thousand_tables_advance_in_one_load_without_queries_on_mariadb_10_11() {
     // Ignore single-row loads: without a new freshness measurement, only the summary row is written.
     let rows = Vec::from_iter(loads.map(|txn| txn.loaded_rows).filter(|rows| *rows > 1));
     assert!(!rows.is_empty() && rows.iter().all(|rows| *rows == TABLES + 3), "{rows:?}");
-    let requests = [questions() - asked, sim.take_statements().len() as u64, sim.requests().len() as u64];
+
+    // The search for restored tables follows the clock, not the watermarks: 334 tables in each round of 10 s.
+    let mut statements = sim.take_statements();
+    let polls = statements.extract_if(.., |statement| statement.starts_with("SHOW PARTITIONS")).count() as u64;
+    let rounds = began.elapsed().as_secs() / 10 + 2;
+    assert!(polls <= 334 * rounds, "{polls} tables were polled in {rounds} rounds");
+
+    let requests = [questions() - asked, statements.len() as u64, sim.requests().len() as u64];
     println!("in two intervals, source statements, Doris statements and HTTP requests: {requests:?}");
-    assert!(requests.iter().all(|count| *count < TABLES / 10), "{requests:?}");
+    assert!(requests.iter().all(|count| *count < TABLES / 40), "{requests:?}");
 }
 
 #[test(long)]
