@@ -319,11 +319,17 @@ fn a_table_at_full_speed_into_a_slow_cluster_stays_inside_memory() {
     for what in ["a snapshot", "a stream"] {
         // Throttle the eight concurrent loads to 0.6 MiB/s each, until some have finished.
         sim.set(Knob::always(Fault::SlowReader { bytes: 128 << 10, ms: 200 }));
-        let uploaded = || sim.transactions("up_big_fast").len() + sim.transactions("log_big_fast").len();
-        let (before, began) = (uploaded(), Instant::now());
+        let loads = || ["up_big_fast", "log_big_fast"].into_iter().flat_map(|database| sim.transactions(database));
+        let last = loads().map(|load| load.id).max();
+        let new_loads = || loads().filter(|load| Some(load.id) > last);
+        // Bulk loads are few and large.
+        let has_progress =
+            || new_loads().count() >= 16 || new_loads().map(|load| load.loaded_rows).sum::<u64>() >= rows / 2;
+
+        let began = Instant::now();
         let arguments = ["run", "--until", "current", "--json"];
         let mut engine = rig.home.spawn(Some(&rig.config()), &arguments).unwrap();
-        engine.wait_for_log("loads into a slow cluster", patience(), |_| uploaded() >= before + 16);
+        engine.wait_for_log("loads into a slow cluster", patience(), |_| has_progress());
         sim.clear_knobs();
         let output = engine.finish(patience());
         assert!(output.exit.success(), "{what}: {:?}\n{}", output.exit, output.stderr);
