@@ -61,6 +61,17 @@ impl Label {
         Self { pipeline: fastrand::u64(..), target: 0, era: 0, epoch: 0, part: 0 }
     }
 
+    /// A placeholder for loads whose labels were lost with a pipeline's state. No load is sent with it.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn placeholder(id: u64) -> Self {
+        Self { pipeline: id, target: u32::MAX, era: 0, epoch: 0, part: 0 }
+    }
+
+    pub(crate) fn is_placeholder(self) -> bool {
+        self == Self::placeholder(self.pipeline)
+    }
+
     /// Creates a label. `pipeline` is the pipeline's random 64-bit id and `target` is the target table's number, both
     /// from the pipeline's state. `era` is the writer's era, and `part` is the load's number within the `epoch`.
     ///

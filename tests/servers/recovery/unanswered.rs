@@ -95,6 +95,31 @@ fn a_load_that_never_arrives_delays_its_table_only_for_its_lifetime() {
 }
 
 #[test]
+fn a_replacement_waits_for_a_load_of_a_lost_state_also_after_a_kill() {
+    for delivery in ["label", "at-least-once"] {
+        let Some(mut rig) = pipeline(delivery) else { return };
+        withhold_load(&rig);
+        rig.kill();
+        std::fs::remove_dir_all(rig.home.path().join("state")).unwrap();
+        rig.sink += "\non_existing = 'replace'";
+        for _ in 0..2 {
+            rig.launch();
+            rig.logs("late loads of the previous pipeline");
+        }
+
+        rig.clear_faults();
+        rig.sim().advance(Duration::from_millis(HOLD_MS));
+        rig.until("the late row", || rig.query("SELECT id FROM up_$db.a WHERE id = 9") == ["9"]);
+        rig.kill();
+        rig.home.set_env("MILLSTREAM_REQUEST_LIFETIME", "15");
+        rig.write(&["a", "b"]);
+        rig.run_well();
+        rig.launch();
+        rig.assert_exact_after_wait(&["a", "b"]);
+    }
+}
+
+#[test]
 fn a_start_continues_without_a_history_whose_load_gets_no_answer() {
     let Some(mut rig) = on_mariadb() else { return };
     rig.sink = "delivery = 'label'\nretry_quarantined = '1s'".to_owned();

@@ -1,5 +1,7 @@
 //! TRUNCATE, DROP, RENAME, resync, quarantine and repair of one shard.
 
+use std::time::Duration;
+
 use millstream_tests::doris::{Damage, Fault, Knob};
 use millstream_tests::rig::assert_says;
 
@@ -148,6 +150,33 @@ fn existing_rows_are_checked_per_shard() {
     rig.sink = "on_existing = \"truncate\"".to_owned();
     rig.ends_exact();
     assert_eq!(rig.numbers("t_2"), other);
+}
+
+#[test]
+fn a_shard_is_replaced_after_a_late_load_of_a_lost_state() {
+    let Some(mut rig) = sharded("late", 2) else { return };
+    (rig.appends, rig.sink) = (false, "delivery = 'label'".to_owned());
+    rig.run_to_end();
+    let delay = Duration::from_secs(200);
+    let fired = rig.sim().knobs_fired();
+    rig.sim().set(Knob::always(Fault::LateBegin { ms: u64::try_from(delay.as_millis()).unwrap() }).table("up_late.t"));
+    rig.source_sql("INSERT INTO t_1 VALUES (9, 1, 'late')");
+    rig.launch();
+    rig.until("the withheld load", || rig.sim().knobs_fired() > fired);
+    rig.kill();
+    rig.sim().clear_knobs();
+
+    rig.source_sql("DELETE FROM t_1 WHERE id = 9");
+    std::fs::remove_dir_all(rig.home.path().join("state")).unwrap();
+    rig.sink += "\non_existing = 'replace'";
+    rig.launch();
+    rig.logs("late loads of the previous pipeline");
+    rig.sim().advance(delay);
+    rig.until("the late row", || rig.merged(&rig.up)["t_1"].len() == 3);
+    rig.kill();
+
+    rig.home.set_env("MILLSTREAM_REQUEST_LIFETIME", "5");
+    rig.ends_verified();
 }
 
 #[test]

@@ -273,7 +273,9 @@ impl DorisClient {
             _ => return Ok(()),
         };
 
-        let is_settled = match self.label_status(database, label).await? {
+        let status =
+            if label.is_placeholder() { TxnStatus::Unknown } else { self.label_status(database, label).await? };
+        let is_settled = match status {
             TxnStatus::Visible => true,
             TxnStatus::Committed => false,
             _ if age < lifetime => false,
@@ -289,13 +291,22 @@ impl DorisClient {
         }
 
         let text = match self.deadline(label, lifetime) {
+            Some(deadline) if label.is_placeholder() => format!(
+                "without that pipeline's state, it is unknown whether a load is still on its way. The table waits \
+                 until {deadline}. No action is needed, and a restart or resync does not end the wait"
+            ),
             Some(deadline) => format!(
                 "it was sent without an answer, and may still become visible. The table waits until it does, or until \
                  {deadline}. No action is needed, and a restart or resync does not end the wait"
             ),
             None => "it is still being sent".to_owned(),
         };
-        Err(SinkError::new(Kind::GaveUp { what: format!("the earlier load {label}"), text }))
+        let what = if label.is_placeholder() {
+            "the wait for late loads of the previous pipeline".to_owned()
+        } else {
+            format!("the earlier load {label}")
+        };
+        Err(SinkError::new(Kind::GaveUp { what, text }))
     }
 
     fn deadline(&self, label: Label, lifetime: Duration) -> Option<Timestamp> {

@@ -429,6 +429,7 @@ impl TablePreparer {
         let routes = destinations.into_iter().map(|(sink, mode)| NewRoute {
             spec,
             is_returning: self.is_returning(spec, &sink),
+            is_first_start: false,
             sink,
             mode,
         });

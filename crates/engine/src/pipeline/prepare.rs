@@ -14,7 +14,7 @@ use crate::checkpoint::{PendingChanges, StoredTarget, TableNotes};
 use crate::config::Config;
 use crate::delivery::{TableMode, TargetNo, sink_mode};
 use crate::error::RunError;
-use crate::planner::{Decision, Rows, TableSpec, Target, by_name};
+use crate::planner::{Decision, Rows, TableSpec, Target, by_name, is_of_pipeline};
 use crate::reason::StopReason;
 use crate::schema::annotations::Annotations;
 use crate::schema::ident::QualifiedName;
@@ -24,6 +24,7 @@ use crate::sink::doris::empty::empty_for_snapshot;
 use crate::sink::doris::freshness::FreshnessTable;
 use crate::sink::doris::observed::Observed;
 use crate::sink::doris::patience::Patience;
+use crate::sink::doris::unanswered::assume_unanswered;
 use crate::status::Board;
 use crate::verify::kept;
 
@@ -96,6 +97,8 @@ pub(crate) struct NewRoute<'t> {
     pub(crate) mode: TableMode,
     /// See [`is_returning`](crate::planner::released::is_returning).
     pub(crate) is_returning: bool,
+    /// Whether the pipeline starts without a state, which may have been lost.
+    pub(crate) is_first_start: bool,
 }
 
 /// Creates, empties or reuses the Doris tables of new targets, and updates `all_notes`.
@@ -161,6 +164,12 @@ pub(crate) async fn prepare_targets(
         reset_freshness(config, &format!("{database}.{table}")).await?;
     }
     let shard_floor = shards::prepare(config, client, patience, &shards, all_notes, &mut unfit).await?;
+
+    for NewRoute { spec, sink, .. } in targets.iter().filter(|target| target.is_first_start) {
+        if all_notes.get(&QualifiedName::of(&spec.schema)).is_some_and(|notes| notes.taken_over.contains(sink)) {
+            assume_unanswered(config, client, sink);
+        }
+    }
 
     for NewRoute { spec, sink, .. } in targets {
         let notes = all_notes.entry(QualifiedName::of(&spec.schema));
@@ -253,6 +262,9 @@ impl Preparation<'_> {
                 let notes = prepared.notes.get_or_insert_default();
                 notes.adopt_key(sink, further_keys);
                 notes.replace(target.sink.clone(), columns);
+                if target.is_first_start && observed.table.as_ref().is_some_and(is_of_pipeline) {
+                    assume_unanswered(config, client, &target.sink);
+                }
                 tracing::info!(table = name, "filling a new table, which will replace the existing one");
             }
             Decision::Use { rows, further_keys } => {

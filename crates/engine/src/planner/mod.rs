@@ -25,6 +25,7 @@ mod upgrade;
 
 pub(crate) use decide::{Decision, Rows, Target, shard_rows};
 pub(crate) use mode::StartMode;
+pub(crate) use replacement::is_of_pipeline;
 pub(crate) use shard_name::name_shard;
 pub(crate) use spec::{TableSpec, by_name, follow_configuration, name};
 pub(crate) use start::{Start, StartPlan};

@@ -5,7 +5,7 @@ use millstream_doris_sink::table::APPEND_SEQ;
 use millstream_doris_sink::table::{FoundTable, TargetColumn};
 
 /// Whether the table has the sequence column of an upsert target or a history.
-pub(super) fn is_of_pipeline(found: &FoundTable) -> bool {
+pub(crate) fn is_of_pipeline(found: &FoundTable) -> bool {
     found.table.sequence_type.is_some() || found.table.columns.iter().any(|column| column.name == APPEND_SEQ)
 }
 

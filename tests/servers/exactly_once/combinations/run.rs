@@ -322,9 +322,10 @@ impl<'s> Run<'s> {
             (self.shared.nulls_bad_values, self.has_new_settings) = (true, true);
         }
 
-        // The withheld load of a dropped table fails without a trace, so a rebuild would wait ten minutes for it.
+        // The withheld load has arrived by now. If its table was dropped or the state was lost, the engine cannot see
+        // that, and a rebuild would wait ten minutes.
         let has_lost_load = self.cells[0].combination.condition == Condition::Unanswered
-            && self.cells.iter().any(|cell| cell.combination.event.name == "doris_drop_table");
+            && self.cells.iter().any(|cell| matches!(cell.combination.event.name, "doris_drop_table" | "lose_state"));
         if has_lost_load {
             self.pipeline.expire_requests();
         }

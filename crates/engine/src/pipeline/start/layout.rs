@@ -316,7 +316,13 @@ impl Layout {
         for (target, spec) in with_sources(&plan.tables, new.iter())? {
             let sink = target.sink_name();
             let is_returning = released::is_returning(config, &pending.released, spec, &sink);
-            routes.push(NewRoute { spec, sink, mode: target.mode, is_returning });
+            routes.push(NewRoute {
+                spec,
+                sink,
+                mode: target.mode,
+                is_returning,
+                is_first_start: *past == StartMode::New,
+            });
         }
 
         // The other tables of an established pipeline start without a new target, which the main loop then prepares.
@@ -335,6 +341,7 @@ impl Layout {
         };
         let source = SourceServer::new(connect, &facts.server_uuid);
         let (least_era, unfit) = Box::pin(claims.claim_and_prepare(config, source, prepare)).await?;
+        self.unanswered.update(store, client)?;
 
         self.unfit = unfit.into_iter().filter_map(|(index, why)| Some((new.get(index)?.target, why))).collect();
         left.extend(self.unfit.iter().map(|(no, _)| *no));

@@ -7,12 +7,15 @@
 use std::time::Duration;
 
 use millstream_doris_sink::client::UnansweredLoad;
-use millstream_doris_sink::{DorisClient, SinkError};
+use millstream_doris_sink::{DorisClient, Label, SinkError};
 use serde::{Deserialize, Serialize};
 
 use super::DorisSink;
 use crate::checkpoint::{DynStore, MetadataKey, StoreError};
+use crate::config::{Config, Delivery, Sink};
 use crate::delivery::EpochRecord;
+use crate::schema::ident::QualifiedName;
+use crate::topology::names::name_hash;
 
 /// A load's timeout. After this time, a request that Doris has not seen is assumed never to arrive.
 pub(crate) fn request_lifetime() -> Duration {
@@ -26,6 +29,18 @@ pub(crate) fn request_lifetime() -> Duration {
 /// Fails with a retryable error while an unanswered load may still add rows to this table.
 pub(crate) async fn settle(client: &DorisClient, database: &str, table: &str) -> Result<(), SinkError> {
     Box::pin(client.settle_loads(database, table, request_lifetime())).await
+}
+
+/// Assumes that a table has an unanswered load, because the list of the pipeline that filled it is lost. That pipeline
+/// is assumed to have used the same delivery; a two-phase load never commits by itself.
+pub(crate) fn assume_unanswered(config: &Config, client: &DorisClient, table: &QualifiedName) {
+    if !matches!(&config.sink, Sink::Doris(doris) if doris.delivery != Delivery::ExactlyOnce) {
+        return;
+    }
+
+    let (database, table) = table.parts();
+    let label = Label::placeholder(name_hash(&format!("{database}\0{table}")));
+    client.add_unanswered(&UnansweredLoad::new(database.to_owned(), table.to_owned(), label, None));
 }
 
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
