@@ -130,8 +130,7 @@ impl Condition {
             }
             Self::Unanswered => {
                 run.settle(Goal::CaughtUp)?;
-                run.rig.sim().clear_knobs();
-                run.rig.sim().advance(LATE_LOAD);
+                deliver_loads(run);
                 Ok(())
             }
             Self::Throttled => {
@@ -189,6 +188,11 @@ fn withhold_loads(run: &mut Run<'_>) -> Result<(), Stop> {
         run.settle(Goal::CaughtUp)?;
     }
     Ok(())
+}
+
+pub(super) fn deliver_loads(run: &Run<'_>) {
+    run.rig.sim().clear_knobs();
+    run.rig.sim().advance(LATE_LOAD);
 }
 
 fn park(run: &mut Run<'_>) -> Result<(), Stop> {

@@ -11,7 +11,7 @@ use millstream_tests::wait;
 
 use super::Stop;
 use super::cell::{Cell, Combination, DORIS_DATABASE};
-use super::condition::Condition;
+use super::condition::{self, Condition};
 use super::config::{self, BYSTANDER, Shared};
 use super::events::{Action, Restart};
 use super::kept;
@@ -44,6 +44,8 @@ pub(super) struct Run<'s> {
     has_lost_binlog: bool,
     /// Whether the next startup is allowed to fail and advise a resync of single tables.
     has_new_settings: bool,
+    /// Whether the next startup follows a lost state whose loads are still withheld.
+    has_lost_loads: bool,
 }
 
 impl<'s> Run<'s> {
@@ -78,6 +80,7 @@ impl<'s> Run<'s> {
             proxy: None,
             has_lost_binlog: false,
             has_new_settings: false,
+            has_lost_loads: false,
         };
         let image = if kind.has(Feature::Minimal) { "MINIMAL" } else { "FULL" };
         run.sql(&format!("SET GLOBAL binlog_row_image = {image}; SET binlog_row_image = FULL"));
@@ -221,6 +224,7 @@ impl<'s> Run<'s> {
                 self.pipeline.stop()?;
                 self.server.end_dumps();
                 std::fs::remove_dir_all(self.pipeline.outputs().0.join("state")).unwrap();
+                self.has_lost_loads = self.shared.uses_labels;
             }
             None => {}
         }
@@ -322,10 +326,9 @@ impl<'s> Run<'s> {
             (self.shared.nulls_bad_values, self.has_new_settings) = (true, true);
         }
 
-        // The withheld load has arrived by now. If its table was dropped or the state was lost, the engine cannot see
-        // that, and a rebuild would wait ten minutes.
+        // The withheld load of a dropped table fails without a trace, so a rebuild would wait ten minutes for it.
         let has_lost_load = self.cells[0].combination.condition == Condition::Unanswered
-            && self.cells.iter().any(|cell| matches!(cell.combination.event.name, "doris_drop_table" | "lose_state"));
+            && self.cells.iter().any(|cell| cell.combination.event.name == "doris_drop_table");
         if has_lost_load {
             self.pipeline.expire_requests();
         }
@@ -399,7 +402,24 @@ impl<'s> Run<'s> {
         if !is_in_time {
             return Err("the start does not end".to_owned());
         }
-        result.and_then(|_| self.settle(Goal::Started))
+        result?;
+        if std::mem::take(&mut self.has_lost_loads) { self.deliver_lost_loads() } else { self.settle(Goal::Started) }
+    }
+
+    /// Every table, also the bystander, must wait for the loads of the lost state. Lets them arrive, and ends the wait.
+    fn deliver_lost_loads(&mut self) -> Result<(), Stop> {
+        let is_waiting = |status: serde_json::Value| status.to_string().contains("loads of the previous pipeline");
+        if !wait::within(wait::TIMEOUT, || self.pipeline.status().is_ok_and(is_waiting)) {
+            return Err("no table waits for the loads of the lost state".to_owned());
+        }
+        condition::deliver_loads(self);
+        // Only this process has read the tables.
+        self.compare_prediction(|_| true)?;
+
+        self.pipeline.stop()?;
+        self.pipeline.expire_requests();
+        self.pipeline.launch("");
+        self.wait_for_start()
     }
 
     fn copy_bystander(&mut self) -> Result<(), Stop> {
