@@ -71,6 +71,35 @@ fn purge_shortens_the_retention_and_on_purged_rebuilds_upsert_targets_on_mariadb
     rebuilds_only_if_configured(Flavor::Mariadb1011);
 }
 
+#[test]
+fn a_history_reports_a_second_gap_that_comes_before_its_table_is_read_again() {
+    let Some(rig) = on_mariadb() else { return };
+    let server = rig.server.leased();
+    rig.run_well();
+    let skip_binlog = || {
+        rig.source_sql("FLUSH BINARY LOGS");
+        purge_older_files(server);
+        rig.expect("resync --all --rebuild", 0, "");
+    };
+
+    rig.source_sql("DELETE FROM a WHERE id = 1");
+    skip_binlog();
+    let mut blocker = rig.server.session().unwrap();
+    blocker.sql(&rig.expand("LOCK TABLES $db.a WRITE")).unwrap();
+    rig.launch();
+    rig.kill();
+
+    blocker.sql(&rig.expand("DELETE FROM $db.a WHERE id = 2; UNLOCK TABLES")).unwrap();
+    skip_binlog();
+    let (last_file, ..) = server.position();
+    rig.run_well();
+    let status = rig.status();
+    let is_of_a = |reason: &&str| reason.contains(&rig.expand("$db.a "));
+    let reasons = status["gaps"].as_array().unwrap().iter().filter_map(|gap| gap["reason"].as_str());
+    let reasons = Vec::from_iter(reasons.filter(is_of_a));
+    assert!(matches!(reasons[..], [reason] if reason.contains(&format!("to {last_file}:"))), "{reasons:?}");
+}
+
 #[test(quick)]
 fn purged_resume_point_stops_no_other_table_on_mariadb_10_11() {
     let Some(rig) = on_mariadb() else { return };

@@ -326,7 +326,19 @@ impl Topology {
         context: &Context<'_>,
     ) -> Result<(), RunError> {
         if !self.source(name)?.is_captured() {
-            return if gone { self.vanished(name, context) } else { Ok(()) };
+            if gone {
+                return self.vanished(name, context);
+            }
+
+            // The table is still detached, for example by an earlier gap.
+            if let Some(mut renewal) = self.source(name)?.renewal.clone() {
+                renewal.has_gap = true;
+                if renewal.detached.iter().any(|target| target.mode.is_history()) {
+                    renewal.notes.gaps.push(gap);
+                }
+                self.renewal_changed(renewal);
+            }
+            return Ok(());
         }
 
         let histories =
