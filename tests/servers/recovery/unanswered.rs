@@ -106,11 +106,15 @@ fn a_replacement_waits_for_a_load_of_a_lost_state_also_after_a_kill() {
             rig.launch();
             rig.logs("late loads of the previous pipeline");
         }
+        rig.assert_blocked("$db.a", "its new table is not swapped in yet");
 
         rig.clear_faults();
         rig.sim().advance(Duration::from_millis(HOLD_MS));
         rig.until("the late row", || rig.query("SELECT id FROM up_$db.a WHERE id = 9") == ["9"]);
         rig.kill();
+        assert_eq!(rig.table_status("a")["state"], "snapshot");
+        rig.expect("check", 0, "which is swapped in next");
+
         rig.home.set_env("MILLSTREAM_REQUEST_LIFETIME", "15");
         rig.write(&["a", "b"]);
         rig.run_well();

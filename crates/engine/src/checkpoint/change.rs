@@ -185,6 +185,8 @@ impl Altering {
     pub(crate) const LAYOUT: &str = "resync --layout";
     /// The `statement` value for a requested truncation, which may remove every row.
     pub(crate) const TRUNCATE: &str = "resync --truncate";
+    /// The `statement` value for the swap that ends a rebuild.
+    pub(crate) const SWAP: &str = "the end of its rebuild";
 
     pub(crate) fn step(&self) -> Option<&Step> {
         self.steps.get(self.next)

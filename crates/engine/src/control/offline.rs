@@ -102,6 +102,9 @@ fn status_and_topology(store: &DynStore<'_>, state: &StoredState) -> Result<(Sta
             table.state = TableState::Requested;
         } else if topology.targets_of(source).any(|(_, destination)| destination.sweep.is_some()) {
             table.state = TableState::Resync;
+        } else if topology.targets_of(source).any(|(_, destination)| destination.rebuild.is_some()) {
+            // The new table may be complete, but queries do not see it yet.
+            table.state = TableState::Snapshot;
         }
     }
     status.tables.extend(uncaptured(&topology));

@@ -279,6 +279,9 @@ impl Trace {
                 format!("{how} (changed: the mode), and the old table is kept under a dated name")
             }
             (_, Some(change)) => change.clone(),
+            (Some(statement), _) if statement == Altering::SWAP => {
+                "has been read again into a new table, which is swapped in next".to_owned()
+            }
             (Some(statement), _) => format!("{how}, because of {statement:?}"),
             _ if destination.has_last_step() => "continues to be read again".to_owned(),
             _ if is_read => "continues its snapshot".to_owned(),

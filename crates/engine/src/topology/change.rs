@@ -294,10 +294,9 @@ impl Topology {
             rebuild.has_gap &= !was_fed;
         }
 
-        let statement = "the end of its rebuild".to_owned();
         let swap = Altering {
             steps: vec![Step::Replace],
-            statement,
+            statement: Altering::SWAP.to_owned(),
             keep_as: Some(old),
             proof: Some(SwapProof::NotBegun),
             ..Altering::default()

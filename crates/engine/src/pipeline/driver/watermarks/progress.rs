@@ -143,6 +143,8 @@ impl View<'_> {
                 !is_rebuilt,
                 if has_rows { Activity::Rereading } else { Activity::Filling },
             )
+        } else if destination.altering().is_some_and(|change| change.statement == Altering::SWAP) {
+            ("its new table is not swapped in yet, and `millstream status` shows why", false, Activity::Streaming)
         } else if destination.is_changing() || is_renamed {
             ("its table is being changed", false, Activity::Streaming)
         } else if notes.parked.is_some() {
