@@ -163,6 +163,7 @@ impl Tracking<'_> {
         behind.sort_by_key(|(_, it)| {
             (it.hold.is_none(), it.unconfirmed.is_none(), is_reached(it.complete.visible.as_ref()))
         });
+        let unnamed = behind.len().saturating_sub(NAMED);
         blockers.extend(behind.into_iter().take(NAMED).map(|((target, source), progress)| {
             let unknown_keys = self.foreign_keys.last_failure(self.dispatcher.cascades(), source);
             let cause = progress.unconfirmed.as_deref().or_else(|| Some(&unknown_keys.as_ref()?.reason));
@@ -177,6 +178,7 @@ impl Tracking<'_> {
             };
             format!("{target} (from {source}): {why}")
         }));
+        blockers.extend((unnamed > 0).then(|| format!("and {unnamed} more")));
         blockers.extend((blockers.is_empty() && !is_read).then(|| NOT_READ.to_owned()));
         let is_replica = marks.last().is_some_and(|probe| !matches!(probe.clock, Clock::Own(_)));
 
