@@ -482,7 +482,7 @@ impl TableNotes {
         };
         tracing::warn!(
             table = format!("{database}.{}", old.1),
-            "kept the old table under this name, because it contains values that the rebuilt table lacks; drop it \
+            "kept the old table under this name, because it may have values that the rebuilt table lacks; drop it \
              when you no longer need them"
         );
         self.old_tables.push(old);
