@@ -38,6 +38,29 @@ fn labels_and_defaults_that_information_schema_garbles_arrive_intact() {
 }
 
 #[test]
+fn a_generated_number_follows_a_change_of_zerofill() {
+    const TABLES: &str = "
+        CREATE TABLE removed (id INT PRIMARY KEY, n DECIMAL(9,2) ZEROFILL, width INT AS (LENGTH(n)) STORED);
+        CREATE TABLE added (id INT PRIMARY KEY, n INT UNSIGNED, width INT AS (LENGTH(n)) STORED);
+        CREATE TABLE widened (id INT PRIMARY KEY, n INT ZEROFILL, width INT AS (LENGTH(n)) STORED);
+        INSERT INTO removed (id, n) VALUES (1, 7);
+        INSERT INTO added (id, n) VALUES (1, 7);
+        INSERT INTO widened (id, n) VALUES (1, 7)";
+    for rig in each_server(server::database(), TABLES) {
+        rig.run_well();
+        rig.source_sql(
+            "ALTER TABLE removed MODIFY n DECIMAL(12,2), ALGORITHM = COPY;
+             ALTER TABLE added MODIFY n INT(5) ZEROFILL, ALGORITHM = COPY;
+             ALTER TABLE widened MODIFY n BIGINT ZEROFILL, ALGORITHM = COPY",
+        );
+        rig.run_well();
+        let widths =
+            ["removed", "added", "widened"].map(|table| rig.query(&format!("SELECT width FROM up_$db.{table}")));
+        assert_eq!(widths, [["4"], ["5"], ["20"]], "{}", rig.server.leased().flavor());
+    }
+}
+
+#[test]
 fn labels_are_learned_from_an_empty_table() {
     let table = "SET NAMES utf8mb4; CREATE TABLE t (id INT PRIMARY KEY, e ENUM('?','👍') NOT NULL DEFAULT '👍', s SET('a','🌱'))";
     let more = [Flavor::Mysql8019, Flavor::Mysql8033, Flavor::Mariadb105, Flavor::Mariadb118]

@@ -231,9 +231,13 @@ impl Table<'_> {
             self.values_change(Some(ordinal));
         }
         if !(kept && keeps_generated(self.known, before, now)) {
-            let generated = self.known.defaults.iter().enumerate().filter(|(_, default)| is_generated(default));
-            generated.for_each(|(ordinal, _)| self.values_change(Some(ordinal)));
+            self.generated_values_change();
         }
+    }
+
+    fn generated_values_change(&mut self) {
+        let generated = self.known.defaults.iter().enumerate().filter(|(_, default)| is_generated(default));
+        generated.for_each(|(ordinal, _)| self.values_change(Some(ordinal)));
     }
 
     /// Copies a surviving column into the new definition. A column that changes its position is inserted later instead.
@@ -254,6 +258,11 @@ impl Table<'_> {
                 Clause::Defines { column, definition, .. } if is(column) => {
                     let (now, default) = self.resolver.column(definition)?;
                     self.redefined(ordinal, before, &now, keeps_values(self.known, ordinal, definition, &now, how));
+                    // ZEROFILL changes a number's text, on which a numeric result such as LENGTH can depend too.
+                    if definition.format() != item.format {
+                        self.generated_values_change();
+                    }
+
                     let item = Item {
                         column: now,
                         was: Some(ordinal),

@@ -57,8 +57,8 @@ pub(crate) fn preserves_values(was: &Column, now: &Column, how: Conversion) -> b
 }
 
 /// Whether a generated column computes the same values from this column as before, given that its values are preserved.
-/// `from_text` means that a generated column is a string, and may therefore contain ZEROFILL padding, which is not
-/// tracked here.
+/// `from_text` means that a generated column is a string, and may therefore contain ZEROFILL padding, which a state
+/// of an earlier release does not record.
 pub(crate) fn reads_the_same(was: &Column, now: &Column, from_text: bool) -> bool {
     use ColumnType as T;
     if let (Some(a), Some(b)) = (integer(&was.ty), integer(&now.ty)) {
