@@ -496,3 +496,12 @@ fn unpublished_load_of_a_resumed_target_blocks_its_table() {
     rig.clear_faults();
     rig.assert_resumed();
 }
+
+#[test]
+fn wait_counts_the_targets_that_it_does_not_name() {
+    let Some(mut rig) = on_mariadb() else { return };
+    rig.create_tables(&["c", "d", "e", "f", "g", "h", "i", "j", "k"]);
+    rig.snapshot = "throttle_query = 'SELECT 1'".to_owned();
+    rig.launch();
+    rig.assert_blocked("", "and 2 more");
+}
