@@ -408,9 +408,15 @@ impl<'s> Run<'s> {
 
     /// Every table, also the bystander, must wait for the loads of the lost state. Lets them arrive, and ends the wait.
     fn deliver_lost_loads(&mut self) -> Result<(), Stop> {
-        let is_waiting = |status: serde_json::Value| status.to_string().contains("loads of the previous pipeline");
-        if !wait::within(wait::TIMEOUT, || self.pipeline.status().is_ok_and(is_waiting)) {
-            return Err("no table waits for the loads of the lost state".to_owned());
+        let is_waiting = |table: &serde_json::Value| {
+            table["state"] == "quarantined" || table["reason"].to_string().contains("loads of the previous pipeline")
+        };
+        let all_wait =
+            |status: serde_json::Value| status["tables"].as_array().is_some_and(|all| all.iter().all(is_waiting));
+        if !wait::within(wait::TIMEOUT, || self.pipeline.status().is_ok_and(all_wait)) {
+            let status = self.pipeline.status()?;
+            self.pipeline.note(status);
+            return Err("a table does not wait for the loads of the lost state".to_owned());
         }
         condition::deliver_loads(self);
         // Only this process has read the tables.
