@@ -23,7 +23,9 @@ impl Run<'_> {
                 let reads = actions.contains(&"read_again") || actions.contains(&"created");
                 // With snapshots disabled, existing rows are copied into a new target only by a resync.
                 let may_not_read = cell.has(Feature::Never) && !actions.contains(&"read_again");
-                let was_read = table_in(&status, &table)["snapshot_rows"].as_u64().is_some_and(|rows| rows > 0);
+                let earlier = self.earlier_tables.iter().filter(|earlier| earlier["table"] == table);
+                let was_read =
+                    earlier.chain([table_in(&status, &table)]).any(|it| it["snapshot_rows"].as_u64() > Some(0));
                 let is_stopped = named.iter().any(|advice| advice.table == table && !advice.is_for_history());
                 let is_read_as_predicted = if was_read { reads } else { !reads || may_not_read || is_stopped };
                 // No event removes the cause of a quarantine, so a retry fails again.

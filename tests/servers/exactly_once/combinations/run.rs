@@ -8,6 +8,7 @@ use millstream_tests::proxy::Proxy;
 use millstream_tests::rig::Rig;
 use millstream_tests::server::{Server, Session};
 use millstream_tests::wait;
+use serde_json::Value;
 
 use super::Stop;
 use super::cell::{Cell, Combination, DORIS_DATABASE};
@@ -37,7 +38,9 @@ pub(super) struct Run<'s> {
     /// The value that was last written to the bystander, the table that belongs to no test case.
     pub(super) tick: u32,
     /// The output of `check --json` before the last startup. `None` if later events have invalidated its prediction.
-    pub(super) prediction: Option<serde_json::Value>,
+    pub(super) prediction: Option<Value>,
+    /// The status of the tables in a process that has started after that `check`, and was restarted since.
+    pub(super) earlier_tables: Vec<Value>,
     /// A proxy between the pipeline and the source, if the test had to delay a start.
     proxy: Option<Proxy>,
     /// Whether the next startup is allowed to fail and advise `resync --all`.
@@ -77,6 +80,7 @@ impl<'s> Run<'s> {
             patience: patience + Duration::from_secs(if kind.has(Feature::Init) { 60 } else { 0 }),
             tick: 0,
             prediction: None,
+            earlier_tables: Vec::new(),
             proxy: None,
             has_lost_binlog: false,
             has_new_settings: false,
@@ -364,6 +368,7 @@ impl<'s> Run<'s> {
                 check = self.pipeline.attempt(&command)?;
             }
             self.prediction = serde_json::from_str(&check.stdout).ok();
+            self.earlier_tables.clear();
             self.pipeline.launch(options);
             let error = match (self.wait_for_start(), rejection) {
                 (Ok(()), None) => {
@@ -408,20 +413,21 @@ impl<'s> Run<'s> {
 
     /// Every table, also the bystander, must wait for the loads of the lost state. Lets them arrive, and ends the wait.
     fn deliver_lost_loads(&mut self) -> Result<(), Stop> {
-        let is_waiting = |table: &serde_json::Value| {
-            table["state"] == "quarantined" || table["reason"].to_string().contains("loads of the previous pipeline")
-        };
-        let all_wait =
-            |status: serde_json::Value| status["tables"].as_array().is_some_and(|all| all.iter().all(is_waiting));
-        if !wait::within(wait::TIMEOUT, || self.pipeline.status().is_ok_and(all_wait)) {
-            let status = self.pipeline.status()?;
-            self.pipeline.note(status);
+        let waits = |table: &Value| table["reason"].to_string().contains("loads of the previous pipeline");
+        // If the old pipeline has sent no load to a table, one of the new pipeline is withheld instead.
+        let is_held = |table: &Value| waits(table) || table["delayed"].is_object() || table["state"] == "quarantined";
+        let mut tables = Vec::new();
+        let all_wait = wait::within(wait::TIMEOUT, || {
+            tables = self.pipeline.status().unwrap_or_default()["tables"].as_array().cloned().unwrap_or_default();
+            tables.iter().any(waits) && tables.iter().all(is_held)
+        });
+        if !all_wait {
+            self.pipeline.note(Value::from(tables));
             return Err("a table does not wait for the loads of the lost state".to_owned());
         }
-        condition::deliver_loads(self);
-        // Only this process has read the tables.
-        self.compare_prediction(|_| true)?;
 
+        self.earlier_tables = tables;
+        condition::deliver_loads(self);
         self.pipeline.stop()?;
         self.pipeline.expire_requests();
         self.pipeline.launch("");
