@@ -112,6 +112,11 @@ impl Entry {
     const fn may_commit(&self) -> bool {
         self.is_abandoned || self.lost.is_some()
     }
+
+    /// A request can arrive for `lifetime`, and its transaction can run as long.
+    fn is_expired(&self, lifetime: Duration) -> bool {
+        !self.has_senders() && self.lost.is_none_or(|lost| lost.age() >= lifetime.saturating_mul(2))
+    }
 }
 
 /// Clones share the entries.
@@ -238,8 +243,7 @@ impl DorisClient {
     #[must_use]
     pub fn unanswered_loads(&self, lifetime: Duration) -> Vec<UnansweredLoad> {
         let mut entries = self.unanswered.lock();
-        let is_recent = |lost: Lost| lost.age() < lifetime.saturating_mul(2);
-        entries.retain(|_, entry| entry.has_senders() || entry.lost.is_some_and(is_recent));
+        entries.retain(|_, entry| !entry.is_expired(lifetime));
 
         let mut loads = Vec::new();
         for (label, entry) in entries.iter().filter(|(_, entry)| entry.may_commit()) {
@@ -254,9 +258,13 @@ impl DorisClient {
     /// # Errors
     /// Returns an `is_retryable` error that names such a load.
     pub async fn settle_loads(&self, database: &str, table: &str, lifetime: Duration) -> Result<(), SinkError> {
-        let is_of_table = |load: &UnansweredLoad| load.database == database && load.table == table;
-        for load in self.unanswered_loads(lifetime).into_iter().filter(is_of_table) {
-            self.settle_load(database, load.label, lifetime).await?;
+        let is_unsettled = |(_, entry): &(&Label, &Entry)| {
+            entry.table == table && entry.database == database && entry.may_commit() && !entry.is_expired(lifetime)
+        };
+        let labels = Vec::from_iter(self.unanswered.lock().iter().filter(is_unsettled).map(|(label, _)| *label));
+
+        for label in labels {
+            self.settle_load(database, label, lifetime).await?;
         }
         Ok(())
     }
