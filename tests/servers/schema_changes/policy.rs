@@ -81,6 +81,38 @@ fn a_dropped_column_does_not_stop_a_rebuild_and_keeps_its_values() {
 }
 
 #[test]
+fn a_kept_column_is_remembered_although_another_target_lacks_it() {
+    for mut rig in rigs("sc_two", &plain(&["t"])) {
+        rig.appends = false;
+        rig.run_well();
+        rig.source_sql("ALTER TABLE t DROP v, DROP w, ADD v TEXT");
+        rig.ends_equal(&["t"]);
+
+        rig.routes = "[[route]]\nmatch = \"*.*\"\nto = \"up_{db}.late\"\nmode = \"upsert\"\n".to_owned();
+        rig.run_well();
+        rig.source_sql("ALTER TABLE t DROP v, ADD v INT");
+        rig.ends_equal(&["t"]);
+        assert_eq!([rig.columns("t"), rig.columns("late")], ["id v_until_1 w v_until_2 v", "id v_until_1 v"]);
+
+        // The user's column delays the rebuild of `late`, which then finishes last.
+        rig.sql("ALTER TABLE up_sc_two.late ADD COLUMN mine INT").unwrap();
+        rig.source_sql("ALTER TABLE t MODIFY id BIGINT");
+        assert_says(&rig.run().stderr, &["columns that the source does not have (mine)"]);
+        rig.succeeds(&["resync", "--quarantined", "sc_two.t"]);
+        rig.ends_equal(&["t"]);
+        assert_says(&rig.status_text(), &["dropped in the source or replaced: v_until_1, v_until_2, w"]);
+
+        rig.sql("ALTER TABLE up_sc_two.late DROP COLUMN mine").unwrap();
+        rig.source_sql(
+            "CREATE DATABASE sc_two_aside; CREATE TABLE sc_two_aside.next LIKE t; INSERT INTO sc_two_aside.next VALUES (7, 7);
+             RENAME TABLE t TO sc_two_aside.old, sc_two_aside.next TO t; DROP DATABASE sc_two_aside",
+        );
+        rig.ends_equal(&["t"]);
+        assert_eq!([rig.columns("t"), rig.columns("late")], ["id v v_until_1 w v_until_2", "id v v_until_1"]);
+    }
+}
+
+#[test]
 fn the_last_target_waits_without_ending_the_run() {
     for mut rig in rigs("sc_ask", &plain(&["t"])) {
         rig.top = "[[table]]\nmatch = \"sc_ask.t\"\nmode = \"upsert\"\nreread = \"ask\"".to_owned();

@@ -273,6 +273,13 @@ impl TableNotes {
         }
     }
 
+    /// Records that a target keeps its column `name` under the name `to`.
+    pub(crate) fn rename_kept(&mut self, mode: TableMode, name: &str, to: &str) {
+        let kept = self.kept_mut(mode);
+        kept.retain(|kept| kept.to_lowercase() != name.to_lowercase() && kept != to);
+        kept.push(to.to_owned());
+    }
+
     pub(crate) fn adopted_key(&self, sink: (&str, &str)) -> &[String] {
         let found = self.adopted_keys.iter().find(|(name, _)| name.parts() == sink);
         found.map_or(&[], |(_, columns)| columns)

@@ -10,7 +10,7 @@ use super::failure::visible_up_to;
 use super::feed::Feeding;
 use super::names::{dated_name, rebuild_name};
 use super::shard::ShardRefill;
-use super::state::{CaptureState, Destination, DestinationState};
+use super::state::{CaptureState, Destination, DestinationState, SourceTable};
 use super::{Topology, impossible};
 use crate::checkpoint::{Altering, Rebuild, Step, StoredTable, SwapProof, TableNotes, TableUpdate};
 use crate::checkpoint::{Leftover, Overlap};
@@ -381,7 +381,16 @@ impl Topology {
             }
             Outcome::Fitted { steps, kept } if !is_swap => {
                 let mode = destination.mode;
-                *self.source_mut(&name)?.notes.kept_mut(mode) = kept;
+                let notes = &mut self.source_mut(&name)?.notes;
+                // `kept` may lack what another target has recorded during the step, so only the renames are applied.
+                for step in &steps {
+                    if let Step::Rename { name, to } = step
+                        && has_column_name(to, &kept)
+                    {
+                        notes.rename_kept(mode, name, to);
+                    }
+                }
+
                 change.steps = steps;
                 change.next = 0;
             }
@@ -451,13 +460,18 @@ impl Topology {
         let is_any_out = self.targets_of(self.source(&name)?).any(|(_, destination)| destination.is_quarantined());
         let is_only_upsert = mode.mirrors_source() && self.upserts_of(&name).len() == 1;
 
-        let notes = &mut self.source_mut(&name)?.notes;
+        let SourceTable { notes, state, .. } = self.source_mut(&name)?;
         notes.rebuild_refused &= is_any_out;
         // After a gap, the kept rows are in the dated table.
         notes.keeps_rows &= !(is_only_upsert && rebuild.has_gap && rebuild.is_mirror && old.is_some());
         notes.replaces.retain(|name| *name != table);
         if is_last && mode.mirrors_source() {
-            notes.kept_columns.retain(|kept| has_column_name(kept, extra));
+            let is_in_source = |name: &str| {
+                matches!(&*state, CaptureState::Captured { schema, .. }
+                    if schema.columns.iter().any(|column| column.name.eq_ignore_ascii_case(name)))
+            };
+            // Another upsert target may keep a column that this one never had.
+            notes.kept_columns.retain(|kept| has_column_name(kept, extra) || !is_only_upsert && !is_in_source(kept));
         } else if is_last {
             notes.history_restarted();
         }
