@@ -5,7 +5,8 @@
 //! during or after its effect. The engine restarts until it finishes, and both targets of every table must be exact.
 //! [`Setup`] lists the pipelines. Their spill files and load logs are real files, which meet no faults.
 //!
-//! `MILLSTREAM_LONG=1` tries every variant of each fault, and also injects random faults after restarts.
+//! The full set gives each call one fault. `MILLSTREAM_LONG=1` gives it every variant of each fault, and also
+//! injects random faults after restarts.
 //! `MILLSTREAM_CALL=n` tests only call number n.
 
 mod binlog;
@@ -141,12 +142,23 @@ fn targets_are_exact_after_a_sample_of_the_faults() {
 }
 
 #[test(full)]
-fn targets_are_exact_after_each_remaining_fault() {
-    inject(Setup::Default, |index| index % SAMPLE != 0);
+fn targets_are_exact_after_a_fault_in_each_remaining_call() {
+    inject(Setup::Default, |index| index % SAMPLE != 0 && (injects_all() || is_turn_of_its_kind(index)));
+}
+
+fn injects_all() -> bool {
+    millstream_test_runner::is_long() || chosen_call().is_some()
+}
+
+/// Selects one fault for each call. A kind keeps its turn for as many calls as it has variants, so that all are used.
+fn is_turn_of_its_kind(index: usize) -> bool {
+    let call = index / FAULTS.len();
+    let kind = index % FAULTS.len();
+    kind == call / FAULTS[kind].len() % FAULTS.len()
 }
 
 fn is_in_feature_sample(index: usize) -> bool {
-    millstream_test_runner::is_long() || chosen_call().is_some() || index.is_multiple_of(FEATURE_SAMPLE)
+    injects_all() || index.is_multiple_of(FEATURE_SAMPLE)
 }
 
 #[test(full)]
