@@ -5,8 +5,8 @@
 //! during or after its effect. The engine restarts until it finishes, and both targets of every table must be exact.
 //! [`Setup`] lists the pipelines. Their spill files and load logs are real files, which meet no faults.
 //!
-//! The full set gives each call one fault. `MILLSTREAM_LONG=1` gives it every variant of each fault, and also
-//! injects random faults after restarts.
+//! The full set injects one fault into each call of the default pipeline, and into some calls of the others.
+//! `MILLSTREAM_LONG=1` tries every variant of each fault in every call, and also injects random faults after restarts.
 //! `MILLSTREAM_CALL=n` tests only call number n.
 
 mod binlog;
@@ -150,7 +150,7 @@ fn injects_all() -> bool {
     millstream_test_runner::is_long() || chosen_call().is_some()
 }
 
-/// Selects one fault for each call. A kind keeps its turn for as many calls as it has variants, so that all are used.
+/// Selects one fault for each call. Three consecutive calls get the three variants of one kind, and then the kind changes.
 fn is_turn_of_its_kind(index: usize) -> bool {
     let call = index / FAULTS.len();
     let kind = index % FAULTS.len();
