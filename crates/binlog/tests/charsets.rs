@@ -1,12 +1,7 @@
 //! Every code of every character set decodes as a MySQL 9.7.4 server converts it.
 
-use std::path::PathBuf;
-
 use millstream_binlog::Charset;
-
-fn dir(server: &str) -> Option<PathBuf> {
-    crate::common::corpus(&format!("generated/charsets/{server}"))
-}
+use millstream_test_runner::corpus;
 
 fn unhex(text: &str) -> Vec<u8> {
     (0..text.len() / 2).map(|i| u8::from_str_radix(&text[2 * i..2 * i + 2], 16).unwrap()).collect()
@@ -16,7 +11,7 @@ fn unhex(text: &str) -> Vec<u8> {
 /// Bug: 30
 #[test(full)]
 fn every_measured_code_decodes_as_the_server_does() {
-    let Some(dir) = dir("mysql-9.7.4") else { return };
+    let dir = corpus("charsets/mysql-9.7.4");
     let (mut sets, mut codes) = (0, 0);
     for entry in std::fs::read_dir(dir).unwrap() {
         let path = entry.unwrap().path();
@@ -52,7 +47,7 @@ fn every_measured_code_decodes_as_the_server_does() {
 #[test(full)]
 fn every_collation_id_has_its_character_set() {
     for (server, least) in [("mysql-9.7.4", 286), ("mariadb-11.8.9", 1287)] {
-        let Some(dir) = dir(server) else { return };
+        let dir = corpus("charsets").join(server);
         let table = std::fs::read_to_string(dir.join("collations.tsv")).unwrap();
         let mut ids = 0;
         for line in table.lines().skip(1) {

@@ -9,7 +9,9 @@ mod values;
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
-use crate::common::{corpus, fixtures};
+use millstream_test_runner::{corpus, recordings};
+
+use crate::common::fixtures;
 use listing::Listing;
 
 /// The binlogs under `root`, with their relative names.
@@ -22,7 +24,8 @@ fn logs(root: &Path) -> Vec<(String, PathBuf)> {
             let name = path.strip_prefix(root).unwrap().to_str().unwrap().to_owned();
             if path.is_dir() {
                 // These directories hold listings, scripts, session recordings and fuzz inputs instead of binlogs.
-                let other = ["text", "generated/sql", "generated/wire", "generated/charsets", "go-mysql"];
+                // The last one is a copy of our own corpus.
+                let other = ["text", "sql", "wire", "charsets", "go-mysql", "generated"];
                 if !other.contains(&name.as_str()) && !name.ends_with("/types-with-final-state") {
                     folders.push(path);
                 }
@@ -37,8 +40,9 @@ fn logs(root: &Path) -> Vec<(String, PathBuf)> {
 
 /// The path of a binlog's listing.
 fn text(root: &Path, name: &str, log: &Path) -> PathBuf {
-    if name.starts_with("generated/") {
-        return format!("{}.mysqlbinlog.txt", log.display()).into();
+    let beside = PathBuf::from(format!("{}.mysqlbinlog.txt", log.display()));
+    if beside.exists() {
+        return beside;
     }
     let plain = root.join("text").join(format!("{}.txt", name.replace('/', "_")));
     if plain.exists() { plain } else { format!("{}.gz", plain.display()).into() }
@@ -54,23 +58,27 @@ fn bytes(path: &Path) -> Vec<u8> {
     bytes
 }
 
+/// How much was compared.
+#[derive(Debug, Default)]
+struct Totals {
+    events: usize,
+    values: usize,
+    placed: usize,
+    partitioned: usize,
+}
+
 /// Compares headers, checksums, the event fields that the tools print, statement status, GTIDs, row counts and all
 /// values. `corpus/values.rs` has the rules for values.
-///
-/// Conformance: E1, E2, E3, E4, E6, E7, E9, E10, E11, E12, E13, E14, E15, D9
-/// Bug: 63, 67, 68, 70, 71, 72, 75, 78, 88
-#[test(full)]
-fn every_binlog_matches_its_listing_up_to_any_corruption() {
-    let Some(root) = corpus("") else { return };
-    let logs = logs(&root);
-    let (mut events, mut placed, mut values, mut partitioned) = (0, 0, 0, 0);
-    for (name, path) in &logs {
-        let text = text(&root, name, path);
+fn compare(root: &Path, logs: &[(String, PathBuf)]) -> Totals {
+    let mut totals = Totals::default();
+    for (name, path) in logs {
+        let text = text(root, name, path);
         let listing = Listing::read(&text).unwrap_or_else(|| panic!("{} is not there", text.display()));
         let out = log::compare(&bytes(path), &listing);
         assert!(out.differences.is_empty(), "{name}: {:#?}", out.differences);
         let broken = BROKEN.iter().find(|(n, ..)| n == name).map(|(_, at, why)| (*at, (*why).to_owned()));
         assert_eq!(out.error, broken, "{name}");
+
         // `mariadb-binlog` cannot print MariaDB's old TIME and DATETIME formats.
         let gives_up = listing.failed || name.ends_with("/old-temporal-format.bin");
         assert!(out.listed + out.passed_over == out.events || gives_up, "{name}: {out:?}");
@@ -79,17 +87,43 @@ fn every_binlog_matches_its_listing_up_to_any_corruption() {
         for reason in &out.unread {
             assert!(UNREAD.iter().any(|u| reason.contains(u)), "{name}: {reason}");
         }
-        events += out.events;
-        values += out.values;
-        partitioned += out.partitions.len();
-        placed += usize::from(out.placed);
+
+        totals.events += out.events;
+        totals.values += out.values;
+        totals.partitioned += out.partitions.len();
+        totals.placed += usize::from(out.placed);
     }
+    totals
+}
+
+#[test(full)]
+fn our_binlogs_match_their_listings() {
+    let root = corpus("");
+    let logs = logs(&root);
+    let totals = compare(&root, &logs);
+
+    assert_eq!(
+        (logs.len(), totals.events, totals.values, totals.placed, totals.partitioned),
+        (43, 6880, 27_451, 43, 35)
+    );
+}
+
+/// The binlogs of other projects, which the repository does not contain.
+///
+/// Conformance: E1, E2, E3, E4, E6, E7, E9, E10, E11, E12, E13, E14, E15, D9
+/// Bug: 63, 67, 68, 70, 71, 72, 75, 78, 88
+#[test(full)]
+fn every_binlog_matches_its_listing_up_to_any_corruption() {
+    let Some(root) = recordings("corpus") else { return };
+    let logs = logs(&root);
+    let totals = compare(&root, &logs);
+
     let missing: Vec<_> = BROKEN.iter().filter(|(broken, ..)| !logs.iter().any(|(name, _)| name == broken)).collect();
     assert!(missing.is_empty(), "{missing:?}");
-    assert_eq!(logs.len(), 182);
-    println!("{events} events, {values} values equal");
-    assert!(events > 21_500 && placed > 150, "{events} events, {placed} logs in place");
-    assert!(values > 382_000 && partitioned == 35, "{values} values, {partitioned} with partitions");
+    assert_eq!(
+        (logs.len(), totals.events, totals.values, totals.placed, totals.partitioned),
+        (139, 14_650, 355_025, 113, 0)
+    );
 }
 
 /// The listings of the checked-in binlogs contain only the lines that are compared.

@@ -9,18 +9,18 @@ mod types;
 
 use std::collections::BTreeMap;
 
-use crate::common::corpus;
 use millstream_binlog::event::{Checksum, EventBody};
 use millstream_binlog::{DecoderOptions, Error, EventDecoder};
+use millstream_test_runner::corpus;
 
 /// The events of a recording. Other packets are filtered out, because their length field does not match.
-fn events(recording: &str) -> Option<Vec<Vec<u8>>> {
+fn events(recording: &str) -> Vec<Vec<u8>> {
     events_of("mysql-9.7.4", recording)
 }
 
 /// Like `events`, for the given server.
-fn events_of(server: &str, recording: &str) -> Option<Vec<Vec<u8>>> {
-    let bytes = std::fs::read(corpus("generated/wire")?.join(server).join(recording).with_extension("s2c")).unwrap();
+fn events_of(server: &str, recording: &str) -> Vec<Vec<u8>> {
+    let bytes = std::fs::read(corpus("wire").join(server).join(recording).with_extension("s2c")).unwrap();
     let mut out = Vec::new();
     let mut rest = bytes.as_slice();
     while let Some(([a, b, c, _], tail)) = rest.split_first_chunk::<4>() {
@@ -33,7 +33,7 @@ fn events_of(server: &str, recording: &str) -> Option<Vec<Vec<u8>>> {
         let semi_sync = payload.strip_prefix(&[0, 0xef]).and_then(|p| p.get(1..)).filter(fits);
         out.extend(plain.or(semi_sync).map(<[u8]>::to_vec));
     }
-    Some(out)
+    out
 }
 
 fn decoder(stream_checksum: Checksum) -> EventDecoder {
@@ -41,16 +41,13 @@ fn decoder(stream_checksum: Checksum) -> EventDecoder {
 }
 
 /// Events per type.
-fn count(recording: &str, checksum: Checksum) -> Option<Result<BTreeMap<u8, usize>, Error>> {
+fn count(recording: &str, checksum: Checksum) -> Result<BTreeMap<u8, usize>, Error> {
     let mut decoder = decoder(checksum);
     let mut counts = BTreeMap::new();
-    for raw in events(recording)? {
-        match decoder.decode(&raw) {
-            Ok(event) => *counts.entry(event.header.event_type.0).or_default() += 1,
-            Err(e) => return Some(Err(e)),
-        }
+    for raw in events(recording) {
+        *counts.entry(decoder.decode(&raw)?.header.event_type.0).or_default() += 1;
     }
-    Some(Ok(counts))
+    Ok(counts)
 }
 
 /// Conformance: D4
@@ -60,12 +57,12 @@ fn dumps_decode_with_the_negotiated_checksum() {
     let all = |list: &[(u8, usize)]| list.iter().copied().collect::<BTreeMap<_, _>>();
     let types = all(&[(4, 3), (15, 2), (35, 2), (33, 70), (2, 71), (19, 39), (30, 30), (16, 36), (31, 7), (32, 4)]);
     for (recording, checksum) in [("dump-crc32", Checksum::Crc32), ("dump-checksum-none", Checksum::None)] {
-        let Some(counts) = count(recording, checksum) else { return };
+        let counts = count(recording, checksum);
         assert_eq!(counts.unwrap(), types, "{recording}");
     }
     let gtid = all(&[(4, 7), (15, 4), (35, 4), (33, 101), (2, 103), (19, 61), (30, 44), (16, 55), (31, 13), (32, 8)]);
-    assert_eq!(count("dump-gtid-empty-set", Checksum::Crc32).unwrap().unwrap(), gtid);
-    let semi_sync = count("dump-semisync", Checksum::Crc32).unwrap().unwrap();
+    assert_eq!(count("dump-gtid-empty-set", Checksum::Crc32).unwrap(), gtid);
+    let semi_sync = count("dump-semisync", Checksum::Crc32).unwrap();
     assert_eq!(semi_sync[&4], 5);
 }
 
@@ -74,7 +71,7 @@ fn dumps_decode_with_the_negotiated_checksum() {
 #[test(full)]
 fn only_the_first_rotate_uses_the_negotiated_checksum() {
     // Before the first FORMAT_DESCRIPTION, the negotiated checksum applies.
-    let Some(packets) = events("dump-checksum-none") else { return };
+    let packets = events("dump-checksum-none");
     assert!(decoder(Checksum::Crc32).decode(&packets[0]).unwrap_err().is_checksum());
     let mut decoder = decoder(Checksum::None);
     let EventBody::Rotate(rotate) = decoder.decode(&packets[0]).unwrap().body else { panic!() };
@@ -94,7 +91,7 @@ fn only_the_first_rotate_uses_the_negotiated_checksum() {
 fn heartbeats_name_file_and_position() {
     let mut seen = Vec::new();
     for (recording, is_whole) in [("dump-heartbeat", false), ("dump-heartbeat-v2", true)] {
-        let Some(packets) = events(recording) else { return };
+        let packets = events(recording);
         let mut decoder = decoder(Checksum::Crc32);
         let mut file = String::new();
         let mut beats = 0;

@@ -257,7 +257,7 @@ fn scrambles_match_what_servers_accepted() {
             }
         }
     }
-    assert!(checked == 4 || folders().is_empty(), "{checked}");
+    assert_eq!(checked, 4);
 }
 
 #[test(full)]

@@ -51,7 +51,7 @@ pub fn missing(reason: &str) {
 /// A directory of recordings in `../shared`, which is not part of the repository. Without it the current test is skipped.
 ///
 /// # Panics
-/// If it is missing and `MILLSTREAM_REQUIRE_RECORDINGS` is set, as in CI.
+/// If it is missing and `MILLSTREAM_REQUIRE_RECORDINGS` is set, as `.ci/run` does if `../shared` exists.
 pub fn recordings(directory: &str) -> Option<PathBuf> {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../shared").join(directory);
     if path.is_dir() {

@@ -1,17 +1,20 @@
-//! The runner of the integration test programs (`harness = false`). It adds three things to Rust's built-in one:
+//! The runner of the integration test programs (`harness = false`). It adds four things to Rust's built-in one:
 //!
 //! - **Sets.** Each test belongs to a [`Set`], and `cargo test` runs only the quick one.
 //! - **Skipping at run time.** A test that calls [`skip`] is reported as `ignored (reason)` and is not counted as passed.
 //! - **Worker processes.** A worker runs one test at a time, and keeps statics such as a MySQL server for its next test.
 //!   After a failure or a timeout it is replaced, which also ends every process that it started.
+//! - **A queue.** CI can order the tests by a seed, and give a deadline after which none starts.
 //!
 //! A program starts with `#[macro_use] extern crate millstream_test_runner;`, which replaces `#[test]`, and calls [`run`].
 //! Asynchronous tests are written `#[test] async fn`: the compiler drops a `#[tokio::test]` from such a program.
 
 #![allow(clippy::print_stderr, clippy::panic, reason = "it reports to a developer, and fails tests")]
 
+mod corpus;
 mod current;
 mod pool;
+mod queue;
 mod seeds;
 mod set;
 mod worker;
@@ -21,6 +24,7 @@ use std::sync::Arc;
 
 use libtest_mimic::{Arguments, Trial};
 
+pub use corpus::corpus;
 pub use current::{current_test, missing, recordings, skip};
 #[doc(hidden)]
 pub use inventory::submit;
@@ -56,7 +60,7 @@ impl Test {
 /// `RUST_TEST_THREADS` sets the number. A test that names no set belongs to `default`.
 ///
 /// Tests start in alphabetical order, except that those with a prefix in `first` come first: name the slow ones there, so
-/// that the run does not end with one long test.
+/// that the run does not end with one long test. A queue has its own order.
 pub fn run(default: Set, threads_per_core: usize, first: &[&str]) -> ExitCode {
     if let Some(socket) = worker::socket_argument() {
         return worker::serve(&socket);
@@ -69,7 +73,7 @@ pub fn run(default: Set, threads_per_core: usize, first: &[&str]) -> ExitCode {
 
     let mut tests: Vec<&Test> = inventory::iter::<Test>.into_iter().collect();
     let rank = |test: &Test| first.iter().position(|prefix| test.name().starts_with(prefix)).unwrap_or(usize::MAX);
-    tests.sort_by_key(|test| (rank(test), test.name()));
+    tests.sort_by_cached_key(|test| (queue::place(test.name()), rank(test), test.name()));
     let sets = set::selected(&arguments, !filters.is_empty());
     let set_of = |test: &Test| test.set.unwrap_or(default);
     let is_named = |test: &Test| {

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use libtest_mimic::{Completion, Failed};
 use tempfile::TempDir;
 
-use crate::worker;
+use crate::{queue, worker};
 
 pub(crate) struct Pool {
     capture_output: bool,
@@ -29,18 +29,36 @@ fn time_limit() -> Option<Duration> {
     std::env::var("MILLSTREAM_TEST_TIMEOUT").ok()?.parse().ok().map(Duration::from_secs)
 }
 
+/// Appends a line to the file that an environment variable names, if it is set.
+fn record(variable: &str, line: &str) -> io::Result<()> {
+    let Some(path) = std::env::var_os(variable) else {
+        return Ok(());
+    };
+    File::options().create(true).append(true).open(path)?.write_all(format!("{line}\n").as_bytes())
+}
+
+fn skipped(test: &str, reasons: &str) -> Result<Completion, Failed> {
+    record("MILLSTREAM_TEST_SKIPS", &format!("{test}\t{}", reasons.replace('\n', " ")))?;
+    Ok(Completion::ignored_with(reasons))
+}
+
 impl Pool {
     pub(crate) fn new(capture_output: bool) -> Self {
         Self { capture_output, idle: Mutex::default() }
     }
 
     pub(crate) fn run(&self, test: &str) -> Result<Completion, Failed> {
+        if queue::is_closed() {
+            return skipped(test, queue::WAITED);
+        }
+
         let started = Instant::now();
         let idle = self.idle().pop();
         let mut process = idle.map_or_else(|| Process::start(self.capture_output), Ok)?;
         let mut connection = process.connect()?;
         let mut output = File::open(process.output())?;
         output.seek(SeekFrom::End(0))?;
+
         connection.write_all(test.as_bytes())?;
         connection.shutdown(Shutdown::Write)?;
         let mut answer = String::new();
@@ -51,10 +69,8 @@ impl Pool {
             }
             result => result.map(|_| "")?,
         };
-        if let Some(path) = std::env::var_os("MILLSTREAM_TEST_TIMES") {
-            let line = format!("{:7.1} s  {test}\n", started.elapsed().as_secs_f64());
-            File::options().create(true).append(true).open(path)?.write_all(line.as_bytes())?;
-        }
+        record("MILLSTREAM_TEST_TIMES", &format!("{:7.1} s  {test}", started.elapsed().as_secs_f64()))?;
+
         let Some(reasons) = answer.strip_prefix(worker::FINISHED) else {
             // The test may still run, or have left its servers in any state.
             drop(process);
@@ -63,7 +79,7 @@ impl Pool {
             return Err(format!("{timed_out}{}", String::from_utf8_lossy(&bytes)).into());
         };
         self.idle().push(process);
-        Ok(if reasons.is_empty() { Completion::Completed } else { Completion::ignored_with(reasons) })
+        if reasons.is_empty() { Ok(Completion::Completed) } else { skipped(test, reasons) }
     }
 
     fn idle(&self) -> MutexGuard<'_, Vec<Process>> {

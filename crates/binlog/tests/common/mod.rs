@@ -1,7 +1,7 @@
 //! Helpers that read whole binlogs and decode every value in them.
 
 use std::collections::HashMap;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 
 use millstream_binlog::event::{EventBody, Inflater, PayloadReader};
@@ -10,11 +10,6 @@ use millstream_binlog::{
 };
 
 pub(crate) const LIMIT: usize = 1 << 30;
-
-/// A directory of the external corpus. Without the corpus, the test is skipped.
-pub(crate) fn corpus(part: &str) -> Option<PathBuf> {
-    Some(millstream_test_runner::recordings("corpus")?.join(part))
-}
 
 /// The names and contents of the checked-in binlogs.
 pub(crate) fn fixtures() -> Vec<(String, Vec<u8>)> {

@@ -10,8 +10,9 @@ use millstream_binlog::{
     BinlogFile, Charset, Column, ColumnType, ColumnValue, Decimal, DecoderOptions, EventDecoder, Row, RowChange,
     TableSchema,
 };
+use millstream_test_runner::corpus;
 
-use crate::common::{LIMIT, corpus};
+use crate::common::LIMIT;
 
 pub(crate) fn hex(bytes: &[u8]) -> String {
     bytes.iter().fold(String::new(), |mut s, b| {
@@ -182,7 +183,7 @@ fn replayed_rows_are_the_servers_rows() {
     for (server, tables) in
         [("mysql-9.7.4", 16), ("mariadb-10.5.23", 19), ("mariadb-10.11.18", 21), ("mariadb-11.8.9", 22)]
     {
-        let Some(dir) = corpus(&format!("generated/{server}")) else { return };
+        let dir = corpus(server);
         let mut replica = replay(&dir);
         let (mut seen, mut compared) = (0, 0);
         for entry in std::fs::read_dir(dir.join("types-with-final-state")).unwrap() {

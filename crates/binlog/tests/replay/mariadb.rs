@@ -8,7 +8,8 @@ use millstream_binlog::{
 };
 
 use super::final_state::{cell, final_state};
-use crate::common::{LIMIT, corpus, fixtures};
+use crate::common::{LIMIT, fixtures};
+use millstream_test_runner::corpus;
 
 /// Formats a value as readable text, based on its form in the final-state files.
 pub(crate) fn shown(column: &Column, value: millstream_binlog::ColumnValue<'_>) -> String {
@@ -245,7 +246,7 @@ fn full_metadata_of_mariadb_matches_the_catalog() {
 #[test(full)]
 fn old_temporal_formats_hold_the_same_values() {
     for server in ["mariadb-10.5.23", "mariadb-10.11.18", "mariadb-11.8.9"] {
-        let Some(dir) = corpus(&format!("generated/{server}")) else { return };
+        let dir = corpus(server);
         let (names, types, expected) = final_state(&dir.join("types-with-final-state/ms.times.tsv"));
         let log = std::fs::read(dir.join("old-temporal-format.bin")).unwrap();
         let rows = inserted(&log, |map| {

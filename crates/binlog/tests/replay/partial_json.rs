@@ -7,8 +7,9 @@ use millstream_binlog::value::{JsonDiffError, JsonDiffs, JsonOperation};
 use millstream_binlog::{
     BinlogFile, ColumnValue, CompleteError, DecoderOptions, EventDecoder, JsonBinary, Row, RowChange, TableSchema,
 };
+use millstream_test_runner::corpus;
 
-use crate::common::{LIMIT, corpus, fixtures};
+use crate::common::{LIMIT, fixtures};
 
 /// Calls `f` for every row change of a log.
 pub(crate) fn changes(log: &[u8], mut f: impl FnMut(RowChange<'_, '_>)) {
@@ -115,7 +116,7 @@ const DIFFERENCES: &[&str] = &[
 /// Conformance: E7, E8
 #[test(full)]
 fn a_missing_base_document_is_an_error_that_names_the_column() {
-    let Some(dir) = corpus("generated/mysql-9.7.4") else { return };
+    let dir = corpus("mysql-9.7.4");
     let log = std::fs::read(dir.join("partial-json-minimalimage.bin")).unwrap();
     let mut refused = 0;
     changes(&log, |change| {
@@ -153,7 +154,7 @@ fn diff(operation: JsonOperation, path: &str, value: &[u8]) -> Vec<u8> {
 /// Bug: 47, 48, 49
 #[test(full)]
 fn documents_are_written_with_the_servers_bytes() {
-    let Some(dir) = corpus("generated/mysql-9.7.4") else { return };
+    let dir = corpus("mysql-9.7.4");
     let (mut containers, mut bytes, mut large) = (0, 0, 0);
     for log in ["types-with-final-state.bin", "types-full-fullmeta.bin", "partial-json-fullimage.bin"] {
         changes(&std::fs::read(dir.join(log)).unwrap(), |change| {

@@ -4,15 +4,15 @@ use std::collections::BTreeMap;
 
 use millstream_binlog::event::{Checksum, EventBody, Inflater};
 use millstream_binlog::{Position, PositionTracker};
+use millstream_test_runner::corpus;
 
 use super::{decoder, events_of};
-use crate::common::corpus;
 
 const SERVERS: [&str; 4] = ["mysql-9.7.4", "mariadb-10.5.23", "mariadb-10.11.18", "mariadb-11.8.9"];
 
 /// Reads each recorded dump's event counts by type from the index.
-fn index(server: &str) -> Option<Vec<(String, BTreeMap<u8, usize>)>> {
-    let text = std::fs::read_to_string(corpus("generated/wire")?.join(server).join("INDEX.txt")).unwrap();
+fn index(server: &str) -> Vec<(String, BTreeMap<u8, usize>)> {
+    let text = std::fs::read_to_string(corpus("wire").join(server).join("INDEX.txt")).unwrap();
     let mut out = Vec::new();
     for line in text.lines() {
         let Some((name, rest)) = line.strip_prefix("| ").and_then(|l| l.split_once(" | ")) else { continue };
@@ -20,7 +20,7 @@ fn index(server: &str) -> Option<Vec<(String, BTreeMap<u8, usize>)>> {
         let pair = |p: &str| p.split_once(": ").map(|(ty, n)| (ty.parse().unwrap(), n.parse().unwrap()));
         out.push((name.to_owned(), counts.split(", ").filter_map(pair).collect()));
     }
-    Some(out)
+    out
 }
 
 fn checksum(recording: &str) -> Checksum {
@@ -34,12 +34,11 @@ fn checksum(recording: &str) -> Checksum {
 fn every_dump_has_the_events_that_its_index_counts() {
     let mut dumps = 0;
     for server in SERVERS {
-        let Some(recordings) = index(server) else { return };
-        for (recording, counts) in recordings {
+        for (recording, counts) in index(server) {
             let mut decoder = decoder(checksum(&recording));
             let mut inflater = Inflater::new(1 << 20);
             let mut seen = BTreeMap::new();
-            for raw in events_of(server, &recording).unwrap() {
+            for raw in events_of(server, &recording) {
                 let event = decoder.decode(&raw).and_then(|e| e.inflate(&mut inflater));
                 let event = event.unwrap_or_else(|e| panic!("{server} {recording}: {e}"));
                 *seen.entry(event.header.event_type.0).or_default() += 1;
@@ -56,7 +55,7 @@ fn commits(server: &str, recording: &str) -> Vec<(u64, bool)> {
     let mut decoder = decoder(checksum(recording));
     let mut tracker = PositionTracker::new(Position::new("", 0));
     let (mut out, mut silent) = (Vec::new(), 0);
-    for raw in events_of(server, recording).unwrap() {
+    for raw in events_of(server, recording) {
         let event = decoder.decode(&raw).unwrap();
         tracker.follow(&event);
         let header = event.header;
@@ -82,9 +81,6 @@ fn commits(server: &str, recording: &str) -> Vec<(u64, bool)> {
 #[test(full)]
 fn commit_positions_are_exact_or_marked_as_computed() {
     for server in &SERVERS[1..] {
-        if corpus("generated/wire").is_none() {
-            return;
-        }
         let whole = commits(server, "dump-annotate");
         assert!(whole.len() > 60, "{}", whole.len());
         let reckoned = whole.iter().filter(|(_, stated)| !stated).count();

@@ -158,7 +158,7 @@ fn corrupt_sessions_need_linear_memory_and_work() {
 
 #[test(full)]
 fn corrupt_large_recordings_need_linear_memory_and_work() {
-    let Some(root) = millstream_test_runner::recordings("corpus/generated/wire") else { return };
+    let root = millstream_test_runner::corpus("wire");
     let samples = if is_long() { 20_000 } else { 300 };
     let mut seeded = Rng::with_seed(0x2545_f491_4f6c_dd1d);
     for path in sorted(&root).iter().filter(|p| p.is_dir()).flat_map(|folder| sorted(folder)) {

@@ -18,8 +18,7 @@ use millstream_wire::response::{Phase, Reply, classify, parse_err};
 use millstream_wire::{ColumnDefinition, Error, OkPacket, Row, RowFormat};
 
 pub(crate) fn folders() -> Vec<PathBuf> {
-    let Some(root) = millstream_test_runner::recordings("corpus/generated/wire") else { return Vec::new() };
-    let dir = std::fs::read_dir(root).unwrap();
+    let dir = std::fs::read_dir(millstream_test_runner::corpus("wire")).unwrap();
     let mut folders: Vec<_> = dir.map(|e| e.unwrap().path()).filter(|p| p.is_dir()).collect();
     folders.sort();
     folders
