@@ -21,11 +21,9 @@ jobs:
     container:
       image: rust:1.95-bookworm
       options: --init
-    timeout-minutes: 90
+    timeout-minutes: 180
     env:
       XDG_CACHE_HOME: /tmp/cache
-      # The recordings in ../shared are not part of the repository. Their tests are reported as ignored.
-      MILLSTREAM_WITHOUT_RECORDINGS: "1"
     steps:
       - uses: actions/checkout@v7
         with:
@@ -42,7 +40,7 @@ jobs:
           path: /tmp/cache/millstream-ci
           key: ci-${{ runner.arch }}-${{ hashFiles('Cargo.lock', 'fuzz/Cargo.lock') }}
       - run: rustup component add rustfmt clippy
-      - run: .ci/run
+      - run: .ci/run all
 
   # A separate job, because it shares no build with the tests.
   instructions:
