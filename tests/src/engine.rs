@@ -23,8 +23,17 @@ pub fn binary() -> &'static Path {
 
 /// As [`binary`], with cargo's messages as the error.
 pub fn try_binary() -> Result<&'static Path, String> {
+    built(Stdio::piped)
+}
+
+/// As [`try_binary`], but cargo writes its progress and its messages to standard error.
+pub(crate) fn binary_with_progress() -> Result<&'static Path, String> {
+    built(Stdio::inherit)
+}
+
+fn built(messages: fn() -> Stdio) -> Result<&'static Path, String> {
     static BINARY: OnceLock<Result<PathBuf, String>> = OnceLock::new();
-    BINARY.get_or_init(build).as_deref().map_err(Clone::clone)
+    BINARY.get_or_init(|| build(messages())).as_deref().map_err(Clone::clone)
 }
 
 /// Whether `cargo test-optimized` built this program.
@@ -35,13 +44,14 @@ pub const fn is_dev_profile() -> bool {
     IS_OPTIMIZED || cfg!(debug_assertions)
 }
 
-fn build() -> Result<PathBuf, String> {
+fn build(messages: Stdio) -> Result<PathBuf, String> {
     if let Some(built) = std::env::var_os("MILLSTREAM_BINARY") {
         return Ok(built.into());
     }
     let target = paths::target_dir();
     let _lock = FileLock::acquire(&target.join("engine-build.lock"))
         .map_err(|error| format!("locking {}: {error}", target.display()))?;
+
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let mut command = Command::new(cargo);
     // The whole workspace is selected so that dependencies have the features they were already
@@ -55,15 +65,14 @@ fn build() -> Result<PathBuf, String> {
             let alias = include_str!("../../.cargo/config.toml");
             command.args(alias.split('"').filter(|text| text.starts_with("--config=")));
         }
-    } else if std::env::current_exe().is_ok_and(|program| program.starts_with(target.join("demo"))) {
-        command.arg("--profile=demo");
     } else {
         command.arg("--release");
     }
     command.arg("--manifest-path").arg(paths::repo_root().join("Cargo.toml"));
     command.arg("--target-dir").arg(&target);
-    let output =
-        command.stdin(Stdio::null()).output().map_err(|error| format!("cargo, to build the engine: {error}"))?;
+    command.stdin(Stdio::null()).stderr(messages);
+
+    let output = command.output().map_err(|error| format!("cargo, to build the engine: {error}"))?;
     if !output.status.success() {
         let text = String::from_utf8_lossy(&output.stderr);
         return Err(format!("the engine does not build:\n{text}"));

@@ -16,6 +16,7 @@ fn small_demo_delivers_exactly_once() {
         Err(Stopped::Failed(what)) => panic!("{what}"),
     };
     assert!(report.is_good(), "{report}");
+    assert_eq!(report.to_string().contains("unoptimized"), millstream_tests::engine::is_dev_profile(), "{report}");
     let moments: Vec<Moment> = report.kills.iter().map(|kill| kill.moment).collect();
     for moment in [Moment::Snapshot, Moment::Precommitted, Moment::Streaming] {
         assert!(moments.contains(&moment), "{moments:?}");

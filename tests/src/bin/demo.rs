@@ -10,13 +10,13 @@ use millstream_tests::demo::{self, Options, Show, Stopped};
 #[command(name = "cargo demo --")]
 struct Args {
     /// Initial number of rows, in total over three tables.
-    #[arg(long, default_value_t = 1_000_000)]
+    #[arg(long, default_value_t = 100_000)]
     rows: u64,
     /// Number of times to kill millstream (SIGKILL).
     #[arg(long, default_value_t = 5)]
     kills: u32,
     /// Duration of the write traffic, in seconds.
-    #[arg(long, default_value_t = 60)]
+    #[arg(long, default_value_t = 20)]
     seconds: u64,
     /// Seed for the writes and the timing of the kills. Default: random.
     #[arg(long)]

@@ -15,8 +15,6 @@ use crate::engine::{Engine, Home};
 use crate::server::{Endpoint, REPL_PASSWORD, Server};
 use crate::workload::{Counts, Running, Workload};
 
-/// Target transactions per second over all writers, for a normal and for a small demo.
-const RATES: [f64; 2] = [1000.0, 400.0];
 /// The demo fails if no target receives rows for this long.
 const STALL: Duration = Duration::from_secs(120);
 /// Timeout for the exit after SIGTERM, and for the final run.
@@ -120,7 +118,7 @@ impl<'d> Drive<'d> {
         self.snapshot_kills = in_snapshot;
         self.show.step("starting the writers and millstream");
         self.began = Instant::now();
-        self.writers = Some(workload.start(&self.endpoint, Some(RATES[usize::from(is_small(self.options))])));
+        self.writers = Some(workload.start(&self.endpoint, Some(write_rate(self.options))));
         self.start(&["run"])?;
         let mut rest = plan[in_snapshot..].to_vec();
         for n in 0..in_snapshot {
@@ -478,6 +476,18 @@ fn tail(log: &str) -> String {
 /// Whether the snapshot would finish almost instantly unless it is slowed down.
 fn is_small(options: &Options) -> bool {
     options.rows < 100_000
+}
+
+/// Transactions per second over all writers.
+fn write_rate(options: &Options) -> f64 {
+    if is_small(options) {
+        400.0
+    } else if crate::engine::is_dev_profile() {
+        // On a small machine, faster writers would leave an unoptimized engine little time for its snapshot.
+        100.0
+    } else {
+        1000.0
+    }
 }
 
 /// The engine's configuration. Chunk size and flush interval scale with the demo, so a small one also has many chunks.

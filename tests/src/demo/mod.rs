@@ -119,10 +119,9 @@ struct Stage {
 
 impl Stage {
     fn set(options: &Options, show: &Show) -> Result<Self, Stopped> {
-        let flavor = Installation::main()?.flavor();
-        show.step(&format!("building millstream (seed {})", options.seed));
-        show.now(|| "waiting for cargo; this is quick if millstream is already built".to_owned());
-        engine::try_binary().map_err(Stopped::failed)?;
+        show.step(&format!("building millstream and getting a MySQL server (seed {})", options.seed));
+        let flavor = show.suspend(build_and_download)?.flavor();
+
         let server = Server::start(
             ServerOptions::new()
                 .flavor(flavor)
@@ -132,12 +131,14 @@ impl Stage {
         )?;
         let family = if flavor.is_mysql() { "MySQL " } else { "" };
         show.step(&format!("started {family}{}", server.value("SELECT VERSION()")));
+
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
         let sim = runtime.block_on(DorisSim::start(SimOptions::default()))?;
         let endpoint = server.endpoint();
         let mut workload = Workload::new(DATABASE, options.seed, WRITERS);
         workload.create(&endpoint)?;
         load(&mut workload, &endpoint, options.rows, show)?;
+
         let mut session = server.session()?;
         session.sql("FLUSH BINARY LOGS")?;
         let status = session.sql(flavor.position_statement())?;
@@ -145,6 +146,17 @@ impl Stage {
             status.concat().into_iter().next().ok_or_else(|| Stopped::failed("MySQL has the binlog disabled"))?;
         Ok(Self { server, sim, workload, first, _runtime: runtime })
     }
+}
+
+/// Builds the engine while the server is downloaded. Both print their own progress.
+fn build_and_download() -> Result<Installation, Stopped> {
+    std::thread::scope(|scope| {
+        let download = scope.spawn(Installation::main);
+        engine::binary_with_progress().map_err(Stopped::failed)?;
+
+        let installation = download.join().map_err(|_| Stopped::failed("the download of the server panicked"))?;
+        Ok(installation?)
+    })
 }
 
 fn load(workload: &mut Workload, endpoint: &Endpoint, rows: u64, show: &Show) -> Result<(), Stopped> {

@@ -195,6 +195,9 @@ impl fmt::Display for Report {
             grouped(whole(per_second(counts.changes(), self.writing))),
         )?;
         writeln!(f, "  peak RSS   {} MiB (millstream)", self.peak_rss.div_ceil(1 << 20))?;
+        if crate::engine::is_dev_profile() {
+            writeln!(f, "  build      unoptimized, as in `cargo test`; for the real speed: cargo demo --release")?;
+        }
         writeln!(f, "  seed       {}", self.options.seed)?;
         writeln!(f)?;
         for table in &self.tables {

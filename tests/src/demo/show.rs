@@ -53,6 +53,14 @@ impl Show {
         self.due.set(Instant::now() + if self.bar.is_some() { Duration::ZERO } else { PLAIN_EVERY });
     }
 
+    /// Hides the spinner during `work`, which prints its own progress.
+    pub fn suspend<T>(&self, work: impl FnOnce() -> T) -> T {
+        match &self.bar {
+            Some(bar) => bar.suspend(work),
+            None => work(),
+        }
+    }
+
     /// Shows the current progress. `text` is only called when an update is due.
     pub fn now(&self, text: impl FnOnce() -> String) {
         let now = Instant::now();
