@@ -364,3 +364,31 @@ pub(crate) fn chain(e: &dyn core::error::Error) -> String {
     }
     text
 }
+
+#[cfg(test)]
+mod tests {
+    use core::fmt;
+
+    use super::chain;
+
+    #[derive(Debug)]
+    struct Layer(&'static str, Option<Box<Self>>);
+
+    impl fmt::Display for Layer {
+        fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+            f.write_str(self.0)
+        }
+    }
+
+    impl core::error::Error for Layer {
+        fn source(&self) -> Option<&(dyn core::error::Error + 'static)> {
+            self.1.as_deref().map(|e| e as _)
+        }
+    }
+
+    #[test]
+    fn an_error_cause_is_reported_once() {
+        let e = Layer("a: b", Some(Box::new(Layer("b", Some(Box::new(Layer("c", None)))))));
+        assert_eq!(chain(&e), "a: b: c");
+    }
+}

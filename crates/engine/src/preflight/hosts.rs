@@ -1,0 +1,88 @@
+//! Chooses the host of `source.url` that is checked.
+
+use millstream_wire::{Connection, Error};
+
+use super::source::{examine, explained};
+use super::{Findings, Refused, login};
+use crate::config::{Address, Config};
+use crate::connect::prepare_pipelined;
+use crate::schema::catalog::Catalog;
+use crate::status::Side;
+
+/// Checks the settings, privileges and tables of a server that a running pipeline is about to switch to.
+///
+/// # Errors
+/// The outer error is a connection failure. The inner error lists every problem that was found.
+pub(crate) async fn another_server(
+    config: &Config,
+    address: &Address,
+    connection: &mut Connection,
+) -> Result<Result<(), Refused>, Error> {
+    let mut found = Findings { has_run: true, ..Findings::default() };
+    let _: Option<Catalog> = examine(config, address, connection, &mut found).await?;
+    let Findings { problems, outages, of_servers, ddl, .. } = found;
+    Ok(if problems.is_empty() { Ok(()) } else { Err(Refused { problems, outages, of_servers, ddl }) })
+}
+
+/// Checks the first reachable host. A pipeline that has run before also skips unusable hosts.
+pub(super) async fn choose(config: &Config, found: &mut Findings) -> Option<Catalog> {
+    let has_choice = found.has_run && !config.source.others.is_empty();
+    let mut passed_over = Vec::new();
+    let mut outages = Vec::new();
+    for address in config.source.addresses() {
+        let options = config.source.connect_options_to(&address);
+        let connected = match Connection::connect(&options).await {
+            Ok(connection) if connection.server_version() == login::DORIS_VERSION => {
+                connection.close().await;
+                found.problems.push(login::source_is_doris(&address));
+                return None;
+            }
+            Ok(connection) => prepare_pipelined(connection, &options).await,
+            Err(e) => Err(e),
+        };
+        let mut connection = match connected {
+            Ok(connection) => connection,
+            Err(e) => {
+                let problem = login::source(config, &address, &e);
+                if found.is_outage(&e) {
+                    outages.push(problem.clone());
+                }
+                passed_over.push(problem);
+                continue;
+            }
+        };
+
+        let before = (found.lines.len(), found.warnings.len(), found.problems.len(), found.outages.len());
+        let of_servers = found.of_servers.len();
+        let catalog = match examine(config, &address, &mut connection, found).await {
+            Ok(catalog) => {
+                connection.close().await;
+                catalog
+            }
+            Err(e) => {
+                let problem = format!("the source {address} returned an error: {}", explained(&e));
+                found.failed(Side::Source, found.is_outage(&e), problem);
+                None
+            }
+        };
+        if !has_choice || found.problems.len() == before.2 {
+            found.warnings.append(&mut passed_over);
+            return catalog;
+        }
+
+        found.lines.truncate(before.0);
+        found.warnings.truncate(before.1);
+        outages.extend(found.outages.drain(before.3..).map(|(_, problem)| problem));
+        let of_host = |problem: &str| format!("{address}: {problem}");
+        found.of_servers.iter_mut().skip(of_servers).for_each(|(_, problem)| *problem = of_host(problem));
+        passed_over.extend(found.problems.drain(before.2..).map(|problem| of_host(&problem)));
+    }
+
+    // With failover, the pipeline needs only one host to recover. So if any host has an outage, treat the problems of
+    // all hosts as temporary.
+    let is_outage = |problem: &String| outages.contains(problem) || has_choice && !outages.is_empty();
+    for problem in passed_over {
+        found.login_failed(Side::Source, is_outage(&problem), problem);
+    }
+    None
+}

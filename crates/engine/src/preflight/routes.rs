@@ -1,0 +1,51 @@
+//! Applies the routes to the captured tables.
+
+use super::{Findings, rules};
+use crate::config::{Config, Target};
+use crate::schema::catalog::{self, Catalog};
+use crate::text::advice::with_route_hint;
+
+/// A captured table, as an index into the catalog, and one of its targets.
+#[derive(Debug)]
+pub(super) struct Plan {
+    pub(super) table: usize,
+    pub(super) target: Target,
+}
+
+/// Resolves the targets of every table, and reports tables whose targets conflict.
+pub(super) fn plans(config: &Config, catalog: &Catalog, found: &mut Findings) -> Vec<Plan> {
+    let names: Vec<(String, String)> =
+        catalog.tables.iter().map(|t| (t.schema.database.clone(), t.schema.table.clone())).collect();
+    let targets = Vec::from_iter(catalog.tables.iter().map(|t| found.targets_of(config, &t.schema, catalog.case)));
+    let sources = names.iter().map(|(d, t)| (d.as_str(), t.as_str()));
+    let clashes = config.routes.clashes_among(sources.zip(targets.iter().cloned()), catalog.case);
+    for clash in clashes {
+        let is_new =
+            |source: &String| !names.iter().any(|(d, t)| found.is_known(d, t) && format!("{d}.{t}") == *source);
+        let late = clash.sources.iter().any(is_new);
+        let list = if late { &mut found.warnings } else { &mut found.problems };
+        list.push(with_route_hint(clash.to_string()));
+    }
+
+    rules::check(config, catalog, found);
+    // A table that has a problem, which is reported separately, still matches its routes.
+    let matched = [names, catalog.left_out.iter().map(|(d, t, _)| (d.clone(), t.clone())).collect()].concat();
+    for route in config.routes.unused(&matched, catalog.case) {
+        let nearest = route.pattern.suggestion(matched.iter().map(|(d, t)| (&**d, &**t)));
+        let warning = format!(
+            "route: no captured table matches \"{}\"{nearest}{}",
+            route.pattern,
+            catalog::doubt(&route.pattern)
+        );
+        found.unused_route.get_or_insert_with(|| warning.clone());
+        found.warnings.push(warning);
+    }
+
+    let plans = |(table, targets): (usize, Vec<Target>)| targets.into_iter().map(move |target| Plan { table, target });
+    let plans = Vec::from_iter(targets.into_iter().enumerate().flat_map(plans));
+
+    if let Some(Plan { target, .. }) = plans.iter().find(|plan| found.is_check && plan.target.table.contains("<>")) {
+        found.warnings.push(with_route_hint(format!("a target is named {}.{}", target.database, target.table)));
+    }
+    plans
+}
