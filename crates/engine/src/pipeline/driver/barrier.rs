@@ -23,17 +23,17 @@ impl Driver<'_> {
     /// because no binlog event has been read yet.
     pub(crate) fn begin(&mut self, events: Vec<TableEvent>) -> Result<(), RunError> {
         for event in events {
-            self.core.lifecycle().apply(event)?;
+            self.core.apply(event)?;
         }
 
         // The start has committed these loads, and a column that they lack may have its name back by now.
         for no in self.core.store.metadata::<Vec<TargetNo>>(MetadataKey::HeldCommits)?.unwrap_or_default() {
-            self.core.lifecycle().apply(TableEvent::Doubted(no))?;
+            self.core.apply(TableEvent::Doubted(no))?;
         }
         self.core.store.clear_metadata(MetadataKey::HeldCommits)?;
 
         match AllCommitted::when(self.core.dispatcher.delivery().is_at_rest()) {
-            Some(proof) => self.core.lifecycle().barrier(proof),
+            Some(proof) => self.core.barrier(proof),
             None => Ok(()),
         }
     }
@@ -52,11 +52,11 @@ impl Driver<'_> {
         if let Some(here) =
             self.core.dispatcher.merge().position().filter(|here| topology.hidden_at(here).next().is_some()).cloned()
         {
-            self.core.lifecycle().apply(TableEvent::Passed(here))?;
+            self.core.apply(TableEvent::Passed(here))?;
         }
 
         if self.core.dispatcher.topology().has_pending() {
-            let slow = slow::unaffected_by_barrier(&self.core.lifecycle());
+            let slow = slow::unaffected_by_barrier(&self.core);
             let stuck = self.core.commits.stuck_lanes(&self.core.dispatcher, slow);
             let tables = if stuck.is_empty() {
                 BTreeSet::new()
@@ -64,11 +64,11 @@ impl Driver<'_> {
                 let targets = self.core.dispatcher.targets().filter(|t| stuck.contains(&t.lane()));
                 targets.filter_map(|t| self.core.dispatcher.qualified_name(t.source).ok()).collect()
             };
-            self.core.lifecycle().apply(TableEvent::Stuck(tables))?;
+            self.core.apply(TableEvent::Stuck(tables))?;
         }
 
         let wants_barrier = !self.core.background.postpones_barrier()
-            && self.core.lifecycle().wants_barrier()
+            && self.core.wants_barrier()
             && are_late_tables_stuck(&self.core.dispatcher);
         self.pausing = !self.shutdown.has_begun()
             && (self.core.dispatcher.statement_awaits_commits()
@@ -114,7 +114,7 @@ impl Driver<'_> {
             if self.core.dispatcher.statement_awaits_commits() {
                 self.apply_pending_statement(CursorId::Main, proof).await?;
             } else {
-                self.core.lifecycle().barrier(proof)?;
+                self.core.barrier(proof)?;
                 self.core.background.last_barrier = Some(Instant::now());
             }
             self.pausing = self.core.dispatcher.topology().is_altering_atomic();
@@ -127,12 +127,12 @@ impl Driver<'_> {
                     && !self.core.dispatcher.statement_awaits_commits(),
             )
         {
-            self.core.lifecycle().apply_departure(proof)?;
+            self.core.apply_departure(proof)?;
         }
 
         if self.core.background.is_due {
             let all_committed = self.all_committed();
-            self.core.lifecycle().begin_work(all_committed)?;
+            self.core.begin_work(all_committed)?;
         }
         Ok(())
     }
@@ -143,15 +143,15 @@ impl Driver<'_> {
         cursor: CursorId,
         proof: AllCommitted,
     ) -> Result<(), RunError> {
-        let Some(held) = self.core.lifecycle().on_cursor(cursor, |run| run.dispatcher.take_statement()) else {
+        let Some(held) = self.core.on_cursor(cursor, |run| run.dispatcher.take_statement()) else {
             return Ok(());
         };
         if !held.tables.is_empty() {
             self.failpoint(Point::BeforeSchemaChange).await?;
-            self.core.lifecycle().on_cursor(cursor, |run| run.apply_statement(&held, proof))?;
+            self.core.on_cursor(cursor, |run| run.apply_statement(&held, proof))?;
             self.failpoint(Point::AfterSchemaChange).await?;
         }
-        self.core.lifecycle().on_cursor(cursor, |run| run.dispatcher.finish_statement(held))
+        self.core.on_cursor(cursor, |run| run.dispatcher.finish_statement(held))
     }
 
     /// Advances pending table changes. Runs at every tick.
@@ -167,12 +167,12 @@ impl Driver<'_> {
         while !self.shutdown.has_begun()
             && let Some(no) = self.core.dispatcher.topology().due_retry(seconds)
         {
-            self.core.lifecycle().apply(TableEvent::Retry(no))?;
+            self.core.apply(TableEvent::Retry(no))?;
         }
 
         self.core.background.is_due = true;
         let all_committed = self.all_committed();
-        self.core.lifecycle().finish_rebuilds(all_committed)?;
+        self.core.finish_rebuilds(all_committed)?;
         self.advance_tasks(now)?;
         self.pausing |= !self.shutdown.has_begun() && self.core.dispatcher.topology().is_altering_atomic();
         Ok(())
@@ -180,7 +180,7 @@ impl Driver<'_> {
 
     /// Takes the results of the tasks that the loop does not await, and starts those that are due.
     pub(super) fn advance_tasks(&mut self, now: Instant) -> Result<(), RunError> {
-        self.core.lifecycle().copy_comments(now)?;
+        self.core.copy_comments(now)?;
         if let Some(client) = &self.core.preparer.client {
             self.core.background.clear_text.tick(
                 client,
@@ -189,7 +189,7 @@ impl Driver<'_> {
                 self.core.store,
             )?;
         }
-        self.core.lifecycle().keep_claims(now)
+        self.core.keep_claims(now)
     }
 }
 

@@ -114,7 +114,7 @@ impl Driver<'_> {
         let mut lanes = BTreeSet::new();
         for no in targets {
             if self.core.dispatcher.target_by_number(no).is_some() {
-                self.core.lifecycle().apply(TableEvent::Blocked(no))?;
+                self.core.apply(TableEvent::Blocked(no))?;
             }
             if others && self.core.dispatcher.target_by_number(no).is_some_and(|t| lanes.insert(t.lane())) {
                 self.postpone_stuck_target(no)?;
@@ -184,9 +184,7 @@ impl Driver<'_> {
 
     /// Quarantines a target whose Doris table rejects its rows, or stops the run.
     pub(crate) fn fail(&mut self, no: TargetNo, why: StopReason, text: String) -> Result<(), RunError> {
-        self.core
-            .lifecycle()
-            .apply(TableEvent::Failed(no, TargetFailure { why, text, cause: FailureScope::Destination }))
+        self.core.apply(TableEvent::Failed(no, TargetFailure { why, text, cause: FailureScope::Destination }))
     }
 
     /// Lets the epoch commit without a stuck target, and moves its loads to disk, also those of an open transaction.

@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use super::Core;
 use super::catch_up::CatchUp;
-use super::lifecycle::Lifecycle;
 use super::questions::UNANSWERED;
 use crate::dispatch::CursorId;
 use crate::pipeline::clock::unix_seconds;
@@ -65,7 +65,7 @@ impl Blocking {
     /// Parks the tables that block a cursor beyond its budget. Runs in every iteration of the loop.
     pub(super) fn park_blockers(
         &mut self,
-        run: &mut Lifecycle<'_>,
+        run: &mut Core<'_>,
         catch_up: &mut CatchUp,
         max_bytes: usize,
         ending: bool,
@@ -129,7 +129,7 @@ impl Blocking {
     }
 
     /// Has the next epoch flush the parked tables that wait for one. Returns whether it should close early.
-    pub(super) fn hurry_for_parked(&mut self, run: &mut Lifecycle<'_>, now: Instant) -> bool {
+    pub(super) fn hurry_for_parked(&mut self, run: &mut Core<'_>, now: Instant) -> bool {
         if !run.dispatcher.has_parked()
             || !run.dispatcher.delivery().may_close()
             || self.hurried.is_some_and(|last| now.duration_since(last) < HURRY)
@@ -137,7 +137,7 @@ impl Blocking {
             return false;
         }
 
-        let dispatcher = &*run.dispatcher;
+        let dispatcher = &run.dispatcher;
         let clock = run.commits.clock(now);
         let tables = dispatcher.parked().map(|(table, _)| table).filter(|table| dispatcher.awaits_checkpoint(*table));
         let may_commit = |index: &TargetIndex| {
@@ -147,7 +147,7 @@ impl Blocking {
         let targets = Vec::from_iter(all.flatten());
 
         for index in &targets {
-            run.commits.hurry(run.dispatcher, *index, clock);
+            run.commits.hurry(&mut run.dispatcher, *index, clock);
             if let Some(target) = run.dispatcher.target_mut(*index) {
                 target.dirty = true;
             }
@@ -159,8 +159,8 @@ impl Blocking {
 
     /// Parks a table about twice a second while changes arrive, and at every other statement.
     #[cfg(feature = "mutants")]
-    fn park_at_random(&mut self, run: &mut Lifecycle<'_>, ending: bool, now: Instant) -> Result<(), RunError> {
-        let dispatcher = &*run.dispatcher;
+    fn park_at_random(&mut self, run: &mut Core<'_>, ending: bool, now: Instant) -> Result<(), RunError> {
+        let dispatcher = &run.dispatcher;
         let Some((random, due)) = &mut self.random else { return Ok(()) };
         let mut busy = Vec::from_iter(
             dispatcher.outputs().active().filter(|(_, t)| t.loads > 0 || !t.account.balances(0)).map(|(_, t)| t.source),
@@ -213,7 +213,7 @@ impl Waiting {
 }
 
 /// The active targets that make no progress: their table in Doris is being changed, or takes no loads.
-fn blocked_targets<'r>(run: &'r Lifecycle<'_>) -> impl Iterator<Item = (TargetIndex, &'r AttachedTarget)> {
+fn blocked_targets<'r>(run: &'r Core<'_>) -> impl Iterator<Item = (TargetIndex, &'r AttachedTarget)> {
     let stuck = BTreeSet::from_iter(run.commits.stuck.keys().map(|no| run.dispatcher.delivery().lane(*no)));
     let is_any = !stuck.is_empty() || run.dispatcher.topology().is_altering();
     let active = run.dispatcher.outputs().active().take_while(move |_| is_any);
@@ -221,7 +221,7 @@ fn blocked_targets<'r>(run: &'r Lifecycle<'_>) -> impl Iterator<Item = (TargetIn
         .filter(move |(_, t)| (t.gate.holds_loads() || stuck.contains(&t.lane())) && run.dispatcher.may_park(t.source))
 }
 
-fn waiting_rows(run: &Lifecycle<'_>) -> BTreeMap<TableIndex, Waiting> {
+fn waiting_rows(run: &Core<'_>) -> BTreeMap<TableIndex, Waiting> {
     let outputs = run.dispatcher.outputs();
     let mut tables = BTreeMap::<_, Waiting>::new();
     let mut lanes = BTreeMap::new();
@@ -245,9 +245,9 @@ fn waiting_rows(run: &Lifecycle<'_>) -> BTreeMap<TableIndex, Waiting> {
 }
 
 /// The tables for which a cursor's pending statement waits. They are parked together, to apply it together.
-fn statement_blockers(run: &Lifecycle<'_>, ending: bool, cursor: CursorId) -> BTreeSet<TableIndex> {
+fn statement_blockers(run: &Core<'_>, ending: bool, cursor: CursorId) -> BTreeSet<TableIndex> {
     let mut tables = BTreeSet::from_iter(run.dispatcher.statement_tables(cursor));
-    let dispatcher = &*run.dispatcher;
+    let dispatcher = &run.dispatcher;
     let is_ready = |table: &TableIndex| {
         dispatcher.is_committed(*table)
             && dispatcher.qualified_name(*table).is_ok_and(|name| dispatcher.is_ready(&name))
@@ -266,16 +266,16 @@ fn statement_blockers(run: &Lifecycle<'_>, ending: bool, cursor: CursorId) -> BT
 
 /// Parks a table, and discards its open rows if the binlog still has them. Returns whether it is parked.
 fn discard(
-    run: &mut Lifecycle<'_>,
+    run: &mut Core<'_>,
     catch_up: &mut CatchUp,
     table: TableIndex,
     cause: &str,
     now: Instant,
 ) -> Result<bool, RunError> {
     run.settle_output()?;
-    let dispatcher = &*run.dispatcher;
+    let dispatcher = &run.dispatcher;
     let tables = run.dispatcher.with_shared_loads([table].into());
-    let Some(binlogs) = catch_up.binlogs(run.preparer, dispatcher, now) else { return Ok(false) };
+    let Some(binlogs) = catch_up.binlogs(&run.preparer, dispatcher, now) else { return Ok(false) };
 
     let is_logged = |table: &TableIndex| {
         dispatcher.may_park(*table)
@@ -293,7 +293,7 @@ fn discard(
     Ok(true)
 }
 
-impl Lifecycle<'_> {
+impl Core<'_> {
     /// What a restart from `record` needs in order to park the tables that have waited long.
     pub(super) fn floor(&self, record: &EpochRecord) -> Option<Floor> {
         let is_old = |t: &&AttachedTarget| {

@@ -119,7 +119,7 @@ impl Driver<'_> {
         let (has_ended, repaired) = verifier.serve_rounds(stream, cascades.goal_since.is_some())?;
 
         self.core.session.cascades.add(has_ended.into(), repaired);
-        self.core.lifecycle().apply_table_events()?;
+        self.core.apply_table_events()?;
         if has_ended { self.save_suspects() } else { Ok(()) }
     }
 

@@ -14,8 +14,8 @@ use std::time::Duration;
 use millstream_doris_sink::retry::Backoff;
 use tokio::time::Instant;
 
+use super::Core;
 use super::Driver;
-use super::lifecycle::Lifecycle;
 use crate::checkpoint::MetadataKey;
 use crate::delivery::TargetNo;
 use crate::dispatch::{CursorId, Dispatcher, Role};
@@ -178,7 +178,7 @@ impl CatchUp {
         ))
     }
 
-    pub(super) fn on_input(&mut self, run: &mut Lifecycle<'_>, input: Input) -> Result<(), RunError> {
+    pub(super) fn on_input(&mut self, run: &mut Core<'_>, input: Input) -> Result<(), RunError> {
         match input {
             Input::Pass(input) => return self.on_pass_input(run, input),
             Input::Binlogs(listed) => match *listed {
@@ -193,8 +193,8 @@ impl CatchUp {
     }
 
     /// The waiting tables whose steps have ended, and whose loads are settled.
-    fn ready_tables(&self, run: &Lifecycle<'_>, now: Instant) -> Vec<TableIndex> {
-        let dispatcher = &*run.dispatcher;
+    fn ready_tables(&self, run: &Core<'_>, now: Instant) -> Vec<TableIndex> {
+        let dispatcher = &run.dispatcher;
         let waiting = dispatcher.parked().filter(|(_, role)| *role == Role::Waiting).map(|(table, _)| table);
         waiting
             .filter(move |table| {
@@ -214,26 +214,26 @@ impl Driver<'_> {
     /// Stores the progress of parked tables, and begins, continues or ends a pass.
     pub(super) async fn advance_parked(&mut self, now: Instant) -> Result<(), RunError> {
         if self.core.dispatcher.delivery().is_idle() {
-            self.core.lifecycle().store_progress()?;
+            self.core.store_progress()?;
         }
-        self.catch_up.checks.advance(&mut self.core.lifecycle(), now)?;
+        self.catch_up.checks.advance(&mut self.core, now)?;
         self.catch_up.purges.poll(&self.core.preparer, &self.core.dispatcher, now);
 
         for table in self.core.dispatcher.needlessly_displaced() {
-            self.core.lifecycle().park(&[table].into(), None)?;
+            self.core.park(&[table].into(), None)?;
             self.core.dispatcher.undo_displacement(table);
         }
 
         if self.catch_up.is_running() {
             if !self.core.dispatcher.can_catch_up() && !self.core.dispatcher.is_inside() && !self.shutdown.has_begun() {
-                self.core.lifecycle().settle_output()?;
-                if let Some(proof) = self.core.lifecycle().on_cursor(CursorId::CatchUp, pass::admit_statement) {
+                self.core.settle_output()?;
+                if let Some(proof) = self.core.on_cursor(CursorId::CatchUp, pass::admit_statement) {
                     self.apply_pending_statement(CursorId::CatchUp, proof).await?;
                 }
                 self.pausing |= self.core.dispatcher.topology().is_altering_atomic();
             }
             self.catch_up.advance_pass(
-                &mut self.core.lifecycle(),
+                &mut self.core,
                 &self.plan,
                 self.limits.packets,
                 self.shutdown.has_begun(),
@@ -255,7 +255,7 @@ impl Driver<'_> {
             return Ok(());
         }
 
-        let ready = self.catch_up.ready_tables(&self.core.lifecycle(), now);
+        let ready = self.catch_up.ready_tables(&self.core, now);
         let dispatcher = &self.core.dispatcher;
         if ready.is_empty() {
             return Ok(());
@@ -285,10 +285,10 @@ impl Driver<'_> {
             purged.into_iter().flat_map(|table| dispatcher.behind_purge(table, |from| binlogs.has_purged(from))),
         );
         let failure = TargetFailure::purged(&self.core.preparer.config);
-        fail_targets(&mut self.core.lifecycle(), behind, &failure)?;
+        fail_targets(&mut self.core, behind, &failure)?;
 
         self.catch_up.turns = if self.catch_up.is_running() { self.catch_up.turns.saturating_add(1) } else { 0 };
-        self.catch_up.end_pass(&mut self.core.lifecycle())?;
+        self.catch_up.end_pass(&mut self.core)?;
         ready.retain(|table| self.core.dispatcher.role(*table) == Some(Role::Waiting));
         if !ready.is_empty() {
             self.begin_pass(&ready, now);
@@ -303,22 +303,18 @@ impl Driver<'_> {
         if why == StopReason::PreparedXa
             && core::error::Error::source(&error).is_some_and(<dyn core::error::Error>::is::<std::io::Error>)
         {
-            return self.catch_up.connection_failed(&mut self.core.lifecycle(), &error.to_string());
+            return self.catch_up.connection_failed(&mut self.core, &error.to_string());
         }
 
         let targets =
             Vec::from_iter(self.core.dispatcher.catching_up().flat_map(|table| self.core.dispatcher.numbers_of(table)));
-        self.catch_up.end_pass(&mut self.core.lifecycle())?;
+        self.catch_up.end_pass(&mut self.core)?;
 
         if matches!(why, StopReason::UnreadableLog | StopReason::PreparedXa | StopReason::OtherSource)
             && self.core.session.barrier.is_none()
         {
             let text = format!("it cannot catch up: {}", error.problem());
-            return fail_targets(
-                &mut self.core.lifecycle(),
-                targets,
-                &TargetFailure { why, text, cause: FailureScope::Decision },
-            );
+            return fail_targets(&mut self.core, targets, &TargetFailure { why, text, cause: FailureScope::Decision });
         }
 
         self.shutdown.fail(error);
@@ -326,7 +322,7 @@ impl Driver<'_> {
     }
 }
 
-fn fail_targets(run: &mut Lifecycle<'_>, targets: Vec<TargetNo>, failure: &TargetFailure) -> Result<(), RunError> {
+fn fail_targets(run: &mut Core<'_>, targets: Vec<TargetNo>, failure: &TargetFailure) -> Result<(), RunError> {
     for no in targets {
         if run.dispatcher.target_by_number(no).is_some() {
             run.apply(TableEvent::Failed(no, failure.clone()))?;

@@ -309,7 +309,7 @@ impl Driver<'_> {
             );
         } else if waited > PATIENCE {
             self.core.dispatcher.handle_schema_mismatch(table, &format!("{name} cannot be read: {error}"))?;
-            self.core.lifecycle().apply_table_events()?;
+            self.core.apply_table_events()?;
         }
         Ok(())
     }

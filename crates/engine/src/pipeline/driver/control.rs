@@ -51,11 +51,7 @@ impl Driver<'_> {
 
                 reply.send(answer).ok();
                 self.catch_up.retry(retry.max_delay);
-                self.resumer.read_resume_request(
-                    &mut self.core.lifecycle(),
-                    &mut self.catch_up,
-                    self.shutdown.has_begun(),
-                )?;
+                self.resumer.read_resume_request(&mut self.core, &mut self.catch_up, self.shutdown.has_begun())?;
                 return Ok(());
             }
             Asked::Wait(wait, reply) => {
@@ -135,7 +131,7 @@ impl Driver<'_> {
             answer.push_str(" A parked table may have to wait; `millstream status` shows why.");
         }
 
-        self.core.lifecycle().apply(TableEvent::ResyncRequested(requests))?;
+        self.core.apply(TableEvent::ResyncRequested(requests))?;
         if let Some(when) = asked.permission() {
             crate::control::recovery::permit_skipping(self.core.store, when)?;
             self.core.inherited.may_skip_binlog = true;

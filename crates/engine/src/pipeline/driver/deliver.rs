@@ -272,7 +272,7 @@ impl Driver<'_> {
     /// Closes the current epoch if it is due. Call this between transactions.
     pub(super) fn close_epoch(&mut self, now: Instant) -> Result<(), RunError> {
         let clock = self.core.commits.clock(now);
-        let is_hurried = self.blocking.hurry_for_parked(&mut self.core.lifecycle(), now);
+        let is_hurried = self.blocking.hurry_for_parked(&mut self.core, now);
         self.core.dispatcher.seal_bulk_loads()?;
 
         let is_early =
@@ -298,7 +298,7 @@ impl Driver<'_> {
         self.core.dispatcher.drain_encoders()?;
         // The encoders may have rejected a row just now. The target's quarantine must be durable before a checkpoint
         // advances past that row.
-        self.core.lifecycle().apply_table_events()?;
+        self.core.apply_table_events()?;
 
         self.observe_strain(clock);
         if close == Close::Regular {
@@ -435,7 +435,7 @@ impl Driver<'_> {
                     self.core.verifier.before_checkpoint(&record, &self.core.dispatcher).await;
                     self.core.hooks.at(Point::BeforeRecord, here).await?;
 
-                    let floor = self.core.lifecycle().floor(&record);
+                    let floor = self.core.floor(&record);
                     let history = self.core.dispatcher.history_for(&record, floor.as_ref());
                     let unseen = self.core.sink.unseen_loads();
                     let postponed = postponed_loads(&self.core.dispatcher, &self.core.sink);

@@ -210,7 +210,7 @@ impl Driver<'_> {
                 "the full table scan of {name} needs a short lock, and the source denied access: {failure}{way}"
             );
             self.core.dispatcher.fail_table(table, StopReason::SourceRefuses, &text);
-            return self.core.lifecycle().apply_table_events();
+            return self.core.apply_table_events();
         }
 
         if let (JobError::Data(problem), Some((table, ..))) = (failure, self.core.dispatcher.group(id)) {
@@ -219,12 +219,12 @@ impl Driver<'_> {
                 StopReason::TableRefused,
                 &format!("the full table scan of {name} failed: {problem}"),
             );
-            return self.core.lifecycle().apply_table_events();
+            return self.core.apply_table_events();
         }
 
         if failure.is_altered() {
             if begun {
-                self.core.lifecycle().interrupt_scans(&[id], &failure.to_string())?;
+                self.core.interrupt_scans(&[id], &failure.to_string())?;
             }
             let until = now.checked_add(PAUSES.0).unwrap_or(now);
             self.core.chunks.full_scans.paused.insert(id, (until, Backoff::new(PAUSES.0, PAUSES.1)));
@@ -239,13 +239,13 @@ impl Driver<'_> {
                 && begun
             {
                 self.core.dispatcher.fail_table(table, code, &text);
-                return self.core.lifecycle().apply_table_events();
+                return self.core.apply_table_events();
             }
             self.chunk_failed(Some(id), failure, now);
         }
 
         if begun {
-            return self.core.lifecycle().interrupt_scans(&[id], &failure.to_string());
+            return self.core.interrupt_scans(&[id], &failure.to_string());
         }
 
         let (until, backoff) =

@@ -67,8 +67,8 @@ use crate::verify::Verifier;
 use chunks::ChunkScheduler;
 use deliver::CommitState;
 use idle::{TickWait, Ticks};
+use lifecycle::Background;
 pub(crate) use lifecycle::Inherited;
-use lifecycle::{Background, Lifecycle};
 use questions::Questions;
 use report::Reporter;
 use shutdown::Shutdown;
@@ -217,6 +217,7 @@ pub(crate) struct Driver<'r> {
 }
 
 /// The parts of the [`Driver`] that table events change. They can be borrowed together while its other parts are in use.
+/// Its methods in [`lifecycle`] apply the events and carry out their actions.
 struct Core<'r> {
     dispatcher: Dispatcher,
     sink: Sink,
@@ -234,30 +235,6 @@ struct Core<'r> {
     commits: CommitState,
     background: Background,
     inherited: Inherited,
-}
-
-impl Core<'_> {
-    fn lifecycle(&mut self) -> Lifecycle<'_> {
-        Lifecycle {
-            dispatcher: &mut self.dispatcher,
-            sink: &mut self.sink,
-            store: self.store,
-            era: self.era,
-            preparer: &self.preparer,
-            collations: &mut self.collations,
-            weight_fetcher: &mut self.weight_fetcher,
-            chunks: &mut self.chunks,
-            commits: &mut self.commits,
-            reporter: &mut self.reporter,
-            verifier: &mut self.verifier,
-            board: &self.session.board,
-            totals: &mut self.session.totals,
-            background: &mut self.background,
-            inherited: &mut self.inherited,
-            hooks: &self.hooks,
-            rules: self.rules,
-        }
-    }
 }
 
 impl<'r> Driver<'r> {
@@ -412,15 +389,15 @@ impl Driver<'_> {
             self.core.reporter.waits.resume(now);
 
             // 1. Apply table events, so that a quarantine is stored before any checkpoint.
-            self.watermarks.versions.store(&mut self.core.lifecycle())?;
-            self.core.lifecycle().apply_table_events()?;
+            self.watermarks.versions.store(&mut self.core)?;
+            self.core.apply_table_events()?;
             self.core.reporter.refresh_quarantines(&mut self.core.dispatcher);
 
             // 2. Serve `verify` and the cascade rounds, and park the tables that block the stream.
             self.serve_verifier()?;
             self.serve_cascades()?;
             self.blocking.park_blockers(
-                &mut self.core.lifecycle(),
+                &mut self.core,
                 &mut self.catch_up,
                 self.limits.output,
                 self.shutdown.has_begun(),
@@ -440,7 +417,7 @@ impl Driver<'_> {
             }
             self.core.commits.send_uploads(&mut self.core.dispatcher, &mut self.core.sink, &mut self.core.verifier)?;
             self.deliver().await?;
-            let drains = self.core.dispatcher.outputs().bulk.is_active() && self.core.lifecycle().wants_barrier();
+            let drains = self.core.dispatcher.outputs().bulk.is_active() && self.core.wants_barrier();
             self.core.dispatcher.update_bulk(|no| self.core.commits.stuck.contains_key(&no), drains);
             self.core.reporter.report_commits(&mut self.core.dispatcher, &mut self.core.session.totals.loaded);
 
@@ -448,7 +425,7 @@ impl Driver<'_> {
             self.change_tables().await?;
 
             // 6. Advance resumed targets and parked tables.
-            self.resumer.resume_examined(&mut self.core.lifecycle(), self.shutdown.has_begun())?;
+            self.resumer.resume_examined(&mut self.core, self.shutdown.has_begun())?;
             if self.core.dispatcher.has_parked() || self.catch_up.is_running() {
                 Box::pin(self.advance_parked(now)).await?;
             }
@@ -479,7 +456,7 @@ impl Driver<'_> {
         self.core.session.board.enter(Phase::Running, None);
 
         let is_new_process = !core::mem::replace(&mut self.core.session.has_retried, true);
-        self.resumer.resume_at_start(&mut self.core.lifecycle(), &mut self.catch_up, is_new_process)
+        self.resumer.resume_at_start(&mut self.core, &mut self.catch_up, is_new_process)
     }
 
     /// Makes the last reports once everything is delivered, and returns the loop's result.
@@ -488,7 +465,7 @@ impl Driver<'_> {
             self.core.session.totals.loaded.closed(self.core.dispatcher.report());
             self.core.session.totals.loaded.committed();
         }
-        self.remnants.update(&mut self.core.lifecycle(), now)?;
+        self.remnants.update(&mut self.core, now)?;
 
         self.check_before_stop().await;
         self.report_snapshots(now)?;
@@ -499,10 +476,10 @@ impl Driver<'_> {
         if !self.shutdown.is_requested() {
             Box::pin(Tracking::of(self).publish_last_watermarks()).await;
         }
-        self.watermarks.versions.store(&mut self.core.lifecycle())?;
+        self.watermarks.versions.store(&mut self.core)?;
         let has_reached_goal = self.shutdown.has_reached_goal();
         Box::pin(Tracking::of(self).read_last_versions(has_reached_goal)).await;
-        self.watermarks.versions.store(&mut self.core.lifecycle())?;
+        self.watermarks.versions.store(&mut self.core)?;
         self.report_open_gaps();
 
         self.shutdown.finish()
@@ -549,9 +526,9 @@ impl Driver<'_> {
             outcome = self.workers.next() => self.core.chunks.outcomes.push_back(outcome),
             answers = self.core.weight_fetcher.next(), if self.core.weight_fetcher.is_busy() => on_weights(&mut self.core.dispatcher, answers)?,
             asked = self.core.session.control.next() => self.on_request(asked)?,
-            finished = self.core.background.next() => self.core.lifecycle().on_task_finished(finished)?,
+            finished = self.core.background.next() => self.core.on_task_finished(finished)?,
             answer = self.xa_poller.next(), if self.xa_poller.is_busy() => self.xa_listed(answer)?,
-            answer = self.questions.next(), if awaits_answer => questions::answered_or_parked(&mut self.core.lifecycle(), answer)?,
+            answer = self.questions.next(), if awaits_answer => questions::answered_or_parked(&mut self.core, answer)?,
             answer = self.cascades.reader.next() => self.on_foreign_keys(answer)?,
             () = self.core.verifier.next(), if self.core.verifier.is_busy() => {}
             examined = self.resumer.tasks.next() => self.resumer.examined.push(examined),
@@ -567,7 +544,7 @@ impl Driver<'_> {
             }
 
             // The two cursors take turns: the catch-up cursor goes first only if the main cursor went last.
-            input = self.catch_up.next(wants_past_batch) => self.catch_up.on_input(&mut self.core.lifecycle(), input)?,
+            input = self.catch_up.next(wants_past_batch) => self.catch_up.on_input(&mut self.core, input)?,
             () = core::future::ready(()), if has_past_events && is_catch_up_turn => self.catch_up_events()?,
             () = core::future::ready(()), if has_events => self.process_backlog()?,
 
@@ -629,7 +606,7 @@ impl Driver<'_> {
             self.core.dispatcher.collect_encoded()?;
         }
 
-        self.core.lifecycle().apply_table_events()?;
+        self.core.apply_table_events()?;
         if self.stream.backlog.is_empty() && !self.core.dispatcher.has_unfinished_event() {
             self.stream.backlog = Events::default();
             self.stream.memory = None;
@@ -672,7 +649,7 @@ impl Driver<'_> {
             }
 
             if let Some(changed) = self.core.dispatcher.proposed_change() {
-                if self.core.lifecycle().evolve_in_place(&changed)? {
+                if self.core.evolve_in_place(&changed)? {
                     self.core.dispatcher.proposal_applied();
                 } else {
                     self.core.dispatcher.proposal_needs_pause();
@@ -751,12 +728,12 @@ impl Driver<'_> {
         self.store_unanswered()?;
 
         if !self.shutdown.has_begun() {
-            slow::postpone_slow_loads(&mut self.core.lifecycle());
+            slow::postpone_slow_loads(&mut self.core);
         }
         deliver::follow_capacity(&mut self.core.dispatcher, &mut self.core.sink);
 
         self.advance_changes(now)?;
-        self.resumer.examine_quarantined(&mut self.core.lifecycle(), self.shutdown.has_begun(), now)?;
+        self.resumer.examine_quarantined(&mut self.core, self.shutdown.has_begun(), now)?;
         self.consider_gtids(now)?;
         self.catch_up.is_due = true;
 
@@ -772,7 +749,7 @@ impl Driver<'_> {
             doris.abort_leftovers(now);
         }
 
-        self.remnants.update(&mut self.core.lifecycle(), now)?;
+        self.remnants.update(&mut self.core, now)?;
         self.report_xa(now);
         self.pulse(now);
         let is_all_visible = false;
@@ -824,7 +801,7 @@ impl Driver<'_> {
             self.failpoint(Point::AfterEntry).await?;
         }
 
-        self.core.lifecycle().apply_table_events()?;
+        self.core.apply_table_events()?;
         if !self.shutdown.has_begun() {
             if self.goal_reached(now)?
                 && self.cascades.are_cascades_followed(&self.core.dispatcher)

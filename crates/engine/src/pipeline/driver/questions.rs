@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::lifecycle::Lifecycle;
+use super::Core;
 use crate::dispatch::{CursorId, Dispatcher};
 use crate::error::RunError;
 use crate::key::Collations;
@@ -52,7 +52,7 @@ impl Questions {
 pub(super) const UNANSWERED: &str = "a statement had to wait for the source's catalog";
 
 /// Like [`answered`], for the main cursor. A query that the source rejects delays only the tables that it is about.
-pub(super) fn answered_or_parked(run: &mut Lifecycle<'_>, answer: Answer) -> Result<(), RunError> {
+pub(super) fn answered_or_parked(run: &mut Core<'_>, answer: Answer) -> Result<(), RunError> {
     let tables = run.dispatcher.questioned_tables(CursorId::Main);
     match answer {
         Err(PrepareError::Denied(_)) if !tables.is_empty() => run.park(&tables, Some(UNANSWERED)),
@@ -60,7 +60,7 @@ pub(super) fn answered_or_parked(run: &mut Lifecycle<'_>, answer: Answer) -> Res
     }
 }
 
-pub(super) fn answered(run: &mut Lifecycle<'_>, answer: Answer) -> Result<(), RunError> {
+pub(super) fn answered(run: &mut Core<'_>, answer: Answer) -> Result<(), RunError> {
     match answer {
         Ok((facts, collations)) => {
             run.add_collations(collations);

@@ -7,7 +7,7 @@ use millstream_doris_sink::DorisClient;
 use millstream_doris_sink::client::Remnant;
 use tokio::time::Instant;
 
-use super::lifecycle::Lifecycle;
+use super::Core;
 use crate::checkpoint::MetadataKey;
 use crate::error::RunError;
 use crate::pipeline::clock::unix_seconds;
@@ -47,7 +47,7 @@ async fn find_gone(client: Arc<DorisClient>, remnants: Remnants) -> Remnants {
 }
 
 impl RemnantWatch {
-    pub(super) fn update(&mut self, run: &mut Lifecycle<'_>, now: Instant) -> Result<(), RunError> {
+    pub(super) fn update(&mut self, run: &mut Core<'_>, now: Instant) -> Result<(), RunError> {
         let Some(client) = &run.preparer.client else { return Ok(()) };
         let before = self.known.clone();
 

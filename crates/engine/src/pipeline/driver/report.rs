@@ -454,7 +454,7 @@ impl Driver<'_> {
     pub(super) fn report_tables(&mut self, now: Instant) -> Result<(), RunError> {
         self.pulse(now);
         self.report_snapshots(now)?;
-        self.remnants.update(&mut self.core.lifecycle(), now)?;
+        self.remnants.update(&mut self.core, now)?;
 
         let reporter = &self.core.reporter;
         let board = &self.core.session.board;

@@ -7,8 +7,8 @@ use std::time::Duration;
 use millstream_doris_sink::retry::Backoff;
 use tokio::time::Instant;
 
+use super::Core;
 use super::catch_up::CatchUp;
-use super::lifecycle::Lifecycle;
 
 use super::uncertain::{Candidate, Content, Verdict};
 use crate::checkpoint::MetadataKey;
@@ -61,7 +61,7 @@ impl Resumer {
     /// A new process retries every resumable target, because the configuration may have been corrected.
     pub(super) fn resume_at_start(
         &mut self,
-        run: &mut Lifecycle<'_>,
+        run: &mut Core<'_>,
         catch_up: &mut CatchUp,
         is_new_process: bool,
     ) -> Result<(), RunError> {
@@ -77,7 +77,7 @@ impl Resumer {
 
     pub(super) fn read_resume_request(
         &mut self,
-        run: &mut Lifecycle<'_>,
+        run: &mut Core<'_>,
         catch_up: &mut CatchUp,
         ending: bool,
     ) -> Result<(), RunError> {
@@ -93,7 +93,7 @@ impl Resumer {
     }
 
     /// Forgets the requests of targets that are no longer resumable.
-    fn prune_requests(&mut self, run: &mut Lifecycle<'_>) -> Result<(), RunError> {
+    fn prune_requests(&mut self, run: &mut Core<'_>) -> Result<(), RunError> {
         let wanted = &mut self.wanted;
         let topology = run.dispatcher.topology();
         if wanted.extract_if(.., |no, _| topology.resumable(*no).is_none()).count() == 0 {
@@ -114,7 +114,7 @@ impl Resumer {
     /// Starts to examine the targets that are due.
     pub(super) fn examine_quarantined(
         &mut self,
-        run: &mut Lifecycle<'_>,
+        run: &mut Core<'_>,
         ending: bool,
         now: Instant,
     ) -> Result<(), RunError> {
@@ -162,13 +162,14 @@ impl Resumer {
             }
 
             let spec = Spec::optional("Doris to show which of its loads have arrived").for_tables([table]);
-            tasks.spawn(spec, examine(Arc::clone(run.preparer), run.dispatcher.merge().processed().kind(), candidates));
+            tasks
+                .spawn(spec, examine(Arc::clone(&run.preparer), run.dispatcher.merge().processed().kind(), candidates));
         }
         Ok(())
     }
 
     /// Acts on the verdicts, between transactions.
-    pub(super) fn resume_examined(&mut self, run: &mut Lifecycle<'_>, ending: bool) -> Result<(), RunError> {
+    pub(super) fn resume_examined(&mut self, run: &mut Core<'_>, ending: bool) -> Result<(), RunError> {
         if self.examined.is_empty() || run.dispatcher.is_inside() || run.dispatcher.statement_awaits_commits() || ending
         {
             return Ok(());

@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::lifecycle::Lifecycle;
+use super::Core;
 use crate::delivery::TargetNo;
 use crate::sink::batch::attached_target::AttachedTarget;
 
 /// The slow Doris tables that the next barrier does not change, so that it need not wait for them.
-pub(super) fn unaffected_by_barrier(run: &Lifecycle<'_>) -> BTreeSet<TargetNo> {
+pub(super) fn unaffected_by_barrier(run: &Core<'_>) -> BTreeSet<TargetNo> {
     let mut slow = run.sink.doris().map(|doris| doris.flights.slow_lanes()).unwrap_or_default();
     if slow.is_empty() {
         return slow;
@@ -23,8 +23,8 @@ pub(super) fn unaffected_by_barrier(run: &Lifecycle<'_>) -> BTreeSet<TargetNo> {
 }
 
 /// Postpones the slow tables of the closed epoch, if another table or a barrier waits for it. Runs at every tick.
-pub(super) fn postpone_slow_loads(run: &mut Lifecycle<'_>) {
-    let dispatcher = &*run.dispatcher;
+pub(super) fn postpone_slow_loads(run: &mut Core<'_>) {
+    let dispatcher = &run.dispatcher;
     let Some(doris) = run.sink.doris() else { return };
     let delivery = dispatcher.delivery();
     let topology = dispatcher.topology();

@@ -247,7 +247,7 @@ impl Driver<'_> {
     pub(crate) fn source_lost(&mut self, why: &str, fix: Fix) -> Result<(), RunError> {
         // A full scan that the stream has not reached may have seen transactions that the server has since lost.
         let ahead: Vec<_> = self.core.dispatcher.merge().whole_ahead().collect();
-        self.core.lifecycle().interrupt_scans(&ahead, why)?;
+        self.core.interrupt_scans(&ahead, why)?;
 
         self.stream.source = None;
         self.core.dispatcher.connection_lost(stream_decoder());

@@ -55,12 +55,12 @@ impl Driver<'_> {
                 break;
             }
             for event in events {
-                self.core.lifecycle().apply(event)?;
+                self.core.apply(event)?;
             }
         }
 
         if at_boundary && let Some(event) = self.core.verifier.check_copies(&self.core.dispatcher) {
-            self.core.lifecycle().apply(event)?;
+            self.core.apply(event)?;
         }
         Ok(())
     }

@@ -10,7 +10,7 @@ use tokio::time::Instant;
 use crate::checkpoint::{MetadataKey, Request};
 use crate::delivery::{TargetNo, sink_mode};
 use crate::error::{RunError, chain};
-use crate::pipeline::driver::lifecycle::Lifecycle;
+use crate::pipeline::driver::Core;
 use crate::pipeline::prepare::changed_in_doris;
 use crate::planner::Target;
 use crate::reason::StopReason;
@@ -43,7 +43,7 @@ async fn ask(client: &DorisClient, target: &Destination, check: &PostponedCheck)
 }
 
 /// What a start would have done with this answer, as far as it concerns one table.
-fn consequence(run: &Lifecycle<'_>, no: TargetNo, answer: &Answer) -> Result<Option<TableEvent>, RunError> {
+fn consequence(run: &Core<'_>, no: TargetNo, answer: &Answer) -> Result<Option<TableEvent>, RunError> {
     let topology = run.dispatcher.topology();
     let source = topology.source_of(no)?;
     let target @ Destination { name, mode, .. } = topology.destination(no)?;
@@ -80,7 +80,7 @@ impl Checks {
     }
 
     /// Acts on the answers, and starts the checks that are due.
-    pub(super) fn advance(&mut self, run: &mut Lifecycle<'_>, now: Instant) -> Result<(), RunError> {
+    pub(super) fn advance(&mut self, run: &mut Core<'_>, now: Instant) -> Result<(), RunError> {
         let Self { open, tasks } = self;
         let spec = |no| Spec::optional("Doris to answer the check of its table").for_targets([no]);
 
@@ -96,7 +96,7 @@ impl Checks {
         let Some(client) = run.preparer.client.clone() else { return Ok(()) };
         let before = open.len();
         // The columns are compared with those that the table has after its steps.
-        let is_ready = |run: &Lifecycle<'_>, no| {
+        let is_ready = |run: &Core<'_>, no| {
             run.dispatcher.target_by_number(no).is_some()
                 && run.dispatcher.topology().source_of(no).is_ok_and(|name| run.dispatcher.is_ready(name))
         };

@@ -1,7 +1,7 @@
 //! One pass: its binlog connection, its events and statements, and the pause in which its tables rejoin.
 
 use crate::offset::history::BinlogFingerprint;
-use crate::pipeline::driver::lifecycle::Lifecycle;
+use crate::pipeline::driver::Core;
 use crate::sink::index::TableIndex;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -126,7 +126,7 @@ impl Driver<'_> {
         let yields = self.core.dispatcher.is_inside();
         let Some(mut pass) = self.catch_up.pass.take() else { return Ok(()) };
 
-        let processed = self.core.lifecycle().on_cursor(CursorId::CatchUp, |run| {
+        let processed = self.core.on_cursor(CursorId::CatchUp, |run| {
             process_past_events(run, &mut pass, yields)?;
             run.dispatcher.collect_encoded()
         });
@@ -140,14 +140,14 @@ impl Driver<'_> {
         self.catch_up.has_turn = false;
 
         processed.or_else(|error| self.pass_failed(error))?;
-        self.core.lifecycle().on_cursor(CursorId::CatchUp, Lifecycle::apply_table_events)
+        self.core.on_cursor(CursorId::CatchUp, Core::apply_table_events)
     }
 }
 
 /// Lets the catch-up cursor's pending statement be applied, if its tables are committed. It needs no epoch, provided
 /// that a restart does not take the main cursor back before it.
-pub(super) fn admit_statement(run: &mut Lifecycle<'_>) -> Option<AllCommitted> {
-    let dispatcher = &*run.dispatcher;
+pub(super) fn admit_statement(run: &mut Core<'_>) -> Option<AllCommitted> {
+    let dispatcher = &run.dispatcher;
     let is_committed = dispatcher.is_ready_for_statement()
         && dispatcher.statement_tables(CursorId::CatchUp).all(|table| dispatcher.is_committed(table));
     let is_passed = dispatcher.has_statement_before(run.reporter.freshness.settled())
@@ -160,11 +160,11 @@ pub(super) fn admit_statement(run: &mut Lifecycle<'_>) -> Option<AllCommitted> {
 
 impl CatchUp {
     /// Parks the tables that are left, and closes the connection.
-    pub(super) fn end_pass(&mut self, run: &mut Lifecycle<'_>) -> Result<(), RunError> {
+    pub(super) fn end_pass(&mut self, run: &mut Core<'_>) -> Result<(), RunError> {
         let partly = BTreeSet::from_iter(run.dispatcher.partly_caught_up());
         // These tables pause, so that the next pass gets further without them.
         let questioned = run.dispatcher.questioned_tables(CursorId::CatchUp);
-        self.discarded(run.dispatcher, &(&partly | &questioned), Instant::now());
+        self.discarded(&run.dispatcher, &(&partly | &questioned), Instant::now());
 
         run.rewind(partly, None)?;
         let rest = run.dispatcher.catching_up().collect();
@@ -175,12 +175,12 @@ impl CatchUp {
         Ok(())
     }
 
-    pub(super) fn connection_failed(&mut self, run: &mut Lifecycle<'_>, why: &str) -> Result<(), RunError> {
+    pub(super) fn connection_failed(&mut self, run: &mut Core<'_>, why: &str) -> Result<(), RunError> {
         self.failed(why, Instant::now());
         self.end_pass(run)
     }
 
-    pub(super) fn on_pass_input(&mut self, run: &mut Lifecycle<'_>, input: PassInput) -> Result<(), RunError> {
+    pub(super) fn on_pass_input(&mut self, run: &mut Core<'_>, input: PassInput) -> Result<(), RunError> {
         let Some(pass) = &mut self.pass else { return Ok(()) };
         pass.active = Instant::now();
 
@@ -212,9 +212,9 @@ impl CatchUp {
                 }
                 run.on_cursor(CursorId::CatchUp, |run| answered(run, answer)).map_err(|e| e.to_string())
             }
-            PassInput::Weights(answers) => {
-                run.on_cursor(CursorId::CatchUp, |run| on_weights(run.dispatcher, answers)).map_err(|e| e.to_string())
-            }
+            PassInput::Weights(answers) => run
+                .on_cursor(CursorId::CatchUp, |run| on_weights(&mut run.dispatcher, answers))
+                .map_err(|e| e.to_string()),
         };
 
         result.or_else(|why| self.connection_failed(run, &why))
@@ -222,7 +222,7 @@ impl CatchUp {
 
     pub(super) fn advance_pass(
         &mut self,
-        run: &mut Lifecycle<'_>,
+        run: &mut Core<'_>,
         plan: &StreamPlan,
         packets: usize,
         ending: bool,
@@ -301,7 +301,7 @@ impl CatchUp {
     }
 }
 
-fn process_past_events(run: &mut Lifecycle<'_>, pass: &mut Pass, yields: bool) -> Result<(), RunError> {
+fn process_past_events(run: &mut Core<'_>, pass: &mut Pass, yields: bool) -> Result<(), RunError> {
     let mut turn = 0..EVENTS_PER_TURN;
     while turn.next().is_some() {
         let flow = if run.dispatcher.has_unfinished_event() {
@@ -322,9 +322,9 @@ fn process_past_events(run: &mut Lifecycle<'_>, pass: &mut Pass, yields: bool) -
             continue;
         }
 
-        let dispatcher = &mut *run.dispatcher;
+        let dispatcher = &mut run.dispatcher;
         if let Some(question) = dispatcher.take_question() {
-            pass.questions.ask(run.preparer, question);
+            pass.questions.ask(&run.preparer, question);
         } else if dispatcher.weights_wanted() > 0 {
             ask_for_weights(dispatcher, &pass.backlog, &mut pass.weights);
         }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use millstream_doris_sink::client::DorisClient;
 use tokio::time::Instant;
 
-use super::Lifecycle;
+use super::Core;
 use super::creations::{Creations, Progress};
 use super::markers::{MarkRenewal, Written};
 use crate::checkpoint::DetachedTable;
@@ -237,7 +237,7 @@ impl Background {
     }
 }
 
-impl Lifecycle<'_> {
+impl Core<'_> {
     pub(super) fn begin_descriptions(&mut self, now: Instant) -> Result<(), RunError> {
         let denied = &mut self.background.denied;
         let topology = self.dispatcher.topology();
@@ -260,8 +260,8 @@ impl Lifecycle<'_> {
         self.background.not_added.retain(|table, _| self.dispatcher.topology().source(table).is_ok_and(is_waiting));
 
         if self.background.watching.is_empty() && self.preparer.config.table_rules.capture().allows_any_read_lock() {
-            let preparer = Arc::clone(self.preparer);
-            let board = self.board.clone();
+            let preparer = Arc::clone(&self.preparer);
+            let board = self.session.board.clone();
             self.background.watching.spawn(Spec::optional("a restart of the source"), async move {
                 memory_tables::watch(preparer, board).await;
                 Finished::SourceRestarted
@@ -283,7 +283,7 @@ impl Lifecycle<'_> {
                 continue;
             }
 
-            let preparer = Arc::clone(self.preparer);
+            let preparer = Arc::clone(&self.preparer);
             let renewal = self
                 .store
                 .renewal(&table.database, &table.table)?
@@ -329,7 +329,7 @@ impl Lifecycle<'_> {
                 Ok(())
             }
             Finished::Marked(written) => {
-                self.background.markers.ended(*written, self.sink, self.store, &mut self.background.steps)
+                self.background.markers.ended(*written, &mut self.sink, self.store, &mut self.background.steps)
             }
             Finished::Nothing => Ok(()),
             Finished::Event(event) => self.apply(*event),

@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use tokio::time::Instant;
 
-use super::Lifecycle;
+use super::Core;
 use super::renames::RenameCheck;
 use crate::checkpoint::Step;
 use crate::config::{Config, TableMode};
@@ -137,7 +137,7 @@ Outcome::Shared(format!(
     }))
 }
 
-impl Lifecycle<'_> {
+impl Core<'_> {
     /// Runs at every tick: handles the results of the background tasks, and refreshes or releases claims when that is
     /// due.
     pub(crate) fn keep_claims(&mut self, now: Instant) -> Result<(), RunError> {
@@ -177,7 +177,7 @@ impl Lifecycle<'_> {
         }
 
         let keeper = &mut self.background.claims;
-        keeper.pruner.finish(self.store, self.era, self.dispatcher.topology(), self.verifier)?;
+        keeper.pruner.finish(self.store, self.era, self.dispatcher.topology(), &mut self.verifier)?;
 
         let first = || if ledger.has_merged_tables() || ledger.is_unchecked() { FIRST_INTERVAL } else { INTERVAL };
         let (last, interval) = *keeper.schedule.get_or_insert_with(|| (now, first()));
@@ -189,7 +189,7 @@ impl Lifecycle<'_> {
             let longest = if waiting.is_empty() { INTERVAL } else { WAITING_INTERVAL };
             keeper.schedule = Some((now, interval.saturating_mul(2).min(longest)));
             keeper.pruner.start(self.store, &ledger, &self.preparer.config, self.preparer.case)?;
-            keeper.refreshing.spawn(Spec::optional("the claims"), refresh(Arc::clone(self.preparer), ledger, waiting));
+            keeper.refreshing.spawn(Spec::optional("the claims"), refresh(Arc::clone(&self.preparer), ledger, waiting));
         }
         Ok(())
     }
@@ -205,7 +205,7 @@ impl Lifecycle<'_> {
             return;
         }
 
-        let TablePreparer { config, case, .. } = &**self.preparer;
+        let TablePreparer { config, case, .. } = &*self.preparer;
         for (_, source, sink, _) in routes(self.dispatcher.topology()) {
             if config.own_interval((&source.database, &source.table), (&sink.database, &sink.table), *case).is_some() {
                 tables.remove(&sink);
@@ -231,7 +231,7 @@ impl Lifecycle<'_> {
         let slot = |(_, source, sink, _)| ledger.claimant.slot(&self.preparer.config, &source, &sink);
         let needed: BTreeSet<_> = routes(topology).map(slot).collect();
         let writes = ledger.drop_unneeded(|slot| needed.contains(slot));
-        if let Sink::Doris(sink) = &*self.sink
+        if let Sink::Doris(sink) = &self.sink
             && !writes.is_empty()
         {
             // Flush the state first, so that a restart cannot find a stored target whose claim was released.

@@ -12,7 +12,7 @@ use millstream_doris_sink::{DorisClient, SinkError};
 use sha2::{Digest as _, Sha256};
 use tokio::time::{Instant, timeout};
 
-use super::Lifecycle;
+use super::Core;
 use crate::checkpoint::CopiedComments;
 use crate::delivery::TargetNo;
 use crate::error::{RunError, chain};
@@ -133,7 +133,7 @@ async fn copy_all(preparer: Arc<TablePreparer>, client: Arc<DorisClient>, jobs: 
     ended
 }
 
-impl Lifecycle<'_> {
+impl Core<'_> {
     /// Runs at every tick: records which comments were copied, and starts a task for the queued targets.
     pub(crate) fn copy_comments(&mut self, now: Instant) -> Result<(), RunError> {
         let copier = &mut self.background.comments;
@@ -160,7 +160,7 @@ impl Lifecycle<'_> {
             && let Some(client) = self.preparer.client.clone()
         {
             let spec = Spec::required("comments to be copied");
-            self.background.comments.running.spawn(spec, copy_all(Arc::clone(self.preparer), client, jobs));
+            self.background.comments.running.spawn(spec, copy_all(Arc::clone(&self.preparer), client, jobs));
         }
         Ok(())
     }

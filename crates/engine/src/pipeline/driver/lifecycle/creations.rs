@@ -11,7 +11,7 @@ use millstream_doris_sink::client::Right;
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
-use super::Lifecycle;
+use super::Core;
 use super::claims::unclaimed;
 use crate::checkpoint::{Claims, DynStore, MetadataKey};
 use crate::config::Writers;
@@ -185,7 +185,7 @@ async fn prepare(
     Ok(Prepared::Ready { least_era, keeps_rows })
 }
 
-impl Lifecycle<'_> {
+impl Core<'_> {
     /// Starts to claim the targets of the tables whose schema the stream has reached.
     pub(super) fn begin_creations(&mut self) -> Result<(), RunError> {
         let topology = self.dispatcher.topology();
@@ -215,9 +215,9 @@ impl Lifecycle<'_> {
                 self.apply(TableEvent::Create(table.clone()))?;
             }
             let creations = &mut self.background.creations;
-            let preparer = Arc::clone(self.preparer);
+            let preparer = Arc::clone(&self.preparer);
             tables.retain(|table| creations.running.contains_key(table));
-            let (ledger, sink) = match (&preparer.claims, &*self.sink) {
+            let (ledger, sink) = match (&preparer.claims, &self.sink) {
                 (Some(ledger), Sink::Doris(sink)) if !tables.is_empty() => (ledger, sink),
                 _ => {
                     self.claimed(tables, Ok(Claimed::default()))?;
@@ -255,7 +255,7 @@ impl Lifecycle<'_> {
         if acquired.least_era > self.era {
             return Err(restart_in(self.store, acquired.least_era, "a new target had another owner"));
         }
-        if let (Sink::Doris(sink), Some(marks)) = (&mut *self.sink, marks) {
+        if let (Sink::Doris(sink), Some(marks)) = (&mut self.sink, marks) {
             sink.add_marks(marks);
         }
 
@@ -280,11 +280,11 @@ impl Lifecycle<'_> {
             } else if !self.dispatcher.topology().is_creating(&table) {
                 NotCreated::Later
             } else {
-                let members = creation.destinations.iter().map(|(to, _)| members(self.dispatcher, to)).collect();
+                let members = creation.destinations.iter().map(|(to, _)| members(&self.dispatcher, to)).collect();
                 let annotations = annotations.clone().filter(|all| all.contains_key(&table));
                 let creations = &mut self.background.creations;
                 let mut unused = unused.of(&creation.destinations);
-                let preparer = Arc::clone(self.preparer);
+                let preparer = Arc::clone(&self.preparer);
                 let slots = Arc::clone(&creations.slots);
                 creations.tasks.spawn(Spec::required("Doris to create its targets").for_tables([&table]), async move {
                     let _slot = slots.acquire().await;

@@ -1,6 +1,8 @@
 //! Releases a table that was dropped, renamed or replaced, when a cursor reaches that statement or never will.
 
-use super::Lifecycle;
+use std::sync::Arc;
+
+use super::Core;
 use crate::checkpoint::parking::Departed;
 use crate::checkpoint::{DetachedTable, GapCause, TableNotes};
 use crate::error::RunError;
@@ -10,7 +12,7 @@ use crate::schema::ident::QualifiedName;
 use crate::sink::batch::attached_target::AttachedTarget;
 use crate::topology::{AllCommitted, SourceTable, TableEvent};
 
-impl Lifecycle<'_> {
+impl Core<'_> {
     /// Applies the stored statement of one table whose catch-up was abandoned.
     pub(crate) fn apply_departure(&mut self, proof: AllCommitted) -> Result<(), RunError> {
         let topology = self.dispatcher.topology();
@@ -39,9 +41,9 @@ impl Lifecycle<'_> {
         gone: bool,
         proof: AllCommitted,
     ) -> Result<(), RunError> {
-        let preparer = self.preparer;
-        let TablePreparer { config, case, .. } = &**preparer;
-        let dispatcher = &*self.dispatcher;
+        let preparer = Arc::clone(&self.preparer);
+        let TablePreparer { config, case, .. } = &*preparer;
+        let dispatcher = &self.dispatcher;
         let departed = dispatcher.topology().departure(name).unwrap_or(seen).clone();
         let renamed = departed.name.as_ref().filter(|new| *new != name && dispatcher.wants(&new.database, &new.table));
         let is_dropped = gone && departed.is_dropped && departed.name.as_ref().is_none_or(|new| new == name);
@@ -86,13 +88,13 @@ impl Lifecycle<'_> {
 
 /// Tells the `heir` of a shard what has happened under its `new` name while it was parked.
 fn inform_heir(
-    run: &Lifecycle<'_>,
+    run: &Core<'_>,
     name: &QualifiedName,
     new: &QualifiedName,
     departed: &Departed,
     heir: &mut Option<(DetachedTable, Vec<QualifiedName>)>,
 ) -> Result<(), RunError> {
-    let TablePreparer { config, case, .. } = &**run.preparer;
+    let TablePreparer { config, case, .. } = &*run.preparer;
     let topology = run.dispatcher.topology();
     let mut histories = Vec::from_iter(topology.as_detached(name).into_iter().flat_map(|table| table.detached));
 

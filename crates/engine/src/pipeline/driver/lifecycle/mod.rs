@@ -20,19 +20,14 @@ use tokio::time::Instant;
 
 pub(super) use background::Background;
 
-use super::chunks::ChunkScheduler;
-use super::deliver::CommitState;
-use super::report::Reporter;
-use crate::checkpoint::{DynStore, MetadataKey, TableNotes, TableWrite};
+use super::Core;
+use crate::checkpoint::{MetadataKey, TableNotes, TableWrite};
 use crate::config::SnapshotMode;
 use crate::delivery::{TargetNo, TargetState};
-use crate::dispatch::{CursorId, Detached, Dispatcher, Role};
+use crate::dispatch::{CursorId, Detached, Role};
 use crate::error::RunError;
-use crate::failpoint::Hooks;
 use crate::key::Collations;
 use crate::merge::GroupId;
-use crate::mutants::Rules;
-use crate::pipeline::add_table::TablePreparer;
 use crate::pipeline::clock::unix_seconds;
 use crate::pipeline::targets::output;
 use crate::pipeline::unused::UnusedTables;
@@ -44,12 +39,8 @@ use crate::sink::batch::attached_target::AttachedTarget;
 use crate::sink::batch::throttle::Throttles;
 use crate::sink::doris::last_loads::LastLoads;
 use crate::sink::index::TargetIndex;
-use crate::snapshot::weights::WeightFetcher;
-use crate::status::Board;
-use crate::status::table_totals::TableTotals;
 use crate::tasks::Spec;
 use crate::topology::{AllCommitted, Barrier, TableAction, TableEvent, impossible};
-use crate::verify::Verifier;
 
 /// Target state that survives a restart of the pipeline within this process.
 #[derive(Default)]
@@ -64,28 +55,7 @@ pub(crate) struct Inherited {
     pub(crate) partial_updates: BTreeSet<TargetNo>,
 }
 
-/// The parts of the main loop that lifecycle actions use.
-pub(super) struct Lifecycle<'d> {
-    pub(super) dispatcher: &'d mut Dispatcher,
-    pub(super) sink: &'d mut Sink,
-    pub(super) store: &'d mut DynStore<'d>,
-    pub(super) era: u32,
-    pub(super) preparer: &'d Arc<TablePreparer>,
-    pub(super) collations: &'d mut Collations,
-    pub(super) weight_fetcher: &'d mut WeightFetcher,
-    pub(super) chunks: &'d mut ChunkScheduler,
-    pub(super) commits: &'d mut CommitState,
-    pub(super) reporter: &'d mut Reporter,
-    pub(super) verifier: &'d mut Verifier,
-    pub(super) board: &'d Board,
-    pub(super) totals: &'d mut TableTotals,
-    pub(super) background: &'d mut Background,
-    pub(super) inherited: &'d mut Inherited,
-    pub(super) hooks: &'d Hooks,
-    pub(super) rules: Rules,
-}
-
-impl Lifecycle<'_> {
+impl Core<'_> {
     /// Applies an event and carries out its actions, then applies any other pending events.
     pub(super) fn apply(&mut self, event: TableEvent) -> Result<(), RunError> {
         self.apply_one(event)?;
@@ -137,7 +107,7 @@ impl Lifecycle<'_> {
             TableAction::Reconfigure { targets, reread } => self.reconfigure(targets, reread)?,
             TableAction::Advance(no) => self.advance(no)?,
             TableAction::DropLeftover(table) => {
-                self.background.drop_leftover(self.preparer.client.clone(), table, self.sink)
+                self.background.drop_leftover(self.preparer.client.clone(), table, &self.sink)
             }
             TableAction::RemoveOverlap(dated, overlap) => {
                 self.background.remove_overlap(self.preparer.client.clone(), dated, overlap)
@@ -154,7 +124,7 @@ impl Lifecycle<'_> {
                 crate::verify::kept::write(&self.preparer.config, &history.to_string(), Some(loaded))?;
                 self.verifier.forget(&[], &[history].into());
             }
-            TableAction::FindLogEnd { ticket } => self.background.find_log_end(Arc::clone(self.preparer), ticket),
+            TableAction::FindLogEnd { ticket } => self.background.find_log_end(Arc::clone(&self.preparer), ticket),
             TableAction::CountRefusal => self.dispatcher.count(|report| &mut report.tables_refused),
         }
         Ok(())
@@ -229,7 +199,7 @@ impl Lifecycle<'_> {
         if let Some(counter) = &target.writer.values().zero_dates
             && !self.dispatcher.topology().is_feed(no)
         {
-            self.totals.zero_dates.watch(QualifiedName::of(&table.schema).to_string(), no, counter);
+            self.session.totals.zero_dates.watch(QualifiedName::of(&table.schema).to_string(), no, counter);
         }
         Ok(target)
     }
@@ -247,19 +217,19 @@ impl Lifecycle<'_> {
 
         protection::search_taken_over(
             &mut self.background.clear_text,
-            self.dispatcher,
-            self.preparer,
+            &self.dispatcher,
+            &self.preparer,
             self.store,
             self.era,
             &table.schema,
             &notes,
         )?;
-        protection::copy_masks(&mut self.background.claims, self.preparer, self.store, &table.schema, &notes)?;
+        protection::copy_masks(&mut self.background.claims, &self.preparer, self.store, &table.schema, &notes)?;
 
         let mut outputs = Vec::new();
         for (no, state) in targets {
             let mut target = self.output(no, &table, state)?;
-            let Inherited { throttles, partial_row_images, partial_updates, .. } = &mut *self.inherited;
+            let Inherited { throttles, partial_row_images, partial_updates, .. } = &mut self.inherited;
             let gets_parts = *partial_row_images || partial_updates.contains(&no);
             target.partial_updates = gets_parts && target.has_source_key() && target.staging.is_none();
             target.throttle = throttles.remove(&no).unwrap_or(target.throttle);
@@ -272,7 +242,7 @@ impl Lifecycle<'_> {
         let index = if let Some(index) = self.dispatcher.table_index(name) {
             index
         } else {
-            let version = table.version(&self.preparer.config, self.preparer.case, self.collations);
+            let version = table.version(&self.preparer.config, self.preparer.case, &self.collations);
             let index =
                 self.dispatcher.add_table(version.map_err(|e| StopReason::TableRefused.refused(e.to_string()))?);
             self.dispatcher.note_since(index, &notes);
@@ -289,20 +259,20 @@ impl Lifecycle<'_> {
         }
 
         self.dispatcher.attach(index, outputs);
-        self.reporter.report_parked(self.dispatcher, index);
+        self.reporter.report_parked(&self.dispatcher, index);
         for target in
             self.dispatcher.target_indexes(index).into_iter().filter_map(|index| self.dispatcher.target(index))
         {
             // A lookup of deleted rows must see all earlier loads.
             if let (Sink::Doris(sink), Some(rebuilt)) =
-                (&mut *self.sink, self.dispatcher.topology().target_of_feed(target.no))
+                (&mut self.sink, self.dispatcher.topology().target_of_feed(target.no))
                 && target.mapping.has_row_id()
             {
                 sink.hand_over(rebuilt, target);
             }
 
             let last = self.inherited.last_loads.of(&QualifiedName::new(&target.database, &target.table));
-            if let (Sink::Doris(sink), Some(label)) = (&mut *self.sink, last) {
+            if let (Sink::Doris(sink), Some(label)) = (&mut self.sink, last) {
                 sink.inherit(target, label, self.era);
             }
         }
@@ -326,10 +296,10 @@ impl Lifecycle<'_> {
         self.commits.forget(no);
         self.reporter.forget(no);
         let name = QualifiedName::of(target.mapping.schema()).to_string();
-        self.totals.zero_dates.forget(&name, no);
+        self.session.totals.zero_dates.forget(&name, no);
         if let Some(table) = table {
-            self.totals.at_restart.remove(&name);
-            self.reporter.forget_table(table, self.board);
+            self.session.totals.at_restart.remove(&name);
+            self.reporter.forget_table(table, &self.session.board);
         }
 
         self.forget_groups(group);

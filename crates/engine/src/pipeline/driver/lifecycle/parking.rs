@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::Lifecycle;
+use super::Core;
 use crate::checkpoint::parking::Parking;
 use crate::delivery::{TargetNo, TargetState};
 use crate::dispatch::Dispatcher;
@@ -16,7 +16,7 @@ use crate::status::Reached;
 use crate::status::Time;
 use crate::topology::{TableEvent, impossible};
 
-impl Lifecycle<'_> {
+impl Core<'_> {
     /// Parks tables that have received no part of the open transaction.
     pub(crate) fn park(&mut self, tables: &BTreeSet<TableIndex>, cause: Option<&str>) -> Result<(), RunError> {
         self.settle_output()?;
@@ -53,7 +53,7 @@ impl Lifecycle<'_> {
 
         for table in tables {
             if self.dispatcher.follows_main(table) {
-                self.interrupt_scans(&self.chunks.full_scans_of(self.dispatcher, table), "the table was parked")?;
+                self.interrupt_scans(&self.chunks.full_scans_of(&self.dispatcher, table), "the table was parked")?;
             }
             for group in self.dispatcher.groups_of(table) {
                 for chunk in self.chunks.abandon_all(group) {
@@ -82,7 +82,7 @@ impl Lifecycle<'_> {
             self.store.set_suspects(self.era, &suspects, at_once)?;
         }
 
-        self.commits.send_uploads(self.dispatcher, self.sink, self.verifier)
+        self.commits.send_uploads(&mut self.dispatcher, &mut self.sink, &mut self.verifier)
     }
 
     /// Parks tables at the end of their last closed epoch, and discards their later rows.
@@ -91,7 +91,7 @@ impl Lifecycle<'_> {
         let mut tables = self.dispatcher.with_shared_loads(tables);
         tables.retain(|table| self.dispatcher.table(*table).is_some());
         self.park(&tables, cause)?;
-        self.totals.loaded.discard(self.dispatcher.report());
+        self.session.totals.loaded.discard(self.dispatcher.report());
         for table in tables {
             self.discard(table)?;
         }
@@ -108,7 +108,7 @@ impl Lifecycle<'_> {
             let (labels, open) = self.dispatcher.delivery_mut().discard_open(no);
             let Some(target) = self.dispatcher.target_by_number(no) else { continue };
             let delivery = self.dispatcher.delivery();
-            if let Sink::Doris(doris) = &mut *self.sink {
+            if let Sink::Doris(doris) = &mut self.sink {
                 doris.forget(labels.iter().map(String::as_str));
                 doris.abort_loads(target, open, |id| delivery.has(id));
             }
@@ -126,7 +126,7 @@ impl Lifecycle<'_> {
         if self.store.undo_after(self.era, &name, &offset)? {
             let (spec, notes) = self.stored(&name)?;
             let version =
-                spec.version(&self.preparer.config, self.preparer.case, self.collations).map_err(impossible)?;
+                spec.version(&self.preparer.config, self.preparer.case, &self.collations).map_err(impossible)?;
             self.dispatcher.evolve(table, version);
             self.apply_one(TableEvent::ChangedInPlace { schema: spec.schema, notes: Box::new(notes) })?;
         }
@@ -198,7 +198,7 @@ impl Lifecycle<'_> {
             self.apply(TableEvent::Parked(records))?;
         }
         for (table, _) in reached {
-            self.reporter.report_parked(self.dispatcher, table);
+            self.reporter.report_parked(&self.dispatcher, table);
         }
         Ok(())
     }

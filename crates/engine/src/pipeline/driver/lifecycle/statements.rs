@@ -5,7 +5,7 @@
 //! steps, and the targets' positions (after the statement, so that it is skipped if it is read again). Then the stream
 //! continues. Only a target whose Doris table still has to be altered holds back its rows.
 
-use super::Lifecycle;
+use super::Core;
 use crate::checkpoint::Marker;
 use crate::checkpoint::MetadataKey;
 use crate::checkpoint::Step;
@@ -43,7 +43,7 @@ struct Evolved {
     plans: Vec<(TargetNo, Result<Plan, String>)>,
 }
 
-impl Lifecycle<'_> {
+impl Core<'_> {
     /// Applies the pending statement to each of its tables.
     pub(crate) fn apply_statement(&mut self, held: &PendingStatement, proof: AllCommitted) -> Result<(), RunError> {
         let behind = self.dispatcher.offset_after(held);
@@ -118,10 +118,10 @@ impl Lifecycle<'_> {
                 .apply(TableEvent::GainedKey { table: changed.name.clone(), statement: changed.statement.clone() });
         }
 
-        self.interrupt_scans(&self.chunks.full_scans_of(self.dispatcher, index), "the table was altered")?;
+        self.interrupt_scans(&self.chunks.full_scans_of(&self.dispatcher, index), "the table was altered")?;
         let is_placed = self.rules.hold(Broken::SchemaPlace);
         notes.since = is_placed.then(|| behind.passed.clone());
-        notes.last = Some(summary(self.dispatcher, &plans, &changed.statement));
+        notes.last = Some(summary(&self.dispatcher, &plans, &changed.statement));
 
         let mut placed = Vec::new();
         for (no, plan) in plans {
@@ -166,7 +166,7 @@ impl Lifecycle<'_> {
         let is_idle = evolution.rows == Rows::Same
             && notes == known
             && plans.iter().all(|(_, plan)| plan.as_ref().is_ok_and(Plan::is_idle));
-        if !is_idle || self.dispatcher.is_ahead(index) || !self.chunks.full_scans_of(self.dispatcher, index).is_empty()
+        if !is_idle || self.dispatcher.is_ahead(index) || !self.chunks.full_scans_of(&self.dispatcher, index).is_empty()
         {
             return Ok(false);
         }
@@ -185,7 +185,7 @@ impl Lifecycle<'_> {
             return Ok(false);
         }
 
-        notes.last = Some(summary(self.dispatcher, &plans, &changed.statement));
+        notes.last = Some(summary(&self.dispatcher, &plans, &changed.statement));
         notes.forbid_resuming(TableNotes::SCHEMA_CHANGED);
         if !self.store.evolve_at(self.era, &before, &table.stored(), &notes, &txn)? {
             return Ok(false);
@@ -217,7 +217,7 @@ impl Lifecycle<'_> {
         for index in self.dispatcher.target_indexes(table) {
             self.dispatcher.seal_load(index)?;
         }
-        self.commits.send_uploads(self.dispatcher, self.sink, self.verifier)?;
+        self.commits.send_uploads(&mut self.dispatcher, &mut self.sink, &mut self.verifier)?;
         Ok(true)
     }
 
@@ -248,7 +248,7 @@ impl Lifecycle<'_> {
 
         let name = QualifiedName::of(schema);
         if matches!(evolution.rows, Rows::Dropped | Rows::Exchanged)
-            && policy(self.preparer, &name).drops == Drops::Keep
+            && policy(&self.preparer, &name).drops == Drops::Keep
             && !self.dispatcher.topology().upserts_of(&name).is_empty()
         {
             notes.keep_rows(marker.sequence);
@@ -274,7 +274,7 @@ impl Lifecycle<'_> {
             );
         }
 
-        let version = table.version(config, case, self.collations).map_err(|e| e.to_string())?;
+        let version = table.version(config, case, &self.collations).map_err(|e| e.to_string())?;
         // An upsert target that cannot be a mirror waits for a statement that adds a key.
         let lacks_key = |target: &AttachedTarget| {
             let is_mirror = config.mirrors_keyless(&schema.database, &schema.table, case)
@@ -293,7 +293,7 @@ impl Lifecycle<'_> {
         let change = Change {
             before: &before.schema,
             evolution,
-            policy: policy(self.preparer, &name),
+            policy: policy(&self.preparer, &name),
             marker,
             options: encode_options(config),
             whole: table.is_whole(),
@@ -304,7 +304,7 @@ impl Lifecycle<'_> {
         for index in self.dispatcher.target_indexes(index) {
             let Some(target) = self.dispatcher.target(index) else { continue };
             let has_rows = self.may_have_current_rows(target, &notes);
-            let mut plan = plan_target(self.dispatcher, self.preparer, &change, target, has_rows, &table, &mut notes);
+            let mut plan = plan_target(&self.dispatcher, &self.preparer, &change, target, has_rows, &table, &mut notes);
             if let Ok(Plan { done, read: Read::No, .. }) = &mut plan
                 && target.shard().is_some()
                 && notes.aliases.len() > aliases
@@ -348,7 +348,7 @@ impl Lifecycle<'_> {
 
         super::protection::copy_masks(
             &mut self.background.claims,
-            self.preparer,
+            &self.preparer,
             self.store,
             &evolution.schema,
             notes,
@@ -379,7 +379,7 @@ impl Lifecycle<'_> {
                 reason = why,
                 "full table scan interrupted; its targets will be emptied and the scan will start again"
             );
-            self.reporter.scan_interrupted(self.dispatcher, group, why, self.board);
+            self.reporter.scan_interrupted(&self.dispatcher, group, why, &self.session.board);
 
             self.chunks.full_scans.forget(group);
             let indexes = self.dispatcher.targets_of(group).into_iter();

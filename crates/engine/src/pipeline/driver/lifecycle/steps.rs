@@ -2,7 +2,7 @@
 
 use tokio::time::{Instant, timeout};
 
-use super::Lifecycle;
+use super::Core;
 use super::background::Finished;
 use super::creations::members;
 use crate::checkpoint::{MetadataKey, Step};
@@ -37,7 +37,7 @@ fn empties(destination: &Destination) -> bool {
         .is_some_and(|change| matches!(change.steps.get(change.next), Some(Step::Reset | Step::Clear)))
 }
 
-impl Lifecycle<'_> {
+impl Core<'_> {
     /// Updates the background work and the output after a target's state has changed.
     pub(super) fn advance(&mut self, no: TargetNo) -> Result<(), RunError> {
         let index = self.index_of(no)?;
@@ -81,7 +81,7 @@ impl Lifecycle<'_> {
 
         let lane = self.target(no)?.lane();
         self.reporter.altered.insert(lane);
-        if let Sink::Doris(doris) = &mut *self.sink {
+        if let Sink::Doris(doris) = &mut self.sink {
             doris.tablets.forget(lane);
         }
         if let Some(lane) = self.target(no)?.shared_lane
@@ -191,8 +191,8 @@ impl Lifecycle<'_> {
             self.inherited.may_skip_binlog = false;
         }
 
-        self.background.begin_removals(self.dispatcher.topology(), self.preparer, self.store);
-        self.background.markers.begin(self.sink, self.store)?;
+        self.background.begin_removals(self.dispatcher.topology(), &self.preparer, self.store);
+        self.background.markers.begin(&mut self.sink, self.store)?;
 
         let waits = |no| self.background.markers.holds(no);
         let topology = self.dispatcher.topology();
@@ -221,7 +221,7 @@ impl Lifecycle<'_> {
         for no in due {
             let work = self.work(no)?;
             let hooks = self.hooks.clone();
-            let preparer = Arc::clone(self.preparer);
+            let preparer = Arc::clone(&self.preparer);
             let source = self.dispatcher.topology().source_of(no)?.clone();
             let force = false;
             let stored = self.store.lease().map(|lease| lease.write_soon(force));
@@ -308,7 +308,7 @@ impl Lifecycle<'_> {
                 notes,
                 versions: Question::of(no, topology, self.store)?,
                 old_versions: Question::of_old_table(&destination.name, self.store)?,
-                members: members(self.dispatcher, &destination.name),
+                members: members(&self.dispatcher, &destination.name),
                 mark: target.mapping.shape().and_then(|shape| shape.mark(crate::sink::mapping::shaper::now())),
                 last: self.sink.last_label(target.lane()),
                 has_leftover: topology.has_leftover(topology.source_of(no)?),

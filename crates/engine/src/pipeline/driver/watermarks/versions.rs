@@ -11,7 +11,7 @@ use super::slow_versions::SlowVersions;
 use crate::checkpoint::versions::Versions;
 use crate::delivery::TargetNo;
 use crate::error::RunError;
-use crate::pipeline::driver::lifecycle::Lifecycle;
+use crate::pipeline::driver::Core;
 use crate::pipeline::prepare::changed_in_doris;
 use crate::planner::Target;
 use crate::reason::StopReason;
@@ -88,7 +88,7 @@ impl VersionChecks {
     }
 
     /// Stores the gaps, and only then the versions that would hide them.
-    pub(in crate::pipeline::driver) fn store(&mut self, run: &mut Lifecycle<'_>) -> Result<(), RunError> {
+    pub(in crate::pipeline::driver) fn store(&mut self, run: &mut Core<'_>) -> Result<(), RunError> {
         for (no, Replacement { verdict, definition }) in core::mem::take(&mut self.replaced) {
             if let Some(event) = verdict.event(no) {
                 run.apply(event)?;
@@ -107,7 +107,7 @@ impl VersionChecks {
 }
 
 /// Quarantines a target whose table has a definition that a start would reject. It then waits for the user.
-fn check_definition(run: &mut Lifecycle<'_>, no: TargetNo, found: &FoundTable) -> Result<(), RunError> {
+fn check_definition(run: &mut Core<'_>, no: TargetNo, found: &FoundTable) -> Result<(), RunError> {
     let topology = run.dispatcher.topology();
     let Ok(destination) = topology.destination(no) else { return Ok(()) };
     if destination.is_quarantined() || destination.altering().is_some() || topology.is_feed(no) {
