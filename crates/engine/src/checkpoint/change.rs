@@ -8,6 +8,7 @@ use millstream_doris_sink::types::DorisType;
 use serde::{Deserialize, Serialize};
 
 use super::metadata::MetadataKey;
+use super::trigger::Trigger;
 use crate::checkpoint::Leftover;
 use crate::checkpoint::Overlap;
 use crate::checkpoint::notes::TableNotes;
@@ -143,9 +144,8 @@ pub(crate) struct Altering {
     /// The index of the first step that is not known to be done.
     #[serde(default)]
     pub(crate) next: usize,
-    /// The statement that caused the change.
-    #[serde(default)]
-    pub(crate) statement: String,
+    #[serde(default, rename = "statement")]
+    pub(crate) trigger: Trigger,
     /// The name of the dated backup table for the data that the step would lose, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) keep_as: Option<String>,
@@ -179,15 +179,6 @@ pub(crate) enum SwapProof {
 }
 
 impl Altering {
-    /// The `statement` value for a new target whose table a start has left to the main loop.
-    pub(crate) const NEW_ROUTE: &str = "a new route";
-    /// The `statement` value for a layout change. The target stays correct if such a change is abandoned.
-    pub(crate) const LAYOUT: &str = "resync --layout";
-    /// The `statement` value for a requested truncation, which may remove every row.
-    pub(crate) const TRUNCATE: &str = "resync --truncate";
-    /// The `statement` value for the swap that ends a rebuild.
-    pub(crate) const SWAP: &str = "the end of its rebuild";
-
     pub(crate) fn step(&self) -> Option<&Step> {
         self.steps.get(self.next)
     }

@@ -33,6 +33,7 @@ mod shaping;
 mod shards;
 mod state;
 mod table_write;
+mod trigger;
 pub(crate) mod versions;
 
 use std::collections::BTreeMap;
@@ -54,6 +55,7 @@ pub use resync::restarted;
 pub use schema::StoredTable;
 pub use state::{Quarantine, ResyncRequest, SourceState, StoredState, StoredTarget};
 pub(crate) use table_write::{TableUpdate, TableWrite, TargetUpdate};
+pub(crate) use trigger::Trigger;
 
 use crate::delivery::{CommitPermit, EpochRecord, TargetNo, TargetOffset, TargetState, XaChange};
 use crate::merge::XaCheckpoint;

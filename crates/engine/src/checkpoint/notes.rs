@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::history_faults::{FaultCause, HistoryFaults};
 use super::parking::{Departed, Parking};
-use super::resume::Stop;
+use super::resume::{Resuming, Stop};
 use crate::checkpoint::state::StoredTarget;
 use crate::config::{Drops, Reloads, SchemaPolicy};
 use crate::delivery::{SourceOffset, TableMode, TargetNo};
@@ -454,7 +454,9 @@ impl TableNotes {
     /// Like `forbid_resuming`, but a target that changed settings have stopped still resumes if they are restored.
     pub(crate) fn forbid_resuming_until_undone(&mut self, why: &str) {
         for stop in &mut self.stops {
-            stop.obstacle.get_or_insert_with(|| why.to_owned());
+            if stop.resuming.is_possible() {
+                stop.resuming = Resuming::Impossible(why.to_owned());
+            }
         }
     }
 

@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::checkpoint::notes::TableNotes;
 use crate::checkpoint::state::Quarantine;
+use crate::checkpoint::trigger::Trigger;
 use crate::delivery::{TableMode, TargetNo, TargetOffset};
 use crate::schema::ident::QualifiedName;
 
@@ -93,8 +94,9 @@ pub(crate) struct DetachedTarget {
 pub(crate) struct DetachedTable {
     pub(crate) database: String,
     pub(crate) table: String,
-    /// The statement that caused the table to be detached.
-    pub(crate) statement: String,
+    /// What has detached the table.
+    #[serde(rename = "statement")]
+    pub(crate) trigger: Trigger,
     /// The Doris tables that belong to this source table, regardless of their content.
     pub(crate) targets: Vec<QualifiedName>,
     /// The state of those targets. Earlier releases did not store it.
@@ -120,13 +122,13 @@ pub(crate) struct DetachedTable {
 }
 
 impl DetachedTable {
-    /// Creates the entry, without targets, for a table that `statement` has detached.
-    pub(crate) fn new(name: &QualifiedName, columns: Vec<String>, notes: TableNotes, statement: &str) -> Self {
+    /// Creates the entry, without targets, for a table that `trigger` has detached.
+    pub(crate) fn new(name: &QualifiedName, columns: Vec<String>, notes: TableNotes, trigger: Trigger) -> Self {
         let (database, table) = name.pair();
         Self {
             database,
             table,
-            statement: statement.to_owned(),
+            trigger,
             targets: Vec::new(),
             detached: Vec::new(),
             columns,
@@ -140,13 +142,13 @@ impl DetachedTable {
 
     /// Returns the `TableNotes` to use when the table is captured again.
     pub(crate) fn next_notes(&self) -> TableNotes {
-        // For an altered table, `statement` may include advice to the user that is obsolete by now.
-        let cause = if self.statement == "resync" {
+        // For an altered table, the trigger's text may include advice to the user that is obsolete by now.
+        let cause = if self.trigger == Trigger::Resync {
             "after a resync or retry".to_owned()
         } else if self.altered {
             "its schema was reloaded".to_owned()
         } else {
-            format!("schema change {:?}", self.statement)
+            format!("schema change {:?}", self.trigger.as_str())
         };
         TableNotes {
             last: Some(format!("{cause}: the table needed a new snapshot")),

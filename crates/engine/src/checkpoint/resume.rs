@@ -29,8 +29,8 @@ pub(crate) struct ResumePoint {
 pub(crate) struct Stop {
     pub(crate) target: TargetNo,
     pub(crate) point: ResumePoint,
-    /// Why the target cannot resume from `point`: `None` if it can, and an empty string if it has already resumed.
-    pub(crate) obstacle: Option<String>,
+    #[serde(default, rename = "obstacle")]
+    pub(crate) resuming: Resuming,
     /// An upper bound on the sequence numbers loaded into the target.
     pub(crate) last_sequence: i64,
     /// The retries that have failed at this position.
@@ -42,6 +42,50 @@ pub(crate) struct Stop {
     /// Whether the target failed after a resync was requested, so that the rebuild does not wait for a replay.
     #[serde(default)]
     pub(crate) is_after_request: bool,
+}
+
+/// Whether a quarantined target can resume from its [`ResumePoint`].
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "Option<String>", into = "Option<String>")]
+pub(crate) enum Resuming {
+    #[default]
+    Possible,
+    /// The text completes "it cannot resume, because".
+    Impossible(String),
+    Done,
+}
+
+impl Resuming {
+    pub(crate) const fn is_possible(&self) -> bool {
+        matches!(self, Self::Possible)
+    }
+
+    pub(crate) fn obstacle(&self) -> Option<&str> {
+        match self {
+            Self::Impossible(why) => Some(why),
+            Self::Possible | Self::Done => None,
+        }
+    }
+}
+
+impl From<Option<String>> for Resuming {
+    fn from(stored: Option<String>) -> Self {
+        match stored {
+            None => Self::Possible,
+            Some(why) if why.is_empty() => Self::Done,
+            Some(why) => Self::Impossible(why),
+        }
+    }
+}
+
+impl From<Resuming> for Option<String> {
+    fn from(resuming: Resuming) -> Self {
+        match resuming {
+            Resuming::Possible => None,
+            Resuming::Impossible(why) => Some(why),
+            Resuming::Done => Some(String::new()),
+        }
+    }
 }
 
 /// A request to resume quarantined targets.
@@ -62,4 +106,21 @@ pub(crate) struct ReplayHead {
     pub(crate) xa: XaCheckpoint,
     pub(crate) history: BinlogFingerprint,
     pub(crate) targets: BTreeSet<TargetNo>,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn resuming_keeps_the_form_that_released_versions_stored() {
+        for (resuming, stored) in [
+            (Resuming::Possible, "null"),
+            (Resuming::Impossible("why".to_owned()), r#""why""#),
+            (Resuming::Done, r#""""#),
+        ] {
+            assert_eq!(serde_json::to_string(&resuming).unwrap(), stored);
+            assert_eq!(serde_json::from_str::<Resuming>(stored).unwrap(), resuming);
+        }
+    }
 }

@@ -252,7 +252,12 @@ mod tests {
         }
         let last = store.reached().unwrap()[&no].number;
         let target = store.target(no).unwrap().0;
-        let mut table = DetachedTable::new(&(&target.source).into(), Vec::new(), TableNotes::default(), "RENAME TABLE");
+        let mut table = DetachedTable::new(
+            &(&target.source).into(),
+            Vec::new(),
+            TableNotes::default(),
+            crate::checkpoint::Trigger::other("RENAME TABLE"),
+        );
         table.add(DetachedTarget {
             no,
             sink: target.sink_name(),

@@ -15,7 +15,7 @@ use crate::checkpoint::notes::TableNotes;
 use crate::checkpoint::renewal::{DetachedTable, DetachedTarget, Request};
 use crate::checkpoint::{
     Backend, NOT_FOLLOWED, NotFollowed, Quarantine, ResyncRequest, Store, StoreError, StoredState, StoredTable,
-    StoredTarget, encode, kept, state,
+    StoredTarget, Trigger, encode, kept, state,
 };
 use crate::checkpoint::{Leftover, MetadataKey, Overlap, Removal};
 use crate::delivery::{TableMode, TargetNo, TargetState};
@@ -98,7 +98,7 @@ impl TargetUpdate {
     /// Whether the Doris table's earlier versions no longer matter: the pipeline replaces the table, or all rows.
     fn outdates_versions(&self, notes: &TableNotes) -> bool {
         let is_shard = notes.shard(self.name.parts()).is_some();
-        let cannot_resume = |stop: &Stop| stop.obstacle.is_some() && stop.point.definition.is_none();
+        let cannot_resume = |stop: &Stop| !stop.resuming.is_possible() && stop.point.definition.is_none();
         let needs_refill =
             self.quarantine.is_some() && notes.stops.iter().any(|it| it.target == self.no && cannot_resume(it));
         let replaces = |step: &Step| match step {
@@ -361,7 +361,7 @@ impl<B: Backend + ?Sized> Store<B> {
             let name = target.source_name();
             let new = || DetachedTable {
                 gone: true,
-                ..DetachedTable::new(&name, Vec::new(), TableNotes::default(), "DROP TABLE")
+                ..DetachedTable::new(&name, Vec::new(), TableNotes::default(), Trigger::other("DROP TABLE"))
             };
             let mut renewal = self.renewal(&name.database, &name.table)?.unwrap_or_else(new);
             let visible: Option<String> = self.decoded(&numbered(BESIDE, target.target))?;

@@ -8,7 +8,7 @@ use millstream_doris_sink::table::SEQUENCE_COL;
 use millstream_doris_sink::txn::TxnStatus;
 use millstream_doris_sink::{DorisClient, Label, Mode, SinkError};
 
-use crate::checkpoint::{DetachedTable, DynStore, Removal, RemovalCause, TableNotes};
+use crate::checkpoint::{DetachedTable, DynStore, Removal, RemovalCause, TableNotes, Trigger};
 use crate::config::{Config, Drops, NameCase, Sink};
 use crate::delivery::TableMode;
 use crate::delivery::TargetNo;
@@ -112,12 +112,13 @@ impl Departure {
         statement: &str,
     ) -> Result<Option<(DetachedTable, Vec<QualifiedName>)>, RunError> {
         let Some(Removal { heir: Some((heir, _)), kept_up_to, .. }) = self.removals.first() else { return Ok(None) };
-        let new = || DetachedTable::new(heir, Vec::new(), TableNotes::default(), statement);
+        let trigger = Trigger::other(statement);
+        let new = || DetachedTable::new(heir, Vec::new(), TableNotes::default(), trigger.clone());
         let mut renewal = store.renewal(&heir.database, &heir.table)?.unwrap_or_else(new);
 
         // Do not move the rows if an earlier shard had the new name: its rows or deletes could have higher sequence
         // numbers than the moved rows.
-        if renewal.gone || !renewal.columns.is_empty() || renewal.statement != statement {
+        if renewal.gone || !renewal.columns.is_empty() || renewal.trigger != trigger {
             for removal in &mut self.removals {
                 removal.heir = None;
             }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use serde::Serialize;
 
 use super::start::StartPlan;
-use crate::checkpoint::Altering;
+use crate::checkpoint::Trigger;
 use crate::config::fallback::is_fallback;
 use crate::delivery::{TargetNo, TargetState};
 use crate::key::KeyRange;
@@ -193,7 +193,7 @@ pub(crate) struct Trace {
     /// The position and the copied ranges with which each target was last attached.
     pub(crate) states: BTreeMap<TargetNo, TargetState>,
     /// The cause of the last steps that each target was given.
-    pub(crate) statements: HashMap<TargetNo, String>,
+    pub(crate) triggers: HashMap<TargetNo, Trigger>,
 }
 
 impl Trace {
@@ -267,10 +267,8 @@ impl Trace {
             None if is_read => "is read again",
             None => "is changed inside Doris",
         };
-        let phrase = match (self.statements.get(&no), self.reshaped.get(&no)) {
-            (Some(statement), _) if statement == Altering::TRUNCATE => {
-                "is emptied and read again, as `resync --truncate` has asked".to_owned()
-            }
+        let phrase = match (self.triggers.get(&no), self.reshaped.get(&no)) {
+            (Some(Trigger::Truncate), _) => "is emptied and read again, as `resync --truncate` has asked".to_owned(),
             (Some(_), _) if is_read && self.requested.contains(name) => format!("{how}, as `resync` has asked"),
             _ if self.retried.contains(&no) => {
                 return fate(Action::Retried, "is quarantined until it is rebuilt, which the next start tries");
@@ -279,10 +277,8 @@ impl Trace {
                 format!("{how} (changed: the mode), and the old table is kept under a dated name")
             }
             (_, Some(change)) => change.clone(),
-            (Some(statement), _) if statement == Altering::SWAP => {
-                "has been read again into a new table, which is swapped in next".to_owned()
-            }
-            (Some(statement), _) => format!("{how}, because of {statement:?}"),
+            (Some(Trigger::Swap), _) => "has been read again into a new table, which is swapped in next".to_owned(),
+            (Some(trigger), _) => format!("{how}, because of {:?}", trigger.as_str()),
             _ if destination.has_last_step() => "continues to be read again".to_owned(),
             _ if is_read => "continues its snapshot".to_owned(),
             _ if plan.altered.contains(name) => {

@@ -11,8 +11,8 @@ use super::event::{Barrier, Context, Described, Description, NotCreated, TableAc
 use super::resumption::{Resumption, note_reload, note_replaced_history, note_replaced_mirror};
 use super::shard::ShardRefill;
 use super::state::{CaptureState, Destination, DestinationState, SourceTable};
-use crate::checkpoint::Altering;
 use crate::checkpoint::Marker;
+use crate::checkpoint::Trigger;
 use crate::checkpoint::parking::Departed;
 use crate::checkpoint::{DetachedTable, FaultCause, NotFollowed, Step, TableUpdate, TableWrite};
 use crate::config::{Drops, Reread};
@@ -66,7 +66,7 @@ impl Topology {
             self.persist(TableWrite::Gone(name.clone()));
             self.forget(&name);
         } else if !self.is_served(source) {
-            self.release_table(&name, "DROP or RENAME of a quarantined table", context, |renewal| {
+            self.release_table(&name, Trigger::other("DROP or RENAME of a quarantined table"), context, |renewal| {
                 renewal.gone = true;
                 renewal.altered = true;
             })?;
@@ -372,7 +372,7 @@ impl Topology {
                 }
 
                 match resumption {
-                    Resumption::Reset => destination.alter(vec![Step::Reset], Altering::TRUNCATE),
+                    Resumption::Reset => destination.alter(vec![Step::Reset], Trigger::Truncate),
                     Resumption::Rebuild { requested } if destination.shard.is_some() => {
                         let refill = ShardRefill {
                             is_scanned: table.whole,
@@ -381,11 +381,11 @@ impl Topology {
                             // An heir has missed the deletes since the rename, so only earlier kept rows stay in it.
                             has_gap: !(renewal.is_heir() && notes.keeps_rows) || renewal.altered,
                         };
-                        destination.refill_shard(refill, RebuildCause { requested, statement: &renewal.statement });
+                        destination.refill_shard(refill, RebuildCause { requested, trigger: renewal.trigger.clone() });
                         lasts.push((no, Some(barrier.sequence.change.saturating_sub(1))));
                     }
                     Resumption::Rebuild { requested } => {
-                        let cause = RebuildCause { requested, statement: &renewal.statement };
+                        let cause = RebuildCause { requested, trigger: renewal.trigger.clone() };
                         let rebuild = self.begin_rebuild(&mut destination, since, cause);
                         rebuild.last_own = detached.filter(|_| renewal.gone).and_then(|target| target.last);
                     }
@@ -403,7 +403,7 @@ impl Topology {
                             time: context.now.saturating_mul(1_000_000),
                         };
                         let steps = if marks { vec![Step::Mark(marker), Step::Adopt] } else { vec![Step::Adopt] };
-                        destination.alter(steps, &renewal.statement);
+                        destination.alter(steps, renewal.trigger.clone());
 
                         if !table.whole {
                             continued.push(no);
@@ -418,7 +418,7 @@ impl Topology {
                     Resumption::Wait(why) => destination.state = DestinationState::Quarantined(why.clone()),
                 }
 
-                let is_emptied = destination.altering().is_some_and(|change| change.statement == Altering::TRUNCATE);
+                let is_emptied = destination.altering().is_some_and(|change| change.trigger == Trigger::Truncate);
                 if !is_emptied {
                     kept_modes.push(mode);
                 }

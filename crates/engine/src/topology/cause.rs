@@ -1,23 +1,24 @@
 //! The reason for a rebuild or refill.
 
+use crate::checkpoint::Trigger;
+
 /// The reason reported when the configuration forbids an automatic snapshot.
 pub(crate) const MUST_ASK: &str = "it needs a new snapshot, and schema.reread = \"ask\"";
 
 /// Why a target is rebuilt.
-#[derive(Clone, Copy)]
-pub(super) struct RebuildCause<'s> {
+#[derive(Clone)]
+pub(super) struct RebuildCause {
     /// Whether the user has asked for the rebuild.
     pub(super) requested: bool,
-    /// The statement or command that messages name.
-    pub(super) statement: &'s str,
+    pub(super) trigger: Trigger,
 }
 
-impl<'s> RebuildCause<'s> {
-    pub(super) const fn requested(statement: &'s str) -> Self {
-        Self { requested: true, statement }
+impl RebuildCause {
+    pub(super) const fn requested(trigger: Trigger) -> Self {
+        Self { requested: true, trigger }
     }
 
-    pub(super) const fn automatic(statement: &'s str) -> Self {
-        Self { requested: false, statement }
+    pub(super) const fn automatic(trigger: Trigger) -> Self {
+        Self { requested: false, trigger }
     }
 }

@@ -13,7 +13,7 @@ use super::shard::ShardRefill;
 use super::state::{CaptureState, Destination, DestinationState, SourceTable};
 use super::{Topology, impossible};
 use crate::checkpoint::{Altering, Rebuild, Step, StoredTable, SwapProof, TableNotes, TableUpdate};
-use crate::checkpoint::{Leftover, Overlap};
+use crate::checkpoint::{Leftover, Overlap, Trigger};
 use crate::config::Reread;
 use crate::delivery::{TableMode, TargetNo, TargetOffset, TargetState};
 use crate::error::RunError;
@@ -23,7 +23,7 @@ use crate::schema::hidden::has_column_name;
 use crate::schema::ident::QualifiedName;
 
 impl Destination {
-    pub(super) fn alter(&mut self, steps: Vec<Step>, statement: &str) {
+    pub(super) fn alter(&mut self, steps: Vec<Step>, trigger: Trigger) {
         if steps.iter().any(|step| matches!(step, Step::Create | Step::Reset | Step::Clear)) {
             // Cancel the sweep: these steps leave no stale rows, and it would delete the rows of a full table scan,
             // whose sequence numbers are below its limit.
@@ -33,7 +33,7 @@ impl Destination {
         self.state = if steps.is_empty() {
             DestinationState::Open
         } else {
-            DestinationState::Altering(Altering { steps, statement: statement.to_owned(), ..Altering::default() })
+            DestinationState::Altering(Altering { steps, trigger, ..Altering::default() })
         };
     }
 }
@@ -44,11 +44,11 @@ impl Topology {
         &mut self,
         destination: &'d mut Destination,
         since: TargetOffset,
-        RebuildCause { requested, statement }: RebuildCause<'_>,
+        RebuildCause { requested, trigger }: RebuildCause,
     ) -> &'d mut Rebuild {
         let table = rebuild_name(self.pipeline, &destination.name.table, &mut self.rng);
         destination.interrupted = false;
-        destination.alter(vec![Step::Create], statement);
+        destination.alter(vec![Step::Create], trigger);
         destination.rebuild.insert(Rebuild {
             table,
             since: Some(since),
@@ -61,14 +61,18 @@ impl Topology {
 
     /// Starts a rebuild that replaces a pre-existing Doris table (`sink.on_existing`).
     pub(super) fn begin_replacement(&mut self, destination: &mut Destination) {
-        self.begin_rebuild(destination, TargetOffset::default(), RebuildCause::automatic("sink.on_existing = replace"));
+        self.begin_rebuild(
+            destination,
+            TargetOffset::default(),
+            RebuildCause::automatic(Trigger::other("sink.on_existing = replace")),
+        );
     }
 
     /// Starts a rebuild for a target of a captured table. A feed continues, and `feeding` allows a new one.
     pub(super) fn rebuild(
         &mut self,
         no: TargetNo,
-        cause: RebuildCause<'_>,
+        cause: RebuildCause,
         feeding: Option<Feeding>,
         context: &Context<'_>,
     ) -> Result<Vec<Leftover>, RunError> {
@@ -223,7 +227,8 @@ impl Topology {
             if plan.steps.first() == Some(&Step::Create) {
                 let feeding = plan.fits.then(|| Feeding { at: plan.state.ahead.clone(), is_exact: false });
                 let requested = plan.gains_key || !self.started && self.request(&name).is_any();
-                leftovers.extend(self.rebuild(*no, RebuildCause { requested, statement }, feeding, context)?);
+                let cause = RebuildCause { requested, trigger: Trigger::other(statement) };
+                leftovers.extend(self.rebuild(*no, cause, feeding, context)?);
                 if plan.gains_key {
                     self.destination_mut(*no)?.mode = TableMode::Upsert;
                 }
@@ -231,7 +236,7 @@ impl Topology {
                 if let Some(sweep) = plan.sweep {
                     destination.add_sweep(sweep);
                 }
-                destination.alter(plan.steps.clone(), statement);
+                destination.alter(plan.steps.clone(), Trigger::other(statement));
             }
         }
 
@@ -296,7 +301,7 @@ impl Topology {
 
         let swap = Altering {
             steps: vec![Step::Replace],
-            statement: Altering::SWAP.to_owned(),
+            trigger: Trigger::Swap,
             keep_as: Some(old),
             proof: Some(SwapProof::NotBegun),
             ..Altering::default()
@@ -358,10 +363,10 @@ impl Topology {
             Outcome::NeedsRewrite if self.is_feed(no) => {
                 return self.freeze_old_table(no, "Doris cannot alter it in place", context);
             }
-            Outcome::Refused(why) | Outcome::Shared(why) if change.statement == Altering::LAYOUT => {
+            Outcome::Refused(why) | Outcome::Shared(why) if change.trigger == Trigger::Layout => {
                 return self.keep_layout(no, &why);
             }
-            Outcome::NeedsRefill => return self.needs_refill(no, &change.statement, context),
+            Outcome::NeedsRefill => return self.needs_refill(no, change.trigger, context),
             Outcome::NeedsRewrite => return self.begin_rewrite(no, Altering { proof: None, ..change }),
             Outcome::NeedsDatedTable => {
                 change.keep_as = Some(dated_name(&destination.name.table.clone(), context.now, &mut self.rng))
@@ -412,13 +417,13 @@ impl Topology {
                     "it must be rebuilt, and has columns that the source does not have ({})",
                     columns.join(", ")
                 );
-                self.wait_for_resync(no, &change.statement, &why, context)?;
+                self.wait_for_resync(no, change.trigger.as_str(), &why, context)?;
                 return self.recover_if_unserved(&name, context);
             }
             Outcome::Shared(why) => {
                 // The other pipeline that shares a merged table may replace it with a copy that has the new types, after which a retry succeeds.
                 let cause = if destination.shard.is_some() { FailureScope::Rejection } else { FailureScope::Decision };
-                self.stop_at(no, &change.statement, &why, cause, context)?;
+                self.stop_at(no, change.trigger.as_str(), &why, cause, context)?;
                 return self.recover_if_unserved(&name, context);
             }
             Outcome::Refused(why) => return self.step_refused(no, &change, &why, context),
@@ -514,18 +519,23 @@ impl Topology {
         if !(is_upsert && may_reread && only_alters) {
             notes.rebuild_refused |= matches!(change.steps.get(change.next), Some(Step::Create | Step::Replace));
             let cause = if awaits_user { FailureScope::Decision } else { FailureScope::Rejection };
-            self.stop_at(no, &change.statement, &format!("Doris rejected the change: {why}"), cause, context)?;
+            self.stop_at(no, change.trigger.as_str(), &format!("Doris rejected the change: {why}"), cause, context)?;
             return self.recover_if_unserved(&name, context);
         }
 
         tracing::warn!(%table, reason = why, "Doris rejected a schema change; rebuilding the target in a new table");
-        self.rebuild_now(no, &change.statement, context)
+        self.rebuild_now(no, change.trigger.clone(), context)
     }
 
     /// Begins to rebuild a target whose loads are held.
-    pub(super) fn rebuild_now(&mut self, no: TargetNo, statement: &str, context: &Context<'_>) -> Result<(), RunError> {
+    pub(super) fn rebuild_now(
+        &mut self,
+        no: TargetNo,
+        trigger: Trigger,
+        context: &Context<'_>,
+    ) -> Result<(), RunError> {
         let name = self.source_of(no)?.clone();
-        let leftovers = self.rebuild(no, RebuildCause::automatic(statement), None, context)?;
+        let leftovers = self.rebuild(no, RebuildCause::automatic(trigger), None, context)?;
 
         let state = TargetState { ahead: (context.committed)(no).ahead, ..TargetState::default() };
         let update = self.build_update(&name, [(no, Some(state.clone()))])?;

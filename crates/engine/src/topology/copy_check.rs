@@ -7,7 +7,7 @@ use super::event::{CheckResult, Context};
 use super::feed::Feeding;
 use super::state::SourceTable;
 use super::{MUST_ASK, Topology};
-use crate::checkpoint::TableUpdate;
+use crate::checkpoint::{TableUpdate, Trigger};
 use crate::config::Reread;
 use crate::delivery::{TargetNo, TargetState};
 use crate::error::RunError;
@@ -116,7 +116,12 @@ impl Topology {
 
             tracing::warn!(table = %self.destination(no)?.name, reason = why, "rebuilding the target after {cause}");
             let feeding = Feeding { at: (context.committed)(no).ahead, is_exact: false };
-            leftovers.extend(self.rebuild(no, RebuildCause::automatic(cause), Some(feeding), context)?);
+            leftovers.extend(self.rebuild(
+                no,
+                RebuildCause::automatic(Trigger::other(cause)),
+                Some(feeding),
+                context,
+            )?);
             rebuilt.push((no, TargetState { ahead: (context.committed)(no).ahead, ..TargetState::default() }));
         }
 

@@ -4,9 +4,9 @@
 use super::event::{Context, FailureScope, TableAction, TargetFailure};
 use super::state::{CaptureState, Destination, DestinationState, SourceTable};
 use super::{QuarantinedTarget, Topology, impossible};
-use crate::checkpoint::Request;
-use crate::checkpoint::{Altering, GapCause};
+use crate::checkpoint::GapCause;
 use crate::checkpoint::{DetachedTable, DetachedTarget, Quarantine, TableUpdate, TableWrite, Unfinished};
+use crate::checkpoint::{Request, Trigger};
 use crate::config::Drops;
 use crate::delivery::{TableMode, TargetNo, TargetOffset};
 use crate::error::RunError;
@@ -235,7 +235,7 @@ impl Topology {
             // If all of the table's targets were quarantined, DDL was not applied to it, so its stored schema may be
             // out of date.
             let was_idle = self.is_idle(name);
-            return self.release_table(name, statement, context, |renewal| {
+            return self.release_table(name, Trigger::other(statement), context, |renewal| {
                 renewal.altered = was_idle;
                 apply(renewal);
             });
@@ -284,7 +284,7 @@ impl Topology {
         }
 
         tracing::warn!(table = %name, reason = what, "reloading the table's schema and rebuilding its targets");
-        self.release_table(name, what, context, |renewal| renewal.altered = true)
+        self.release_table(name, Trigger::other(what), context, |renewal| renewal.altered = true)
     }
 
     /// Like `rows_do_not_fit`, but quarantines the targets if the same mismatch recurs after a schema reload. Otherwise
@@ -355,7 +355,7 @@ impl Topology {
         }
 
         let statement = if is_automatic { "purged binlogs" } else { "resync --rebuild" };
-        self.release_table(name, statement, context, |renewal| {
+        self.release_table(name, Trigger::other(statement), context, |renewal| {
             renewal.altered = true;
             renewal.gone = gone;
             renewal.has_gap = true;
@@ -389,7 +389,7 @@ impl Topology {
     pub(super) fn release_table(
         &mut self,
         name: &QualifiedName,
-        statement: &str,
+        trigger: Trigger,
         context: &Context<'_>,
         adjust: impl FnOnce(&mut DetachedTable),
     ) -> Result<(), RunError> {
@@ -407,7 +407,7 @@ impl Topology {
         };
         let columns = schema.columns.iter().map(|column| column.name.clone()).collect();
         source.notes.forbid_resuming("its source table was renamed, replaced or reloaded");
-        let mut renewal = DetachedTable::new(name, columns, core::mem::take(&mut source.notes), statement);
+        let mut renewal = DetachedTable::new(name, columns, core::mem::take(&mut source.notes), trigger);
 
         let mut leftovers = Vec::new();
         let mut detach = Vec::new();
@@ -424,7 +424,7 @@ impl Topology {
             let is_recovered = destination.rebuild.as_ref().is_some_and(|rebuild| rebuild.requested);
             let is_recovered = is_recovered
                 || destination.mode.is_history() && (destination.sweep.is_some() || destination.is_reset());
-            let unfinished = if destination.altering().is_some_and(|change| change.statement == Altering::TRUNCATE) {
+            let unfinished = if destination.altering().is_some_and(|change| change.trigger == Trigger::Truncate) {
                 Some(Unfinished::Reset)
             } else {
                 is_recovered.then_some(Unfinished::Rebuild)

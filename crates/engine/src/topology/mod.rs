@@ -83,7 +83,7 @@ pub(crate) use report::QuarantinedTarget;
 pub(crate) use state::{CaptureState, Destination, DestinationState, Gate, SourceTable};
 use state::{DestinationId, Review, Target};
 
-use crate::checkpoint::{Leftover, Overlap, Removal};
+use crate::checkpoint::{Leftover, Overlap, Removal, Trigger};
 use crate::checkpoint::{Request, TableUpdate, TableWrite, TargetUpdate};
 use crate::config::Writers;
 use crate::config::{Config, NameCase, OnPoison, Routes, Sink, SnapshotMode, TableRules};
@@ -277,7 +277,7 @@ impl Topology {
             TableEvent::RowsDoNotMatch { table, what } => self.rows_do_not_match(&table, &what, context)?,
             TableEvent::RowsDoNotFit { table, what } => self.rows_do_not_fit(&table, &what, context)?,
             TableEvent::GainedKey { table, statement } => {
-                self.release_table(&table, &statement, context, |renewal| renewal.altered = true)?;
+                self.release_table(&table, Trigger::Other(statement), context, |renewal| renewal.altered = true)?;
             }
             TableEvent::Failed(target, failure) => self.failed(target, &failure, context)?,
             TableEvent::Damaged(members) => self.damaged(members, context)?,

@@ -95,7 +95,7 @@ impl Topology {
             return self.resume_advice(no, name, reason);
         }
 
-        let obstacle = self.stop_of(no).and_then(|stop| stop.obstacle.as_deref()).filter(|why| !why.is_empty());
+        let obstacle = self.stop_of(no).and_then(|stop| stop.resuming.obstacle());
         let manual = format!(
             "{} It cannot resume from the binlog, because {}.",
             self.manual_fix(no, name, source, reason),
@@ -212,7 +212,10 @@ impl Topology {
 
             if let Some(change) = destination.altering() {
                 let last_failure = last_failure(no).map_or_else(String::new, |why| format!(" ({why})"));
-                return Some(format!("its table in Doris is being changed for {:?}{last_failure}", change.statement));
+                return Some(format!(
+                    "its table in Doris is being changed for {:?}{last_failure}",
+                    change.trigger.as_str()
+                ));
             }
 
             let table = &destination.name.table;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::event::TableAction;
 use super::state::{CaptureState, Destination, DestinationState, SourceTable};
 use super::{Context, Policy, Topology, impossible};
-use crate::checkpoint::Altering;
+use crate::checkpoint::Trigger;
 use crate::checkpoint::parking::Departed;
 use crate::checkpoint::{Leftover, TableNotes};
 use crate::checkpoint::{PendingChanges, Rebuild, Request, Step, StoredState, StoredTarget, TableUpdate};
@@ -120,7 +120,7 @@ impl Topology {
                 self.outdated.insert(no);
             }
         } else if target.emptying && visible.is_none() && notes.history_end.is_none() {
-            destination.alter(vec![Step::Reset], Altering::TRUNCATE);
+            destination.alter(vec![Step::Reset], Trigger::Truncate);
             notes.emptied();
             self.outdated.insert(no);
         } else if notes.must_replace(target) && !pending.altering.contains_key(&no) {

@@ -3,7 +3,7 @@
 use super::{Context, DestinationState, TargetFailure, Topology};
 use crate::checkpoint::RetryPhase;
 use crate::checkpoint::parking::Parking;
-use crate::checkpoint::resume::{ResumePoint, Stop};
+use crate::checkpoint::resume::{ResumePoint, Resuming, Stop};
 use crate::checkpoint::{Step, TableUpdate};
 use crate::delivery::{TargetNo, TargetState};
 use crate::error::RunError;
@@ -23,7 +23,7 @@ impl Topology {
 
     /// The quarantine record, if the target can resume from the binlog.
     pub(crate) fn resumable(&self, no: TargetNo) -> Option<&Stop> {
-        self.stop_of(no).filter(|stop| stop.obstacle.is_none())
+        self.stop_of(no).filter(|stop| stop.resuming.is_possible())
     }
 
     pub(crate) fn all_resumable(&self) -> impl Iterator<Item = &Stop> {
@@ -139,7 +139,7 @@ impl Topology {
         stops.push(Stop {
             target: no,
             point,
-            obstacle: obstacle.map(str::to_owned),
+            resuming: obstacle.map_or(Resuming::Possible, |why| Resuming::Impossible(why.to_owned())),
             last_sequence,
             failures: repeated.map_or(0, |stop| stop.failures.saturating_add(1)),
             missed_cascades,
@@ -182,7 +182,7 @@ impl Topology {
         }
         tracing::warn!(table = %self.destination(no)?.name, "this target cannot resume from the binlog, because {why}");
         self.change_stop(no, |stop| {
-            stop.obstacle = Some(why.to_owned());
+            stop.resuming = Resuming::Impossible(why.to_owned());
             stop.slice = None;
         })
     }
@@ -196,7 +196,7 @@ impl Topology {
         // Cascades are recorded only for targets that can resume.
         let may_lack_cascades = self.destination(no)?.mode.mirrors_source();
         self.change_stop(no, |stop| {
-            stop.obstacle = None;
+            stop.resuming = Resuming::Possible;
             stop.missed_cascades |= may_lack_cascades;
         })
     }
@@ -240,7 +240,7 @@ impl Topology {
             notes.request_check();
         }
         for own in notes.stops.iter_mut().filter(|own| own.target == no) {
-            own.obstacle = Some(String::new());
+            own.resuming = Resuming::Done;
         }
 
         let mut update = self.build_update(&name, [(no, Some(state.clone()))])?;

@@ -112,6 +112,9 @@ impl Topology {
         let (route, (why, flag)) =
             old.filter_map(|route| Some((&route.0, obstacle(route)?))).max_by_key(|(_, (_, flag))| flag.len())?;
         let name = argument(QualifiedName::of(&description.table.schema));
-        Some(format!("{route} stopped at {:?}: {why}. Run `millstream resync -c FILE {flag}{name}`", renewal.statement))
+        Some(format!(
+            "{route} stopped at {:?}: {why}. Run `millstream resync -c FILE {flag}{name}`",
+            renewal.trigger.as_str()
+        ))
     }
 }

@@ -20,7 +20,7 @@ use super::cause::RebuildCause;
 use super::event::{Barrier, Context, FailureScope, TargetFailure};
 use super::feed::Feeding;
 use super::state::{CaptureState, Destination, DestinationState, Review, SourceTable};
-use crate::checkpoint::Altering;
+use crate::checkpoint::Trigger;
 use crate::checkpoint::{Request, Step, TableWrite, restarted};
 use crate::checkpoint::{Sweep, TableUpdate};
 use crate::config::Drops;
@@ -94,7 +94,7 @@ impl Topology {
 
     fn release_for_resync(&mut self, name: &QualifiedName, context: &Context<'_>) -> Result<(), RunError> {
         self.begin_retries(name, context.now)?;
-        self.release_table(name, "resync", context, |renewal| renewal.altered = true)
+        self.release_table(name, Trigger::Resync, context, |renewal| renewal.altered = true)
     }
 
     /// Discards the loads that Doris does not accept if a pending resync will replace the table's rows anyway.
@@ -232,11 +232,11 @@ impl Topology {
             let mode = destination.mode;
             if destination.is_quarantined() {
                 if request.discard && before.is_discarded(mode) {
-                    destination.alter(vec![Step::Reset], Altering::TRUNCATE);
+                    destination.alter(vec![Step::Reset], Trigger::Truncate);
                 } else if request.is_any() {
-                    self.rebuild(no, RebuildCause::requested("resync"), None, context)?;
+                    self.rebuild(no, RebuildCause::requested(Trigger::Resync), None, context)?;
                 } else if retried.contains(&no) {
-                    self.rebuild(no, RebuildCause::automatic("an automatic retry"), None, context)?;
+                    self.rebuild(no, RebuildCause::automatic(Trigger::other("an automatic retry")), None, context)?;
                 } else {
                     continue;
                 }
@@ -247,11 +247,11 @@ impl Topology {
                 let empty = true;
                 let state = restarted(mode, &(context.committed)(no), empty);
                 let feeding = Feeding { at: state.ahead.clone(), is_exact: rebuilds };
-                let statement = if rebuilds { "resync" } else { "resync --sweep" };
-                leftovers.extend(self.rebuild(no, RebuildCause::requested(statement), Some(feeding), context)?);
+                let trigger = if rebuilds { Trigger::Resync } else { Trigger::other("resync --sweep") };
+                leftovers.extend(self.rebuild(no, RebuildCause::requested(trigger), Some(feeding), context)?);
                 rescanned.push((no, state));
             } else if core::mem::take(&mut destination.interrupted) {
-                destination.alter(vec![Step::Clear], "an interrupted full table scan");
+                destination.alter(vec![Step::Clear], Trigger::other("an interrupted full table scan"));
                 let empty = true;
                 rescanned.push((no, restarted(mode, &(context.committed)(no), empty)));
             } else if request.refill && mode.replaces_by_key() && !whole {
@@ -260,11 +260,11 @@ impl Topology {
                     destination.add_sweep(Sweep { reshaped, ..Sweep::before(barrier.sequence.change) });
                 }
                 let steps = if request.layout { vec![Step::Adopt, Step::Layout] } else { vec![Step::Adopt] };
-                destination.alter(steps, "resync");
+                destination.alter(steps, Trigger::Resync);
                 let empty = false;
                 refilled.push((no, restarted(mode, &(context.committed)(no), empty)));
             } else if request.layout && destination.rebuild.is_none() {
-                destination.alter(vec![Step::Layout], Altering::LAYOUT);
+                destination.alter(vec![Step::Layout], Trigger::Layout);
                 copied.push(no);
             }
         }

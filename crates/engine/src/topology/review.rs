@@ -3,7 +3,7 @@
 
 use super::state::Review;
 use super::{CaptureState, Described, Description, SourceTable, TableAction, Topology};
-use crate::checkpoint::{DetachedTable, DetachedTarget};
+use crate::checkpoint::{DetachedTable, DetachedTarget, Trigger};
 use crate::error::RunError;
 use crate::offset::TargetOffset;
 use crate::schema::ident::QualifiedName;
@@ -46,7 +46,7 @@ impl Topology {
         let CaptureState::Captured { schema, .. } = &source.state else { return None };
 
         let columns = schema.columns.iter().map(|column| column.name.clone()).collect();
-        let mut table = DetachedTable::new(name, columns, source.notes.clone(), "resync");
+        let mut table = DetachedTable::new(name, columns, source.notes.clone(), Trigger::Resync);
 
         for (no, target) in self.targets_of(source) {
             let sink = target.name.clone();

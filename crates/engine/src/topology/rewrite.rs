@@ -5,8 +5,8 @@
 
 use super::names::rebuild_name;
 use super::{Barrier, Context, Destination, DestinationState, Policy, Topology};
-use crate::checkpoint::Leftover;
 use crate::checkpoint::{Altering, Step, TableUpdate, TableWrite};
+use crate::checkpoint::{Leftover, Trigger};
 use crate::delivery::TargetNo;
 use crate::error::RunError;
 use crate::schema::ident::QualifiedName;
@@ -63,7 +63,7 @@ impl Topology {
             let open =
                 self.shards_of(&self.destination(no)?.name).filter(|(_, shard)| shard.state == DestinationState::Open);
             for no in Vec::from_iter(open.map(|(no, _)| no)) {
-                self.destination_mut(no)?.alter(vec![Step::Adopt], "a schema change of another shard");
+                self.destination_mut(no)?.alter(vec![Step::Adopt], Trigger::other("a schema change of another shard"));
                 self.advance(no);
             }
         }
@@ -177,7 +177,7 @@ impl Topology {
         for (no, state) in &members {
             let name = self.source_of(*no)?.clone();
             self.source_mut(&name)?.notes.aliases.retain(|alias| alias.sink != table);
-            self.destination_mut(*no)?.alter(core::mem::replace(&mut steps, vec![Step::Adopt]), RENAME);
+            self.destination_mut(*no)?.alter(core::mem::replace(&mut steps, vec![Step::Adopt]), Trigger::other(RENAME));
             updates.push(self.build_update(&name, [(*no, Some(state.clone()))])?);
         }
 

@@ -10,7 +10,7 @@ use super::DestinationState;
 use super::cause::RebuildCause;
 use super::state::Destination;
 use super::{Context, FailureScope, MUST_ASK, TargetFailure, Topology};
-use crate::checkpoint::{Step, Sweep};
+use crate::checkpoint::{Step, Sweep, Trigger};
 use crate::config::Reread;
 use crate::delivery::TargetNo;
 use crate::error::RunError;
@@ -32,13 +32,13 @@ pub(super) struct ShardRefill {
 
 impl Destination {
     /// Starts to replace all rows of a shard.
-    pub(super) fn refill_shard(&mut self, refill: ShardRefill, cause: RebuildCause<'_>) {
+    pub(super) fn refill_shard(&mut self, refill: ShardRefill, cause: RebuildCause) {
         let ShardRefill { is_scanned, next_sequence, missed_deletes, has_gap } = refill;
         let reshaped = true;
         self.interrupted = false;
         self.add_sweep(Sweep { missed_deletes, has_gap, reshaped, ..Sweep::before(next_sequence) });
 
-        self.alter(vec![if is_scanned { Step::Reset } else { Step::Adopt }], cause.statement);
+        self.alter(vec![if is_scanned { Step::Reset } else { Step::Adopt }], cause.trigger);
         if let DestinationState::Altering(change) = &mut self.state {
             change.requested = cause.requested;
         }
@@ -47,7 +47,7 @@ impl Destination {
     /// Starts to replace the rows that a new shard already has in its merged table.
     pub(super) fn take_shard_over(&mut self, is_scanned: bool, next_sequence: i64) {
         let refill = ShardRefill { is_scanned, next_sequence, missed_deletes: true, has_gap: true };
-        self.refill_shard(refill, RebuildCause::automatic("sink.on_existing = replace"));
+        self.refill_shard(refill, RebuildCause::automatic(Trigger::other("sink.on_existing = replace")));
     }
 
     /// Whether the target's existing rows are being replaced by a new snapshot.
@@ -90,16 +90,17 @@ impl Topology {
     pub(super) fn needs_refill(
         &mut self,
         no: TargetNo,
-        statement: &str,
+        trigger: Trigger,
         context: &Context<'_>,
     ) -> Result<(), RunError> {
         let name = self.source_of(no)?.clone();
+        let statement = trigger.as_str();
         if (context.policy)(&name).reread == Reread::Ask {
             self.wait_for_resync(no, statement, MUST_ASK, context)?;
             return self.recover_if_unserved(&name, context);
         }
 
         tracing::info!(table = %name, statement, "reading this shard again: the merged table has another default for its new column");
-        self.rebuild_now(no, statement, context)
+        self.rebuild_now(no, trigger, context)
     }
 }

@@ -7,7 +7,7 @@ use super::cause::RebuildCause;
 use super::event::{Context, NewTarget, Origin, Planned};
 use super::state::{CaptureState, Destination, SourceTable};
 use super::{Topology, impossible};
-use crate::checkpoint::Altering;
+use crate::checkpoint::Trigger;
 use crate::checkpoint::{DetachedTable, Rewind, Step, StoredTable, TableUpdate, TableWrite};
 use crate::delivery::{TargetNo, TargetOffset};
 use crate::error::RunError;
@@ -158,12 +158,12 @@ impl Topology {
         let notes = &self.source(name)?.notes;
         let mut destination = Destination::new(target.name.clone(), target.mode, notes);
         match target.origin {
-            Origin::Resynced => destination.alter(vec![Step::Reset], Altering::TRUNCATE),
+            Origin::Resynced => destination.alter(vec![Step::Reset], Trigger::Truncate),
             Origin::OtherMode => {
                 self.begin_rebuild(
                     &mut destination,
                     TargetOffset::default(),
-                    RebuildCause::requested("a change of its mode"),
+                    RebuildCause::requested(Trigger::other("a change of its mode")),
                 );
             }
             Origin::New if notes.replaces.contains(&target.name) => self.begin_replacement(&mut destination),
@@ -172,7 +172,7 @@ impl Topology {
                 destination.take_shard_over(whole, self.sequence);
             }
             Origin::New if notes.unprepared.contains(&target.name) => {
-                destination.alter(vec![Step::Adopt], Altering::NEW_ROUTE)
+                destination.alter(vec![Step::Adopt], Trigger::NewRoute)
             }
             Origin::New => {}
         }

@@ -6,8 +6,8 @@ use millstream_binlog::{Position, TableSchema};
 
 use super::Policy;
 use super::event::Description;
-use crate::checkpoint::Sweep;
 use crate::checkpoint::{Altering, DetachedTable, Quarantine, Rebuild, Step, TableNotes, TargetUpdate};
+use crate::checkpoint::{Sweep, Trigger};
 use crate::delivery::{TableMode, TargetNo, TargetState};
 use crate::mutants::Broken;
 use crate::schema::ident::QualifiedName;
@@ -196,7 +196,7 @@ impl Destination {
 
     /// Whether this is a new target whose Doris table is still to be checked or created.
     pub(crate) fn is_unprepared(&self) -> bool {
-        self.altering().is_some_and(|change| change.statement == Altering::NEW_ROUTE)
+        self.altering().is_some_and(|change| change.trigger == Trigger::NewRoute)
     }
 
     /// Whether the Doris table is waiting to be emptied.

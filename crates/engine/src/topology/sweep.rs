@@ -14,7 +14,7 @@
 use millstream_binlog::Position;
 
 use super::{CaptureState, Destination, DestinationState, TableAction, TargetPlan, Topology};
-use crate::checkpoint::{Step, Sweep};
+use crate::checkpoint::{Step, Sweep, Trigger};
 use crate::delivery::{TargetNo, TargetState};
 use crate::error::RunError;
 
@@ -76,7 +76,7 @@ impl Topology {
 
     /// Starts the sweep, once the refill is committed.
     pub(super) fn begin_sweep(&mut self, no: TargetNo) -> Result<(), RunError> {
-        self.destination_mut(no)?.alter(vec![Step::Sweep], STATEMENT);
+        self.destination_mut(no)?.alter(vec![Step::Sweep], Trigger::other(STATEMENT));
         self.store_and_advance(no)
     }
 

@@ -139,7 +139,9 @@ impl Rehearsal<'_> {
             }
             TableAction::Advance(no) => {
                 let change = self.topology.destination(no)?.altering();
-                self.trace.statements.extend(change.map(|change| (no, change.statement.clone())));
+                if let Some(change) = change {
+                    self.trace.triggers.insert(no, change.trigger.clone());
+                }
             }
             TableAction::Describe { table, ticket } => return Box::pin(self.describe(table, ticket)).await,
             TableAction::Create { description, destinations } => {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::executor::Executor;
 use crate::checkpoint::{
-    Altering, DetachedTable, DynStore, FaultCause, Quarantine, Step, Sweep, TableNotes, first_number,
+    Altering, DetachedTable, DynStore, FaultCause, Quarantine, Step, Sweep, TableNotes, Trigger, first_number,
 };
 use crate::config::{Config, NameCase};
 use crate::delivery::{TargetNo, TargetState};
@@ -78,7 +78,7 @@ pub(super) fn restart_layout_copies(
     store: &DynStore<'_>,
     executor: &mut Executor,
 ) -> Result<(), RunError> {
-    let is_copy = |change: &Altering| change.statement == Altering::LAYOUT && change.step() != Some(&Step::Replace);
+    let is_copy = |change: &Altering| change.trigger == Trigger::Layout && change.step() != Some(&Step::Replace);
     let copied = executor.topology().changing().filter(|(_, it)| it.altering().is_some_and(is_copy));
     for no in Vec::from_iter(copied.map(|(no, _)| no)) {
         let name = executor.topology().source_of(no)?.clone();

@@ -70,7 +70,7 @@ pub(super) async fn to_gtids(
     stored: &Relocation,
 ) -> Result<Option<Relocation>, ScanError> {
     let mut to = Relocation { keeps_ids: false, ..stored.clone() };
-    let may_resume = to.notes.values().flat_map(|notes| &notes.stops).any(|stop| stop.obstacle.is_none());
+    let may_resume = to.notes.values().flat_map(|notes| &notes.stops).any(|stop| stop.resuming.is_possible());
     if control.version().is_mariadb()
         || may_resume
         || to.notes.values().any(|notes| notes.parked.is_some())

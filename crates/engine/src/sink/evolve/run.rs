@@ -22,7 +22,7 @@ use millstream_doris_sink::txn::TxnStatus;
 use millstream_doris_sink::{DorisType, Label, SinkError, TargetTable};
 
 use crate::checkpoint::versions::Versions;
-use crate::checkpoint::{Altering, Step, SwapProof, TableNotes};
+use crate::checkpoint::{Altering, Step, SwapProof, TableNotes, Trigger};
 use crate::delivery::ModeQuestions;
 use crate::error::chain;
 use crate::failpoint::{Hooks, Point, Subject};
@@ -109,7 +109,7 @@ impl StepJob {
             Err(e) if e.is_job_running() => Err(StepError::StillRunning(chain(&e))),
             Err(e) if e.is_retryable() => Err(StepError::Failed(chain(&e))),
             // A rebuild would need the same privileges. Only a new layout is not worth the wait.
-            Err(e) if e.is_auth() && self.change.statement != Altering::LAYOUT => Err(StepError::Failed(chain(&e))),
+            Err(e) if e.is_auth() && self.change.trigger != Trigger::Layout => Err(StepError::Failed(chain(&e))),
             Err(e) => Ok(Outcome::Refused(format!("{}{}", chain(&e), self.advice(&e))).into()),
         }
     }

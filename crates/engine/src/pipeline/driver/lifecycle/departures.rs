@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::Core;
 use crate::checkpoint::parking::Departed;
-use crate::checkpoint::{DetachedTable, GapCause, TableNotes};
+use crate::checkpoint::{DetachedTable, GapCause, TableNotes, Trigger};
 use crate::error::RunError;
 use crate::pipeline::add_table::TablePreparer;
 use crate::pipeline::gone::{Departure, Fate};
@@ -110,7 +110,7 @@ fn inform_heir(
     });
 
     if heir.is_none() && !histories.is_empty() && !topology.source(new).is_ok_and(SourceTable::is_captured) {
-        let empty = || DetachedTable::new(new, Vec::new(), TableNotes::default(), &departed.statement);
+        let empty = || DetachedTable::new(new, Vec::new(), TableNotes::default(), Trigger::other(&departed.statement));
         *heir = Some((run.store.renewal(&new.database, &new.table)?.unwrap_or_else(empty), Vec::new()));
     }
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use tokio::time::Instant;
 
-use crate::checkpoint::{Altering, Severity, Step};
+use crate::checkpoint::{Altering, Severity, Step, Trigger};
 use crate::delivery::TargetNo;
 use crate::dispatch::Dispatcher;
 use crate::reason::StopReason;
@@ -126,7 +126,7 @@ impl View<'_> {
             });
         };
         // These changes do not come from the binlog. They delay only the rows that wait for them.
-        let is_maintenance = |change: &Altering| change.statement == Altering::LAYOUT || change.steps == [Step::Sweep];
+        let is_maintenance = |change: &Altering| change.trigger == Trigger::Layout || change.steps == [Step::Sweep];
         let is_rebuilt = destination.rebuild.is_some();
         let feed = destination.feed().and_then(|feed| dispatcher.topology().destination(feed).ok());
         let visible = if is_rebuilt { feed } else { Some(destination) };
@@ -143,7 +143,7 @@ impl View<'_> {
                 !is_rebuilt,
                 if has_rows { Activity::Rereading } else { Activity::Filling },
             )
-        } else if destination.altering().is_some_and(|change| change.statement == Altering::SWAP) {
+        } else if destination.altering().is_some_and(|change| change.trigger == Trigger::Swap) {
             ("its new table is not swapped in yet, and `millstream status` shows why", false, Activity::Streaming)
         } else if destination.is_changing() || is_renamed {
             ("its table is being changed", false, Activity::Streaming)

@@ -7,7 +7,7 @@ use millstream_doris_sink::table::ExistingColumn;
 use millstream_doris_sink::{SinkError, TargetTable};
 
 use super::StepJob;
-use crate::checkpoint::{Altering, Step, Sweep};
+use crate::checkpoint::{Step, Sweep, Trigger};
 use crate::delivery::ModeQuestions;
 use crate::schema::shape::DELETED_AT;
 use crate::sink::doris::copy::set_aside;
@@ -48,7 +48,7 @@ impl StepJob {
 
         let reason = match (step, self.destination.sweep) {
             (Step::Empty, _) => Reason::RemovedInSource,
-            (Step::Reset, _) if self.change.statement == Altering::TRUNCATE => Reason::Requested,
+            (Step::Reset, _) if self.change.trigger == Trigger::Truncate => Reason::Requested,
             (Step::Sweep, Some(Sweep { reshaped: true, missed_deletes: false, .. })) => Reason::Reshaped,
             (Step::Sweep, None) => return Ok(Outcome::Done),
             _ => Reason::ReadAgain,

@@ -8,7 +8,7 @@ use millstream_doris_sink::table::{ExistingColumn, quote_name};
 use millstream_doris_sink::{DorisType, SinkError, TargetTable};
 
 use super::StepJob;
-use crate::checkpoint::{Altering, Step};
+use crate::checkpoint::{Step, Trigger};
 use crate::delivery::ModeQuestions;
 use crate::error::chain;
 use crate::sink::doris::empty::{OldTable, replace};
@@ -46,7 +46,7 @@ impl StepJob {
         let old = self.columns_of(table.1).await?;
         let new = self.columns_of(into).await?;
 
-        let is_optional = self.change.statement == Altering::LAYOUT;
+        let is_optional = self.change.trigger == Trigger::Layout;
         let give_up =
             |e: SinkError| if is_optional && self.is_overdue { Ok(Outcome::Refused(chain(&e))) } else { Err(e) };
 
