@@ -75,7 +75,7 @@ impl Scope {
             None if !self.by_default => Some(Reason::OlderPipeline),
             _ => None,
         };
-        if self.has_target(name, TableMode::mirrors_source) {
+        if self.has_target(name, TableMode::holds_current_rows) {
             return refusal;
         }
 

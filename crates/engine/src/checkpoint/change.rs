@@ -196,7 +196,8 @@ pub(crate) struct Rebuild {
     /// Whether a user requested the rebuild, in which case it needs no further confirmation.
     pub(crate) requested: bool,
     /// Whether the new table has kept no partition or column that the source has dropped.
-    pub(crate) is_mirror: bool,
+    #[serde(rename = "is_mirror")]
+    pub(crate) is_reproducible: bool,
     /// Whether a delete may have reached neither table. The age of an old row then does not show that it is kept.
     pub(crate) has_gap: bool,
     /// If the old table was not claimed for a time: the last sequence number that this pipeline loaded into it.

@@ -53,6 +53,7 @@ pub(crate) use removal::{Removal, RemovalCause};
 pub(crate) use renewal::{DetachedTable, DetachedTarget, Request, Unfinished};
 pub use resync::restarted;
 pub use schema::StoredTable;
+pub(crate) use state::TargetKinds;
 pub use state::{Quarantine, ResyncRequest, SourceState, StoredState, StoredTarget};
 pub(crate) use table_write::{TableUpdate, TableWrite, TargetUpdate};
 pub(crate) use trigger::Trigger;

@@ -334,7 +334,7 @@ impl TableNotes {
 
     /// Whether the source can supply all rows of a target again. Only then may its undelivered changes be discarded unasked.
     pub(crate) fn keeps_no_rows(&self, mode: TableMode) -> bool {
-        mode.mirrors_source()
+        mode.holds_current_rows()
             && !self.keeps_rows
             && !self.keeps_deleted
             && self.departed.as_ref().is_none_or(|it| !it.is_dropped)
@@ -422,7 +422,7 @@ impl TableNotes {
     /// Whether `resync --truncate --quarantined` empties a quarantined target. If Doris retains rows that the source
     /// has dropped, an append target is rebuilt instead, which preserves the old table.
     pub(crate) fn is_discarded(&self, mode: TableMode) -> bool {
-        mode.mirrors_source() || !self.keeps_rows || self.rebuild_refused
+        mode.holds_current_rows() || !self.keeps_rows || self.rebuild_refused
     }
 
     /// Whether a target that has no rows yet is to be filled in a new table (`sink.on_existing = "replace"`).

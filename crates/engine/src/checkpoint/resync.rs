@@ -6,7 +6,7 @@ use crate::delivery::{TableMode, TargetState};
 /// unless it is emptied.
 #[must_use]
 pub fn restarted(mode: TableMode, before: &TargetState, empty: bool) -> TargetState {
-    TargetState { ahead: before.ahead.clone(), done: Vec::new(), may_hold_more: !empty && mode.replaces_by_key() }
+    TargetState { ahead: before.ahead.clone(), done: Vec::new(), may_hold_more: !empty && mode.has_unique_key() }
 }
 
 #[cfg(test)]

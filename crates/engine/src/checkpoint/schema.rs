@@ -134,7 +134,7 @@ enum StoredType {
 }
 
 /// Generates both conversions from one list, so that they cannot diverge.
-macro_rules! mirror {
+macro_rules! stored_enum {
     ($($plain:ident { $($field:ident),* }),* $(,)?) => {
         fn type_to_stored(ty: &ColumnType) -> StoredType {
             match ty {
@@ -154,7 +154,7 @@ macro_rules! mirror {
     };
 }
 
-mirror! {
+stored_enum! {
     TinyInt { unsigned }, SmallInt { unsigned }, MediumInt { unsigned }, Int { unsigned }, BigInt { unsigned },
     Float {}, Double {}, Decimal { precision, scale }, Bit { bits }, Year {}, Date {}, Time { fsp }, DateTime { fsp },
     Timestamp { fsp }, Char { max_bytes }, VarChar { max_bytes }, Text { length_bytes }, Binary { bytes },

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::checkpoint::format::{CURRENT, FORMAT, WITH_MIRRORS};
 use crate::checkpoint::schema::{self, StoredTable};
 use crate::checkpoint::{RECORD, StoreError, decode, encode};
-use crate::delivery::{EpochRecord, SourceOffset, TableMode, TargetNo, TargetOffset, TargetState};
+use crate::delivery::{EpochRecord, SourceOffset, TableMode, TargetKind, TargetNo, TargetOffset, TargetState};
 use crate::merge::XaCheckpoint;
 use crate::schema::ident::QualifiedName;
 
@@ -147,14 +147,29 @@ pub struct StoredState {
     pub resync: Vec<ResyncRequest>,
 }
 
+/// The kinds of a state's targets.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct TargetKinds {
+    mirrors: BTreeSet<TargetNo>,
+}
+
+impl TargetKinds {
+    pub(crate) fn of(&self, target: TargetNo, mode: TableMode) -> TargetKind {
+        TargetKind::of(mode, !self.mirrors.contains(&target))
+    }
+
+    pub(crate) fn has_mirror(&self) -> bool {
+        !self.mirrors.is_empty()
+    }
+}
+
 impl StoredState {
-    /// The upsert targets of tables without a key. Their loads cannot be replayed from the binlog.
-    pub(crate) fn mirrors(&self) -> BTreeSet<TargetNo> {
+    pub(crate) fn kinds(&self) -> TargetKinds {
         let keyless = self.tables.iter().map(|table| &table.schema).filter(|schema| schema.key.is_empty());
         let keyless = BTreeSet::from_iter(keyless.map(|schema| (&schema.database, &schema.table)));
         let is_mirror =
-            |it: &&StoredTarget| it.mode.mirrors_source() && keyless.contains(&(&it.source.0, &it.source.1));
-        self.targets.iter().filter(is_mirror).map(|target| target.target).collect()
+            |it: &&StoredTarget| it.mode.holds_current_rows() && keyless.contains(&(&it.source.0, &it.source.1));
+        TargetKinds { mirrors: self.targets.iter().filter(is_mirror).map(|target| target.target).collect() }
     }
 
     /// Whether all targets of a source table are quarantined, so that the table is not replicated at all.

@@ -486,7 +486,7 @@ impl Config {
             Sink::Jsonl(_) => true,
             Sink::Doris(_) => {
                 self.appends_keyless(database, table, case)
-                    || self.routes.targets(database, table, case).iter().all(|target| !target.mode.replaces_by_key())
+                    || self.routes.targets(database, table, case).iter().all(|target| !target.mode.has_unique_key())
             }
         };
         kept && self.table_rules.key(database, table, case).is_none()

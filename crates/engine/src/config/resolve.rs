@@ -59,7 +59,7 @@ pub(crate) fn resolve(path: &Path, mut typed: RawConfig, mut problems: Problems)
         typed.added.warnings.extend(login::check_doris(p, doris));
     }
     if snapshot.backfill == Backfill::Skip && snapshot.mode != SnapshotMode::Never && !snapshot.allow_duplicates {
-        let append = |mode: Option<TableMode>| mode.is_some_and(|mode| !mode.replaces_by_key());
+        let append = |mode: Option<TableMode>| mode.is_some_and(|mode| !mode.has_unique_key());
         let place = if is_jsonl {
             Some("the jsonl sink".to_owned())
         } else if append(Some(default_mode)) {
@@ -80,8 +80,8 @@ pub(crate) fn resolve(path: &Path, mut typed: RawConfig, mut problems: Problems)
             );
         }
     }
-    let appends = !default_mode.may_replay_loads()
-        || typed.routes.iter().filter_map(|route| route.mode).any(|mode| !mode.may_replay_loads());
+    let appends =
+        default_mode.is_history() || typed.routes.iter().filter_map(|route| route.mode).any(TableMode::is_history);
     if matches!(&sink, Some(Sink::Doris(doris)) if doris.delivery == Delivery::AtLeastOnce) && appends && !allows {
         p.push(
             "sink.delivery",

@@ -155,7 +155,7 @@ impl ShapeRules {
             r.problems.push(key, mistake.explain(text));
         }
         if keep_deleted.is_some()
-            && (self.is_jsonl || route.is_some_and(|route| route.mode.is_some_and(|mode| !mode.replaces_by_key())))
+            && (self.is_jsonl || route.is_some_and(|route| route.mode.is_some_and(|mode| !mode.has_unique_key())))
         {
             let message = "is only valid for upsert targets in Doris; a history keeps deleted rows anyway";
             r.problems.push(s.key("keep_deleted"), message);
@@ -262,7 +262,7 @@ impl Config {
 
     pub(crate) fn keeps_deleted_in(&self, target: &Target, source: (&str, &str), case: NameCase) -> bool {
         let sections = self.shape_sections(source, (&target.database, &target.table), case);
-        target.mode.replaces_by_key() && sections.iter().any(|section| section.keep_deleted.is_some())
+        target.mode.has_unique_key() && sections.iter().any(|section| section.keep_deleted.is_some())
     }
 
     /// The settings that expressions depend on.

@@ -83,7 +83,7 @@ impl TableRules {
     ) -> bool {
         let (database, table) = source;
         let is_upsert = |route: &Target| {
-            routes.is_target(source, (&route.database, &route.table), sink, case) && route.mode.mirrors_source()
+            routes.is_target(source, (&route.database, &route.table), sink, case) && route.mode.holds_current_rows()
         };
         self.appends_keyless(database, table, case) && routes.targets(database, table, case).iter().any(is_upsert)
     }

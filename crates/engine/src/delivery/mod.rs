@@ -8,7 +8,7 @@
 mod atomic;
 mod choices;
 mod epoch;
-mod mode;
+mod kind;
 mod record;
 mod recovery;
 mod resume;
@@ -19,7 +19,7 @@ pub use crate::offset::{BinlogOffset, PartialTxn, SourceKind, SourceOffset, Targ
 pub use atomic::{PublishStep, Waiting, next_move};
 pub(crate) use choices::ChoiceFact;
 pub use epoch::{Delivery, Extra, PrecommitAge, PutOff, Sealed, Step};
-pub(crate) use mode::ModeQuestions;
+pub(crate) use kind::{ModeQuestions, TargetKind};
 pub(crate) use record::sink_mode;
 pub use record::{
     CommitPermit, EpochRecord, LoadEnd, LoadId, LoadRecord, TableMode, TargetChange, TargetNo, TargetState, XaChange,

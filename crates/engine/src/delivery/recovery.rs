@@ -143,7 +143,7 @@ fn plan_target(
                 may_hold_more = true;
                 LoadAction::Keep
             }
-            (LoadFate::Done, true) if load.mode.may_replay_loads() => {
+            (LoadFate::Done, true) if !load.mode.is_history() => {
                 may_hold_more = true;
                 LoadAction::Keep
             }

@@ -30,7 +30,8 @@ impl Dispatcher {
     /// changes are not in the binlog, so resuming cannot restore them.
     pub(crate) fn note_cascade_round(&mut self, table: &QualifiedName) {
         let stops = self.topology.find(table).into_iter().flat_map(|table| self.topology.resumable_of(table));
-        let is_upsert = |no| self.topology.destination(no).is_ok_and(|destination| destination.mode.mirrors_source());
+        let is_upsert =
+            |no| self.topology.destination(no).is_ok_and(|destination| destination.mode.holds_current_rows());
 
         let missed = stops.filter(|stop| !stop.missed_cascades && is_upsert(stop.target));
         self.events.extend(missed.map(|stop| TableEvent::CascadesMissed(stop.target)));

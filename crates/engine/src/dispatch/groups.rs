@@ -244,7 +244,7 @@ impl Dispatcher {
     pub(super) fn may_fill(&self, group: &Group) -> bool {
         // While a chunk is open, a history that gets the changes of unread keys would get delivered ones again.
         let repeats = |t: &AttachedTarget| {
-            !t.mode.replaces_by_key() && self.merge.keeps_emitting(group.id) && self.merge.ahead(group.id).is_some()
+            !t.mode.has_unique_key() && self.merge.keeps_emitting(group.id) && self.merge.ahead(group.id).is_some()
         };
 
         group.targets.iter().all(|index| {

@@ -531,7 +531,7 @@ impl Dispatcher {
     pub(crate) fn handle_schema_mismatch(&mut self, table: TableIndex, what: &str) -> Result<(), RunError> {
         let indexes = self.target_indexes(table);
         let targets = || indexes.iter().filter_map(|index| self.target(*index));
-        let can_rebuild = targets().all(|t| t.staging.is_none()) && targets().any(|t| t.mode.mirrors_source());
+        let can_rebuild = targets().all(|t| t.staging.is_none()) && targets().any(|t| t.mode.holds_current_rows());
 
         if self.follows_changes(table) && can_rebuild {
             self.events

@@ -288,7 +288,7 @@ impl TablePreparer {
     ) -> Result<TableNotes, PrepareError> {
         let Some(client) = &self.client else { return Ok(notes) };
         let is_merged = |route: &QualifiedName| table.shard((&route.database, &route.table)).is_some();
-        for (route, _) in routes.iter().filter(|(route, mode)| mode.replaces_by_key() && !is_merged(route)) {
+        for (route, _) in routes.iter().filter(|(route, mode)| mode.has_unique_key() && !is_merged(route)) {
             let sink = (&*route.database, &*route.table);
             let is_new = renewal.is_none_or(|renewal| !renewal.owns(route));
 

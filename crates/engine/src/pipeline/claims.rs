@@ -165,7 +165,7 @@ impl StartClaims {
                 let dated = dated_name(&sink.table, unix_seconds(), &mut fastrand::Rng::new());
                 let leftover = Leftover {
                     table: QualifiedName::new(database, &table),
-                    rescue: Some(Rescue { source: source.clone(), dated, is_mirror: false, original: None }),
+                    rescue: Some(Rescue { source: source.clone(), dated, is_reproducible: false, original: None }),
                 };
                 if let Some(kept) = dispose(&self.client, &leftover, &[]).await {
                     tracing::warn!(table = format!("{database}.{kept}"), "kept the table of an abandoned rebuild");

@@ -220,16 +220,16 @@ async fn remove(client: &DorisClient, removal: &Removal) -> Result<Option<i64>, 
     // The shard may have been dropped rather than renamed. Its rows would then never be loaded again.
     let may_be_dropped = matches!(cause, RemovalCause::Unknown { .. }) && !is_dropped && (has_marks || !empties);
     let kept_up_to = if may_be_dropped { Some(i64::MAX) } else { removal.kept_up_to };
-    let mut archive = Archive { has_marks, mark: has_marks.then_some(&removal.mark), kept_up_to, ..Archive::MIRROR };
+    let mut archive = Archive { has_marks, mark: has_marks.then_some(&removal.mark), kept_up_to, ..Archive::NONE };
 
     let is_kept = format!("{DELETED_AT} IS NOT NULL OR {SEQUENCE_COL} <= {}", kept_up_to.unwrap_or(-1));
     let is_live = format!("{DELETED_AT} IS NULL");
     let kept = if removal.keeps_all {
-        archive = Archive::MIRROR;
+        archive = Archive::NONE;
         Some(rows)
     } else if has_marks && *cause == RemovalCause::Renamed {
         // Another table may reuse the old name, and overwrite the rows that `keep_deleted` has marked as deleted.
-        archive = Archive::MIRROR;
+        archive = Archive::NONE;
         Some(rows.matching(&is_kept))
     } else if grant(reason, archive).is_none_or(|permit| permit.spared().is_some()) {
         Some(if has_marks { rows.matching(&is_live) } else { rows }.up_to(archive.kept_up_to.take()))

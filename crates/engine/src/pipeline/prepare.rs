@@ -271,7 +271,7 @@ impl Preparation<'_> {
                 let notes = prepared.notes.get_or_insert_default();
                 notes.adopt_key(sink, further_keys);
                 let greatest = use_table(config, client, target, rows).await?;
-                if rows == Rows::Keep && mode.mirrors_source() {
+                if rows == Rows::Keep && mode.holds_current_rows() {
                     notes.keep_rows(greatest.unwrap_or_default());
                 }
                 prepared.least_era = prepared.least_era.max(greatest.map_or(0, era_above));

@@ -47,7 +47,7 @@ pub(super) fn failed(e: SinkError) -> RunError {
 
 /// The permit to delete existing rows under `on_existing = "truncate"`.
 pub(super) fn permit_to_truncate() -> Result<Permit<'static>, RunError> {
-    let archive = Archive { kept_up_to: Some(i64::MAX), ..Archive::MIRROR };
+    let archive = Archive { kept_up_to: Some(i64::MAX), ..Archive::NONE };
     grant(Reason::Requested, archive).ok_or_else(|| impossible("existing rows may not be removed on request"))
 }
 
@@ -174,7 +174,7 @@ async fn existing_rows(
                 sweep(client, rows, permit_to_truncate()?).await.map_err(failed)?;
             }
             Rows::Keep => {
-                if plan.mode.mirrors_source() {
+                if plan.mode.holds_current_rows() {
                     notes.entry(QualifiedName::of(&spec.schema)).or_default().keep_rows(greatest);
                 }
                 tracing::warn!(

@@ -99,7 +99,7 @@ pub(crate) fn output(
     // reached its key. With `keep_deleted`, the delete also has the row's last values, which a rebuild cannot read.
     let keeps_deleted =
         destination.rebuild.is_some() && mapping.shape().is_some_and(|shape| shape.keep_deleted.is_some());
-    let gets_old_rows = mode.replaces_by_key()
+    let gets_old_rows = mode.has_unique_key()
         && at.done.is_empty()
         && !table.is_whole()
         && (keeps_deleted || topology.source(topology.source_of(no)?)?.notes.keeps_rows);

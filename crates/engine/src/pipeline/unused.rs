@@ -74,7 +74,7 @@ impl UnusedTables {
         if client.describe_table(database, table).await?.is_some() {
             let is_outdated = self.0.iter().any(|(listed, old)| *listed == name && *old != hash);
             let is_foreign = !is_outdated || client.has_rows(database, table).await?;
-            let archive = Archive { is_foreign, ..Archive::MIRROR };
+            let archive = Archive { is_foreign, ..Archive::NONE };
             let Some(permit) = grant(Reason::ReadAgain, archive).and_then(Permit::full) else { return Ok(()) };
             let new = TargetTable { table: rebuild_name(pipeline, table, &mut fastrand::Rng::new()), ..plan.clone() };
             drop_unfinished(client, pipeline, &name, &new.table).await?;

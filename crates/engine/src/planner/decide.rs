@@ -82,7 +82,7 @@ impl Target<'_> {
             return Ok(replacement);
         }
         let further_keys =
-            if self.mode.replaces_by_key() { self.spec.further_keys(self.sink, found)? } else { Vec::new() };
+            if self.mode.has_unique_key() { self.spec.further_keys(self.sink, found)? } else { Vec::new() };
         let differences =
             self.with_key(&further_keys).and_then(|spec| Target { spec: &spec, ..*self }.differences(found));
         let differences = differences.unwrap_or_else(|unfit| vec![unfit.to_string()]);
@@ -121,7 +121,7 @@ impl Target<'_> {
 
         // Doris requires the partition column in the key, so keeping the partitions means keeping the extra key
         // columns.
-        let is_partitioned = self.mode.replaces_by_key() && found.partitions != Partitions::None;
+        let is_partitioned = self.mode.has_unique_key() && found.partitions != Partitions::None;
         let further_keys = if is_partitioned { self.spec.further_keys(self.sink, found)? } else { Vec::new() };
         let (plan, further_keys) =
             match self.with_key(&further_keys).and_then(|spec| Target { spec: &spec, ..*self }.plan()) {

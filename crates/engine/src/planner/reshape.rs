@@ -273,7 +273,7 @@ fn plan_target(
     }
     let outdates = |filter_counts| {
         let forms = old.as_ref().ok().zip(new.as_ref().ok());
-        mode.mirrors_source()
+        mode.holds_current_rows()
             && !is_emptied
             && forms.is_none_or(|(old, new)| reshape::outdates([old, new], filter_counts))
     };
@@ -286,14 +286,14 @@ fn plan_target(
         policy: rules.schema(database, name, case),
         is_table: matches!(configs[1].sink, Sink::Doris(_)),
         keeps_rows: notes.keeps_rows,
-        kept: if mode.mirrors_source() { &notes.kept_columns } else { &notes.kept_in_history },
+        kept: if mode.holds_current_rows() { &notes.kept_columns } else { &notes.kept_in_history },
         can_refill: !table.is_whole() && rules.filter(database, name, case).is_none(),
         // A history's new steps can follow changes of its columns.
         is_altering: steps.iter().any(|step| {
             let is_of_columns = step.of_columns().is_some()
                 || *step == Step::Describe
                 || *step == Step::Adopt && pending.shard(target).is_some();
-            mode.mirrors_source() || !is_of_columns
+            mode.holds_current_rows() || !is_of_columns
         }),
         is_rebuilding: pending.beside.contains_key(&no),
     };
@@ -301,7 +301,7 @@ fn plan_target(
         let stopped_with = notes.stops.iter().find(|stop| stop.target == no).and_then(|stop| stop.point.definition);
         reshaped.is_undo = !is_emptied && new.as_ref().is_ok_and(|new| stopped_with == Some(digest(new)));
         if let (Ok(old), Ok(new)) = (&old, &new)
-            && mode.mirrors_source()
+            && mode.holds_current_rows()
             && reshaped.unmasked.is_empty()
         {
             let fits = |plan: Reshape| {

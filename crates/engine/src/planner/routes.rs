@@ -62,7 +62,7 @@ impl Routing {
             let targets = targets_of(config, table, case, existing);
             let could_upsert = targets
                 .iter()
-                .any(|(sink, mode)| !mode.replaces_by_key() && prefers_upsert(config, case, table, sink.parts()));
+                .any(|(sink, mode)| !mode.has_unique_key() && prefers_upsert(config, case, table, sink.parts()));
             if could_upsert || pending.notes.contains_key(&source) {
                 pending.notes.entry(source.clone()).or_default().note_could_upsert(could_upsert, table);
             }
@@ -90,7 +90,7 @@ impl Routing {
                             sink.database, sink.table
                         )));
                     }
-                    Some(_) if mode.replaces_by_key() && !can_upsert => {
+                    Some(_) if mode.has_unique_key() && !can_upsert => {
                         return Err(StopReason::TableRefused.refused(format!(
                             "{source} has no usable key, so its history {sink} cannot become an upsert target. Restore the \
                              setting that made it a history, or set sink.keyless = \"mirror\". If you have just added a key, \

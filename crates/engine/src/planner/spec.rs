@@ -82,7 +82,7 @@ impl TableSpec {
         let targets =
             if is_partitioned { config.routes.targets(&schema.database, &schema.table, case) } else { Vec::new() };
         let partitioning = |config::Target { database, table, mode }| {
-            let is_upsert = mode.replaces_by_key() && !schema.key.is_empty();
+            let is_upsert = mode.has_unique_key() && !schema.key.is_empty();
             let partitioning = Partitioning::of(config, case, name(&schema), (&database, &table), is_upsert, notes);
             (QualifiedName::new(&database, &table), partitioning)
         };
@@ -215,7 +215,7 @@ impl TableSpec {
     /// The row mapping for one target. `sink` is the name from the route, even during a rebuild.
     pub(crate) fn mapping(&self, sink: (&str, &str), mode: TableMode) -> Result<RowMapping, RunError> {
         let mapping = self.columns(sink)?;
-        if self.needs_row_id && mode.mirrors_source() {
+        if self.needs_row_id && mode.holds_current_rows() {
             return mapping.with_row_id().map_err(|why| StopReason::TableRefused.refused(why));
         }
         Ok(mapping)

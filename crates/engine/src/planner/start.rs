@@ -161,7 +161,7 @@ impl StartPlan {
         if start.former.is_some() && now.is_some_and(|now| upgrade::add_formats(&mut table, now)) {
             self.unstored.insert(key.clone());
         }
-        let has_upserts = || start.state.targets.iter().any(|t| t.mode.mirrors_source() && t.is_of(&key));
+        let has_upserts = || start.state.targets.iter().any(|t| t.mode.holds_current_rows() && t.is_of(&key));
         if start.empties_silently && now.is_some_and(|now| now.engine.eq_ignore_ascii_case("MEMORY")) && has_upserts() {
             notes.request_check();
         }

@@ -67,7 +67,7 @@ pub(crate) fn prefers_upsert(config: &Config, case: NameCase, schema: &TableSche
     config.routes.shard_of(source, sink, case).is_none()
         && routed_targets(config, schema, case)
             .iter()
-            .any(|(routed, mode)| config.routes.is_target(source, routed.parts(), sink, case) && mode.replaces_by_key())
+            .any(|(routed, mode)| config.routes.is_target(source, routed.parts(), sink, case) && mode.has_unique_key())
 }
 
 /// The warnings about those `targets` that are histories because they cannot be mirrors, one for each reason.

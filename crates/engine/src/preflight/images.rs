@@ -20,7 +20,7 @@ pub(super) fn check(config: &Config, catalog: &Catalog, plans: &[Plan], found: &
     );
     let is_full_scan = |plan: &&Plan| catalog.tables.get(plan.table).is_some_and(|t| t.whole);
     let whole = |plan: &&Plan| {
-        matches!(config.sink, Sink::Jsonl(_)) || !plan.target.mode.replaces_by_key() || is_full_scan(plan)
+        matches!(config.sink, Sink::Jsonl(_)) || !plan.target.mode.has_unique_key() || is_full_scan(plan)
     };
     if config.skips_backfill() {
         found.problems.push(format!(

@@ -93,7 +93,7 @@ pub(super) fn check(config: &Config, catalog: &Catalog, plans: &[Plan], found: &
         if !found.is_unchanged(config, catalog.case, &table.schema) && described.insert(target) {
             let settings = config.values().of(database, name, catalog.case);
             let mut mapping = RowMapping::shaped(shape.clone());
-            if target.mode.mirrors_source() && shape.schema.key.is_empty() {
+            if target.mode.holds_current_rows() && shape.schema.key.is_empty() {
                 mapping = mapping.with_row_id().unwrap_or(mapping);
             }
             let rules = values::rules(&settings, &table.schema, &table.defaults, &mapping);

@@ -202,7 +202,7 @@ async fn check_cluster(
     let backends = if alive == 1 { "BE" } else { "BEs" };
     found.lines.push(format!("sink     {version} at {}, {alive} live {backends}", sql.join(", ")));
     if cluster.is_cloud() && delivery == Delivery::ExactlyOnce {
-        let upserts = targets.iter().filter(|t| t.target.mode.mirrors_source());
+        let upserts = targets.iter().filter(|t| t.target.mode.holds_current_rows());
         let upserts: Vec<String> = upserts.map(|t| format!("{}.{}", t.target.database, t.target.table)).collect();
         if !upserts.is_empty() {
             found.problems.push(format!(

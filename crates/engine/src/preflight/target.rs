@@ -198,7 +198,7 @@ async fn review_definition(
         ));
     }
     if there.clustered
-        && target.mode.replaces_by_key()
+        && target.mode.has_unique_key()
         && found.row_image.as_deref().is_some_and(|i| !matches!(i, "" | "FULL"))
     {
         remarks.problem = Some(format!(

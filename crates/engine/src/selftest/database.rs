@@ -18,7 +18,7 @@ fn targets(config: &Config) -> impl Iterator<Item = Target> {
 
 pub(super) fn has_upsert_targets(config: &Config) -> bool {
     let by_rule = config.routes.modes.iter().map(|(_, mode)| *mode);
-    targets(config).map(|target| target.mode).chain(by_rule).any(|mode| mode.mirrors_source())
+    targets(config).map(|target| target.mode).chain(by_rule).any(|mode| mode.holds_current_rows())
 }
 
 /// `wanted`, or else the first target database in which the user has the documented privileges.

@@ -41,8 +41,8 @@ pub(crate) struct Archive<'a> {
 }
 
 impl Archive<'_> {
-    /// Rows that only mirror the source, or that were copied elsewhere. It is no `Default`, because it needs proof.
-    pub(crate) const MIRROR: Self = Self {
+    /// The source can supply all rows again, or they were copied elsewhere. It is no `Default`, because it needs proof.
+    pub(crate) const NONE: Self = Self {
         is_history: false,
         has_marks: false,
         mark: None,
@@ -103,7 +103,7 @@ mod tests {
 
     #[test]
     fn only_a_request_removes_what_the_source_cannot_supply() {
-        let plain = Archive::MIRROR;
+        let plain = Archive::NONE;
         let marked = Archive { has_marks: true, mark: Some("now"), ..plain };
         let kept = Archive { kept_up_to: Some(7), ..plain };
         for (archive, expected) in [

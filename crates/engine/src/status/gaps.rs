@@ -70,7 +70,7 @@ impl Gap {
             (Lack::CurrentRows(..), _) if topology.request(name).rebuild => {
                 "Wait: the table is being read again.".to_owned()
             }
-            (_, Ok(source)) if target.mode.mirrors_source() => reread_advice(topology, name, source),
+            (_, Ok(source)) if target.mode.holds_current_rows() => reread_advice(topology, name, source),
             _ => format!(
                 "`millstream resync -c FILE --rebuild {}` starts a complete history, and keeps this one under a dated \
                  name.",

@@ -8,7 +8,7 @@ use millstream_binlog::Position;
 use super::Topology;
 use super::cause::RebuildCause;
 use super::event::{Barrier, Context, Described, Description, NotCreated, TableAction};
-use super::resumption::{Resumption, note_reload, note_replaced_history, note_replaced_mirror};
+use super::resumption::{Resumption, note_reload, note_replaced_history, note_replaced_upsert};
 use super::shard::ShardRefill;
 use super::state::{CaptureState, Destination, DestinationState, SourceTable};
 use crate::checkpoint::Marker;
@@ -358,8 +358,8 @@ impl Topology {
                 let since = detached.map_or(&barrier.offset, |target| &target.at).clone();
                 let may_stand_in = destination.shard.is_none() && self.has_stand_in(name, &destination.name);
                 let is_stand_in = may_stand_in && mode.is_history();
-                let was_mirror = detached.is_some_and(|target| target.mode.mirrors_source());
-                notes.has_lost_key |= is_stand_in && was_mirror;
+                let had_current_rows = detached.is_some_and(|target| target.mode.holds_current_rows());
+                notes.has_lost_key |= is_stand_in && had_current_rows;
 
                 let resumption = match Resumption::of(renewal, &destination.name, mode, request) {
                     // No truncate marker can separate the old rows from those of a full table scan.
@@ -432,8 +432,8 @@ impl Topology {
                     if is_rebuilt && was_history && may_stand_in {
                         note_replaced_history(&mut notes, &destination.name, renewal, policy);
                         notes.reloaded_at = notes.reloaded_histories.contains(&destination.name).then_some(context.now);
-                    } else if mode.mirrors_source() {
-                        note_replaced_mirror(&mut notes, &destination.name, renewal, policy);
+                    } else if mode.holds_current_rows() {
+                        note_replaced_upsert(&mut notes, &destination.name, renewal, policy);
                     }
                 }
 
@@ -460,7 +460,7 @@ impl Topology {
         if (request.truncate || request.discard) && kept_modes.is_empty() {
             notes.emptied();
         }
-        notes.keeps_rows &= !request.discard || kept_modes.iter().any(|mode| mode.mirrors_source());
+        notes.keeps_rows &= !request.discard || kept_modes.iter().any(|mode| mode.holds_current_rows());
 
         if renewal.is_none() && !notes.shaped.origins.is_empty() {
             let from =

@@ -53,7 +53,7 @@ impl Topology {
             table,
             since: Some(since),
             requested,
-            is_mirror: true,
+            is_reproducible: true,
             has_gap: true,
             ..Rebuild::default()
         })
@@ -186,7 +186,7 @@ impl Topology {
         source.notes = notes;
         for no in source.targets.clone() {
             if let Some(rebuild) = &mut self.destination_mut(no)?.rebuild {
-                rebuild.is_mirror &= !keeps_more;
+                rebuild.is_reproducible &= !keeps_more;
             }
         }
 
@@ -463,14 +463,14 @@ impl Topology {
         let is_behind = |d: &Destination| d.mode == mode && (d.is_changing() || d.is_quarantined());
         let is_last = !self.targets_of(self.source(&name)?).any(|(_, destination)| is_behind(destination));
         let is_any_out = self.targets_of(self.source(&name)?).any(|(_, destination)| destination.is_quarantined());
-        let is_only_upsert = mode.mirrors_source() && self.upserts_of(&name).len() == 1;
+        let is_only_upsert = mode.holds_current_rows() && self.upserts_of(&name).len() == 1;
 
         let SourceTable { notes, state, .. } = self.source_mut(&name)?;
         notes.rebuild_refused &= is_any_out;
         // After a gap, the kept rows are in the dated table.
-        notes.keeps_rows &= !(is_only_upsert && rebuild.has_gap && rebuild.is_mirror && old.is_some());
+        notes.keeps_rows &= !(is_only_upsert && rebuild.has_gap && rebuild.is_reproducible && old.is_some());
         notes.replaces.retain(|name| *name != table);
-        if is_last && mode.mirrors_source() {
+        if is_last && mode.holds_current_rows() {
             let is_in_source = |name: &str| {
                 matches!(&*state, CaptureState::Captured { schema, .. }
                     if schema.columns.iter().any(|column| column.name.eq_ignore_ascii_case(name)))
@@ -497,9 +497,9 @@ impl Topology {
         let name = self.source_of(no)?.clone();
         let destination = self.destination(no)?;
         let table = destination.name.clone();
-        let is_upsert = destination.mode.mirrors_source();
+        let is_upsert = destination.mode.holds_current_rows();
         // A shard's retry would submit the job again. A rebuild discards the changes that have waited for it.
-        let awaits_user = why.contains("user cancelled") && (destination.shard.is_some() || !self.is_mirror(no));
+        let awaits_user = why.contains("user cancelled") && (destination.shard.is_some() || !self.is_reproducible(no));
         let may_reread = (context.policy)(&name).reread != Reread::Ask && !awaits_user;
 
         let notes = &mut self.source_mut(&name)?.notes;

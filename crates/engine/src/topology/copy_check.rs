@@ -9,7 +9,7 @@ use super::state::SourceTable;
 use super::{MUST_ASK, Topology};
 use crate::checkpoint::{TableUpdate, Trigger};
 use crate::config::Reread;
-use crate::delivery::{TargetNo, TargetState};
+use crate::delivery::{TargetKind, TargetNo, TargetState};
 use crate::error::RunError;
 use crate::schema::ident::QualifiedName;
 
@@ -101,9 +101,10 @@ impl Topology {
         let why = self.differing.remove(name).unwrap_or_default();
 
         let source = self.source(name)?;
-        let upserts = self.targets_of(source).filter(|(_, d)| d.mode.mirrors_source() && !d.is_quarantined());
+        let upserts = self.targets_of(source).filter(|(_, d)| d.mode.holds_current_rows() && !d.is_quarantined());
         let upserts: Vec<_> = upserts.map(|(no, _)| no).collect();
-        let cause = if upserts.iter().any(|no| self.has_row_id(*no)) { MIRROR_CAUSE } else { CAUSE };
+        let cause =
+            if upserts.iter().any(|no| self.kind(*no).is_ok_and(TargetKind::is_mirror)) { MIRROR_CAUSE } else { CAUSE };
         let must_ask = (context.policy)(name).reread == Reread::Ask;
 
         let mut leftovers = Vec::new();

@@ -46,7 +46,7 @@ impl Topology {
 
         let mut upserts = Vec::new();
         let mut add = |no, table: &QualifiedName, mode: TableMode, notes: &crate::checkpoint::TableNotes| {
-            if mode.mirrors_source() {
+            if mode.holds_current_rows() {
                 let shard = notes.shard((&table.database, &table.table)).map(str::to_owned);
                 upserts.push((no, table.clone(), shard));
             }
@@ -445,7 +445,7 @@ impl Topology {
         }
         let keeps_table = renewal.gone && (context.policy)(name).drops == Drops::Keep;
         for rescue in leftovers.iter_mut().filter_map(|leftover| leftover.rescue.as_mut()) {
-            rescue.is_mirror &= !keeps_table;
+            rescue.is_reproducible &= !keeps_table;
         }
 
         self.persist(TableWrite::Released { renewal: Box::new(renewal.clone()), leftovers: leftovers.clone() });

@@ -96,7 +96,7 @@ impl Topology {
         let Destination { name: table, rebuild, mode, .. } = self.destination(no)?.clone();
 
         let is_behind = |(other, d): (TargetNo, &Destination)| {
-            other != no && d.mode.mirrors_source() && (d.is_changing() || d.is_quarantined())
+            other != no && d.mode.holds_current_rows() && (d.is_changing() || d.is_quarantined())
         };
         let is_old_history = |(other, d): (TargetNo, &Destination)| {
             other != no && d.mode.is_history() && (d.is_changing() || d.is_quarantined())
@@ -124,7 +124,7 @@ impl Topology {
             notes.requested_histories.remove(&table);
         }
         // No snapshot brings back the deleted rows that an upsert target has missed. A requested resync accepts that.
-        let is_permanent = |cause| cause == GapCause::Unread && mode.mirrors_source();
+        let is_permanent = |cause| cause == GapCause::Unread && mode.holds_current_rows();
         notes
             .target_gaps
             .retain(|gap| gap.target != table || Some(gap.found_at) > read_from || is_permanent(gap.cause));

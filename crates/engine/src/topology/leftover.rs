@@ -18,10 +18,10 @@ impl Topology {
 
         let visible = destination.name.clone();
         let rescue = (!self.request(&source).truncate).then(|| Rescue {
-            original: (is_copy && rebuild.is_mirror).then(|| (visible.table.to_string(), rebuild.fed_from)),
+            original: (is_copy && rebuild.is_reproducible).then(|| (visible.table.to_string(), rebuild.fed_from)),
             source: source.clone(),
             dated: dated_name(&visible.table, self.now, &mut self.rng),
-            is_mirror: rebuild.is_mirror,
+            is_reproducible: rebuild.is_reproducible,
         });
         leftovers.push(Leftover { table: QualifiedName::new(&visible.database, &rebuild.table), rescue });
         Ok(leftovers)

@@ -47,7 +47,7 @@ impl Topology {
         if !request.is_any() || request.truncate || request.discard {
             return None;
         }
-        self.resumable_of(name).find(|stop| !stop.is_after_request && !self.is_mirror(stop.target))
+        self.resumable_of(name).find(|stop| !stop.is_after_request && !self.is_reproducible(stop.target))
     }
 
     /// Whether a new process tries to resume a quarantined target at once.
@@ -156,7 +156,8 @@ impl Topology {
         // The rows of a full table scan have lower numbers than earlier changes, so no number shows their absence.
         let is_scanned = source.is_scanned();
         let empties = |step: &Step| *step == Step::Empty || !is_scanned && matches!(step, Step::Create | Step::Reset);
-        for target in update.targets.iter().filter(|target| target.mode.mirrors_source() && target.state.is_some()) {
+        for target in update.targets.iter().filter(|target| target.mode.holds_current_rows() && target.state.is_some())
+        {
             if target.altering.iter().flat_map(|change| &change.steps).any(empties) {
                 source.notes.emptied_at.retain(|(no, _)| *no != target.no && source.targets.contains(no));
                 source.notes.emptied_at.push((target.no, self.sequence));
@@ -194,7 +195,7 @@ impl Topology {
         }
 
         // Cascades are recorded only for targets that can resume.
-        let may_lack_cascades = self.destination(no)?.mode.mirrors_source();
+        let may_lack_cascades = self.destination(no)?.mode.holds_current_rows();
         self.change_stop(no, |stop| {
             stop.resuming = Resuming::Possible;
             stop.missed_cascades |= may_lack_cascades;

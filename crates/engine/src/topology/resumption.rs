@@ -30,7 +30,7 @@ impl<'r> Resumption<'r> {
         let quarantine = detached.and_then(|target| target.quarantine.as_ref());
         let unfinished = detached.and_then(|target| target.unfinished);
         let gains_key =
-            mode.replaces_by_key() && quarantine.is_none() && detached.is_some_and(|target| target.mode != mode);
+            mode.has_unique_key() && quarantine.is_none() && detached.is_some_and(|target| target.mode != mode);
         let requested = request.is_any() || unfinished.is_some() || gains_key;
 
         match quarantine {
@@ -52,7 +52,7 @@ pub(super) fn note_reload(notes: &mut TableNotes, target: &QualifiedName, column
 }
 
 /// Records whether a rebuild must keep the old rows of an upsert target whose source table was replaced.
-pub(super) fn note_replaced_mirror(
+pub(super) fn note_replaced_upsert(
     notes: &mut TableNotes,
     target: &QualifiedName,
     renewal: &DetachedTable,
@@ -98,7 +98,7 @@ impl Topology {
         let obstacle = |(route, mode): &(QualifiedName, TableMode)| match Resumption::of(renewal, route, *mode, request)
         {
             Resumption::Reset => None,
-            _ if !(request.rebuild || mode.replaces_by_key() && renewal.notes.expects_key(now))
+            _ if !(request.rebuild || mode.has_unique_key() && renewal.notes.expects_key(now))
                 && renewal.detached(route).is_some_and(|target| target.mode != *mode) =>
             {
                 let has_lost_key = mode.is_history() && description.table.schema.key.is_empty();

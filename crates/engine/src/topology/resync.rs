@@ -117,7 +117,7 @@ impl Topology {
         }
 
         // Changes that no snapshot can supply are kept: their loads either succeed in the end, or quarantine the target.
-        if !request.truncate && !self.is_mirror(no) {
+        if !request.truncate && !self.is_reproducible(no) {
             return Ok(());
         }
         if request.rebuild && !request.truncate && has_history {
@@ -243,7 +243,7 @@ impl Topology {
 
                 tracing::info!(%table, "target released from quarantine");
                 recovered.push((no, TargetState { ahead: sibling.clone(), ..TargetState::default() }));
-            } else if rebuilds || sweeps && mode.mirrors_source() && cannot_be_swept && !destination.interrupted {
+            } else if rebuilds || sweeps && mode.holds_current_rows() && cannot_be_swept && !destination.interrupted {
                 let empty = true;
                 let state = restarted(mode, &(context.committed)(no), empty);
                 let feeding = Feeding { at: state.ahead.clone(), is_exact: rebuilds };
@@ -254,7 +254,7 @@ impl Topology {
                 destination.alter(vec![Step::Clear], Trigger::other("an interrupted full table scan"));
                 let empty = true;
                 rescanned.push((no, restarted(mode, &(context.committed)(no), empty)));
-            } else if request.refill && mode.replaces_by_key() && !whole {
+            } else if request.refill && mode.has_unique_key() && !whole {
                 if sweeps {
                     let reshaped = false;
                     destination.add_sweep(Sweep { reshaped, ..Sweep::before(barrier.sequence.change) });
@@ -272,8 +272,9 @@ impl Topology {
         if !recovered.is_empty() {
             let source = self.source(name)?;
             let is_last = !self.targets_of(source).any(|(_, destination)| destination.is_quarantined());
-            let is_kept =
-                |(no, d): (TargetNo, &Destination)| d.mode.mirrors_source() && recovered.iter().all(|(r, _)| *r != no);
+            let is_kept = |(no, d): (TargetNo, &Destination)| {
+                d.mode.holds_current_rows() && recovered.iter().all(|(r, _)| *r != no)
+            };
             let others_keep_rows = self.targets_of(source).any(is_kept);
             let columns: Vec<String> = schema.columns.iter().map(|column| column.name.clone()).collect();
 

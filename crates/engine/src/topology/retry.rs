@@ -10,7 +10,7 @@ use super::Topology;
 use super::event::Context;
 use crate::checkpoint::{Retry, RetryPhase};
 use crate::config::Reread;
-use crate::delivery::TargetNo;
+use crate::delivery::{TargetKind, TargetNo};
 use crate::error::RunError;
 use crate::schema::ident::QualifiedName;
 
@@ -32,7 +32,7 @@ impl Topology {
             return false;
         }
 
-        destination.mode.mirrors_source()
+        destination.mode.holds_current_rows()
             && !destination.is_atomic(policy)
             && self.source(name).is_ok_and(|source| !source.notes.keeps_rows)
             && !self.must_ask(name)
@@ -44,21 +44,20 @@ impl Topology {
     }
 
     /// Whether the source can supply all rows of a target again.
-    pub(crate) fn is_mirror(&self, no: TargetNo) -> bool {
+    pub(crate) fn is_reproducible(&self, no: TargetNo) -> bool {
         let source = self.source_of(no).and_then(|name| self.source(name));
         source.is_ok_and(|source| self.destination(no).is_ok_and(|it| source.notes.keeps_no_rows(it.mode)))
     }
 
-    /// Whether a target is the mirror of a table without a key.
-    pub(crate) fn has_row_id(&self, no: TargetNo) -> bool {
-        let state = self.source_of(no).and_then(|name| self.source(name)).map(|source| &source.state);
-        let lacks_key = matches!(state, Ok(super::CaptureState::Captured { schema, .. }) if schema.key.is_empty());
-        lacks_key && self.destination(no).is_ok_and(|it| it.mode.mirrors_source())
+    pub(crate) fn kind(&self, no: TargetNo) -> Result<TargetKind, RunError> {
+        let source = self.source(self.source_of(no)?)?;
+        let lacks_key = matches!(&source.state, super::CaptureState::Captured { schema, .. } if schema.key.is_empty());
+        Ok(TargetKind::of(self.destination(no)?.mode, !lacks_key))
     }
 
     /// Whether a quarantined target may give up its replay for a rebuild without a request.
     pub(crate) fn is_rebuilt_automatically(&self, no: TargetNo) -> bool {
-        self.may_retry(no) && self.next_retry(no).is_some() && self.is_mirror(no)
+        self.may_retry(no) && self.next_retry(no).is_some() && self.is_reproducible(no)
     }
 
     /// Whether a target is being rebuilt automatically, or has been recovered in the last minute.
@@ -133,9 +132,9 @@ impl Topology {
         // A gap is repaired only by a command, also once it has made a delete miss its row.
         let destination = self.destination(no)?;
         let has_gap = self.source(self.source_of(no)?)?.notes.gap(&destination.name).is_some();
-        let needs_command = has_gap && self.has_row_id(no);
+        let needs_command = has_gap && self.kind(no)?.is_mirror();
 
-        let is_possible = destination.mode.mirrors_source() && !needs_command || self.resumable(no).is_some();
+        let is_possible = destination.mode.holds_current_rows() && !needs_command || self.resumable(no).is_some();
         let retry = (attempts, RetryPhase::Waiting { since: now, spent });
         self.set_retry(no, (is_inside_doris && is_possible).then_some(retry))
     }

@@ -85,8 +85,9 @@ impl Topology {
             notes.keyless_since = Some(self.now);
         }
         if let Some(known) = known.filter(|_| is_reset) {
-            let was_mirror = known.iter().any(|no| self.destination(*no).is_ok_and(|it| it.mode.mirrors_source()));
-            notes.has_lost_key |= was_mirror && table.schema.key.is_empty();
+            let had_current_rows =
+                known.iter().any(|no| self.destination(*no).is_ok_and(|it| it.mode.holds_current_rows()));
+            notes.has_lost_key |= had_current_rows && table.schema.key.is_empty();
             self.forget_targets(vec![name.clone()], known, context)?;
         }
 

@@ -82,7 +82,8 @@ impl Verifier {
         source: &SourceTable,
         suspected: Option<&QualifiedName>,
     ) -> Option<Vec<TargetReport>> {
-        let is_wanted = |it: &Destination| suspected.map_or_else(|| it.mode.mirrors_source(), |name| it.name == *name);
+        let is_wanted =
+            |it: &Destination| suspected.map_or_else(|| it.mode.holds_current_rows(), |name| it.name == *name);
         let mut reports = Vec::new();
         for (no, destination) in dispatcher.topology().targets_of(source).filter(|(_, it)| is_wanted(it)) {
             let Some(target) = dispatcher.target_by_number(no) else { continue };

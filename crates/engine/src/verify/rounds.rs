@@ -158,7 +158,7 @@ impl Rounds {
                 pace.refused_since = None;
                 pace.retrying = None;
                 if let Some(rows) = rows {
-                    let is_mirror = upsert_targets(dispatcher, table).iter().any(|(_, it)| it.mapping.has_row_id());
+                    let is_mirror = upsert_targets(dispatcher, table).iter().any(|(_, it)| it.kind().is_mirror());
                     let least = if is_mirror { LEAST_MIRROR_REST } else { LEAST_REST };
                     pace.compare = now.checked_add(rest_after_comparing(duration, rows).max(least));
                     if !round.is_whole {
@@ -218,7 +218,7 @@ fn upsert_targets<'d>(dispatcher: &'d Dispatcher, table: &QualifiedName) -> Vec<
         .map(|table| dispatcher.target_indexes(table))
         .unwrap_or_default();
     let all = all.into_iter().filter_map(|index| Some((index, dispatcher.target(index)?)));
-    all.filter(|(_, target)| target.mode.replaces_by_key()).collect()
+    all.filter(|(_, target)| target.mode.has_unique_key()).collect()
 }
 
 fn is_in_snapshot(dispatcher: &Dispatcher, target: &AttachedTarget) -> bool {
@@ -237,7 +237,7 @@ fn is_traceable(dispatcher: &Dispatcher, setup: &Setup, table: &QualifiedName) -
         // `keep_deleted` flags a row as deleted outside of any checkpoint, so a crash could lose track of the cascades
         // from that row.
         target.mapping.shape().is_none_or(|shape| shape.filter.is_none() && shape.keep_deleted.is_none())
-            && !target.mapping.has_row_id()
+            && !target.kind().is_mirror()
             && !subject::is_being_read(dispatcher, target)
             && dispatcher.table(target.source).is_some_and(|t| !t.access.sql.is_filtered())
     };

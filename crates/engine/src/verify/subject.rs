@@ -46,7 +46,7 @@ pub(super) fn refusal(dispatcher: &Dispatcher, setup: &Setup, target: &AttachedT
 /// Why a target can never be verified with these settings.
 pub(super) fn permanent_refusal(setup: &Setup, target: &AttachedTarget) -> Option<&'static str> {
     match &setup.config.sink {
-        Sink::Doris(doris) if doris.delivery == Delivery::AtLeastOnce && !target.mode.may_replay_loads() => Some(
+        Sink::Doris(doris) if doris.delivery == Delivery::AtLeastOnce && target.mode.is_history() => Some(
             "with delivery = \"at-least-once\", a history can contain duplicates; verify only the upsert \
              targets",
         ),

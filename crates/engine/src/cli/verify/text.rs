@@ -91,7 +91,7 @@ fn as_sent(changes: u64) -> String {
 fn verdict(TargetReport { mode, outcome, .. }: &TargetReport) -> String {
     let all = rows(outcome.rows());
     let differ = report::count(outcome.findings.len());
-    let what = if mode.replaces_by_key() { "key" } else { "range" };
+    let what = if mode.has_unique_key() { "key" } else { "range" };
     let is_finished = !matches!(outcome.stage, Stage::Unfinished(_));
     let found = match (differ, outcome.from.as_ref().zip(outcome.to.as_ref())) {
         (0, _) if outcome.rows() == 0 && outcome.not_compared > 0 => "nothing verified".to_owned(),
@@ -149,7 +149,7 @@ fn changed(found: &Finding, show_values: bool) -> String {
 
 /// Whether a finding is about all rows of a mirror, whose source has no key to tell them apart.
 const fn is_whole_table(mode: TableMode, found: &Finding) -> bool {
-    mode.mirrors_source() && found.key.is_empty()
+    mode.holds_current_rows() && found.key.is_empty()
 }
 
 fn difference(mode: TableMode, found: &Finding, show_values: bool) -> String {
@@ -225,7 +225,7 @@ fn advice(TargetReport { table, mode, outcome, .. }: &TargetReport, repairs: boo
     if outcome
         .findings
         .iter()
-        .any(|found| mode.replaces_by_key() && !is_whole_table(*mode, found) && found.rows_expected > 1)
+        .any(|found| mode.has_unique_key() && !is_whole_table(*mode, found) && found.rows_expected > 1)
     {
         lines.push(
             "different source keys become one key in Doris, which keeps only one of their rows. Correct those keys in \

@@ -157,7 +157,7 @@ impl Resumer {
                     last_sequence: run.store.last_sequence(target)?,
                     emptied_at: emptied.iter().find(|(no, _)| *no == target).map(|(_, at)| *at),
                     may_rebuild: !wanted.is_manual && topology.is_rebuilt_automatically(target),
-                    has_row_id: topology.has_row_id(target),
+                    kind: topology.kind(target)?,
                 });
             }
 

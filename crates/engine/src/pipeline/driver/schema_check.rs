@@ -91,7 +91,7 @@ impl Driver<'_> {
         }
 
         let failed = |t: &&AttachedTarget| {
-            let is_late = !self.core.sink.uses_two_phase_commit() || t.shared_lane.is_some() || t.mapping.has_row_id();
+            let is_late = !self.core.sink.uses_two_phase_commit() || t.shared_lane.is_some() || t.kind().is_mirror();
             Some((t.no, damage_after_loads(t, changed.now.as_ref(), is_late)?))
         };
         let failed: Vec<_> = targets.iter().filter_map(failed).collect();
@@ -126,7 +126,7 @@ fn note_held(
 ) -> Result<(), RunError> {
     let is_held = commits == Commits::Held;
     let before: BTreeSet<TargetNo> = store.metadata(MetadataKey::HeldCommits)?.unwrap_or_default();
-    let own = dispatcher.targets().filter(|it| it.mode.mirrors_source() && TableRole::Target(it.lane()) == table);
+    let own = dispatcher.targets().filter(|it| it.mode.holds_current_rows() && TableRole::Target(it.lane()) == table);
     let own = own.map(|it| it.no).filter(|no| !is_held || dispatcher.delivery().has_uncommitted(*no)).collect();
     let now = if is_held { &before | &own } else { before.difference(&own).copied().collect() };
 

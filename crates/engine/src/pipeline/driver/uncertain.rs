@@ -7,7 +7,7 @@ use millstream_doris_sink::txn::TxnStatus;
 use millstream_doris_sink::{DorisClient, Label, SinkError};
 
 use crate::checkpoint::resume::Stop;
-use crate::delivery::{LoadRecord, TargetState, sink_mode};
+use crate::delivery::{LoadRecord, TargetKind, TargetState, sink_mode};
 use crate::pipeline::clock::unix_seconds;
 use crate::reason::StopReason;
 use crate::sink::doris::unanswered::request_lifetime;
@@ -28,8 +28,7 @@ pub(super) struct Candidate {
     /// The sequence number at which the pipeline last emptied the target.
     pub(super) emptied_at: Option<i64>,
     pub(super) may_rebuild: bool,
-    /// Whether the target is the mirror of a table without a key.
-    pub(super) has_row_id: bool,
+    pub(super) kind: TargetKind,
 }
 
 impl Candidate {
@@ -62,10 +61,11 @@ impl Candidate {
             Ok(statuses) => statuses,
             Err(why) => return Ok((Verdict::Later(why), found)),
         };
-        if self.has_row_id {
-            return resume_mirror(client, destination, stop, &statuses, found).await;
+        match self.kind {
+            TargetKind::Upsert => Ok((resume_upsert(destination, stop, &statuses), found)),
+            TargetKind::Mirror => resume_mirror(client, destination, stop, &statuses, found).await,
+            TargetKind::History => Ok((resume_history(client, destination, stop).await?, found)),
         }
-        Ok((resume_position(client, destination, stop, &statuses).await?, found))
     }
 }
 
@@ -193,25 +193,23 @@ async fn resume_mirror(
     Ok((Verdict::Resume(Box::new(progress.state)), if is_uncertain { Content::Uncertain } else { content }))
 }
 
-/// Decides whether any other target can resume, and from which position.
-async fn resume_position(
-    client: &DorisClient,
-    destination: &Destination,
-    stop: &Stop,
-    statuses: &[TxnStatus],
-) -> Result<Verdict, SinkError> {
+/// Decides from which position an upsert target resumes.
+fn resume_upsert(destination: &Destination, stop: &Stop, statuses: &[TxnStatus]) -> Verdict {
+    // Advance past the visible loads, except for a shard: its merged table's load may have been resent under the
+    // same label without this shard's rows.
+    let visible = statuses.iter().take_while(|status| **status == TxnStatus::Visible).count();
+    let mut progress = stop.point.progress.clone();
+    progress.advance(if destination.shard.is_none() { visible } else { 0 });
+
+    progress.state.may_hold_more |= !progress.loads.is_empty()
+        || stop.point.progress.loads.last().is_some_and(|load| load.seq.1 < stop.last_sequence);
+    Verdict::Resume(Box::new(progress.state))
+}
+
+/// Decides whether a history can resume, and from which position.
+async fn resume_history(client: &DorisClient, destination: &Destination, stop: &Stop) -> Result<Verdict, SinkError> {
     let rows = RowSet::new(destination.name.parts(), sink_mode(destination.mode), destination.shard.as_deref());
     let mut progress = stop.point.progress.clone();
-
-    if destination.mode.may_replay_loads() {
-        // Advance past the visible loads, except for a shard: its merged table's load may have been resent under the
-        // same label without this shard's rows.
-        let visible = statuses.iter().take_while(|status| **status == TxnStatus::Visible).count();
-        progress.advance(if destination.shard.is_none() { visible } else { 0 });
-        progress.state.may_hold_more |= !progress.loads.is_empty()
-            || stop.point.progress.loads.last().is_some_and(|load| load.seq.1 < stop.last_sequence);
-        return Ok(Verdict::Resume(Box::new(progress.state)));
-    }
 
     // Doris expires old labels, but the sequence numbers in an append target still show which loads arrived.
     let mut after = None;

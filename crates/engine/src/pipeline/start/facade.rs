@@ -152,7 +152,7 @@ impl Startup {
 
 /// The `TableEvent`s that the model causes.
 #[derive(Debug)]
-#[allow(missing_docs, clippy::exhaustive_enums, reason = "it mirrors a private type for one test")]
+#[allow(missing_docs, clippy::exhaustive_enums, reason = "it repeats a private type for one test")]
 pub enum Event {
     Started { states: BTreeMap<TargetNo, TargetState>, new: BTreeSet<TargetNo> },
     Appeared(Name),
@@ -198,7 +198,7 @@ impl Event {
 
 /// The `TableAction`s that the model carries out.
 #[derive(Debug)]
-#[allow(missing_docs, clippy::exhaustive_enums, reason = "it mirrors a private type for one test")]
+#[allow(missing_docs, clippy::exhaustive_enums, reason = "it repeats a private type for one test")]
 pub enum Action {
     Persist(Write),
     Describe { table: Name, ticket: u64 },
@@ -228,7 +228,7 @@ impl Action {
 
 /// The `Step`s that the model runs in Doris.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[allow(missing_docs, clippy::exhaustive_enums, reason = "it mirrors a private type for one test")]
+#[allow(missing_docs, clippy::exhaustive_enums, reason = "it repeats a private type for one test")]
 pub enum DorisStep {
     Reset,
     Clear,

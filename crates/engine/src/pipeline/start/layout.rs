@@ -243,7 +243,7 @@ impl Layout {
                 load_log,
                 concurrency: Concurrency::of(config),
                 outcomes,
-                mirrors: state.mirrors(),
+                kinds: state.kinds(),
             };
             self.recovered = recover(&resender, patience, &options.hooks, &owned, &mut self.executor).await?;
             self.recovered.retain(|no, _| continued.contains(no));
@@ -254,7 +254,7 @@ impl Layout {
             let Some(state) = self.recovered.get_mut(&target.target) else { continue };
             let more = found.more.contains(&target.target);
             state.may_hold_more |=
-                more || target.mode.may_replay_loads() && found.postponed.contains_key(&target.target);
+                more || target.mode.holds_current_rows() && found.postponed.contains_key(&target.target);
             // Replayed partial updates may refer to rows that are deleted by now. Only a new snapshot has their missing columns.
             let lacks =
                 more && *partial_row_images && !plan.tables.iter().any(|t| t.is_whole() && t.is_source_of(target));

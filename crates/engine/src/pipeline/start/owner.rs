@@ -54,15 +54,15 @@ pub(crate) async fn own(
     }
 
     let routed: HashSet<TargetNo> = targets.iter().map(|t| t.target).collect();
-    let mirrors = state.mirrors();
+    let kinds = state.kinds();
     let search = Search {
         targets: if past == StartMode::Kept { kept(state, pending, &routed, &plan.tables) } else { Vec::new() },
         pending,
         continues: past == StartMode::Kept && state.targets.iter().all(|target| routed.contains(&target.target)),
         live_too: known.partial_row_images,
         early: doris.delivery == Delivery::AtLeastOnce,
-        ahead: doris.delivery == Delivery::Label || !mirrors.is_empty(),
-        mirrors,
+        ahead: doris.delivery == Delivery::Label || kinds.has_mirror(),
+        kinds,
         servers: facts.servers(),
         patience,
     };

@@ -13,7 +13,7 @@ use millstream_doris_sink::client::{DorisClient, Pacing, TrackedLoad, Wait};
 use tokio::sync::Notify;
 use tokio::time::timeout;
 
-use crate::checkpoint::{PendingChanges, StoredState, StoredTarget};
+use crate::checkpoint::{PendingChanges, StoredState, StoredTarget, TargetKinds};
 use crate::delivery::{EpochRecord, LoadId, LoadRecord, TargetNo, saved_in_order};
 use crate::error::RunError;
 use crate::pipeline::start::executor::Executor;
@@ -40,8 +40,7 @@ pub(super) struct Resender<'r> {
     pub(super) load_log: LoadLog,
     pub(super) concurrency: Concurrency,
     pub(super) outcomes: Outcomes,
-    /// See [`StoredState::mirrors`].
-    pub(super) mirrors: BTreeSet<TargetNo>,
+    pub(super) kinds: TargetKinds,
 }
 
 /// The results so far, which all tables share.
@@ -303,7 +302,7 @@ impl Resender<'_> {
 
     /// Whether the changes of a load may be read from the binlog again, although it may have committed.
     fn may_replay(&self, load: &LoadRecord) -> bool {
-        load.mode.may_replay_loads() && !self.mirrors.contains(&load.id.target)
+        self.kinds.of(load.id.target, load.mode).may_replay_loads()
     }
 
     fn target(&self, no: TargetNo) -> Option<&StoredTarget> {
@@ -319,7 +318,7 @@ impl Resender<'_> {
         stall: Stall,
         progress: &RefCell<Progress<'_>>,
     ) -> bool {
-        let waits_for_doris = stall == Stall::Rejected && !self.mirrors.contains(&target.target);
+        let waits_for_doris = stall == Stall::Rejected && !self.kinds.of(target.target, target.mode).is_mirror();
         if waits_for_doris || !progress.borrow().executor.can_continue_without(histories) {
             return false;
         }

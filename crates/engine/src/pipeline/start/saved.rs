@@ -98,9 +98,9 @@ pub(super) async fn examine(
             }
         }
 
-        let mirrors = state.mirrors();
+        let kinds = state.kinds();
         let mut choices = BTreeMap::new();
-        for load in loads.iter().filter(|load| mirrors.contains(&load.id.target)) {
+        for load in loads.iter().filter(|load| kinds.of(load.id.target, load.mode).is_mirror()) {
             choices.insert(load.label.as_str(), load_log.recover_choice(&load.label)?);
         }
 
@@ -119,7 +119,7 @@ pub(super) async fn examine(
 
         // The rows of a history are better evidence than the order of its loads.
         for load in loads.iter().filter(|load| plan.committed.contains(load.label.as_str())) {
-            if load.mode.mirrors_source() || facts.get(&load.label) == Some(&SavedFact::Committed) {
+            if load.mode.holds_current_rows() || facts.get(&load.label) == Some(&SavedFact::Committed) {
                 outcomes.committed.insert(load.label.clone());
             }
         }

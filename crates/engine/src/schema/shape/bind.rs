@@ -294,7 +294,7 @@ pub(crate) fn bind(
         columns.push(formula.program.column(name));
         origins.push(Origin::Computed { formula: Box::new(formula), replaces: None });
     }
-    let is_upsert = mode.replaces_by_key() && matches!(config.sink, Sink::Doris(_));
+    let is_upsert = mode.has_unique_key() && matches!(config.sink, Sink::Doris(_));
     let keep_deleted = sections.iter().find_map(|section| section.keep_deleted.as_ref()).filter(|_| is_upsert);
     let keep_deleted = keep_deleted.map(|rule| binder.compile(&[rule], &rule.expr, None, true)).transpose()?;
     if let Some(Formula { key, .. }) = keep_deleted.as_ref().filter(|_| table.whole) {

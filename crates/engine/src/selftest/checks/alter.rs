@@ -105,7 +105,7 @@ async fn drop_column(cx: &Context<'_>) -> Verdict {
 async fn rename(cx: &Context<'_>, mode: Mode) -> Verdict {
     let table = Table::simple(cx, mode).await?;
     table.load(&[Change::simple(Op::Create, 1, 1, "a")]).await?;
-    let has_known_bug = mode.mirrors_source() && cx.setup.cluster.is_before(3, 1);
+    let has_known_bug = mode.holds_current_rows() && cx.setup.cluster.is_before(3, 1);
     match apply(&table, SchemaStep::Rename { name: "v".to_owned(), to: "w".to_owned() }).await {
         Err(error) if has_known_bug && error.doris_says("unexpected exception") => {
             let reason = "builds from before January 2025 cannot rename columns of tables with a sequence column";

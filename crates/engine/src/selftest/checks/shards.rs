@@ -48,7 +48,7 @@ async fn merged(cx: &Context<'_>, mode: Mode) -> Verdict {
 
     let shard = Shard::new((cx.database, table.name()), first);
     expect("the highest sequence number of a shard", cx.client.max_shard_sequence(shard, mode).await?, Some(3))?;
-    if mode.mirrors_source() {
+    if mode.holds_current_rows() {
         cx.client.sweep_shard(shard, 2, StaleRows::Delete).await?;
     } else {
         cx.client.delete_shard_history(shard, (0, 2)).await?;

@@ -7,7 +7,7 @@ use millstream_doris_sink::client::LoadBody;
 use millstream_doris_sink::jsonl::EventEncoder;
 use millstream_doris_sink::{Batch, Format, Label, RowEncoder, TargetTable};
 
-use crate::delivery::{LoadId, TableMode, TargetNo, TargetState, sink_mode};
+use crate::delivery::{LoadId, TableMode, TargetKind, TargetNo, TargetState, sink_mode};
 use crate::error::RunError;
 use crate::merge::{DeferPolicy, GroupId};
 use crate::reason::StopReason;
@@ -202,14 +202,13 @@ impl AttachedTarget {
         }
     }
 
-    /// Whether a change replaces the row with the same key in the source.
-    pub(crate) const fn has_source_key(&self) -> bool {
-        self.mode.replaces_by_key() && !self.mapping.has_row_id()
+    pub(crate) const fn kind(&self) -> TargetKind {
+        TargetKind::of(self.mode, !self.mapping.has_row_id())
     }
 
     /// Whether a later read of the source can replace a change. An atomic database would show half a transaction.
     pub(crate) const fn accepts_rereads(&self) -> bool {
-        matches!(self.writer, Writer::Doris { .. }) && self.has_source_key() && self.staging.is_none()
+        matches!(self.writer, Writer::Doris { .. }) && self.kind().replaces_by_key() && self.staging.is_none()
     }
 
     /// The error for a partial update in an atomic database, which needs full rows.

@@ -689,7 +689,7 @@ impl Batcher {
         } else {
             load_size(self.flush_bytes, self.loads)
         };
-        let may_need_choice = t.mapping.has_row_id() && !t.has_scan_rows;
+        let may_need_choice = t.kind().is_mirror() && !t.has_scan_rows;
         t.throttle.limit(if may_need_choice { full.min(MAX_MIRROR_LOAD_BYTES) } else { full })
     }
 

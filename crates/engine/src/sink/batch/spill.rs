@@ -445,7 +445,7 @@ impl SpillFile {
         let lines = self.write(|out| batch.live_text().try_for_each(|text| out.write_all(text)))?;
         let hashers = self.hashers.clone();
         let keys = self.write(|out| {
-            if !mode.replaces_by_key() || spilled.keeps_duplicates {
+            if !mode.has_unique_key() || spilled.keeps_duplicates {
                 return Ok(());
             }
             rows()?.try_for_each(|row| out.write_all(&Self::key_of(&hashers, &row)?.to_bytes()))
@@ -547,7 +547,7 @@ impl SpillFile {
         let Some(seq) = spilled.seq else { return Ok(None) };
 
         // Keys are already unique within a part.
-        if !mode.replaces_by_key() || spilled.parts.len() == 1 || spilled.keeps_duplicates {
+        if !mode.has_unique_key() || spilled.parts.len() == 1 || spilled.keeps_duplicates {
             let body = Pieces::of(spilled.parts.into_iter().map(|part| part.lines));
             return Ok(Some(Waiting {
                 body: LoadBody::Stored(Arc::new(body)),

@@ -96,7 +96,7 @@ impl DorisSink {
             database: target.database.clone(),
             table: target.table.clone(),
             columns,
-            has_row_id: target.mapping.has_row_id(),
+            has_row_id: target.kind().is_mirror(),
             upload: upload.clone(),
         };
 

@@ -111,7 +111,7 @@ impl CommitStrategy {
 
     /// The load log, if this target's loads go through it. A mirror's lookups could not see pre-committed rows.
     fn load_log_of(&self, target: &AttachedTarget) -> Option<&LoadLog> {
-        self.load_log().filter(|_| matches!(self, Self::LoadLog(_)) || target.mapping.has_row_id())
+        self.load_log().filter(|_| matches!(self, Self::LoadLog(_)) || target.kind().is_mirror())
     }
 }
 
@@ -275,7 +275,7 @@ impl DorisSink {
         let flights = self.flights.clone();
         let lane = target.lane();
         let is_bulk = self.loads.get(id).is_some_and(|load| load.kind == Kind::Bulk);
-        let predecessor = self.last_label(lane).filter(|_| is_bulk && target.mode.replaces_by_key());
+        let predecessor = self.last_label(lane).filter(|_| is_bulk && target.mode.has_unique_key());
 
         let task = self.tasks.spawn(supervised(async move {
             if let Some(predecessor) = predecessor {

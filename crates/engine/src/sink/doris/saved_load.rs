@@ -41,7 +41,7 @@ impl LoadTargets<'_> {
     /// The rows that show whether a history has a load. If shards share the load, any one of them will do.
     fn loaded_rows(&self, id: LoadId) -> Option<LoadedRows> {
         self.delivery.parts(id).find_map(|part| {
-            let history = (self.target)(part.target).filter(|target| !target.mode.may_replay_loads())?;
+            let history = (self.target)(part.target).filter(|target| target.mode.is_history())?;
             Some(LoadedRows::new(history.shard().map(str::to_owned), self.delivery.sequence_of(part)?))
         })
     }

@@ -78,7 +78,7 @@ pub(crate) fn changes(
     drops: Drops,
     options: &EncodeOptions,
 ) -> ColumnChanges {
-    let upsert = new.table.mode.mirrors_source();
+    let upsert = new.table.mode.holds_current_rows();
     let mut all = ColumnChanges::default();
     let mut carried = Vec::new();
     let mut renames = Vec::new();
@@ -155,7 +155,7 @@ impl ColumnChanges {
     /// Adapts the changes to a merged table, whose columns are only added or widened. `new` is the definition that this
     /// shard needs, and `had` lists the columns that the shard dropped earlier.
     pub(super) fn for_shard(mut self, new: &TargetTable, had: &[String]) -> Self {
-        let upsert = new.mode.mirrors_source();
+        let upsert = new.mode.holds_current_rows();
         for step in &self.steps {
             match step {
                 Step::Rename { name, .. } => {

@@ -197,7 +197,7 @@ impl ExtraColumns {
     /// Classifies the `columns` that `plan` does not have.
     pub(crate) fn of(columns: &[ExistingColumn], plan: &TargetTable, notes: &TableNotes) -> Self {
         let planned: Vec<String> = plan.columns.iter().map(|column| column.name.clone()).collect();
-        let kept = if plan.mode.mirrors_source() { notes.kept_columns.clone() } else { notes.all_kept() };
+        let kept = if plan.mode.holds_current_rows() { notes.kept_columns.clone() } else { notes.all_kept() };
         let mut extra = Self::default();
 
         for name in columns.iter().map(|column| column.name.clone()) {

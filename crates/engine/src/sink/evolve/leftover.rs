@@ -46,7 +46,7 @@ pub(crate) async fn dispose(
     None
 }
 
-/// Renames the table unless it only mirrors the source. Returns whether the dated table exists. Safe to repeat.
+/// Renames the table unless the source can supply all its rows again. Returns whether the dated table exists. Safe to repeat.
 #[allow(clippy::disallowed_methods, reason = "no table has the dated name, so none is replaced")]
 async fn keep_as_dated(
     client: &DorisClient,
@@ -62,7 +62,7 @@ async fn keep_as_dated(
     let all = RowSet::new((database, table), if has(APPEND_SEQ) { Mode::Append } else { Mode::Upsert }, None);
     let is_marked = format!("{DELETED_AT} IS NOT NULL");
     let rows = match all.mode {
-        _ if !rescue.is_mirror => all,
+        _ if !rescue.is_reproducible => all,
         Mode::Append => all.matching("_ms_op <> 'r'"),
         Mode::Upsert if has(DELETED_AT) => all.matching(&is_marked),
         Mode::Upsert => return Ok(false),

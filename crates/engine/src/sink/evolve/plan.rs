@@ -77,7 +77,7 @@ impl Plan {
         if self.read == Read::No {
             return now;
         }
-        TargetState { done: Vec::new(), may_hold_more: self.read == Read::Refill && mode.replaces_by_key(), ..now }
+        TargetState { done: Vec::new(), may_hold_more: self.read == Read::Refill && mode.has_unique_key(), ..now }
     }
 }
 
@@ -96,7 +96,7 @@ impl Change<'_> {
             kept.retain(|name| !table.columns.iter().any(|column| column.name.eq_ignore_ascii_case(name)));
         }
 
-        let upsert = target.mode.mirrors_source();
+        let upsert = target.mode.holds_current_rows();
         let read = if upsert { self.read_of_upsert(target, &columns) } else { self.read_of_append(target) };
         if upsert && self.evolution.rows == Rows::Emptied {
             columns.steps.push(Step::Empty);

@@ -125,10 +125,10 @@ pub(crate) fn unfit_for_shards([old, new]: [&TargetDefinition; 2], mode: TableMo
     let keys = |form: &TargetDefinition| -> Vec<_> {
         form.columns.iter().filter(|c| c.is_key).map(|c| c.name.to_lowercase()).collect()
     };
-    if mode.mirrors_source() && old.partitions() != new.partitions() {
+    if mode.holds_current_rows() && old.partitions() != new.partitions() {
         return Some("get other partitions".to_owned());
     }
-    if mode.replaces_by_key() && keys(old) != keys(new) {
+    if mode.has_unique_key() && keys(old) != keys(new) {
         return Some("get another key".to_owned());
     }
 
@@ -187,7 +187,7 @@ struct Differences {
 
 impl Differences {
     fn between([old, new]: [&TargetDefinition; 2], target: &TargetFacts<'_>) -> Self {
-        let upsert = target.mode.mirrors_source();
+        let upsert = target.mode.holds_current_rows();
         let mut all = Self { kept: target.kept.to_vec(), ..Self::default() };
 
         for gone in old.columns.iter().filter(|before| !new.columns.iter().any(|now| now.is(before))) {
@@ -386,7 +386,7 @@ pub(crate) fn plan(forms: [&TargetDefinition; 2], target: &TargetFacts<'_>) -> R
         ));
     }
 
-    let upsert = target.mode.mirrors_source();
+    let upsert = target.mode.holds_current_rows();
     let only_partitions_differ = upsert && found.what == [PARTITIONS] && has_same_identity(forms);
     if only_partitions_differ && !target.is_altering && !target.is_rebuilding {
         let action = "keeps its rows, which are copied inside Doris".to_owned();

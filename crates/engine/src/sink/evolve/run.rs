@@ -310,7 +310,7 @@ impl StepJob {
         if !self.has_leftover {
             drop_unfinished(&self.client, self.pipeline, &self.destination.name, &plan.table).await?;
         }
-        let model = if plan.mode.mirrors_source() { Model::Unique } else { Model::Duplicate };
+        let model = if plan.mode.holds_current_rows() { Model::Unique } else { Model::Duplicate };
         if visible.model != model {
             return self.create_plain(plan).await;
         }

@@ -128,7 +128,7 @@ fn extra_key_columns<'m>(mapping: &'m RowMapping, plan: &TargetTable, found: &Fo
     let planned: Vec<String> = plan.keys().map(|column| column.name.clone()).collect();
     let keys = &found.table.keys;
     let column = |name| mapping.schema().columns.iter().find(|c| has_column_name(&c.name, core::slice::from_ref(name)));
-    let fits = plan.mode.replaces_by_key()
+    let fits = plan.mode.has_unique_key()
         && found.table.model == Model::Unique
         && planned.iter().all(|name| has_column_name(name, keys));
     if !fits {

@@ -45,7 +45,7 @@ pub(crate) fn plan(
     let mut plan = TargetTable::plan(schema, database, table, mode)?;
     rules.retype(schema, &mut plan);
 
-    let columns = if mode.replaces_by_key() { ambiguous_keys(mapping, &rules.zone) } else { Vec::new() };
+    let columns = if mode.has_unique_key() { ambiguous_keys(mapping, &rules.zone) } else { Vec::new() };
     if columns.is_empty() {
         return Ok(plan);
     }

@@ -134,7 +134,7 @@ impl<'c> Live<'c> {
     async fn mark_deleted(&mut self, stored: &[StoredRow<RowText>], read: &[Row]) -> Result<(), Halt> {
         let Some(value) = self.subject.mapping.shape().and_then(|shape| shape.mark(now())) else { return Ok(()) };
         let present: Vec<SinkKey> = read.iter().map(|row| self.rows.key(row)).collect();
-        let archive = Archive { has_marks: true, mark: Some(&value), ..Archive::MIRROR };
+        let archive = Archive { has_marks: true, mark: Some(&value), ..Archive::NONE };
         for StoredRow { key, seq, .. } in stored.iter().filter(|row| !present.contains(&row.key)) {
             let reason = if self.has_moved(key).await? { Reason::Reshaped } else { Reason::ReadAgain };
             let Some(permit) = grant(reason, archive) else { continue };
@@ -151,7 +151,7 @@ impl<'c> Live<'c> {
     /// are flagged as deleted, are safe because comparisons skip them.
     fn permit_to_delete(&self) -> Option<FullPermit> {
         let has_marks = self.subject.mapping.shape().is_some_and(|shape| shape.keep_deleted.is_some());
-        grant(Reason::ReadAgain, Archive { has_marks, ..Archive::MIRROR })?.full()
+        grant(Reason::ReadAgain, Archive { has_marks, ..Archive::NONE })?.full()
     }
 
     /// Counts the rows that `keep_deleted` has flagged as deleted.

@@ -8,7 +8,7 @@ use millstream_doris_sink::{DorisClient, SinkError};
 use tokio::time::Instant;
 
 use crate::checkpoint::{MetadataKey, Request};
-use crate::delivery::{TargetNo, sink_mode};
+use crate::delivery::{TargetKind, TargetNo, sink_mode};
 use crate::error::{RunError, chain};
 use crate::pipeline::driver::Core;
 use crate::pipeline::prepare::changed_in_doris;
@@ -61,7 +61,7 @@ fn consequence(run: &Core<'_>, no: TargetNo, answer: &Answer) -> Result<Option<T
     Ok(match changed_in_doris(&planned, target.loads_into(), answer.table.as_ref())? {
         Some(text) => failed(StopReason::TargetChanged, text, FailureScope::Rejection),
         None if !answer.has_unknown_rows => None,
-        None if !mode.may_replay_loads() || spec.schema.key.is_empty() => {
+        None if !TargetKind::of(*mode, !spec.schema.key.is_empty()).may_replay_loads() => {
             let text = format!(
                 "{name} contains changes that are newer than the checkpoint, and continuing would duplicate them. \
                  The state directory was an old copy"

@@ -231,7 +231,7 @@ impl Core<'_> {
             let mut target = self.output(no, &table, state)?;
             let Inherited { throttles, partial_row_images, partial_updates, .. } = &mut self.inherited;
             let gets_parts = *partial_row_images || partial_updates.contains(&no);
-            target.partial_updates = gets_parts && target.has_source_key() && target.staging.is_none();
+            target.partial_updates = gets_parts && target.kind().replaces_by_key() && target.staging.is_none();
             target.throttle = throttles.remove(&no).unwrap_or(target.throttle);
             if target.last.done.is_empty() {
                 self.verifier.read_again(&name.to_string(), &target);
@@ -266,7 +266,7 @@ impl Core<'_> {
             // A lookup of deleted rows must see all earlier loads.
             if let (Sink::Doris(sink), Some(rebuilt)) =
                 (&mut self.sink, self.dispatcher.topology().target_of_feed(target.no))
-                && target.mapping.has_row_id()
+                && target.kind().is_mirror()
             {
                 sink.hand_over(rebuilt, target);
             }

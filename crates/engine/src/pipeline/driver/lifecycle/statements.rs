@@ -279,7 +279,7 @@ impl Core<'_> {
         let lacks_key = |target: &AttachedTarget| {
             let is_mirror = config.mirrors_keyless(&schema.database, &schema.table, case)
                 && prefers_upsert(config, case, schema, (&target.database, &target.visible));
-            target.mode.replaces_by_key() && !is_mirror
+            target.mode.has_unique_key() && !is_mirror
         };
         let mut targets = self.dispatcher.target_indexes(index).into_iter().filter_map(|it| self.dispatcher.target(it));
         if schema.key.is_empty() && targets.any(lacks_key) {

@@ -138,7 +138,9 @@ impl Core<'_> {
         let is_only_old_table = !self.commits.refused.contains_key(&no)
             && target.staging.is_none()
             && !self.sink.doris().is_some_and(|doris| doris.is_unreachable());
-        if !(is_held_up && is_only_old_table && topology.is_mirror(no)) || refused.since.elapsed() < OLD_TABLE_TIMEOUT {
+        if !(is_held_up && is_only_old_table && topology.is_reproducible(no))
+            || refused.since.elapsed() < OLD_TABLE_TIMEOUT
+        {
             return Ok(());
         }
 
@@ -286,7 +288,7 @@ impl Core<'_> {
                     && (notes.parked.is_some()
                         || self.dispatcher.statement_tables(CursorId::Main).any(|table| table == target.source)),
                 is_superseded: topology.request(topology.source_of(no)?).rebuild
-                    && topology.is_mirror(no)
+                    && topology.is_reproducible(no)
                     && destination.shard.is_none(),
                 client: client.clone(),
                 claims: self.preparer.claims.clone(),

@@ -105,8 +105,10 @@ impl Tracking<'_> {
         let target = self.dispatcher.target_by_number(no)?;
         let topology = self.dispatcher.topology();
         let cascades = self.dispatcher.cascades();
-        let table =
-            self.dispatcher.table(target.source).filter(|_| cascades.has_suspects() && target.mode.mirrors_source());
+        let table = self
+            .dispatcher
+            .table(target.source)
+            .filter(|_| cascades.has_suspects() && target.mode.holds_current_rows());
         let unknown_keys = table.and_then(|_| self.foreign_keys.last_failure(cascades, source));
         let step = Registry::current().retrying(&[Scope::Target(no)]);
         let failures = [

@@ -153,7 +153,7 @@ impl View<'_> {
             ("a resync is requested", request.truncate, Activity::Rereading)
         } else if let Some((why, activity)) = source.lacks(destination).find_map(reason_to_wait) {
             (why, false, activity)
-        } else if destination.mode.mirrors_source() && notes.unchecked.is_some() {
+        } else if destination.mode.holds_current_rows() && notes.unchecked.is_some() {
             ("it is being compared with the source", false, Activity::Rereading)
         } else {
             return None;
@@ -186,7 +186,7 @@ impl Progress {
         };
         // The cascades of a table in its snapshot are applied when that has ended.
         let has_cascades =
-            target.mode.mirrors_source() && cascades.has_suspects() && self.activity() != Activity::Filling;
+            target.mode.holds_current_rows() && cascades.has_suspects() && self.activity() != Activity::Filling;
         let table = dispatcher.table(target.source).filter(|_| has_cascades);
         let oldest_cascade = table.and_then(|table| cascades.watermark_limit(&cascades.name(&table.schema)));
         let newest = marks.newest(&view.committed.of(target.no).passed, oldest_cascade);

@@ -48,7 +48,7 @@ impl ShapePlan {
             _ => None,
         };
 
-        let replaces = encoder.mode().replaces_by_key() && shape.filter.is_some() && shape.extra_key.is_empty();
+        let replaces = encoder.mode().has_unique_key() && shape.filter.is_some() && shape.extra_key.is_empty();
         Arc::new(Self { shape, computed, source: Arc::clone(source), picker, copied_key, replaces })
     }
 

@@ -57,7 +57,7 @@ impl Work for Job {
 impl SpillFile {
     /// Like [`put`](Self::put), but may return before the rows are written.
     pub(crate) fn put_later(&mut self, batch: Batch, mode: Mode, spilled: &mut Spilled) -> io::Result<()> {
-        let needs_keys = mode.replaces_by_key() && !spilled.keeps_duplicates;
+        let needs_keys = mode.has_unique_key() && !spilled.keeps_duplicates;
         let Some((rows, (least, greatest))) = batch.live_extent().filter(|_| !needs_keys && batch.bytes() >= BUFFER)
         else {
             return self.put(&batch, mode, spilled);

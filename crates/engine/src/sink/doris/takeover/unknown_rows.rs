@@ -6,10 +6,10 @@ use std::path::Path;
 use millstream_doris_sink::client::{DorisClient, Numbers};
 use tokio::time::timeout;
 
-use crate::checkpoint::PendingChanges;
+use crate::checkpoint::{PendingChanges, TargetKinds};
 use crate::checkpoint::{Reach, StoredTarget};
-use crate::delivery::sink_mode;
 use crate::delivery::{TableMode, TargetNo};
+use crate::delivery::{TargetKind, sink_mode};
 use crate::error::{REPLACE_HINT, RunError};
 use crate::reason::StopReason;
 use crate::sink::doris::patience::{Patience, PostponedCheck, PostponedChecks, TABLE_TIMEOUT};
@@ -27,8 +27,7 @@ pub(crate) struct Search<'t> {
     pub(crate) pending: &'t PendingChanges,
     /// Whether the run continues from the stored targets.
     pub(crate) continues: bool,
-    /// The upsert targets whose loads cannot be replayed, like those of a history.
-    pub(crate) mirrors: BTreeSet<TargetNo>,
+    pub(crate) kinds: TargetKinds,
     /// Also check upsert targets whose snapshot is complete.
     pub(crate) live_too: bool,
     /// Whether loads become visible before their checkpoint is written. If so, append targets may hold rows that no
@@ -121,8 +120,7 @@ impl Marks {
         let known = |target: &StoredTarget| reached.get(&target.target).map_or(i64::MAX, |reach| reach.number);
         // Without a marker table, only the rows show which eras were used.
         let asked = |target: &&&StoredTarget| {
-            target.mode.is_history()
-                || search.mirrors.contains(&target.target)
+            !search.kinds.of(target.target, target.mode).may_replay_loads()
                 || search.live_too
                 || !is_live(target)
                 || self.mark_of(target).is_none()
@@ -157,15 +155,13 @@ impl Marks {
             self.greatest(search, from_later_era.iter().map(|(target, _)| (*target, known(target), last))).await?;
         unknown.extend(from_later_era.into_iter().zip(below).filter_map(|((target, _), below)| Some((target, below?))));
         for (target, _) in unknown {
-            match target.mode {
-                TableMode::Append
+            match search.kinds.of(target.target, target.mode) {
+                TargetKind::History
                     if search.pending.shard(target).is_none()
                         && self.is_from_other_pipeline(&numbers(target, known(target), last), search).await? => {}
-                TableMode::Append => check.unknown.push(target),
-                TableMode::Upsert if search.mirrors.contains(&target.target) && is_live(target) => {
-                    check.unknown.push(target)
-                }
-                TableMode::Upsert => drop(check.found.more.insert(target.target)),
+                TargetKind::History => check.unknown.push(target),
+                TargetKind::Mirror if is_live(target) => check.unknown.push(target),
+                TargetKind::Mirror | TargetKind::Upsert => drop(check.found.more.insert(target.target)),
             }
         }
 

@@ -57,7 +57,7 @@ impl StepJob {
         let rows = self.rows().up_to(self.destination.sweep.filter(|_| *step == Step::Sweep).map(|sweep| sweep.up_to));
         let mut archive = match step {
             // These rows come from an interrupted full table scan, so none needs to be preserved.
-            Step::Clear => Archive::MIRROR,
+            Step::Clear => Archive::NONE,
             _ => self.archive(&self.columns_of(&self.plan.table).await?),
         };
 
@@ -70,7 +70,7 @@ impl StepJob {
             let rows = rows.up_to(if needs_all_rows { None } else { archive.kept_up_to });
             match (&self.change.keep_as, self.change.carried) {
                 (None, _) if self.client.has_any(rows).await? => return Ok(Outcome::NeedsDatedTable),
-                (None, _) | (_, Some(COPIED)) => archive = Archive::MIRROR,
+                (None, _) | (_, Some(COPIED)) => archive = Archive::NONE,
                 (Some(dated), copied) => {
                     let progress = set_aside(&self.client, rows.after(copied), dated).await?;
                     return Ok(Outcome::Carried(progress.unwrap_or(COPIED)));

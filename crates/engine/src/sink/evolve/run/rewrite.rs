@@ -93,7 +93,7 @@ impl StepJob {
             }
         }
 
-        let old = match (&self.change.keep_as, grant(Reason::ReadAgain, Archive::MIRROR).and_then(Permit::full)) {
+        let old = match (&self.change.keep_as, grant(Reason::ReadAgain, Archive::NONE).and_then(Permit::full)) {
             (Some(dated), _) => OldTable::KeptAs(dated),
             (None, Some(permit)) => OldTable::Dropped(permit),
             (None, None) => return Ok(Outcome::denied()),
@@ -127,7 +127,7 @@ impl StepJob {
         let key =
             BTreeSet::from_iter(columns.iter().filter(|column| column.key).map(|column| column.name.to_lowercase()));
         let has_other_key =
-            self.plan.mode.replaces_by_key() && key != self.plan.keys().map(|key| key.name.to_lowercase()).collect();
+            self.plan.mode.has_unique_key() && key != self.plan.keys().map(|key| key.name.to_lowercase()).collect();
 
         if self.client.has_other_layout((&self.plan.database, &self.plan.table), &self.layout).await? || has_other_key {
             return Ok(Outcome::NeedsRewrite);

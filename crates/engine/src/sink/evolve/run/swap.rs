@@ -146,7 +146,7 @@ impl StepJob {
             return self.identify(visible, &self.plan.table).await.map(Some);
         }
 
-        let mut archive = Archive::MIRROR;
+        let mut archive = Archive::NONE;
         let mut has_own_values = false;
         if let Some(old) = client.describe_table(database, visible).await? {
             let extra = ExtraColumns::of(&old.columns, &self.plan, &self.notes);
@@ -163,7 +163,7 @@ impl StepJob {
             archive.has_gap |= old.keys.iter().chain(&new.keys).any(|key| key == ROW_ID);
             archive.is_foreign = !archive.is_history && self.has_foreign_rows(&old).await?;
             if archive.is_history && self.is_reloaded_history().await? {
-                archive = Archive::MIRROR;
+                archive = Archive::NONE;
             }
 
             let mut carried = extra.carried();
@@ -181,7 +181,7 @@ impl StepJob {
             {
                 match self.copy_kept_rows(&old, permit).await {
                     Ok(Some(progress)) => return Ok(Some(progress)),
-                    Ok(None) => archive = Archive::MIRROR,
+                    Ok(None) => archive = Archive::NONE,
                     Err(e) if e.is_retryable() => return Err(e),
                     Err(e) => tracing::warn!(reason = chain(&e), "cannot copy the kept rows into the rebuilt table"),
                 }
