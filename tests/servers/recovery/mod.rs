@@ -24,6 +24,7 @@ mod rebuilds;
 mod remnants;
 mod restores;
 mod resuming;
+mod separate_targets;
 mod shared_waits;
 
 mod signals;

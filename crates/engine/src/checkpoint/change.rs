@@ -11,7 +11,7 @@ use super::metadata::MetadataKey;
 use super::trigger::Trigger;
 use crate::checkpoint::Leftover;
 use crate::checkpoint::Overlap;
-use crate::checkpoint::notes::TableNotes;
+use crate::checkpoint::notes::{KnownTarget, StoredNotes, TableNotes};
 use crate::checkpoint::released::ReleasedTargets;
 use crate::checkpoint::renewal::{DetachedTable, Request};
 use crate::checkpoint::{
@@ -256,6 +256,8 @@ pub(crate) struct PendingChanges {
     pub(crate) beside: BTreeMap<TargetNo, String>,
     pub(crate) renewals: Vec<DetachedTable>,
     pub(crate) notes: BTreeMap<QualifiedName, TableNotes>,
+    /// The tables whose notes are stored as an earlier version wrote them; see [`Store::upgrade_notes`].
+    pub(crate) outdated_notes: Vec<QualifiedName>,
     pub(crate) migrations: Migrations,
     pub(crate) lineage: Lineage,
     pub(crate) released: ReleasedTargets,
@@ -275,6 +277,32 @@ pub(crate) struct PendingChanges {
 impl PendingChanges {
     pub(crate) fn notes(&self, database: &str, table: &str) -> TableNotes {
         self.notes.get(&QualifiedName::new(database, table)).cloned().unwrap_or_default()
+    }
+
+    /// Adds the notes of all tables. `targets` has the key and the value of each stored target.
+    fn add_notes(
+        &mut self,
+        notes: Vec<(QualifiedName, StoredNotes)>,
+        targets: &[(String, String)],
+    ) -> Result<(), StoreError> {
+        let mut by_table: BTreeMap<QualifiedName, Vec<KnownTarget>> = BTreeMap::new();
+        if notes.iter().any(|(_, stored)| stored.needs_targets()) {
+            for (key, text) in targets {
+                let target: StoredTarget = decode(key, text)?;
+                let known =
+                    KnownTarget { name: self.visible(&target), no: Some(target.target), mode: Some(target.mode) };
+                by_table.entry(target.source_name()).or_default().push(known);
+            }
+        }
+
+        for (table, stored) in notes {
+            if stored.needs_targets() {
+                self.outdated_notes.push(table.clone());
+            }
+            let targets = by_table.remove(&table).unwrap_or_default();
+            self.notes.insert(table, stored.into_notes(&targets));
+        }
+        Ok(())
     }
 
     /// The Doris table that users query. During a rebuild, this is the old table.
@@ -396,7 +424,7 @@ impl<B: Backend + ?Sized> Store<B> {
         let key = state::table_key(database, table);
         let missing = || StoreError::Corrupt { key: key.clone(), reason: "it is missing".to_owned() };
         let stored = schema::from_stored(self.decoded(&key)?.ok_or_else(missing)?, &key)?;
-        Ok((stored, self.decoded(&named(NOTES, database, table))?.unwrap_or_default()))
+        Ok((stored, self.notes((database, table))?))
     }
 
     /// Reads the stored entry for a table that is no longer captured.
@@ -423,7 +451,27 @@ impl<B: Backend + ?Sized> Store<B> {
 
     /// Reads a table's stored metadata, or the default if there is none.
     pub(crate) fn notes(&self, (database, table): (&str, &str)) -> Result<TableNotes, StoreError> {
-        Ok(self.decoded(&named(NOTES, database, table))?.unwrap_or_default())
+        let stored: StoredNotes = self.decoded(&named(NOTES, database, table))?.unwrap_or_default();
+        if stored.needs_targets() {
+            return Ok(self.pending_changes()?.notes(database, table));
+        }
+        Ok(stored.into_notes(&[]))
+    }
+
+    /// Rewrites the notes in which an earlier version has stored facts about targets without their names. Reading such
+    /// notes means reading the whole state.
+    pub(crate) fn upgrade_notes(&mut self, era: u32, pending: &PendingChanges) -> Result<(), StoreError> {
+        let mut batch = Vec::new();
+        for name in &pending.outdated_notes {
+            let notes = pending.notes(&name.database, &name.table);
+            batch.push(encode(&named(NOTES, &name.database, &name.table), &notes)?);
+        }
+
+        if batch.is_empty() {
+            return Ok(());
+        }
+        self.own(era)?;
+        self.stage(&batch, &[])
     }
 
     pub(crate) fn pending_changes(&self) -> Result<PendingChanges, StoreError> {
@@ -433,8 +481,13 @@ impl<B: Backend + ?Sized> Store<B> {
             key.strip_prefix(kind)?.split_once('\0').map(|(database, table)| QualifiedName::new(database, table))
         };
         found.refusals = self.not_followed()?;
+
+        let mut notes = Vec::new();
+        let mut targets = Vec::new();
         for (key, text) in self.backend.read()? {
-            if let Some(target) = number(&key, ALTERING) {
+            if state::is_target(&key) {
+                targets.push((key, text));
+            } else if let Some(target) = number(&key, ALTERING) {
                 found.altering.insert(target, decode(&key, &text)?);
             } else if let Some(target) = number(&key, BESIDE) {
                 found.beside.insert(target, decode(&key, &text)?);
@@ -472,10 +525,12 @@ impl<B: Backend + ?Sized> Store<B> {
                 found.migrations = decode(&key, &text)?;
             } else if key.starts_with(RENEWAL) {
                 found.renewals.push(decode(&key, &text)?);
-            } else if let Some((database, table)) = key.strip_prefix(NOTES).and_then(|name| name.split_once('\0')) {
-                found.notes.insert(QualifiedName::new(database, table), decode(&key, &text)?);
+            } else if let Some(table) = name(&key, NOTES) {
+                notes.push((table, decode(&key, &text)?));
             }
         }
+
+        found.add_notes(notes, &targets)?;
         found.released =
             self.metadata(MetadataKey::Released)?.unwrap_or_else(|| ReleasedTargets::from_notes(&found.notes));
         Ok(found)

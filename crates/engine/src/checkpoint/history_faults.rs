@@ -3,7 +3,6 @@
 use serde::{Deserialize, Serialize};
 
 use crate::config::{Drops, SchemaPolicy};
-use crate::schema::ident::QualifiedName;
 
 /// A change of the source's rows that a history does not show.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -36,36 +35,34 @@ pub(crate) enum Severity {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-struct Fault {
-    target: QualifiedName,
+pub(super) struct Fault {
     cause: FaultCause,
     severity: Severity,
     /// Whether the new table of a running rebuild has the fault too.
     is_in_new_table: bool,
 }
 
-/// The faults of one source table's histories. Each history has at most one of each kind.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(transparent)]
-pub(crate) struct HistoryFaults(Vec<Fault>);
+/// The faults of one history. It has at most one of each kind.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct HistoryFaults(pub(super) Vec<Fault>);
 
 impl HistoryFaults {
     pub(crate) const fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    pub(crate) fn of<'f>(&'f self, target: &'f QualifiedName) -> impl Iterator<Item = &'f FaultCause> {
-        self.0.iter().filter(move |fault| fault.target == *target).map(|fault| &fault.cause)
+    pub(crate) fn has(&self, cause: &FaultCause) -> bool {
+        self.0.iter().any(|fault| fault.cause == *cause)
     }
 
-    /// The most serious fault of a history, unless all are ignored.
-    pub(crate) fn worst(&self, target: &QualifiedName) -> Option<(&FaultCause, Severity)> {
-        let reported = self.0.iter().filter(|fault| fault.target == *target && fault.severity != Severity::Ignored);
+    /// The most serious fault, unless all are ignored.
+    pub(crate) fn worst(&self) -> Option<(&FaultCause, Severity)> {
+        let reported = self.0.iter().filter(|fault| fault.severity != Severity::Ignored);
         reported.max_by_key(|fault| fault.severity).map(|fault| (&fault.cause, fault.severity))
     }
 
-    /// Sets the severity of each fault from the table's settings. Call it after `add`, and when they may have changed.
-    pub(crate) fn judge(&mut self, policy: SchemaPolicy, is_stand_in: impl Fn(&QualifiedName) -> bool) {
+    /// Sets the severity of each fault from the table's settings.
+    pub(super) fn judge(&mut self, policy: SchemaPolicy, is_stand_in: bool) {
         for fault in &mut self.0 {
             let is_known = match fault.cause {
                 FaultCause::MissingValues(_) | FaultCause::MissingMarker => true,
@@ -74,7 +71,6 @@ impl HistoryFaults {
                 FaultCause::Statement | FaultCause::Cascade | FaultCause::LostKey | FaultCause::Settings => false,
             };
 
-            let is_stand_in = is_stand_in(&fault.target);
             fault.severity = if is_stand_in && is_known {
                 Severity::Problem
             } else if is_stand_in || policy.marks_truncates {
@@ -85,31 +81,29 @@ impl HistoryFaults {
         }
     }
 
-    pub(crate) fn add(&mut self, target: &QualifiedName, cause: FaultCause, is_in_new_table: bool) {
+    pub(crate) fn add(&mut self, cause: FaultCause, is_in_new_table: bool) {
         let kind = core::mem::discriminant(&cause);
-        let is_same = |fault: &&mut Fault| fault.target == *target && core::mem::discriminant(&fault.cause) == kind;
-
-        match self.0.iter_mut().find(is_same) {
+        match self.0.iter_mut().find(|fault| core::mem::discriminant(&fault.cause) == kind) {
             Some(known) => known.is_in_new_table |= is_in_new_table,
-            None => self.0.push(Fault { target: target.clone(), cause, severity: Severity::Warning, is_in_new_table }),
+            None => self.0.push(Fault { cause, severity: Severity::Warning, is_in_new_table }),
         }
     }
 
     /// The history's current rows start again: it was emptied, or got a truncate marker.
-    pub(crate) fn clear(&mut self, target: &QualifiedName) {
-        self.0.retain(|fault| fault.target != *target);
+    pub(crate) fn clear(&mut self) {
+        self.0.clear();
     }
 
     /// A rebuild has created a new, empty table.
-    pub(crate) fn new_table_created(&mut self, target: &QualifiedName) {
-        for fault in self.0.iter_mut().filter(|fault| fault.target == *target) {
+    pub(crate) fn new_table_created(&mut self) {
+        for fault in &mut self.0 {
             fault.is_in_new_table = false;
         }
     }
 
     /// The new table of a rebuild has replaced the history.
-    pub(crate) fn replaced(&mut self, target: &QualifiedName) {
-        self.0.retain(|fault| fault.target != *target || fault.is_in_new_table);
+    pub(crate) fn replaced(&mut self) {
+        self.0.retain(|fault| fault.is_in_new_table);
     }
 }
 
@@ -119,18 +113,15 @@ mod tests {
 
     #[test]
     fn a_rebuild_removes_only_the_faults_that_its_new_table_lacks() {
-        let history = QualifiedName::new("d", "t");
-        let other = QualifiedName::new("d", "u");
         let mut faults = HistoryFaults::default();
-        faults.add(&other, FaultCause::Statement, false);
-        faults.add(&history, FaultCause::Cascade, true);
+        faults.add(FaultCause::Cascade, true);
 
-        faults.new_table_created(&history);
-        faults.add(&history, FaultCause::MissingValues("a".to_owned()), true);
-        faults.add(&history, FaultCause::MissingValues("b".to_owned()), false);
-        faults.replaced(&history);
+        faults.new_table_created();
+        faults.add(FaultCause::MissingValues("a".to_owned()), true);
+        faults.add(FaultCause::MissingValues("b".to_owned()), false);
+        faults.replaced();
 
-        assert_eq!(Vec::from_iter(faults.of(&history)), [&FaultCause::MissingValues("a".to_owned())]);
-        assert_eq!(Vec::from_iter(faults.of(&other)), [&FaultCause::Statement]);
+        let causes = Vec::from_iter(faults.0.iter().map(|fault| &fault.cause));
+        assert_eq!(causes, [&FaultCause::MissingValues("a".to_owned())]);
     }
 }

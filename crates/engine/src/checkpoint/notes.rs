@@ -1,10 +1,17 @@
 //! Stores a table's metadata beyond its schema: dropped columns, rows that exist only in Doris, and the position from
 //! which the schema is valid.
 
+mod stored;
+mod summary;
+mod target;
+
 use std::collections::BTreeSet;
 
 use millstream_binlog::Column;
 use serde::{Deserialize, Serialize};
+
+pub(crate) use stored::{KnownTarget, StoredNotes};
+pub(crate) use target::{Alias, GapCause, Retry, RetryPhase, TargetNotes, TargetRecords};
 
 use super::history_faults::{FaultCause, HistoryFaults};
 use super::parking::{Departed, Parking};
@@ -14,9 +21,7 @@ use crate::config::{Drops, Reloads, SchemaPolicy};
 use crate::delivery::{SourceOffset, TableMode, TargetNo};
 use crate::schema::hidden::has_column_name;
 use crate::schema::ident::QualifiedName;
-use crate::schema::migration::{Migrations, belongs_to};
 use crate::schema::shape::ColumnHistory;
-use crate::text::advice::argument;
 
 /// A position in one server's binlog.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -26,80 +31,40 @@ pub(crate) struct LogPlace {
     pub(crate) offset: u64,
 }
 
-/// A table's stored metadata beyond its schema, mainly the effects of earlier DDL and failures on its targets.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
+/// A table's stored metadata beyond its schema, mainly the effects of earlier DDL and failures. A fact about one target
+/// belongs in [`TargetNotes`].
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[serde(into = "StoredNotes")]
 pub(crate) struct TableNotes {
+    pub(crate) targets: TargetRecords,
     /// Names of excluded columns that were renamed or dropped ([`renamed_after`](crate::schema::hidden::renamed_after)).
     pub(crate) excluded: Vec<String>,
     /// The renames and drops of the columns that shape settings refer to.
-    #[serde(skip_serializing_if = "ColumnHistory::is_empty")]
     pub(crate) shaped: ColumnHistory,
-    /// The user-created targets whose key has more columns than the source's key, and the extra columns for each.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(crate) adopted_keys: Vec<(QualifiedName, Vec<String>)>,
-    /// The merged Doris tables that this table is loaded into, and its shard name in each.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(crate) shards: Vec<(QualifiedName, String)>,
-    /// The shard names used before a `resync --truncate`. They are kept until their rows are removed.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(crate) former_shards: Vec<(QualifiedName, String)>,
-    /// Columns that were dropped in the source but are kept in upsert targets.
-    pub(crate) kept_columns: Vec<String>,
-    /// Columns that were dropped in the source but are kept in append targets.
-    pub(crate) kept_in_history: Vec<String>,
     /// The kept columns that the configuration computed, and that were never source columns.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) kept_computed: Vec<String>,
     /// Whether upsert targets keep rows that are missing from the source but not marked as deleted: rows from dropped
     /// partitions, or rows that predate the pipeline.
     pub(crate) keeps_rows: bool,
     /// The highest sequence number that a kept row (see `keeps_rows`) can have. Earlier releases did not store it.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) last_kept: Option<i64>,
     /// Whether some kept rows come from a partition that was truncated or exchanged, and so can be filled again.
-    #[serde(skip_serializing_if = "core::ops::Not::not")]
     pub(crate) reuses_partition: bool,
-    /// Upsert targets with rows that were written under earlier settings. A rebuild or sweep removes the entry.
-    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
-    pub(crate) outdated: BTreeSet<QualifiedName>,
-    /// Targets into which the current settings would load a formerly masked or excluded column in clear text. They stay
-    /// stopped until a resync.
-    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
-    pub(crate) unmasked: BTreeSet<QualifiedName>,
-    /// Key and partition columns that still have an earlier name in a merged table.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(crate) aliases: Vec<Alias>,
-    /// Whether an upsert target has `keep_deleted`. Each start sets this from the configuration.
-    #[serde(skip_serializing_if = "core::ops::Not::not")]
+    /// Whether any upsert target has `keep_deleted`. Each start sets this from the configuration.
     pub(crate) keeps_deleted: bool,
-    /// If so, the upsert targets that do not have it.
-    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
-    pub(crate) without_keep_deleted: BTreeSet<QualifiedName>,
     /// Whether append targets lack rows that `EXCHANGE PARTITION` added.
     pub(crate) history_lacks_rows: bool,
-    #[serde(skip_serializing_if = "HistoryFaults::is_empty")]
-    pub(crate) history_faults: HistoryFaults,
     /// The sequence number of the last truncate marker, unless a snapshot has begun since.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) marked_at: Option<i64>,
     /// What earlier releases stored instead of a fault with the cause `MissingMarker`.
-    #[serde(skip_serializing_if = "core::ops::Not::not")]
     pub(crate) history_lacks_marker: bool,
     /// When the first targets were created, in Unix seconds, if the table had no key then.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) keyless_since: Option<u64>,
     /// Whether an upsert target became a history because the table had lost its key.
-    #[serde(skip_serializing_if = "core::ops::Not::not")]
     pub(crate) has_lost_key: bool,
     /// Whether a target is a history only because the table once had no key.
-    #[serde(skip_serializing_if = "core::ops::Not::not")]
     pub(crate) has_late_key: bool,
-    /// The Doris tables with a history that the configuration asks for, or has asked for since it began.
-    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
-    pub(crate) requested_histories: BTreeSet<QualifiedName>,
     /// Whether a history that `sink.keyless` chose would be a mirror if it were created now.
-    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub(crate) could_be_mirror: bool,
     /// Set if append targets hold the history of an earlier table with this name, which a restarted full scan must
     /// preserve. The values are the current table's first sequence numbers for snapshot rows and for changes.
@@ -113,136 +78,30 @@ pub(crate) struct TableNotes {
     /// The last DDL statement that was applied, and the action taken.
     pub(crate) last: Option<String>,
     /// The source's column names at the time of a quarantine. The quarantined Doris tables still have these columns.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) frozen_columns: Vec<String>,
     /// The old Doris tables that were kept after rebuilds, as (database, table).
-    #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) old_tables: Vec<(String, String)>,
     /// The names of the `old_tables` that were kept because the source table was created again.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) reload_tables: Vec<String>,
-    /// The Doris tables of earlier routes, each with its mode.
-    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
-    pub(crate) former_targets: BTreeSet<(QualifiedName, TableMode)>,
     /// Whether Doris rejected a rebuild, so that a target can be recovered only by truncating it.
-    #[serde(skip_serializing_if = "core::ops::Not::not")]
     pub(crate) rebuild_refused: bool,
     /// The latest column renames as (old, new), oldest first. A rebuild needs the renames that were not applied to the
     /// old Doris table.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) renames: Vec<(String, String)>,
-    /// The automatic retry state of each target that was quarantined because of a problem in Doris.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(crate) retries: Vec<Retry>,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(crate) stops: Vec<Stop>,
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) parked: Option<Box<Parking>>,
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) departed: Option<Box<Departed>>,
     /// The new name of a table that is gone.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) renamed_to: Option<QualifiedName>,
-    /// The targets that lack earlier changes, until they are read again.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(crate) target_gaps: Vec<TargetGap>,
-    /// Stand-in histories of a replaced table, which `schema.reloads = "replace"` allows a rebuild to drop.
-    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
-    pub(crate) reloaded_histories: BTreeSet<QualifiedName>,
-    /// The targets that are being rebuilt after a reload with `schema.reloads = "replace"`, each with the columns that
-    /// the new source table had at first. The old values of these columns are replaced, even if they are dropped again.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(crate) reloaded_columns: Vec<(QualifiedName, Vec<String>)>,
     /// When a reload last began a stand-in history in place of one that it could drop, in Unix seconds.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) reloaded_at: Option<u64>,
     /// The names of the `old_tables` that a reload has kept in spite of `schema.reloads = "replace"`.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) unreplaced_tables: Vec<String>,
-    /// Targets that still have the kept rows of a dropped table with the same name.
-    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
-    pub(crate) of_dropped_table: BTreeSet<QualifiedName>,
-    /// New targets whose tables a start has left to the main loop. They may exist, and have anyone's rows.
-    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
-    pub(crate) unprepared: BTreeSet<QualifiedName>,
-    /// Quarantined targets that have resumed while a resync was pending. It still rebuilds them.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(crate) resumed_for_resync: Vec<TargetNo>,
-    /// The upsert targets that the pipeline has emptied, each with the next sequence number at that time.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(crate) emptied_at: Vec<(TargetNo, i64)>,
     /// Set while the upsert targets must be compared with the source. The value is the ID of the comparison request.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) unchecked: Option<u64>,
     /// The time and position of each skipped part of the binlog. Append targets lack the changes from these parts.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) gaps: Vec<String>,
     /// A digest of the last mismatch between the binlog's rows and the schema.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) mismatch: Option<u64>,
-    /// Pre-existing Doris tables that are waiting to be replaced, as (database, table). Nothing is loaded into them.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(crate) replaces: Vec<QualifiedName>,
-    /// Merged tables that had rows of this shard before the pipeline, until a sweep has moved those to a dated table.
-    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
-    pub(crate) taken_over: BTreeSet<QualifiedName>,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct TargetGap {
-    pub(crate) target: QualifiedName,
-    pub(crate) cause: GapCause,
-    /// The next sequence number when it was found. Only a refill that begins there or later closes it.
-    pub(crate) found_at: i64,
-    /// Tells it from the target's other gaps, so that only a comparison that began later closes it.
-    #[serde(default)]
-    pub(crate) id: u64,
-    /// Whether the table was replaced in Doris, and a comparison has yet to show whether it lacks anything.
-    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
-    pub(crate) is_suspected: bool,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub(crate) enum GapCause {
-    /// The table was restored, swapped or truncated in Doris.
-    WentBack,
-    /// The source table of a history or of marked rows was changed while it waited for a parked table to give up its
-    /// name or its rows.
-    Unread,
-}
-
-/// A shard's column `name` is loaded into the column `stored` of the merged table `sink`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Alias {
-    pub(crate) sink: QualifiedName,
-    pub(crate) name: String,
-    pub(crate) stored: String,
-}
-
-/// The automatic retries of one target. Times are in Unix seconds.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Retry {
-    pub(crate) target: TargetNo,
-    /// The number of retries since the target was last healthy for a day.
-    pub(crate) attempts: u32,
-    pub(crate) phase: RetryPhase,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub(crate) enum RetryPhase {
-    /// The target was quarantined at `since`, after a failed attempt that took `spent` seconds.
-    Waiting {
-        since: u64,
-        spent: u64,
-    },
-    Rebuilding {
-        since: u64,
-    },
-    Recovered {
-        since: u64,
-    },
 }
 
 /// How many renames are remembered.
@@ -265,71 +124,86 @@ impl TableNotes {
     pub(crate) const REBUILDING: &str =
         "is being rebuilt in a new table (the old table keeps its last consistent rows until the rebuild finishes)";
 
-    /// The columns that were dropped in the source but are kept in targets of this mode.
-    pub(crate) const fn kept_mut(&mut self, mode: TableMode) -> &mut Vec<String> {
-        match mode {
-            TableMode::Upsert => &mut self.kept_columns,
-            TableMode::Append => &mut self.kept_in_history,
-        }
+    pub(crate) fn target(&self, sink: &QualifiedName) -> &TargetNotes {
+        self.targets.get(sink)
     }
 
-    /// Records that a target keeps its column `name` under the name `to`.
-    pub(crate) fn rename_kept(&mut self, mode: TableMode, name: &str, to: &str) {
-        let kept = self.kept_mut(mode);
-        kept.retain(|kept| kept.to_lowercase() != name.to_lowercase() && kept != to);
-        kept.push(to.to_owned());
-    }
-
-    pub(crate) fn adopted_key(&self, sink: (&str, &str)) -> &[String] {
-        let found = self.adopted_keys.iter().find(|(name, _)| name.parts() == sink);
-        found.map_or(&[], |(_, columns)| columns)
+    pub(crate) fn target_mut(&mut self, sink: &QualifiedName) -> &mut TargetNotes {
+        self.targets.get_mut(sink)
     }
 
     /// The table's shard name in a target, if that is a merged table.
     pub(crate) fn shard(&self, sink: (&str, &str)) -> Option<&str> {
-        self.shards.iter().find(|(name, _)| name.parts() == sink).map(|(_, name)| &**name)
+        self.targets.named(sink).shard.as_deref()
+    }
+
+    /// Whether the table is loaded into any merged table.
+    pub(crate) fn is_shard(&self) -> bool {
+        self.targets.any(|target| target.shard.is_some())
     }
 
     /// Records a target's key columns beyond the configured ones.
     pub(crate) fn adopt_key(&mut self, sink: (&str, &str), columns: Vec<String>) {
-        if self.adopted_key(sink) == columns {
-            return;
+        if self.targets.named(sink).adopted_key != columns {
+            self.target_mut(&QualifiedName::new(sink.0, sink.1)).adopted_key = columns;
         }
-        self.adopted_keys.retain(|(name, _)| name.parts() != sink);
-        self.adopted_keys.extend((!columns.is_empty()).then(|| (QualifiedName::new(sink.0, sink.1), columns)));
     }
 
-    /// The columns that were dropped in the source but are kept in at least one target.
+    /// The aliases of all targets, each with its merged table.
+    pub(crate) fn aliases(&self) -> impl Iterator<Item = (&QualifiedName, &Alias)> {
+        self.targets.iter().flat_map(|(sink, target)| target.aliases.iter().map(move |alias| (sink, alias)))
+    }
+
+    /// The Doris tables of earlier routes, each with its mode.
+    pub(crate) fn former_targets(&self) -> impl Iterator<Item = (QualifiedName, TableMode)> {
+        self.targets.iter().flat_map(|(sink, target)| target.former_modes.iter().map(|mode| (sink.clone(), *mode)))
+    }
+
+    /// The columns that are kept in at least one present or former target.
     pub(crate) fn all_kept(&self) -> Vec<String> {
-        let all: BTreeSet<&String> = self.kept_columns.iter().chain(&self.kept_in_history).collect();
-        all.into_iter().cloned().collect()
+        let all = BTreeSet::from_iter(self.targets.values().flat_map(|target| target.kept.all()));
+        all.into_iter().collect()
     }
 
-    pub(crate) fn gap(&self, target: &QualifiedName) -> Option<&TargetGap> {
-        self.target_gaps.iter().find(|gap| gap.target == *target)
+    /// The last quarantine of each target.
+    pub(crate) fn stops(&self) -> impl Iterator<Item = &Stop> {
+        self.targets.values().filter_map(|target| target.stop.as_ref())
     }
 
-    /// Why a target lacks changes, or may lack them.
-    pub(crate) fn gap_of(&self, target: &QualifiedName) -> Option<GapCause> {
-        self.gap(target).map(|gap| gap.cause)
+    pub(crate) fn stops_mut(&mut self) -> impl Iterator<Item = &mut Stop> {
+        self.targets.values_mut().filter_map(|target| target.stop.as_mut())
     }
 
-    pub(crate) fn add_gap(&mut self, target: QualifiedName, cause: GapCause, found_at: i64) {
-        self.target_gaps.retain(|gap| gap.target != target);
-        self.target_gaps.push(TargetGap { target, cause, found_at, id: fastrand::u64(1..), is_suspected: false });
+    pub(crate) fn stop(&self, no: TargetNo) -> Option<&Stop> {
+        self.stops().find(|stop| stop.target == no)
     }
 
-    /// Records that a target without a gap was replaced in Doris.
-    pub(crate) fn suspect_gap(&mut self, target: QualifiedName, found_at: i64) {
-        self.add_gap(target, GapCause::WentBack, found_at);
-        if let Some(gap) = self.target_gaps.last_mut() {
-            gap.is_suspected = true;
+    /// The next sequence number when the pipeline last emptied this target or feed.
+    pub(crate) fn emptied_at(&self, no: TargetNo) -> Option<i64> {
+        self.targets.values().find_map(|target| target.emptied_at.get(&no).copied())
+    }
+
+    /// Replaces one part of each target's record with that of `newer`, which keeps changing while a copy is being updated.
+    pub(crate) fn take_from<T: Default>(&mut self, newer: &mut Self, part: impl Fn(&mut TargetNotes) -> &mut T) {
+        for target in self.targets.values_mut() {
+            *part(target) = T::default();
+        }
+        for (sink, target) in newer.targets.iter_mut() {
+            *part(self.target_mut(sink)) = core::mem::take(part(target));
         }
     }
 
     /// The target whose suspected gap has this ID.
     pub(crate) fn suspected_target(&self, id: u64) -> Option<&QualifiedName> {
-        self.target_gaps.iter().find(|gap| gap.is_suspected && gap.id == id).map(|gap| &gap.target)
+        let is_it = |target: &TargetNotes| target.gap.is_some_and(|gap| gap.is_suspected && gap.id == id);
+        self.targets.iter().find(|(_, target)| is_it(target)).map(|(sink, _)| sink)
+    }
+
+    /// Sets the severity of the histories' faults. Call it after one was added, and when the settings may have changed.
+    pub(crate) fn judge_histories(&mut self, policy: SchemaPolicy, is_stand_in: impl Fn(&QualifiedName) -> bool) {
+        for (sink, target) in self.targets.iter_mut().filter(|(_, target)| !target.history_faults.is_empty()) {
+            target.history_faults.judge(policy, is_stand_in(sink));
+        }
     }
 
     /// Whether the source can supply all rows of a target again. Only then may its undelivered changes be discarded unasked.
@@ -350,13 +224,16 @@ impl TableNotes {
     /// Clears what is recorded about the targets' content after a truncation.
     pub(crate) fn emptied(&mut self) {
         self.history_restarted();
-        self.history_faults = HistoryFaults::default();
-        self.replaces.clear();
-        self.taken_over.clear();
-        self.outdated.clear();
-        self.unmasked.clear();
+        for target in self.targets.values_mut() {
+            target.history_faults = HistoryFaults::default();
+            target.awaits_replacement = false;
+            target.has_earlier_shard_rows = false;
+            target.is_outdated = false;
+            target.is_unmasked = false;
+            add_names(&mut self.superseded, core::mem::take(&mut target.kept).all());
+        }
+
         self.history_end = None;
-        add_names(&mut self.superseded, self.kept_columns.drain(..).chain(self.kept_in_history.drain(..)));
         self.keeps_rows = false;
         self.rebuild_refused = false;
         self.last = None;
@@ -373,7 +250,7 @@ impl TableNotes {
     /// keys after the rows, and nobody relies on so young a history. A former upsert target always expects its key.
     pub(crate) fn expects_key(&self, time: u64) -> bool {
         let is_young = self.keyless_since.is_some_and(|since| time.saturating_sub(since) < DAY);
-        self.shards.is_empty() && (is_young || self.has_lost_key)
+        !self.is_shard() && (is_young || self.has_lost_key)
     }
 
     /// Whether a statement at `time` counts as a part of the table's last reload.
@@ -381,31 +258,28 @@ impl TableNotes {
         self.reloaded_at.is_some_and(|at| time.saturating_sub(at) < DAY)
     }
 
-    /// The columns whose old values a reload replaces in `target`. `None` unless it is being rebuilt for one.
-    pub(crate) fn reloaded_columns_of(&self, target: &QualifiedName) -> Option<&[String]> {
-        self.reloaded_columns.iter().find(|(name, _)| name == target).map(|(_, columns)| &**columns)
-    }
-
     /// Whether the history in `sink` becomes an upsert target as soon as the configuration allows that. It does if an
     /// edit or a lost key has made it a history, but not if `sink.keyless` has chosen it from the beginning.
     pub(crate) fn awaits_upsert(&self, sink: &QualifiedName) -> bool {
-        let may_change = !self.has_late_key && self.shard(sink.parts()).is_none();
-        let was_upsert = self.former_targets.contains(&(sink.clone(), TableMode::Upsert));
-        may_change && (was_upsert || self.has_lost_key || self.requested_histories.contains(sink))
+        let target = self.target(sink);
+        let may_change = !self.has_late_key && target.shard.is_none();
+        let was_upsert = target.former_modes.contains(&TableMode::Upsert);
+        may_change && (was_upsert || self.has_lost_key || target.is_requested_history)
     }
 
-    /// Whether nothing has happened to the table. The configuration alone makes the entries of `requested_histories`.
+    /// Whether nothing has happened to the table. The configuration alone requests histories.
     pub(crate) fn is_untouched(&self) -> bool {
-        *self == Self { requested_histories: self.requested_histories.clone(), ..Self::default() }
+        let mut untouched = Self::default();
+        untouched.take_from(&mut self.clone(), |target| &mut target.is_requested_history);
+        *self == untouched
     }
 
     /// Whether `schema.reloads = "replace"` may drop a stand-in history: it has no rows that are kept for another reason.
     pub(crate) fn is_replaceable(&self, history: &QualifiedName, policy: SchemaPolicy) -> bool {
-        let has_partitions = self.history_lacks_rows
-            || self.history_faults.of(history).any(|cause| *cause == FaultCause::DroppedPartition);
-        let is_kept = has_partitions && policy.drops == Drops::Keep
-            || self.requested_histories.contains(history)
-            || self.of_dropped_table.contains(history);
+        let target = self.target(history);
+        let has_partitions = self.history_lacks_rows || target.history_faults.has(&FaultCause::DroppedPartition);
+        let is_kept =
+            has_partitions && policy.drops == Drops::Keep || target.is_requested_history || target.is_of_dropped_table;
         policy.reloads == Reloads::Replace && !is_kept
     }
 
@@ -427,33 +301,27 @@ impl TableNotes {
 
     /// Whether a target that has no rows yet is to be filled in a new table (`sink.on_existing = "replace"`).
     pub(crate) fn must_replace(&self, target: &StoredTarget) -> bool {
-        self.replaces.contains(&target.sink_name()) && target.state.done.is_empty()
-    }
-
-    /// Whether the rows that `sink` had before it became a target are still to be replaced.
-    pub(crate) fn is_taken_over(&self, sink: &QualifiedName) -> bool {
-        self.replaces.contains(sink) || self.taken_over.contains(sink)
+        self.targets.named((&target.sink.0, &target.sink.1)).awaits_replacement && target.state.done.is_empty()
     }
 
     /// Schedules the existing Doris table `sink` for replacement by a table with `columns`. The list includes all
     /// columns of the existing table; the source may rename or drop them before the swap.
-    pub(crate) fn replace(&mut self, sink: QualifiedName, columns: impl IntoIterator<Item = String>) {
-        self.replaces.retain(|name| *name != sink);
-        self.replaces.push(sink);
+    pub(crate) fn replace(&mut self, sink: &QualifiedName, columns: impl IntoIterator<Item = String>) {
+        self.target_mut(sink).awaits_replacement = true;
         self.supersede(columns);
     }
 
     /// Prevents the table's quarantined targets from resuming from the binlog.
     pub(crate) fn forbid_resuming(&mut self, why: &str) {
         self.forbid_resuming_until_undone(why);
-        for stop in &mut self.stops {
+        for stop in self.stops_mut() {
             stop.point.definition = None;
         }
     }
 
     /// Like `forbid_resuming`, but a target that changed settings have stopped still resumes if they are restored.
     pub(crate) fn forbid_resuming_until_undone(&mut self, why: &str) {
-        for stop in &mut self.stops {
+        for stop in self.stops_mut() {
             if stop.resuming.is_possible() {
                 stop.resuming = Resuming::Impossible(why.to_owned());
             }
@@ -502,68 +370,30 @@ impl TableNotes {
         add_names(&mut self.frozen_columns, columns);
     }
 
-    /// Records that the source's columns changed from `before` to `now`. With `keep`, upsert targets keep the dropped
-    /// ones.
-    pub(crate) fn reconcile(&mut self, before: &[String], now: &[String], keep: bool) {
-        add_names(&mut self.kept_columns, before.iter().filter(|name| keep && !has_column_name(name, now)).cloned());
+    /// Records that the source's columns changed from `before` to `now` while these `targets` did not follow it. With
+    /// `keep`, they keep the dropped columns.
+    pub(crate) fn reconcile(&mut self, targets: &[QualifiedName], before: &[String], now: &[String], keep: bool) {
+        let dropped = before.iter().filter(|name| keep && !has_column_name(name, now));
+        for sink in targets {
+            add_names(&mut self.target_mut(sink).kept.upsert, dropped.clone().cloned());
+        }
+
         // The source may also drop or rename the remaining columns before the old table is replaced.
         self.supersede(before.iter().cloned());
     }
 
-    /// Records how the source's columns have changed during a quarantine that is now ending.
-    pub(crate) fn recovered(&mut self, now: &[String], keep: bool) {
+    /// Records how the source's columns have changed during the quarantine of `targets`, which is now ending.
+    pub(crate) fn recovered(&mut self, targets: &[QualifiedName], now: &[String], keep: bool) {
         let frozen = core::mem::take(&mut self.frozen_columns);
-        self.reconcile(&frozen, now, keep);
-    }
+        self.reconcile(targets, &frozen, now, keep);
 
-    /// Describes the last statement and how the targets differ from the source, for `status`. It is not shown during a
-    /// rebuild.
-    pub(crate) fn summary(&self, name: &QualifiedName, migrations: &Migrations) -> Option<String> {
-        let belongs = |other: &&QualifiedName| {
-            other.database == name.database && belongs_to(&other.table).is_some_and(|(of, _)| *of == *name.table)
-        };
-        let of_tools: Vec<String> = migrations.left_out.iter().filter(belongs).map(ToString::to_string).collect();
-        let old: Vec<String> = self.old_tables.iter().map(|(database, table)| format!("{database}.{table}")).collect();
-        let parts = [
-            self.last.as_ref().map(|last| last.replace(Self::REBUILDING, "needed a rebuild")),
-            self.unchecked.map(|_| "its upsert targets are being compared with the source".to_owned()),
-            listed("its targets keep columns that were dropped in the source or replaced", &self.all_kept()),
-            listed("old tables kept after a rebuild, which you can drop unless you need what only they have", &old),
-            self.keeps_rows.then(|| {
-                "its targets keep rows that are not in the source (dropped partitions, sink.on_existing)".to_owned()
-            }),
-            self.history_lacks_rows.then(|| "its histories lack rows that EXCHANGE PARTITION added".to_owned()),
-            self.has_late_key.then(|| format!("it has a key now, but its target stays a history: `millstream resync -c FILE --rebuild {}` makes it an \
-                     upsert target, and keeps the history as a separate table", argument(name))),
-            self.could_be_mirror.then(|| {
-                format!(
-                    "its target stays a history: `millstream resync -c FILE --rebuild {}` makes it a mirror, and keeps the \
-                     history under a dated name",
-                    argument(name)
-                )
-            }),
-            listed("its histories lack the changes of binlog gaps, which ended at", &self.gaps),
-            listed(
-                "its merged table keeps the earlier name of",
-                &Vec::from_iter(self.aliases.iter().map(|alias| alias.name.clone())),
-            ),
-            listed(
-                "unless it has inherit = false, it keeps the masks, exclusions and filters of",
-                &Vec::from_iter(self.shaped.origins.iter().map(|(database, table)| format!("{database}.{table}"))),
-            ),
-            listed("columns excluded under their old and new names", &self.excluded),
-            listed("the configuration has outdated column names", &self.shaped.stale_names()),
-            self.shaped
-                .stale_names()
-                .iter()
-                .any(|name| name.contains("withheld"))
-                .then(|| "correct the name, or give a withheld column its own entry in \"columns\"".to_owned()),
-            listed("skipped helper tables of its online schema migration", &of_tools),
-        ];
-        parts.into_iter().flatten().reduce(|all, part| format!("{all}; {part}"))
+        // A shape may give a dropped column another name, which only the targets that have followed the drop know. Each
+        // rebuild then shows which columns its table has.
+        if keep && frozen.iter().any(|name| !has_column_name(name, now)) {
+            let known = self.all_kept();
+            for sink in targets {
+                add_names(&mut self.target_mut(sink).kept.upsert, known.iter().cloned());
+            }
+        }
     }
-}
-
-fn listed(what: &str, names: &[String]) -> Option<String> {
-    (!names.is_empty()).then(|| format!("{what}: {}", names.join(", ")))
 }

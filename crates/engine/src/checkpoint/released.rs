@@ -48,7 +48,7 @@ impl ReleasedTargets {
         let mut all = Self::default();
         for (source, notes) in all_notes {
             // A fallback history can also end without an edit.
-            for (sink, _) in notes.former_targets.iter().filter(|(sink, _)| !sink.table.ends_with(fallback::SUFFIX)) {
+            for (sink, _) in notes.former_targets().filter(|(sink, _)| !sink.table.ends_with(fallback::SUFFIX)) {
                 all.insert(ReleasedTarget {
                     source: source.clone(),
                     sink: sink.clone(),

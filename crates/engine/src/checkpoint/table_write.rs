@@ -99,8 +99,7 @@ impl TargetUpdate {
     fn outdates_versions(&self, notes: &TableNotes) -> bool {
         let is_shard = notes.shard(self.name.parts()).is_some();
         let cannot_resume = |stop: &Stop| !stop.resuming.is_possible() && stop.point.definition.is_none();
-        let needs_refill =
-            self.quarantine.is_some() && notes.stops.iter().any(|it| it.target == self.no && cannot_resume(it));
+        let needs_refill = self.quarantine.is_some() && notes.stop(self.no).is_some_and(cannot_resume);
         let replaces = |step: &Step| match step {
             // The old table's versions are compared once more before its kept rows are copied.
             Step::Replace => {

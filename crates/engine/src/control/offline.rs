@@ -97,7 +97,7 @@ fn status_and_topology(store: &DynStore<'_>, state: &StoredState) -> Result<(Sta
         table.reason = topology
             .describe_parking(&name)
             .or_else(|| topology.activity(source, |_| None))
-            .or_else(|| source.notes.summary(&name, &pending.migrations));
+            .or_else(|| topology.summary(&name, source, &pending.migrations));
         if topology.request(&name).is_any() {
             table.state = TableState::Requested;
         } else if topology.targets_of(source).any(|(_, destination)| destination.sweep.is_some()) {

@@ -64,7 +64,8 @@ impl Known {
         for (no, destination) in topology.targets_of(source) {
             known.is_recovering |= topology.is_recovering(no, now);
             known.has_upsert |= destination.mode.holds_current_rows();
-            known.has_gap |= destination.mode.holds_current_rows() && source.notes.gap_of(&destination.name).is_some();
+            known.has_gap |=
+                destination.mode.holds_current_rows() && source.notes.target(&destination.name).gap.is_some();
             if destination.is_quarantined() {
                 known.quarantined.push(destination.name.to_string());
             } else if destination.mode.is_history() {

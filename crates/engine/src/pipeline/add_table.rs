@@ -224,7 +224,7 @@ impl TablePreparer {
                 && has_live_rows(client, sink, shard).await.map_err(crate::sink::unanswered)?
             {
                 self.check_rebuild(&table, route, request)?;
-                notes.taken_over.insert(route.clone());
+                notes.target_mut(route).has_earlier_shard_rows = true;
             }
         }
 
@@ -257,7 +257,7 @@ impl TablePreparer {
                 Some(Decision::Replace { columns, further_keys, .. }) => {
                     self.check_rebuild(&table, route, request)?;
                     notes.adopt_key(sink, further_keys);
-                    notes.replace(route.clone(), columns);
+                    notes.replace(route, columns);
                 }
                 _ => {}
             }
@@ -433,7 +433,7 @@ impl TablePreparer {
             sink,
             mode,
         });
-        let targets = Vec::from_iter(routes.filter(|route| !notes.replaces.contains(&route.sink)));
+        let targets = Vec::from_iter(routes.filter(|route| !notes.target(&route.sink).awaits_replacement));
         let Some(client) = self.client.as_deref().filter(|_| !targets.is_empty()) else { return Ok((0, false)) };
 
         let annotations = match annotations {
@@ -460,12 +460,14 @@ impl TablePreparer {
         }
 
         let found = all_notes.remove(&source).unwrap_or_default();
-        if found.replaces != notes.replaces || found.taken_over != notes.taken_over {
+        let is_taken_over_alike = found.targets.agree(&notes.targets, |target| &target.awaits_replacement)
+            && found.targets.agree(&notes.targets, |target| &target.has_earlier_shard_rows);
+        if !is_taken_over_alike {
             return Err(PrepareError::Later(
                 "its table in Doris has just been created or loaded by someone else".to_owned(),
             ));
         }
-        if found.adopted_keys != notes.adopted_keys {
+        if !found.targets.agree(&notes.targets, |target| &target.adopted_key) {
             return Err(PrepareError::Later("the key of its table in Doris has changed".to_owned()));
         }
         Ok((floor, found.keeps_rows))

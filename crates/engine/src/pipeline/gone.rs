@@ -56,7 +56,7 @@ impl Departure {
     ) -> Self {
         let notes = topology.source(source).ok().map(SourceTable::current_or_detached_notes);
         let keeps_any = notes.is_some_and(|notes| {
-            notes.keeps_rows || notes.keeps_deleted || notes.kept_columns.iter().any(|name| name == DELETED_AT)
+            notes.keeps_rows || notes.keeps_deleted || notes.all_kept().iter().any(|name| name == DELETED_AT)
         });
 
         let follows =
@@ -136,8 +136,10 @@ impl Departure {
         renewal.notes.keeps_deleted = config.keeps_deleted((&heir.database, &heir.table), case);
 
         for Removal { table, heir, .. } in &self.removals {
-            if !renewal.owns(table) {
-                renewal.notes.shards.extend(heir.clone().map(|(_, shard)| (table.clone(), shard)));
+            if let Some((_, shard)) = heir
+                && !renewal.owns(table)
+            {
+                renewal.notes.target_mut(table).shard.get_or_insert_with(|| shard.clone());
             }
         }
 

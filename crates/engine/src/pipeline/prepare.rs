@@ -166,7 +166,10 @@ pub(crate) async fn prepare_targets(
     let shard_floor = shards::prepare(config, client, patience, &shards, all_notes, &mut unfit).await?;
 
     for NewRoute { spec, sink, .. } in targets.iter().filter(|target| target.is_first_start) {
-        if all_notes.get(&QualifiedName::of(&spec.schema)).is_some_and(|notes| notes.taken_over.contains(sink)) {
+        if all_notes
+            .get(&QualifiedName::of(&spec.schema))
+            .is_some_and(|notes| notes.target(sink).has_earlier_shard_rows)
+        {
             assume_unanswered(config, client, sink);
         }
     }
@@ -174,9 +177,9 @@ pub(crate) async fn prepare_targets(
     for NewRoute { spec, sink, .. } in targets {
         let notes = all_notes.entry(QualifiedName::of(&spec.schema));
         if patience.has_failed(sink) {
-            notes.or_default().unprepared.insert(sink.clone());
+            notes.or_default().target_mut(sink).is_unprepared = true;
         } else {
-            notes.and_modify(|notes| notes.unprepared.retain(|other| other != sink));
+            notes.and_modify(|notes| notes.target_mut(sink).is_unprepared = false);
         }
     }
     Ok((floor.max(shard_floor), unfit))
@@ -261,7 +264,7 @@ impl Preparation<'_> {
             Decision::Replace { columns, further_keys, .. } => {
                 let notes = prepared.notes.get_or_insert_default();
                 notes.adopt_key(sink, further_keys);
-                notes.replace(target.sink.clone(), columns);
+                notes.replace(&target.sink, columns);
                 if target.is_first_start && observed.table.as_ref().is_some_and(is_of_pipeline) {
                     assume_unanswered(config, client, &target.sink);
                 }

@@ -52,7 +52,7 @@ impl Pruner {
         dropped.retain(|table| {
             let name = (&*table.database, &*table.table);
             let protection = config.protection(name, &pending.lineage.of(name, case).origins, case);
-            table.notes.unmasked.is_empty() && !protection.exists()
+            !table.notes.targets.any(|target| target.is_unmasked) && !protection.exists()
         });
 
         self.task.spawn(Spec::optional("a list of tables"), without_targets(Arc::clone(ledger), databases, dropped));

@@ -167,7 +167,7 @@ async fn existing_rows(
             Rows::None => {}
             Rows::Replace => {
                 let notes = notes.entry(QualifiedName::of(&spec.schema)).or_default();
-                notes.taken_over.insert(QualifiedName::new(&plan.database, &plan.table));
+                notes.target_mut(&QualifiedName::new(&plan.database, &plan.table)).has_earlier_shard_rows = true;
             }
             Rows::Truncate => {
                 let rows = RowSet::new((shard.database, shard.table), plan.mode, Some(name)).up_to(Some(greatest));

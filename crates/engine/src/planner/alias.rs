@@ -29,7 +29,7 @@ fn has(mapping: &RowMapping, name: &str) -> bool {
 impl TableSpec {
     /// Returns `mapping` with its aliased columns renamed to their names in the merged table `sink`.
     pub(super) fn aliased(&self, mapping: RowMapping, sink: (&str, &str)) -> RowMapping {
-        self.aliases.iter().filter(|alias| alias.sink.parts() == sink).fold(mapping, |mapping, alias| {
+        self.aliases.iter().filter(|(name, _)| name.parts() == sink).fold(mapping, |mapping, (_, alias)| {
             let mut shape = mapping.to_shape();
             let column = shape.schema.columns.iter_mut().find(|column| column.name == alias.name);
             let Some(column) = column.filter(|_| !has(&mapping, &alias.stored)) else { return mapping };
@@ -48,14 +48,18 @@ impl TableSpec {
         mut stored: impl FnMut(&RowMapping, usize) -> Option<String>,
     ) {
         let key = QualifiedName::new(sink.0, sink.1);
-        self.aliases.retain(|alias| alias.sink != key);
+        self.aliases.retain(|(name, _)| *name != key);
+
+        let mut aliases = Vec::new();
         if let Ok(mapping) = self.mapping(sink, mode) {
-            self.aliases.extend(required(&mapping, mode).into_iter().filter_map(|at| {
+            aliases.extend(required(&mapping, mode).into_iter().filter_map(|at| {
                 let stored = stored(&mapping, at).filter(|stored| !has(&mapping, stored))?;
-                Some(Alias { sink: key.clone(), name: name(&mapping, at)?.clone(), stored })
+                Some(Alias { name: name(&mapping, at)?.clone(), stored })
             }));
         }
-        notes.aliases.clone_from(&self.aliases);
+
+        self.aliases.extend(aliases.iter().map(|alias| (key.clone(), alias.clone())));
+        notes.target_mut(&key).aliases = aliases;
     }
 
     /// Updates the aliases after a DDL statement. `old` is the previous mapping, and `was` has each column's previous

@@ -155,8 +155,8 @@ impl Target<'_> {
         let mut differences = partition::differences(&self.spec.mapping(self.sink, self.mode)?, &plan, found);
         // Do not report an excluded column as present in Doris if the Doris column only shares its name, and was
         // retained from a column that the source dropped earlier.
-        let is_kept =
-            |at: &usize| schema.columns.get(*at).is_some_and(|c| has_column_name(&c.name, &self.notes.all_kept()));
+        let kept = self.notes.targets.named(self.sink).kept.all();
+        let is_kept = |at: &usize| schema.columns.get(*at).is_some_and(|c| has_column_name(&c.name, &kept));
         let excluded: Vec<usize> = self.spec.excluded.iter().copied().filter(|at| !is_kept(at)).collect();
         differences.extend(excluded_there(schema, &excluded, &plan, found));
         Ok(differences)

@@ -41,7 +41,7 @@ impl StartPlan {
             let is_read = past == StartMode::Dropped
                 || origin != Origin::New
                 || pending.begins_empty(target)
-                || notes.is_some_and(|notes| notes.is_taken_over(&target.sink_name()));
+                || notes.is_some_and(|notes| notes.target(&target.sink_name()).is_taken_over());
             let is_live = config.snapshot.mode == SnapshotMode::Never && !is_read;
             let done = Vec::from_iter(is_live.then(KeyRange::default));
             let state = TargetState { ahead: None, done, may_hold_more: holds_more(target) };

@@ -102,14 +102,14 @@ fn all(
     for (source, schema) in &tables {
         let notes = pending.notes(source.0, source.1);
         let columns = Vec::from_iter(schema.columns.iter().map(|column| column.name.clone()));
-        notes.former_targets.iter().for_each(|sink| add((*source, &notes), sink, &columns, None));
+        notes.former_targets().for_each(|sink| add((*source, &notes), &sink, &columns, None));
     }
     for renewal in &pending.renewals {
         for sink in renewal
             .detached
             .iter()
             .map(|target| (target.sink.clone(), target.mode))
-            .chain(renewal.notes.former_targets.clone())
+            .chain(renewal.notes.former_targets())
         {
             // A shard that was dropped right after a rename has the columns of its earlier name.
             let earlier = pending.renewals.iter().take_while(|_| renewal.is_heir()).find(|it| {

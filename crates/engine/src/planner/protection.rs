@@ -139,7 +139,7 @@ pub(crate) fn inherited_protection(
     let mut ancestry = lineage.of(table, case);
     if let Some(notes) = notes {
         ancestry.learn(&notes.shaped, &config.protection(table, &ancestry.origins, case).excluded(), &notes.excluded);
-        ancestry.needs_consent = !notes.unmasked.is_empty();
+        ancestry.needs_consent = notes.targets.any(|target| target.is_unmasked);
     }
     ancestry.origins.insert((table.0.to_owned(), table.1.to_owned()));
     ancestry

@@ -72,7 +72,7 @@ pub(crate) fn after_start(
     for target in plan.routing.targets.iter().filter(|target| continued.contains(&target.target)) {
         let source = target.source_name();
         let sink = pending.visible(target);
-        if !stored_notes.get(&source).is_some_and(|notes| notes.is_taken_over(&sink)) {
+        if !stored_notes.get(&source).is_some_and(|notes| notes.target(&sink).is_taken_over()) {
             released.remove(source, sink);
         }
     }

@@ -286,7 +286,7 @@ fn plan_target(
         policy: rules.schema(database, name, case),
         is_table: matches!(configs[1].sink, Sink::Doris(_)),
         keeps_rows: notes.keeps_rows,
-        kept: if mode.holds_current_rows() { &notes.kept_columns } else { &notes.kept_in_history },
+        kept: notes.target(&pending.visible(target)).kept.of(mode),
         can_refill: !table.is_whole() && rules.filter(database, name, case).is_none(),
         // A history's new steps can follow changes of its columns.
         is_altering: steps.iter().any(|step| {
@@ -298,7 +298,7 @@ fn plan_target(
         is_rebuilding: pending.beside.contains_key(&no),
     };
     if is_emptied || target.quarantine.is_some() {
-        let stopped_with = notes.stops.iter().find(|stop| stop.target == no).and_then(|stop| stop.point.definition);
+        let stopped_with = notes.stop(no).and_then(|stop| stop.point.definition);
         reshaped.is_undo = !is_emptied && new.as_ref().is_ok_and(|new| stopped_with == Some(digest(new)));
         if let (Ok(old), Ok(new)) = (&old, &new)
             && mode.holds_current_rows()

@@ -71,11 +71,11 @@ impl Routing {
             for (sink, mode) in targets {
                 let stored = stored(&sink);
                 let mut notes = pending.notes(&source.database, &source.table);
-                let shards = notes.shards.clone();
+                let earlier_shard = notes.target(&sink).shard.clone();
                 name_shard(config, case, &source, &sink, stored.is_some(), empties, &mut notes)
                     .map_err(|why| StopReason::TargetChanged.refused(why))?;
                 let is_shard = notes.shard(sink.parts()).is_some();
-                if notes.shards != shards {
+                if notes.target(&sink).shard != earlier_shard {
                     pending.notes.insert(source.clone(), notes);
                 }
                 all.targets.push(match stored {
@@ -113,8 +113,8 @@ impl Routing {
         all.released = with_route().filter(|t| !routed.contains(&t.target)).cloned().collect();
         let sources: HashSet<_> = all.targets.iter().map(|t| &t.source).collect();
         for target in all.released.iter().filter(|t| sources.contains(&t.source)) {
-            let former = (pending.visible(target), target.mode);
-            pending.notes.entry(target.source_name()).or_default().former_targets.insert(former);
+            let sink = pending.visible(target);
+            pending.notes.entry(target.source_name()).or_default().target_mut(&sink).former_modes.insert(target.mode);
         }
         Ok(all)
     }

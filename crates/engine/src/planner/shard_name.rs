@@ -30,7 +30,7 @@ pub(crate) fn name_shard(
     match (notes.shard(sink.parts()).map(str::to_owned), &wanted) {
         (known, wanted) if known == *wanted => return Ok(()),
         _ if !has_rows => {}
-        (Some(known), Some(_)) if empties => notes.former_shards.push((sink.clone(), known)),
+        (Some(known), Some(_)) if empties => notes.target_mut(sink).former_shards.push(known),
         (Some(known), Some(wanted)) => {
             return Err(format!(
                 "{table} has the shard name {known:?} in {target}, but its route now gives {wanted:?}, so every row would \
@@ -47,7 +47,6 @@ pub(crate) fn name_shard(
             ));
         }
     }
-    notes.shards.retain(|(other, _)| other != sink);
-    notes.shards.extend(wanted.map(|name| (sink.clone(), name)));
+    notes.target_mut(sink).shard = wanted;
     Ok(())
 }

@@ -41,7 +41,7 @@ impl Siblings {
         let mut siblings = Self::default();
         for (_, source) in topology.sources().take_while(|_| !merged.is_empty()) {
             if let CaptureState::Captured { schema, .. } = &source.state
-                && source.notes.shards.iter().any(|(sink, _)| merged.contains(sink))
+                && merged.iter().any(|sink| source.notes.target(sink).shard.is_some())
             {
                 siblings.add(schema, &source.notes);
             }

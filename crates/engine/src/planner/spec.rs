@@ -53,7 +53,7 @@ pub(crate) struct TableSpec {
     values: config::TableValues,
     /// The merged tables that this table is routed to, each with its shard name.
     shards: Vec<(QualifiedName, String)>,
-    pub(super) aliases: Vec<Alias>,
+    pub(super) aliases: Vec<(QualifiedName, Alias)>,
     /// The partitioning of each target. Empty if the configuration has no `partition`, and no target has further key
     /// columns.
     partitionings: Vec<(QualifiedName, Partitioning)>,
@@ -78,7 +78,8 @@ impl TableSpec {
         let values = config.values().of(&schema.database, &schema.table, case);
         let source =
             SourceTable { schema: &schema, defaults: &defaults, excluded: &excluded, history: &notes.shaped, whole };
-        let is_partitioned = config.all_partitions().next().is_some() || !notes.adopted_keys.is_empty();
+        let is_partitioned =
+            config.all_partitions().next().is_some() || notes.targets.any(|target| !target.adopted_key.is_empty());
         let targets =
             if is_partitioned { config.routes.targets(&schema.database, &schema.table, case) } else { Vec::new() };
         let partitioning = |config::Target { database, table, mode }| {
@@ -96,7 +97,7 @@ impl TableSpec {
         }
         Ok(Self {
             needs_row_id: schema.key.is_empty() && config.mirrors_keyless(&schema.database, &schema.table, case),
-            aliases: notes.aliases.clone(),
+            aliases: notes.aliases().map(|(sink, alias)| (sink.clone(), alias.clone())).collect(),
             shards: config
                 .shards_of(name(&schema), case)
                 .into_iter()
@@ -296,22 +297,25 @@ pub(crate) fn by_name(tables: &[TableSpec]) -> HashMap<(&str, &str), usize> {
 pub(crate) fn follow_configuration(config: &Config, case: NameCase, table: (&str, &str), notes: &mut TableNotes) {
     let rules = &config.table_rules;
     let policy = rules.schema(table.0, table.1, case);
-    notes.history_faults.judge(policy, |sink| rules.has_stand_in(&config.routes, table, sink.parts(), case));
+    notes.judge_histories(policy, |sink| rules.has_stand_in(&config.routes, table, sink.parts(), case));
     if policy.reloads == config::Reloads::Replace {
         notes.reload_tables.clear();
     }
 
-    if matches!(config.sink, config::Sink::Doris(_)) {
-        let histories = config.routes.targets(table.0, table.1, case).into_iter().filter(|it| it.mode.is_history());
-        notes.requested_histories.extend(histories.map(|it| QualifiedName::new(&it.database, &it.table)));
+    notes.keeps_deleted = config.keeps_deleted(table, case);
+    for target in notes.targets.values_mut() {
+        target.lacks_keep_deleted = false;
     }
 
-    notes.keeps_deleted = config.keeps_deleted(table, case);
-    notes.without_keep_deleted.clear();
-    if notes.keeps_deleted {
-        let mut others = config.routes.targets(table.0, table.1, case);
-        others.retain(|it| !it.mode.is_history() && !config.keeps_deleted_in(it, table, case));
-        notes.without_keep_deleted.extend(others.iter().map(|it| QualifiedName::new(&it.database, &it.table)));
+    for route in config.routes.targets(table.0, table.1, case) {
+        let sink = QualifiedName::new(&route.database, &route.table);
+        if route.mode.is_history() {
+            if matches!(config.sink, config::Sink::Doris(_)) {
+                notes.target_mut(&sink).is_requested_history = true;
+            }
+        } else if notes.keeps_deleted && !config.keeps_deleted_in(&route, table, case) {
+            notes.target_mut(&sink).lacks_keep_deleted = true;
+        }
     }
 
     notes.shaped.prune(&config.protection(table, &notes.shaped.origins, case).sections());

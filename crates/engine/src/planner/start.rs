@@ -182,7 +182,7 @@ impl StartPlan {
         let Some(now) = now else { return Ok(table) };
         // An upsert target that cannot become a history continues with its key.
         let may_lose_key =
-            start.config.may_lack_key(&key.database, &key.table, case) && (notes.shards.is_empty() || !has_upserts());
+            start.config.may_lack_key(&key.database, &key.table, case) && (!notes.is_shard() || !has_upserts());
         let is_trust_removed = trusted_key::is_trusted(stored.index.as_deref())
             && !rules.capture().trusts_key(&key.database, &key.table, case);
         if is_trust_removed && (now.has_identity() || may_lose_key) {

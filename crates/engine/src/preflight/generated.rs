@@ -21,12 +21,12 @@ pub(crate) async fn omit(
     table: &mut CatalogTable,
     notes: &TableNotes,
 ) -> Result<(), SinkError> {
-    let kept = notes.all_kept();
     let mut unused = unlogged::unused(config, case, &table.schema, &table.defaults, &notes.shaped);
     for target in config.possible_targets(&table.schema.database, &table.schema.table, case) {
         let Some(client) = client.filter(|_| !unused.is_empty()) else { break };
         let Some(found) = client.describe_table(&target.database, &target.table).await? else { continue };
         let in_doris = Vec::from_iter(found.columns.into_iter().map(|column| column.name));
+        let kept = notes.targets.named((&target.database, &target.table)).kept.all();
         unused.retain(|(_, name)| !has_column_name(name, &in_doris) || has_column_name(name, &kept));
     }
 

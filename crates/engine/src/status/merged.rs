@@ -57,7 +57,7 @@ fn summed(name: &str, shards: &[&Table]) -> Table {
 impl Tables {
     /// Fills in the shard names of the source tables that have merged targets.
     pub(crate) fn note_shards(&mut self, topology: &Topology) {
-        for (name, source) in topology.sources().filter(|(_, source)| !source.notes.shards.is_empty()) {
+        for (name, source) in topology.sources().filter(|(_, source)| source.notes.is_shard()) {
             let shards = topology
                 .targets_of(source)
                 .filter_map(|(_, d)| Some((d.name.to_string(), d.shard.as_deref()?.to_owned())));

@@ -321,7 +321,9 @@ impl Topology {
     ) -> Result<(), RunError> {
         let Description { table, mut notes, routes, excluded, .. } = description;
         let request = self.requests.remove(name).unwrap_or_default();
-        notes.resumed_for_resync.clear();
+        for target in notes.targets.values_mut() {
+            target.resumed_for_resync = None;
+        }
         // An altered or stuck target lags behind, so a restart may read the binlog from an earlier position. Record
         // from which position this table's schema is valid.
         notes.since = (self.is_altering() || !self.stuck.is_empty()).then(|| barrier.offset.passed.clone());
@@ -334,8 +336,9 @@ impl Topology {
 
         if let Some(renewal) = &renewal {
             let keeps = (context.policy)(name).drops == Drops::Keep;
-            notes.reconcile(&renewal.columns, &table.column_names(), keeps && renewal.altered);
-            notes.recovered(&table.column_names(), keeps);
+            let old = Vec::from_iter(routes.iter().map(|(route, _)| route.clone()).filter(|route| renewal.owns(route)));
+            notes.reconcile(&old, &renewal.columns, &table.column_names(), keeps && renewal.altered);
+            notes.recovered(&old, &table.column_names(), keeps);
             notes.supersede(excluded);
             self.end_fallbacks(renewal, &routes, &mut notes);
         }
@@ -395,7 +398,10 @@ impl Topology {
                         let marks = (context.policy)(name).marks_truncates && !table.whole;
                         if !marks && detached.is_none_or(|target| target.last.is_some()) {
                             let is_in_new_table = false;
-                            notes.history_faults.add(&destination.name, FaultCause::MissingMarker, is_in_new_table);
+                            notes
+                                .target_mut(&destination.name)
+                                .history_faults
+                                .add(FaultCause::MissingMarker, is_in_new_table);
                         }
 
                         let marker = Marker {
@@ -431,7 +437,7 @@ impl Topology {
                     }
                     if is_rebuilt && was_history && may_stand_in {
                         note_replaced_history(&mut notes, &destination.name, renewal, policy);
-                        notes.reloaded_at = notes.reloaded_histories.contains(&destination.name).then_some(context.now);
+                        notes.reloaded_at = notes.target(&destination.name).is_reloaded_history.then_some(context.now);
                     } else if mode.holds_current_rows() {
                         note_replaced_upsert(&mut notes, &destination.name, renewal, policy);
                     }
@@ -447,9 +453,9 @@ impl Topology {
 
             let is_loaded_as_it_is =
                 destination.rebuild.is_none() && !destination.is_reset() && !destination.is_quarantined();
-            if is_loaded_as_it_is && notes.replaces.contains(&destination.name) {
+            if is_loaded_as_it_is && notes.target(&destination.name).awaits_replacement {
                 self.begin_replacement(&mut destination);
-            } else if old.is_none() && notes.taken_over.contains(&destination.name) {
+            } else if old.is_none() && notes.target(&destination.name).has_earlier_shard_rows {
                 destination.take_shard_over(table.whole, barrier.sequence.change);
                 lasts.push((no, Some(barrier.sequence.change.saturating_sub(1))));
             }
@@ -470,7 +476,7 @@ impl Topology {
         }
         // The rows of a full table scan can have lower sequence numbers than the last marker.
         notes.marked_at = None;
-        self.judge_histories(name, &mut notes.history_faults);
+        self.judge_histories(name, &mut notes);
         self.source_mut(name)?.notes = notes;
 
         let is_preexisting = self.preexisting.remove(name) && renewal.is_none();

@@ -10,7 +10,7 @@ use super::failure::visible_up_to;
 use super::feed::Feeding;
 use super::names::{dated_name, rebuild_name};
 use super::shard::ShardRefill;
-use super::state::{CaptureState, Destination, DestinationState, SourceTable};
+use super::state::{CaptureState, Destination, DestinationState};
 use super::{Topology, impossible};
 use crate::checkpoint::{Altering, Rebuild, Step, StoredTable, SwapProof, TableNotes, TableUpdate};
 use crate::checkpoint::{Leftover, Overlap, Trigger};
@@ -168,13 +168,13 @@ impl Topology {
         }
 
         self.report_missed_change(&name)?;
-        self.judge_histories(&name, &mut notes.history_faults);
+        self.judge_histories(&name, &mut notes);
         // At startup, only the settings change.
         let is_starting = !self.started;
         let source = self.source_mut(&name)?;
         notes.frozen_columns = core::mem::take(&mut source.notes.frozen_columns);
-        notes.retries = core::mem::take(&mut source.notes.retries);
-        notes.stops = core::mem::take(&mut source.notes.stops);
+        notes.take_from(&mut source.notes, |target| &mut target.retry);
+        notes.take_from(&mut source.notes, |target| &mut target.stop);
         notes.parked = source.notes.parked.take();
         if is_starting {
             notes.forbid_resuming_until_undone(TableNotes::SCHEMA_CHANGED);
@@ -182,9 +182,12 @@ impl Topology {
             notes.forbid_resuming(TableNotes::SCHEMA_CHANGED);
         }
 
-        let keeps_more = notes.last_kept != source.notes.last_kept || notes.all_kept() != source.notes.all_kept();
-        source.notes = notes;
+        let before = core::mem::replace(&mut source.notes, notes);
         for no in source.targets.clone() {
+            let notes = &self.source(&name)?.notes;
+            let sink = &self.destination(no)?.name;
+            let keeps_more =
+                notes.last_kept != before.last_kept || notes.target(sink).kept.all() != before.target(sink).kept.all();
             if let Some(rebuild) = &mut self.destination_mut(no)?.rebuild {
                 rebuild.is_reproducible &= !keeps_more;
             }
@@ -386,13 +389,14 @@ impl Topology {
             }
             Outcome::Fitted { steps, kept } if !is_swap => {
                 let mode = destination.mode;
-                let notes = &mut self.source_mut(&name)?.notes;
-                // `kept` may lack what another target has recorded during the step, so only the renames are applied.
+                let table = destination.name.clone();
+                let notes = self.source_mut(&name)?.notes.target_mut(&table);
+                // `kept` may lack what the target's feed has recorded during the step, so only the renames are applied.
                 for step in &steps {
                     if let Step::Rename { name, to } = step
                         && has_column_name(to, &kept)
                     {
-                        notes.rename_kept(mode, name, to);
+                        notes.kept.rename(mode, name, to);
                     }
                 }
 
@@ -465,19 +469,13 @@ impl Topology {
         let is_any_out = self.targets_of(self.source(&name)?).any(|(_, destination)| destination.is_quarantined());
         let is_only_upsert = mode.holds_current_rows() && self.upserts_of(&name).len() == 1;
 
-        let SourceTable { notes, state, .. } = self.source_mut(&name)?;
+        let notes = &mut self.source_mut(&name)?.notes;
         notes.rebuild_refused &= is_any_out;
         // After a gap, the kept rows are in the dated table.
         notes.keeps_rows &= !(is_only_upsert && rebuild.has_gap && rebuild.is_reproducible && old.is_some());
-        notes.replaces.retain(|name| *name != table);
-        if is_last && mode.holds_current_rows() {
-            let is_in_source = |name: &str| {
-                matches!(&*state, CaptureState::Captured { schema, .. }
-                    if schema.columns.iter().any(|column| column.name.eq_ignore_ascii_case(name)))
-            };
-            // Another upsert target may keep a column that this one never had.
-            notes.kept_columns.retain(|kept| has_column_name(kept, extra) || !is_only_upsert && !is_in_source(kept));
-        } else if is_last {
+        notes.target_mut(&table).awaits_replacement = false;
+        notes.target_mut(&table).kept.retain_found(extra);
+        if is_last && mode.is_history() {
             notes.history_restarted();
         }
 
@@ -497,7 +495,8 @@ impl Topology {
         let name = self.source_of(no)?.clone();
         let destination = self.destination(no)?;
         let table = destination.name.clone();
-        let is_upsert = destination.mode.holds_current_rows();
+        let mode = destination.mode;
+        let is_upsert = mode.holds_current_rows();
         // A shard's retry would submit the job again. A rebuild discards the changes that have waited for it.
         let awaits_user = why.contains("user cancelled") && (destination.shard.is_some() || !self.is_reproducible(no));
         let may_reread = (context.policy)(&name).reread != Reread::Ask && !awaits_user;
@@ -507,8 +506,8 @@ impl Topology {
         // may therefore have its old or its new name.
         for step in &change.steps {
             match step {
-                Step::Rename { name, to } if has_column_name(to, &notes.kept_columns) => {
-                    notes.kept_columns.push(name.clone())
+                Step::Rename { name, to } if has_column_name(to, notes.target(&table).kept.of(mode)) => {
+                    notes.target_mut(&table).kept.of_mut(mode).push(name.clone())
                 }
                 Step::Rename { to: name, .. } | Step::Add { name, .. } => notes.supersede([name.clone()]),
                 _ => {}

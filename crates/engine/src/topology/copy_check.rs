@@ -29,7 +29,7 @@ impl Topology {
     /// The ID of a suspected gap that can be compared. It goes first, because the other comparison would repair it.
     fn suspected_gap(&self, source: &SourceTable) -> Option<u64> {
         let served = self.targets_of(source).filter(|(_, target)| !target.is_quarantined());
-        let mut gaps = served.filter_map(|(_, target)| source.notes.gap(&target.name));
+        let mut gaps = served.filter_map(|(_, target)| source.notes.target(&target.name).gap);
         gaps.find(|gap| gap.is_suspected).map(|gap| gap.id)
     }
 

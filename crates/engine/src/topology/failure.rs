@@ -223,10 +223,8 @@ impl Topology {
             // A snapshot has neither the single changes nor the rows that were inserted and deleted meanwhile.
             let lacks_marked = renewal.notes.keeps_deleted && !is_accepted;
             for target in renewal.detached.iter().filter(|_| is_reused) {
-                if target.mode.is_history()
-                    || lacks_marked && !renewal.notes.without_keep_deleted.contains(&target.sink)
-                {
-                    renewal.notes.add_gap(target.sink.clone(), GapCause::Unread, context.sequence);
+                if target.mode.is_history() || lacks_marked && !renewal.notes.target(&target.sink).lacks_keep_deleted {
+                    renewal.notes.target_mut(&target.sink).add_gap(GapCause::Unread, context.sequence);
                 }
             }
         };

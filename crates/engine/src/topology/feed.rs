@@ -60,7 +60,7 @@ impl Topology {
         let source = self.source(self.source_of(no)?)?;
         let destination = self.destination(no)?;
         let sink = destination.name.clone();
-        let is_takeover = source.notes.replaces.contains(&sink) || source.notes.taken_over.contains(&sink);
+        let is_takeover = source.notes.target(&sink).is_taken_over();
         Ok(destination.has_last_step() && destination.feed().is_none() && !is_takeover && !source.is_scanned())
     }
 

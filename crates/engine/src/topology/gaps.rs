@@ -39,7 +39,7 @@ impl SourceTable {
     /// What one of this table's targets lacks, beginning with the most serious.
     pub(crate) fn lacks(&self, target: &Destination) -> impl Iterator<Item = Lack<'_>> + use<'_> {
         let notes = &self.notes;
-        let own = notes.gap(&target.name);
+        let own = notes.target(&target.name).gap;
         let confirmed = own.filter(|gap| !gap.is_suspected).map(|gap| Lack::Changes(gap.cause));
         let suspected = own.filter(|gap| gap.is_suspected).map(|_| Lack::Suspected);
 
@@ -52,8 +52,11 @@ impl SourceTable {
             }
         };
 
-        let fault =
-            notes.history_faults.worst(&target.name).filter(|_| target.mode.is_history() && !target.has_last_step());
+        let fault = notes
+            .target(&target.name)
+            .history_faults
+            .worst()
+            .filter(|_| target.mode.is_history() && !target.has_last_step());
         let current_rows = fault.map(|(cause, severity)| Lack::CurrentRows(cause, severity));
         [confirmed, suspected, of_history, current_rows].into_iter().flatten()
     }
@@ -80,7 +83,7 @@ impl Topology {
         }
 
         log_gap(&table, &name);
-        self.change_notes(&name, |notes| notes.add_gap(table, GapCause::WentBack, context.sequence))
+        self.change_notes(&name, |notes| notes.target_mut(&table).add_gap(GapCause::WentBack, context.sequence))
     }
 
     /// Has a table that was replaced in Doris compared. If no comparison could clear it, it has a gap at once.
@@ -90,7 +93,7 @@ impl Topology {
         let table = destination.name.clone();
         let notes = &self.source(&name)?.notes;
 
-        let has_gap = notes.gap(&table).is_some_and(|gap| !gap.is_suspected);
+        let has_gap = notes.target(&table).gap.is_some_and(|gap| !gap.is_suspected);
         let is_rebuilt = destination.rebuild.is_some() || self.is_feed(no);
         // A history is compared with the checksums of its loads.
         let is_comparable = destination.mode.is_history() || notes.keeps_no_rows(destination.mode);
@@ -99,7 +102,7 @@ impl Topology {
         }
 
         tracing::info!(%table, source = %name, "this target was replaced in Doris, and will be compared");
-        self.change_notes(&name, |notes| notes.suspect_gap(table, context.sequence))
+        self.change_notes(&name, |notes| notes.target_mut(&table).suspect_gap(context.sequence))
     }
 
     /// Records a gap in the table that a rebuild is about to replace, so that its rows are not copied as kept rows.
@@ -107,15 +110,19 @@ impl Topology {
         let name = self.source_of(no)?.clone();
         let table = self.destination(no)?.name.clone();
         tracing::warn!(%table, "this target was restored or replaced in Doris, so its kept rows stay in a dated table");
-        self.change_notes(&name, |notes| notes.add_gap(table, GapCause::WentBack, context.sequence))
+        self.change_notes(&name, |notes| notes.target_mut(&table).add_gap(GapCause::WentBack, context.sequence))
     }
 
     /// Turns a suspected gap into a gap, because its comparison has ended without closing it.
     pub(super) fn confirm_gap(&mut self, name: &QualifiedName, id: u64) -> Result<(), RunError> {
         self.change_notes(name, |notes| {
-            for gap in notes.target_gaps.iter_mut().filter(|gap| gap.id == id) {
-                gap.is_suspected = false;
-                log_gap(&gap.target, name);
+            for (sink, target) in notes.targets.iter_mut() {
+                if let Some(gap) = &mut target.gap
+                    && gap.id == id
+                {
+                    gap.is_suspected = false;
+                    log_gap(sink, name);
+                }
             }
         })
     }
@@ -126,7 +133,7 @@ impl Topology {
         let name = self.source_of(no)?.clone();
         let table = destination.name.clone();
         let notes = &self.source(&name)?.notes;
-        let Some(gap) = notes.gap(&table).filter(|gap| gap.id == id) else { return Ok(()) };
+        let Some(gap) = notes.target(&table).gap.filter(|gap| gap.id == id) else { return Ok(()) };
 
         let is_proof = if destination.mode.is_history() {
             gap.is_suspected
@@ -138,14 +145,14 @@ impl Topology {
         }
 
         tracing::info!(%table, source = %name, "the comparison has found this target complete, so it has no gap");
-        self.change_notes(&name, |notes| notes.target_gaps.retain(|gap| gap.target != table))
+        self.change_notes(&name, |notes| notes.target_mut(&table).gap = None)
     }
 
     /// Returns a target's `last` sequence number, unless its table may lack that change for a reason of our own.
     pub(crate) fn last_change(&self, no: TargetNo, last: Option<i64>) -> Option<i64> {
         let destination = self.destination(no).ok()?;
         let source = self.source(self.source_of(no).ok()?).ok()?;
-        let is_emptied = source.notes.emptied_at.iter().any(|(target, at)| *target == no && Some(*at) > last);
+        let is_emptied = source.notes.emptied_at(no) > last;
         last.filter(|_| destination.shard.is_none() && !destination.is_changing() && !is_emptied)
     }
 

@@ -4,7 +4,7 @@
 //! so it is rebuilt when its table is replaced, and a known difference is a problem instead of a warning.
 
 use super::{CaptureState, Destination, Policy, SourceTable, Topology};
-use crate::checkpoint::{DetachedTable, FaultCause, HistoryFaults, TableNotes};
+use crate::checkpoint::{DetachedTable, FaultCause, TableNotes};
 use crate::config::Keyless;
 use crate::delivery::TableMode;
 use crate::error::RunError;
@@ -52,23 +52,22 @@ impl Topology {
         let name = QualifiedName::new(&renewal.database, &renewal.table);
         for sink in renewal.targets.iter().filter(|sink| self.has_fallback(&name, sink)) {
             if routes.iter().all(|(route, _)| route != sink) {
-                notes.history_faults.clear(sink);
-                notes.former_targets.insert((sink.clone(), TableMode::Append));
+                notes.target_mut(sink).history_faults.clear();
+                notes.target_mut(sink).former_modes.insert(TableMode::Append);
                 notes.keep_old_table(&sink.database, Some(sink.table.to_string()));
             }
         }
     }
 
-    pub(super) fn judge_histories(&self, name: &QualifiedName, faults: &mut HistoryFaults) {
-        faults.judge(self.schema_policy(name), |sink| self.has_stand_in(name, sink));
+    pub(super) fn judge_histories(&self, name: &QualifiedName, notes: &mut TableNotes) {
+        notes.judge_histories(self.schema_policy(name), |sink| self.has_stand_in(name, sink));
     }
 
     /// The histories of a table for which a cascade has not been recorded yet.
     pub(crate) fn histories_without_cascade(&self, name: &QualifiedName) -> Vec<&Destination> {
         let Ok(source) = self.source(name) else { return Vec::new() };
         let is_recorded = |history: &Destination| {
-            history.rebuild.is_none()
-                && source.notes.history_faults.of(&history.name).any(|cause| *cause == FaultCause::Cascade)
+            history.rebuild.is_none() && source.notes.target(&history.name).history_faults.has(&FaultCause::Cascade)
         };
 
         let destinations = self.targets_of(source).map(|(_, destination)| destination);
@@ -77,15 +76,20 @@ impl Topology {
 
     pub(super) fn histories_missed_cascade(&mut self, name: &QualifiedName) -> Result<(), RunError> {
         let Ok(source) = self.source(name) else { return Ok(()) };
-        let mut faults = source.notes.history_faults.clone();
-        for history in self.histories_without_cascade(name) {
-            faults.add(&history.name, FaultCause::Cascade, history.rebuild.is_some());
-        }
-        self.judge_histories(name, &mut faults);
-
-        if faults == source.notes.history_faults {
+        let histories = self.histories_without_cascade(name);
+        if histories.is_empty() {
             return Ok(());
         }
-        self.change_notes(name, |notes| notes.history_faults = faults)
+
+        let mut changed = source.notes.clone();
+        for history in histories {
+            changed.target_mut(&history.name).history_faults.add(FaultCause::Cascade, history.rebuild.is_some());
+        }
+        self.judge_histories(name, &mut changed);
+
+        if changed.targets == source.notes.targets {
+            return Ok(());
+        }
+        self.change_notes(name, |notes| notes.targets = changed.targets)
     }
 }

@@ -49,8 +49,9 @@ impl Topology {
             _ => &mut source.notes,
         };
 
-        let is_upsert = |target: &QualifiedName| upserts.iter().any(|(_, table, _)| table == target);
-        notes.target_gaps.retain(|gap| gap.cause != GapCause::Unread || !is_upsert(&gap.target));
+        for (_, table, _) in &upserts {
+            notes.target_mut(table).gap.take_if(|gap| gap.cause == GapCause::Unread);
+        }
         Ok(())
     }
 
@@ -120,54 +121,46 @@ impl Topology {
         let is_requested_history = mode.is_history() && !self.has_stand_in(&name, &table);
 
         let notes = &mut self.source_mut(&name)?.notes;
-        if matches!(step, Some(Step::Replace | Step::Reset)) && !is_requested_history {
-            notes.requested_histories.remove(&table);
-        }
-        // No snapshot brings back the deleted rows that an upsert target has missed. A requested resync accepts that.
-        let is_permanent = |cause| cause == GapCause::Unread && mode.holds_current_rows();
-        notes
-            .target_gaps
-            .retain(|gap| gap.target != table || Some(gap.found_at) > read_from || is_permanent(gap.cause));
         if closes_gaps {
             notes.history_restarted();
         }
-        if notes.reloaded_columns_of(&table).is_some() {
+        if notes.target(&table).reloaded_columns.is_some() {
             notes.unreplaced_tables.extend(dated.clone());
-        } else if notes.of_dropped_table.contains(&table) {
+        } else if notes.target(&table).is_of_dropped_table {
             notes.reload_tables.extend(dated.clone());
         }
         notes.keep_old_table(&table.database, dated);
 
-        if matches!(step, Some(Step::Create | Step::Replace | Step::Reset | Step::Clear | Step::Sweep)) {
-            notes.marked_at = None;
-        }
         match step {
-            Some(Step::Create) => notes.history_faults.new_table_created(&table),
-            Some(Step::Replace) if mode.is_history() => notes.history_faults.replaced(&table),
-            Some(Step::Replace | Step::Sweep | Step::Reset | Step::Mark(_)) => notes.history_faults.clear(&table),
-            _ => {}
-        }
-
-        match step {
+            Some(Step::Create | Step::Replace | Step::Reset | Step::Clear | Step::Sweep) => notes.marked_at = None,
             Some(Step::Empty) if is_last => notes.keeps_rows = false,
             // During a rebuild, the old table still contains the truncated rows. Mark it as outdated, so that they are
             // not copied into the new table.
-            Some(Step::Empty) if rebuild.is_some() && notes.keeps_rows => drop(notes.outdated.insert(table.clone())),
+            Some(Step::Empty) if rebuild.is_some() && notes.keeps_rows => notes.target_mut(&table).is_outdated = true,
             Some(Step::Mark(marker)) if mode.is_history() => {
                 notes.history_lacks_marker = false;
                 notes.marked_at = Some(marker.sequence);
             }
-            Some(Step::Adopt) => drop(notes.unprepared.remove(&table)),
-            Some(Step::Sweep | Step::Replace | Step::Reset) => {
-                notes.unprepared.remove(&table);
-                notes.of_dropped_table.remove(&table);
-                notes.reloaded_histories.remove(&table);
-                notes.reloaded_columns.retain(|(name, _)| *name != table);
-                notes.outdated.remove(&table);
-                notes.taken_over.remove(&table);
-                notes.unmasked.remove(&table);
-                notes.former_shards.retain(|(sink, _)| *sink != table);
-            }
+            _ => {}
+        }
+
+        let target = notes.target_mut(&table);
+        if matches!(step, Some(Step::Replace | Step::Reset)) && !is_requested_history {
+            target.is_requested_history = false;
+        }
+        // No snapshot brings back the deleted rows that an upsert target has missed. A requested resync accepts that.
+        let is_permanent = |cause| cause == GapCause::Unread && mode.holds_current_rows();
+        target.gap.take_if(|gap| Some(gap.found_at) <= read_from && !is_permanent(gap.cause));
+
+        match step {
+            Some(Step::Create) => target.history_faults.new_table_created(),
+            Some(Step::Replace) if mode.is_history() => target.history_faults.replaced(),
+            Some(Step::Replace | Step::Sweep | Step::Reset | Step::Mark(_)) => target.history_faults.clear(),
+            _ => {}
+        }
+        match step {
+            Some(Step::Adopt) => target.is_unprepared = false,
+            Some(Step::Sweep | Step::Replace | Step::Reset) => target.rows_replaced(),
             _ => {}
         }
         Ok(())

@@ -50,6 +50,8 @@ mod leftover;
 #[cfg(test)]
 mod model_tests;
 pub(crate) mod names;
+#[cfg(test)]
+mod notes_tests;
 mod parking;
 mod removal;
 mod report;
@@ -83,7 +85,7 @@ pub(crate) use report::QuarantinedTarget;
 pub(crate) use state::{CaptureState, Destination, DestinationState, Gate, SourceTable};
 use state::{DestinationId, Review, Target};
 
-use crate::checkpoint::{Leftover, Overlap, Removal, Trigger};
+use crate::checkpoint::{Leftover, Overlap, Removal, TargetNotes, Trigger};
 use crate::checkpoint::{Request, TableUpdate, TableWrite, TargetUpdate};
 use crate::config::Writers;
 use crate::config::{Config, NameCase, OnPoison, Routes, Sink, SnapshotMode, TableRules};
@@ -446,6 +448,16 @@ impl Topology {
     fn source_mut(&mut self, name: &QualifiedName) -> Result<&mut SourceTable, RunError> {
         self.touched.insert(name.clone());
         self.sources.get_mut(name).ok_or_else(|| impossible(format_args!("the table {name} is not known")))
+    }
+
+    fn target_notes(&self, no: TargetNo) -> Result<&TargetNotes, RunError> {
+        Ok(self.source(self.source_of(no)?)?.notes.target(&self.destination(no)?.name))
+    }
+
+    fn target_notes_mut(&mut self, no: TargetNo) -> Result<&mut TargetNotes, RunError> {
+        let name = self.source_of(no)?.clone();
+        let sink = self.destination(no)?.name.clone();
+        Ok(self.source_mut(&name)?.notes.target_mut(&sink))
     }
 
     fn destination_mut(&mut self, target: TargetNo) -> Result<&mut Destination, RunError> {

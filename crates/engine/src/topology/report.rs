@@ -5,10 +5,11 @@ use super::Topology;
 use super::names::utc;
 use super::state::SourceTable;
 use crate::checkpoint::{Altering, Step};
-use crate::delivery::{TargetNo, TargetOffset};
+use crate::delivery::{TableMode, TargetNo, TargetOffset};
 use crate::metrics::Quarantined;
 use crate::reason::StopReason;
 use crate::schema::ident::QualifiedName;
+use crate::schema::migration::Migrations;
 use crate::text::advice::argument;
 
 /// A target that gets no rows until it is recovered.
@@ -176,8 +177,7 @@ impl Topology {
             || is_history
             || notes.keeps_rows
             || notes.keeps_deleted
-            || !notes.replaces.is_empty()
-            || !notes.kept_columns.is_empty()
+            || notes.targets.any(|target| target.awaits_replacement || !target.kept.of(TableMode::Upsert).is_empty())
         {
             let first = if notes.rebuild_refused { "Fix what Doris reports. Then run" } else { first };
             return format!(
@@ -191,6 +191,17 @@ impl Topology {
             "{first} `millstream resync -c FILE --truncate {only}{name}`. This empties the quarantined target and \
              reloads it."
         )
+    }
+
+    /// Describes a table's last statement, and how its targets differ from the source.
+    pub(crate) fn summary(
+        &self,
+        name: &QualifiedName,
+        source: &SourceTable,
+        migrations: &Migrations,
+    ) -> Option<String> {
+        let targets = Vec::from_iter(self.targets_of(source).map(|(_, target)| &target.name));
+        source.notes.summary(name, &targets, migrations)
     }
 
     /// Describes the sweep, schema change or rebuild in progress on a table's targets. `last_failure` returns why a

@@ -18,7 +18,7 @@ impl Topology {
     /// The resume point and related details of a target's current quarantine.
     pub(crate) fn stop_of(&self, no: TargetNo) -> Option<&Stop> {
         self.destination(no).ok()?.quarantine()?;
-        self.source(self.source_of(no).ok()?).ok()?.notes.stops.iter().find(|stop| stop.target == no)
+        self.source(self.source_of(no).ok()?).ok()?.notes.stop(no)
     }
 
     /// The quarantine record, if the target can resume from the binlog.
@@ -27,7 +27,7 @@ impl Topology {
     }
 
     pub(crate) fn all_resumable(&self) -> impl Iterator<Item = &Stop> {
-        self.sources.values().flat_map(|source| &source.notes.stops).filter_map(|stop| self.resumable(stop.target))
+        self.sources.values().flat_map(|source| source.notes.stops()).filter_map(|stop| self.resumable(stop.target))
     }
 
     pub(crate) fn resumable_of(&self, table: &QualifiedName) -> impl Iterator<Item = &Stop> + use<'_> {
@@ -124,19 +124,19 @@ impl Topology {
         let is_requested = self.request(&name).is_any();
 
         // After a failed rebuild, users still query the rows of the earlier stop.
-        let before = source.notes.stops.iter().find(|stop| stop.target == no);
+        let before = source.notes.stop(no);
         let is_stale = self.destination(no)?.rebuild.as_ref().is_some_and(|rebuild| {
             self.is_rebuilding_after_quarantine(no) || rebuild.since == before.map(|stop| stop.point.progress.offset())
         });
         point.as_of = before.filter(|_| is_stale).and_then(|stop| stop.point.as_of).or(point.as_of);
 
-        let stops = &mut self.source_mut(&name)?.notes.stops;
-        let earlier = stops.extract_if(.., |stop| stop.target == no).last();
+        let notes = self.target_notes_mut(no)?;
+        let earlier = notes.stop.take().filter(|stop| stop.target == no);
         let repeated = earlier.filter(|stop| stop.point.progress.offset() == point.progress.offset());
         // After a restart, the source time of this position may be unknown, so prefer the stored time.
         point.as_of = repeated.as_ref().and_then(|stop| stop.point.as_of).or(point.as_of);
 
-        stops.push(Stop {
+        notes.stop = Some(Stop {
             target: no,
             point,
             resuming: obstacle.map_or(Resuming::Possible, |why| Resuming::Impossible(why.to_owned())),
@@ -159,16 +159,17 @@ impl Topology {
         for target in update.targets.iter().filter(|target| target.mode.holds_current_rows() && target.state.is_some())
         {
             if target.altering.iter().flat_map(|change| &change.steps).any(empties) {
-                source.notes.emptied_at.retain(|(no, _)| *no != target.no && source.targets.contains(no));
-                source.notes.emptied_at.push((target.no, self.sequence));
-                update.notes.emptied_at.clone_from(&source.notes.emptied_at);
+                let emptied_at = &mut source.notes.target_mut(&target.name).emptied_at;
+                emptied_at.retain(|no, _| source.targets.contains(no));
+                emptied_at.insert(target.no, self.sequence);
+                update.notes.target_mut(&target.name).emptied_at.clone_from(emptied_at);
             }
         }
     }
 
     fn change_stop(&mut self, no: TargetNo, change: impl FnOnce(&mut Stop)) -> Result<(), RunError> {
         let name = self.source_of(no)?.clone();
-        if let Some(stop) = self.source_mut(&name)?.notes.stops.iter_mut().find(|stop| stop.target == no) {
+        if let Some(stop) = self.source_mut(&name)?.notes.stops_mut().find(|stop| stop.target == no) {
             change(stop);
         }
 
@@ -217,11 +218,11 @@ impl Topology {
 
         let name = self.source_of(no)?.clone();
         let is_last = !self.targets_of(self.source(&name)?).any(|(_, destination)| destination.is_quarantined());
-        let is_resynced = self.request(&name).is_any();
-        let notes = &mut self.source_mut(&name)?.notes;
-        if is_resynced {
-            notes.resumed_for_resync.push(no);
+        if self.request(&name).is_any() {
+            self.target_notes_mut(no)?.resumed_for_resync = Some(no);
         }
+
+        let notes = &mut self.source_mut(&name)?.notes;
         // Restarts may have advanced the position from which the schema is valid. Move it back to the resume point.
         if let Some(since) = &mut notes.since {
             since.intersect(&stop.point.progress.offset().passed);
@@ -240,7 +241,7 @@ impl Topology {
         if stop.missed_cascades {
             notes.request_check();
         }
-        for own in notes.stops.iter_mut().filter(|own| own.target == no) {
+        for own in notes.stops_mut().filter(|own| own.target == no) {
             own.resuming = Resuming::Done;
         }
 

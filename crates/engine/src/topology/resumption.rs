@@ -36,7 +36,9 @@ impl<'r> Resumption<'r> {
         match quarantine {
             _ if request.truncate || unfinished == Some(Unfinished::Reset) => Self::Reset,
             Some(_) if request.discard && renewal.notes.is_discarded(mode) => Self::Reset,
-            Some(why) if !requested && (mode.is_history() || renewal.notes.unmasked.contains(route)) => Self::Wait(why),
+            Some(why) if !requested && (mode.is_history() || renewal.notes.target(route).is_unmasked) => {
+                Self::Wait(why)
+            }
             None if mode.is_history() && unfinished.is_none() && !request.rebuild => Self::Continue,
             _ => Self::Rebuild { requested },
         }
@@ -45,10 +47,7 @@ impl<'r> Resumption<'r> {
 
 /// Records that a target is rebuilt because a table with these `columns` has replaced its source table.
 pub(super) fn note_reload(notes: &mut TableNotes, target: &QualifiedName, columns: Vec<String>, policy: SchemaPolicy) {
-    notes.reloaded_columns.retain(|(name, _)| name != target);
-    if policy.reloads == Reloads::Replace {
-        notes.reloaded_columns.push((target.clone(), columns));
-    }
+    notes.target_mut(target).reloaded_columns = (policy.reloads == Reloads::Replace).then_some(columns);
 }
 
 /// Records whether a rebuild must keep the old rows of an upsert target whose source table was replaced.
@@ -61,7 +60,7 @@ pub(super) fn note_replaced_upsert(
     // The source no longer has a dropped table's rows under any name. `keep_deleted` marks them instead.
     let are_only_in_doris = renewal.notes.renamed_to.is_none() && !notes.keeps_deleted;
     if are_only_in_doris && policy.drops == Drops::Keep && policy.reloads == Reloads::Keep {
-        notes.of_dropped_table.insert(target.clone());
+        notes.target_mut(target).is_of_dropped_table = true;
     }
 }
 
@@ -78,10 +77,10 @@ pub(super) fn note_replaced_history(
     let was_only_stand_in = !renewal.notes.has_late_key;
 
     if was_dropped && was_only_stand_in && notes.is_replaceable(target, policy) {
-        notes.reloaded_histories.insert(target.clone());
+        notes.target_mut(target).is_reloaded_history = true;
     } else {
-        notes.reloaded_histories.remove(target);
-        notes.of_dropped_table.insert(target.clone());
+        notes.target_mut(target).is_reloaded_history = false;
+        notes.target_mut(target).is_of_dropped_table = true;
     }
 }
 

@@ -204,7 +204,8 @@ impl Topology {
     /// Refills, recovers or rescans the targets of a table that stays captured.
     fn read_again(&mut self, name: &QualifiedName, barrier: &Barrier, context: &Context<'_>) -> Result<(), RunError> {
         let request = self.requests.remove(name).unwrap_or_default();
-        let resumed = core::mem::take(&mut self.source_mut(name)?.notes.resumed_for_resync);
+        let targets = self.source_mut(name)?.notes.targets.values_mut();
+        let resumed = Vec::from_iter(targets.filter_map(|target| target.resumed_for_resync.take()));
         let retried = self.begin_retries(name, context.now)?;
 
         let source = self.source(name)?;
@@ -224,7 +225,7 @@ impl Topology {
         for no in source.targets.clone() {
             let cannot_be_swept = self.cannot_be_swept(no)?;
             let rebuilds = request.rebuild || resumed.contains(&no);
-            let has_gap = before.gap_of(&self.destination(no)?.name).is_some();
+            let has_gap = before.target(&self.destination(no)?.name).gap.is_some();
             let sweeps = request.sweep || request.refill && (has_gap || barrier.always_swept.contains(&no));
 
             let destination = self.destination_mut(no)?;
@@ -277,10 +278,12 @@ impl Topology {
             };
             let others_keep_rows = self.targets_of(source).any(is_kept);
             let columns: Vec<String> = schema.columns.iter().map(|column| column.name.clone()).collect();
+            let sinks = recovered.iter().map(|(no, _)| Ok(self.destination(*no)?.name.clone()));
+            let sinks = sinks.collect::<Result<Vec<_>, RunError>>()?;
 
             let notes = &mut self.source_mut(name)?.notes;
             let frozen = notes.frozen_columns.clone();
-            notes.recovered(&columns, (context.policy)(name).drops == Drops::Keep);
+            notes.recovered(&sinks, &columns, (context.policy)(name).drops == Drops::Keep);
             notes.frozen_columns = if is_last { Vec::new() } else { frozen };
             notes.keeps_rows &= !request.discard || others_keep_rows;
         }

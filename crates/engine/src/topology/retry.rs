@@ -70,7 +70,7 @@ impl Topology {
     }
 
     pub(super) fn retry_of(&self, no: TargetNo) -> Option<Retry> {
-        self.source(self.source_of(no).ok()?).ok()?.notes.retries.iter().find(|retry| retry.target == no).copied()
+        self.target_notes(no).ok()?.retry.filter(|retry| retry.target == no)
     }
 
     pub(super) fn is_rebuilding_after_quarantine(&self, no: TargetNo) -> bool {
@@ -112,11 +112,11 @@ impl Topology {
     }
 
     pub(super) fn set_retry(&mut self, no: TargetNo, retry: Option<(u32, RetryPhase)>) -> Result<(), RunError> {
-        let name = self.source_of(no)?.clone();
-        let retries = &mut self.source_mut(&name)?.notes.retries;
-        retries.retain(|retry| retry.target != no);
-        if let Some((attempts, phase)) = retry {
-            retries.push(Retry { target: no, attempts, phase });
+        let stored = &mut self.target_notes_mut(no)?.retry;
+        match retry {
+            Some((attempts, phase)) => *stored = Some(Retry { target: no, attempts, phase }),
+            // A feed shares the record of its target.
+            None => drop(stored.take_if(|retry| retry.target == no)),
         }
         Ok(())
     }
@@ -131,7 +131,7 @@ impl Topology {
 
         // A gap is repaired only by a command, also once it has made a delete miss its row.
         let destination = self.destination(no)?;
-        let has_gap = self.source(self.source_of(no)?)?.notes.gap(&destination.name).is_some();
+        let has_gap = self.target_notes(no)?.gap.is_some();
         let needs_command = has_gap && self.kind(no)?.is_mirror();
 
         let is_possible = destination.mode.holds_current_rows() && !needs_command || self.resumable(no).is_some();

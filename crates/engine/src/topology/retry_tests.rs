@@ -62,7 +62,7 @@ fn only_a_finished_rebuild_changes_the_age_of_the_data() {
     let mut bench = Bench::in_state("quarantined");
     for (is_finished, as_of) in [(false, Some(7)), (true, None)] {
         bench.retry();
-        let point = &mut bench.topology.source_mut(&t()).unwrap().notes.stops[0].point;
+        let point = &mut bench.topology.source_mut(&t()).unwrap().notes.stops_mut().next().unwrap().point;
         point.as_of = Some(7);
         point.progress.state.ahead = Some(offset(3));
         if is_finished {

@@ -13,7 +13,8 @@ impl Topology {
     pub(super) fn review(&mut self, name: &QualifiedName) {
         let is_wanted = self.started && self.request(name).rebuild && !self.request(name).truncate;
         let Some(source) = self.sources.get_mut(name) else { return };
-        if !(is_wanted && source.is_captured() && source.notes.former_shards.is_empty()) {
+        if !(is_wanted && source.is_captured() && !source.notes.targets.any(|target| !target.former_shards.is_empty()))
+        {
             source.review = None;
         } else if source.review.is_none() {
             self.last_ticket = self.last_ticket.wrapping_add(1);
@@ -36,7 +37,8 @@ impl Topology {
 
     fn matches_catalog(&self, source: &SourceTable, Description { table, notes, routes, .. }: &Description) -> bool {
         matches!(&source.state, CaptureState::Captured { schema, whole } if **schema == table.schema && *whole == table.whole)
-            && (&notes.shards, &notes.adopted_keys) == (&source.notes.shards, &source.notes.adopted_keys)
+            && notes.targets.agree(&source.notes.targets, |target| &target.shard)
+            && notes.targets.agree(&source.notes.targets, |target| &target.adopted_key)
             && self.targets_of(source).all(|(_, target)| routes.contains(&(target.name.clone(), target.mode)))
     }
 

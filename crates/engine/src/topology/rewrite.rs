@@ -41,7 +41,7 @@ impl Topology {
 
     pub(super) fn reindex_shards(&mut self, name: &QualifiedName) {
         let Some(source) = self.sources.get(name) else { return };
-        self.aliased.extend(source.notes.aliases.iter().map(|alias| alias.sink.clone()));
+        self.aliased.extend(source.notes.aliases().map(|(sink, _)| sink.clone()));
         for no in &source.targets {
             if self.destination(*no).is_ok_and(Destination::is_exclusive) {
                 self.exclusive.insert(*no);
@@ -122,8 +122,7 @@ impl Topology {
     fn agreed_renames(&self, table: &QualifiedName) -> Vec<Step> {
         let of_shard = |(no, shard): (TargetNo, &Destination)| {
             let source = self.source_of(no).and_then(|name| self.source(name)).ok().filter(|_| !shard.is_quarantined());
-            let aliases =
-                source.into_iter().flat_map(|source| &source.notes.aliases).filter(|alias| alias.sink == *table);
+            let aliases = source.into_iter().flat_map(|source| &source.notes.target(table).aliases);
             Vec::from_iter(aliases.map(|alias| Step::Rename { name: alias.stored.clone(), to: alias.name.clone() }))
         };
 
@@ -176,7 +175,7 @@ impl Topology {
         let members = Vec::from_iter(self.shards_of(&table).map(|(no, _)| (no, (context.committed)(no))));
         for (no, state) in &members {
             let name = self.source_of(*no)?.clone();
-            self.source_mut(&name)?.notes.aliases.retain(|alias| alias.sink != table);
+            self.source_mut(&name)?.notes.target_mut(&table).aliases.clear();
             self.destination_mut(*no)?.alter(core::mem::replace(&mut steps, vec![Step::Adopt]), Trigger::other(RENAME));
             updates.push(self.build_update(&name, [(*no, Some(state.clone()))])?);
         }

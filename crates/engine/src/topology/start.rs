@@ -44,13 +44,15 @@ impl Topology {
             let name = self.source_of(*no)?.clone();
             let source = self.source_mut(&name)?;
             source.targets.retain(|other| other != no);
-            source.notes.retries.retain(|retry| retry.target != *no);
-            source.notes.stops.retain(|stop| stop.target != *no);
+            for target in source.notes.targets.values_mut() {
+                target.retry.take_if(|retry| retry.target == *no);
+                target.stop.take_if(|stop| stop.target == *no);
+            }
 
             let is_copy = self.end_feed(*no, context)?;
             leftovers.extend(self.abandon_rebuild(*no, is_copy)?);
             let table = self.remove_target(*no)?.name;
-            self.source_mut(&name)?.notes.target_gaps.retain(|gap| gap.target != table);
+            self.source_mut(&name)?.notes.target_mut(&table).gap = None;
             self.outdated.remove(no);
         }
 
@@ -100,11 +102,11 @@ impl Topology {
 
         // Keep the current retry and quarantine records: targets may have been quarantined since the planner copied
         // `notes`.
-        notes.retries = core::mem::take(&mut source.notes.retries);
-        notes.stops = core::mem::take(&mut source.notes.stops);
+        notes.take_from(&mut source.notes, |target| &mut target.retry);
+        notes.take_from(&mut source.notes, |target| &mut target.stop);
         notes.parked = source.notes.parked.take().filter(|_| !is_reset);
         notes.departed = source.notes.departed.take().filter(|_| !is_reset);
-        notes.target_gaps = core::mem::take(&mut source.notes.target_gaps);
+        notes.take_from(&mut source.notes, |target| &mut target.gap);
 
         if is_new || !targets.is_empty() {
             notes.forbid_resuming("the table has got another target or key");
@@ -118,13 +120,12 @@ impl Topology {
         }
         if targets.iter().any(|target| target.origin == Origin::Resynced) {
             // A full resync empties only the stored targets. The rows of a new one are still to be replaced.
-            let is_added =
-                |sink: &&QualifiedName| targets.iter().any(|it| it.origin == Origin::New && it.name == **sink);
-            let replaces = notes.replaces.iter().filter(is_added).cloned().collect();
-            let taken_over = notes.taken_over.iter().filter(is_added).cloned().collect();
+            let before = notes.targets.clone();
             notes.emptied();
-            notes.replaces = replaces;
-            notes.taken_over = taken_over;
+            for NewTarget { name, .. } in targets.iter().filter(|target| target.origin == Origin::New) {
+                notes.target_mut(name).awaits_replacement = before.get(name).awaits_replacement;
+                notes.target_mut(name).has_earlier_shard_rows = before.get(name).has_earlier_shard_rows;
+            }
         }
 
         source.notes = notes;
@@ -167,12 +168,12 @@ impl Topology {
                     RebuildCause::requested(Trigger::other("a change of its mode")),
                 );
             }
-            Origin::New if notes.replaces.contains(&target.name) => self.begin_replacement(&mut destination),
-            Origin::New if notes.taken_over.contains(&target.name) => {
+            Origin::New if notes.target(&target.name).awaits_replacement => self.begin_replacement(&mut destination),
+            Origin::New if notes.target(&target.name).has_earlier_shard_rows => {
                 let whole = self.source(name)?.is_scanned();
                 destination.take_shard_over(whole, self.sequence);
             }
-            Origin::New if notes.unprepared.contains(&target.name) => {
+            Origin::New if notes.target(&target.name).is_unprepared => {
                 destination.alter(vec![Step::Adopt], Trigger::NewRoute)
             }
             Origin::New => {}

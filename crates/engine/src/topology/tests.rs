@@ -122,7 +122,7 @@ impl Bench {
         actions
     }
 
-    fn answer(&self, name: &str, found: Described) -> TableEvent {
+    pub(super) fn answer(&self, name: &str, found: Described) -> TableEvent {
         let renewal = self.store.renewal("d", name).unwrap().map(Box::new);
         TableEvent::Described {
             table: QualifiedName::new("d", name),

@@ -98,7 +98,7 @@ pub(crate) fn list<'n>(
 fn gap_id(dispatcher: &Dispatcher, no: TargetNo) -> Option<u64> {
     let topology = dispatcher.topology();
     let source = topology.source(topology.source_of(no).ok()?).ok()?;
-    Some(source.notes.gap(&topology.destination(no).ok()?.name)?.id)
+    Some(source.notes.target(&topology.destination(no).ok()?.name).gap?.id)
 }
 
 /// A target's metadata. It is valid until the next DDL statement on its table.

@@ -195,7 +195,7 @@ impl Driver<'_> {
             .catch_up
             .describe(&self.core.dispatcher, &self.core.session.board, name, reason.as_deref())
             .or(reason)
-            .or_else(|| source.notes.summary(name, self.core.dispatcher.migrations()));
+            .or_else(|| topology.summary(name, source, self.core.dispatcher.migrations()));
 
         TableStatus {
             table: name.to_string(),

@@ -146,7 +146,7 @@ impl Resumer {
                 continue;
             }
 
-            let emptied = &topology.source(table)?.notes.emptied_at;
+            let notes = &topology.source(table)?.notes;
             let mut candidates = Vec::new();
             for stop @ &Stop { target, .. } in topology.resumable_of(table) {
                 let Some(wanted) = wanted.get_mut(&target).filter(|wanted| !wanted.is_examined) else { continue };
@@ -155,7 +155,7 @@ impl Resumer {
                     stop: stop.clone(),
                     destination: topology.destination(target)?.clone(),
                     last_sequence: run.store.last_sequence(target)?,
-                    emptied_at: emptied.iter().find(|(no, _)| *no == target).map(|(_, at)| *at),
+                    emptied_at: notes.emptied_at(target),
                     may_rebuild: !wanted.is_manual && topology.is_rebuilt_automatically(target),
                     kind: topology.kind(target)?,
                 });

@@ -166,7 +166,10 @@ impl DryRun<'_> {
             *state = store.read()?.unwrap_or_else(|| state.clone());
         }
 
-        let mut executor = Executor::restore(config, facts.case, Rules::NONE_BROKEN, state, &store.pending_changes()?);
+        let pending = store.pending_changes()?;
+        store.upgrade_notes(state.era, &pending)?;
+
+        let mut executor = Executor::restore(config, facts.case, Rules::NONE_BROKEN, state, &pending);
         let patience = &patience(config, state, *past);
         if let Some(client) = doris {
             swaps::complete(client, patience, &mut executor).await?;

@@ -164,7 +164,10 @@ async fn restore(
         *state = now;
     }
 
-    let mut executor = Executor::restore(config, facts.case, options.rules(), state, &store.pending_changes()?);
+    let pending = store.pending_changes()?;
+    store.upgrade_notes(state.era, &pending)?;
+
+    let mut executor = Executor::restore(config, facts.case, options.rules(), state, &pending);
     if let Some(client) = doris {
         // Changed settings are planned against the table that has the target's name.
         let patience =

@@ -38,7 +38,7 @@ pub(super) fn begin(
         let Some(name) = topology.source_of(*no).ok().filter(|name| topology.parking(name).is_none()) else { continue };
         let (cause, as_of) = match (&head, &floor) {
             (Some(head), _) if head.targets.contains(no) && !at.is_superset(&head.offset) => {
-                let stopped = topology.source(name)?.notes.stops.iter().filter_map(|stop| stop.point.as_of).min();
+                let stopped = topology.source(name)?.notes.stops().filter_map(|stop| stop.point.as_of).min();
                 ("it resumes after a quarantine", stopped.unwrap_or_else(unix_seconds))
             }
             (None, Some(floor)) if !at.is_superset(&floor.offset) => {

@@ -268,7 +268,7 @@ fn stop_returning(config: &Config, survey: &Survey, executor: &mut Executor) -> 
         let source = target.source_name();
         let sink = target.sink_name();
         let is_rebuilt = released::is_returning(config, &pending.released, spec, &sink)
-            && pending.notes.get(&source).is_some_and(|notes| notes.is_taken_over(&sink));
+            && pending.notes.get(&source).is_some_and(|notes| notes.target(&sink).is_taken_over());
 
         let request = pending.requests.get(&source).copied().unwrap_or_default();
         if is_rebuilt && let Some(reason) = released::awaits_resync(config, spec, &sink, request) {

@@ -7,7 +7,7 @@ use crate::checkpoint::{
     Altering, DetachedTable, DynStore, FaultCause, Quarantine, Step, Sweep, TableNotes, Trigger, first_number,
 };
 use crate::config::{Config, NameCase};
-use crate::delivery::{TargetNo, TargetState};
+use crate::delivery::{TableMode, TargetNo, TargetState};
 use crate::error::RunError;
 use crate::key::KeyRange;
 use crate::offset::XaCheckpoint;
@@ -101,32 +101,31 @@ fn note(notes: &mut TableNotes, changed: &[Reshaped]) {
     let mut done = Vec::new();
     for target in changed {
         if target.is_undo {
-            notes.outdated.remove(&target.name);
-            notes.unmasked.remove(&target.name);
+            let record = notes.target_mut(&target.name);
+            record.is_outdated = false;
+            record.is_unmasked = false;
             continue;
         }
 
         notes.supersede(target.columns.iter().cloned());
-        if target.is_outdated {
-            notes.outdated.insert(target.name.clone());
-        }
-        if !target.unmasked.is_empty() {
-            notes.unmasked.insert(target.name.clone());
-        }
         notes.add_renames(target.renames.iter().cloned());
+
+        let record = notes.target_mut(&target.name);
+        record.is_outdated |= target.is_outdated;
+        record.is_unmasked |= !target.unmasked.is_empty();
         if target.mode.is_history() && target.loses_key {
             let is_in_new_table = true;
-            notes.history_faults.add(&target.name, FaultCause::LostKey, is_in_new_table);
+            record.history_faults.add(FaultCause::LostKey, is_in_new_table);
         }
 
         let Some(Ok(plan)) = &target.plan else { continue };
         tracing::warn!(table = %target.name, "the configuration has changed: this target {} (changed: {})", plan.action, plan.changed);
-        notes.kept_mut(target.mode).clone_from(&plan.kept);
+        record.kept.of_mut(target.mode).clone_from(&plan.kept);
         let computed = target.removed.iter().filter(|column| column.source.is_none());
         notes.kept_computed.extend(computed.map(|column| column.name.clone()));
         if target.mode.is_history() && plan.changes_rows {
             let is_in_new_table = false;
-            notes.history_faults.add(&target.name, FaultCause::Settings, is_in_new_table);
+            notes.target_mut(&target.name).history_faults.add(FaultCause::Settings, is_in_new_table);
         }
         // `status` keeps showing this text after the change has been applied.
         done.push(format!("{} ({})", target.name, plan.changed));
@@ -179,7 +178,9 @@ pub(super) fn end_histories(
     }
 
     let mut renewal = renewal.clone();
-    renewal.notes.outdated.extend(renewal.targets.clone());
+    for sink in &renewal.targets {
+        renewal.notes.target_mut(sink).is_outdated = true;
+    }
     for section in old.shapes().of_table((&renewal.database, &renewal.table), case) {
         // A rebuild must not mistake renamed or computed columns for columns that a user has added.
         let renamed = section.rename.iter().flat_map(|(from, to)| [from, to]);
@@ -189,17 +190,21 @@ pub(super) fn end_histories(
     // The column with the deletion time stays when `keep_deleted` is removed.
     let [kept, keeps] = [old, new].map(|config| config.keeps_deleted((&renewal.database, &renewal.table), case));
     if kept != keeps {
-        renewal.notes.kept_columns.retain(|name| name != DELETED_AT);
-        if kept {
-            renewal.notes.kept_columns.push(DELETED_AT.to_owned());
+        for sink in &renewal.targets {
+            let is_history = renewal.detached(sink).is_some_and(|target| target.mode.is_history());
+            let columns = renewal.notes.target_mut(sink).kept.of_mut(TableMode::Upsert);
+            columns.retain(|name| name != DELETED_AT);
+            if kept && !is_history {
+                columns.push(DELETED_AT.to_owned());
+            }
         }
     }
 
     let is_unmasked =
         !newly_hidden([new, old], case, (&renewal.database, &renewal.table), &renewal.notes, &renewal.columns)
             .is_empty();
-    if is_unmasked {
-        renewal.notes.unmasked.extend(renewal.targets.iter().cloned());
+    for sink in &renewal.targets {
+        renewal.notes.target_mut(sink).is_unmasked |= is_unmasked;
     }
 
     for target in renewal.detached.iter_mut().filter(|t| (is_unmasked || t.mode.is_history()) && t.quarantine.is_none())

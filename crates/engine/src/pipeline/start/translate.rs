@@ -6,7 +6,7 @@ use std::time::Duration;
 use millstream_binlog::{MariaGtid, MariaGtidList, Position};
 use millstream_wire::{ConnectOptions, Connection};
 
-use crate::checkpoint::{MetadataKey, Relocation, SourceState};
+use crate::checkpoint::{MetadataKey, Relocation, SourceState, TableNotes};
 use crate::config::Config;
 use crate::delivery::{SourceOffset, TxnId};
 use crate::error::{REBUILD_HINT, accept_hint};
@@ -70,7 +70,7 @@ pub(super) async fn to_gtids(
     stored: &Relocation,
 ) -> Result<Option<Relocation>, ScanError> {
     let mut to = Relocation { keeps_ids: false, ..stored.clone() };
-    let may_resume = to.notes.values().flat_map(|notes| &notes.stops).any(|stop| stop.resuming.is_possible());
+    let may_resume = to.notes.values().flat_map(TableNotes::stops).any(|stop| stop.resuming.is_possible());
     if control.version().is_mariadb()
         || may_resume
         || to.notes.values().any(|notes| notes.parked.is_some())
@@ -80,7 +80,7 @@ pub(super) async fn to_gtids(
     }
 
     // Resume points are not converted.
-    for stop in to.notes.values_mut().flat_map(|notes| &mut notes.stops) {
+    for stop in to.notes.values_mut().flat_map(TableNotes::stops_mut) {
         stop.point.definition = None;
     }
 

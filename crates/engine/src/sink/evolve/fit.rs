@@ -5,8 +5,9 @@ use millstream_doris_sink::table::{ExistingColumn, ExistingTable, Source, Target
 use millstream_doris_sink::{DorisType, TargetTable};
 
 use crate::checkpoint::{Step, TableNotes};
-use crate::delivery::ModeQuestions;
+use crate::delivery::{ModeQuestions, TableMode};
 use crate::schema::hidden::has_column_name;
+use crate::schema::ident::QualifiedName;
 use crate::sink::evolve::columns::{SWAPPED, is_same_kind};
 
 fn find<'c>(columns: &'c mut [ExistingColumn], name: &str) -> Option<&'c mut ExistingColumn> {
@@ -194,10 +195,11 @@ pub(crate) struct ExtraColumns {
 }
 
 impl ExtraColumns {
-    /// Classifies the `columns` that `plan` does not have.
-    pub(crate) fn of(columns: &[ExistingColumn], plan: &TargetTable, notes: &TableNotes) -> Self {
+    /// Classifies the `columns` of the target `sink` that `plan` does not have.
+    pub(crate) fn of(columns: &[ExistingColumn], plan: &TargetTable, notes: &TableNotes, sink: &QualifiedName) -> Self {
         let planned: Vec<String> = plan.columns.iter().map(|column| column.name.clone()).collect();
-        let kept = if plan.mode.holds_current_rows() { notes.kept_columns.clone() } else { notes.all_kept() };
+        let kept = &notes.target(sink).kept;
+        let kept = if plan.mode.holds_current_rows() { kept.of(TableMode::Upsert).clone() } else { kept.all() };
         let mut extra = Self::default();
 
         for name in columns.iter().map(|column| column.name.clone()) {

@@ -84,6 +84,10 @@ fn key(id: i64) -> Key {
     id.to_be_bytes().to_vec().into()
 }
 
+fn sink() -> QualifiedName {
+    QualifiedName::new("d", "t")
+}
+
 fn planned(schema: &TableSchema) -> TargetTable {
     TargetTable::plan(schema, "ods", "t", Mode::Upsert).unwrap()
 }
@@ -173,7 +177,14 @@ impl Run {
             skips_backfill: false,
         };
         change.plan(
-            &TargetBefore { mode: TableMode::Upsert, shapes, partly_read, has_watermarks: false, rebuilding },
+            &TargetBefore {
+                name: &sink(),
+                mode: TableMode::Upsert,
+                shapes,
+                partly_read,
+                has_watermarks: false,
+                rebuilding,
+            },
             notes,
         )
     }
@@ -431,7 +442,7 @@ impl World {
             Step::Create => self.create(name, &plan, run.notes()),
             Step::Describe if self.holds(Rule::StepsFitTheTable) => {
                 let columns = self.doris.get(name).ok_or("the table is not there")?.columns.clone();
-                let mut kept = run.notes().kept_columns.clone();
+                let mut kept = run.notes().target(&destination.name).kept.all();
                 Outcome::Fitted { steps: fitted(&change.steps, columns, &mut kept), kept }
             }
             Step::Replace => {
@@ -452,7 +463,7 @@ impl World {
     }
 
     fn create(&mut self, name: &str, plan: &TargetTable, notes: &TableNotes) -> Outcome {
-        let ExtraColumns { kept, own, .. } = ExtraColumns::of(&self.doris["t"].columns, plan, notes);
+        let ExtraColumns { kept, own, .. } = ExtraColumns::of(&self.doris["t"].columns, plan, notes, &sink());
         if !own.is_empty() && self.holds(Rule::RebuildLosesNoColumn) {
             return Outcome::WouldLose(own);
         }

@@ -10,6 +10,7 @@ use crate::checkpoint::{Step, TableNotes};
 use crate::config::{Drops, Reread, SchemaPolicy};
 use crate::delivery::{TableMode, TargetState};
 use crate::schema::ddl::{Evolution, Rows};
+use crate::schema::ident::QualifiedName;
 use crate::sink::evolve::columns::{ColumnChanges, Shape, changes};
 use crate::topology::MUST_ASK;
 
@@ -30,6 +31,8 @@ pub(crate) struct Change<'a> {
 
 /// A target's state before the statement.
 pub(crate) struct TargetBefore<'a> {
+    /// The Doris table that users query.
+    pub(crate) name: &'a QualifiedName,
     pub(crate) mode: TableMode,
     /// The target's planned Doris table before and after the statement. `None` for JSON Lines.
     pub(crate) shapes: Option<[Shape<'a>; 2]>,
@@ -91,7 +94,7 @@ impl Change<'_> {
         let mut columns = target.shapes.map(of_shapes).unwrap_or_default();
 
         if let Some(table) = merged {
-            let kept = notes.kept_mut(target.mode);
+            let kept = notes.target_mut(target.name).kept.of_mut(target.mode);
             columns = columns.for_shard(table, kept);
             kept.retain(|name| !table.columns.iter().any(|column| column.name.eq_ignore_ascii_case(name)));
         }
@@ -136,7 +139,7 @@ impl Change<'_> {
                 fits,
             }),
             _ => Ok(Plan {
-                done: self.describe_outcome(target.mode, read, &columns, notes),
+                done: self.describe_outcome(target, read, &columns, notes),
                 steps: columns.steps,
                 read,
                 fits,
@@ -192,7 +195,7 @@ impl Change<'_> {
     }
 
     fn note(&self, target: &TargetBefore<'_>, columns: &ColumnChanges, read: Read, notes: &mut TableNotes) {
-        let kept = notes.kept_mut(target.mode);
+        let kept = notes.target_mut(target.name).kept.of_mut(target.mode);
         kept.retain(|name| !columns.kept.contains(name));
         kept.extend_from_slice(&columns.kept);
 
@@ -210,19 +213,24 @@ impl Change<'_> {
         }
 
         if !target.rebuilding {
-            notes.superseded.retain(|name| !notes.kept_columns.contains(name));
+            // Other targets may still get a column that only the settings of this one have removed.
+            let kept = notes.target(target.name).kept.of(target.mode).clone();
+            let is_in_source = |name: &String| self.before.columns.iter().any(|column| column.name == *name);
+            notes
+                .superseded
+                .retain(|name| !columns.kept.contains(name) && (!kept.contains(name) || is_in_source(name)));
         }
     }
 
-    const fn describe_outcome(
+    fn describe_outcome(
         &self,
-        mode: TableMode,
+        target: &TargetBefore<'_>,
         read: Read,
         columns: &ColumnChanges,
         notes: &TableNotes,
     ) -> &'static str {
         use TableMode::{Append, Upsert};
-        match (mode, self.evolution.rows, read) {
+        match (target.mode, self.evolution.rows, read) {
             (Upsert, Rows::Emptied, _) if notes.keeps_deleted => "is emptied, or has its rows marked with keep_deleted",
             (Upsert, Rows::Emptied, _) => "is emptied at this binlog position",
             (Upsert, Rows::Dropped, _) => {
@@ -231,7 +239,7 @@ impl Change<'_> {
             (Upsert, Rows::Exchanged, _) => {
                 "is resynced, and keeps the rows that were exchanged out of the table (schema.drops = \"keep\")"
             }
-            (Upsert, _, Read::Refill) if !notes.kept_columns.is_empty() => {
+            (Upsert, _, Read::Refill) if !notes.target(target.name).kept.of(Upsert).is_empty() => {
                 "gets the new columns and is resynced, which resets the columns that the source no longer has"
             }
             (Upsert, _, Read::Refill) => "gets the new columns and is resynced",

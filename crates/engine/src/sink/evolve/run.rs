@@ -22,7 +22,7 @@ use millstream_doris_sink::txn::TxnStatus;
 use millstream_doris_sink::{DorisType, Label, SinkError, TargetTable};
 
 use crate::checkpoint::versions::Versions;
-use crate::checkpoint::{Altering, Step, SwapProof, TableNotes, Trigger};
+use crate::checkpoint::{Altering, Step, SwapProof, TableNotes, TargetNotes, Trigger};
 use crate::delivery::ModeQuestions;
 use crate::error::chain;
 use crate::failpoint::{Hooks, Point, Subject};
@@ -167,7 +167,7 @@ impl StepJob {
             && self.destination.shard.is_none()
             && self.mark.is_none()
             && !self.notes.keeps_rows
-            && self.notes.kept_columns.is_empty();
+            && self.kept().is_empty();
         if !(only_alters || swaps_in_empty_table || self.is_last_load_visible().await?) {
             return Ok(None);
         }
@@ -201,7 +201,7 @@ impl StepJob {
     async fn has_old_table_gone_back(&self) -> Result<bool, SinkError> {
         let is_due = self.change.proof == Some(SwapProof::NotBegun)
             && self.notes.keeps_rows
-            && self.notes.gap_of(&self.destination.name).is_none();
+            && self.target_notes().gap.is_none();
         Ok(is_due && versions::ask(&self.client, &self.old_versions).await?.may_have_lost_rows())
     }
 
@@ -283,8 +283,12 @@ impl StepJob {
         Ok(Outcome::Done)
     }
 
+    fn target_notes(&self) -> &TargetNotes {
+        self.notes.target(&self.destination.name)
+    }
+
     fn kept(&self) -> Vec<String> {
-        self.notes.clone().kept_mut(self.destination.mode).clone()
+        self.target_notes().kept.of(self.destination.mode).clone()
     }
 
     /// Returns a Doris table's columns, or an empty list if the table does not exist.
@@ -333,7 +337,7 @@ impl StepJob {
             return Ok(Outcome::Done);
         };
 
-        let extra = ExtraColumns::of(&visible.columns, &self.plan, &self.notes);
+        let extra = ExtraColumns::of(&visible.columns, &self.plan, &self.notes, &self.destination.name);
         if !extra.own.is_empty() && !self.is_requested() {
             return Ok(Outcome::WouldLose(extra.own));
         }

@@ -47,7 +47,7 @@ impl Partitioning {
         notes: &TableNotes,
     ) -> Self {
         let settings = config.partitions(source, sink, case);
-        let adopted = notes.adopted_key(sink).to_vec();
+        let adopted = notes.targets.named(sink).adopted_key.clone();
         Self { settings, adopted, renames: notes.renames.clone(), is_upsert }
     }
 

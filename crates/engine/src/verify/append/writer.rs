@@ -165,7 +165,7 @@ impl JournalWriter {
         let uncertain = dispatcher
             .topology()
             .sources()
-            .flat_map(|(_, source)| &source.notes.stops)
+            .flat_map(|(_, source)| source.notes.stops())
             .flat_map(|stop| &stop.point.progress.loads);
         let has_detached = self.summing.keys().any(|id| !dispatcher.delivery().has_part(*id));
         let uncertain = if has_detached { Vec::from_iter(uncertain) } else { Vec::new() };

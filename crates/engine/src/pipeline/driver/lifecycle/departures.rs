@@ -100,7 +100,8 @@ fn inform_heir(
 
     // A history keeps its gap under the new name.
     let gap = |sink: &QualifiedName| {
-        let earlier = topology.source(name).ok().and_then(|source| source.current_or_detached_notes().gap_of(sink));
+        let earlier =
+            topology.source(name).ok().and_then(|source| source.current_or_detached_notes().target(sink).gap_cause());
         earlier.or_else(|| departed.has_unread_changes.then_some(GapCause::Unread))
     };
     histories.retain(|it| {
@@ -118,7 +119,7 @@ fn inform_heir(
     let sequence = run.dispatcher.outputs().sequence().upcoming().change;
     for history in histories {
         if let Some(cause) = gap(&history.sink) {
-            notes.add_gap(history.sink, cause, sequence);
+            notes.target_mut(&history.sink).add_gap(cause, sequence);
         }
     }
     if departed.is_dropped {

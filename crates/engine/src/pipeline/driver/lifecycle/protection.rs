@@ -4,7 +4,7 @@ use millstream_binlog::TableSchema;
 
 use super::claims::ClaimKeeper;
 use crate::checkpoint::exposure::Exposure;
-use crate::checkpoint::{DynStore, MetadataKey, TableNotes};
+use crate::checkpoint::{DynStore, MetadataKey, TableNotes, TargetNotes};
 use crate::dispatch::Dispatcher;
 use crate::error::RunError;
 use crate::pipeline::add_table::TablePreparer;
@@ -50,7 +50,7 @@ pub(super) fn search_taken_over(
 ) -> Result<(), RunError> {
     let source = QualifiedName::of(schema);
     let topology = dispatcher.topology();
-    if notes.replaces.is_empty() && notes.taken_over.is_empty() {
+    if !notes.targets.any(TargetNotes::is_taken_over) {
         return Ok(());
     }
 
@@ -70,7 +70,9 @@ pub(super) fn search_taken_over(
     };
 
     let up_to = crate::checkpoint::first_number(era).saturating_sub(1);
-    for (_, target) in topology.targets_of(topology.source(&source)?).filter(|(_, it)| notes.is_taken_over(&it.name)) {
+    for (_, target) in
+        topology.targets_of(topology.source(&source)?).filter(|(_, it)| notes.target(&it.name).is_taken_over())
+    {
         let sink = &target.name;
         // A target that this pipeline has released has no clear text in the columns that were hidden by then.
         let was_hidden = |column: &str| {

@@ -262,7 +262,7 @@ impl Core<'_> {
         }
 
         let mut table = TableSpec::new(config, case, now, &notes).map_err(|e| e.to_string())?;
-        let aliases = notes.aliases.len();
+        let aliases = notes.aliases().count();
         for index in self.dispatcher.target_indexes(index) {
             let Some(shard) = self.dispatcher.target(index).filter(|target| target.shard().is_some()) else { continue };
             table.follow_key_renames(
@@ -307,7 +307,7 @@ impl Core<'_> {
             let mut plan = plan_target(&self.dispatcher, &self.preparer, &change, target, has_rows, &table, &mut notes);
             if let Ok(Plan { done, read: Read::No, .. }) = &mut plan
                 && target.shard().is_some()
-                && notes.aliases.len() > aliases
+                && notes.aliases().count() > aliases
             {
                 *done = "gets the column's new name once all of its shards have renamed it";
             }
@@ -448,7 +448,9 @@ fn plan_target(
         Writer::Jsonl { .. } => None,
     };
 
+    let name = QualifiedName::new(&target.database, &target.visible);
     let standing = TargetBefore {
+        name: &name,
         mode: target.mode,
         shapes,
         partly_read: !merge.is_live(target.group)
@@ -463,10 +465,9 @@ fn plan_target(
         && !table.schema.key.is_empty()
         && prefers_upsert(&preparer.config, preparer.case, &table.schema, (&target.database, &target.visible))
     {
-        let sink = QualifiedName::new(&target.database, &target.visible);
         if notes.expects_key(change.marker.time / 1_000_000)
             && change.policy.reread != Reread::Ask
-            && dispatcher.topology().may_replace_stand_in(&QualifiedName::of(&table.schema), &sink)
+            && dispatcher.topology().may_replace_stand_in(&QualifiedName::of(&table.schema), &name)
         {
             return Ok(Plan {
                 done: "is rebuilt as an upsert target, and its history gets a dated name",
@@ -488,14 +489,15 @@ fn plan_target(
         && keeps_earlier_rows
         && let Some(cause) = shapes.and_then(|shapes| change.history_fault(shapes, &plan.steps))
     {
-        let name = QualifiedName::new(&target.database, &target.visible);
         if ends_reload(change, &cause, &name, notes) {
             notes.supersede(shapes.iter().flat_map(|[old, _]| &old.table.columns).map(|column| column.name.clone()));
             // A running rebuild has already decided what becomes of the old table.
-            notes.reloaded_histories.extend((!standing.rebuilding).then_some(name));
+            if !standing.rebuilding {
+                notes.target_mut(&name).is_reloaded_history = true;
+            }
             return Ok(Plan { done: "is rebuilt, because the statement completes a reload", ..Plan::rebuild() });
         }
-        notes.history_faults.add(&name, cause, standing.rebuilding);
+        notes.target_mut(&name).history_faults.add(cause, standing.rebuilding);
     }
     Ok(plan)
 }

@@ -159,7 +159,7 @@ impl View<'_> {
             return None;
         };
         let is_incomplete =
-            is_incomplete || notes.gap_of(&destination.name) == Some(crate::checkpoint::GapCause::WentBack);
+            is_incomplete || notes.target(&destination.name).gap_cause() == Some(crate::checkpoint::GapCause::WentBack);
         Some(Hold { why, is_incomplete, is_frozen, activity })
     }
 }

@@ -31,14 +31,11 @@ impl StepJob {
             has_marks,
             mark: self.mark.as_deref().filter(|_| has_marks),
             kept_up_to: self.notes.kept_up_to(),
-            has_gap: self.destination.sweep.is_some_and(|sweep| sweep.has_gap)
-                || self.notes.gap_of(&self.destination.name).is_some(),
-            is_foreign: [&self.notes.taken_over, &self.notes.of_dropped_table]
-                .iter()
-                .any(|all| all.contains(&self.destination.name)),
+            has_gap: self.destination.sweep.is_some_and(|sweep| sweep.has_gap) || self.target_notes().gap.is_some(),
+            is_foreign: self.target_notes().has_earlier_shard_rows || self.target_notes().is_of_dropped_table,
             // Before a full table scan, existing rows also count as outdated: their sequence numbers could be higher
             // than those of the scanned rows.
-            is_outdated: self.notes.outdated.contains(&self.destination.name) || self.next_scan_row.is_some(),
+            is_outdated: self.target_notes().is_outdated || self.next_scan_row.is_some(),
         }
     }
 
@@ -99,7 +96,7 @@ impl StepJob {
     /// The rows that the table still has under an earlier shard name.
     async fn former_shard(&self) -> Result<Option<RowSet<'_>>, SinkError> {
         let own = self.rows();
-        for (_, name) in self.notes.former_shards.iter().filter(|(sink, _)| *sink == self.destination.name) {
+        for name in &self.target_notes().former_shards {
             let rows = RowSet::new((own.database, own.table), own.mode, Some(name));
             if rows.shard != own.shard && self.client.has_any(rows).await? {
                 return Ok(Some(rows));
@@ -117,7 +114,8 @@ impl StepJob {
             return Ok(Outcome::Done);
         };
 
-        let ExtraColumns { kept, superseded, own } = ExtraColumns::of(&found.table.columns, &self.plan, &self.notes);
+        let ExtraColumns { kept, superseded, own } =
+            ExtraColumns::of(&found.table.columns, &self.plan, &self.notes, &self.destination.name);
         let mut differences = self.plan.compare_found(&found);
         let former = [kept, superseded].concat();
         if !former.is_empty() && client.missing_grant(database, &[Right::Create, Right::Alter]).await?.is_none() {

@@ -114,7 +114,7 @@ impl StepJob {
     async fn prepare_swap(&self, into: &str, is_shared: bool) -> Result<Outcome, SinkError> {
         // Another pipeline may have replaced a shared table.
         if !is_shared
-            && self.notes.gap_of(&self.destination.name).is_none()
+            && self.target_notes().gap.is_none()
             && versions::ask(&self.client, &self.versions).await?.may_have_lost_rows()
         {
             return Ok(Outcome::WentBack);

@@ -76,9 +76,9 @@ impl StepJob {
     /// Whether an old upsert table has rows that are not known to come from the present source table.
     async fn has_foreign_rows(&self, old: &ExistingTable) -> Result<bool, SinkError> {
         let rows = RowSet::new((&self.plan.database, &self.destination.name.table), self.plan.mode, None);
-        let is_kept = self.notes.unprepared.contains(&self.destination.name)
-            || self.notes.of_dropped_table.contains(&self.destination.name) && !self.has_same_keys(old, rows).await?;
-        if self.notes.replaces.contains(&self.destination.name) || is_kept || old.sequence_type.is_none() {
+        let is_kept = self.target_notes().is_unprepared
+            || self.target_notes().is_of_dropped_table && !self.has_same_keys(old, rows).await?;
+        if self.target_notes().awaits_replacement || is_kept || old.sequence_type.is_none() {
             return self.client.has_any(rows).await;
         }
 
@@ -94,10 +94,10 @@ impl StepJob {
     /// Whether the old table is a stand-in history with only the rows of a table that was reloaded since.
     async fn is_reloaded_history(&self) -> Result<bool, SinkError> {
         let name = &self.destination.name;
-        let may_be_foreign = self.notes.replaces.contains(name) || self.notes.unprepared.contains(name);
+        let may_be_foreign = self.target_notes().awaits_replacement || self.target_notes().is_unprepared;
         // The user may have asked for the history since its rebuild began.
-        let is_requested = self.notes.requested_histories.contains(name);
-        if !self.notes.reloaded_histories.contains(name) || may_be_foreign || is_requested {
+        let is_requested = self.target_notes().is_requested_history;
+        if !self.target_notes().is_reloaded_history || may_be_foreign || is_requested {
             return Ok(false);
         }
 
@@ -149,7 +149,7 @@ impl StepJob {
         let mut archive = Archive::NONE;
         let mut has_own_values = false;
         if let Some(old) = client.describe_table(database, visible).await? {
-            let extra = ExtraColumns::of(&old.columns, &self.plan, &self.notes);
+            let extra = ExtraColumns::of(&old.columns, &self.plan, &self.notes, &self.destination.name);
             // A user may have added a column while the new table was filled.
             let added =
                 Vec::from_iter(extra.own.iter().filter(|name| new.columns.iter().all(|c| c.name != **name)).cloned());
@@ -170,7 +170,7 @@ impl StepJob {
             carried.retain(|name| name != DELETED_AT);
             // Kept rows still need their values.
             if grant(Reason::ReadAgain, archive).and_then(Permit::full).is_some() {
-                let reloaded = self.notes.reloaded_columns_of(&self.destination.name).unwrap_or_default();
+                let reloaded = self.target_notes().reloaded_columns.as_deref().unwrap_or_default();
                 carried.retain(|name| !has_column_name(name, reloaded));
             }
 

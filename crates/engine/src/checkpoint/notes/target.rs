@@ -1,0 +1,275 @@
+//! What the state records about one target of a table.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+use crate::checkpoint::history_faults::HistoryFaults;
+use crate::checkpoint::resume::Stop;
+use crate::delivery::{TableMode, TargetNo};
+use crate::schema::hidden::has_column_name;
+use crate::schema::ident::QualifiedName;
+
+/// The effects of earlier DDL, settings and failures on one Doris table or shard. The record outlasts the target's route.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct TargetNotes {
+    /// The source table's shard name, if the Doris table is a merged table.
+    pub(crate) shard: Option<String>,
+    /// The shard names used before a `resync --truncate`. They are kept until their rows are removed.
+    pub(crate) former_shards: Vec<String>,
+    /// Key and partition columns that still have an earlier name in a merged table.
+    pub(crate) aliases: Vec<Alias>,
+    /// The columns that the key of a user-created table has beyond the source's key.
+    pub(crate) adopted_key: Vec<String>,
+    /// The modes that the Doris table had under earlier routes.
+    pub(crate) former_modes: BTreeSet<TableMode>,
+    /// Whether the configuration asks for a history here, or has asked for one since the history began.
+    pub(crate) is_requested_history: bool,
+    /// Whether this upsert target lacks `keep_deleted`, although another target of the table has it.
+    pub(crate) lacks_keep_deleted: bool,
+
+    pub(crate) kept: KeptColumns,
+    /// Whether an upsert target has rows that were written under earlier settings, until a rebuild or sweep.
+    pub(crate) is_outdated: bool,
+    /// Whether the current settings would load a formerly masked or excluded column in clear text. The target stays
+    /// stopped until a resync.
+    pub(crate) is_unmasked: bool,
+    /// Set if the target lacks earlier changes, until it is read again.
+    pub(crate) gap: Option<TargetGap>,
+    pub(crate) history_faults: HistoryFaults,
+    /// The next sequence number when the pipeline last emptied an upsert target. A feed has its own target number.
+    pub(crate) emptied_at: BTreeMap<TargetNo, i64>,
+
+    /// The target's last quarantine.
+    pub(crate) stop: Option<Stop>,
+    /// Set if that quarantine had a cause in Doris.
+    pub(crate) retry: Option<Retry>,
+    /// Set if the target has resumed while a resync was pending, which still rebuilds it.
+    pub(crate) resumed_for_resync: Option<TargetNo>,
+
+    /// Whether the Doris table existed before, and waits to be replaced. Nothing is loaded into it.
+    pub(crate) awaits_replacement: bool,
+    /// Whether a merged table had rows of this shard before the pipeline, until a sweep has moved them to a dated table.
+    pub(crate) has_earlier_shard_rows: bool,
+    /// Whether a start has left a new target's table to the main loop. It may exist, and have anyone's rows.
+    pub(crate) is_unprepared: bool,
+
+    /// Whether the target still has the kept rows of a dropped table with the same name.
+    pub(crate) is_of_dropped_table: bool,
+    /// Whether this is the stand-in history of a replaced table, which `schema.reloads = "replace"` lets a rebuild drop.
+    pub(crate) is_reloaded_history: bool,
+    /// While the target is rebuilt after a reload with `schema.reloads = "replace"`: the columns that the new source
+    /// table had at first. Their old values are replaced, even if they are dropped again.
+    pub(crate) reloaded_columns: Option<Vec<String>>,
+}
+
+impl TargetNotes {
+    /// Whether the rows that the Doris table had before it became a target are still to be replaced.
+    pub(crate) const fn is_taken_over(&self) -> bool {
+        self.awaits_replacement || self.has_earlier_shard_rows
+    }
+
+    /// Why the target lacks changes, or may lack them.
+    pub(crate) fn gap_cause(&self) -> Option<GapCause> {
+        self.gap.map(|gap| gap.cause)
+    }
+
+    pub(crate) fn add_gap(&mut self, cause: GapCause, found_at: i64) {
+        self.gap = Some(TargetGap::new(cause, found_at));
+    }
+
+    /// Records that a target without a gap was replaced in Doris.
+    pub(crate) fn suspect_gap(&mut self, found_at: i64) {
+        self.gap = Some(TargetGap { is_suspected: true, ..TargetGap::new(GapCause::WentBack, found_at) });
+    }
+
+    /// Forgets what was recorded about the earlier rows, after a sweep, a swap or a truncation.
+    pub(crate) fn rows_replaced(&mut self) {
+        self.former_shards.clear();
+        self.is_outdated = false;
+        self.is_unmasked = false;
+        self.has_earlier_shard_rows = false;
+        self.is_unprepared = false;
+        self.is_of_dropped_table = false;
+        self.is_reloaded_history = false;
+        self.reloaded_columns = None;
+    }
+
+    /// The target numbers that this record refers to.
+    pub(super) fn numbers(&self) -> BTreeSet<TargetNo> {
+        let mut numbers = BTreeSet::from_iter(self.emptied_at.keys().copied());
+        numbers.extend(self.stop.as_ref().map(|stop| stop.target));
+        numbers.extend(self.retry.map(|retry| retry.target));
+        numbers.extend(self.resumed_for_resync);
+        numbers
+    }
+}
+
+/// The columns that a Doris table keeps, although it gets no values for them any more. A table that changes its mode
+/// has both lists.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct KeptColumns {
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) upsert: Vec<String>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) history: Vec<String>,
+}
+
+impl KeptColumns {
+    /// The columns that were kept while the target had this mode.
+    pub(crate) const fn of(&self, mode: TableMode) -> &Vec<String> {
+        match mode {
+            TableMode::Upsert => &self.upsert,
+            TableMode::Append => &self.history,
+        }
+    }
+
+    pub(crate) const fn of_mut(&mut self, mode: TableMode) -> &mut Vec<String> {
+        match mode {
+            TableMode::Upsert => &mut self.upsert,
+            TableMode::Append => &mut self.history,
+        }
+    }
+
+    pub(crate) fn all(&self) -> Vec<String> {
+        let all = BTreeSet::from_iter(self.upsert.iter().chain(&self.history));
+        all.into_iter().cloned().collect()
+    }
+
+    pub(super) const fn is_empty(&self) -> bool {
+        self.upsert.is_empty() && self.history.is_empty()
+    }
+
+    /// Records that the column `name` is kept under the name `to`.
+    pub(crate) fn rename(&mut self, mode: TableMode, name: &str, to: &str) {
+        let kept = self.of_mut(mode);
+        kept.retain(|kept| kept.to_lowercase() != name.to_lowercase() && kept != to);
+        kept.push(to.to_owned());
+    }
+
+    /// Forgets the columns that are not among those that the Doris table is `found` to have.
+    pub(crate) fn retain_found(&mut self, found: &[String]) {
+        self.upsert.retain(|kept| has_column_name(kept, found));
+        self.history.retain(|kept| has_column_name(kept, found));
+    }
+}
+
+/// A table's records by Doris table. A missing record counts as an empty one. The records are boxed, because a map
+/// reserves room for many.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct TargetRecords(BTreeMap<QualifiedName, Box<TargetNotes>>);
+
+impl TargetRecords {
+    pub(crate) fn get(&self, sink: &QualifiedName) -> &TargetNotes {
+        self.0.get(sink).map_or_else(|| empty(), Box::as_ref)
+    }
+
+    /// Like [`Self::get`], for a name that is not at hand as a `QualifiedName`.
+    pub(crate) fn named(&self, sink: (&str, &str)) -> &TargetNotes {
+        self.iter().find(|(name, _)| name.parts() == sink).map_or_else(|| empty(), |(_, notes)| notes)
+    }
+
+    pub(crate) fn get_mut(&mut self, sink: &QualifiedName) -> &mut TargetNotes {
+        self.0.entry(sink.clone()).or_default()
+    }
+
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (&QualifiedName, &TargetNotes)> {
+        self.0.iter().map(|(sink, notes)| (sink, &**notes))
+    }
+
+    pub(crate) fn iter_mut(&mut self) -> impl Iterator<Item = (&QualifiedName, &mut TargetNotes)> {
+        self.0.iter_mut().map(|(sink, notes)| (sink, &mut **notes))
+    }
+
+    pub(crate) fn values(&self) -> impl Iterator<Item = &TargetNotes> {
+        self.0.values().map(|notes| &**notes)
+    }
+
+    pub(crate) fn values_mut(&mut self) -> impl Iterator<Item = &mut TargetNotes> {
+        self.0.values_mut().map(|notes| &mut **notes)
+    }
+
+    pub(crate) fn any(&self, has: impl Fn(&TargetNotes) -> bool) -> bool {
+        self.values().any(has)
+    }
+
+    /// Whether each target has the same `fact` here and in `other`.
+    pub(crate) fn agree<T: PartialEq>(&self, other: &Self, fact: impl Fn(&TargetNotes) -> &T) -> bool {
+        self.0.keys().chain(other.0.keys()).all(|sink| fact(self.get(sink)) == fact(other.get(sink)))
+    }
+}
+
+impl PartialEq for TargetRecords {
+    fn eq(&self, other: &Self) -> bool {
+        self.agree(other, |notes| notes)
+    }
+}
+
+impl Eq for TargetRecords {}
+
+fn empty() -> &'static TargetNotes {
+    static EMPTY: std::sync::LazyLock<TargetNotes> = std::sync::LazyLock::new(TargetNotes::default);
+    &EMPTY
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct TargetGap {
+    pub(crate) cause: GapCause,
+    /// The next sequence number when it was found. Only a refill that begins there or later closes it.
+    pub(crate) found_at: i64,
+    /// Tells it from the target's other gaps, so that only a comparison that began later closes it.
+    #[serde(default)]
+    pub(crate) id: u64,
+    /// Whether the table was replaced in Doris, and a comparison has yet to show whether it lacks anything.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub(crate) is_suspected: bool,
+}
+
+impl TargetGap {
+    fn new(cause: GapCause, found_at: i64) -> Self {
+        Self { cause, found_at, id: fastrand::u64(1..), is_suspected: false }
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum GapCause {
+    /// The table was restored, swapped or truncated in Doris.
+    WentBack,
+    /// The source table of a history or of marked rows was changed while it waited for a parked table to give up its
+    /// name or its rows.
+    Unread,
+}
+
+/// A shard's column `name` is loaded into the column `stored` of the merged table.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Alias {
+    pub(crate) name: String,
+    pub(crate) stored: String,
+}
+
+/// The automatic retries of one target. Times are in Unix seconds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Retry {
+    pub(crate) target: TargetNo,
+    /// The number of retries since the target was last healthy for a day.
+    pub(crate) attempts: u32,
+    pub(crate) phase: RetryPhase,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum RetryPhase {
+    /// The target was quarantined at `since`, after a failed attempt that took `spent` seconds.
+    Waiting {
+        since: u64,
+        spent: u64,
+    },
+    Rebuilding {
+        since: u64,
+    },
+    Recovered {
+        since: u64,
+    },
+}
