@@ -109,6 +109,7 @@ fn execute_with(id: u32, cursor: u8, params: &[Value<'_>]) -> Vec<u8> {
     if params.is_empty() {
         return w.into_bytes();
     }
+
     let mut nulls = vec![0u8; Bitmap::byte_len(params.len())];
     for (i, _) in params.iter().enumerate().filter(|(_, p)| matches!(p, Value::Null)) {
         if let Some(byte) = nulls.get_mut(i >> 3) {
@@ -116,6 +117,7 @@ fn execute_with(id: u32, cursor: u8, params: &[Value<'_>]) -> Vec<u8> {
         }
     }
     w.bytes(&nulls).u8(1);
+
     for p in params {
         w.u16_le(param_type(p));
     }

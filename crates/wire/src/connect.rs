@@ -97,8 +97,10 @@ impl Connect {
             let error = parse_err(packet).map_err(|e| Error::malformed(DURING, e))?;
             return Err(Error::server(CONNECT, error));
         }
+
         let greeting = HandshakeV10::parse(packet).map_err(|e| Error::malformed("reading the greeting", e))?;
         let offered = greeting.capabilities;
+
         let wanted = CapabilityFlags::LONG_PASSWORD
             | CapabilityFlags::LONG_FLAG
             | CapabilityFlags::PROTOCOL_41
@@ -122,6 +124,7 @@ impl Connect {
         if self.login.session_track {
             self.capabilities |= CapabilityFlags::SESSION_TRACK & offered;
         }
+
         self.capabilities |= match self.login.compression {
             Compression::None => CapabilityFlags::empty(),
             Compression::Zlib if offered.contains(CapabilityFlags::COMPRESS) => CapabilityFlags::COMPRESS,
@@ -137,6 +140,7 @@ impl Connect {
                 ));
             }
         };
+
         let use_tls = match self.login.tls {
             TlsUse::Never => false,
             TlsUse::IfOffered => offered.contains(CapabilityFlags::SSL),
@@ -148,6 +152,7 @@ impl Connect {
                 }));
             }
         };
+
         if use_tls {
             self.capabilities |= CapabilityFlags::SSL;
             let request = SslRequest { capabilities: self.capabilities, max_packet: self.login.max_packet };
@@ -166,6 +171,7 @@ impl Connect {
         let State::Tls(greeting) = core::mem::replace(&mut self.state, State::Finished) else {
             return Err(Error::usage("TLS was not requested"));
         };
+
         if matches!(certificate, Certificate::ToBeProven { .. }) {
             let version = ServerVersion::from_greeting(&greeting.server_version, greeting.capabilities);
             let what = if !version.is_at_least(Flavor::MariaDb, (11, 4, 0)) {
@@ -181,6 +187,7 @@ impl Connect {
                 return Err(Error::new(Kind::Tls { what, source: None }));
             }
         }
+
         self.certificate = Some(certificate);
         self.send_login(greeting)
     }
@@ -194,10 +201,12 @@ impl Connect {
             Some(Plugin::Sha256) => Plugin::CachingSha2,
             _ => Plugin::NativePassword,
         };
+
         let mut exchange = Exchange::opening(plugin, greeting.nonce);
         let Step::Send(auth) = exchange.start(&self.context())? else {
             return Err(Error::usage("this authentication plugin cannot start a login"));
         };
+
         let has = |flag| self.capabilities.contains(flag);
         let attributes = if has(CapabilityFlags::CONNECT_ATTRS) { &self.login.attributes[..] } else { &[] };
         let packet = HandshakeResponse41 {
@@ -215,6 +224,7 @@ impl Connect {
             },
         }
         .encode();
+
         self.state = State::Auth { greeting, exchange, rounds: 0 };
         Ok(Action::Send(packet))
     }
@@ -231,6 +241,7 @@ impl Connect {
         if rounds > MAX_ROUNDS {
             return Err(Error::auth("the server sent too many authentication requests", None));
         }
+
         let action = match classify(packet, self.capabilities, Phase::Login).map_err(malformed)? {
             Reply::Ok => {
                 let ok = OkPacket::parse(packet, self.capabilities).map_err(malformed)?;
@@ -267,6 +278,7 @@ impl Connect {
             }
             _ => return Err(Error::unexpected(DURING, "an unexpected packet")),
         };
+
         self.state = State::Auth { greeting, exchange, rounds };
         Ok(action)
     }
@@ -279,6 +291,7 @@ impl Connect {
             Some(Certificate::Unchecked { sha256 }) => (sha256, false),
             Some(Certificate::ToBeProven { sha256 }) => (sha256, true),
         };
+
         let expected = exchange
             .proof_parts(&self.login.password, &greeting.nonce)
             .map(|(stored, nonce)| expected_proof(&stored, &nonce, &sha256));

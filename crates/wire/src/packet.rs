@@ -146,6 +146,7 @@ impl PacketCodec {
                     return Ok(self.joining.take().map(|j| j.body.into()));
                 }
             }
+
             let Some(&[a, b, c, sequence]) = buf.first_chunk::<HEADER_LEN>() else {
                 return Ok(None);
             };
@@ -154,6 +155,7 @@ impl PacketCodec {
             if before.saturating_add(len) > self.limit {
                 return Err(Error::new(Kind::Limit { what: "a packet from the server", limit: self.limit }));
             }
+
             if sequence != self.sequence && !self.any_order && !self.unordered {
                 // A server that closes an idle session sends its error with sequence id 0.
                 let may_be_disconnect = self.fresh && sequence == 0 && len > 0;
@@ -163,11 +165,13 @@ impl PacketCodec {
                     _ => return Err(Error::new(Kind::OutOfOrder { expected: self.sequence, got: sequence })),
                 }
             }
+
             let here = buf.len().saturating_sub(HEADER_LEN) >= len;
             let whole = len < MAX_FRAME && self.joining.is_none() && (here || len <= MAX_IN_PLACE);
             if whole && !here {
                 return Ok(None);
             }
+
             buf.advance(HEADER_LEN);
             self.sequence = sequence.wrapping_add(1);
             self.fresh = false;
@@ -175,6 +179,7 @@ impl PacketCodec {
             if whole {
                 return Ok(Some(buf.split_to(len).freeze()));
             }
+
             let joining = self.joining.get_or_insert_default();
             joining.left = len;
             joining.last = len < MAX_FRAME;

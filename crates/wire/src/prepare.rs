@@ -60,6 +60,7 @@ impl PrepareReader {
                 if (reply == Reply::Eof) != eof_due {
                     return Err(Error::unexpected(DURING, "an unexpected packet"));
                 }
+
                 if self.left.0 > 0 {
                     self.left.0 = self.left.0.saturating_sub(1);
                 } else {
@@ -70,6 +71,7 @@ impl PrepareReader {
                 }
             }
         }
+
         Ok(match (self.head, self.left) {
             (Some((id, _, params)), (0, 0)) => {
                 Some(Prepared { id, params, columns: core::mem::take(&mut self.columns).into() })

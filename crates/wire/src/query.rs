@@ -143,6 +143,7 @@ impl ResultReader {
             (State::Finished, _) => return Err(Error::usage("the response has already ended")),
         };
         let reply = classify(packet, self.capabilities, phase).map_err(malformed)?;
+
         match (self.state, reply) {
             (State::Refusing, Reply::Ok | Reply::Err) => {
                 Err(Error::new(Kind::LocalFile { name: core::mem::take(&mut self.file) }))

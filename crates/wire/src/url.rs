@@ -107,6 +107,7 @@ fn apply_parameters(options: &mut ConnectOptions, query: &str) -> Result<(), Err
     let mut certificate = None;
     let mut key = None;
     let mut seen = Vec::new();
+
     for parameter in query.split('&').filter(|parameter| !parameter.is_empty()) {
         let (name, value) = split(parameter, "=");
         let name = normalize(name);
@@ -114,6 +115,7 @@ fn apply_parameters(options: &mut ConnectOptions, query: &str) -> Result<(), Err
         if value.is_empty() || seen.contains(&name) {
             return Err(Error::usage("each URL parameter must appear once, as name=value"));
         }
+
         match name.as_str() {
             "sslmode" => options.ssl_mode = parse_ssl_mode(&value)?,
             "sslca" => options.ssl_ca = Some(value.into()),
@@ -137,6 +139,7 @@ fn apply_parameters(options: &mut ConnectOptions, query: &str) -> Result<(), Err
         }
         seen.push(name);
     }
+
     if options.ssl_ca.is_some() && !matches!(options.ssl_mode, SslMode::VerifyCa | SslMode::VerifyIdentity) {
         return Err(Error::usage("the URL's ssl_ca requires ssl_mode=verify_ca or ssl_mode=verify_identity"));
     }

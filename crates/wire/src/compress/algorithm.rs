@@ -68,6 +68,7 @@ impl Algorithm {
             self.scratch = Vec::new();
         }
         self.scratch.clear();
+
         let fits = match &mut self.kind {
             Kind::None => false,
             #[cfg(feature = "zlib")]
@@ -84,6 +85,7 @@ impl Algorithm {
                 deflate.compress_to_buffer(data, &mut self.scratch).is_ok()
             }
         };
+
         (fits && self.scratch.len() < data.len()).then_some(&self.scratch)
     }
 

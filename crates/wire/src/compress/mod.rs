@@ -137,10 +137,12 @@ impl CompressedFrames {
         if frames.len().saturating_sub(HEADER_LEN) < len {
             return Ok(false);
         }
+
         frames.advance(HEADER_LEN);
         self.sequence = sequence.wrapping_add(1);
         self.fresh = false;
         self.any_order = false;
+
         let body = frames.split_to(len);
         match u24(d, e, f) {
             0 if out.is_empty() => *out = body,
@@ -157,6 +159,7 @@ impl CompressedFrames {
         let mut rest = body;
         let mut done = 0usize;
         self.algorithm.begin()?;
+
         loop {
             let room = INITIAL_CAPACITY.max(body.len().saturating_mul(8)).max(done.saturating_mul(2)).min(len);
             out.resize(start.saturating_add(room), 0);
@@ -164,6 +167,7 @@ impl CompressedFrames {
             let step = self.algorithm.inflate(rest, into)?;
             rest = rest.get(step.read..).unwrap_or_default();
             done = done.saturating_add(step.written);
+
             match step.ended {
                 true if done == len && rest.is_empty() => return Ok(()),
                 true => return Err(ParseErrorKind::BadLength),

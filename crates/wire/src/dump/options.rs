@@ -108,6 +108,7 @@ impl BinlogDump {
         if !is_uuid(&self.replica_uuid) {
             return Err(Error::usage("the replica UUID must be a valid UUID with dashes"));
         }
+
         let mut set: Vec<(&str, String)> = Vec::new();
         let mut both = |old, new, value: String| {
             if !version.is_mariadb() {
@@ -115,6 +116,7 @@ impl BinlogDump {
             }
             set.push((old, value));
         };
+
         match self.checksum {
             DumpChecksum::Crc32 => both("@master_binlog_checksum", "@source_binlog_checksum", "'CRC32'".into()),
             DumpChecksum::None => both("@master_binlog_checksum", "@source_binlog_checksum", "'NONE'".into()),
@@ -126,6 +128,7 @@ impl BinlogDump {
         if self.semi_sync {
             both("@rpl_semi_sync_slave", "@rpl_semi_sync_replica", "1".into());
         }
+
         if version.is_mariadb() {
             // MARIA_SLAVE_CAPABILITY_GTID. Without it, the server replaces GTID events with BEGIN, or ends the dump.
             set.push(("@mariadb_slave_capability", "4".into()));
@@ -137,8 +140,10 @@ impl BinlogDump {
             set.push(("@slave_connect_state", format!("'{gtids}'")));
             set.push(("@slave_gtid_strict_mode", u8::from(self.gtid_strict).to_string()));
         }
+
         let seconds = self.net_write_timeout.as_secs().clamp(1, 31_536_000);
         set.push(("SESSION net_write_timeout", seconds.to_string()));
+
         let set: Vec<_> = set.iter().map(|(name, value)| format!("{name}={value}")).collect();
         Ok(format!("SET {}", set.join(", ")))
     }
@@ -157,6 +162,7 @@ impl BinlogDump {
         if self.semi_sync && self.non_blocking {
             return Err(Error::usage("a dump that stops at the end of the binlog cannot be semi-synchronous"));
         }
+
         let mut flags = 0;
         if self.non_blocking {
             flags |= DUMP_NON_BLOCK;
@@ -166,6 +172,7 @@ impl BinlogDump {
         } else if version.is_mariadb() && self.annotate_rows {
             flags |= DUMP_ANNOTATE_ROWS;
         }
+
         match &self.start {
             DumpStart::Gtid(_) if version.is_mariadb() => Err(Error::usage(
                 "MariaDB does not support MySQL GTID sets: start from a MariaDB GTID or a binlog file position",

@@ -63,6 +63,7 @@ impl<'a> HandshakeResponse41<'a> {
         caps.set(CapabilityFlags::PLUGIN_AUTH, self.plugin.is_some());
         caps.set(CapabilityFlags::CONNECT_ATTRS, !self.attributes.is_empty());
         caps.set(CapabilityFlags::ZSTD_COMPRESSION, self.zstd_level.is_some());
+
         let mut w = Writer::new();
         w.u32_le(caps.bits()).u32_le(self.max_packet).u8(self.charset).zeros(23).nul_bytes(self.user);
         if caps.contains(CapabilityFlags::PLUGIN_AUTH_LENENC) {
@@ -74,6 +75,7 @@ impl<'a> HandshakeResponse41<'a> {
             };
             w.u8(len).bytes(auth);
         }
+
         if let Some(database) = self.database {
             w.nul_bytes(database);
         }
@@ -104,6 +106,7 @@ impl<'a> HandshakeResponse41<'a> {
         if !capabilities.contains(CapabilityFlags::PROTOCOL_41) {
             return Err(ParseError::new("capabilities", ParseErrorKind::Unsupported, payload.len()));
         }
+
         let max_packet = r.u32_le("max packet")?;
         let charset = r.u8("charset")?;
         r.skip(23, "reserved")?;
@@ -114,6 +117,7 @@ impl<'a> HandshakeResponse41<'a> {
             let n = r.u8("auth length")?;
             r.bytes(usize::from(n), "auth")?
         };
+
         // Some clients announce these parts and leave them out at the packet's end.
         let wants = |flag, r: &Reader<'_>| capabilities.contains(flag) && !r.is_empty();
         let database = if wants(CapabilityFlags::CONNECT_WITH_DB, &r) { Some(r.nul_bytes("database")?) } else { None };

@@ -31,13 +31,16 @@ impl Connection {
         let version = self.version();
         let request = dump.request(version)?;
         let set = dump.statement(version)?;
+
         self.execute(&set).await?;
         if dump.register {
             let registered = self.register_replica(dump.server_id).await;
             registered.map_err(|e| e.while_doing("registering as a replica (needs REPLICATION SLAVE)"))?;
         }
+
         self.drain().await?;
         self.channel.send_command(&request).await?;
+
         let silence = dump.silence(self.channel.timeout);
         let reader = DumpReader::new(dump.semi_sync, dump.non_blocking);
         let prefix = if dump.semi_sync { 3 } else { 1 };
@@ -90,6 +93,7 @@ impl BinlogStream {
             if self.reader.is_ended() {
                 return Ok(None);
             }
+
             let codec = self.channel.codec();
             let keep = self.prefix.saturating_add(Self::HEAD);
             if let Some(head) =
@@ -105,6 +109,7 @@ impl BinlogStream {
                     self.channel.codec().expect_size(bytes);
                 }
             }
+
             let timeout = if self.begun { self.silence } else { self.silence.map(|s| s.max(FIRST_EVENT_TIMEOUT)) };
             self.channel.fill(DURING, timeout).await?;
         }
@@ -123,6 +128,7 @@ impl BinlogStream {
         let Some(packet) = self.channel.buffered()? else {
             return Ok(None);
         };
+
         self.begun = true;
         match self.reader.handle(packet) {
             Ok(Some(event)) => {

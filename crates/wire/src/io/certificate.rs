@@ -45,15 +45,18 @@ impl ClientCertificate {
         let read = |path| {
             read_pem(path).map(Zeroizing::new).map_err(|e| unusable(path, &format!("cannot read this file: {e}")))
         };
+
         let chain = CertificateDer::pem_slice_iter(&read(&self.chain)?).collect::<Result<Vec<_>, _>>();
         let chain = chain.ok().filter(|chain| !chain.is_empty());
         let chain = chain.ok_or_else(|| unusable(&self.chain, "the file contains no PEM certificate"))?;
+
         // The parser's errors may quote the key.
         let key = PrivateKeyDer::from_pem_slice(&read(&self.key)?).map_err(|_| {
             unusable(&self.key, "the file contains no unencrypted PEM key (remove a passphrase with `openssl pkey`)")
         })?;
         let key = any_supported_type(&key)
             .map_err(|_| unusable(&self.key, "the key must be RSA (at least 2048 bits), ECDSA or Ed25519"))?;
+
         let pair = CertifiedKey::new(chain, key);
         // Reject only a definite mismatch. X.509 v1 certificates cannot be checked, but servers accept them.
         if pair.keys_match() == Err(InconsistentKeys::KeyMismatch.into()) {

@@ -190,6 +190,7 @@ impl Channel {
         if self.broken {
             return Err(Error::new(Kind::Broken));
         }
+
         self.output.clear();
         if let Some(compressed) = &mut self.compressed {
             compressed.output.clear();
@@ -202,6 +203,7 @@ impl Channel {
                 self.output.clear();
             }
         }
+
         self.write_output().await
     }
 
@@ -217,6 +219,7 @@ impl Channel {
     async fn write_output(&mut self) -> Result<(), Error> {
         // Dropping this future before the write completes leaves a partial packet on the stream.
         self.broken = true;
+
         let mut rest = self.compressed.as_ref().map_or(&self.output, |c| &c.output).as_slice();
         while !rest.is_empty() {
             let write = self.stream.write(rest);
@@ -232,6 +235,7 @@ impl Channel {
         if let Err(source) = within(self.timeout, "sending", self.stream.flush()).await? {
             return Err(self.write_error("sending", source).await);
         }
+
         for output in [Some(&mut self.output), self.compressed.as_mut().map(|c| &mut c.output)].into_iter().flatten() {
             if output.capacity() > READ_CAPACITY {
                 *output = Vec::new();
@@ -268,10 +272,12 @@ impl Channel {
         if let Some(compressed) = &mut self.compressed {
             compressed.frames.skip_order_check();
         }
+
         loop {
             if let Some(packet) = self.decode()? {
                 return Ok(Some(packet));
             }
+
             let input = self.compressed.as_mut().map_or(&mut self.input, |c| &mut c.input);
             match self.stream.read_buf(input).await {
                 // A TLS alert.
@@ -314,6 +320,7 @@ impl Channel {
             if packet.is_some() {
                 return Ok(packet);
             }
+
             // Decompress one frame at a time, and only until a packet is complete.
             if self.input.is_empty() && self.input.capacity() > READ_CAPACITY {
                 self.input = BytesMut::new();
@@ -360,6 +367,7 @@ impl Channel {
                 input
             }
         };
+
         self.deadline = limit.and_then(|limit| Deadline::next(self.deadline, limit));
         let read = self.stream.read_buf(input);
         let read = match self.deadline.zip(limit) {
@@ -369,6 +377,7 @@ impl Channel {
             None => Ok(read.await),
         };
         self.deadline = None;
+
         let source = match read {
             Ok(Ok(n)) if n > 0 => return Ok(()),
             Ok(Ok(_)) => closed(),

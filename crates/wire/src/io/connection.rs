@@ -88,9 +88,11 @@ impl Connection {
         let Some(source) = &options.password_source else { return Box::pin(Self::connect_in_time(options)).await };
         let outage = |source| Error::new(Kind::Transport { during: crate::error::LOGIN, target: None, source });
         let options = options.clone().password(source.password().await.map_err(outage)?);
+
         let guard = options.login_guard.clone().unwrap_or_default();
         let server = guard.server(format!("{:?}", options.endpoint));
         let turn = server.turn().await;
+
         let (text, pause) = if let Some(text) = server.recent_denial(&options.password, guard.policy())
             && let Some(pause) = source.denied()
         {
@@ -108,6 +110,7 @@ impl Connection {
             }
             (error.to_string(), pause)
         };
+
         drop(turn);
         tokio::time::sleep(pause).await;
         let cause = text.strip_prefix(crate::error::LOGIN).and_then(|rest| rest.strip_prefix(": "));
@@ -126,6 +129,7 @@ impl Connection {
         let refused = |target: String| {
             move |source| Error::new(Kind::Transport { during: CONNECT, target: Some(target), source })
         };
+
         let (socket, local) = match &options.endpoint {
             Endpoint::Tcp { host, port } => {
                 let target = if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") };
@@ -139,6 +143,7 @@ impl Connection {
                 (Socket::unix(UnixStream::connect(path).await.map_err(refused(path.display().to_string()))?), true)
             }
         };
+
         let mut connection = Self::login(socket.clone(), options, local).await?;
         connection.channel.socket = Some(socket);
         Ok(connection)
@@ -159,10 +164,12 @@ impl Connection {
         let mut nonce = [0; CLIENT_NONCE_LEN];
         // Use the OS generator, because the TLS library would first spend about 100 ms gathering entropy.
         login.client_nonce = getrandom::fill(&mut nonce).is_ok().then_some(nonce);
+
         let mut tls = match login.tls {
             crate::connect::TlsUse::Never => None,
             _ => Some(Tls::new(options)?),
         };
+
         let mut connect = Connect::new(login)?;
         let mut channel = Channel::new(Box::new(stream));
         let mut action = Action::Wait;
@@ -196,6 +203,7 @@ impl Connection {
                 Action::Done(session) => break session,
             };
         };
+
         tracing::debug!(
             connection_id = session.connection_id,
             version = %session.server_version,
@@ -204,12 +212,14 @@ impl Connection {
             compression = ?session.compression,
             "logged in"
         );
+
         if session.compression != Compression::None {
             channel.compress(session.compression)?;
         }
         channel.set_limit(options.max_packet);
         channel.timeout = options.read_timeout;
         channel.large.clone_from(&options.large_packets);
+
         let allow_extra_values = options.allow_extra_values;
         let mut connection = Self {
             channel,
@@ -222,6 +232,7 @@ impl Connection {
             pipeline_guard: options.pipeline_guard.clone(),
             sent: VecDeque::new(),
         };
+
         // The login packet has room for one byte of collation id; this also sets the results' character set.
         connection.execute("SET NAMES utf8mb4").await?;
         Ok(connection)
@@ -342,6 +353,7 @@ impl Connection {
             self.drain().await?;
             (result, has_warnings) = self.query_buffered(sql).await?;
         }
+
         if has_warnings && !self.fatal_warnings.is_empty() {
             let (warnings, _) = self.query_buffered("SHOW WARNINGS").await?;
             for row in 0..warnings.len() {
@@ -464,11 +476,13 @@ impl Connection {
         let Some(Answer::Results(reader)) = &mut self.answer else {
             return Err(Error::usage("no statement is running"));
         };
+
         let event = reader.handle(&packet);
         if reader.is_finished() {
             self.answer = None;
         }
         let event = self.checked(event)?;
+
         if event == QueryEvent::FileRequested {
             if !self.sent.is_empty() {
                 // The server takes the next command for the file's contents.

@@ -43,6 +43,7 @@ impl<'c> Cursor<'c> {
         connection.drain().await?;
         connection.channel.send_command(&command::execute_with_cursor(statement.id(), params)).await?;
         connection.answer = Some(Answer::Results(ResultReader::with_cursor(connection.session.capabilities)));
+
         let mut cursor =
             Self { connection, statement, columns: Arc::new([]), batch, state: State::Finished, made_progress: true };
         loop {
@@ -77,10 +78,12 @@ impl<'c> Cursor<'c> {
                 State::NeedsFetch => self.fetch().await?,
                 State::Reading => {}
             }
+
             let stepped = self.connection.step_with_packet().await;
             if stepped.as_ref().is_err_and(|e| e.server_error().is_some()) {
                 self.state = State::Finished;
             }
+
             match stepped? {
                 (QueryEvent::Row, packet) => {
                     self.made_progress = true;

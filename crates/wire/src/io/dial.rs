@@ -80,12 +80,14 @@ async fn first_success<T>(attempts: Vec<impl Future<Output = io::Result<T>>>) ->
     let mut error = io::Error::new(io::ErrorKind::NotFound, "the host name has no address");
     let mut waiting = attempts.into_iter();
     let mut running = FuturesUnordered::new();
+
     loop {
         running.extend(waiting.next());
         let ended = match waiting.len() {
             0 => Ok(running.next().await),
             _ => timeout(ATTEMPT_DELAY, running.next()).await,
         };
+
         match ended {
             Ok(Some(Ok(stream))) => return Ok(stream),
             Ok(Some(Err(failed))) => error = failed,

@@ -77,11 +77,13 @@ impl Connection {
     /// Fails if the connection is broken, or if [`execute_statement`](Self::execute_statement) would reject a request.
     pub async fn pipeline(&mut self, requests: &[Request<'_>]) -> Result<(), Error> {
         self.drain().await?;
+
         let capabilities = self.session.capabilities;
         let results = |format| Answer::Results(ResultReader::new(capabilities, format));
         let mut commands = Vec::new();
         let mut room = MAX_FRAME;
         let is_enabled = self.is_pipelining && !self.pipeline_guard.as_ref().is_some_and(PipelineGuard::is_suspended);
+
         for request in requests.iter().take_while(|_| is_enabled) {
             let (payload, answer) = match *request {
                 Request::Query(sql) => (command::query(sql.as_bytes()), results(RowFormat::Text)),
@@ -92,10 +94,12 @@ impl Connection {
                     (self.execute_command(statement, params)?, results(RowFormat::Binary))
                 }
             };
+
             let Some(left) = room.checked_sub(payload.len().saturating_add(HEADER_LEN)) else { break };
             room = left.min(MAX_AHEAD);
             commands.push(Sent { payload, answer, is_pipelined: requests.len() > 1 });
         }
+
         if !commands.is_empty() {
             self.channel.send_apart(&Vec::from_iter(commands.iter().map(|sent| &*sent.payload))).await?;
             self.sent = commands.into();

@@ -46,10 +46,12 @@ impl Connection {
         if status.is_empty() {
             return Err(Error::usage("the binlog is disabled: start the server with --log-bin"));
         }
+
         let position = status.text(0, "Position").and_then(|text| text.parse().ok());
         let (Some(file), Some(position)) = (status.text(0, "File"), position) else {
             return Err(Error::unexpected("reading the binlog position", "a status without a valid file and position"));
         };
+
         let gtids = if version.is_mariadb() {
             self.query_all(statement(Ask::GtidPosition, version)).await?.scalar().map(str::to_owned)
         } else {

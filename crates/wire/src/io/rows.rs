@@ -32,6 +32,7 @@ impl<'c> Rows<'c> {
     pub(super) async fn begin(&mut self) -> Result<(), Error> {
         self.columns = Arc::new([]);
         self.end = None;
+
         loop {
             match self.connection.step_with_packet().await?.0 {
                 QueryEvent::Columns(columns) => {

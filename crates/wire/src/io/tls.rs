@@ -87,6 +87,7 @@ impl Tls {
                 });
             }
         };
+
         let shown = tls.get_ref().1.peer_certificates().and_then(<[_]>::first);
         *certificate = shown.map(|der| {
             let sha256 = Sha256::digest(der).into();

@@ -62,6 +62,7 @@ pub fn classify(payload: &[u8], capabilities: CapabilityFlags, phase: Phase) -> 
     let Some(first) = payload.first().copied() else {
         return Err(ParseError::new("first byte", ParseErrorKind::Short { need: 1 }, 0));
     };
+
     let short = payload.len() < 9;
     let deprecate_eof = capabilities.contains(CapabilityFlags::DEPRECATE_EOF);
     Ok(match (phase, first) {

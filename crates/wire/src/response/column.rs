@@ -69,6 +69,7 @@ impl ColumnDefinition {
         let org_table = name("org table")?;
         let column = name("name")?;
         let org_name = name("org name")?;
+
         let n = r.lenenc_len("fixed length")?;
         let mut fixed = r.sub(n, "fixed part")?;
         Ok(Self {

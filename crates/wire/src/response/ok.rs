@@ -33,6 +33,7 @@ impl OkPacket {
         let last_insert_id = r.lenenc("last insert id")?;
         let status = StatusFlags::from_bits_retain(r.u16_le("status")?);
         let warnings = r.u16_le("warnings")?;
+
         // With SESSION_TRACK, the info field is length-prefixed and session changes follow. Otherwise it is the rest of
         // the packet. Some servers omit an empty info field or an empty block of changes.
         let mut changes = SessionChanges::default();
@@ -45,6 +46,7 @@ impl OkPacket {
         } else {
             r.rest()
         };
+
         Ok(Self { affected_rows, last_insert_id, status, warnings, info: escape(info, 512), changes })
     }
 

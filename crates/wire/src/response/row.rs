@@ -83,6 +83,7 @@ impl Row {
                 rest.rest();
                 return Some(Err(rest.error("text row", ParseErrorKind::Unsupported)));
             }
+
             let text = match left.checked_sub(1) {
                 Some(fewer) => {
                     left = fewer;
@@ -91,6 +92,7 @@ impl Row {
                 // Report trailing bytes once.
                 None => Err(Reader::new(rest.rest()).finish("row").err()?),
             };
+
             if text.is_err() {
                 left = 0;
                 rest.rest();
@@ -141,6 +143,7 @@ impl<'a> Iterator for Values<'a> {
         if self.done {
             return None;
         }
+
         let value = match (self.failed.take(), self.columns.next()) {
             (Some(e), _) => Err(e),
             (None, Some(column)) => match self.format {
@@ -156,6 +159,7 @@ impl<'a> Iterator for Values<'a> {
                 return self.rest.finish("row").err().map(Err);
             }
         };
+
         self.done = value.is_err();
         Some(value)
     }

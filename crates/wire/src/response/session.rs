@@ -155,6 +155,7 @@ impl SessionChanges {
 fn entry<'a>(r: &mut Reader<'a>) -> Result<(u8, &'a [u8]), ParseError> {
     let kind = r.u8("session change")?;
     let data = r.lenenc_bytes("session change")?;
+
     let mut inner = Reader::new(data);
     match kind {
         0 => {
