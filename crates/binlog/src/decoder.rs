@@ -138,6 +138,7 @@ impl EventDecoder {
         let Some((summed, crc)) = tail.split_last_chunk::<CRC_LEN>().filter(|_| has_room) else {
             return Err(place.malformed(ParseError::new("checksum", ParseErrorKind::BadLength, 0)));
         };
+
         let mut hasher = self.crc.clone();
         if !prefix.is_empty() {
             hasher.update(prefix);
@@ -148,6 +149,7 @@ impl EventDecoder {
         if stated != computed {
             return Err(place.checksum(stated, computed));
         }
+
         let body = if prefix.is_empty() { summed.get(EventHeader::LEN..) } else { Some(summed) };
         Ok(body.unwrap_or_default())
     }
@@ -159,12 +161,14 @@ impl EventDecoder {
             .saturating_sub(body.len())
             .saturating_sub(EventHeader::LEN);
         let place = Place { end: place.end.saturating_sub(u32::try_from(crc).unwrap_or(0)), ..place };
+
         let mut r = Reader::new(body);
         let ty = header.event_type;
         // ROTATE and FORMAT_DESCRIPTION always have a 19-byte header.
         if self.extra_header > 0 && ty != EventType::ROTATE {
             r.skip(usize::from(self.extra_header), "event header").map_err(|e| place.malformed(e))?;
         }
+
         // Construct the common events in place: moving a large `Event` costs more than parsing it.
         let bad = |e| place.malformed(e);
         let body = match ty {

@@ -94,6 +94,7 @@ impl<R: Read> BinlogFile<R> {
                 "the rest of the file is encrypted (encrypt_binlog=ON); read it from the server",
             ));
         }
+
         let cut = "the file ends inside an event";
         if !self.fill(EventHeader::LEN)? {
             return Err(Error::file(self.offset, cut));
@@ -101,6 +102,7 @@ impl<R: Read> BinlogFile<R> {
         let Some([_, _, _, _, ty, _, _, _, _, l0, l1, l2, l3]) = self.unread().first_chunk::<13>() else {
             return Err(Error::file(self.offset, cut));
         };
+
         let event = EventType(*ty);
         let length = usize::try_from(u32::from_le_bytes([*l0, *l1, *l2, *l3])).unwrap_or(usize::MAX);
         if length < EventHeader::LEN {
@@ -109,6 +111,7 @@ impl<R: Read> BinlogFile<R> {
         if length > self.max_event {
             return Err(Error::limit("an event", self.max_event as u64));
         }
+
         if !self.fill(length)? {
             return Err(Error::cut(self.offset, event, length, self.unread().len()));
         }
@@ -142,6 +145,7 @@ impl<R: Read> BinlogFile<R> {
                 let size = self.buffer.len().saturating_mul(2).max(STEP);
                 self.buffer.resize(size, 0);
             }
+
             let free = self.buffer.get_mut(self.end..).unwrap_or_default();
             match self.input.read(free) {
                 Ok(0) => return Ok(false),

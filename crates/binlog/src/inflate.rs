@@ -76,6 +76,7 @@ pub(crate) fn inflate(zlib: &mut Decompress, input: &[u8], size: usize, out: &mu
         let most = rest.len().saturating_mul(ZLIB_RATIO).saturating_add(64);
         let room = size.saturating_sub(done).saturating_add(1).min(STEP).min(most);
         out.resize(start.saturating_add(room), 0);
+
         let before = (zlib.total_in(), zlib.total_out());
         let status = zlib.decompress(rest, out.get_mut(start..).unwrap_or_default(), FlushDecompress::None);
         let moved = |now: u64, before: u64| usize::try_from(now.saturating_sub(before)).unwrap_or(usize::MAX);
@@ -83,6 +84,7 @@ pub(crate) fn inflate(zlib: &mut Decompress, input: &[u8], size: usize, out: &mu
         let written = moved(zlib.total_out(), before.1);
         rest = rest.get(read..).unwrap_or_default();
         out.truncate(start.saturating_add(written));
+
         let done = done.saturating_add(written);
         match status.map_err(InflateError::Data)? {
             Status::StreamEnd if done == size && rest.is_empty() => return Ok(()),

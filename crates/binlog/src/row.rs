@@ -144,6 +144,7 @@ impl<'a, 't> Rows<'a, 't> {
             }
             return Ok(r);
         }
+
         // Visit only present columns, so that a one-byte row does not cost a scan of thousands of columns.
         let mut at = 0usize;
         let mut from = 0usize;
@@ -163,6 +164,7 @@ impl<'a, 't> Rows<'a, 't> {
         if self.columns != self.schema.columns.len() {
             return Err(self.rest.error("column count compared with the schema", ParseErrorKind::BadLength));
         }
+
         let left = self.rest.left();
         let before = self.row(self.before)?;
         let change = match self.kind {
@@ -176,6 +178,7 @@ impl<'a, 't> Rows<'a, 't> {
                 },
             },
         };
+
         if self.rest.left() == left && left > 0 {
             // A row without columns consumes no bytes, so iteration would never reach the end of the data.
             return Err(self.rest.error("row without columns", ParseErrorKind::BadLength));
@@ -277,6 +280,7 @@ impl<'a, 't> Row<'a, 't> {
     pub fn visit_columns(&self, wanted: &[usize], mut f: impl FnMut(usize, ColumnValue<'a>)) {
         let mut wanted = wanted.iter().copied();
         let Some(mut next) = wanted.next() else { return };
+
         for (ordinal, value) in self.values() {
             while next < ordinal {
                 match wanted.next() {
@@ -404,12 +408,14 @@ impl<'a> Iterator for Values<'a, '_> {
             *self = copy;
             return next;
         }
+
         let column = self.columns.next()?;
         let ordinal = self.ordinal;
         self.ordinal = ordinal.wrapping_add(1);
         if self.nulls.is_set(ordinal) {
             return Some((ordinal, ColumnValue::Null));
         }
+
         // This cannot fail: `Rows::next` has validated every value of the row.
         Some((ordinal, read_value::<false>(column, &mut self.rest).ok()?))
     }
@@ -424,6 +430,7 @@ impl<'a> Iterator for Values<'a, '_> {
             }
             return folded;
         }
+
         let mut rest = self.rest;
         for ((ordinal, column), is_null) in self.columns.enumerate().zip(self.nulls.bits()) {
             let value = if is_null {

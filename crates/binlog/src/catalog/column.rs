@@ -47,6 +47,7 @@ pub(super) fn column_with(row: &ColumnRow<'_>, placeholder: Option<&str>) -> Res
     let ty = column_type(row, placeholder).ok_or_else(|| {
         format!("column {} has the type {}, which is not supported", row.name, row.column_type.escape_debug())
     })?;
+
     let (charset, collation) = match &ty {
         ColumnType::Char { .. }
         | ColumnType::VarChar { .. }
@@ -61,6 +62,7 @@ pub(super) fn column_with(row: &ColumnRow<'_>, placeholder: Option<&str>) -> Res
         }
         _ => (Charset::Binary, BINARY),
     };
+
     Ok(Column { name: row.name.to_owned(), ty, nullable: row.nullable, charset, collation })
 }
 
@@ -69,6 +71,7 @@ fn column_type(row: &ColumnRow<'_>, placeholder: Option<&str>) -> Option<ColumnT
     let small = |n: Option<u64>| n.and_then(|n| u8::try_from(n).ok());
     let length = |n: Option<u64>| n.and_then(|n| u32::try_from(n).ok());
     let fsp = small(row.fsp.or(Some(0)))?;
+
     Some(match row.data_type.to_ascii_lowercase().as_str() {
         "tinyint" => ColumnType::TinyInt { unsigned },
         "smallint" => ColumnType::SmallInt { unsigned },
@@ -127,12 +130,14 @@ fn labels(column_type: &str, placeholder: Option<&str>) -> Option<Arc<[String]>>
     let list = column_type.split_once('(')?.1.strip_suffix(')')?;
     let mut labels = Vec::new();
     let mut chars = list.chars().peekable();
+
     loop {
         // MySQL 8 prints a binary label in hexadecimal, unless it is valid utf8mb3.
         let is_hexadecimal = chars.next_if_eq(&'x').is_some();
         if chars.next()? != '\'' {
             return None;
         }
+
         let mut label = String::new();
         loop {
             match chars.next()? {
@@ -147,12 +152,14 @@ fn labels(column_type: &str, placeholder: Option<&str>) -> Option<Arc<[String]>>
                 other => label.push(other),
             }
         }
+
         if is_hexadecimal {
             let byte = |pair: &[u8]| u8::from_str_radix(str::from_utf8(pair).ok()?, 16).ok();
             let bytes = label.as_bytes().chunks(2).map(byte).collect::<Option<_>>()?;
             label = String::from_utf8(bytes).ok().or_else(|| placeholder.map(String::from))?;
         }
         labels.push(label);
+
         match chars.next() {
             None => return Some(labels.into()),
             Some(',') => {}

@@ -63,6 +63,7 @@ pub fn schema<V: AsRef<[u8]>>(database: &str, table: &str, rows: &[Vec<Option<V>
     if rows.is_empty() {
         return Err(failed("the table no longer exists, or the account lacks the SELECT privilege on it"));
     }
+
     let mut columns = Vec::new();
     let mut key = Vec::new();
     let mut hidden = (false, 0);
@@ -87,6 +88,7 @@ pub fn schema<V: AsRef<[u8]>>(database: &str, table: &str, rows: &[Vec<Option<V>
         else {
             return Err(failed("the rows are not the result of `catalog::query`"));
         };
+
         let number = |text: Option<&str>| text?.parse::<u64>().ok();
         let nullable = nullable == Some("YES");
         let row = ColumnRow {
@@ -105,6 +107,7 @@ pub fn schema<V: AsRef<[u8]>>(database: &str, table: &str, rows: &[Vec<Option<V>
         columns.push(column::column_with(&row, Some("?")).map_err(|why| failed(&why))?);
         hidden = (versioned == Some("1"), hashes.and_then(|count| count.parse::<u8>().ok()).unwrap_or(0));
     }
+
     let (is_versioned, hashes) = hidden;
     let mut push = |name, ty, nullable| {
         columns.push(Column { name, ty, nullable, charset: Charset::Binary, collation: column::BINARY })
@@ -115,6 +118,7 @@ pub fn schema<V: AsRef<[u8]>>(database: &str, table: &str, rows: &[Vec<Option<V>
     for number in 1..=hashes {
         push(format!("{}{number}", Column::HASH_PREFIX), ColumnType::BigInt { unsigned: true }, true);
     }
+
     key.sort_unstable();
     let key = key.into_iter().map(|(_, ordinal)| ordinal).collect();
     Ok(TableSchema { database: database.to_owned(), table: table.to_owned(), columns, key })

@@ -77,6 +77,7 @@ impl<'a> FormatDescription<'a> {
         if version != 4 {
             return Err(r.error("binlog version", ParseErrorKind::Unsupported));
         }
+
         let name = r.bytes(50, "server version")?;
         let name = name.split(|b| *b == 0).next().unwrap_or_default();
         let server_version =
@@ -86,11 +87,13 @@ impl<'a> FormatDescription<'a> {
                 r.error("a binlog from a pre-release with different event type codes", ParseErrorKind::Unsupported)
             );
         }
+
         let created = r.u32_le("created")?;
         let header_length = r.u8("header length")?;
         let Some(extra_header) = header_length.checked_sub(19) else {
             return Err(r.error("header length", ParseErrorKind::BadTag(header_length)));
         };
+
         let has_checksum_field = supports_checksums(server_version);
         let mut checksum = Checksum::None;
         let mut lengths = r.peek();
@@ -107,6 +110,7 @@ impl<'a> FormatDescription<'a> {
                 b => return Err(tail.error("checksum algorithm", ParseErrorKind::BadTag(b))),
             };
         }
+
         let length = |ty: EventType, default: u8| {
             let stated = usize::from(ty.0).checked_sub(1).and_then(|i| lengths.get(i)).copied();
             stated.filter(|n| *n != 0).unwrap_or(default)

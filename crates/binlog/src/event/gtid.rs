@@ -40,15 +40,18 @@ impl GtidEvent {
             original_commit_micros: 0,
             transaction_length: 0,
         };
+
         // Code 2 means that logical timestamps follow (MySQL 5.7 and later). In MySQL 5.6 the event ends here.
         if r.is_empty() || r.u8("logical clock code")? != 2 {
             return Ok(event);
         }
         event.last_committed = r.u64_le("last_committed")?.cast_signed();
         event.sequence_number = r.u64_le("sequence_number")?.cast_signed();
+
         if r.left() < 7 {
             return Ok(event);
         }
+
         const ORIGINAL_FOLLOWS: u64 = 1 << 55;
         let immediate = r.uint_le(7, "immediate_commit_timestamp")?;
         event.immediate_commit_micros = immediate & !ORIGINAL_FOLLOWS;
@@ -57,6 +60,7 @@ impl GtidEvent {
         } else {
             r.uint_le(7, "original_commit_timestamp")?
         };
+
         if !r.is_empty() {
             event.transaction_length = r.lenenc("transaction_length")?;
         }

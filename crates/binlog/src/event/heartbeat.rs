@@ -42,6 +42,7 @@ impl<'a> Heartbeat<'a> {
                 _ => {}
             }
         }
+
         match (file, position) {
             (Some(file), Some(position)) => Ok(Self { file, position, is_whole: true }),
             _ => Err(r.error("heartbeat field", ParseErrorKind::BadLength)),

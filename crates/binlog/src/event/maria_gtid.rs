@@ -72,6 +72,7 @@ impl<'a> MariaGtidEvent<'a> {
         if sequence == 0 {
             return Err(r.error("gtid sequence", ParseErrorKind::BadLength));
         }
+
         let domain = r.u32_le("gtid domain")?;
         let flags = r.u8("gtid flags")?;
         let mut event = Self {
@@ -83,6 +84,7 @@ impl<'a> MariaGtidEvent<'a> {
             alter: None,
             thread_id: None,
         };
+
         if flags & Self::GROUP_COMMIT != 0 {
             event.commit_id = Some(r.u64_le("commit_id")?);
         }
@@ -105,6 +107,7 @@ impl<'a> MariaGtidEvent<'a> {
         const COMMIT_ALTER: u8 = 4;
         const ROLLBACK_ALTER: u8 = 8;
         const THREAD_ID: u8 = 16;
+
         let flags = r.u8("gtid extra flags")?;
         if flags & MULTI_ENGINE != 0 {
             self.extra_engines = Some(r.u8("extra engines")?);

@@ -62,6 +62,7 @@ impl<'a> RowsEvent<'a> {
             EventType::DELETE_ROWS_V1 | EventType::DELETE_ROWS_COMPRESSED_V1 => (RowsKind::Delete, false),
             _ => (RowsKind::Write, false),
         };
+
         let table_id = if table_id_len == 4 { u64::from(r.u32_le("table_id")?) } else { r.u48_le("table_id")? };
         let flags = r.u16_le("rows flags")?;
         let extra = if v2 {
@@ -73,12 +74,14 @@ impl<'a> RowsEvent<'a> {
         } else {
             &[]
         };
+
         let columns = r.lenenc("column count")?;
         // 4096 is the server's column limit. Reading the bitmaps then checks the count against the event's length.
         let columns = usize::try_from(columns).ok().filter(|n| (1..=4096).contains(n));
         let columns = columns.ok_or_else(|| r.error("column count", ParseErrorKind::Limit))?;
         let bitmaps = if kind == RowsKind::Update { 2 } else { 1 };
         let present = r.bytes(Bitmap::byte_len(columns).wrapping_mul(bitmaps), "present columns")?;
+
         let partial = ty == EventType::PARTIAL_UPDATE_ROWS;
         Ok(Self { kind, table_id, flags, extra, columns, present, partial, data: r.rest(), place })
     }
@@ -131,11 +134,13 @@ impl<'a> RowsEvent<'a> {
         if !schema.columns.iter().any(|column| matches!(column.ty, ColumnType::Json)) {
             return Ok(marked);
         }
+
         for change in self.rows(schema) {
             let (row, after) = match change? {
                 RowChange::Insert(row) | RowChange::Delete(row) => (row, None),
                 RowChange::Update { before, after } => (before, Some(after)),
             };
+
             for (_, value) in row.values().chain(after.iter().flat_map(Row::values)) {
                 let ColumnValue::Json(document) = value else { continue };
                 let start = document.bytes.as_ptr().addr().saturating_sub(self.data.as_ptr().addr());

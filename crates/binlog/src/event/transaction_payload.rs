@@ -65,10 +65,12 @@ impl<'a> TransactionPayload<'a> {
                 _ => {}
             }
         }
+
         let payload = r.rest();
         if size.is_some_and(|n| n != payload.len() as u64) {
             return Err(Reader::new(payload).error("payload size", ParseErrorKind::BadLength));
         }
+
         // In practice the server always writes the algorithm, so do not guess a missing one.
         let compression =
             compression.ok_or_else(|| Reader::new(payload).error("payload compression", ParseErrorKind::BadLength))?;
@@ -129,6 +131,7 @@ impl PayloadReader {
             self.buffer.truncate(KEEP);
             self.buffer.shrink_to_fit();
         }
+
         let mut input = payload.payload;
         let mut opened = 0;
         if payload.compression == Compression::Zstd {
@@ -149,6 +152,7 @@ impl PayloadReader {
                 zstd.begin().map_err(failed)?;
             }
         }
+
         Ok(PayloadEvents { reader: self, payload: *payload, input, opened, frame_open: false })
     }
 
@@ -188,6 +192,7 @@ impl PayloadReader {
             self.end = self.end.saturating_sub(self.start);
             self.start = 0;
         }
+
         if self.end == self.buffer.len() {
             // Grow in fourfold steps that end at the needed size, so that the last reallocation copies only a quarter
             // of the data.
@@ -319,11 +324,13 @@ impl PayloadEvents<'_, '_> {
             }
             return Ok(None);
         }
+
         if !self.fill(EventHeader::LEN)? {
             return Err(self.cut("inner event header"));
         }
         let header = EventHeader::parse(&mut Reader::new(self.reader.unread())).map_err(|e| place.malformed(e))?;
         let length = usize::try_from(header.length).unwrap_or(usize::MAX);
+
         if length < EventHeader::LEN {
             let e = Reader::new(&[]).error("inner event length", ParseErrorKind::BadLength);
             return Err(place.malformed(e));
@@ -364,11 +371,13 @@ impl PayloadEvents<'_, '_> {
         if self.input.is_empty() && !self.frame_open {
             return Ok(None);
         }
+
         // Move the context out, so that the buffer can be borrowed mutably.
         let Some(mut zstd) = self.reader.zstd.take() else { return Ok(None) };
         let step = zstd.step(self.input, self.reader.room(need));
         self.reader.zstd = Some(zstd);
         let step = step.map_err(|e| place.compressed(e))?;
+
         self.frame_open = step.frame_open;
         self.input = self.input.get(step.read..).unwrap_or_default();
         if step.read == 0 && step.written == 0 {

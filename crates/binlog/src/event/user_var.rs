@@ -49,6 +49,7 @@ impl<'a> UserVar<'a> {
         if r.u8("user variable is null")? != 0 {
             return Ok(Self { name, value: None });
         }
+
         let kind = match r.u8("user variable type")? {
             0 => UserValueKind::String,
             1 => UserValueKind::Real,
@@ -56,6 +57,7 @@ impl<'a> UserVar<'a> {
             4 => UserValueKind::Decimal,
             b => return Err(r.error("user variable type", ParseErrorKind::BadTag(b))),
         };
+
         let collation = r.u32_le("user variable collation")?;
         let n = r.u32_le("user variable value length")?;
         let bytes = r.bytes(length(n), "user variable value")?;

@@ -14,6 +14,7 @@ impl GtidSet {
     pub fn encode(&self) -> Vec<u8> {
         let tagged = self.tsids().any(|(tsid, _)| !tsid.tag.is_empty());
         let count = self.tsids().len() as u64;
+
         let mut w = Writer::new();
         if tagged {
             let [a, b, c, d, e, f, ..] = count.to_le_bytes();
@@ -21,6 +22,7 @@ impl GtidSet {
         } else {
             w.u64_le(count);
         }
+
         for (tsid, intervals) in self.tsids() {
             w.bytes(&tsid.uuid.0);
             if tagged {
@@ -47,6 +49,7 @@ impl GtidSet {
             (false, 0) => u64::from_le_bytes(head),
             (false, version) => return Err(r.error("gtid_set format", ParseErrorKind::BadTag(version))),
         };
+
         let mut set = Self::new();
         for _ in 0..count {
             let uuid = Uuid(r.array("gtid_set uuid")?);
@@ -55,6 +58,7 @@ impl GtidSet {
             if intervals > (r.left() as u64) >> 4 {
                 return Err(r.error("gtid_set interval count", ParseErrorKind::BadLength));
             }
+
             let tsid = Tsid { uuid, tag };
             for _ in 0..intervals {
                 let start = r.u64_le("gtid_set interval start")?;
@@ -65,6 +69,7 @@ impl GtidSet {
                 set.insert_interval(tsid, start, end);
             }
         }
+
         r.finish("gtid_set")?;
         Ok(set)
     }

@@ -55,11 +55,13 @@ impl Intervals {
         if start >= end {
             return false;
         }
+
         // Fast path: nearly every transaction extends the last interval.
         if let Some(mut last) = self.ends.last_entry().filter(|last| *last.get() == start) {
             last.insert(end);
             return true;
         }
+
         if let Some((s, e)) = self.at_or_before(start)
             && e >= start
         {
@@ -68,6 +70,7 @@ impl Intervals {
             }
             start = s;
         }
+
         // Merge overlapping and adjacent intervals. Each stored interval is removed at most once.
         while let Some((s, e)) = self.first_from(start.saturating_add(1)).filter(|&(s, _)| s <= end) {
             self.ends.remove(&s);
@@ -82,6 +85,7 @@ impl Intervals {
         if start >= end {
             return;
         }
+
         if let Some((s, e)) = start.checked_sub(1).and_then(|before| self.at_or_before(before))
             && e > start
         {
@@ -90,6 +94,7 @@ impl Intervals {
                 self.ends.insert(end, e);
             }
         }
+
         while let Some((s, e)) = self.first_from(start).filter(|&(s, _)| s < end) {
             self.ends.remove(&s);
             if e > end {

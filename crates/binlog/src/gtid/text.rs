@@ -93,12 +93,14 @@ fn uuid_group<'a>(r: &mut Reader<'a>, out: &mut GtidSet) -> Result<(), ParseErro
     let uuid = r.parse(UUID, uuid)?;
     let mut tsid = Tsid { uuid, tag: Tag::default() };
     r.parse("a colon and a number", run(symbol(":")))?;
+
     loop {
         let is_tag = r.peek_u8().is_some_and(|b| !b.is_ascii_digit());
         if is_tag {
             tsid.tag = r.parse("a tag or a number", tag_text)?;
             r.parse("a colon and a number", run(symbol(":")))?;
         }
+
         let (start, end) = r.parse(INTERVAL, interval)?;
         out.insert_interval(tsid, start, end);
         if r.parse("a colon", run(opt(symbol(":"))))?.is_none() {
@@ -217,6 +219,7 @@ impl fmt::Display for GtidSet {
             if !tsid.tag.is_empty() {
                 write!(f, ":{}", tsid.tag)?;
             }
+
             for (start, end) in intervals.iter() {
                 let last_number = end.saturating_sub(1);
                 if start == last_number { write!(f, ":{start}")? } else { write!(f, ":{start}-{last_number}")? }

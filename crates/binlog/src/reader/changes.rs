@@ -90,6 +90,7 @@ impl Changes<'_> {
                 (RowsKind::Update, Some(before), Some(after))
             }
         };
+
         let image = |row| Image { row, table: self.described };
         Ok(Some(Change { table: self.table, kind, before: before.map(image), after: after.map(image) }))
     }

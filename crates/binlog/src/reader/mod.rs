@@ -156,6 +156,7 @@ impl BinlogReader {
             self.state.progress.freeze();
             self.state.outdate_descriptions();
         }
+
         if !self.has_format && EventHeader::of(raw).is_some_and(|header| needs_format(&header)) {
             return Err(Error::invalid(
                 "the binlog does not begin with a FORMAT_DESCRIPTION event, so its format is unknown; read the original \
@@ -163,6 +164,7 @@ impl BinlogReader {
                     .into(),
             ));
         }
+
         let event = self.decoder.decode(raw)?;
         self.has_format |= matches!(event.body, EventBody::FormatDescription(_));
         self.state.arrive(&event);

@@ -124,6 +124,7 @@ impl Progress {
             Outcome::XaCommit(xid) | Outcome::XaRollback(xid) => self.prepared.retain(|(other, _)| other != xid),
             Outcome::Commit | Outcome::Rollback => {}
         }
+
         match (&mut self.boundary.point, gtid) {
             (ResumePoint::Position(_), _) => {
                 self.mark_boundary(0);

@@ -64,9 +64,11 @@ impl<'a, 't> Row<'a, 't> {
         if !self.is_partial() {
             return Ok(*self);
         }
+
         buffer.clear();
         let (nulls, _) = self.bytes.split_at_checked(self.shape.null_bytes).unwrap_or_default();
         buffer.extend_from_slice(nulls);
+
         let mut documents = before.values().peekable();
         let mut values = self.values();
         loop {
@@ -80,6 +82,7 @@ impl<'a, 't> Row<'a, 't> {
                 }
             }
         }
+
         Ok(Row { bytes: buffer, shape: self.shape, partial: Bitmap::new(&[]), schema: self.schema })
     }
 }
@@ -97,10 +100,12 @@ fn apply(
         Some((_, ColumnValue::Null)) => return Err(CompleteError::Null { column }),
         _ => return Err(CompleteError::Absent { column }),
     };
+
     let length_at = buffer.len();
     buffer.extend_from_slice(&[0; 4]);
     let start = buffer.len();
     diffs.apply(document, buffer).map_err(|source| CompleteError::Json { column, source })?;
+
     let length = u32::try_from(buffer.len().saturating_sub(start)).unwrap_or(u32::MAX);
     if let Some(slot) = buffer.get_mut(length_at..start) {
         slot.copy_from_slice(&length.to_le_bytes());

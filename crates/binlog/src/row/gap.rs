@@ -34,6 +34,7 @@ impl Step {
         let counted = |length_bytes: u8| Some(Self { known: 0, length_bytes });
         let long = |length_bytes: u8| counted(if matches!(length_bytes, 1..=3) { length_bytes } else { 4 });
         let fraction = |fsp: u8| usize::from(fsp.min(6).div_ceil(2));
+
         match ty {
             ColumnType::TinyInt { .. } | ColumnType::Year => known(1),
             ColumnType::SmallInt { .. } => known(2),

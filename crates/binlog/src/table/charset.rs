@@ -224,6 +224,7 @@ impl Charset {
             out.extend_from_slice(bytes);
             return Ok(());
         }
+
         let start = out.len();
         let done = if self.is_wide() { self.decode_wide(bytes, out) } else { self.decode_table(bytes, out) };
         done.map_err(|at| {
@@ -244,6 +245,7 @@ impl Charset {
             }
             return if rest.is_empty() { Ok(()) } else { Err(Some(bytes.len().saturating_sub(rest.len()))) };
         }
+
         let (units, rest) = bytes.as_chunks::<2>();
         let read = if self == Self::Utf16le { u16::from_le_bytes } else { u16::from_be_bytes };
         let mut at = 0usize;
@@ -262,16 +264,19 @@ impl Charset {
         if self == Self::Swe7 {
             return single_byte_text(bytes, 0, out, |b| single_byte::SWE7.get(usize::from(b)));
         }
+
         // All remaining character sets match ASCII below 0x80.
         let ascii = encoding_rs::Encoding::ascii_valid_up_to(bytes);
         let (head, tail) = bytes.split_at_checked(ascii).unwrap_or((bytes, &[]));
         out.extend_from_slice(head);
+
         if let Some(table) = self.single_byte() {
             return single_byte_text(tail, ascii, out, |b| match b.checked_sub(0x80) {
                 Some(i) => table.get(usize::from(i)),
                 None => ASCII.get(usize::from(b)),
             });
         }
+
         let (encoding, exceptions) = self.multi_byte().ok_or(None)?;
         if !exceptions.is_empty() || self.has_user_defined() {
             return self.decode_with_exceptions(tail, ascii, encoding, exceptions, out);
@@ -359,12 +364,14 @@ impl Charset {
             let len = self.char_len(lead, rest.get(1).copied().unwrap_or(0));
             let (code, after) = rest.split_at_checked(len).ok_or(Some(at))?;
             rest = after;
+
             let number = code.iter().fold(0u32, |n, b| (n << 8) | u32::from(*b));
             let own = match exceptions.binary_search_by_key(&number, |(code, _)| *code) {
                 Ok(i) => exceptions.get(i).map(|(_, c)| u32::from(*c)),
                 Err(_) if self.has_user_defined() => user_defined(code),
                 Err(_) => None,
             };
+
             match own.and_then(char::from_u32) {
                 Some(c) => push(c, out),
                 None => {

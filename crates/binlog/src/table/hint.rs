@@ -22,6 +22,7 @@ pub(crate) fn hints(definition: &Definition<'_>) -> Result<Vec<ColumnHint>, Pars
     let mut geometry = definition.geometry_types.map(Reader::new);
     let mut dimensions = definition.dimensions.map(Reader::new);
     let mut out = Vec::new();
+
     for (i, ty) in definition.codes().enumerate() {
         let mut hint = ColumnHint::default();
         // A bit per column, most significant first.
@@ -37,6 +38,7 @@ pub(crate) fn hints(definition: &Definition<'_>) -> Result<Vec<ColumnHint>, Pars
         }
         out.push(hint);
     }
+
     for (rest, field) in [(geometry, "geometry types"), (dimensions, "vector dimensions")] {
         rest.map_or(Ok(()), |r| r.finish(field))?;
     }

@@ -65,6 +65,7 @@ impl<'a> Definition<'a> {
         if r.is_empty() {
             return Err(r.error("a table map from a MySQL 5.1 pre-release", ParseErrorKind::Unsupported));
         }
+
         let meta_len = r.lenenc_len("metadata length")?;
         let mut meta = r.sub(meta_len, "column metadata")?;
         let mut physical = Vec::new();
@@ -72,6 +73,7 @@ impl<'a> Definition<'a> {
             physical.push(read_physical(*ty, &mut meta)?);
         }
         meta.finish("column metadata")?;
+
         let nullable = Bitmap::new(r.bytes(Bitmap::byte_len(count), "null bitmap")?);
         let mut this = Self {
             dialect,
@@ -88,6 +90,7 @@ impl<'a> Definition<'a> {
             visible: None,
             dimensions: None,
         };
+
         let mut seen = 0u64;
         while !r.is_empty() {
             let ty = r.u8("optional metadata type")?;
@@ -194,6 +197,7 @@ impl<'a> Definition<'a> {
         let mut set_at = 0usize;
         let mut enum_at = 0usize;
         let mut out = Vec::new();
+
         for (i, p) in self.physical.iter().enumerate() {
             let hint = catalog(i);
             let mut unsigned = hint.is_some_and(|c| is_unsigned(&c.ty));
@@ -203,12 +207,14 @@ impl<'a> Definition<'a> {
                 }
                 numeric = numeric.saturating_add(1);
             }
+
             let mut collation = hint.map_or(0, |c| c.collation);
             let is_character = self.character()(*p);
             if is_character {
                 collation = nth(&self.charsets, character).copied().unwrap_or(collation);
                 character = character.saturating_add(1);
             }
+
             let mut stated_labels = None;
             if p.is_enum_or_set() {
                 collation = nth(&self.enum_charsets, enums).copied().unwrap_or(collation);
@@ -221,10 +227,12 @@ impl<'a> Definition<'a> {
                 stated_labels = nth(lists, *at);
                 *at = at.saturating_add(1);
             }
+
             let has_collation = is_character || p.is_enum_or_set();
             if !has_collation {
                 collation = BINARY_COLLATION;
             }
+
             // If the binlog has no collation, use the catalog's. Without either, the column is binary.
             let binary = match (collation, hint) {
                 (0, Some(hint)) => hint.charset == Charset::Binary,
@@ -240,6 +248,7 @@ impl<'a> Definition<'a> {
                     .or_else(|| hint.filter(|c| c.collation == id).map(|c| c.charset))
                     .ok_or_else(|| Reader::new(&[]).error(UNKNOWN_COLLATION, ParseErrorKind::Unsupported))?,
             };
+
             let labels = match (stated_labels, hint.map(|c| &c.ty)) {
                 (Some(list), _) => decode_labels(list, charset).unwrap_or_default(),
                 (None, Some(ColumnType::Enum { labels, .. } | ColumnType::Set { labels, .. })) => Arc::clone(labels),
@@ -250,6 +259,7 @@ impl<'a> Definition<'a> {
                 (None, Some(hint)) => hint.name.clone(),
                 (None, None) => format!("@{}", i.saturating_add(1)),
             };
+
             let ty = match p.code {
                 code::OLD_TIME | code::OLD_DATETIME | code::OLD_TIMESTAMP => old_temporal(*p, hint, self.is_mariadb())?,
                 _ => known_from_catalog(logical(*p, unsigned, binary, labels)?, hint),
@@ -288,11 +298,13 @@ impl<'a> Definition<'a> {
             log,
             catalog: other,
         };
+
         if self.physical.len() != catalog.columns.len() && !self.has_hidden_hashes(catalog.columns.len()) {
             let log = self.physical.len().to_string();
             let other = catalog.columns.len().to_string();
             return Ok(Err(differ(None, "the number of columns", log, other)));
         }
+
         let columns = self.columns(&|at| catalog.columns.get(at))?;
         for (i, (ours, theirs)) in columns.iter().zip(&catalog.columns).enumerate() {
             let at = Some((i, theirs));
@@ -313,6 +325,7 @@ impl<'a> Definition<'a> {
                 return Ok(Err(differ(at, "the collation id", log, other)));
             }
         }
+
         // Column names without a key mean that the metadata is full and the table has no primary key.
         if self.key.is_some() || self.names.is_some() {
             let key = self.key.as_deref().unwrap_or_default();
@@ -326,6 +339,7 @@ impl<'a> Definition<'a> {
                 return Ok(Err(differ(None, "the primary key", text(&stated), text(&catalog.key))));
             }
         }
+
         let key = catalog.key.clone();
         Ok(Ok(TableSchema { database: database.into(), table: table.into(), columns, key }))
     }

@@ -126,6 +126,7 @@ pub(super) fn logical(
             if binary { ColumnType::Blob { length_bytes: bytes } } else { ColumnType::Text { length_bytes: bytes } },
         )
     };
+
     match p.code {
         code::TINY => Ok(ColumnType::TinyInt { unsigned }),
         code::SHORT => Ok(ColumnType::SmallInt { unsigned }),
@@ -177,6 +178,7 @@ pub(super) fn old_temporal(p: Physical, hint: Option<&Column>, mariadb: bool) ->
             return Err(Reader::new(&[]).error(what, ParseErrorKind::Unsupported));
         }
     };
+
     Ok(match p.code {
         code::OLD_TIME => OldTime { fsp },
         code::OLD_DATETIME => OldDateTime { fsp },

@@ -196,6 +196,7 @@ impl fmt::Display for ColumnType {
             0 => f.write_str(name),
             n => write!(f, "{name}({n})"),
         };
+
         match self {
             Self::TinyInt { unsigned } => int(f, "TINYINT", *unsigned),
             Self::SmallInt { unsigned } => int(f, "SMALLINT", *unsigned),

@@ -36,6 +36,7 @@ pub fn write_inet6(address: [u8; 16], out: &mut Vec<u8>) {
             gap = run;
         }
     }
+
     let [.., c, d] = pairs else { return };
     let has_ipv4 = gap == (0, 6) || (gap == (0, 5) && pairs.get(5) == Some(&[0xff, 0xff]));
     let gap_end = gap.0.saturating_add(gap.1);
@@ -50,6 +51,7 @@ pub fn write_inet6(address: [u8; 16], out: &mut Vec<u8>) {
             write_inet4([c[0], c[1], d[0], d[1]], out);
             return;
         }
+
         let [high, low] = *pair;
         let digits = [hex(high >> 4), hex(high), hex(low >> 4), hex(low)];
         let zeros = digits.iter().take(3).take_while(|d| **d == b'0').count();

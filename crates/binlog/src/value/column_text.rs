@@ -180,6 +180,7 @@ fn write(column: &Column, value: ColumnValue<'_>, out: &mut Vec<u8>) -> TextForm
             None
         }
     };
+
     match failed {
         None => TextForm::Text,
         Some((reason, bytes)) => {

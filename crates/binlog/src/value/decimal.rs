@@ -66,6 +66,7 @@ fn for_sizes(precision: u8, scale: u8, mut f: impl FnMut(u8) -> bool) -> bool {
     let last = scale % 9;
     let full = (whole / 9).wrapping_add(scale / 9);
     let groups = full.wrapping_add(u8::from(first > 0)).wrapping_add(u8::from(last > 0));
+
     // A single call site lets the compiler keep the state of `f` in registers.
     for group in 1..groups.wrapping_add(1) {
         let digits = match group {
@@ -185,6 +186,7 @@ impl<'a> Decimal<'a> {
         let first = whole % 9;
         let mut full = 0..whole / 9;
         let last = self.scale % 9;
+
         let mut any = if first > 0 { groups.next(first)? } else { 0 };
         while any == 0 && full.next().is_some() {
             any = groups.next(9)?;
@@ -193,6 +195,7 @@ impl<'a> Decimal<'a> {
         for _ in full {
             push_padded(out, groups.next(9)?, 9);
         }
+
         if self.scale > 0 {
             out.push(b'.');
         }
@@ -220,6 +223,7 @@ impl<'a> Decimal<'a> {
         let mut parts = digits.splitn(2, |b| *b == b'.');
         let whole = parts.next().unwrap_or_default();
         let fraction = parts.next().unwrap_or_default();
+
         let zeros = whole.iter().take_while(|b| **b == b'0').count();
         let whole_digits = whole.get(zeros..).unwrap_or_default();
         let room = usize::from(precision.saturating_sub(scale));
@@ -229,6 +233,7 @@ impl<'a> Decimal<'a> {
         if !is_number || (whole.is_empty() && fraction.is_empty()) || whole_digits.len() > room || precision == 0 {
             return Err(DecimalTextError);
         }
+
         let pad = |n: usize| core::iter::repeat_n(b'0', n);
         let mut all = pad(room.saturating_sub(whole_digits.len()))
             .chain(whole_digits.iter().copied())
@@ -236,6 +241,7 @@ impl<'a> Decimal<'a> {
             .chain(pad(usize::from(scale).saturating_sub(fraction.len())));
         let is_zero = whole_digits.is_empty() && fraction.iter().all(|b| *b == b'0');
         let invert = if negative && !is_zero { 0xff } else { 0 };
+
         let start = out.len();
         for_sizes(precision, scale, |digits| {
             let value = all
@@ -247,6 +253,7 @@ impl<'a> Decimal<'a> {
             out.extend(bytes.iter().skip(skip).map(|b| b ^ invert));
             true
         });
+
         if let Some(first) = out.get_mut(start) {
             *first ^= 0x80;
         }

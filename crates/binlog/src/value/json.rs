@@ -168,6 +168,7 @@ pub(super) fn write_value<const NESTED: bool>(
     if depth >= MAX_DEPTH {
         return Err(Reader::new(container.bytes).error("json depth", ParseErrorKind::Limit));
     }
+
     out.push(if container.is_object { b'{' } else { b'[' });
     for i in 0..container.count {
         if i > 0 {
@@ -344,6 +345,7 @@ fn write_opaque<const NESTED: bool>(field_type: u8, mut r: Reader<'_>, out: &mut
             let size = packed.unsigned_abs();
             let clock = size >> 24;
             let micros = u32::try_from(size & 0xff_ffff).unwrap_or(u32::MAX);
+
             push_quote::<NESTED>(out);
             if field_type == opaque::TIME {
                 Time::from_packed(packed < 0, clock, micros).ok_or_else(bad)?.write_to(6, out);
@@ -356,12 +358,14 @@ fn write_opaque<const NESTED: bool>(field_type: u8, mut r: Reader<'_>, out: &mut
         }
         _ => {}
     }
+
     // Reserve once: the value may be huge, and each reallocation copies it.
     out.reserve(r.peek().len().saturating_mul(7) / 5);
     push_quote::<NESTED>(out);
     out.extend_from_slice(b"base64:type");
     out.extend_from_slice(itoa::Buffer::new().format(field_type).as_bytes());
     out.push(b':');
+
     // The server breaks lines after 76 characters, 57 bytes, and then escapes the breaks.
     for (i, line) in r.rest().chunks(57).enumerate() {
         if i > 0 {
@@ -405,6 +409,7 @@ pub(super) fn write_string<const NESTED: bool>(
     if core::str::from_utf8(bytes).is_err() {
         return Err(Reader::new(bytes).error(field, ParseErrorKind::BadUtf8));
     }
+
     push_quote::<NESTED>(out);
     let mut rest = bytes;
     loop {
@@ -412,6 +417,7 @@ pub(super) fn write_string<const NESTED: bool>(
         out.extend_from_slice(plain);
         let Some((&special, after)) = special.split_first() else { break };
         rest = after;
+
         let short = match special {
             0x08 => b'b',
             b'\t' => b't',

@@ -113,6 +113,7 @@ impl<'a> JsonDiffs<'a> {
             out.extend_from_slice(document.bytes);
             return Ok(());
         }
+
         let mut budget = Budget::new(document.bytes.len().saturating_add(self.bytes.len()));
         let mut root = Node::parse(document.bytes, &mut budget)?;
         for (i, diff) in self.iter().enumerate() {
@@ -130,6 +131,7 @@ impl<'a> JsonDiffs<'a> {
                 return Err(JsonDiffError::Rejected { diff: i });
             }
         }
+
         // Reserve once, because reallocating would copy a possibly huge document. The margin is for the rest of the
         // row.
         let size = document.bytes.len().saturating_add(self.bytes.len());
@@ -151,6 +153,7 @@ impl<'a> JsonDiffs<'a> {
         out.push(b'[');
         for (i, diff) in self.iter().enumerate() {
             let diff = diff?;
+
             out.extend_from_slice(if i == 0 { b"{" } else { b", {" });
             out.extend_from_slice(b"\"op\": \"");
             out.extend_from_slice(diff.operation.name().as_bytes());

@@ -72,6 +72,7 @@ fn check(value: Value<'_>, depth: usize, budget: &mut Budget) -> Result<(), Pars
     if depth >= MAX_DEPTH {
         return Err(error("json depth", ParseErrorKind::Limit));
     }
+
     let mut last = None;
     for i in 0..container.count {
         if container.is_object {
@@ -226,6 +227,7 @@ impl<'a> Node<'a> {
         let start = out.len();
         let end = start.saturating_add(budget.bytes);
         let mut writer = Writer { out, end };
+
         writer.out.push(0);
         match writer.value(self, false, 0) {
             Ok(ty) => {
@@ -299,6 +301,7 @@ impl Writer<'_> {
         if self.out.len() > self.end {
             return Err(WriteError::Error(error("json document", ParseErrorKind::Limit)));
         }
+
         let mut put = |ty: u8, bytes: &[u8]| {
             self.out.extend_from_slice(bytes);
             Ok(ty)
@@ -324,6 +327,7 @@ impl Writer<'_> {
                     true => (ty::SMALL_OBJECT, ty::LARGE_OBJECT),
                     false => (ty::SMALL_ARRAY, ty::LARGE_ARRAY),
                 };
+
                 let start = self.out.len();
                 match self.container(members, false, depth) {
                     Ok(()) => Ok(small),
@@ -344,6 +348,7 @@ impl Writer<'_> {
         self.number(count, large, None)?;
         let size_at = self.out.len();
         self.number(0, large, None)?;
+
         let key_entries = count.saturating_mul(layout.key_entry());
         let value_entries = count.saturating_mul(layout.value_entry());
         let mut key_at = layout.head().saturating_add(key_entries).saturating_add(value_entries);
@@ -355,10 +360,12 @@ impl Writer<'_> {
             self.out.extend_from_slice(&len.to_le_bytes());
             key_at = key_at.saturating_add(key.len());
         }
+
         // Many keys can share one offset in the input, so limit the output.
         if start.saturating_add(key_at) > self.end {
             return Err(WriteError::Error(error("json document", ParseErrorKind::Limit)));
         }
+
         let mut entry = self.out.len();
         self.out.resize(entry.saturating_add(value_entries), 0);
         members.keys().flatten().for_each(|key| self.out.extend_from_slice(key));
@@ -368,6 +375,7 @@ impl Writer<'_> {
             self.member(&member, start, entry, large, depth)?;
             entry = entry.saturating_add(layout.value_entry());
         }
+
         let size = self.out.len().saturating_sub(start);
         self.number(size, large, Some(size_at))
     }
@@ -395,6 +403,7 @@ impl Writer<'_> {
             },
             _ => None,
         };
+
         let value_at = entry.saturating_add(1);
         if let Some((ty, value)) = inlined {
             let bytes = value.to_le_bytes();
@@ -402,6 +411,7 @@ impl Writer<'_> {
             self.patch(value_at, bytes.get(..if large { 4 } else { 2 }).unwrap_or_default());
             return Ok(());
         }
+
         let offset = self.out.len().saturating_sub(start);
         self.number(offset, large, Some(value_at))?;
         let ty = self.value(node, !large, depth)?;

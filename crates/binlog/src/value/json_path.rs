@@ -23,6 +23,7 @@ const FIELD: &str = "json path";
 pub(super) fn parse(path: &str) -> Result<Vec<Leg<'_>>, ParseError> {
     let mut p = Parser { rest: path.trim_start_matches(SPACE) };
     p.expect('$')?;
+
     let mut legs = Vec::new();
     loop {
         p.skip_space();
@@ -33,6 +34,7 @@ pub(super) fn parse(path: &str) -> Result<Vec<Leg<'_>>, ParseError> {
             Some('*') => return Err(p.error(ParseErrorKind::Unsupported)),
             Some(_) => return Err(p.error(ParseErrorKind::BadLength)),
         };
+
         if legs.len() == MAX_LEGS {
             return Err(p.error(ParseErrorKind::Limit));
         }
@@ -73,10 +75,12 @@ impl<'a> Parser<'a> {
         if self.rest.starts_with('*') {
             return Err(self.error(ParseErrorKind::Unsupported));
         }
+
         if let Some(quoted) = self.rest.strip_prefix('"') {
             self.rest = quoted;
             return self.quoted();
         }
+
         let end = self.rest.find(|c| SPACE.contains(&c) || matches!(c, '.' | '[' | '*')).unwrap_or(self.rest.len());
         let (name, rest) = self.rest.split_at_checked(end).unwrap_or_default();
         self.rest = rest;
@@ -94,6 +98,7 @@ impl<'a> Parser<'a> {
             self.rest = rest;
             return Ok(Leg::Member(Cow::Borrowed(name.as_bytes())));
         }
+
         let mut name = String::new();
         loop {
             match self.next() {
@@ -154,6 +159,7 @@ impl<'a> Parser<'a> {
         } else {
             Leg::Cell(self.index()?)
         };
+
         self.skip_space();
         if self.rest.starts_with("to") {
             return Err(self.error(ParseErrorKind::Unsupported));

@@ -63,6 +63,7 @@ impl Pieces<'_> {
                 write_string::<false>(container.key(i)?, "json key", &mut self.text)?;
                 self.text.extend_from_slice(b": ");
             }
+
             self.value(container.value(i)?, depth.saturating_add(1))?;
             if self.text.len() > self.left {
                 return Err(Reader::new(container.bytes).error("json text", ParseErrorKind::Limit));
@@ -78,12 +79,14 @@ impl Pieces<'_> {
             let inside = rest.iter().skip(self.size).take(3).take_while(|byte| **byte & 0xc0 == 0x80).count();
             let part;
             (part, rest) = rest.split_at_checked(self.size.saturating_add(inside)).unwrap_or((rest, &[]));
+
             let start = self.text.len();
             write_string::<false>(part, "json string", &mut self.text)?;
             // Each part is written with quotes. Keep only the first opening quote and the last closing one.
             if core::mem::replace(&mut follows, true) {
                 self.text.remove(start);
             }
+
             if rest.is_empty() {
                 return Ok(());
             }

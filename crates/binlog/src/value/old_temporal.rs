@@ -57,6 +57,7 @@ pub(super) fn read_old_time(fsp: u8, r: &mut Reader<'_>) -> Result<Time, ParseEr
         let size = value.abs_diff(zero);
         (value < zero, size / 1_000_000, (size % 1_000_000) as u32)
     };
+
     if seconds >= TIME_ZERO {
         return Err(bad(r));
     }
@@ -85,6 +86,7 @@ pub(super) fn read_old_datetime(fsp: u8, r: &mut Reader<'_>) -> Result<DateTime,
         let clock = [seconds / 3600 % 24, seconds / 60 % 60, seconds % 60];
         (days / (13 * 32), days / 32 % 13, days % 32, clock, (v % 1_000_000) as u32)
     };
+
     let [hour, minute, second] = clock;
     if year > 9999 || month > 12 || day > 31 || hour > 23 || minute > 59 || second > 59 {
         return Err(bad(r));

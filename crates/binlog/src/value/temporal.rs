@@ -155,6 +155,7 @@ impl Timestamp {
         if self.is_zero() {
             return zero;
         }
+
         // Convert days to a calendar date using 400-year cycles that begin on March 1. 253402300800 is the Unix time of
         // 10000-01-01.
         let seconds = self.seconds % 253_402_300_800;
@@ -168,6 +169,7 @@ impl Timestamp {
         let day = day_of_year - (153 * shifted_month + 2) / 5 + 1;
         let month = if shifted_month < 10 { shifted_month + 3 } else { shifted_month - 9 };
         let year = year_of_era + era * 400 + u64::from(month <= 2);
+
         DateTime {
             date: Date { year: year as u16, month: month as u8, day: day as u8 },
             hour: (clock / 3600) as u8,
@@ -228,6 +230,7 @@ pub(crate) fn read_time(fsp: u8, r: &mut Reader<'_>) -> Result<Time, ParseError>
             (24, i64::from(u32::from_be_bytes([0, a, b, c])), 1)
         }
     };
+
     let value = (whole << fraction_bits) + fraction;
     let size = value.unsigned_abs();
     let clock = size >> fraction_bits;

@@ -52,6 +52,7 @@ pub fn push_short(out: &mut Vec<u8>, text: &[u8]) {
         out.extend_from_slice(last);
         true
     }
+
     match *text {
         _ if text.len() > 16 => out.extend_from_slice(text),
         _ if halves::<8>(out, text) || halves::<4>(out, text) => {}
