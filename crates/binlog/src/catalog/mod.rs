@@ -103,7 +103,9 @@ pub fn schema<V: AsRef<[u8]>>(database: &str, table: &str, rows: &[Vec<Option<V>
             charset,
             ..ColumnRow::default()
         };
-        key.extend(number(key_part).map(|part| (part, columns.len())));
+        if let Some(part) = number(key_part) {
+            key.push((part, columns.len()));
+        }
         columns.push(column::column_with(&row, Some("?")).map_err(|why| failed(&why))?);
         hidden = (versioned == Some("1"), hashes.and_then(|count| count.parse::<u8>().ok()).unwrap_or(0));
     }
@@ -112,8 +114,10 @@ pub fn schema<V: AsRef<[u8]>>(database: &str, table: &str, rows: &[Vec<Option<V>
     let mut push = |name, ty, nullable| {
         columns.push(Column { name, ty, nullable, charset: Charset::Binary, collation: column::BINARY })
     };
-    for name in ["row_start", "row_end"].into_iter().filter(|_| is_versioned) {
-        push(name.to_owned(), ColumnType::Timestamp { fsp: 6 }, false);
+    if is_versioned {
+        for name in ["row_start", "row_end"] {
+            push(name.to_owned(), ColumnType::Timestamp { fsp: 6 }, false);
+        }
     }
     for number in 1..=hashes {
         push(format!("{}{number}", Column::HASH_PREFIX), ColumnType::BigInt { unsigned: true }, true);

@@ -40,7 +40,9 @@ pub(crate) fn hints(definition: &Definition<'_>) -> Result<Vec<ColumnHint>, Pars
     }
 
     for (rest, field) in [(geometry, "geometry types"), (dimensions, "vector dimensions")] {
-        rest.map_or(Ok(()), |r| r.finish(field))?;
+        if let Some(rest) = rest {
+            rest.finish(field)?;
+        }
     }
     Ok(out)
 }

@@ -82,7 +82,9 @@ async fn first_success<T>(attempts: Vec<impl Future<Output = io::Result<T>>>) ->
     let mut running = FuturesUnordered::new();
 
     loop {
-        running.extend(waiting.next());
+        if let Some(attempt) = waiting.next() {
+            running.push(attempt);
+        }
         let ended = match waiting.len() {
             0 => Ok(running.next().await),
             _ => timeout(ATTEMPT_DELAY, running.next()).await,

@@ -77,14 +77,16 @@ impl Connection {
     /// Fails if the connection is broken, or if [`execute_statement`](Self::execute_statement) would reject a request.
     pub async fn pipeline(&mut self, requests: &[Request<'_>]) -> Result<(), Error> {
         self.drain().await?;
+        let is_enabled = self.is_pipelining && !self.pipeline_guard.as_ref().is_some_and(PipelineGuard::is_suspended);
+        if !is_enabled {
+            return Ok(());
+        }
 
         let capabilities = self.session.capabilities;
         let results = |format| Answer::Results(ResultReader::new(capabilities, format));
         let mut commands = Vec::new();
         let mut room = MAX_FRAME;
-        let is_enabled = self.is_pipelining && !self.pipeline_guard.as_ref().is_some_and(PipelineGuard::is_suspended);
-
-        for request in requests.iter().take_while(|_| is_enabled) {
+        for request in requests {
             let (payload, answer) = match *request {
                 Request::Query(sql) => (command::query(sql.as_bytes()), results(RowFormat::Text)),
                 Request::Prepare(sql) => {
