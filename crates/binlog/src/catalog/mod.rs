@@ -83,7 +83,7 @@ pub fn schema<V: AsRef<[u8]>>(database: &str, table: &str, rows: &[Vec<Option<V>
             charset,
             key_part,
             versioned,
-            hashes,
+            hash_count,
         ] = *texts
         else {
             return Err(failed("the rows are not the result of `catalog::query`"));
@@ -107,10 +107,10 @@ pub fn schema<V: AsRef<[u8]>>(database: &str, table: &str, rows: &[Vec<Option<V>
             key.push((part, columns.len()));
         }
         columns.push(column::column_with(&row, Some("?")).map_err(|why| failed(&why))?);
-        hidden = (versioned == Some("1"), hashes.and_then(|count| count.parse::<u8>().ok()).unwrap_or(0));
+        hidden = (versioned == Some("1"), hash_count.and_then(|count| count.parse::<u8>().ok()).unwrap_or(0));
     }
 
-    let (is_versioned, hashes) = hidden;
+    let (is_versioned, hash_count) = hidden;
     let mut push = |name, ty, nullable| {
         columns.push(Column { name, ty, nullable, charset: Charset::Binary, collation: column::BINARY })
     };
@@ -119,7 +119,7 @@ pub fn schema<V: AsRef<[u8]>>(database: &str, table: &str, rows: &[Vec<Option<V>
             push(name.to_owned(), ColumnType::Timestamp { fsp: 6 }, false);
         }
     }
-    for number in 1..=hashes {
+    for number in 1..=hash_count {
         push(format!("{}{number}", Column::HASH_PREFIX), ColumnType::BigInt { unsigned: true }, true);
     }
 

@@ -33,8 +33,8 @@ impl Definition<'_> {
             (names, _) => self.schema(database, table, &|at| listed(names.as_ref()?.get(at)?))?,
         };
         let missing = schema.columns.iter().map(|column| self.missing(column, listed(&column.name))).collect();
-        let hashes = schema.columns.iter().rev().take_while(|column| self.is_hash(&column.name)).count();
-        let visible = schema.columns.len().saturating_sub(hashes);
+        let hash_count = schema.columns.iter().rev().take_while(|column| self.is_hash(&column.name)).count();
+        let visible = schema.columns.len().saturating_sub(hash_count);
         Ok(Ok(Described { schema, has_names: self.names.is_some() || catalog.is_some(), missing, visible }))
     }
 
