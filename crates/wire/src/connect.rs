@@ -174,16 +174,14 @@ impl Connect {
 
         if matches!(certificate, Certificate::ToBeProven { .. }) {
             let version = ServerVersion::from_greeting(&greeting.server_version, greeting.capabilities);
-            let what = if !version.is_at_least(Flavor::MariaDb, (11, 4, 0)) {
-                "the server certificate cannot be verified: set ssl_ca to the CA certificate file. Only MariaDB 11.4 \
-                 and later support password-based certificate verification"
-            } else if self.login.password.is_empty() {
-                "the server certificate cannot be verified for an account without a password: set ssl_ca to the CA \
-                 certificate file"
-            } else {
-                ""
-            };
-            if !what.is_empty() {
+            if !version.is_at_least(Flavor::MariaDb, (11, 4, 0)) {
+                let what = "the server certificate cannot be verified: set ssl_ca to the CA certificate file. Only \
+                            MariaDB 11.4 and later support password-based certificate verification";
+                return Err(Error::new(Kind::Tls { what, source: None }));
+            }
+            if self.login.password.is_empty() {
+                let what = "the server certificate cannot be verified for an account without a password: set ssl_ca \
+                            to the CA certificate file";
                 return Err(Error::new(Kind::Tls { what, source: None }));
             }
         }

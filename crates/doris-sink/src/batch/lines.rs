@@ -77,7 +77,7 @@ impl Lines {
     ) -> Result<(), EncodeError> {
         encoder.encode(images.into_iter(), *first, &mut self.encoded, |buf, meta, start, key| {
             self.creates |= matches!(meta.op, Op::Create | Op::Read);
-            self.is_unordered = self.is_unordered || !follows(&self.lines, buf, key);
+            self.is_unordered = self.is_unordered || !is_after_last_key(&self.lines, buf, key);
             self.lines.push(line(buf, meta, start, key));
         })
     }
@@ -97,7 +97,7 @@ impl Lines {
         let start = self.encoded.text.len();
         let key = encoder.encode_computed(image, computed, meta, &mut self.encoded)?;
         self.creates |= matches!(meta.op, Op::Create | Op::Read);
-        self.is_unordered = self.is_unordered || !follows(&self.lines, &self.encoded.text, key);
+        self.is_unordered = self.is_unordered || !is_after_last_key(&self.lines, &self.encoded.text, key);
         self.lines.push(line(&self.encoded.text, meta, start, key));
         Ok(())
     }
@@ -105,7 +105,7 @@ impl Lines {
 
 /// Whether `key` is greater than that of the last line.
 #[inline]
-fn follows(lines: &[Line], buf: &[u8], key: KeySpan) -> bool {
+fn is_after_last_key(lines: &[Line], buf: &[u8], key: KeySpan) -> bool {
     let text = |range| buf.get(range).unwrap_or_default();
     lines.last().is_none_or(|last| ascends(text(last.key_start..last.key_end), text(key.range())))
 }

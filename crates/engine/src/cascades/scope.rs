@@ -89,7 +89,7 @@ impl Scope {
     }
 
     /// Whether cascades are replicated to the table's upsert targets, and reported for its histories.
-    pub(crate) fn follows(&self, name: &QualifiedName) -> bool {
+    pub(crate) fn handles_cascades_of(&self, name: &QualifiedName) -> bool {
         self.captures(name) && self.refusal(name).is_none()
     }
 

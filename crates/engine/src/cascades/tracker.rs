@@ -98,8 +98,8 @@ impl Cascades {
             .map_or_else(|| QualifiedName::of(schema), |scope| scope.name(&schema.database, &schema.table))
     }
 
-    pub(crate) fn follows(&self, table: &QualifiedName) -> bool {
-        self.watched.contains(table) || self.scope.as_ref().is_some_and(|scope| scope.follows(table))
+    pub(crate) fn handles_cascades_of(&self, table: &QualifiedName) -> bool {
+        self.watched.contains(table) || self.scope.as_ref().is_some_and(|scope| scope.handles_cascades_of(table))
     }
 
     /// The underlying tables of a MERGE table.
@@ -157,7 +157,8 @@ impl Cascades {
             self.readings.insert(name.clone(), Reading { end: Arc::clone(&end), unlogged });
             self.tables.insert(name, table);
         }
-        self.graph = Graph::new(self.tables.values().flat_map(|table| &table.keys), |table| self.follows(table));
+        self.graph =
+            Graph::new(self.tables.values().flat_map(|table| &table.keys), |table| self.handles_cascades_of(table));
         self.maps.clear();
         late.iter().for_each(|(table, was_suspect)| self.learned_late(table, *was_suspect));
     }
@@ -169,7 +170,7 @@ impl Cascades {
     /// Registers a newly captured table.
     pub(crate) fn table_added(&mut self, schema: &TableSchema) {
         let name = self.name(schema);
-        if !self.tables.contains_key(&name) && self.follows(&name) {
+        if !self.tables.contains_key(&name) && self.handles_cascades_of(&name) {
             self.read_again(name);
         }
     }
@@ -219,7 +220,7 @@ impl Cascades {
             self.graph.contains(table)
                 || self.overdue.contains_key(table)
                 || (adds && scope.captures(table))
-                || ((drops || renames) && scope.follows(table))
+                || ((drops || renames) && scope.handles_cascades_of(table))
         };
         let (changed, others): (Vec<_>, Vec<_>) = named.into_iter().partition(is_changed);
         if matches!(statement, Statement::Drop(_) | Statement::DropDatabase(_)) {
@@ -340,7 +341,7 @@ impl Cascades {
 
     /// Whether cascades can change the table and are replicated for it.
     pub(crate) fn is_child(&self, table: &QualifiedName) -> bool {
-        !self.graph.keys_of(table).is_empty() && self.follows(table)
+        !self.graph.keys_of(table).is_empty() && self.handles_cascades_of(table)
     }
 
     pub(crate) fn has_children(&self) -> bool {
@@ -372,7 +373,7 @@ impl Cascades {
     pub(crate) fn check_traces(&mut self, is_traceable: impl Fn(&QualifiedName) -> bool) {
         let scope = &self.scope;
         self.suspects.check_traces(&self.graph, |table| {
-            is_traceable(table) && scope.as_ref().is_some_and(|scope| scope.follows(table))
+            is_traceable(table) && scope.as_ref().is_some_and(|scope| scope.handles_cascades_of(table))
         });
     }
 

@@ -326,7 +326,9 @@ impl<B: Backend + ?Sized> Store<B> {
             };
             batch.removed.push(state::target_key(target.no));
             batch.removed.extend(keys_of(target.no));
-            batch.removed.extend(renewal.gone.then(|| versions::key(&target.sink)));
+            if renewal.gone {
+                batch.removed.push(versions::key(&target.sink));
+            }
         }
         batch.removed.push(state::table_key(&renewal.database, &renewal.table));
         batch.removed.extend(keys_of_table(&renewal.database, &renewal.table));

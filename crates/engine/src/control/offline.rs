@@ -56,7 +56,7 @@ pub fn stored_status(state: &StoredState) -> Status {
         running: false,
         era: state.era,
         position: None,
-        durable: committed(state).to_string(),
+        durable: committed_in_all_targets(state).to_string(),
         undecided: state.xa.without_rows.iter().map(ToString::to_string).collect(),
         rows_per_second: None,
         workers: None,
@@ -67,7 +67,7 @@ pub fn stored_status(state: &StoredState) -> Status {
 
 /// Transactions that are known to be committed in every target that is not quarantined. A checkpoint precedes its
 /// commits, so it may be ahead of this.
-fn committed(state: &StoredState) -> SourceOffset {
+fn committed_in_all_targets(state: &StoredState) -> SourceOffset {
     let open = state.record.iter().filter(|record| !record.committed);
     let before =
         open.flat_map(|r| r.targets.iter().filter_map(|change| change.previous.ahead.as_ref()).chain([&r.previous]));

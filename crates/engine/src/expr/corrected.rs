@@ -29,7 +29,7 @@ pub(super) fn result(root: &Node, condition: bool, legacy_hashes: bool) -> bool 
 }
 
 /// Whether earlier releases could pass different bytes to a hash function.
-pub(super) fn hashes(root: &Node) -> bool {
+pub(super) fn changes_hash_input(root: &Node) -> bool {
     root.all().any(|node| node.func().is_some_and(Func::is_digest) && differs(node, Place::default()))
 }
 

@@ -123,7 +123,7 @@ impl Program {
             inputs,
             reads_change_time,
             is_corrected,
-            has_legacy_hash: earlier.is_some() && corrected::hashes(&modern),
+            has_legacy_hash: earlier.is_some() && corrected::changes_hash_input(&modern),
             warnings: warnings::of(expr, &root, scope.table),
             root,
         })

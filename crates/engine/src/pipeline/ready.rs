@@ -57,8 +57,12 @@ pub(super) async fn wait(
             Err(refused) => refused,
         };
 
-        let Some(outages) = refused.outages().or_else(|| refused.of_servers().filter(|_| has_run && limit.is_none()))
-        else {
+        let waits_for_settings = has_run && limit.is_none();
+        let outages = match refused.outages() {
+            None if waits_for_settings => refused.of_servers(),
+            outages => outages,
+        };
+        let Some(outages) = outages else {
             return Err(StopReason::Preflight.refused(refused.problems().join("; ")).with_source(refused));
         };
         let why = refused.problems().join("; ");

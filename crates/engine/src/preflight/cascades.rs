@@ -36,7 +36,7 @@ pub(super) async fn inspect(
                 let name = scope.name(&schema.database, &schema.table);
                 let Some(table) = tables
                     .get(&name)
-                    .filter(|t| !t.keys.is_empty() && !scope.lacks_key(&name, t) && scope.follows(&name))
+                    .filter(|t| !t.keys.is_empty() && !scope.lacks_key(&name, t) && scope.handles_cascades_of(&name))
                 else {
                     continue;
                 };
@@ -57,7 +57,7 @@ pub(super) async fn inspect(
             }
             let followed = tables
                 .iter()
-                .filter(|(name, t)| !t.keys.is_empty() && !scope.lacks_key(name, t) && scope.follows(name))
+                .filter(|(name, t)| !t.keys.is_empty() && !scope.lacks_key(name, t) && scope.handles_cascades_of(name))
                 .count();
             if followed > 0 {
                 let tables = if followed == 1 { "table" } else { "tables" };

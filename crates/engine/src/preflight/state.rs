@@ -45,7 +45,9 @@ pub(super) async fn inspect(config: &Config) -> (Findings, Option<Store<MemoryBa
         Ok(Holder::Nobody(store)) => (at_rest(config, &dir, &store), Some(store)),
         Ok(Holder::Process(store)) => {
             let mut found = Findings { running: true, ..Findings::of(config, &store) };
-            found.problems.extend(store.read().ok().flatten().and_then(|state| of_another(config, &dir, &state.name)));
+            found.problems.extend(
+                store.read().ok().flatten().and_then(|state| other_pipeline_problem(config, &dir, &state.name)),
+            );
             found.lines.push(in_use_line(&dir));
             (found, Some(store))
         }
@@ -120,7 +122,7 @@ fn at_rest(config: &Config, dir: &Path, store: &Store<MemoryBackend>) -> Finding
     found.problems.extend(usable.and_then(|()| Locator::from(config).require_own_state()).err());
     match store.read() {
         Ok(state) => {
-            found.problems.extend(state.as_ref().and_then(|state| of_another(config, dir, &state.name)));
+            found.problems.extend(state.as_ref().and_then(|state| other_pipeline_problem(config, dir, &state.name)));
             found.problems.extend(files::output(config, state.as_ref()).err());
             let fate = if state.is_some() { "will be resumed" } else { "a new pipeline" };
             found.lines.push(format!("state    {} ({fate})", dir.display()));
@@ -139,7 +141,7 @@ fn in_use(config: &Config, dir: &Path, reply: Reply) -> Findings {
         return found;
     };
     let Status { pipeline, tables, .. } = *status;
-    found.problems.extend(of_another(config, dir, &pipeline));
+    found.problems.extend(other_pipeline_problem(config, dir, &pipeline));
     found.lines.push(in_use_line(dir));
     let followed =
         tables.iter().filter(|t| t.reason.is_none() && !matches!(t.state, TableState::Adding | TableState::Refused));
@@ -152,7 +154,7 @@ fn in_use_line(dir: &Path) -> String {
     format!("state    {} (in use: this pipeline is running, so a second run cannot start)", dir.display())
 }
 
-fn of_another(config: &Config, dir: &Path, pipeline: &str) -> Option<String> {
+fn other_pipeline_problem(config: &Config, dir: &Path, pipeline: &str) -> Option<String> {
     (pipeline != config.name).then(|| {
         format!(
             "the state in {} belongs to pipeline {pipeline:?}, but the configured name is {:?}: use another \

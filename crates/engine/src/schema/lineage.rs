@@ -97,7 +97,9 @@ impl Lineage {
             clean: if before.clean.is_empty() { more.clean } else { before.clean.clone() },
         };
         let is_new = after != before;
-        self.0.extend(is_new.then(|| (key(table, case), after)));
+        if is_new {
+            self.0.insert(key(table, case), after);
+        }
         is_new
     }
 }

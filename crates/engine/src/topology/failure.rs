@@ -222,7 +222,10 @@ impl Topology {
             let is_reused = departed.as_ref().is_some_and(|it| it.is_name_reused);
             // A snapshot has neither the single changes nor the rows that were inserted and deleted meanwhile.
             let lacks_marked = renewal.notes.keeps_deleted && !is_accepted;
-            for target in renewal.detached.iter().filter(|_| is_reused) {
+            if !is_reused {
+                return;
+            }
+            for target in &renewal.detached {
                 if target.mode.is_history() || lacks_marked && !renewal.notes.target(&target.sink).lacks_keep_deleted {
                     renewal.notes.target_mut(&target.sink).add_gap(GapCause::Unread, context.sequence);
                 }

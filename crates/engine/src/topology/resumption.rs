@@ -84,6 +84,12 @@ pub(super) fn note_replaced_history(
     }
 }
 
+/// Why a Doris table needs a resync before its source table is added again.
+struct Decision {
+    why: &'static str,
+    needs_rebuild: bool,
+}
+
 impl Topology {
     /// Returns why the table cannot be added until the user requests a resync of its existing Doris tables, or `None`
     /// if it can.
@@ -101,15 +107,20 @@ impl Topology {
                 && renewal.detached(route).is_some_and(|target| target.mode != *mode) =>
             {
                 let has_lost_key = mode.is_history() && description.table.schema.key.is_empty();
-                Some((if has_lost_key { LOST_KEY } else { "it was loaded in a different mode before" }, "--rebuild "))
+                let why = if has_lost_key { LOST_KEY } else { "it was loaded in a different mode before" };
+                Some(Decision { why, needs_rebuild: true })
             }
 
-            _ => (must_ask && !request.is_any() && !renewal.is_heir()).then_some((MUST_ASK, "")),
+            _ if must_ask && !request.is_any() && !renewal.is_heir() => {
+                Some(Decision { why: MUST_ASK, needs_rebuild: false })
+            }
+            _ => None,
         };
 
         let old = description.routes.iter().filter(|(route, _)| renewal.owns(route));
-        let (route, (why, flag)) =
-            old.filter_map(|route| Some((&route.0, obstacle(route)?))).max_by_key(|(_, (_, flag))| flag.len())?;
+        let (route, Decision { why, needs_rebuild }) =
+            old.filter_map(|route| Some((&route.0, obstacle(route)?))).max_by_key(|(_, it)| it.needs_rebuild)?;
+        let flag = if needs_rebuild { "--rebuild " } else { "" };
         let name = argument(QualifiedName::of(&description.table.schema));
         Some(format!(
             "{route} stopped at {:?}: {why}. Run `millstream resync -c FILE {flag}{name}`",

@@ -86,7 +86,7 @@ impl Topology {
         if known.is_none() && table.schema.key.is_empty() {
             notes.keyless_since = Some(self.now);
         }
-        if let Some(known) = known.filter(|_| is_reset) {
+        if is_reset && let Some(known) = known {
             let had_current_rows =
                 known.iter().any(|no| self.destination(*no).is_ok_and(|it| it.mode.holds_current_rows()));
             notes.has_lost_key |= had_current_rows && table.schema.key.is_empty();
@@ -104,8 +104,8 @@ impl Topology {
         // `notes`.
         notes.take_from(&mut source.notes, |target| &mut target.retry);
         notes.take_from(&mut source.notes, |target| &mut target.stop);
-        notes.parked = source.notes.parked.take().filter(|_| !is_reset);
-        notes.departed = source.notes.departed.take().filter(|_| !is_reset);
+        notes.parked = source.notes.parked.take();
+        notes.departed = source.notes.departed.take();
         notes.take_from(&mut source.notes, |target| &mut target.gap);
 
         if is_new || !targets.is_empty() {
@@ -114,6 +114,8 @@ impl Topology {
         notes.since = source.notes.since.take();
         notes.frozen_columns = core::mem::take(&mut source.notes.frozen_columns);
         if is_reset {
+            notes.parked = None;
+            notes.departed = None;
             notes.since = None;
             notes.from_catalog = None;
             notes.frozen_columns = Vec::new();

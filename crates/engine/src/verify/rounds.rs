@@ -349,7 +349,7 @@ impl Verifier {
         }
         dispatcher.note_cascade_round(&table);
         let targets = upsert_targets(dispatcher, &table);
-        let is_wanted = dispatcher.cascades().follows(&table) || dispatcher.cascades().is_reread(&table);
+        let is_wanted = dispatcher.cascades().handles_cascades_of(&table) || dispatcher.cascades().is_reread(&table);
         let Some(source) = targets.first().map(|(_, target)| target.source).filter(|_| is_wanted) else {
             // No target needs these cascades. A target that is added later starts with a new snapshot.
             self.rounds.paces.remove(&table);

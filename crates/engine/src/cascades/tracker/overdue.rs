@@ -25,7 +25,8 @@ impl Cascades {
 
     fn suspect_family(&mut self, table: &QualifiedName) {
         let family = self.graph.descendants(table).into_iter().chain([table]);
-        self.suspects.note_whole(Vec::from_iter(family.filter(|it| self.follows(it))), Origins::at(self.now));
+        self.suspects
+            .note_whole(Vec::from_iter(family.filter(|it| self.handles_cascades_of(it))), Origins::at(self.now));
     }
 
     pub(super) fn learned_late(&mut self, table: &QualifiedName, was_suspect: bool) {

@@ -67,7 +67,10 @@ pub(crate) async fn start(
     is_resumed: bool,
 ) -> Result<Cascades, RunError> {
     let followed = BTreeSet::from_iter(
-        tables.iter().map(|name| scope.name(&name.database, &name.table)).filter(|name| scope.follows(name)),
+        tables
+            .iter()
+            .map(|name| scope.name(&name.database, &name.table))
+            .filter(|name| scope.handles_cascades_of(name)),
     );
 
     let none = BTreeSet::new();

@@ -113,9 +113,9 @@ impl Startup {
         self.survey.plan.appeared.iter().map(QualifiedName::pair).collect()
     }
 
-    /// Calls `Survey::removes_first`.
+    /// Calls `Survey::unroutes_before_position`.
     pub fn removes_first(&self) -> bool {
-        self.survey.removes_first(self.mode)
+        self.survey.unroutes_before_position(self.mode)
     }
 
     /// Applies `Unrouted`.

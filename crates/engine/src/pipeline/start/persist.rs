@@ -177,7 +177,7 @@ pub(super) fn store_tables(
     store_released(config, survey, store)?;
     // Remove targets that are no longer configured before marking the checkpoint as committed, because recovery skipped
     // their loads.
-    if survey.removes_first(past) {
+    if survey.unroutes_before_position(past) {
         store.write_tables(*era, &core::mem::take(removal), Vec::new())?;
     }
 

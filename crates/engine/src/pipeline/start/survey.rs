@@ -198,7 +198,7 @@ impl Survey {
     ///
     /// A full resync stores them later, with its plan, unless it removes a table that has no truncate request. If that
     /// table were configured again after a crash, it would continue from the new position and miss changes.
-    pub(super) fn removes_first(&self, past: StartMode) -> bool {
+    pub(super) fn unroutes_before_position(&self, past: StartMode) -> bool {
         let is_truncated =
             |table: &QualifiedName| self.pending.requests.get(table).is_some_and(|request| request.truncate);
         past != StartMode::Dropped || !self.plan.forgotten.iter().all(is_truncated)

@@ -8,7 +8,7 @@ use millstream_doris_sink::DorisClient;
 use tokio::time::{Instant, timeout};
 
 use super::progress::{Hold, Progress};
-use super::versions::{Doubt, Purpose, Questions};
+use super::versions::{Purpose, Questions, Unconfirmed};
 use super::{INTERVAL, REFRESH, Tracking, is_due};
 use crate::delivery::TargetNo;
 use crate::error::chain;
@@ -147,7 +147,7 @@ impl Tracking<'_> {
         // Our own statements rename tables and columns, so only the other tables can be called damaged.
         let altered = self.altered_lanes();
         let mut doubts = self.versions_read(questions, answers, &mut checked);
-        doubts.extend(not_asked.into_iter().map(|lane| (lane, Doubt::NotAsked)));
+        doubts.extend(not_asked.into_iter().map(|lane| (lane, Unconfirmed::NotAsked)));
         self.report_slow_failure();
 
         let Self { watermarks: tracker, dispatcher, sink, preparer, reporter, session, .. } = self;
@@ -168,8 +168,8 @@ impl Tracking<'_> {
                 None if has_notices && target.shared_lane.is_some() => {}
                 None => match (checked.unconfirmed.get(&role), doubts.get(&target.lane())) {
                     (Some(why), _) => progress.unconfirmed = Some(why.clone()),
-                    (None, Some(Doubt::WentBack)) => {}
-                    (None, Some(Doubt::NotAsked)) => progress.confirm_watermarks(began),
+                    (None, Some(Unconfirmed::WentBack)) => {}
+                    (None, Some(Unconfirmed::NotAsked)) => progress.confirm_watermarks(began),
                     (None, None) if !tracker.versions.slow.lacks_answer(target.lane(), None) => progress.confirm(began),
                     (None, _) => progress.confirm_health(began),
                 },

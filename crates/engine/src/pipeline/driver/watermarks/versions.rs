@@ -45,7 +45,7 @@ pub(super) type Questions = (Vec<TargetNo>, Vec<Question>);
 
 /// Why a health check does not confirm all of a lane's watermarks.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Doubt {
+pub(super) enum Unconfirmed {
     /// Its versions are not known yet. That does not affect its health.
     Unanswered,
     /// It was not its turn. That is enough for everything but `millstream wait`.
@@ -198,9 +198,10 @@ impl Tracking<'_> {
         questions: Questions,
         answers: Vec<Answer>,
         checked: &mut Checked,
-    ) -> BTreeMap<TargetNo, Doubt> {
+    ) -> BTreeMap<TargetNo, Unconfirmed> {
         let (lanes, questions) = questions;
-        let mut doubts = BTreeMap::from_iter(lanes.iter().skip(answers.len()).map(|lane| (*lane, Doubt::Unanswered)));
+        let mut doubts =
+            BTreeMap::from_iter(lanes.iter().skip(answers.len()).map(|lane| (*lane, Unconfirmed::Unanswered)));
         let altered = self.altered_lanes();
         let targets = BTreeMap::from_iter(self.dispatcher.targets().map(|it| (it.lane(), it)));
         self.watermarks.versions.asked.retain(|lane, _| targets.contains_key(lane));
@@ -221,7 +222,7 @@ impl Tracking<'_> {
                             let replacement = Replacement { verdict, definition: definition.clone() };
                             self.watermarks.versions.replaced.insert(no, replacement);
                         }
-                        doubts.insert(lane, Doubt::WentBack);
+                        doubts.insert(lane, Unconfirmed::WentBack);
                     }
                     self.watermarks
                         .versions

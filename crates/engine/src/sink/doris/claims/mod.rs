@@ -445,7 +445,7 @@ impl Ledger {
 
     /// Waits until the pipeline's committed loads in a database are visible: those that Doris lists, and the `unseen` ones.
     async fn await_loads(&self, database: &str, unseen: &[(String, Label)]) -> Result<(), RunError> {
-        let earlier = retire::committed(&self.client, database, self.claimant.pipeline).await?;
+        let earlier = retire::invisible_loads(&self.client, database, self.claimant.pipeline).await?;
         let loads = unseen.iter().filter(|(of, _)| of == database).cloned().chain(earlier);
         wait_published(&self.client, loads).await
     }

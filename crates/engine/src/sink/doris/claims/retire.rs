@@ -39,7 +39,7 @@ async fn transactions(
 }
 
 /// The loads of a pipeline that are listed as committed and not visible.
-pub(super) async fn committed(
+pub(super) async fn invisible_loads(
     client: &DorisClient,
     database: &str,
     pipeline: u64,
