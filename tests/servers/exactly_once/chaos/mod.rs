@@ -7,24 +7,26 @@
 //! tables. The [`heartbeat`] checks `status`, `wait` and `ms_freshness`. Loads finish out of order
 //! all the time ([`reordering`]).
 //!
-//! `CHAOS_SET=config=init` uses the settings that `init` writes. Nobody then recovers a target during a round, and the
-//! run fails if an upsert target needs manual intervention.
+//! The full set has two runs with [`named`] settings. In the long test, each seed chooses them.
+//!
+//! `config=init` stands for the settings that `init` writes. Nobody then recovers a target during a round, and the
+//! run fails if an upsert target or a mirror needs manual intervention.
 //!
 //! To add a feature, add a row to one of these tables:
 //!
 //! | Table | For |
 //! |---|---|
-//! | [`settings::CHOICES`] | a setting of the pipeline or of a server |
+//! | [`settings::CHOICES`] | a setting of the pipeline or of a server; also give it a value in [`named`] |
 //! | [`writes::WRITES`], [`schema_changes::SCHEMA_CHANGES`] | something that happens at the source |
 //! | [`events::EVENTS`] | a command or a fault |
 //!
-//! The seed fixes the settings and the sequence of choices, but not their timing. No check depends on how fast the machine is: each one
+//! The seed fixes the other settings and the sequence of choices, but not their timing. No check depends on how fast the machine is: each one
 //! polls until it holds, and fails only after [`patience`].
 //!
 //! | Variable | Effect |
 //! |---|---|
-//! | `CHAOS_SEED`, `CHAOS_SEEDS`, `CHAOS_ROUNDS` | the first seed, the number of seeds, and the rounds of each |
-//! | `CHAOS_SET=name=value,…` | settings instead of those that the seed chooses |
+//! | `CHAOS_SEED`, `CHAOS_SEEDS`, `CHAOS_ROUNDS` | the first seed, the number of seeds in the long test, and the rounds of each |
+//! | `CHAOS_SET=name=value,…` | settings instead of those that are named or chosen |
 //! | `CHAOS_WITHOUT=name,…` | events, writes and schema changes to omit |
 //! | `CHAOS_PATIENCE` | seconds until a check fails |
 
@@ -33,6 +35,7 @@ mod cascades;
 mod engines;
 mod events;
 mod heartbeat;
+mod named;
 mod neighbor;
 mod oracle;
 pub(crate) mod passwords;
@@ -52,14 +55,11 @@ mod writes;
 use std::time::Duration;
 
 use fastrand::Rng;
-use millstream_test_runner::is_long;
-use millstream_tests::engine;
+
+use run::Plan;
 
 /// What the engine did wrong.
 type Failure = String;
-
-/// This seed chooses the default delivery, format and schema policy, and leads to bulk loads, quarantines and rebuilds.
-const CI_SEED: u64 = 11;
 
 fn number(name: &str) -> Option<u64> {
     std::env::var(name).ok().map(|text| text.parse().unwrap_or_else(|_| panic!("{name} must be a number")))
@@ -67,6 +67,12 @@ fn number(name: &str) -> Option<u64> {
 
 fn list(name: &str) -> Vec<String> {
     std::env::var(name).unwrap_or_default().split(',').filter(|item| !item.is_empty()).map(str::to_owned).collect()
+}
+
+/// Parses `name=value,…`.
+fn pairs(settings: &str) -> impl Iterator<Item = (&str, &str)> {
+    let items = settings.split(',').filter(|item| !item.is_empty());
+    items.map(|item| item.split_once('=').expect("settings have the form name=value,…"))
 }
 
 /// How long a condition may take to hold. A healthy run needs a few seconds.
@@ -101,19 +107,17 @@ impl<F> Mix<F> {
     }
 }
 
-#[test]
+#[test(long)]
 fn at_rest_every_target_is_equal_or_named() {
-    let long = is_long();
-    let first = number("CHAOS_SEED").unwrap_or(CI_SEED);
-    let seeds = number("CHAOS_SEEDS").unwrap_or(if long { 20 } else { 1 });
-    let rounds = number("CHAOS_ROUNDS").unwrap_or(if long { 8 } else { 3 });
-    // Build the binary now, so that the build does not count against any timeout.
-    engine::binary();
-    let failures: Vec<String> = (first..first + seeds)
-        .filter_map(|seed| {
-            let failure = run::run(seed, rounds).err()?;
-            Some(format!("CHAOS_SEED={seed} CHAOS_SEEDS=1 CHAOS_ROUNDS={rounds}: {failure}"))
-        })
-        .collect();
+    let first = number("CHAOS_SEED").unwrap_or(11);
+    let seeds = number("CHAOS_SEEDS").unwrap_or(20);
+    let rounds = number("CHAOS_ROUNDS").unwrap_or(8);
+
+    let mut failures = Vec::new();
+    for seed in first..first + seeds {
+        if let Err(failure) = run::run(&Plan { seed, rounds, settings: "", reaches: &[] }) {
+            failures.push(format!("CHAOS_SEED={seed} CHAOS_SEEDS=1 CHAOS_ROUNDS={rounds} .ci/long chaos: {failure}"));
+        }
+    }
     assert!(failures.is_empty(), "{}", failures.join("\n\n"));
 }

@@ -257,7 +257,7 @@ fn replay(table: &Table, target: &Target, source: &[Row], mut history: Vec<Row>)
 #[test(quick)]
 fn a_history_that_was_read_again_may_differ_only_in_its_order() {
     let mut rng = fastrand::Rng::with_seed(1);
-    let mut table = super::table::tables(&super::settings::Settings::choose(&mut rng), &mut rng).remove(0);
+    let mut table = super::table::tables(&super::settings::Settings::choose(&mut rng, ""), &mut rng).remove(0);
     table.generation = 1;
     let row = |pairs: &[(&str, &str)]| {
         let all = pairs.iter().chain(&[("uid", "7"), ("gen", "1"), ("wid", "1")]);

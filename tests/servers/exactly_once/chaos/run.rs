@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use fastrand::Rng;
 use millstream_tests::doris::{BeHosts, Fault, Knob, SimOptions};
-use millstream_tests::engine::{Engine, Output};
+use millstream_tests::engine::{self, Engine, Output};
 use millstream_tests::proxy::Proxy;
 use millstream_tests::rig::Rig;
 use millstream_tests::server::{self, Server};
@@ -20,7 +20,7 @@ use super::schema_changes::ASIDE;
 use super::settings::Settings;
 use super::source::Source;
 use super::table::{self, DATABASE, Table};
-use super::trace::{Trace, UPSERT_INTERVENTIONS};
+use super::trace::{MIRROR_LOADS, Trace, UPSERT_INTERVENTIONS};
 use super::{Failure, Mix, cascades, reordering, rest, workload};
 use millstream_tests::object_store::Store;
 
@@ -55,9 +55,23 @@ pub(super) struct Run<'r> {
     pub(super) verifications: Vec<Output>,
 }
 
-pub(super) fn run(seed: u64, rounds: u64) -> Result<(), Failure> {
+/// What a run does.
+pub(super) struct Plan {
+    pub(super) seed: u64,
+    pub(super) rounds: u64,
+    /// The settings that the seed does not choose, as `name=value,…`.
+    pub(super) settings: &'static str,
+    /// The counts of the [`Trace`] that must not stay 0.
+    pub(super) reaches: &'static [&'static str],
+}
+
+pub(super) fn run(plan: &Plan) -> Result<(), Failure> {
+    // Build the binary now, so that the build does not count against any timeout.
+    engine::binary();
+
+    let Plan { seed, rounds, .. } = *plan;
     let mut rng = Rng::with_seed(seed);
-    let settings = Settings::choose(&mut rng);
+    let settings = Settings::choose(&mut rng, plan.settings);
     let Some(server) = server::or_skip(Server::start(settings.server())) else { return Ok(()) };
     let patterns = [format!("{DATABASE}.*")];
     let mut cluster =
@@ -111,6 +125,9 @@ pub(super) fn run(seed: u64, rounds: u64) -> Result<(), Failure> {
     assert!(trace.counted("row changes") > 1000, "the workload has hardly run\n{}", trace.excerpt());
     assert!(trace.counted("writes of the neighbor") > 0, "the neighbor has not written\n{}", trace.excerpt());
     assert!(trace.counted("overtaken loads") > 0, "all loads have finished in order\n{}", trace.excerpt());
+    for what in plan.reaches {
+        assert!(trace.counted(what) > 0, "the run has no {what}\n{}", trace.excerpt());
+    }
     drop(source);
     trace.discard();
     Ok(())
@@ -176,6 +193,9 @@ impl<'r> Run<'r> {
         let within_a_table = reordering::overtaken(self.rig.sim(), |a, b| a.table_id == b.table_id);
         self.trace.count("loads overtaken within their table", within_a_table);
         let requests = self.rig.sim().requests();
+        let has_row_ids = |columns: &str| columns.contains("_ms_id");
+        self.trace
+            .count(MIRROR_LOADS, requests.iter().filter(|it| it.header("columns").is_some_and(has_row_ids)).count());
         let flexible = requests.iter().filter(|it| it.header("unique_key_update_mode").is_some()).count();
         self.trace.count("requests for flexible updates", flexible);
         if flexible == 0 && self.settings.get("image") == "MINIMAL" && self.settings.get("doris") == "4.0" {

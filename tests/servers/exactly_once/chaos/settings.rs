@@ -7,7 +7,7 @@ use fastrand::Rng;
 use millstream_tests::doris::{DorisTarget, Profile};
 use millstream_tests::server::{Flavor, ServerOptions};
 
-use super::list;
+use super::pairs;
 use super::passwords::{Passwords, source_url};
 use super::schema_changes::ASIDE;
 use super::table::{DATABASE, KEEP_DELETED, SHAPE, Table};
@@ -43,7 +43,7 @@ pub(super) const CHOICES: &[(&str, &[&str])] = &[
     ("password", &["file", "command"]),
     // The test purges binlogs only if this setting is `rebuild`.
     ("on_purged", &["stop", "stop", "rebuild"]),
-    // `CHAOS_SET` can choose `init` instead.
+    // A named run or `CHAOS_SET` can choose `init` instead.
     ("config", &["random"]),
     // The engine also parks tables at random points, with this seed. It then discards their rows half of the time.
     ("parking", &["1", "2", "3", "off"]),
@@ -72,11 +72,12 @@ const INIT_OMITS: &str = "memory threads on_purged workers chunk_rows rows_per_s
 pub(super) struct Settings(BTreeMap<&'static str, String>);
 
 impl Settings {
-    pub(super) fn choose(rng: &mut Rng) -> Self {
+    /// Draws all settings, and replaces those that `named` or `CHAOS_SET` lists.
+    pub(super) fn choose(rng: &mut Rng, named: &str) -> Self {
         let chosen = CHOICES.iter().map(|(name, values)| (*name, values[rng.usize(..values.len())].to_owned()));
         let mut settings = Self(chosen.collect());
-        for item in list("CHAOS_SET") {
-            let (name, value) = item.split_once('=').expect("CHAOS_SET has the form name=value,…");
+        let requested = std::env::var("CHAOS_SET").unwrap_or_default();
+        for (name, value) in pairs(named).chain(pairs(&requested)) {
             *settings.0.get_mut(name).unwrap_or_else(|| panic!("there is no setting {name}")) = value.to_owned();
         }
         if settings.get("image") != "FULL" {

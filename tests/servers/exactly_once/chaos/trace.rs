@@ -11,10 +11,14 @@ use std::time::SystemTime;
 use super::advice::Advice;
 
 pub(super) const UPSERT_INTERVENTIONS: &str = "interventions for upsert targets";
+pub(super) const BULK_LOADS: &str = "switches to bulk loads";
+pub(super) const EARLY_FLUSHES: &str = "starts with early flushes";
+pub(super) const MIRROR_LOADS: &str = "requests to load a mirror";
 
 /// Log messages that show which features a run has reached, and their names in the summary.
-const COUNTED: [(&str, &str); 2] = [
-    ("switching to bulk loads", "switches to bulk loads"),
+const COUNTED: [(&str, &str); 3] = [
+    ("switching to bulk loads", BULK_LOADS),
+    ("sooner while there are few loads", EARLY_FLUSHES),
     ("resuming a quarantined target from the binlog", "resumes from the binlog"),
 ];
 
