@@ -82,7 +82,9 @@ pub(super) fn run(plan: &Plan) -> Result<(), Failure> {
     let Some(rig) = Rig::simulated_with(&server, &[&patterns[0]], cluster) else {
         return Ok(());
     };
-    let (trace, began) = (Trace::new(seed), Instant::now());
+    let mut tables = table::tables(&settings, &mut rng);
+    let trace = Trace::new(seed, &tables);
+    let began = Instant::now();
     trace.note(&settings);
 
     let mut source = Source::new(&server, &trace);
@@ -91,7 +93,6 @@ pub(super) fn run(plan: &Plan) -> Result<(), Failure> {
     ));
     source.run(&format!("CREATE TABLE {ASIDE}.throttle (busy_until DATETIME(3))"));
     source.run(&format!("INSERT INTO {ASIDE}.throttle VALUES (NOW())"));
-    let mut tables = table::tables(&settings, &mut rng);
     workload::create_missing(&mut tables, &mut source, &mut rng);
     cascades::create(&mut source);
     let mut run = Run::new(&server, rig, (&settings, seed), &tables, &trace);

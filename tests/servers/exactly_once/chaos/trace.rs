@@ -1,6 +1,6 @@
 //! The record of one run: what happened when, and how often. Its files are kept if the run fails.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 use std::fs;
 use std::io::Write as _;
@@ -9,6 +9,7 @@ use std::sync::Mutex;
 use std::time::SystemTime;
 
 use super::advice::Advice;
+use super::table::Table;
 
 pub(super) const UPSERT_INTERVENTIONS: &str = "interventions for upsert targets";
 pub(super) const BULK_LOADS: &str = "switches to bulk loads";
@@ -24,16 +25,21 @@ const COUNTED: [(&str, &str); 3] = [
 
 pub(super) struct Trace {
     dir: PathBuf,
+    /// The source tables that have neither an upsert target nor a mirror.
+    only_histories: BTreeSet<String>,
     counts: Mutex<BTreeMap<&'static str, u64>>,
     /// How often a person had to act, by reason.
     interventions: Mutex<BTreeMap<String, u64>>,
 }
 
 impl Trace {
-    pub(super) fn new(seed: u64) -> Self {
+    pub(super) fn new(seed: u64, tables: &[Table]) -> Self {
         let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("chaos-{seed}-{}", std::process::id()));
         fs::create_dir_all(&dir).unwrap();
-        Self { dir, counts: Mutex::default(), interventions: Mutex::default() }
+
+        let only_histories = tables.iter().filter(|table| table.targets.iter().all(|target| target.is_history));
+        let only_histories = only_histories.map(ToString::to_string).collect();
+        Self { dir, only_histories, counts: Mutex::default(), interventions: Mutex::default() }
     }
 
     /// Adds a line to `trace.log`, with the time of day as the engine's log has it.
@@ -64,9 +70,7 @@ impl Trace {
 
     pub(super) fn intervention(&self, advice: &Advice) {
         self.note(format!("PERSON {} {}: {}", advice.table, advice.target, advice.text));
-        // Like a history, `keep_deleted` needs every delete, which no snapshot supplies. `init` does not set it.
-        let lacks_deletes = advice.target.ends_with("_kept") && advice.text.contains("lacks the single changes");
-        let is_history = advice.target.starts_with("log_") || advice.table.ends_with(".keyless") || lacks_deletes;
+        let is_history = needs_every_change(advice, &self.only_histories);
         self.count(UPSERT_INTERVENTIONS, usize::from(!is_history));
         let reason = format!("{}: {}", if is_history { "history" } else { "upsert" }, advice.cause());
         *self.interventions.lock().unwrap().entry(reason).or_default() += 1;
@@ -95,5 +99,33 @@ impl Trace {
         if std::env::var_os("MILLSTREAM_KEEP").is_none() {
             fs::remove_dir_all(self.dir).unwrap();
         }
+    }
+}
+
+/// Whether the advice concerns only targets that no snapshot can repair, so that a person has to decide.
+fn needs_every_change(advice: &Advice, only_histories: &BTreeSet<String>) -> bool {
+    if advice.target.is_empty() {
+        return advice.is_for_history() || only_histories.contains(&advice.table);
+    }
+
+    // Like a history, `keep_deleted` needs every delete. `init` does not set it.
+    let lacks_deletes = advice.target.ends_with("_kept") && advice.text.contains("lacks the single changes");
+    advice.target.starts_with("log_") || lacks_deletes
+}
+
+#[test(quick)]
+fn an_intervention_for_a_mirror_counts_like_one_for_an_upsert_target() {
+    let only_histories = BTreeSet::from(["s.logged".to_owned()]);
+    for (table, target, text, is_exempt) in [
+        ("s.keyless", "up_s.keyless", "a delete found no row", false),
+        ("s.keyless", "log_s.keyless", "a load was rejected", true),
+        ("s.keyless", "", "the table is refused", false),
+        ("s.keyless", "", "the history of s.keyless has wrong rows", true),
+        ("s.logged", "", "the table is refused", true),
+        ("s.slow", "up_s.slow_kept", "it lacks the single changes", true),
+        ("s.slow", "up_s.slow_kept", "a load was rejected", false),
+    ] {
+        let advice = Advice { table: table.to_owned(), target: target.to_owned(), text: text.to_owned() };
+        assert_eq!(needs_every_change(&advice, &only_histories), is_exempt, "{table} {target}: {text}");
     }
 }
