@@ -5,8 +5,9 @@
 //! during or after its effect. The engine restarts until it finishes, and both targets of every table must be exact.
 //! [`Setup`] lists the pipelines. Their spill files and load logs are real files, which meet no faults.
 //!
-//! The full set injects one fault into each call of the default pipeline, and into some calls of the others.
-//! `MILLSTREAM_LONG=1` tries every variant of each fault in every call, and also injects random faults after restarts.
+//! The full set injects three faults into each call of the default pipeline, one of each kind, and a sample of them
+//! into the others. `MILLSTREAM_LONG=1` tries every variant of each fault in every call, and also injects random faults
+//! after restarts.
 //! `MILLSTREAM_CALL=n` tests only call number n.
 
 mod binlog;
@@ -141,24 +142,33 @@ fn targets_are_exact_after_a_sample_of_the_faults() {
     inject(Setup::Default, |index| index % SAMPLE == 0);
 }
 
-#[test(full)]
-fn targets_are_exact_after_a_fault_in_each_remaining_call() {
-    inject(Setup::Default, |index| index % SAMPLE != 0 && (injects_all() || is_turn_of_its_kind(index)));
+/// Divides the faults that the quick set omits among the named tests, so that each takes only minutes.
+macro_rules! shares_of_the_remaining_faults {
+    ($($name:ident),*) => {
+        const SHARES: &[&str] = &[$(stringify!($name)),*];
+
+        $(
+            #[test(full)]
+            fn $name() {
+                inject(Setup::Default, |index| index % SAMPLE != 0 && SHARES[index % SHARES.len()] == stringify!($name));
+            }
+        )*
+    };
 }
 
-fn injects_all() -> bool {
-    millstream_test_runner::is_long() || chosen_call().is_some()
-}
-
-/// Selects one fault for each call. Three consecutive calls get the three variants of one kind, and then the kind changes.
-fn is_turn_of_its_kind(index: usize) -> bool {
-    let call = index / FAULTS.len();
-    let kind = index % FAULTS.len();
-    kind == call / FAULTS[kind].len() % FAULTS.len()
-}
+shares_of_the_remaining_faults!(
+    targets_are_exact_after_share_1_of_the_remaining_faults,
+    targets_are_exact_after_share_2_of_the_remaining_faults,
+    targets_are_exact_after_share_3_of_the_remaining_faults,
+    targets_are_exact_after_share_4_of_the_remaining_faults,
+    targets_are_exact_after_share_5_of_the_remaining_faults,
+    targets_are_exact_after_share_6_of_the_remaining_faults,
+    targets_are_exact_after_share_7_of_the_remaining_faults,
+    targets_are_exact_after_share_8_of_the_remaining_faults
+);
 
 fn is_in_feature_sample(index: usize) -> bool {
-    injects_all() || index.is_multiple_of(FEATURE_SAMPLE)
+    millstream_test_runner::is_long() || chosen_call().is_some() || index.is_multiple_of(FEATURE_SAMPLE)
 }
 
 #[test(full)]
@@ -185,7 +195,7 @@ fn chosen_call() -> Option<u64> {
     std::env::var("MILLSTREAM_CALL").ok()?.parse().ok()
 }
 
-fn inject(setup: Setup, is_selected: fn(usize) -> bool) {
+fn inject(setup: Setup, is_selected: impl Fn(usize) -> bool) {
     // The system's temporary directory may be on tmpfs, which disables bulk loads.
     let home = tempfile::Builder::new().prefix("every-io-").tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
     let home = DirGuard::new(home.keep()).unwrap();
