@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex, MutexGuard, Weak};
 use std::time::Duration;
 
 use tokio::io::DuplexStream;
@@ -51,7 +51,8 @@ struct State {
     fired: Option<Call>,
     dead: bool,
     power_failed: bool,
-    pipes: Vec<Pipe>,
+    /// Weak, so that the peer notices when the engine drops a connection.
+    pipes: Vec<Weak<Mutex<Option<DuplexStream>>>>,
 }
 
 /// The fault injector of one engine run.
@@ -104,7 +105,7 @@ impl Outside {
             std::mem::take(&mut state.pipes)
         };
         // Close the connections, so that the peers notice.
-        pipes.iter().for_each(|pipe| drop(pipe.lock().unwrap().take()));
+        pipes.iter().filter_map(Weak::upgrade).for_each(|pipe| drop(pipe.lock().unwrap().take()));
         self.died.notify_one();
     }
 
@@ -122,7 +123,7 @@ impl Outside {
     }
 
     pub(crate) fn keep(&self, pipe: &Pipe) {
-        self.state().pipes.push(Arc::clone(pipe));
+        self.state().pipes.push(Arc::downgrade(pipe));
     }
 
     /// The call at which the fault was injected.
