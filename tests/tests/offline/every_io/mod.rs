@@ -62,8 +62,10 @@ fn run(setup: Setup, home: &Path, cuts: &[(u64, Fault)], seed: u64) -> Result<Ou
 }
 
 async fn lives(setup: Setup, state_dir: &Path, cuts: &[(u64, Fault)], rng: &mut Rng) -> Result<Outcome, String> {
-    let source = Source::start(setup.history(), BEFORE);
+    let source = Source::start(setup.history(), BEFORE, setup.keyless_table());
     let doris = Arc::new(DorisSim::in_memory(setup.doris()));
+    // This starts to record the statements, for `assert_is_exercised`.
+    doris.take_statements();
     let disk = Disk::default();
     // Create the empty state file without faults: the real one is renamed into place atomically.
     drop(FileBackend::over(disk.open(&Outside::new(None)), "the state").unwrap());
@@ -189,6 +191,11 @@ fn held_bulk_loads_are_exact_after_faults() {
 #[test(full)]
 fn an_atomic_database_is_exact_after_faults() {
     inject(Setup::Atomic, is_in_feature_sample);
+}
+
+#[test(full)]
+fn a_mirror_is_exact_after_faults() {
+    inject(Setup::Mirror, is_in_feature_sample);
 }
 
 fn chosen_call() -> Option<u64> {

@@ -30,6 +30,8 @@ pub(crate) enum Setup {
     LabelBulk,
     /// All targets are in one atomic database.
     Atomic,
+    /// The second table has no key, and equal rows. Its upsert target is a mirror.
+    Mirror,
 }
 
 impl Setup {
@@ -39,6 +41,11 @@ impl Setup {
 
     const fn uses_labels(self) -> bool {
         matches!(self, Self::Label | Self::LabelBulk)
+    }
+
+    /// The index of the table that has no key.
+    pub(crate) fn keyless_table(self) -> Option<usize> {
+        (self == Self::Mirror).then_some(1)
     }
 
     /// The database and the name of a source table's append target. Its upsert target is in the database `up`.
@@ -67,12 +74,21 @@ impl Setup {
             history[3].extend(load_from(300).chain([Delete(0, wide_row(200))]));
             history[4].extend(load_from(400).chain([Update(0, wide_row(300), row(300, "narrow"))]));
         }
+
+        if self == Self::Mirror {
+            // A copy always remains, so a delete that is applied twice finds a row and leaves a difference.
+            let copy = || row(8, "copy");
+            history[1].extend((0..4).map(|_| Insert(1, copy())));
+            history[3].push(Delete(1, copy()));
+            history[5].extend([Insert(1, copy()), Delete(1, copy())]);
+            history[7].push(Update(1, copy(), row(8, "changed")));
+        }
         history
     }
 
     pub(crate) fn doris(self) -> SimOptions {
         match self {
-            Self::Default | Self::Label => SimOptions::default(),
+            Self::Default | Self::Label | Self::Mirror => SimOptions::default(),
             // A table's next loads begin while an earlier one is being published.
             Self::Bulk | Self::LabelBulk => {
                 SimOptions { publish_delay: Duration::from_millis(300), ..SimOptions::default() }
@@ -104,6 +120,7 @@ sql_ssl_mode = "disabled"
 user = "{user}"
 password = "{password}"
 {delivery}
+{keyless}
 flush = {{ interval = "100ms"{sizes} }}
 [[route]]
 match = "*.*"
@@ -123,6 +140,7 @@ dir = '{state_dir}'
             user = doris.user(),
             password = doris.password(),
             delivery = if self.uses_labels() { "delivery = 'label'" } else { "" },
+            keyless = if self == Self::Mirror { "keyless = 'mirror'" } else { "" },
             sizes = if self.has_bulk_loads() { ", bytes = '64KiB', bulk_bytes = '64KiB'" } else { "" },
             state_dir = state_dir.display(),
         );
@@ -152,6 +170,10 @@ dir = '{state_dir}'
         }
         if self == Self::Atomic {
             assert!(doris.row_count("up", "ms_positions") > 0);
+        }
+        if self == Self::Mirror {
+            let has_lookup = doris.take_statements().iter().any(|sql| sql.starts_with("SELECT `_ms_id`"));
+            assert!(has_lookup, "no delete has looked up its row");
         }
     }
 }

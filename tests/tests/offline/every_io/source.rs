@@ -1,6 +1,5 @@
 //! A mock MySQL 8.0 on in-memory pipes. It has two small tables, and commits a fixed history while the engine reads.
 
-use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
@@ -11,11 +10,11 @@ use millstream_wire::packet::{MAX_PACKET, PacketCodec};
 use millstream_wire::server::{self, HandshakeResponse41};
 use millstream_wire::{ColumnDefinition, ColumnType};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream};
-use tokio::sync::watch;
+use tokio::sync::{OwnedRwLockReadGuard, RwLock, watch};
 
 use crate::every_io::binlog;
 
-/// The tables of the database `shop`, each `(id BIGINT PRIMARY KEY, note VARCHAR(8000))`.
+/// The tables of the database `shop`, each `(id BIGINT PRIMARY KEY, note VARCHAR(8000))`. One may lack the key.
 pub(crate) const TABLES: [&str; 2] = ["orders", "stock"];
 /// The most characters of a `note`.
 pub(crate) const NOTE_LENGTH: u16 = 8000;
@@ -28,7 +27,6 @@ const PACE: Duration = Duration::from_millis(40);
 const FIRST: u32 = 157;
 
 pub(crate) type Row = (i64, Option<String>);
-pub(crate) type Rows = BTreeMap<i64, Option<String>>;
 
 /// A change of a row of a table of [`TABLES`].
 #[derive(Clone, Debug)]
@@ -41,7 +39,8 @@ pub(crate) enum Change {
 /// The committed data.
 #[derive(Debug)]
 struct State {
-    tables: [Rows; 2],
+    /// The sorted rows of each table.
+    tables: [Vec<Row>; 2],
     /// The events of each transaction.
     log: Vec<Vec<Vec<u8>>>,
     end: u32,
@@ -51,21 +50,32 @@ struct State {
 #[derive(Debug)]
 pub(crate) struct Source {
     history: Vec<Vec<Change>>,
+    /// The index of the table that has no key.
+    keyless: Option<usize>,
     state: Mutex<State>,
+    /// `LOCK TABLES … READ` holds this, and so blocks commits.
+    table_lock: Arc<RwLock<()>>,
     /// How many transactions are committed.
     committed: watch::Sender<usize>,
 }
 
 impl Source {
     /// Commits the first `before` transactions of `history` immediately, and the others at intervals.
-    pub(crate) fn start(history: Vec<Vec<Change>>, before: usize) -> Arc<Self> {
+    pub(crate) fn start(history: Vec<Vec<Change>>, before: usize, keyless: Option<usize>) -> Arc<Self> {
         let state = State { tables: Default::default(), log: Vec::new(), end: FIRST };
-        let source = Arc::new(Self { history, state: Mutex::new(state), committed: watch::Sender::new(0) });
+        let source = Arc::new(Self {
+            history,
+            keyless,
+            state: Mutex::new(state),
+            table_lock: Arc::default(),
+            committed: watch::Sender::new(0),
+        });
         (0..before).for_each(|_| source.commit());
         let writer = Arc::clone(&source);
         tokio::spawn(async move {
             for _ in before..writer.history.len() {
                 tokio::time::sleep(PACE).await;
+                let _lock = writer.table_lock.write().await;
                 writer.commit();
             }
         });
@@ -81,15 +91,21 @@ impl Source {
         let mut state = self.state();
         let changes = &self.history[state.log.len()];
         for change in changes {
-            match change.clone() {
-                Change::Insert(table, (id, note)) => assert!(state.tables[table].insert(id, note).is_none()),
-                Change::Update(table, before, after) => {
-                    assert_eq!(state.tables[table].remove(&before.0), Some(before.1));
-                    assert!(state.tables[table].insert(after.0, after.1).is_none());
-                }
-                Change::Delete(table, row) => assert_eq!(state.tables[table].remove(&row.0), Some(row.1)),
+            let (table, before, after) = match change {
+                Change::Insert(table, row) => (*table, None, Some(row)),
+                Change::Update(table, before, after) => (*table, Some(before), Some(after)),
+                Change::Delete(table, row) => (*table, Some(row), None),
+            };
+            let rows = &mut state.tables[table];
+            if let Some(row) = before {
+                rows.remove(rows.binary_search(row).unwrap());
+            }
+            if let Some(row) = after {
+                assert!(self.keyless == Some(table) || rows.iter().all(|(id, _)| *id != row.0), "a duplicate key");
+                rows.insert(rows.partition_point(|it| it < row), row.clone());
             }
         }
+
         let number = u64::try_from(state.log.len() + 1).unwrap();
         let (events, end) = binlog::transaction(number, changes, state.end);
         state.log.push(events);
@@ -100,7 +116,7 @@ impl Source {
     }
 
     /// The rows of a table now.
-    pub(crate) fn rows(&self, table: usize) -> Rows {
+    pub(crate) fn rows(&self, table: usize) -> Vec<Row> {
         self.state().tables[table].clone()
     }
 
@@ -117,6 +133,8 @@ impl Source {
             codec: PacketCodec::new(MAX_PACKET),
             input: BytesMut::new(),
             statements: Vec::new(),
+            table_lock: None,
+            snapshot: None,
         };
         tokio::spawn(async move {
             // Client disconnects are expected.
@@ -135,9 +153,15 @@ impl Source {
                 Vec::from_iter(sql.split("UNION ALL").flat_map(|scan| self.select(scan)).map(|row| row.0.to_string()));
             return Some(server::result_set_of(&columns()[..1], keys.iter().map(|key| [Some(key.as_str())])));
         }
+        if sql.starts_with("SELECT `id`, `note` FROM") && sql.ends_with(" LIMIT 0") {
+            return Some(server::result_set_of(&columns(), Vec::<[Option<&str>; 0]>::new()));
+        }
         let state = self.state();
         let executed = format!("{UUID}:1-{}", state.log.len());
-        if ["SET ", "ROLLBACK", "COMMIT"].iter().any(|word| sql.starts_with(word)) {
+        if ["SET ", "ROLLBACK", "COMMIT", "START TRANSACTION", "LOCK TABLES", "UNLOCK TABLES"]
+            .iter()
+            .any(|word| sql.starts_with(word))
+        {
             return None;
         }
         let table = TABLES.iter().find(|table| sql.contains(&hex(table))).copied();
@@ -208,6 +232,9 @@ impl Source {
                 rows(&names, &[&[&id[..], &[none, none, none, none, empty]].concat(), &[&note[..], &text].concat()])
             }
             _ if sql.contains("information_schema.STATISTICS") && table.is_some() => {
+                if table == self.keyless.map(|at| TABLES[at]) {
+                    return rows(&["i", "name", "part"], &[]);
+                }
                 rows(&["i", "name", "part"], &[&[Some("PRIMARY"), Some("id"), None]])
             }
             other => panic!("the source does not know: {other}"),
@@ -216,7 +243,6 @@ impl Source {
 
     /// Evaluates a chunk query: one table, bounds on `id`, key order and a limit.
     fn select(&self, sql: &str) -> Vec<Row> {
-        let table = TABLES.iter().position(|table| sql.contains(&format!("`shop`.`{table}`"))).unwrap();
         let number = |before: &str| {
             let (_, rest) = sql.split_once(before)?;
             rest.split([')', ' ']).next().unwrap().parse::<i64>().ok()
@@ -228,9 +254,14 @@ impl Source {
         };
         let limit = usize::try_from(number(" LIMIT ").unwrap()).unwrap();
         let state = self.state();
-        let rows = state.tables[table].iter().filter(|(id, _)| chosen(**id)).map(|(id, note)| (*id, note.clone()));
+        let rows = state.tables[table_in(sql)].iter().filter(|(id, _)| chosen(*id)).cloned();
         if sql.contains(" DESC ") { rows.rev().take(limit).collect() } else { rows.take(limit).collect() }
     }
+}
+
+/// The index of the table that a query reads.
+fn table_in(sql: &str) -> usize {
+    TABLES.iter().position(|table| sql.contains(&format!("`shop`.`{table}`"))).unwrap()
 }
 
 /// The columns of each table.
@@ -255,6 +286,9 @@ struct Session {
     codec: PacketCodec,
     input: BytesMut,
     statements: Vec<String>,
+    table_lock: Option<OwnedRwLockReadGuard<()>>,
+    /// The tables at `START TRANSACTION WITH CONSISTENT SNAPSHOT`.
+    snapshot: Option<[Vec<Row>; 2]>,
 }
 
 type Done = std::io::Result<()>;
@@ -277,6 +311,19 @@ impl Session {
         }
     }
 
+    /// Takes or ends the table lock or the snapshot of a full table scan, if the statement says so.
+    async fn track_scan(&mut self, sql: &str) {
+        if sql.starts_with("LOCK TABLES") {
+            self.table_lock = Some(Arc::clone(&self.source.table_lock).read_owned().await);
+        } else if sql == "UNLOCK TABLES" {
+            self.table_lock = None;
+        } else if sql == "START TRANSACTION WITH CONSISTENT SNAPSHOT" {
+            self.snapshot = Some(self.source.state().tables.clone());
+        } else if sql == "COMMIT" || sql == "ROLLBACK" {
+            self.snapshot = None;
+        }
+    }
+
     async fn work(mut self) -> Done {
         self.send(&[server::greeting("8.0.20", 7, NONCE)]).await?;
         let login = self.packet().await?;
@@ -292,6 +339,7 @@ impl Session {
                 1 => return Ok(()),
                 // COM_QUERY
                 3 => {
+                    self.track_scan(&text).await;
                     let answer = self.source.answer(&text).unwrap_or_else(|| vec![server::ok(0)]);
                     self.send(&answer).await?;
                 }
@@ -314,7 +362,11 @@ impl Session {
                     let columns = columns();
                     let mut answer = server::result_set_of(&columns, Vec::<[Option<&str>; 0]>::new());
                     let end = answer.pop();
-                    let rows = self.source.select(&self.statements[id as usize - 1]);
+                    let sql = &self.statements[id as usize - 1];
+                    let rows = match &self.snapshot {
+                        Some(tables) if !sql.contains(" LIMIT ") => tables[table_in(sql)].clone(),
+                        _ => self.source.select(sql),
+                    };
                     answer.extend(rows.iter().map(binary));
                     answer.extend(end);
                     self.send(&answer).await?;
