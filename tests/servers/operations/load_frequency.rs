@@ -2,11 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use millstream_tests::doris::{Profile, SimOptions};
+use millstream_tests::doris::{Profile, SimOptions, Txn};
 use millstream_tests::rig::{Rig, assert_says, plain};
 use millstream_tests::server;
 
 const AUTO: &str = "{ interval = 'auto' }";
+/// What a start logs if its epochs may close early.
+const EARLY: &str = "sooner while there are few loads";
 
 fn pipeline(tables: &[&str], doris: Profile) -> Option<Rig> {
     let mut rig = Rig::create_with(server::lease()?, server::database(), &plain(tables), SimOptions::profile(doris))?;
@@ -14,9 +16,34 @@ fn pipeline(tables: &[&str], doris: Profile) -> Option<Rig> {
     Some(rig)
 }
 
+/// Writes one row to each of the tables `a` and `b`, in one transaction, and waits for both.
+fn write_and_wait(rig: &Rig) {
+    let written = rig.next_number() + 1;
+    let id = written + 10;
+    rig.source_sql(&format!("BEGIN; INSERT INTO a (id) VALUES ({id}); INSERT INTO b (id) VALUES ({id}); COMMIT"));
+    rig.until("the rows", || ["a", "b"].iter().all(|table| rig.row_count(&rig.up, table) == u64::from(2 + written)));
+}
+
+/// The loads that [`write_and_wait`] has caused for a table, in their order.
+fn single_row_loads(rig: &Rig, table: &str) -> Vec<Txn> {
+    let mut loads = rig.sim().transactions(&rig.up);
+    loads.retain(|load| load.table == table && load.loaded_rows == 1);
+    loads.sort_by_key(|load| load.id);
+    loads
+}
+
+/// Counts the epochs that must have closed early. A slow machine can only lower this count.
+///
+/// Each row is written after the previous one is visible. Of three consecutive loads, the epoch of the second
+/// therefore closed after the first was visible, and the next regular close is a whole interval later.
+fn early_closes(rig: &Rig) -> usize {
+    const INTERVAL_MS: i64 = 2000;
+    let is_early = |loads: &&[Txn]| loads[2].prepared_ms < loads[0].visible_ms.unwrap() + INTERVAL_MS;
+    single_row_loads(rig, "a").windows(3).filter(is_early).count()
+}
+
 #[test]
-fn auto_flushes_whole_transactions_early_except_where_loads_are_expensive() {
-    const EARLY: &str = "sooner while there are few loads";
+fn auto_flushes_whole_transactions_early() {
     let Some(mut rig) = pipeline(&["a", "b", "slow"], Profile::V4_0) else { return };
     rig.flush = AUTO.to_owned();
     rig.tail = "[[table]]\nmatch = '*.slow'\ninterval = '30m'".to_owned();
@@ -24,34 +51,47 @@ fn auto_flushes_whole_transactions_early_except_where_loads_are_expensive() {
     assert_says(&rig.engine_log(), &[EARLY]);
 
     rig.source_sql("INSERT INTO slow (id) VALUES (10)");
-    for id in 10..13 {
-        rig.source_sql(&format!("BEGIN; INSERT INTO a (id) VALUES ({id}); INSERT INTO b (id) VALUES ({id}); COMMIT"));
-        rig.until("the row", || rig.row_count(&rig.up, "a") == id - 7);
+    let mut transactions = 0;
+    while early_closes(&rig) < 3 {
+        assert!(transactions < 50, "only {} of {transactions} epochs have closed early", early_closes(&rig));
+        write_and_wait(&rig);
+        transactions += 1;
     }
-    rig.until("the last row", || rig.row_count(&rig.up, "b") == 5);
     assert_eq!(rig.row_count(&rig.up, "slow"), 2);
 
     // Both tables of a transaction are loaded in the same epoch.
     let epochs = |table: &str| -> BTreeSet<u64> {
-        let loads = rig.sim().transactions(&rig.up).into_iter();
-        let loads = loads.filter(|load| load.table == table && load.loaded_rows == 1);
+        let loads = single_row_loads(&rig, table).into_iter();
         loads.map(|load| load.label.parse::<millstream_doris_sink::Label>().unwrap().epoch()).collect()
     };
-    assert_eq!(epochs("a").len(), 3);
+    assert_eq!(epochs("a").len(), transactions);
     assert_eq!(epochs("a"), epochs("b"));
     assert!(!rig.engine_log().contains("less often"));
     rig.kill();
 
     rig.tail = "[[table]]\nmatch = '*.slow'\ninterval = 'auto'".to_owned();
     rig.expect("check", 2, "\"auto\" is allowed only for sink.flush.interval");
-    drop(rig);
+}
 
-    for (doris, top) in [(Profile::Cloud, ""), (Profile::V4_0, "[[database]]\nname = 'up_$db'\natomic = true")] {
-        let Some(mut rig) = pipeline(&["a"], doris) else { return };
-        rig.flush = AUTO.to_owned();
+#[test]
+fn no_epoch_closes_early_without_auto_or_where_loads_are_expensive() {
+    for (doris, flush, top) in [
+        (Profile::V4_0, "{ interval = '2s' }", ""),
+        (Profile::Cloud, AUTO, ""),
+        (Profile::V4_0, AUTO, "[[database]]\nname = 'up_$db'\natomic = true"),
+    ] {
+        let Some(mut rig) = pipeline(&["a", "b"], doris) else { return };
+        rig.flush = flush.to_owned();
         rig.top = top.to_owned();
-        let log = rig.run_well().stderr;
-        assert!(!log.contains(EARLY), "{log}");
+        rig.go_live();
+        assert!(!rig.engine_log().contains(EARLY));
+
+        // The loads of an atomic database go to its staging tables.
+        if top.is_empty() {
+            (0..4).for_each(|_| write_and_wait(&rig));
+            assert_eq!(single_row_loads(&rig, "a").len(), 4);
+            assert_eq!(early_closes(&rig), 0, "{doris:?} with {flush}");
+        }
     }
 }
 
