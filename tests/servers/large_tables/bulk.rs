@@ -177,6 +177,71 @@ fn a_scan_with_slow_bulk_loads_delays_no_other_table_and_survives_changes_and_a_
     }
 }
 
+/// Makes `big` a table without a key that gets a mirror. Every tenth row has a second copy.
+fn as_mirror(rig: &mut Rig) {
+    rig.source_sql(
+        "ALTER TABLE big DROP PRIMARY KEY; INSERT INTO big SELECT * FROM big WHERE id % 10 = 0; \
+         GRANT LOCK TABLES ON $db.* TO repl",
+    );
+    rig.appends = false;
+    rig.sink += "\nkeyless = 'mirror'";
+}
+
+#[track_caller]
+fn assert_mirror_is_equal(rig: &Rig) {
+    assert_eq!(rig.mirror_differences(&rig.server.endpoint(), rig.database, "big"), [""; 0]);
+}
+
+#[test]
+fn the_scan_of_a_mirror_arrives_in_bulk_loads() {
+    for delivery in DELIVERIES {
+        let Some(mut rig) = pipeline(delivery, ROWS) else { return };
+        as_mirror(&mut rig);
+        assert_eq!(rig.run_counting_rows(), ROWS + ROWS / 10);
+        assert_loads_grow_to_full_size(&rig, &rig.up);
+        assert_mirror_is_equal(&rig);
+
+        rig.source_sql("DELETE FROM big WHERE id = 10 LIMIT 1; DELETE FROM big WHERE id = 2990 LIMIT 1");
+        assert_eq!(rig.run_counting_rows(), 0);
+        assert_mirror_is_equal(&rig);
+    }
+}
+
+#[test]
+fn a_mirror_with_slow_bulk_loads_delays_no_other_table_and_survives_deletes_and_a_kill() {
+    for kills in [false, true] {
+        let Some(mut rig) = pipeline("exactly-once", ROWS) else { return };
+        as_mirror(&mut rig);
+        rig.snapshot += "\nrows_per_second = 80";
+        let mut engine = rig.spawn();
+        engine.logs(SWITCH);
+        rig.wait_for_rows(&mut engine, &rig.up, "big", 16);
+
+        // The deletes remove rows that are visible, rows in the slow loads, and rows that are not read yet.
+        let fired = rig.sim().knobs_fired();
+        rig.sim().set(Knob::always(SLOW).table(".big"));
+        change_rows(&rig, 1);
+        rig.succeeds(&["set", "rows_per_second=0"]);
+        engine.wait_until("a slow load", || rig.sim().knobs_fired() > fired);
+        change_rows(&rig, 2);
+        rig.source_sql("DELETE FROM big WHERE id = 10 LIMIT 1; DELETE FROM big WHERE id = 2990 LIMIT 1");
+        rig.assert_small_table_flows(&mut engine);
+
+        rig.snapshot = "chunk_rows = 20".to_owned();
+        if kills {
+            engine.kill9().unwrap();
+            rig.release();
+        } else {
+            rig.release();
+            rig.succeeds(&["wait"]);
+            engine.stop();
+        }
+        assert_eq!(rig.run_counting_rows() > 0, kills);
+        assert_mostly_bulk(&rig, &rig.up, 50);
+        assert_mirror_is_equal(&rig);
+    }
+}
+
 #[test]
 fn a_scan_whose_deletes_wait_for_its_last_bulk_load_ends() {
     let Some(mut rig) = pipeline("exactly-once", ROWS) else { return };

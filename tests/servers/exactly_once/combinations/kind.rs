@@ -59,7 +59,7 @@ const FEATURES: [(Feature, &str); 16] = [
 ];
 
 /// The pairs that the manual or the server rules out.
-const INVALID: [(Feature, Feature); 29] = [
+const INVALID: [(Feature, Feature); 26] = [
     (Init, Never),
     // These would only repeat `Keyless`, because such a table gets a history.
     (History, Keyless),
@@ -80,11 +80,8 @@ const INVALID: [(Feature, Feature); 29] = [
     // Another tool's table is not a merged one, and replacing it needs a snapshot.
     (TakenOver, Shard),
     (TakenOver, Never),
-    // Bulk loads need a snapshot in chunks, and full row images.
+    // Bulk loads need a snapshot, and full row images.
     (Bulk, Never),
-    (Bulk, Keyless),
-    (Bulk, Mirror),
-    (Bulk, MyIsam),
     (Bulk, Minimal),
     // These need full row images.
     (Minimal, History),

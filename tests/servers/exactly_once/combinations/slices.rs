@@ -13,6 +13,11 @@ fn live() {
     );
 }
 
+#[test]
+fn scanned_in_bulk() {
+    run("live/add_column,truncate,swap,resync_rebuild/keyless+bulk,mirror+bulk,myisam+bulk");
+}
+
 #[test(long)]
 fn snapshot() {
     run("snapshot/add_column,retype,swap_columns,drop_create,rename/plain,history,shard,filter+mask,myisam");
