@@ -1119,3 +1119,35 @@ x => x,
 fn has1(x: TextForm) -> impl Send + Sync + Unpin + Clone + Debug + Eq { x }
 };
 }
+
+mod since_b6f1e687 {
+use super::is;
+use millstream_binlog::{AnyGtid, BinlogReader, Error, Item, Outcome, Position, ResumePoint, Rows};
+use millstream_binlog::event::{Query};
+use millstream_binlog::reader::{Descriptions, Table, TableRows};
+use std::fmt::{Debug, Display};
+
+const _: () = { // millstream_binlog::BinlogReader
+fn restore_descriptions(a: &mut BinlogReader, b: &str) -> Result<(), Error> { BinlogReader::restore_descriptions(a, b) }
+};
+const _: () = { // millstream_binlog::Item
+fn variants<'a>(x: Item<'a>) -> Item<'a> {
+match x {
+mut x @ Item::Begin { .. } => { if let Item::Begin { gtid: a, .. } = &mut x { is::<&mut Option<AnyGtid>>(a); } x },
+Item::Table(a) => Item::Table(is::<&'a mut Table>(a)),
+Item::Rows(a) => Item::Rows(is::<TableRows<'a>>(a)),
+Item::Statement(a) => Item::Statement(is::<Query<'a>>(a)),
+Item::Savepoint(a) => Item::Savepoint(is::<String>(a)),
+Item::RollbackTo(a) => Item::RollbackTo(is::<String>(a)),
+mut x @ Item::End { .. } => { if let Item::End { outcome: a, gtid: b, position: c, resume: d, descriptions: e, .. } = &mut x { is::<&mut Outcome>(a); is::<&mut Option<AnyGtid>>(b); is::<&mut &'a Position>(c); is::<&mut &'a ResumePoint>(d); is::<&mut Option<Descriptions<'a>>>(e); } x },
+mut x @ Item::Progress { .. } => { if let Item::Progress { resume: a, descriptions: b, .. } = &mut x { is::<&mut &'a ResumePoint>(a); is::<&mut Option<Descriptions<'a>>>(b); } x },
+mut x @ Item::Incident { .. } => { if let Item::Incident { message: a, .. } = &mut x { is::<&mut &'a [u8]>(a); } x },
+Item::Other => Item::Other,
+x => x,
+} }
+};
+const _: () = { // millstream_binlog::reader::Descriptions
+fn has1<'_0>(x: Descriptions<'_0>) -> impl Display { x }
+fn has2<'a>(x: Descriptions<'a>) -> impl Send + Sync + Unpin + Copy + Debug { x }
+};
+}

@@ -1342,3 +1342,11 @@ x => x,
 } }
 };
 }
+
+mod since_b6f1e687 {
+use super::is;
+
+const _: () = { // millstream_doris_sink::table::ROW_ID
+const C: &str = millstream_doris_sink::table::ROW_ID;
+};
+}

@@ -2918,3 +2918,8 @@ const _: () = { // millstream_engine::pipeline::run_with_shutdown
 fn run_with_shutdown<'r>(a: &'r Config, b: &'r RunOptions, c: impl Future<Output = ()> + 'r) -> impl Future<Output = Result<Report, RunError>> { millstream_engine::pipeline::run_with_shutdown(a, b, c) }
 };
 }
+
+mod since_b6f1e687 {
+use super::is;
+
+}

@@ -1087,3 +1087,8 @@ const _: () = { // millstream_wire::auth::encrypt
 fn encrypt(a: &[u8], b: &[u8]) -> Result<Vec<u8>, Error> { millstream_wire::auth::encrypt(a, b) }
 };
 }
+
+mod since_b6f1e687 {
+use super::is;
+
+}
