@@ -1,30 +1,69 @@
 //! Tables and partitions that are truncated, dropped, recreated or swapped.
 
+use std::time::Duration;
+
 use millstream_test_runner::is_long;
 use millstream_tests::engine::Home;
-use millstream_tests::rig::{PATIENCE, assert_says, plain, report, rigs};
+use millstream_tests::rig::{PATIENCE, Rig, assert_says, plain, report, rigs};
 use millstream_tests::server;
+
+use crate::support::known_failure::known_failure;
+
+/// The delay of a source behind a proxy. It gives each restored table a least duration, however fast the machine is.
+const DISTANCE: Duration = Duration::from_millis(25);
+
+/// Restores a dump of these tables while the pipeline runs. Returns its log, once the upsert targets are equal.
+fn restore_dump(rig: &Rig, tables: &[&str]) -> String {
+    rig.run_well();
+    let engine = rig.start();
+    if let Some(proxy) = &rig.source_proxy {
+        proxy.delay(DISTANCE);
+    }
+    let restore = |t: &&str| {
+        format!(
+            "DROP TABLE IF EXISTS {t}; CREATE TABLE {t} (id INT PRIMARY KEY, v INT, w INT); LOCK TABLES {t} WRITE;
+             /*!40000 ALTER TABLE {t} DISABLE KEYS */; INSERT INTO {t} VALUES (1, 1, 1), (5, 5, 5); /*!40000 ALTER TABLE {t} ENABLE KEYS */;
+             UNLOCK TABLES;"
+        )
+    };
+    rig.source_sql(&tables.iter().map(restore).collect::<String>());
+    rig.stop_when_equal(engine, tables).stderr
+}
+
+fn delete_first_rows(rig: &Rig, tables: &[&str]) {
+    rig.source_sql(&String::from_iter(tables.iter().map(|t| format!("DELETE FROM {t} WHERE id = 1;"))));
+    rig.ends_equal(tables);
+}
 
 #[test]
 fn a_restored_dump_ends_equal() {
-    let names: Vec<String> = (0..if is_long() { 50 } else { 6 }).map(|i| format!("t{i}")).collect();
-    let names: Vec<&str> = names.iter().map(String::as_str).collect();
+    let names = ["t0", "t1", "t2", "t3", "t4", "t5"];
     for rig in rigs(server::database(), &plain(&names)) {
-        rig.run_well();
-        let engine = rig.start();
-        let restore = |t: &&str| {
-            format!(
-                "DROP TABLE IF EXISTS {t}; CREATE TABLE {t} (id INT PRIMARY KEY, v INT, w INT); LOCK TABLES {t} WRITE;
-                 /*!40000 ALTER TABLE {t} DISABLE KEYS */; INSERT INTO {t} VALUES (1, 1, 1), (5, 5, 5); /*!40000 ALTER TABLE {t} ENABLE KEYS */;
-                 UNLOCK TABLES;"
-            )
-        };
-        rig.source_sql(&names.iter().map(restore).collect::<String>());
-        let log = rig.stop_when_equal(engine, &names).stderr;
-        let gaps = rig.status()["gaps"].to_string();
+        restore_dump(&rig, &names);
+        let gaps = rig.status()["gaps"].take();
+        assert!(gaps.as_array().is_none_or(Vec::is_empty), "{gaps}");
 
-        // The statements may hold the stream for five seconds in all. Later tables are parked, which leaves a gap.
+        delete_first_rows(&rig, &names);
+        for table in names {
+            assert_eq!(rig.history(table).replace('c', "r"), "r1 r2 r1 r5 d1", "{table}");
+        }
+    }
+}
+
+/// The statements may hold the stream for five seconds in all. Later tables are parked, which leaves a gap.
+#[test]
+fn a_restored_dump_of_many_tables_needs_no_resync() {
+    let names = Vec::from_iter((0..if is_long() { 50 } else { 12 }).map(|i| format!("t{i}")));
+    let names = Vec::from_iter(names.iter().map(String::as_str));
+    for mut rig in rigs(server::database(), &plain(&names)) {
+        rig.add_source_proxy();
+        let log = restore_dump(&rig, &names);
+        rig.source_proxy().pass().unwrap();
+        let gaps = rig.status()["gaps"].to_string();
         let has_gap = |table: &str| gaps.contains(&rig.expand(&format!("log_$db.{table} (from")));
+        known_failure(names.iter().any(|table| has_gap(table)), "a dump of many tables leaves gaps in their histories");
+
+        // The damage is limited to the histories of parked tables, is reported, and ends with a resync.
         assert!(!gaps.contains(&rig.up) && !has_gap("t0"), "{gaps}");
         for table in names.iter().filter(|table| has_gap(table)) {
             let parked = rig.expand(&format!("the others continue table=$db.{table} "));
@@ -33,8 +72,7 @@ fn a_restored_dump_ends_equal() {
         }
         rig.run_well();
 
-        rig.source_sql(&String::from_iter(names.iter().map(|t| format!("DELETE FROM {t} WHERE id = 1;"))));
-        rig.ends_equal(&names);
+        delete_first_rows(&rig, &names);
         for table in &names {
             let expected = if has_gap(table) { "r1 r5 d1" } else { "r1 r2 r1 r5 d1" };
             assert_eq!(rig.history(table).replace('c', "r"), expected, "{table}");

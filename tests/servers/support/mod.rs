@@ -2,5 +2,6 @@
 
 pub(crate) mod gate;
 pub(crate) mod health;
+pub(crate) mod known_failure;
 pub(crate) mod script;
 pub(crate) mod stored;
