@@ -6,6 +6,7 @@ use millstream_tests::doris::{Fault, Knob, Op};
 use millstream_tests::rig::Rig;
 
 use super::two_tables::{Recovery as _, on_mariadb};
+use crate::support::known_failure::known_failure;
 
 /// A simulated delay that lasts until the test advances the clock.
 const HOLD_MS: u64 = 200_000;
@@ -92,6 +93,29 @@ fn a_load_that_never_arrives_delays_its_table_only_for_its_lifetime() {
     rig.source_sql("TRUNCATE a");
     rig.write(&["a"]);
     rig.assert_exact_after_wait(&["a"]);
+}
+
+/// The late load fails without a trace, which looks as if it had not arrived yet.
+#[test]
+fn a_target_that_was_dropped_in_doris_does_not_wait_for_a_load_that_has_failed() {
+    let Some(mut rig) = pipeline("label") else { return };
+    withhold_load(&rig);
+    rig.kill();
+    rig.sql(&format!("DROP TABLE {}.a", rig.up)).unwrap();
+    rig.clear_faults();
+    rig.sim().advance(Duration::from_millis(HOLD_MS));
+
+    rig.launch();
+    rig.until("the quarantine", || rig.table_status("a")["state"] == "quarantined");
+    rig.expect("resync --rebuild $db.a", 0, "");
+    let waits = || rig.engine_log().contains(WAITING);
+    rig.until("the rebuild or its wait", || waits() || rig.differences("a").is_empty());
+    known_failure(waits(), "the rebuild of a dropped target waits ten minutes for an unanswered load");
+
+    rig.home.set_env("MILLSTREAM_REQUEST_LIFETIME", "5");
+    rig.launch();
+    rig.write(&["a", "b"]);
+    rig.assert_exact_after_wait(&["a", "b"]);
 }
 
 #[test]
