@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use super::condition::Condition;
-use super::events::{self, Action, Event};
+use super::events::{self, Event};
 use super::kind::{Feature, Kind};
 use super::table::{Step, Table};
 
@@ -20,31 +20,12 @@ pub(super) struct Combination {
 }
 
 impl Combination {
+    /// Every combination that can occur. One that fails belongs in `known_failures.txt`, and is not omitted here.
     pub(super) fn all() -> Vec<Self> {
         let (mut all, kinds) = (Vec::new(), Kind::all());
         for condition in Condition::ALL {
             for event in events::all() {
-                // The throttle would also pause the snapshot of the bystander table, which the test requires to be live.
-                if matches!(condition, Condition::Throttled)
-                    && (event.name.starts_with("resync_all") || event.name == "lose_state")
-                {
-                    continue;
-                }
-                // A backup is outdated only if its table has got a change since.
-                if event.name == "doris_restore"
-                    && !matches!(condition, Condition::Live | Condition::Stopped)
-                    && !condition.is_purged()
-                {
-                    continue;
-                }
-                // A released target is rebuilt when it returns, so it cannot resume from the binlog.
-                if matches!(event.action, Action::EditAndUndo(_))
-                    && matches!(condition, Condition::Corrected | Condition::Rejected)
-                {
-                    continue;
-                }
-                // After a binlog gap, a table that the state does not know inherits the masks of those with its columns.
-                if event.name == "undo_remove_table" && condition.is_purged() {
+                if !condition.allows(event) {
                     continue;
                 }
                 let kinds = kinds.iter().filter(|kind| condition.fits(**kind) && (event.fits)(**kind));

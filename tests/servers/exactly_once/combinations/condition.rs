@@ -7,10 +7,11 @@ use millstream_tests::doris::{Fault, Knob};
 use millstream_tests::wait;
 
 use super::Stop;
+use super::events::{Action, Event};
 use super::kind::{Feature, Kind};
 use super::run::Run;
 use super::settle::Goal;
-use super::table::{ASIDE, Step};
+use super::table::Step;
 
 const SLOW_JOB: Duration = Duration::from_secs(600);
 const LATE_LOAD: Duration = Duration::from_secs(300);
@@ -77,6 +78,12 @@ impl Condition {
         }
     }
 
+    /// Whether the event can happen in this condition.
+    pub(super) fn allows(self, event: &Event) -> bool {
+        // A backup is outdated only if its table has got a change since.
+        !matches!(event.action, Action::Restore) || matches!(self, Self::Live | Self::Stopped) || self.is_purged()
+    }
+
     pub(super) const fn is_purged(self) -> bool {
         matches!(self, Self::Purged | Self::AutoRebuild)
     }
@@ -135,7 +142,7 @@ impl Condition {
             }
             Self::Throttled => {
                 run.settle(Goal::CaughtUp)?;
-                run.sql(&format!("DELETE FROM {ASIDE}.throttle"));
+                run.end_throttle();
                 Ok(())
             }
             Self::Snapshot | Self::Rebuilding | Self::Resynced | Self::Widened => {

@@ -10,6 +10,8 @@ use crate::exactly_once::chaos::passwords::{Passwords, source_url};
 
 /// A control table that belongs to no test case. Its replication must continue whatever happens to the others.
 pub(super) const BYSTANDER: &str = "bystander";
+/// An empty table with the columns of every test case, and a mask that no other table should get.
+pub(super) const LOOKALIKE: &str = "lookalike";
 
 /// The settings that all test cases share.
 pub(super) struct Shared {
@@ -24,6 +26,7 @@ pub(super) struct Shared {
     pub(super) has_freshness: bool,
     pub(super) is_from_init: bool,
     pub(super) uses_labels: bool,
+    pub(super) has_lookalike: bool,
 }
 
 pub(super) fn file(shared: &Shared, doris: &DorisTarget, cells: &[Cell]) -> String {
@@ -48,8 +51,14 @@ pub(super) fn file(shared: &Shared, doris: &DorisTarget, cells: &[Cell]) -> Stri
     ]);
     let DorisTarget { fe_url, sql_addr, user, .. } = doris;
     let captured = || cells.iter().filter(|cell| cell.settings.is_captured);
-    let tables: String = captured().map(|cell| format!(", \"{DATABASE}.{}*\"", cell.prefix)).collect();
-    let sections: String = captured().map(sections).collect();
+    let mut tables: String = captured().map(|cell| format!(", \"{DATABASE}.{}*\"", cell.prefix)).collect();
+    let mut sections: String = captured().map(sections).collect();
+    if shared.has_lookalike {
+        tables += &format!(", \"{DATABASE}.{LOOKALIKE}\"");
+        sections += &format!("[[route]]\nmatch = \"{DATABASE}.{LOOKALIKE}\"\nto = \"{DORIS_DATABASE}.{LOOKALIKE}\"\n");
+        sections += "columns.code = \"mask(code, 1, 1)\"\n";
+    }
+
     let mode = if *takes_snapshots { "initial" } else { "never" };
     // With `auto`, a pipeline of many tables takes 2 s for each step.
     let interval = if shared.is_from_init && is_long() { "auto" } else { "100ms" };

@@ -13,7 +13,8 @@
 //! - other tables keep running;
 //! - `check` predicts whether each start succeeds, and which tables it reads or stops ([`prediction`]).
 //!
-//! Each test in [`slices`] runs a fixed subset. The long test runs a [`pairwise`] choice.
+//! Each test in [`slices`] runs a fixed subset. The long test runs a [`pairwise`] choice. Cells that fail are listed in
+//! `known_failures.txt`.
 //!
 //! | Variable | Effect |
 //! |---|---|
@@ -52,6 +53,9 @@ use millstream_tests::{engine, wait};
 
 use batch::Verdict;
 use cell::Combination;
+use lists::Entry;
+
+use crate::support::known_failure::known_failure;
 
 /// Why a whole pipeline failed.
 type Stop = String;
@@ -73,26 +77,47 @@ fn start_server() -> Option<Server> {
 
 /// The batches of the cells that match `patterns` and are, or are not, known failures. Each has its timeout.
 fn plan(patterns: &str, is_known: bool) -> Vec<(Vec<Combination>, Duration)> {
-    let (all, patterns) = match patterns.strip_prefix("pairwise") {
-        Some(rest) => (pairwise::choose(Combination::all()), if rest.is_empty() { "*" } else { rest }),
-        None => (Combination::all(), patterns),
-    };
-    let all = Vec::from_iter(all.into_iter().map(|it| (it.to_string(), it)));
     let known = lists::known_failures();
-    let selected = all.iter().filter(|(name, _)| {
-        patterns.split_whitespace().any(|pattern| lists::matches(pattern, name))
-            && known.iter().any(|entry| lists::matches(entry.pattern, name)) == is_known
+    let mut cells = Combination::all();
+    cells.retain(|it| {
+        let name = it.to_string();
+        known.iter().any(|entry| lists::matches(entry.pattern, &name)) == is_known
     });
+
+    // A known failure must not be the only cell that has a pair.
+    let (mut cells, patterns) = match patterns.strip_prefix("pairwise") {
+        Some(rest) => (pairwise::choose(cells), if rest.is_empty() { "*" } else { rest }),
+        None => (cells, patterns),
+    };
+    cells.retain(|it| {
+        let name = it.to_string();
+        patterns.split_whitespace().any(|pattern| lists::matches(pattern, &name))
+    });
+
     let patience = number("COMBINATIONS_PATIENCE").map_or(wait::TIMEOUT, Duration::from_secs);
     let patience = if is_known { PATIENCE_WITH_KNOWN_FAILURES } else { patience };
-    let batches = batch::batches(&Vec::from_iter(selected.map(|(_, it)| *it)));
-    batches.into_iter().map(|batch| (batch, patience)).collect()
+    batch::batches(&cells).into_iter().map(|batch| (batch, patience)).collect()
 }
 
 #[test(long)]
 fn every_cell_is_equal_or_named_and_recovers() {
     let patterns = std::env::var("COMBINATIONS").unwrap_or_else(|_| "pairwise".to_owned());
     run_batches(&[plan(&patterns, false), plan(&patterns, true)].concat());
+}
+
+/// Runs the first cell of each known failure, so that the results of the full set name them all.
+#[test]
+fn known_failures_still_fail() {
+    engine::binary();
+    let Some(server) = start_server() else { return };
+    let cells = Combination::all();
+    for Entry { pattern, remark } in lists::known_failures() {
+        let cell = cells.iter().find(|cell| lists::matches(pattern, &cell.to_string())).unwrap();
+        for verdict in batch::judge(&server, &[*cell], wait::TIMEOUT) {
+            println!("{cell}: {:?}", verdict.failure);
+            known_failure(verdict.failure.is_some(), &format!("{pattern}: {remark}"));
+        }
+    }
 }
 
 fn run_batches(plan: &[(Vec<Combination>, Duration)]) {

@@ -13,13 +13,13 @@ use serde_json::Value;
 use super::Stop;
 use super::cell::{Cell, Combination, DORIS_DATABASE};
 use super::condition::{self, Condition};
-use super::config::{self, BYSTANDER, Shared};
+use super::config::{self, BYSTANDER, LOOKALIKE, Shared};
 use super::events::{Action, Restart};
 use super::kept;
-use super::kind::Feature;
+use super::kind::{Feature, Kind};
 use super::settle::Goal;
 use super::supervisor::{Supervisor, error_in};
-use super::table::{ASIDE, DATABASE, QUIET_ROW, Step};
+use super::table::{ASIDE, DATABASE, QUIET_ROW, Step, Table};
 use crate::exactly_once::chaos::advice::resyncs_in;
 use crate::exactly_once::chaos::passwords::Passwords;
 
@@ -68,6 +68,8 @@ impl<'s> Run<'s> {
             uses_labels: condition == Condition::Unanswered,
             has_throttle: false,
             has_freshness: matches!(event.action, Action::Wait),
+            // Otherwise, the result of these cells would depend on which others share their pipeline.
+            has_lookalike: condition.is_purged() && combinations.iter().any(|it| it.event.name == "undo_remove_table"),
         };
         let mut run = Self {
             pipeline: Supervisor::new(),
@@ -101,6 +103,9 @@ impl<'s> Run<'s> {
         ));
         let tables = self.cells.iter().flat_map(|cell| &cell.tables);
         self.sql(&tables.map(|table| table.create_with_parent()).collect::<String>());
+        if self.shared.has_lookalike {
+            self.sql(&Table::new(LOOKALIKE.to_owned(), Kind::PLAIN).create_with_parent());
+        }
         self.write(Step::BeforeStart);
 
         let doris = self.rig.sim();
@@ -220,6 +225,7 @@ impl<'s> Run<'s> {
             Some(Restart::Resync(command)) => {
                 self.pipeline.stop()?;
                 self.pipeline.command(command)?;
+                self.end_throttle();
                 if command.contains("--truncate") {
                     self.skip_changes();
                 }
@@ -229,6 +235,7 @@ impl<'s> Run<'s> {
                 self.server.end_dumps();
                 std::fs::remove_dir_all(self.pipeline.outputs().0.join("state")).unwrap();
                 self.has_lost_loads = self.shared.uses_labels;
+                self.end_throttle();
             }
             None => {}
         }
@@ -330,7 +337,8 @@ impl<'s> Run<'s> {
             (self.shared.nulls_bad_values, self.has_new_settings) = (true, true);
         }
 
-        // The withheld load of a dropped table fails without a trace, so a rebuild would wait ten minutes for it.
+        // The withheld load of a dropped table fails without a trace, so a rebuild can wait ten minutes for it. Here, that
+        // depends on timing. `recovery::unanswered` causes it on purpose, and reports it as a known failure.
         let has_lost_load = self.cells[0].combination.condition == Condition::Unanswered
             && self.cells.iter().any(|cell| cell.combination.event.name == "doris_drop_table");
         if has_lost_load {
@@ -445,6 +453,13 @@ impl<'s> Run<'s> {
         self.sql(&format!("CREATE TABLE {ASIDE}.throttle (n INT); INSERT INTO {ASIDE}.throttle VALUES (1)"));
         self.shared.has_throttle = true;
         self.start_first()
+    }
+
+    /// Lets snapshots run. A start that reads the bystander table again needs this to count as successful.
+    pub(super) fn end_throttle(&mut self) {
+        if self.shared.has_throttle {
+            self.sql(&format!("DELETE FROM {ASIDE}.throttle"));
+        }
     }
 
     /// Starts the pipeline so that the bystander table is live and no row of a test case has been read.
