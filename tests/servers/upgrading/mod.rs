@@ -1,13 +1,15 @@
 //! Resumes pipelines of earlier releases from the state, targets and labels that they left when killed
-//! (`tests/fixtures/released`).
+//! (`tests/fixtures/released`), and checks that their flags and outputs still exist.
 
 mod afdbf27;
 mod e0ccb8b7;
 mod format_1;
 mod format_3;
 mod format_5;
+mod interface;
 mod recipe;
 mod release_5532d032;
+mod release_b6f1e687;
 mod source;
 mod stored;
 
@@ -23,6 +25,7 @@ pub(crate) fn record_if_requested() -> bool {
         || record("MILLSTREAM_RECORD_E0CCB8B7", e0ccb8b7::write_fixtures)
         || record("MILLSTREAM_RECORD_07483AF9", format_5::write_fixtures)
         || record("MILLSTREAM_RECORD_5532D032", release_5532d032::write_fixtures)
+        || record("MILLSTREAM_RECORD_B6F1E687", release_b6f1e687::write_fixtures)
 }
 
 /// The row count of each table that a rebuild or a layout copy is filling.
