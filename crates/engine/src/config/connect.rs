@@ -70,6 +70,11 @@ impl Config {
         }
     }
 
+    /// Whether `source.start` is a binlog file and offset, which are valid only on one server.
+    pub(crate) const fn has_start_offset(&self) -> bool {
+        matches!(self.source.start, super::Start::Position(_))
+    }
+
     /// Fails if a `password_command` does not give a password.
     pub(crate) async fn fetch_passwords(&self) -> std::io::Result<()> {
         self.fetch_source_password().await?;

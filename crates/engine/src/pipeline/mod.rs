@@ -313,6 +313,7 @@ async fn attempts(
     let mut backoff = Backoff::new(Duration::from_millis(200), Duration::from_secs(30));
     let mut carried = start::RetryState::new(&config.source);
     carried.hosts.is_patient = options.connect_limit(config).is_none();
+    carried.hosts.has_end_offset = matches!(options.until, Some(Until::Position(_)));
     carried.total.guarantee = config.guarantee();
 
     // The transaction that cannot be replicated, and why.
@@ -366,7 +367,7 @@ async fn attempts(
         if let Some(index) = error.better_host() {
             carried.hosts.switch_to(index);
         } else if error.is_source_lost() {
-            carried.hosts.next();
+            carried.hosts.leave(&error);
         }
 
         if began.elapsed() > Duration::from_secs(60) {

@@ -1,5 +1,7 @@
 //! Chooses the host of `source.url` that is checked.
 
+use std::collections::VecDeque;
+
 use millstream_wire::{Connection, Error};
 
 use super::source::{examine, explained};
@@ -7,6 +9,9 @@ use super::{Findings, Refused, login};
 use crate::config::{Address, Config};
 use crate::connect::prepare_pipelined;
 use crate::schema::catalog::Catalog;
+use crate::source::failover::Hosts;
+use crate::source::other_hosts::compare;
+use crate::source::succession::Way;
 use crate::status::Side;
 
 /// Checks the settings, privileges and tables of a server that a running pipeline is about to switch to.
@@ -24,12 +29,23 @@ pub(crate) async fn another_server(
     Ok(if problems.is_empty() { Ok(()) } else { Err(Refused { problems, outages, of_servers, ddl }) })
 }
 
-/// Checks the first reachable host. A pipeline that has run before also skips unusable hosts.
+/// The index of the host that a start would move to from the one at `index`.
+async fn successor(config: &Config, index: usize, connection: &mut Connection) -> Option<usize> {
+    let others = Hosts::new(&config.source).others(index);
+    // The checks that follow report why the server does not answer.
+    let successor = Box::pin(compare(connection, others, None)).await.ok()??;
+    (successor.way == Way::Open).then_some(successor.host.index)
+}
+
+/// Checks the first reachable host, or the one that has taken over its writes. A pipeline that has run before also
+/// skips unusable hosts.
 pub(super) async fn choose(config: &Config, found: &mut Findings) -> Option<Catalog> {
     let has_choice = found.has_run && !config.source.others.is_empty();
     let mut passed_over = Vec::new();
     let mut outages = Vec::new();
-    for address in config.source.addresses() {
+    let mut may_move = found.has_run || !config.has_start_offset();
+    let mut queue = VecDeque::from_iter(config.source.addresses().enumerate());
+    while let Some((index, address)) = queue.pop_front() {
         let options = config.source.connect_options_to(&address);
         let connected = match Connection::connect(&options).await {
             Ok(connection) if connection.server_version() == login::DORIS_VERSION => {
@@ -51,6 +67,15 @@ pub(super) async fn choose(config: &Config, found: &mut Findings) -> Option<Cata
                 continue;
             }
         };
+
+        if core::mem::take(&mut may_move)
+            && let Some(newer) = successor(config, index, &mut connection).await
+        {
+            connection.close().await;
+            queue.push_back((index, address));
+            queue.make_contiguous().sort_by_key(|(index, _)| *index != newer);
+            continue;
+        }
 
         let before = (found.lines.len(), found.warnings.len(), found.problems.len(), found.outages.len());
         let of_servers = found.of_servers.len();

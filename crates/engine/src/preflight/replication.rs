@@ -31,6 +31,7 @@ pub(super) async fn check(
         ));
     }
     found.warnings.extend(upstream.stall.iter().map(|stall| format!("the source's data is stale: {stall}")));
+    found.warnings.extend(upstream.read_only_warning());
     if let Some((privilege, on)) = upstream.missing_privilege {
         let lacks = account.lacks(privilege, on);
         found.warnings.push(format!("the source's own replication delay cannot be read, because {lacks}"));

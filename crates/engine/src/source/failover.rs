@@ -1,6 +1,6 @@
-//! Chooses which source host to use. It moves to the next host if the current one is unreachable, stays disconnected,
-//! or lacks transactions that were already processed. Each new host starts from the last checkpoint, so binlog
-//! positions of one server are never used on another.
+//! Chooses which source host to use. It moves to another host if the current one is unreachable, stays disconnected,
+//! lacks transactions that were already processed, or no longer gets the writes. Each new host starts from the last
+//! checkpoint, so binlog positions of one server are never used on another.
 
 use core::fmt;
 use std::time::Duration;
@@ -10,12 +10,11 @@ use millstream_wire::{ConnectOptions, Connection};
 use crate::config::{Address, Source};
 use crate::error::{RunError, RunErrorKind};
 use crate::reason::StopReason;
-use crate::source::identity::unavailable;
-use crate::source::monitor::Watched;
+use crate::source::identity::{unavailable, unread};
+use crate::source::other_hosts::{FAILOVER_AFTER, OtherHosts, compare};
+use crate::source::peer::Listed;
+use crate::source::succession::{Rejection, Successor, Way};
 use tokio::time::Instant;
-
-/// How long the source must be unreachable before another host is tried.
-pub(crate) const FAILOVER_AFTER: Duration = Duration::from_secs(5);
 
 /// The longest wait on a stalled host before the others are tried again.
 const LONGEST_STALL: Duration = Duration::from_secs(300);
@@ -35,6 +34,14 @@ pub(crate) struct Hosts {
     first_server: Option<String>,
     /// The number of switches away from a stalled host, and the time of the last one.
     switches: Option<(u32, Instant)>,
+    /// The host that the pipeline is moving to, until a start succeeds on any host.
+    wanted: Option<usize>,
+    /// Why the start did not use that host.
+    rejection: Option<Rejection>,
+    /// A host with newer transactions that the last start has found, and could not move to.
+    pub(crate) successor: Option<Successor>,
+    /// Whether the run ends at a binlog file and offset, which are valid only on one server.
+    pub(crate) has_end_offset: bool,
     /// Whether the run has no end position, and so can wait for a single address that leads to a lagging replica.
     pub(crate) is_patient: bool,
 }
@@ -42,11 +49,19 @@ pub(crate) struct Hosts {
 impl Hosts {
     pub(crate) fn new(source: &Source) -> Self {
         let host = |address: Address| Host { connect: source.connect_options_to(&address), address, refused: None };
+        Self::of(source.addresses().map(host).collect())
+    }
+
+    const fn of(hosts: Vec<Host>) -> Self {
         Self {
-            hosts: source.addresses().map(host).collect(),
+            hosts,
             at: 0,
             first_server: None,
             switches: None,
+            wanted: None,
+            rejection: None,
+            successor: None,
+            has_end_offset: false,
             is_patient: false,
         }
     }
@@ -56,22 +71,66 @@ impl Hosts {
         self.hosts.len() > 1
     }
 
+    /// The hosts other than the one at `current`, beginning with the next.
+    pub(crate) fn others(&self, current: usize) -> Vec<Listed> {
+        let listed = |(index, host): (usize, &Host)| Listed {
+            index,
+            address: host.address.to_string(),
+            connect: host.connect.clone(),
+        };
+        self.hosts.iter().enumerate().cycle().skip(current).take(self.hosts.len()).skip(1).map(listed).collect()
+    }
+
+    /// Like [`Self::connect`], but goes on to a host that has taken over the writes. `has_start_offset` says that a new
+    /// pipeline starts at a binlog file and offset.
+    pub(crate) async fn connect_to_newest(
+        &mut self,
+        has_start_offset: bool,
+    ) -> Result<(Connection, ConnectOptions), RunError> {
+        let is_pinned = has_start_offset || self.has_end_offset;
+        loop {
+            let (mut connection, options) = self.connect().await?;
+            let compared = compare(&mut connection, self.others(self.at), self.rejection.as_ref());
+            self.successor = Box::pin(compared).await.map_err(unread)?;
+
+            // After a rejection, the monitor decides when to try again.
+            let may_move = !is_pinned && self.rejection.is_none();
+            let Some(Successor { host, .. }) = self.successor.take_if(|it| may_move && it.way == Way::Open) else {
+                return Ok((connection, options));
+            };
+
+            tracing::info!(from = %self, to = host.address, "another source host has taken over the writes");
+            connection.close().await;
+            self.at = host.index;
+            self.wanted = Some(host.index);
+        }
+    }
+
+    /// Records why the current host is not used, if the pipeline was moving there.
+    fn note_rejection(&mut self, why: &dyn fmt::Display) {
+        if self.wanted == Some(self.at) {
+            self.rejection = Some(Rejection { index: self.at, reason: why.to_string() });
+        }
+    }
+
     /// Connects to the current host or the next reachable one, skipping rejected hosts.
     ///
     /// If none is reachable and one was rejected for diverging or purged binlogs, returns that rejection as the error.
     pub(crate) async fn connect(&mut self) -> Result<(Connection, ConnectOptions), RunError> {
         let mut last = None;
         for _ in 0..self.hosts.len() {
-            let Some(host) = self.hosts.get(self.at).filter(|h| h.refused.is_none()) else {
-                self.next();
+            let Some(host) = self.hosts.get(self.at) else { break };
+            if let Some(refusal) = &host.refused {
+                self.leave(&refusal.to_string());
                 continue;
-            };
+            }
             match crate::connect::connect_pipelined(&host.connect).await {
                 Ok(connection) => return Ok((connection, host.connect.clone())),
                 Err(e) if !self.are_several() => return Err(unavailable(e)),
                 Err(e) => {
                     tracing::warn!(host = %host.address, reason = %e, "cannot connect to this source host");
                     let e = unavailable(e);
+                    self.note_rejection(&e);
                     if e.kind() == RunErrorKind::Away {
                         last = Some(e);
                     } else if let Some(host) = self.hosts.get_mut(self.at) {
@@ -99,9 +158,17 @@ impl Hosts {
         self.at = self.at.saturating_add(1).checked_rem(self.hosts.len()).unwrap_or(0);
     }
 
+    /// Moves on from a host that has failed.
+    pub(crate) fn leave(&mut self, why: &dyn fmt::Display) {
+        self.note_rejection(why);
+        self.next();
+    }
+
     /// Selects the host at `index` for the next connection, because the current host no longer receives changes.
     pub(crate) fn switch_to(&mut self, index: usize) {
         self.at = index;
+        self.wanted = Some(index);
+        self.rejection = None;
         self.switches = Some((self.recent_switches().saturating_add(1), Instant::now()));
     }
 
@@ -109,11 +176,13 @@ impl Hosts {
         self.switches.filter(|(_, at)| at.elapsed() < LONGEST_STALL.saturating_mul(2)).map_or(0, |(count, _)| count)
     }
 
-    /// Returns the settings for the source monitor. Switching hosts restarts replication from the last checkpoint, so
-    /// the wait before a switch doubles with each recent switch.
-    pub(crate) fn watched(&self) -> Watched {
+    /// Ends a start, and returns the hosts for the source monitor to watch. Switching hosts restarts replication from
+    /// the last checkpoint, so the wait before a switch that may not help doubles with each recent switch.
+    pub(crate) fn settle(&mut self) -> OtherHosts {
         let patience = FAILOVER_AFTER.saturating_mul(2_u32.saturating_pow(self.recent_switches())).min(LONGEST_STALL);
-        Watched { hosts: self.hosts.iter().map(|host| host.connect.clone()).collect(), current: self.at, patience }
+        let rejection = self.rejection.take().filter(|rejection| rejection.index != self.at);
+        self.wanted = None;
+        OtherHosts::new(self.others(self.at), rejection, patience)
     }
 
     pub(crate) fn address(&self) -> Option<&Address> {
@@ -129,6 +198,7 @@ impl Hosts {
 
     /// Rejects the current host. The returned error is retryable if there is another host.
     pub(crate) fn refuse(&mut self, why: RunError) -> RunError {
+        self.note_rejection(&why);
         let several = self.are_several();
         match self.hosts.get_mut(self.at) {
             Some(host) if several && why.kind() != RunErrorKind::Away => {
@@ -151,7 +221,7 @@ impl Hosts {
             let text = format!("waiting for a replica that is behind. If it cannot catch up: {why}");
             return if is_replica && self.is_patient { RunError::retryable(text).source_lost() } else { why };
         }
-        self.next();
+        self.leave(&why);
         RunError::retryable(why.to_string())
     }
 
@@ -181,7 +251,7 @@ mod tests {
             connect: ConnectOptions::tcp("127.0.0.1", n),
             refused: None,
         };
-        Hosts { hosts: (1..=count).map(host).collect(), at: 0, first_server: None, switches: None, is_patient: true }
+        Hosts { is_patient: true, ..Hosts::of((1..=count).map(host).collect()) }
     }
 
     #[test]

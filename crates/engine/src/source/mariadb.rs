@@ -32,7 +32,7 @@ pub(crate) async fn state_at(connection: &mut Connection, position: &Position) -
 
 /// A server's GTID state and settings.
 pub(crate) struct Server {
-    logged: MariaGtidList,
+    pub(super) logged: MariaGtidList,
     applied: MariaGtidPos,
     /// Whether this server's GTIDs are valid on other servers. False for a Galera node without `wsrep_gtid_mode`, which
     /// numbers transactions independently.

@@ -5,16 +5,14 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use millstream_wire::ConnectOptions;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
 
+use super::other_hosts::OtherHosts;
 use super::probe;
 use super::status_connection::{StatusConnection, StatusError, TIMEOUT, within};
 use super::upstream::{Queue, Upstream};
-use crate::connect::connect;
-use crate::snapshot::reader::server_identity;
 use crate::status::failures::Task;
 use crate::status::watermark::Probe;
 use crate::status::{Board, Side, Time};
@@ -35,15 +33,11 @@ pub(crate) enum Finding {
     /// stall.
     BetterHost(usize, String),
     /// The source's current replication settings, and the probe that was taken with them.
-    Polled(Box<(Probe, Upstream)>),
-}
-
-/// The monitor's settings: the hosts of `source.url`, and which of them is in use.
-pub(crate) struct Watched {
-    pub(crate) hosts: Vec<ConnectOptions>,
-    pub(crate) current: usize,
-    /// How long the current host's replication may be stalled before the monitor suggests another host.
-    pub(crate) patience: Duration,
+    Polled {
+        polled: Box<(Probe, Upstream)>,
+        /// Whether another host may have newer changes, so that the probe proves nothing.
+        is_doubtful: bool,
+    },
 }
 
 /// A handle to the monitor task. Dropping it ends the task.
@@ -62,21 +56,20 @@ impl Drop for Monitor {
 
 impl Monitor {
     /// Starts the task. `first` is the replication status that was read at startup.
-    pub(crate) fn start(watched: Watched, connection: Arc<StatusConnection>, first: &Upstream, board: Board) -> Self {
+    pub(crate) fn start(others: OtherHosts, connection: Arc<StatusConnection>, first: &Upstream, board: Board) -> Self {
         let (sender, findings) = mpsc::channel(16);
         let (requests, requested) = watch::channel(None);
         let mut delay = Delay::default();
         delay.observe(first, Instant::now());
         delay.report(&board);
         let poller = Poller {
-            watched,
+            others,
             connection: Arc::clone(&connection),
             delay,
             board,
             findings: sender,
             logged_in: (Instant::now(), Time::now()),
             moved: None,
-            others_asked: None,
         };
         Self { connection, findings, requests, task: tokio::spawn(supervised(poller.run(requested))) }
     }
@@ -98,17 +91,8 @@ pub(crate) async fn poll(source: &StatusConnection) -> Result<(Probe, Upstream),
     Ok(seen)
 }
 
-/// Whether a host is another server than `current`, and receives changes.
-async fn is_better(host: &ConnectOptions, current: &str) -> Result<bool, StatusError> {
-    let mut connection = connect(host).await?;
-    let identity = server_identity(&mut connection).await?;
-    let upstream = Upstream::read(&mut connection).await?;
-    connection.close().await;
-    Ok(identity != current && upstream.stall.is_none())
-}
-
 struct Poller {
-    watched: Watched,
+    others: OtherHosts,
     connection: Arc<StatusConnection>,
     delay: Delay,
     board: Board,
@@ -117,7 +101,6 @@ struct Poller {
     logged_in: (Instant, Time),
     /// Since when the address has led to another server.
     moved: Option<Instant>,
-    others_asked: Option<Instant>,
 }
 
 impl Poller {
@@ -134,12 +117,19 @@ impl Poller {
                     result => self.board.note(Task::Login, result.map_err(|e| self.connection.advise(e))),
                 }
             }
-            let result = poll(&self.connection).await.map_err(|e| self.connection.advise(e));
+            let result = self.poll_hosts(quota).await.map_err(|e| self.connection.advise(e));
             let pause = if result.is_ok() { MIN_INTERVAL } else { INTERVAL.div_f32(2.0) };
             self.polled(result);
-            self.look_for_better_host(quota.max(INTERVAL)).await;
             sleep(pause).await;
         }
+    }
+
+    /// Polls the source, and compares it with the other hosts if it receives nothing.
+    async fn poll_hosts(&mut self, quota: Duration) -> Result<(Probe, Upstream), StatusError> {
+        let (probe, upstream) = poll(&self.connection).await?;
+        let upstream = upstream.last_written_by(self.board.writer());
+        self.others.update(&self.connection, &upstream, &probe.end, quota, &self.board).await?;
+        Ok((probe, upstream))
     }
 
     fn polled(&mut self, result: Result<(Probe, Upstream), StatusError>) {
@@ -152,13 +142,7 @@ impl Poller {
             }
         }
         match result {
-            Ok((probe, upstream)) => {
-                let upstream = upstream.last_written_by(self.board.writer());
-                self.moved = None;
-                self.delay.observe(&upstream, Instant::now());
-                self.delay.report(&self.board);
-                self.findings.try_send(Finding::Polled(Box::new((probe, upstream)))).ok();
-            }
+            Ok((probe, upstream)) => self.answered(probe, upstream),
             // A host name may alternate between servers during a DNS change.
             Err(StatusError::OtherServer(other))
                 if self.moved.get_or_insert_with(Instant::now).elapsed() >= INTERVAL =>
@@ -169,21 +153,19 @@ impl Poller {
         }
     }
 
-    async fn look_for_better_host(&mut self, interval: Duration) {
-        let Watched { hosts, current, patience } = &self.watched;
-        let Some(stall) = self.delay.stalled_for(*patience) else {
-            return self.board.note(Task::OtherHosts, Ok::<_, StatusError>(()));
-        };
-        if self.others_asked.is_some_and(|at| at.elapsed() < interval) {
-            return;
-        }
-        self.others_asked = Some(Instant::now());
-        for (index, other) in hosts.iter().enumerate().cycle().skip(*current).take(hosts.len()).skip(1) {
-            match within(TIMEOUT, Box::pin(is_better(other, &self.connection.server))).await {
-                Ok(true) => return drop(self.findings.try_send(Finding::BetterHost(index, stall.to_owned()))),
-                Ok(false) => {}
-                Err(failure) => self.board.note(Task::OtherHosts, Err(self.connection.advise(failure))),
-            }
+    fn answered(&mut self, probe: Probe, mut upstream: Upstream) {
+        self.moved = None;
+        self.board.set_source_notices(upstream.read_only_warning(), self.others.gap());
+
+        upstream.stall = upstream.stall.or_else(|| self.others.stall());
+        self.delay.observe(&upstream, Instant::now());
+        self.delay.report(&self.board);
+
+        let stall = upstream.stall.clone().unwrap_or_else(|| "it receives no changes".to_owned());
+        let polled = Box::new((probe, upstream));
+        self.findings.try_send(Finding::Polled { polled, is_doubtful: self.others.casts_doubt() }).ok();
+        if let Some(index) = self.others.better_host() {
+            self.findings.try_send(Finding::BetterHost(index, stall)).ok();
         }
     }
 }
@@ -231,6 +213,8 @@ impl Delay {
 
 #[cfg(test)]
 mod tests {
+    use millstream_wire::ConnectOptions;
+
     use super::*;
     use crate::snapshot::dialect::ChunkReadMode;
     use crate::snapshot::sessions::Sessions;
@@ -242,13 +226,13 @@ mod tests {
         let _logging = tracing::subscriber::set_default(
             tracing_subscriber::fmt().with_writer(std::fs::File::create(&log).unwrap()).finish(),
         );
-        let hosts = vec![ConnectOptions::unix(dir.path().join("absent.sock"))];
-        let readers = Sessions::new(hosts[0].clone(), String::new(), ChunkReadMode::ExecutedSet);
+        let host = ConnectOptions::unix(dir.path().join("absent.sock"));
+        let readers = Sessions::new(host.clone(), String::new(), ChunkReadMode::ExecutedSet);
         let connection =
-            StatusConnection::new(hosts[0].clone(), String::new(), readers, crate::schema::account::Account::default());
-        let watched = Watched { hosts, current: 0, patience: Duration::ZERO };
+            StatusConnection::new(host, String::new(), readers, crate::schema::account::Account::default());
+        let others = OtherHosts::new(Vec::new(), None, Duration::ZERO);
         let _monitor =
-            Monitor::start(watched, connection, &Upstream::default(), Board::named("p", true, dir.path().to_owned()));
+            Monitor::start(others, connection, &Upstream::default(), Board::named("p", true, dir.path().to_owned()));
         let mut warnings = Vec::new();
         for seconds in [15, 60, 600] {
             sleep(Duration::from_secs(seconds)).await;

@@ -38,6 +38,26 @@ pub(crate) struct Queue {
     pub(crate) waiting: u64,
 }
 
+/// How a server gets its changes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Role {
+    Primary,
+    Replica,
+    /// A Galera node or a member of a replication group.
+    Member,
+    /// It is read-only, and replicates from nowhere.
+    ReadOnly,
+    /// Its replication has stopped.
+    Stalled,
+}
+
+impl Role {
+    /// Whether such a server receives no changes.
+    pub(crate) const fn is_cut_off(self) -> bool {
+        matches!(self, Self::ReadOnly | Self::Stalled)
+    }
+}
+
 /// The source's own replication status. The default value describes a primary.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Upstream {
@@ -57,6 +77,10 @@ pub(crate) struct Upstream {
     /// Whether the source is a replica that does not write replicated changes to its own binlog.
     omits_updates: bool,
     channels: Vec<Filters>,
+    /// Whether a MySQL replica has received transactions that it has not applied.
+    has_unapplied: bool,
+    /// Whether the source takes the writes, although it has a stopped replication channel.
+    is_promoted: bool,
     /// The source's server ID; `None` for a Galera node or a member of a replication group.
     standalone_id: Option<u32>,
 }
@@ -121,6 +145,9 @@ impl Upstream {
     fn add_channel(&mut self, channel: &Values) {
         self.channels.push(Filters::read(|name| channel.get(name).to_owned()));
         self.delay = self.delay.max(channel.get("seconds_behind_source").parse().unwrap_or(0.0));
+        let gtids = |name| channel.get(name).parse::<GtidSet>().unwrap_or_default();
+        self.has_unapplied |= !gtids("executed_gtid_set").is_superset(&gtids("retrieved_gtid_set"));
+
         // Report only the error number, because the text of an applier error can contain row values.
         let threads =
             [("receiver", "replica_io_running", "last_io_errno"), ("applier", "replica_sql_running", "last_sql_errno")];
@@ -204,11 +231,41 @@ impl Upstream {
         Ok(())
     }
 
-    /// Clears the stall if `writer`, the ID of the server that last changed a captured table, is this server. It is
-    /// then the primary for these tables, even if it has a stopped replication channel.
+    /// Clears the stall if `writer`, the ID of the server that last changed a captured table, is this server, and it
+    /// still accepts writes. It is then the primary for these tables, even if it has a stopped replication channel.
     pub(super) fn last_written_by(mut self, writer: Option<u32>) -> Self {
-        self.stall.take_if(|_| writer.is_some() && writer == self.standalone_id);
+        let takes_writes = writer.is_some() && writer == self.standalone_id && !self.is_read_only;
+        self.is_promoted = self.stall.take_if(|_| takes_writes).is_some();
         self
+    }
+
+    pub(crate) const fn role(&self) -> Role {
+        if self.stall.is_some() {
+            Role::Stalled
+        } else if self.standalone_id.is_none() {
+            Role::Member
+        } else if !self.channels.is_empty() && !self.is_promoted {
+            Role::Replica
+        } else if self.is_read_only {
+            Role::ReadOnly
+        } else {
+            Role::Primary
+        }
+    }
+
+    /// Whether the source is a replica that may lack its primary's transactions for a reason other than a switchover.
+    pub(super) fn may_have_backlog(&self) -> bool {
+        let is_behind = self.delay > 0.0 || self.has_unapplied;
+        self.role() == Role::Replica && (is_behind || self.missing_privilege.is_some() || self.filters().is_some())
+    }
+
+    /// The warning about a source that nothing writes to. This is normal at the end of a migration.
+    pub(crate) fn read_only_warning(&self) -> Option<String> {
+        (self.role() == Role::ReadOnly).then(|| {
+            "the source is read-only and replicates from nowhere, so it gets no changes. If another server has taken \
+             over the writes, it must be in source.url"
+                .to_owned()
+        })
     }
 
     /// The number of the source's replication channels; `None` for a cluster member.

@@ -16,6 +16,7 @@ use crate::mutex::lock;
 use crate::status::backlog::Backlog;
 use crate::status::failures::Task;
 use crate::status::freshness::Reached;
+use crate::status::gaps::Gap;
 use crate::status::link::{Link, LinkState};
 use crate::status::overview::{Counters, Disk, Overview, Paused, Phase, Table, Tables};
 use crate::status::ownership::{Ownership, Role};
@@ -134,6 +135,9 @@ struct Notes {
     watchdog: Watchdog,
     /// The seconds by which the source is behind its own upstream, and whether it is stalled.
     upstream: (f64, bool),
+    /// See [`Board::set_source_notices`].
+    source_warning: Option<String>,
+    source_gap: Option<Gap>,
 }
 
 impl Notes {
@@ -181,6 +185,8 @@ impl Notes {
         for name in ageless {
             detail.find(&name).into_iter().for_each(|table| table.age_seconds = None);
         }
+        detail.gaps.extend(self.source_gap.clone());
+        detail.warnings.extend(self.source_warning.clone().filter(|_| self.source_gap.is_none()));
         // An outage makes every task fail, and is reported itself.
         detail.warnings.extend(self.proofs.failures.warnings().filter(|_| self.overview.outages().is_empty()));
         (detail, is_unproven)
@@ -243,6 +249,8 @@ impl Board {
             pulsed: Instant::now(),
             watchdog: Watchdog::default(),
             upstream: (0.0, false),
+            source_warning: None,
+            source_gap: None,
         })))
     }
 
@@ -312,6 +320,23 @@ impl Board {
         if let Some(stall) = stall {
             self.report_outage(Side::Source, Duration::ZERO, stall);
         }
+    }
+
+    /// Sets the `warning` about a source that gets no changes, and the `gap` if they go to a host that the pipeline
+    /// cannot move to.
+    pub(crate) fn set_source_notices(&self, warning: Option<String>, gap: Option<Gap>) {
+        let known = self.source_gap();
+        if let Some(gap) = gap.as_ref().filter(|_| known.is_none()) {
+            tracing::warn!("{}. {}", gap.reason, gap.way_out);
+        }
+
+        let mut notes = self.notes();
+        notes.source_warning = warning;
+        notes.source_gap = gap;
+    }
+
+    pub(crate) fn source_gap(&self) -> Option<Gap> {
+        self.notes().source_gap.clone()
     }
 
     pub(crate) fn is_source_stalled(&self) -> bool {
@@ -395,6 +420,8 @@ impl Board {
         let mut notes = self.notes();
         (notes.pulse, notes.snapshots, notes.overview.paused, notes.overview.last_commit) = Default::default();
         (notes.upstream, notes.proofs, notes.doris_restart, notes.rereading) = Default::default();
+        notes.source_warning = None;
+        notes.source_gap = None;
         notes.overview.state = Phase::Standby;
         notes.overview.doing = None;
         notes.watchdog = Watchdog::default();

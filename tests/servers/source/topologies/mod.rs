@@ -7,6 +7,7 @@ mod mariadb;
 mod recovery;
 mod replicas;
 mod start_time;
+mod switchover;
 
 use millstream_test_runner::is_long;
 use millstream_tests::engine::{Engine, Output};
@@ -63,6 +64,27 @@ fn catch_up(replica: &Server, primary: &Server) {
     };
     let position = primary.value(&format!("SELECT @@GLOBAL.{position}")).replace('\n', "");
     assert_eq!(replica.value(&format!("SELECT {wait}('{position}', 60)")), "0", "{}", replica.log());
+}
+
+/// Makes `old` read-only, and its replica `new` the primary. The tests write as root, which may still write to `old`.
+fn switch_over(old: &Server, new: &Server) {
+    old.sql("SET GLOBAL read_only = ON");
+    catch_up(new, old);
+    promote(new);
+    new.sql("SET GLOBAL read_only = OFF");
+}
+
+/// Makes a former primary a replica of the current one.
+fn rejoin(old: &Server, primary: &Server) {
+    if old.flavor().is_mariadb() {
+        old.sql("SET GLOBAL gtid_slave_pos = @@GLOBAL.gtid_binlog_pos");
+    }
+    follow(old, primary);
+    catch_up(old, primary);
+}
+
+fn address(server: &Server) -> String {
+    format!("127.0.0.1:{}", server.port())
 }
 
 fn url(hosts: &[&Server]) -> String {

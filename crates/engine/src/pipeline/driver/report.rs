@@ -445,6 +445,7 @@ impl Driver<'_> {
     pub(super) fn report_open_gaps(&mut self) {
         let mut tables = Tables::default();
         let mut gaps = Vec::from_iter(self.watermarks.marks.gap());
+        gaps.extend(self.core.session.board.source_gap());
         gaps.extend(self.core.preparer.released.iter().filter_map(released::refusal));
         tables.note_gaps(self.core.dispatcher.topology(), gaps);
         self.core.session.open_gaps = tables.open_gaps().cloned().collect();

@@ -128,7 +128,7 @@ impl Driver<'_> {
                 Err(RunError::retryable(format!("trying another source host, because this one is stale: {why}"))
                     .with_better_host(index))
             }
-            Finding::Polled(polled) => {
+            Finding::Polled { polled, is_doubtful } => {
                 let (probe, upstream) = *polled;
                 self.core.session.gtid_switch.is_offered = upstream.has_gtids;
                 self.stream.missing_privilege = upstream.missing_privilege;
@@ -138,7 +138,9 @@ impl Driver<'_> {
                     if matches!(probe.clock, Clock::Own(_)) {
                         self.core.session.primary_seen = Some(probe.began);
                     }
-                    self.watermarks.marks.add(probe);
+                    if !is_doubtful {
+                        self.watermarks.marks.add(probe);
+                    }
                     return self.check_monitor();
                 };
 

@@ -13,7 +13,7 @@ use crate::snapshot::pool::Workers;
 use crate::source::throttle::ReadThrottle;
 use crate::verify::Verifier;
 use crate::verify::link::{Setup, Stream};
-use crate::verify::protocol::Reply;
+use crate::verify::protocol::{Reply, Request};
 
 /// The minimum interval in milliseconds between early loads of a target that `verify` waits for.
 const EARLY: u64 = 1000;
@@ -67,6 +67,10 @@ impl Driver<'_> {
 
     pub(super) fn on_verify_request(&mut self, request: Value) -> Value {
         let reply = match serde_json::from_value(request) {
+            // Equality with an outdated source would prove nothing.
+            Ok(Request::Start(_)) if let Some(gap) = self.core.session.board.source_gap() => {
+                Reply::Refused(format!("{}. {}", gap.reason, gap.way_out))
+            }
             Ok(request) => self.core.verifier.answer(request, &self.core.dispatcher),
             Err(e) => Reply::Refused(format!("the running millstream process does not support this request: {e}")),
         };

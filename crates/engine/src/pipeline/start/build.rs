@@ -55,8 +55,8 @@ use crate::snapshot::watermark::{WatermarkReader, dialect_facts, logs_xa_late, p
 use crate::snapshot::weights::WeightFetcher;
 use crate::snapshot::xa_recover::{XaPoller, logs_prepare};
 use crate::source::StreamPlan;
-use crate::source::failover::FAILOVER_AFTER;
 use crate::source::monitor::Monitor;
+use crate::source::other_hosts::FAILOVER_AFTER;
 use crate::source::status_connection::StatusConnection;
 use crate::topology::{TableEvent, Topology};
 
@@ -158,8 +158,11 @@ pub(crate) async fn build<'r>(
     let status_connection =
         StatusConnection::new(connect.clone(), server_uuid.clone(), sessions.clone(), Account::of(&config));
 
+    let unreachable_changes = carried.hosts.successor.take().map(|successor| successor.gap());
+    session.board.set_source_notices(upstream.read_only_warning(), unreachable_changes);
+
     let mut driver = Driver::new(Parts {
-        monitor: Monitor::start(carried.hosts.watched(), status_connection, &upstream, session.board.clone()),
+        monitor: Monitor::start(carried.hosts.settle(), status_connection, &upstream, session.board.clone()),
         workers: Workers::start(
             session.workers,
             sessions.clone(),

@@ -97,7 +97,7 @@ async fn dry_run(config: &Config, store: Store<MemoryBackend>, checked: &mut Che
         }
     }
 
-    let (mut control, connect) = run.hosts.connect().await?;
+    let (mut control, connect) = run.hosts.connect_to_newest(config.has_start_offset()).await?;
     let facts = identity::source_facts(&mut control, |_| None).await?;
     if config.snapshot.mode == SnapshotMode::Never && checks_binlog {
         identity::first_position(config, &config.source.start, &connect, &facts).await?;
@@ -144,7 +144,8 @@ impl DryRun<'_> {
 
     async fn identify(&mut self, state: StoredState, skips_binlog: bool) -> Result<Known, RunError> {
         let config = self.config.clone();
-        let (mut control, connect) = self.hosts.connect().await?;
+        let has_start_offset = false;
+        let (mut control, connect) = self.hosts.connect_to_newest(has_start_offset).await?;
         let past = |case| StartMode::of(&config, Some(&state), case);
         let kind = |case| (past(case) == StartMode::Kept && !skips_binlog).then(|| state.stream.passed.kind());
         let facts = identity::source_facts(&mut control, kind).await?;

@@ -44,10 +44,11 @@ pub(crate) struct Known {
 }
 
 pub(crate) async fn identify(config: &Config, store: &mut DynStore<'_>, hosts: &mut Hosts) -> Result<Known, RunError> {
-    let (mut control, connect) = hosts.connect().await?;
+    let stored = store.read()?;
+    let has_run = stored.as_ref().is_some_and(|state| state.source.is_some());
+    let (mut control, connect) = hosts.connect_to_newest(!has_run && config.has_start_offset()).await?;
     reader::session_setup(&mut control, ChunkReadMode::ExecutedSet).await.map_err(unread)?;
 
-    let stored = store.read()?;
     let past = |case| StartMode::of(config, stored.as_ref(), case);
     let is_rebuilt = store.metadata(MetadataKey::Rebuild)? == Some(RebuildWhen::Always);
     let known =
@@ -56,7 +57,7 @@ pub(crate) async fn identify(config: &Config, store: &mut DynStore<'_>, hosts: &
     let past = past(facts.case);
     let fence = facts.end.clone();
 
-    if stored.as_ref().is_none_or(|s| s.source.is_none()) {
+    if !has_run {
         // Check before the state is written, or the next start would treat the file as this pipeline's output.
         output_is_new(config)?;
     }

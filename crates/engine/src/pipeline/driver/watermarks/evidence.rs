@@ -131,6 +131,7 @@ impl Tracking<'_> {
                 format!("{}{throttle}", activity.as_deref().unwrap_or(hold.why))
             }
             None if self.watermarks.marks.gap().is_some() => "the source has unlogged transactions".to_owned(),
+            None if self.session.board.source_gap().is_some() => "another source host has the changes".to_owned(),
             None => {
                 let table = table.filter(|_| progress.activity() != Activity::Filling);
                 let oldest = table.and_then(|table| cascades.oldest(Some(&cascades.name(&table.schema))));

@@ -141,7 +141,8 @@ impl Tracking<'_> {
         let mut blockers = Vec::new();
         if !is_read {
             self.monitor.request(Some(began));
-            marks.gap().map_or(Ok(()), |gap| Err(blocked(format!("{}. {}", gap.reason, gap.way_out))))?;
+            let gap = marks.gap().or_else(|| self.session.board.source_gap());
+            gap.map_or(Ok(()), |gap| Err(blocked(format!("{}. {}", gap.reason, gap.way_out))))?;
             blockers.extend(self.session.board.failure(Task::Probe));
         }
 

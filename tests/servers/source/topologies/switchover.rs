@@ -1,0 +1,177 @@
+//! A planned switchover: the old primary becomes read-only and stays up.
+
+use millstream_tests::proxy::Proxy;
+
+use super::*;
+
+/// A primary with the table `d.t`, its read-only replica, and a pipeline that lists both.
+fn pair(flavor: Flavor) -> Option<(Server, Server, Rig)> {
+    let primary = start(flavor)?;
+    let replica = start(flavor)?;
+    primary.sql(TABLE);
+    // The documented account, which is the same on both servers.
+    let monitor = if flavor.is_mariadb() { "BINLOG MONITOR" } else { "REPLICATION CLIENT" };
+    primary.sql(&format!(
+        "CREATE USER least IDENTIFIED BY 'pw'; GRANT REPLICATION SLAVE, {monitor}, SELECT ON *.* TO least"
+    ));
+    follow(&replica, &primary);
+    catch_up(&replica, &primary);
+    replica.sql("SET GLOBAL read_only = ON");
+
+    let mut rig = Rig::simulated(&primary, &["d.*"])?;
+    rig.source_url = format!("mysql://least:pw@{},{}", address(&primary), address(&replica));
+    Some((primary, replica, rig))
+}
+
+/// Waits for the pipeline, and asserts that Doris then has exactly the changes of `primary`.
+#[track_caller]
+fn assert_follows(rig: &Rig, primary: &Server) {
+    rig.catch_up(&[]);
+    rig.assert_exact(&primary.endpoint(), "d", &["t"]);
+    rig.until("a healthy status", || rig.status()["health"] == "healthy");
+}
+
+fn restarts(rig: &Rig) -> u64 {
+    rig.status()["counters"]["restarts"].as_u64().unwrap()
+}
+
+fn the_pipeline_follows_the_writes(flavor: Flavor) {
+    let Some((first, second, rig)) = pair(flavor) else { return };
+    rig.go_live();
+
+    // An idle host is no reason to move.
+    switch_over(&first, &second);
+    assert_follows(&rig, &first);
+    assert_says(&rig.status_text(), &["warning  the source is read-only and replicates from nowhere"]);
+    assert_eq!(restarts(&rig), 0);
+
+    // The old primary stays alone.
+    second.sql("INSERT INTO d.t VALUES (2, 2)");
+    assert_follows(&rig, &second);
+    assert_eq!(restarts(&rig), 1);
+
+    // The old primary becomes a replica that works, and then stops. It wrote the last change that the pipeline read.
+    rejoin(&first, &second);
+    switch_over(&second, &first);
+    rejoin(&second, &first);
+    first.sql("CREATE DATABASE other");
+    catch_up(&second, &first);
+    assert_follows(&rig, &first);
+    assert_eq!(restarts(&rig), 1);
+    replication(&second, "STOP REPLICA");
+    first.sql("INSERT INTO d.t VALUES (3, 3)");
+    assert_follows(&rig, &first);
+    assert_eq!(restarts(&rig), 2);
+
+    // A run that starts after the switchover ends at the position of the new primary.
+    rig.kill();
+    replication(&second, "START REPLICA");
+    switch_over(&first, &second);
+    second.sql("CREATE TABLE d.u (id INT PRIMARY KEY); INSERT INTO d.u VALUES (1); UPDATE d.t SET v = 9");
+    rig.run_well();
+    rig.assert_exact(&second.endpoint(), "d", &["t", "u"]);
+    assert_eq!(rig.history("t"), "r1 c2 c3 u1 u2 u3");
+
+    // The end of a migration: no host takes writes.
+    second.sql("UPDATE d.t SET v = 10; SET GLOBAL read_only = ON");
+    assert_says(&rig.run_well().stderr, &["read-only and replicates from nowhere"]);
+    rig.assert_exact(&second.endpoint(), "d", &["t"]);
+}
+
+#[test]
+fn the_pipeline_follows_the_writes_on_mysql() {
+    the_pipeline_follows_the_writes(Flavor::Mysql9);
+}
+
+#[test]
+fn the_pipeline_follows_the_writes_on_mariadb_10_11() {
+    the_pipeline_follows_the_writes(Flavor::Mariadb1011);
+}
+
+#[track_caller]
+fn assert_needs_a_person(rig: &Rig, reason: &str) {
+    rig.until(reason, || rig.status()["gaps"][0]["reason"].as_str().is_some_and(|text| text.contains(reason)));
+    rig.expect("status --exit-code", 3, "has changes that the source does not receive");
+    rig.expect("wait --timeout 3s", 1, "has changes that the source does not receive");
+}
+
+#[test]
+fn a_pipeline_that_cannot_follow_the_writes_is_not_healthy() {
+    for flavor in flavors(Flavor::Mariadb1011, &[Flavor::Mysql9]) {
+        let Some((old, new, mut rig)) = pair(flavor) else { continue };
+        let link = Proxy::to_port(new.port()).unwrap();
+        rig.source_url = rig.source_url.replace(&address(&new), &format!("127.0.0.1:{}", link.port()));
+        rig.sink = "freshness_database = \"up_d\"".to_owned();
+        link.refuse();
+        rig.go_live();
+        rig.expect("status --exit-code", 0, "");
+
+        // The new primary cannot be asked.
+        switch_over(&old, &new);
+        new.sql("INSERT INTO d.t VALUES (2, 2)");
+        rig.until("an outage", || rig.status_text().contains("may be the primary now, but cannot be asked"));
+        rig.expect("wait --timeout 3s", 1, "cannot be asked");
+
+        // It fails the checks of a start, until that is corrected.
+        new.sql("SET GLOBAL binlog_format = 'STATEMENT'");
+        link.pass().unwrap();
+        assert_needs_a_person(&rig, "binlog_format");
+        new.sql("SET GLOBAL binlog_format = 'ROW'");
+        rig.until("the move", || rig.row_count("up_d", "t") == 2);
+        assert_follows(&rig, &new);
+
+        // Both servers accept writes.
+        rejoin(&old, &new);
+        promote(&old);
+        old.sql("SET GLOBAL read_only = OFF; INSERT INTO d.t VALUES (3, 3)");
+        assert_needs_a_person(&rig, "both servers accept writes");
+        let stopped = format!("'{}'", new.value("SELECT UTC_TIMESTAMP(6)"));
+        rig.expect("wait --timeout 16s", 1, "");
+        assert_eq!(
+            rig.query(&format!("SELECT target_table FROM up_d.ms_freshness WHERE complete_until > {stopped}")),
+            [""; 0]
+        );
+
+        // The source has an errant transaction.
+        let own_domain = if flavor.is_mariadb() { "SET gtid_domain_id = 9; " } else { "" };
+        new.sql(&format!("{own_domain}CREATE DATABASE errant; SET GLOBAL read_only = ON"));
+        assert_needs_a_person(&rig, "lacks transactions of the source");
+        rig.expect("verify", 2, "millstream cannot move there");
+        rig.detach().stop();
+        rig.source_url = format!("mysql://least:pw@{},{}", address(&new), address(&old));
+        stops_with(&rig.run(), 1, &["the run ended with a gap", "remove the old primary from source.url"]);
+
+        rig.source_url = format!("mysql://least:pw@{}", address(&old));
+        follow_advice(&rig, &rig.run().stderr, "accept");
+        rig.run_well();
+        rig.assert_exact(&old.endpoint(), "d", &["t"]);
+    }
+}
+
+#[test]
+fn a_replica_is_left_only_if_its_primary_no_longer_gets_the_writes() {
+    let Some((old, new, mut rig)) = pair(Flavor::Mariadb1011) else { return };
+    let Some(replica) = start(Flavor::Mariadb1011) else { return };
+    old.sql("GRANT SLAVE MONITOR ON *.* TO least");
+    follow(&replica, &old);
+    catch_up(&replica, &old);
+    replica.sql("SET GLOBAL read_only = ON");
+    rig.source_url = format!("mysql://least:pw@{},{},{}", address(&replica), address(&old), address(&new));
+    rig.go_live();
+
+    // The replica lags for longer than a move takes.
+    let mut lock = replica.session().unwrap();
+    lock.sql("LOCK TABLES d.t READ").unwrap();
+    old.sql("INSERT INTO d.t VALUES (2, 2)");
+    rig.until("lag", || rig.status()["source_delay_seconds"].as_f64() >= Some(25.0));
+    lock.sql("UNLOCK TABLES").unwrap();
+    catch_up(&replica, &old);
+    assert_follows(&rig, &old);
+    assert_eq!(restarts(&rig), 0);
+
+    switch_over(&old, &new);
+    new.sql("INSERT INTO d.t VALUES (3, 3)");
+    rig.until("the move", || rig.row_count("up_d", "t") == 3);
+    assert_follows(&rig, &new);
+    assert_eq!(restarts(&rig), 1);
+}
