@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use millstream_binlog::TableSchema;
+use millstream_binlog::{GtidSet, TableSchema};
 use millstream_wire::Error;
 
 use crate::checkpoint::released::ReleasedTargets;
@@ -51,6 +51,8 @@ pub(super) struct Findings {
     pub(super) unused_route: Option<String>,
     /// Whether the stored position is a binlog file and offset.
     pub(super) has_file_position: bool,
+    /// The stored position, if it is a GTID set.
+    pub(super) processed: Option<GtidSet>,
     /// Whether the pipeline is running during this check.
     pub(super) running: bool,
     /// The source's `binlog_row_image`, once queried.
@@ -206,6 +208,7 @@ impl Findings {
         let is_unstarted = matches!(&state, Ok(Some(state)) if state.source.is_none() && state.targets.is_empty());
         let state = state.ok().flatten().filter(|state| state.source.is_some());
         let has_file_position = state.as_ref().is_some_and(|state| state.stream.passed.place().is_some());
+        let processed = state.as_ref().and_then(|state| state.stream.passed.gtids().cloned());
         let keeps_two_phase = state.as_ref().is_some_and(|state| store.keeps_two_phase(state).unwrap_or_default());
         let targets = state.as_ref().map(|state| stored_targets(state, &pending));
         let targets = targets.or_else(|| is_unstarted.then(BTreeMap::new));
@@ -225,6 +228,7 @@ impl Findings {
             nulls_zero_dates,
             has_run: known.is_some(),
             has_file_position,
+            processed,
             keeps_two_phase,
             hash_version: store.semantics().map_or(0, |(_, version)| version),
             has_same_shapes: known.is_some()

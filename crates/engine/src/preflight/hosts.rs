@@ -2,32 +2,19 @@
 
 use std::collections::VecDeque;
 
-use millstream_wire::{Connection, Error};
+use millstream_wire::Connection;
 
 use super::source::{examine, explained};
-use super::{Findings, Refused, login};
+use super::{Findings, failover, login};
 use crate::config::{Address, Config};
 use crate::connect::prepare_pipelined;
+use crate::error::chain;
 use crate::schema::catalog::Catalog;
 use crate::source::failover::Hosts;
 use crate::source::other_hosts::compare;
+use crate::source::peer::Peer;
 use crate::source::succession::Way;
 use crate::status::Side;
-
-/// Checks the settings, privileges and tables of a server that a running pipeline is about to switch to.
-///
-/// # Errors
-/// The outer error is a connection failure. The inner error lists every problem that was found.
-pub(crate) async fn another_server(
-    config: &Config,
-    address: &Address,
-    connection: &mut Connection,
-) -> Result<Result<(), Refused>, Error> {
-    let mut found = Findings { has_run: true, ..Findings::default() };
-    let _: Option<Catalog> = examine(config, address, connection, &mut found).await?;
-    let Findings { problems, outages, of_servers, ddl, .. } = found;
-    Ok(if problems.is_empty() { Ok(()) } else { Err(Refused { problems, outages, of_servers, ddl }) })
-}
 
 /// The index of the host that a start would move to from the one at `index`.
 async fn successor(config: &Config, index: usize, connection: &mut Connection) -> Option<usize> {
@@ -37,8 +24,24 @@ async fn successor(config: &Config, index: usize, connection: &mut Connection) -
     (successor.way == Way::Open).then_some(successor.host.index)
 }
 
+/// Says of each of the `others` whether it could take over from the server of `connection`.
+async fn check_failovers(config: &Config, connection: &mut Connection, others: &[&Address], found: &mut Findings) {
+    if others.is_empty() {
+        return;
+    }
+
+    match Peer::read(connection).await {
+        Ok(source) => {
+            for address in others {
+                failover::check(config, &source, address, found).await;
+            }
+        }
+        Err(e) => found.warnings.push(format!("cannot compare the source with its other hosts: {}", chain(&e))),
+    }
+}
+
 /// Checks the first reachable host, or the one that has taken over its writes. A pipeline that has run before also
-/// skips unusable hosts.
+/// skips unusable hosts. `check` then tries all other hosts.
 pub(super) async fn choose(config: &Config, found: &mut Findings) -> Option<Catalog> {
     let has_choice = found.has_run && !config.source.others.is_empty();
     let mut passed_over = Vec::new();
@@ -63,7 +66,7 @@ pub(super) async fn choose(config: &Config, found: &mut Findings) -> Option<Cata
                 if found.is_outage(&e) {
                     outages.push(problem.clone());
                 }
-                passed_over.push(problem);
+                passed_over.push((address, problem));
                 continue;
             }
         };
@@ -81,6 +84,10 @@ pub(super) async fn choose(config: &Config, found: &mut Findings) -> Option<Cata
         let of_servers = found.of_servers.len();
         let catalog = match examine(config, &address, &mut connection, found).await {
             Ok(catalog) => {
+                if found.is_check && found.problems.len() == before.2 {
+                    let untried = Vec::from_iter(queue.iter().map(|(_, address)| address));
+                    Box::pin(check_failovers(config, &mut connection, &untried, found)).await;
+                }
                 connection.close().await;
                 catalog
             }
@@ -91,7 +98,7 @@ pub(super) async fn choose(config: &Config, found: &mut Findings) -> Option<Cata
             }
         };
         if !has_choice || found.problems.len() == before.2 {
-            found.warnings.append(&mut passed_over);
+            found.warnings.extend(passed_over.iter().map(|(address, why)| failover::warning(address, why)));
             return catalog;
         }
 
@@ -100,13 +107,13 @@ pub(super) async fn choose(config: &Config, found: &mut Findings) -> Option<Cata
         outages.extend(found.outages.drain(before.3..).map(|(_, problem)| problem));
         let of_host = |problem: &str| format!("{address}: {problem}");
         found.of_servers.iter_mut().skip(of_servers).for_each(|(_, problem)| *problem = of_host(problem));
-        passed_over.extend(found.problems.drain(before.2..).map(|problem| of_host(&problem)));
+        passed_over.extend(found.problems.drain(before.2..).map(|problem| (address.clone(), of_host(&problem))));
     }
 
     // With failover, the pipeline needs only one host to recover. So if any host has an outage, treat the problems of
     // all hosts as temporary.
     let is_outage = |problem: &String| outages.contains(problem) || has_choice && !outages.is_empty();
-    for problem in passed_over {
+    for (_, problem) in passed_over {
         found.login_failed(Side::Source, is_outage(&problem), problem);
     }
     None

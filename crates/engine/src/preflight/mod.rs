@@ -9,6 +9,7 @@ mod claims;
 mod clear_text;
 mod effects;
 mod environment;
+mod failover;
 mod files;
 mod findings;
 mod full_scan;
@@ -45,8 +46,8 @@ mod target;
 mod values;
 mod xa;
 
-pub(crate) use hosts::another_server;
 pub use outcome::{Checked, Refused};
+pub(crate) use source::another_server;
 
 use crate::checkpoint::{DynStore, MemoryBackend, Store};
 use crate::config::{Config, Sink};

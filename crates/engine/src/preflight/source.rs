@@ -3,8 +3,8 @@
 use millstream_wire::{Connection, Error};
 
 use super::settings::Facts;
-use super::{Findings, balancer, cascades, environment, full_scan, future_tables, generated, keys, login, partitions};
-use super::{privileges, reads, replication, retention, tables, values, xa};
+use super::{Findings, Refused, balancer, cascades, environment, full_scan, future_tables, generated, keys, login};
+use super::{partitions, privileges, reads, replication, retention, tables, values, xa};
 use crate::config::{Address, Changes, Config, Sink, SnapshotMode};
 use crate::delivery::SourceKind;
 use crate::error::chain;
@@ -22,6 +22,21 @@ use crate::status::Side;
 pub(super) fn explained(e: &Error) -> String {
     let advice = ". Another session holds a metadata lock on a table; SHOW PROCESSLIST shows its DDL statement";
     format!("{}{}", chain(e), if is_locked(e) { advice } else { "" })
+}
+
+/// Checks the settings, privileges and tables of a server that a running pipeline is about to switch to.
+///
+/// # Errors
+/// The outer error is a connection failure. The inner error lists every problem that was found.
+pub(crate) async fn another_server(
+    config: &Config,
+    address: &Address,
+    connection: &mut Connection,
+) -> Result<Result<(), Refused>, Error> {
+    let mut found = Findings { has_run: true, ..Findings::default() };
+    let _: Option<Catalog> = examine(config, address, connection, &mut found).await?;
+    let Findings { problems, outages, of_servers, ddl, .. } = found;
+    Ok(if problems.is_empty() { Ok(()) } else { Err(Refused { problems, outages, of_servers, ddl }) })
 }
 
 pub(super) async fn examine(

@@ -65,7 +65,7 @@ impl Peer {
     }
 
     /// Like [`Self::read`], for a server whose replication status is known.
-    pub(super) async fn with(connection: &mut Connection, upstream: &Upstream) -> Result<Self, ReadError> {
+    pub(crate) async fn with(connection: &mut Connection, upstream: &Upstream) -> Result<Self, ReadError> {
         let server = server_identity(connection).await?;
         let executed = read_executed(connection, upstream).await.map_err(unread)?;
         Ok(Self { server, role: upstream.role(), is_read_only: upstream.is_read_only, executed })

@@ -175,3 +175,41 @@ fn a_replica_is_left_only_if_its_primary_no_longer_gets_the_writes() {
     assert_follows(&rig, &new);
     assert_eq!(restarts(&rig), 1);
 }
+
+#[test]
+fn check_says_of_each_host_whether_it_could_take_over() {
+    for flavor in flavors(Flavor::Mariadb1011, &[Flavor::Mysql9]) {
+        let Some((primary, replica, mut rig)) = pair(flavor) else { continue };
+        let closed = Proxy::to_port(replica.port()).unwrap();
+        closed.refuse();
+        rig.source_url += &format!(",127.0.0.1:{}", closed.port());
+        let failover = format!("failover to {}", address(&replica));
+
+        let report = rig.expect("check", 0, &format!("{failover} would work"));
+        assert_says(
+            &report,
+            &[&format!("warning: a failover to 127.0.0.1:{} would not work: cannot connect", closed.port())],
+        );
+        rig.run_well();
+
+        replica.sql("SET sql_log_bin = 0; ALTER USER least IDENTIFIED BY 'other'");
+        rig.expect("check", 0, "Access denied");
+        replica.sql("SET sql_log_bin = 0; ALTER USER least IDENTIFIED BY 'pw'; SET GLOBAL binlog_format = 'MIXED'");
+        assert_says(&rig.expect("check", 0, &format!("{failover} would not work")), &["binlog_format"]);
+        replica.sql("SET GLOBAL binlog_format = 'ROW'");
+
+        replication(&replica, "STOP REPLICA");
+        primary.sql("INSERT INTO d.t VALUES (2, 2)");
+        rig.expect("check", 0, &format!("{failover} would not work: it lacks transactions of the source"));
+
+        // After a switchover, `check` examines the host that a run would use.
+        replication(&replica, "START REPLICA");
+        switch_over(&primary, &replica);
+        replica.sql("INSERT INTO d.t VALUES (3, 3)");
+        let report = rig.expect("check", 0, &format!(" at {}, ", address(&replica)));
+        assert_says(
+            &report,
+            &[&format!("a failover to {} would not work", address(&primary)), "replicates from nowhere"],
+        );
+    }
+}
