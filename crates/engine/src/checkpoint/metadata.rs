@@ -26,6 +26,8 @@ pub(crate) enum MetadataKey {
     HeldCommits,
     /// With `state.url`, the process that last ran the pipeline.
     Worker,
+    /// The source host of the last start and its last change, for `status`.
+    SourceHost,
     /// The tables that `exclude` rules named at the last start. Such a rule stays valid if its table disappears.
     ProtectedTables,
     /// With `snapshot.mode = "never"`: the last start's `source.tables`, and the tables that get no snapshot.
@@ -100,6 +102,7 @@ impl MetadataKey {
             | Self::SnapshotRows
             | Self::CheckedTargets
             | Self::Worker
+            | Self::SourceHost
             | Self::ProtectedTables
             | Self::AcceptedGaps
             | Self::Remnants
@@ -152,6 +155,7 @@ impl MetadataKey {
             Self::LeastEra => "remark/least_era",
             Self::ClaimDatabases => "remark/claim_databases",
             Self::Worker => "remark/worker",
+            Self::SourceHost => "remark/source_host",
             Self::HeldCommits => "remark/held_commits",
             Self::Selection => "remark/selection",
             Self::ProtectedTables => "remark/protected_tables",

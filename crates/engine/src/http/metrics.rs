@@ -40,7 +40,7 @@ struct Metrics(Overview, usize);
 impl Collector for Metrics {
     fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
         let mut out = Writer(encoder);
-        [health, process, ownership, delivery, counters, cascades, snapshot, target_owners]
+        [health, process, ownership, source_host, delivery, counters, cascades, snapshot, target_owners]
             .iter()
             .try_for_each(|part| part(&self.0, &mut out))?;
         tables(&self.0, self.1, &mut out)
@@ -144,6 +144,27 @@ fn ownership(of: &Overview, out: &mut Writer<'_>) -> fmt::Result {
     out.gauge("owner_silence_seconds", "Time since the active process last wrote the state.", seconds(silent_ms))?;
     out.gauge("state_write_seconds", "Duration of the last write of the state.", seconds(state_write_ms))?;
     out.gauge("standbys", "Standbys that are ready to take over.", standbys.as_ref().map(|all| all.len() as f64))
+}
+
+fn source_host(of: &Overview, out: &mut Writer<'_>) -> fmt::Result {
+    let host = of.source_host.as_ref();
+    let current = host.map(|host| (host.address.as_str(), 1.0));
+    out.family(
+        Gauge,
+        "source_host_info",
+        "Always 1. The label names the source host that is in use.",
+        "host",
+        current,
+    )?;
+
+    let change = host.and_then(|host| host.last_change.as_ref());
+    out.family(
+        Gauge,
+        "source_host_change_timestamp_seconds",
+        "Unix time of the last move to another source server. The label names the earlier host.",
+        "from",
+        change.map(|change| (change.from.as_str(), change.at.0.floor())),
+    )
 }
 
 fn delivery(of: &Overview, out: &mut Writer<'_>) -> fmt::Result {
@@ -273,6 +294,7 @@ mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
+    use crate::status::source_host::{HostChange, SourceHost};
 
     #[test]
     fn the_manual_lists_every_metric_with_its_type() {
@@ -285,6 +307,15 @@ mod tests {
             Some((name.trim_end_matches("_total"), rest.split_once(' ')?.0))
         });
         assert_eq!(rows.collect::<BTreeSet<_>>(), declared.collect());
+    }
+
+    #[test]
+    fn the_source_host_and_its_last_change_are_labels() {
+        let last_change = Some(HostChange { at: Time(1000.5), from: "db1:3306".to_owned() });
+        let host = SourceHost { address: "db2:3306".to_owned(), server: String::new(), listed: 2, last_change };
+        let text = encode(Overview { source_host: Some(host), ..Overview::default() }, 0);
+        assert!(text.contains("millstream_source_host_info{pipeline=\"\",host=\"db2:3306\"} 1"), "{text}");
+        assert!(text.contains("change_timestamp_seconds{pipeline=\"\",from=\"db1:3306\"} 1000.0"), "{text}");
     }
 
     #[test]

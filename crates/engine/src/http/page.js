@@ -2,6 +2,7 @@
 
 /**
  * @typedef {{state: string, since: ?string, reason: ?string}} Link
+ * @typedef {{address: string, last_change: ?{at: string, from: string}}} SourceHost
  * @typedef {{code: ?string, reason: string, way_out: string, target?: string}} Problem
  * @typedef {{table: string, state: string, parked?: boolean, targets: string[], snapshot_rows?: number, snapshot_percent?: number, changes?: number,
  *   last_change?: string, lag_seconds?: number, reason?: string, quarantine?: Problem[], delayed?: {seconds: number, reason: string},
@@ -9,7 +10,7 @@
  * @typedef {{tables_left: number, rows: number, bytes: number, estimated_rows: number, estimated_bytes: number, percent: ?number,
  *   rows_per_second: number, seconds_left: ?number}} Snapshot
  * @typedef {{pipeline: string, state: string, doing: ?string, paused: {stream: boolean, snapshots: boolean}, source: Link, doris: ?Link,
- *   host: ?string, version: ?string, config_file: ?string, store: ?Link, owner: ?string, standbys: ?string[],
+ *   source_host: ?SourceHost, host: ?string, version: ?string, config_file: ?string, store: ?Link, owner: ?string, standbys: ?string[],
  *   lag_seconds: ?number, backlog_bytes: ?number, last_commit: ?string, log_retention_seconds: ?number, snapshot: ?Snapshot,
  *   disk: ?{free_bytes: number, size_bytes: number}, position: ?string, durable: string, health: string, findings: Finding[],
  *   tables: Table[]}} Status
@@ -197,12 +198,15 @@ function drawProblems({ state, health, findings }) {
 }
 
 /** @param {Status} status */
-function figures({ lag_seconds: lag, backlog_bytes: backlog, last_commit: commit, source, doris, disk, owner, standbys }) {
+function figures({ lag_seconds: lag, backlog_bytes: backlog, last_commit: commit, source, source_host: host, doris, disk, owner, standbys }) {
+  const change = host?.last_change;
   const all = {
     Lag: lag === null ? "unknown" : span(lag),
     Backlog: backlog === null ? "unknown" : bytes(backlog),
     "Last commit": commit ? `${age(commit)} ago` : "none yet",
     Source: linkState(source),
+    "Source host": host?.address,
+    "Last change of host": change && `${age(change.at)} ago, from ${change.from}`,
     Doris: doris && linkState(doris),
     "Active process": owner,
     Standbys: standbys && String(standbys.length || "none"),

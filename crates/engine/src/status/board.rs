@@ -22,6 +22,7 @@ use crate::status::overview::{Counters, Disk, Overview, Paused, Phase, Table, Ta
 use crate::status::ownership::{Ownership, Role};
 use crate::status::rereading::Rereading;
 use crate::status::snapshot::Snapshots;
+use crate::status::source_host::SourceHost;
 use crate::status::time::Time;
 use crate::status::verdict::Proofs;
 use crate::status::watchdog::{Wait, Watchdog};
@@ -335,6 +336,14 @@ impl Board {
         notes.source_gap = gap;
     }
 
+    pub(crate) fn source_host(&self) -> Option<SourceHost> {
+        self.notes().overview.source_host.clone()
+    }
+
+    pub(crate) fn set_source_host(&self, host: SourceHost) {
+        self.notes().overview.source_host = Some(host);
+    }
+
     pub(crate) fn source_gap(&self) -> Option<Gap> {
         self.notes().source_gap.clone()
     }
@@ -422,6 +431,7 @@ impl Board {
         (notes.upstream, notes.proofs, notes.doris_restart, notes.rereading) = Default::default();
         notes.source_warning = None;
         notes.source_gap = None;
+        notes.overview.source_host = None;
         notes.overview.state = Phase::Standby;
         notes.overview.doing = None;
         notes.watchdog = Watchdog::default();

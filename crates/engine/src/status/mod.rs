@@ -22,6 +22,7 @@ pub(crate) mod reloads;
 pub(crate) mod remnants;
 mod rereading;
 mod snapshot;
+pub(crate) mod source_host;
 pub(crate) mod table_totals;
 mod time;
 pub(crate) mod verdict;

@@ -13,6 +13,7 @@ use crate::status::gaps::Gap;
 use crate::status::link::{Link, LinkState};
 use crate::status::ownership::Ownership;
 use crate::status::snapshot::Progress;
+use crate::status::source_host::SourceHost;
 use crate::status::time::Time;
 use crate::tasks::{Registry, Scope};
 use crate::topology::Lack;
@@ -436,6 +437,8 @@ pub(crate) struct Overview {
     pub(crate) config_file: Option<String>,
     pub(crate) paused: Paused,
     pub(crate) source: Link,
+    /// `None` until the first start has succeeded.
+    pub(crate) source_host: Option<SourceHost>,
     /// The availability of Doris. `None` if the sink is not Doris.
     pub(crate) doris: Option<Link>,
     /// The availability of the object store that holds the state. `None` if `state.url` is not set.

@@ -88,6 +88,8 @@ impl Overview {
         lines.extend((!counts.is_empty()).then(|| format!("tables   {}", counts.join(", "))));
         if self.started.is_some() {
             lines.push(format!("source   {}", link(&self.source, now)));
+            let host = self.source_host.as_ref().filter(|host| host.is_notable());
+            lines.extend(host.map(|host| format!("host     {}", host.text(now))));
             lines.extend(self.doris.as_ref().map(|doris| format!("Doris    {}", link(doris, now))));
             lines.extend(self.store.as_ref().map(|store| format!("store    {}", link(store, now))));
         }

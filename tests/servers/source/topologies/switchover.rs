@@ -35,6 +35,16 @@ fn restarts(rig: &Rig) -> u64 {
     rig.status()["counters"]["restarts"].as_u64().unwrap()
 }
 
+#[track_caller]
+fn assert_moved(rig: &Rig, from: &Server, to: &Server) {
+    assert_says(
+        &rig.status_text(),
+        &[&format!("host     {} since", address(to)), &format!("before that {}", address(from))],
+    );
+    let host = &rig.status()["source_host"];
+    assert_eq!([&host["last_change"]["from"], &host["address"]], [&address(from), &address(to)]);
+}
+
 fn the_pipeline_follows_the_writes(flavor: Flavor) {
     let Some((first, second, rig)) = pair(flavor) else { return };
     rig.go_live();
@@ -44,11 +54,13 @@ fn the_pipeline_follows_the_writes(flavor: Flavor) {
     assert_follows(&rig, &first);
     assert_says(&rig.status_text(), &["warning  the source is read-only and replicates from nowhere"]);
     assert_eq!(restarts(&rig), 0);
+    assert_says(&rig.status_text(), &[&format!("host     {}\n", address(&first))]);
 
     // The old primary stays alone.
     second.sql("INSERT INTO d.t VALUES (2, 2)");
     assert_follows(&rig, &second);
     assert_eq!(restarts(&rig), 1);
+    assert_moved(&rig, &first, &second);
 
     // The old primary becomes a replica that works, and then stops. It wrote the last change that the pipeline read.
     rejoin(&first, &second);
@@ -71,6 +83,11 @@ fn the_pipeline_follows_the_writes(flavor: Flavor) {
     rig.run_well();
     rig.assert_exact(&second.endpoint(), "d", &["t", "u"]);
     assert_eq!(rig.history("t"), "r1 c2 c3 u1 u2 u3");
+
+    // The last change of host outlasts the process.
+    rig.go_live();
+    assert_moved(&rig, &first, &second);
+    rig.kill();
 
     // The end of a migration: no host takes writes.
     second.sql("UPDATE d.t SET v = 10; SET GLOBAL read_only = ON");

@@ -24,6 +24,8 @@ use crate::snapshot::dialect::ChunkReadMode;
 use crate::snapshot::reader;
 use crate::source::failover::Hosts;
 use crate::source::upstream::Upstream;
+use crate::status::source_host::SourceHost;
+use crate::status::{Board, Time};
 
 /// The connections and server information from the first startup step.
 pub(crate) struct Known {
@@ -116,6 +118,29 @@ pub(crate) async fn identify(config: &Config, store: &mut DynStore<'_>, hosts: &
     }
 
     Ok(Known { control, connect, facts, upstream, fence, partial_row_images, past, state, doris, config })
+}
+
+/// Shows the host that the start has accepted in `status`, and stores it so that the next process can report a change.
+pub(super) fn publish_host(
+    known: &Known,
+    hosts: &Hosts,
+    store: &mut DynStore<'_>,
+    board: &Board,
+) -> Result<(), RunError> {
+    let stored: Option<SourceHost> = store.metadata(MetadataKey::SourceHost)?;
+    let host = SourceHost {
+        address: hosts.to_string(),
+        server: known.facts.server_uuid.clone(),
+        listed: known.config.source.addresses().count(),
+        last_change: None,
+    };
+    let host = host.after(board.source_host().or_else(|| stored.clone()), Time::now());
+
+    if (host.is_notable() || stored.is_some()) && stored.as_ref() != Some(&host) {
+        store.set_metadata(MetadataKey::SourceHost, &host)?;
+    }
+    board.set_source_host(host);
+    Ok(())
 }
 
 fn doris_client(config: &Config, lease: Option<&Lease>) -> Result<Option<Arc<DorisClient>>, RunError> {

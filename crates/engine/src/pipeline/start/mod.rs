@@ -37,7 +37,7 @@ use std::collections::BTreeSet;
 use tokio::sync::watch;
 
 use build::build;
-use identify::identify;
+use identify::{identify, publish_host};
 use layout::lay_out;
 use offset::find_offset;
 use persist::persist;
@@ -144,6 +144,7 @@ async fn attempt(
     carried.is_purged = false;
     session.board.starting("writing the state");
     let new = persist(&mut known, &mut layout, &offset, store, &mut carried.hold).await?;
+    publish_host(&known, &carried.hosts, store, &session.board)?;
 
     session.board.starting("aborting loads that earlier runs left open");
     let claims = layout.claims.clone();
