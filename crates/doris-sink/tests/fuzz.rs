@@ -5,7 +5,6 @@ use millstream_doris_sink::classify::{self, LoadOutcome};
 use millstream_doris_sink::definition::recreate;
 use millstream_doris_sink::mirror::{Chooser, ComparedColumn, has_deletes};
 use millstream_doris_sink::request::TwoPhase;
-use millstream_doris_sink::verify::Dialect;
 use millstream_doris_sink::{DorisType, response};
 
 /// One byte that selects the HTTP status, and the body of a reply.
@@ -44,7 +43,7 @@ fn chosen(load: &[u8], part_bytes: usize) -> Option<Vec<u8>> {
     let body = Vec::from_iter(load.chunks(part_bytes).map(Bytes::copy_from_slice)).into();
     has_deletes(header, &body).ok()?;
 
-    let mut chooser = Chooser::new(header, body, columns.into(), Dialect::default()).ok()?;
+    let mut chooser = Chooser::new(header, body, columns.into()).ok()?;
     while let Some(lookup) = chooser.next_lookup().ok()? {
         assert!(chooser.missing(&lookup) > 0);
     }

@@ -1,5 +1,8 @@
-//! Decides whether a line of a load and a row in Doris are equal. Both are brought into one text form, and hashed.
+//! Decides whether a line of a load and a row in Doris are equal. Both are brought into one form, and hashed.
+//!
+//! Floating-point numbers are compared by their bits, because BEs of different versions print them differently.
 
+use core::str::FromStr;
 use std::borrow::Cow;
 
 use md5::{Digest as _, Md5};
@@ -7,7 +10,7 @@ use md5::{Digest as _, Md5};
 use super::lines::Line;
 use crate::table::quote_name;
 use crate::types::DorisType;
-use crate::verify::{Dialect, plain_decimal, printed};
+use crate::verify::{plain_decimal, printed};
 
 /// A column by which a deleted row is recognized.
 #[derive(Clone, Debug)]
@@ -24,15 +27,9 @@ impl ComparedColumn {
         Self { name, doris_type, is_json }
     }
 
-    /// Whether the column can be compared only with the cluster's [`Dialect`].
-    #[must_use]
-    pub const fn needs_dialect(&self) -> bool {
-        matches!(self.doris_type, DorisType::Float | DorisType::Double)
-    }
-
     /// Whether a condition with the text in a load finds all equal values in Doris.
     pub(super) const fn has_one_spelling(&self) -> bool {
-        !self.needs_dialect() && !self.is_json && !matches!(self.doris_type, DorisType::Boolean)
+        !self.is_json && !matches!(self.doris_type, DorisType::Float | DorisType::Double | DorisType::Boolean)
     }
 
     /// Whether Doris returns the MD5 of the values, which can be long.
@@ -43,23 +40,34 @@ impl ComparedColumn {
     /// The expression that a lookup selects.
     pub(super) fn expression(&self) -> String {
         let name = quote_name(&self.name);
-        if self.is_digested() { format!("MD5({name})") } else { printed(&name, self.doris_type) }
+        match self.doris_type {
+            // Sixteen digits do not identify a DOUBLE, so the rounding error follows. It is NULL if they overflow.
+            DorisType::Double => {
+                let text = format!("CAST({name} AS STRING)");
+                format!("CONCAT({text},'~',IFNULL(CAST({name} - CAST({text} AS DOUBLE) AS STRING),'0'))")
+            }
+            _ if self.is_digested() => format!("MD5({name})"),
+            _ => printed(&name, self.doris_type),
+        }
     }
 
-    /// What [`expression`](Self::expression) gives for a value that was loaded as `text`.
-    fn as_selected<'t>(&self, text: &'t [u8], dialect: &Dialect) -> Option<Cow<'t, [u8]>> {
-        let selected = match self.doris_type {
-            DorisType::Float => dialect.float(str::from_utf8(text).ok()?.parse().ok()?)?,
-            DorisType::Double => dialect.double(str::from_utf8(text).ok()?.parse().ok()?)?,
-            _ if self.is_digested() => digest(text),
-            _ => return Some(text.into()),
-        };
-        Some(selected.into_bytes().into())
+    /// A text that is equivalent to what [`expression`](Self::expression) gives for a value that was loaded as `text`.
+    fn as_selected<'t>(&self, text: &'t [u8]) -> Cow<'t, [u8]> {
+        match self.doris_type {
+            DorisType::Float => {
+                let widened = parsed::<f32>(text).map(|float| format!("{:e}", f64::from(float)).into_bytes());
+                widened.map_or_else(|| text.into(), Cow::Owned)
+            }
+            _ if self.is_digested() => digest(text).into_bytes().into(),
+            _ => text.into(),
+        }
     }
 
     /// Removes the differences between spellings of one value. The column may be wider in Doris than in the load.
     fn normalized<'t>(&self, text: &'t [u8]) -> Cow<'t, [u8]> {
         match self.doris_type {
+            DorisType::Float => float_bits(text).map_or_else(|| text.into(), Cow::Owned),
+            DorisType::Double => double_bits(text).map_or_else(|| text.into(), Cow::Owned),
             DorisType::Decimal { .. } => without_trailing_zeros(plain_decimal(text)).into(),
             DorisType::Boolean if text == b"true" => b"1".into(),
             DorisType::Boolean if text == b"false" => b"0".into(),
@@ -82,11 +90,11 @@ pub(super) fn digest(text: &[u8]) -> String {
     format!("{:032x}", u128::from_be_bytes(Md5::digest(text).into()))
 }
 
-pub(super) fn hash_of_line(columns: &[ComparedColumn], line: &Line<'_>, dialect: &Dialect) -> u128 {
+pub(super) fn hash_of_line(columns: &[ComparedColumn], line: &Line<'_>) -> u128 {
     let mut hasher = Md5::new();
     let mut near = 0;
     for column in columns {
-        let selected = line.value(&column.name, &mut near).and_then(|text| column.as_selected(text, dialect));
+        let selected = line.value(&column.name, &mut near).map(|text| column.as_selected(text));
         column.hash(selected.as_deref(), &mut hasher);
     }
     u128::from_be_bytes(hasher.finalize().into())
@@ -99,6 +107,27 @@ pub(super) fn hash_of_row(columns: &[ComparedColumn], selected: &[Option<&[u8]>]
         column.hash(*text, &mut hasher);
     }
     u128::from_be_bytes(hasher.finalize().into())
+}
+
+fn parsed<N: FromStr>(text: &[u8]) -> Option<N> {
+    str::from_utf8(text).ok()?.parse().ok()
+}
+
+/// The bits of a FLOAT that was printed as a DOUBLE.
+fn float_bits(text: &[u8]) -> Option<Vec<u8>> {
+    Some(parsed::<f32>(text)?.to_be_bytes().to_vec())
+}
+
+/// The bits of a DOUBLE, from its text and optionally `~` and the rounding error of that text.
+fn double_bits(text: &[u8]) -> Option<Vec<u8>> {
+    let mut parts = text.split(|byte| *byte == b'~');
+    let rounded: f64 = parsed(parts.next()?)?;
+    let error = parts.next().and_then(parsed::<f64>).filter(|error| error.is_normal() || error.is_subnormal());
+    let number = error.map_or(rounded, |error| rounded + error);
+
+    // The two greatest values have the same sixteen digits, which overflow.
+    let greatest = f64::MAX.next_down();
+    Some(number.clamp(-greatest, greatest).to_be_bytes().to_vec())
 }
 
 fn without_trailing_zeros(mut number: &[u8]) -> &[u8] {

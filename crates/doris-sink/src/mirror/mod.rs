@@ -19,7 +19,6 @@ use lines::LoadLines;
 pub use lookup::Lookup;
 
 use crate::client::LoadBody;
-use crate::verify::Dialect;
 
 /// The most different rows that one lookup asks for. Doris passes longer lists than 1,024 values to no index.
 const MAX_LOOKUP_ROWS: usize = 1000;
@@ -44,7 +43,6 @@ pub struct Chooser {
     header: String,
     body: LoadBody,
     columns: Vec<ComparedColumn>,
-    dialect: Dialect,
     choice: Choice,
     /// The lines that no lookup has covered yet.
     rest: LoadLines,
@@ -55,7 +53,7 @@ impl Chooser {
     ///
     /// # Errors
     /// The body cannot be read, or is no load of a mirror. The same applies to the other methods.
-    pub fn new(header: &str, body: LoadBody, mut columns: Vec<ComparedColumn>, dialect: Dialect) -> io::Result<Self> {
+    pub fn new(header: &str, body: LoadBody, mut columns: Vec<ComparedColumn>) -> io::Result<Self> {
         let mut lines = LoadLines::new(header, &body)?;
         columns.retain(|column| lines.has_field(&column.name));
 
@@ -63,7 +61,7 @@ impl Chooser {
         while lines.advance()? {
             let line = lines.parse()?;
             changes.push(Change {
-                row: compared::hash_of_line(&columns, &line, &dialect),
+                row: compared::hash_of_line(&columns, &line),
                 sequence: line.sequence,
                 id: line.id,
                 is_delete: line.is_delete,
@@ -71,7 +69,7 @@ impl Chooser {
         }
 
         let rest = LoadLines::new(header, &body)?;
-        Ok(Self { header: header.to_owned(), body, columns, dialect, choice: Choice::new(changes), rest })
+        Ok(Self { header: header.to_owned(), body, columns, choice: Choice::new(changes), rest })
     }
 
     /// The next lookup, or `None` if all deletes have been looked up.
@@ -82,7 +80,7 @@ impl Chooser {
                 continue;
             }
             let line = self.rest.parse()?;
-            let row = compared::hash_of_line(&self.columns, &line, &self.dialect);
+            let row = compared::hash_of_line(&self.columns, &line);
             if self.choice.missing_of(row) > 0 {
                 lookup.add(row, &line);
             }

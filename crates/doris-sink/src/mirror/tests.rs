@@ -21,7 +21,7 @@ fn stored(n: &str, note: Option<&str>) -> u128 {
 fn chooser(body: &str) -> Chooser {
     // The parts of a body end anywhere.
     let parts = Vec::from_iter(body.as_bytes().chunks(7).map(Bytes::copy_from_slice));
-    Chooser::new(HEADER, parts.into(), columns(), Dialect::default()).unwrap()
+    Chooser::new(HEADER, parts.into(), columns()).unwrap()
 }
 
 fn written(chooser: Chooser) -> String {
@@ -94,6 +94,42 @@ fn a_damaged_load_is_an_error() {
 
     for length in 1..whole.len() {
         let body = Bytes::copy_from_slice(&whole.as_bytes()[..length]).into();
-        assert!(Chooser::new(HEADER, body, columns(), Dialect::default()).is_err(), "{length}");
+        assert!(Chooser::new(HEADER, body, columns()).is_err(), "{length}");
+    }
+}
+
+/// Whether a delete of the value `loaded` finds a row that Doris prints as `printed`.
+fn finds(doris_type: DorisType, loaded: &str, printed: &str) -> bool {
+    let columns = vec![ComparedColumn::new("n".to_owned(), doris_type, false)];
+    let row = hash_of_row(&columns, &[Some(printed.as_bytes())]);
+    let body = Bytes::from(csv(&format!("1,{loaded},a,100,100;")));
+
+    let mut chooser = Chooser::new(HEADER, body.into(), columns).unwrap();
+    chooser.offer(&[(1, row)]);
+    chooser.write(&mut Vec::new()).is_ok()
+}
+
+#[test]
+fn a_number_is_found_in_the_format_of_any_version_and_its_neighbor_is_not() {
+    let formats: [fn(f64) -> String; 2] = [|n| format!("{n:e}"), |n| format!("{n:.15e}")];
+    let prices = (1..2000).map(|cents| f64::from(cents) * 1.37);
+    let doubles = Vec::from_iter(prices.chain([0.0, -0.0, 0.1 + 0.2, 5e-324, f64::MIN_POSITIVE, -1.2e300]));
+
+    for print in formats {
+        let with_error = |n: f64| format!("{}~{}", print(n), print(n - print(n).parse::<f64>().unwrap()));
+        for double in &doubles {
+            let loaded = format!("{double:e}");
+            assert!(finds(DorisType::Double, &loaded, &with_error(*double)), "{loaded}");
+            assert!(!finds(DorisType::Double, &loaded, &with_error(double.next_up())), "{loaded}");
+
+            let float = loaded.parse::<f32>().unwrap().max(f32::MIN);
+            let loaded = format!("{float:e}");
+            assert!(finds(DorisType::Float, &loaded, &print(float.into())), "{loaded}");
+            assert!(!finds(DorisType::Float, &loaded, &print(float.next_up().into())), "{loaded}");
+        }
+    }
+
+    for printed in ["1.7976931348623157e+308~0", "1.797693134862316e+308~0", "1.797693134862316e+308~-Infinity"] {
+        assert!(finds(DorisType::Double, "1.7976931348623157e308", printed), "{printed}");
     }
 }

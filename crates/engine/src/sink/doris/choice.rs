@@ -10,7 +10,7 @@ use millstream_doris_sink::client::DorisClient;
 use millstream_doris_sink::mirror::{Chooser, ComparedColumn, Lookup};
 use millstream_doris_sink::retry::Backoff;
 use millstream_doris_sink::table::Source;
-use millstream_doris_sink::verify::{Dialect, Session};
+use millstream_doris_sink::verify::Session;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep};
 
@@ -50,31 +50,23 @@ impl LookupSessions {
         lock(&self.idle).pop().unwrap_or_else(|| Session::urgent(Arc::clone(&self.client)))
     }
 
-    async fn ask(&self, query: Query<'_>) -> Result<Answer, SinkError> {
+    /// Returns the ID and the hash of each row.
+    async fn ask(&self, Page { lookup, table, after, limit }: Page<'_>) -> Result<Vec<(i64, u128)>, SinkError> {
         let _permit = self.permits.acquire().await;
         let mut session = self.take();
-        let answer = match query {
-            Query::Dialect => Answer { dialect: session.dialect().await?, rows: Vec::new() },
-            Query::Page { lookup, table, after, limit } => {
-                let rows = lookup.page(&mut session, &table.database, &table.table, after, limit).await?;
-                Answer { rows, dialect: Dialect::default() }
-            }
-        };
+        let rows = lookup.page(&mut session, &table.database, &table.table, after, limit).await?;
         lock(&self.idle).push(session);
-        Ok(answer)
+        Ok(rows)
     }
 }
 
+/// One query of a lookup.
 #[derive(Clone, Copy)]
-enum Query<'q> {
-    Dialect,
-    Page { lookup: &'q Lookup, table: &'q QualifiedName, after: i64, limit: usize },
-}
-
-struct Answer {
-    dialect: Dialect,
-    /// The ID and the hash of each row.
-    rows: Vec<(i64, u128)>,
+struct Page<'p> {
+    lookup: &'p Lookup,
+    table: &'p QualifiedName,
+    after: i64,
+    limit: usize,
 }
 
 /// The columns by which a target's deleted rows are recognized: those that a source row always gives the same value.
@@ -104,12 +96,9 @@ pub(super) struct ChoiceJob<'j> {
 impl ChoiceJob<'_> {
     /// Makes and stores the choice. All earlier loads of the table must be visible.
     pub(super) async fn run(&self, columns: Vec<ComparedColumn>) -> Result<(), Failed> {
-        let needs_dialect = columns.iter().any(ComparedColumn::needs_dialect);
-        let dialect = if needs_dialect { self.ask(Query::Dialect).await?.dialect } else { Dialect::default() };
-
         let (head, body) = self.load_log.body(self.label).map_err(|e| self.unreadable(e))?;
         let header = head.columns.clone();
-        let mut chooser = self.blocking(move || Chooser::new(&header, body, columns, dialect)).await?;
+        let mut chooser = self.blocking(move || Chooser::new(&header, body, columns)).await?;
         loop {
             let lookup;
             (lookup, chooser) = self.blocking(move || Ok((chooser.next_lookup()?, chooser))).await?;
@@ -130,7 +119,7 @@ impl ChoiceJob<'_> {
         let mut after = 0;
         let mut limit = chooser.missing(lookup).saturating_mul(ROWS_PER_DELETE).min(MAX_PAGE_ROWS);
         loop {
-            let rows = self.ask(Query::Page { lookup, table: self.table, after, limit }).await?.rows;
+            let rows = self.ask(Page { lookup, table: self.table, after, limit }).await?;
             chooser.offer(&rows);
 
             let missing = chooser.missing(lookup);
@@ -144,7 +133,7 @@ impl ChoiceJob<'_> {
     }
 
     /// Runs a query, with the retries that a load gets.
-    async fn ask(&self, query: Query<'_>) -> Result<Answer, Failed> {
+    async fn ask(&self, query: Page<'_>) -> Result<Vec<(i64, u128)>, Failed> {
         let began = Instant::now();
         let mut backoff = Backoff::new(Duration::from_millis(200), Duration::from_secs(5));
         loop {
