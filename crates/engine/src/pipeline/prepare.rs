@@ -242,6 +242,10 @@ impl Preparation<'_> {
 
         let notes = prepared.notes.clone().unwrap_or_default();
         match (Target { config, spec, notes: &notes, sink, mode, is_returning }).decide(&layout, &observed)? {
+            // The main loop finds the same, and quarantines only this target.
+            Decision::Reject { .. } if observed.is_occupied(&plan) && patience.is_optional(&target.sink) => {
+                patience.postpone(&target.sink);
+            }
             Decision::Reject { code, why } => return Err(code.refused(why)),
             Decision::Create => {
                 kept::note(config, &name, None)?;

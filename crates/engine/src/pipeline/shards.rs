@@ -92,7 +92,9 @@ pub(super) async fn prepare(
                 if misfit.is_some() { misfit } else { grow(client, patience, &shard.plan, &mut found).await? };
             match misfit {
                 Some(problem) => unfit.push((shard.index, problem)),
-                None => floor = floor.max(existing_rows(config, client, shard, has_rows, notes).await?),
+                None => {
+                    floor = floor.max(existing_rows(config, client, patience, shard, has_rows, notes, unfit).await?)
+                }
             }
         }
     }
@@ -151,9 +153,11 @@ async fn grow(
 async fn existing_rows(
     config: &Config,
     client: &DorisClient,
-    PlannedShard { name, plan, spec, is_returning, .. }: &PlannedShard<'_>,
+    patience: &Patience,
+    PlannedShard { index, name, plan, spec, is_returning, .. }: &PlannedShard<'_>,
     table_has_rows: bool,
     notes: &mut BTreeMap<QualifiedName, TableNotes>,
+    unfit: &mut Vec<(usize, String)>,
 ) -> Result<u32, RunError> {
     let shard = Shard::new((&plan.database, &plan.table), name);
     let greatest =
@@ -163,11 +167,22 @@ async fn existing_rows(
     if let Some(greatest) = greatest
         && has_live_rows(client, (&plan.database, &plan.table), name).await.map_err(failed)?
     {
-        match shard_rows(config, spec, shard, *is_returning).map_err(|why| StopReason::TargetHasRows.refused(why))? {
+        let table = QualifiedName::new(&plan.database, &plan.table);
+        let rows = match shard_rows(config, spec, shard, *is_returning) {
+            Ok(rows) => rows,
+            // Only this shard stops. The resync that the user may then ask for replaces the rows.
+            Err(_) if patience.is_optional(&table) => {
+                unfit.push((*index, format!("{table} already has rows of the new shard {name:?}")));
+                Rows::Replace
+            }
+            Err(why) => return Err(StopReason::TargetHasRows.refused(why)),
+        };
+
+        match rows {
             Rows::None => {}
             Rows::Replace => {
                 let notes = notes.entry(QualifiedName::of(&spec.schema)).or_default();
-                notes.target_mut(&QualifiedName::new(&plan.database, &plan.table)).has_earlier_shard_rows = true;
+                notes.target_mut(&table).has_earlier_shard_rows = true;
             }
             Rows::Truncate => {
                 let rows = RowSet::new((shard.database, shard.table), plan.mode, Some(name)).up_to(Some(greatest));

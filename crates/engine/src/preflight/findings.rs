@@ -7,10 +7,10 @@ use millstream_wire::Error;
 
 use crate::checkpoint::released::ReleasedTargets;
 use crate::checkpoint::{DynStore, MetadataKey, PendingChanges, Request, StoredState, TableNotes};
-use crate::config::{Config, NameCase, Target};
+use crate::config::{Config, NameCase, Sink, Target};
 use crate::connect::is_permanent;
 use crate::planner::prediction::Predictions;
-use crate::planner::{Existing, reshape, targets_of, unlogged};
+use crate::planner::{Existing, StartMode, reshape, targets_of, unlogged};
 use crate::schema::annotations::Annotations;
 use crate::schema::catalog::Catalog;
 use crate::schema::default::ColumnDefault;
@@ -45,6 +45,8 @@ pub(super) struct Findings {
     pub(super) hash_version: u8,
     /// Whether the pipeline has started before.
     pub(super) has_run: bool,
+    /// Whether the next start continues from the stored position. A first start and a full resync do not.
+    pub(super) continues: bool,
     /// See [`Store::keeps_two_phase`](crate::checkpoint::Store::keeps_two_phase).
     pub(super) keeps_two_phase: bool,
     /// The warning about the first route that matches no table.
@@ -194,6 +196,24 @@ impl Findings {
         }
     }
 
+    /// Records that the Doris table of a new target has rows or other columns. A pipeline that continues stops only that
+    /// target, unless its database is atomic.
+    pub(super) fn target_is_occupied(
+        &mut self,
+        config: &Config,
+        source: &TableSchema,
+        sink: (&str, &str),
+        why: String,
+    ) {
+        let is_atomic = matches!(&config.sink, Sink::Doris(doris) if doris.is_atomic(sink.0));
+        if !self.continues || is_atomic || !self.is_known(&source.database, &source.table) {
+            return self.target_problem(&source.database, &source.table, why);
+        }
+
+        self.warn_once([format!("{why} (this new target would be quarantined, and the others continue)")]);
+        self.predictions.reject((QualifiedName::of(source), QualifiedName::new(sink.0, sink.1)), &why);
+    }
+
     /// Initializes the findings from the stored state. An unreadable state is reported later, during startup.
     pub(super) fn of(config: &Config, store: &DynStore<'_>) -> Self {
         let state = store.read();
@@ -208,6 +228,7 @@ impl Findings {
         let is_unstarted = matches!(&state, Ok(Some(state)) if state.source.is_none() && state.targets.is_empty());
         let state = state.ok().flatten().filter(|state| state.source.is_some());
         let has_file_position = state.as_ref().is_some_and(|state| state.stream.passed.place().is_some());
+        let continues = StartMode::of(config, state.as_ref(), NameCase::Insensitive) == StartMode::Kept;
         let processed = state.as_ref().and_then(|state| state.stream.passed.gtids().cloned());
         let keeps_two_phase = state.as_ref().is_some_and(|state| store.keeps_two_phase(state).unwrap_or_default());
         let targets = state.as_ref().map(|state| stored_targets(state, &pending));
@@ -227,6 +248,7 @@ impl Findings {
             fresh,
             nulls_zero_dates,
             has_run: known.is_some(),
+            continues,
             has_file_position,
             processed,
             keeps_two_phase,

@@ -115,7 +115,7 @@ async fn fate(
                 }
                 Ok(_) => found.predictions.set(names, Action::ReadAgain, None),
                 Err(_) if found.fresh && filled > NAMED && rows.is_err() => {}
-                Err(why) => found.target_problem(&planned.schema.database, &planned.schema.table, why.clone()),
+                Err(why) => found.target_is_occupied(config, planned.schema, planned.sink(), why.clone()),
             }
             rows = rows.and(decided);
         }

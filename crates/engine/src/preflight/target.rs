@@ -29,6 +29,8 @@ pub(super) struct Inspection {
 enum Outlook {
     /// The predicted action for a target that needs no decision.
     Known(&'static str),
+    /// A new target is rejected for this reason, because its table has rows or other columns.
+    Occupied(String),
     New {
         decision: Result<Decision, RunError>,
         /// The GRANT statement that a replacement still needs.
@@ -73,7 +75,12 @@ pub(super) async fn inspect(
     } else if let Some(there) = &observed.table {
         remarks = review_definition(config, client, planned, there, found).await?;
     }
-    Ok(Inspection { outlook: Outlook::New { decision, missing_grant }, remarks })
+
+    let outlook = match decision {
+        Ok(Decision::Reject { why, .. }) if observed.is_occupied(&planned.target) => Outlook::Occupied(why),
+        decision => Outlook::New { decision, missing_grant },
+    };
+    Ok(Inspection { outlook, remarks })
 }
 
 /// Returns the predicted action for the report, such as "will be created". Adds problems and warnings to `found`.
@@ -89,6 +96,10 @@ pub(super) fn fate(
     }
     let (decision, missing_grant) = match outlook {
         Outlook::Known(fate) => return fate,
+        Outlook::Occupied(why) => {
+            found.target_is_occupied(config, planned.schema, planned.sink(), why);
+            return "rejected";
+        }
         Outlook::New { decision, missing_grant } => (decision, missing_grant),
     };
 

@@ -94,7 +94,8 @@ fn a_full_resync_rebuilds_a_returning_target_and_another_tools_table_is_left_alo
     rig.sql(&rig.expand(&format!("CREATE TABLE up_$db.t (id INT, v INT, w INT) {layout}"))).unwrap();
     rig.sql(&rig.expand("INSERT INTO up_$db.t VALUES (7, 7, 7)")).unwrap();
     rig.upserts = true;
-    rig.expect("check", 2, "on_existing");
+    assert_says(&rig.expect("check", 0, "on_existing"), &["It will start without the rejected target above"]);
+    rig.expect("run --until current", 1, "1 quarantined target: up_$db.t");
     assert_eq!(rig.query("SELECT id FROM up_$db.t"), ["7"]);
 }
 
@@ -254,4 +255,49 @@ fn clear_text_is_reported_only_while_its_column_has_a_mask() {
     rig.run_well();
     assert_eq!(rig.query("SELECT v FROM log_$db.t"), ["10", "20"]);
     assert!(!rig.status_text().contains("clear text"), "{}", rig.status_text());
+}
+
+#[test]
+fn a_new_route_to_a_table_with_rows_stops_only_that_target() {
+    // The new target is a second one, the table's only one, or a shard.
+    for (route, has_others) in [("", true), ("last = true", false), ("shard = 'one'", true)] {
+        let Some(server) = server::lease() else { return };
+        let database = format!("occupied_{}", route.len());
+        let Some(mut rig) = Rig::create(server, &database, &plain(&["t", "u"])) else { return };
+        rig.appends = false;
+        let copy = format!("[[route]]\nmatch = '$db.t'\nto = 'up_$db.copy'\n{route}\n");
+
+        // An earlier pipeline has filled the table.
+        rig.routes.clone_from(&copy);
+        rig.tables = vec!["$db.t".to_owned()];
+        rig.run_well();
+        std::fs::remove_dir_all(rig.home.path().join("state")).unwrap();
+        rig.routes.clear();
+        rig.tables = vec!["$db.*".to_owned()];
+        rig.sink = "on_existing = 'truncate'".to_owned();
+        rig.run_well();
+
+        rig.sink = "retry_quarantined = '1s'".to_owned();
+        rig.routes = copy;
+        assert!(predicted(&rig, &rig.config()).contains(&"up.copy rejected".to_owned()));
+        rig.source_sql("DELETE FROM t WHERE id = 1; DELETE FROM u WHERE id = 1");
+        // Neither a retry nor a restart may write over the rows.
+        for _ in 0..2 {
+            rig.launch();
+            rig.catch_up(&["u"]);
+            rig.expect("wait --timeout 3s up_$db.copy", 1, "quarantined");
+            rig.expect("status --exit-code", 3, "quarantined up_$db.copy");
+        }
+        if has_others {
+            rig.until("the other target", || rig.differences("t").is_empty());
+        }
+        rig.assert_tables_equal(&["u"]);
+        assert_eq!(rig.query("SELECT id FROM up_$db.copy"), ["1", "2"]);
+
+        rig.follow_advice("t");
+        rig.catch_up(&[]);
+        assert_eq!(rig.query("SELECT id FROM up_$db.copy"), ["2"]);
+        // A shard keeps only the row that it has not read again.
+        assert_eq!(old_rows(&rig, &rig.up, "copy"), if route.contains("shard") { 1 } else { 2 });
+    }
 }

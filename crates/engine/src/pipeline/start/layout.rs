@@ -50,7 +50,7 @@ pub(crate) struct Layout {
     pub(crate) removal: Vec<TableWrite>,
     /// The position of each target that receives rows.
     pub(crate) recovered: BTreeMap<TargetNo, TargetState>,
-    /// New shards that do not fit their merged table, each with the reason.
+    /// New shards that do not fit their merged table or have rows there, each with the reason.
     pub(crate) unfit: Vec<(TargetNo, String)>,
     pub(crate) last_loads: LastLoads,
     pub(crate) unanswered: StoredUnanswered,

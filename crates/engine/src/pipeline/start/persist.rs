@@ -27,7 +27,7 @@ use crate::schema::ident::QualifiedName;
 use crate::sink::doris::load_log::LoadLog;
 use crate::sink::doris::takeover::Hold;
 use crate::source::identity::check_xa;
-use crate::topology::{AllCommitted, TableEvent, impossible};
+use crate::topology::{AllCommitted, FailureScope, TableEvent, TargetFailure, impossible};
 use crate::verify::files::REPAIRS;
 
 /// Saves the outcome of startup in the state. Returns the new targets.
@@ -203,9 +203,7 @@ pub(super) fn store_tables(
     }
 
     executor.recovered(stream, recovered);
-    for (no, reason) in &*unfit {
-        executor.fail(*no, StopReason::TargetChanged, reason)?;
-    }
+    stop_unfit_shards(unfit, survey, executor)?;
     stop_returning(config, survey, executor)?;
 
     if let Some(former) = former {
@@ -257,6 +255,26 @@ fn release_without_targets(tables: &BTreeSet<QualifiedName>, executor: &mut Exec
     for table in tables.iter().cloned() {
         let statement = "a change of its routes".to_owned();
         executor.apply(TableEvent::Replaced { proof, table, statement, gone: false, emptied: false })?;
+    }
+    Ok(())
+}
+
+/// Quarantines the new shards that do not fit their merged table, or already have rows there.
+fn stop_unfit_shards(unfit: &[(TargetNo, String)], survey: &Survey, executor: &mut Executor) -> Result<(), RunError> {
+    for (no, reason) in unfit {
+        let has_rows = survey.new_targets().filter(|target| target.target == *no).any(|target| {
+            let notes = survey.pending.notes.get(&target.source_name());
+            notes.is_some_and(|notes| notes.target(&target.sink_name()).has_earlier_shard_rows)
+        });
+
+        if has_rows {
+            // An automatic retry would write over these rows.
+            let failure =
+                TargetFailure { why: StopReason::TargetChanged, text: reason.clone(), cause: FailureScope::Decision };
+            executor.apply(TableEvent::Failed(*no, failure))?;
+        } else {
+            executor.fail(*no, StopReason::TargetChanged, reason)?;
+        }
     }
     Ok(())
 }

@@ -1,7 +1,7 @@
 //! Reads what the planner needs to know about one Doris table.
 
 use millstream_doris_sink::table::FoundTable;
-use millstream_doris_sink::{Cluster, DorisClient, SinkError};
+use millstream_doris_sink::{Cluster, DorisClient, SinkError, TargetTable};
 
 #[derive(Clone, Debug)]
 pub(crate) struct Observed {
@@ -16,5 +16,10 @@ impl Observed {
         let table = client.find_table(database, name).await?;
         let has_rows = table.is_some() && client.has_rows(database, name).await?;
         Ok(Self { cluster: client.cluster().await?, table, has_rows })
+    }
+
+    /// Whether the table has rows, or other columns than `plan`.
+    pub(crate) fn is_occupied(&self, plan: &TargetTable) -> bool {
+        self.has_rows || self.table.as_ref().is_some_and(|found| !plan.compare_found(found).is_empty())
     }
 }
