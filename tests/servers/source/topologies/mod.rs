@@ -8,6 +8,7 @@ mod recovery;
 mod replicas;
 mod start_time;
 mod switchover;
+mod upgrades;
 
 use millstream_test_runner::is_long;
 use millstream_tests::engine::{Engine, Output};

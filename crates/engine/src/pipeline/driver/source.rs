@@ -8,6 +8,7 @@ use tokio::time::Instant;
 
 use crate::checkpoint::MetadataKey;
 use crate::connect::{is_permanent, way_on};
+use crate::delivery::SourceOffset;
 use crate::error::{Fix, KEEP_LONGER, REBUILD_HINT, RunError, accept_hint, chain};
 use crate::pipeline::driver::{Driver, StopCondition, stream_decoder};
 use crate::reason::StopReason;
@@ -19,6 +20,11 @@ use crate::source::{ReadAhead, SourceReader, StreamEnd, pacer};
 use crate::status::Side;
 use crate::status::watermark::Clock;
 use millstream_binlog::GtidSet;
+
+/// ER_SOURCE_FATAL_ERROR_READING_BINLOG.
+const DUMP_REFUSED: u16 = 1236;
+/// A dump that the source has refused before works again if it still sends events after this long.
+const PROBATION: Duration = Duration::from_secs(1);
 
 /// Waits for the next batch of events. Never completes without a stream. Cancel-safe.
 pub(crate) async fn next_batch(source: &mut Option<SourceReader>) -> Option<Result<ReadAhead, StreamEnd>> {
@@ -35,6 +41,10 @@ pub(super) struct StreamState {
     /// When the stream was lost.
     pub(super) lost_at: Option<Instant>,
     pub(super) backoff: Backoff,
+    /// The position at which the source has refused the last dump, until another one works.
+    refused_at: Option<SourceOffset>,
+    /// When the current dump sent its first events.
+    first_batch: Option<Instant>,
     /// How long the reader may let live traffic accumulate.
     max_delay: Duration,
     /// The transactions that were last reported as missing from the binlog.
@@ -53,6 +63,8 @@ impl StreamState {
             source: None,
             reconnect_at: Some(now),
             lost_at: None,
+            refused_at: None,
+            first_batch: None,
             unlogged: GtidSet::new(),
             missing_privilege: None,
             backoff: Backoff::new(Duration::from_millis(100), Duration::from_secs(5)),
@@ -60,15 +72,28 @@ impl StreamState {
             memory: None,
         }
     }
+
+    /// Records a batch, and returns whether the stream works. Even a dump that is about to be refused sends a few events.
+    fn note_batch(&mut self, processed: &SourceOffset) -> bool {
+        let has_lasted = self.first_batch.get_or_insert_with(Instant::now).elapsed() >= PROBATION;
+        self.refused_at.take_if(|refused_at| has_lasted || refused_at != processed);
+        if self.refused_at.is_some() {
+            return false;
+        }
+
+        self.backoff.reset();
+        self.lost_at = None;
+        true
+    }
 }
 
 impl Driver<'_> {
     pub(crate) async fn on_batch(&mut self, batch: Option<Result<ReadAhead, StreamEnd>>) -> Result<(), RunError> {
         match batch {
             Some(Ok((events, memory))) => {
-                self.heard();
-                self.stream.backoff.reset();
-                self.stream.lost_at = None;
+                if self.stream.note_batch(self.core.dispatcher.merge().processed()) {
+                    self.heard();
+                }
                 self.core.dispatcher.prefetch(&events);
                 // The previous batch is fully processed.
                 self.stream.backlog = events;
@@ -241,6 +266,10 @@ impl Driver<'_> {
             let why = format!("{}. Stop the other replica, or set another source.server_id", chain(&e));
             return self.source_lost(&why, Fix::ServerId);
         }
+
+        if e.server_error().is_some_and(|refusal| refusal.code == DUMP_REFUSED) {
+            self.stream.refused_at = Some(self.core.dispatcher.merge().processed().clone());
+        }
         self.source_lost(&chain(&e), Fix::of(&e))
     }
 
@@ -252,6 +281,7 @@ impl Driver<'_> {
         self.core.interrupt_scans(&ahead, why)?;
 
         self.stream.source = None;
+        self.stream.first_batch = None;
         self.core.dispatcher.connection_lost(stream_decoder());
         for chunk in self.core.dispatcher.abandon_chunks() {
             self.abandon_chunk(chunk);
