@@ -88,9 +88,23 @@ pub(crate) fn rejects_query(e: &Error) -> bool {
                 .is_some_and(|e| e.code != TOO_MANY_PREPARED_STATEMENTS && e.sqlstate().starts_with("42"))
 }
 
+/// The fix for an account whose authentication plugin is disabled, as since MySQL 8.4, to append to `error`. A
+/// denial that is retried has only the server's text, and no error code.
+pub(crate) fn plugin_advice(error: &str, account: &Account) -> Option<String> {
+    error.contains("Plugin 'mysql_native_password' is not loaded").then(|| {
+        format!(
+            ". Run on the source, with the current password: ALTER USER {account} IDENTIFIED WITH \
+             caching_sha2_password BY '...'. Without TLS, this also needs source.server_public_key"
+        )
+    })
+}
+
 /// The fix for a denied login or a missing privilege, to append to a message. Empty for other errors. `table` is the one
 /// that was being read.
 pub(crate) fn way_on(e: &Error, account: &Account, table: Option<Object<'_>>) -> String {
+    if let Some(advice) = plugin_advice(&e.to_string(), account) {
+        return advice;
+    }
     if e.is_auth() {
         return "; check the user and the password in [source]".to_owned();
     }

@@ -37,7 +37,7 @@ pub(crate) enum Fix {
     ServerId,
     PasswordSource,
     Password,
-    /// The message has a GRANT.
+    /// The message has a statement, such as a GRANT.
     Statement,
     /// The source denies a request.
     Privilege,

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use millstream_binlog::{GtidSet, TableSchema};
+use millstream_binlog::{GtidSet, Position, TableSchema};
 use millstream_wire::Error;
 
 use crate::checkpoint::released::ReleasedTargets;
@@ -51,8 +51,8 @@ pub(super) struct Findings {
     pub(super) keeps_two_phase: bool,
     /// The warning about the first route that matches no table.
     pub(super) unused_route: Option<String>,
-    /// Whether the stored position is a binlog file and offset.
-    pub(super) has_file_position: bool,
+    /// The stored position, if it is a binlog file and offset.
+    pub(super) file_position: Option<Position>,
     /// The stored position, if it is a GTID set.
     pub(super) processed: Option<GtidSet>,
     /// Whether the pipeline is running during this check.
@@ -227,7 +227,7 @@ impl Findings {
         // A first start that was interrupted has stored no targets.
         let is_unstarted = matches!(&state, Ok(Some(state)) if state.source.is_none() && state.targets.is_empty());
         let state = state.ok().flatten().filter(|state| state.source.is_some());
-        let has_file_position = state.as_ref().is_some_and(|state| state.stream.passed.place().is_some());
+        let file_position = state.as_ref().and_then(|state| Some(state.stream.passed.place()?.position.clone()));
         let continues = StartMode::of(config, state.as_ref(), NameCase::Insensitive) == StartMode::Kept;
         let processed = state.as_ref().and_then(|state| state.stream.passed.gtids().cloned());
         let keeps_two_phase = state.as_ref().is_some_and(|state| store.keeps_two_phase(state).unwrap_or_default());
@@ -249,7 +249,7 @@ impl Findings {
             nulls_zero_dates,
             has_run: known.is_some(),
             continues,
-            has_file_position,
+            file_position,
             processed,
             keeps_two_phase,
             hash_version: store.semantics().map_or(0, |(_, version)| version),

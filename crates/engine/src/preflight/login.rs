@@ -4,7 +4,9 @@ use millstream_doris_sink::SinkError;
 use millstream_wire::{Connection, Error};
 
 use crate::config::{Address, Config, Doris, Sink};
+use crate::connect::plugin_advice;
 use crate::error::chain;
+use crate::schema::account::Account;
 
 /// The version in the greeting of every Doris FE. No MySQL release has it.
 pub(super) const DORIS_VERSION: &str = "5.7.99";
@@ -29,8 +31,11 @@ pub(crate) fn source(config: &Config, address: &Address, e: &Error) -> String {
     let source = &config.source;
     let text = chain(e);
     let is_sink = matches!((&config.sink, address), (Sink::Doris(doris), Address::Tcp(at)) if doris.sql.contains(at));
+    let plugin_advice = plugin_advice(&text, &Account::of(config));
     let hint = if is_sink {
         "; this is the address of Doris (sink.sql). Set source.url to the MySQL or MariaDB server"
+    } else if let Some(advice) = &plugin_advice {
+        advice
     } else if e.is_auth() && e.server_error().is_some() {
         // Servers return the same error for a missing client certificate as for a wrong password.
         let certificate = match source.password.login().certificate {

@@ -1,5 +1,6 @@
 //! Runs the checks of one source server, and reads its catalog.
 
+use millstream_binlog::Position;
 use millstream_wire::{Connection, Error};
 
 use super::settings::Facts;
@@ -16,6 +17,7 @@ use crate::schema::exact::is_locked;
 use crate::schema::ident::QualifiedName;
 use crate::snapshot::dialect::ChunkReadMode;
 use crate::snapshot::watermark::dialect_facts;
+use crate::source::late_gtids::{ALLOW_ANONYMOUS, next_is_anonymous};
 use crate::status::Side;
 
 /// An error of the source, with advice if it is a lock timeout.
@@ -97,6 +99,7 @@ pub(super) async fn examine(
     };
     let migrations = environment::schema_changes(connection, &catalog, is_followed).await?;
     found.warnings.extend(migrations);
+    found.warnings.extend(anonymous_warning(connection, &facts, found.file_position.as_ref()).await);
     found.warnings.extend(xa::warnings(connection, &account).await);
     found.warnings.extend(retention::warnings(connection, &account, &facts, &to_try, config.snapshot.mode).await?);
 
@@ -132,6 +135,18 @@ pub(super) async fn examine(
     )
     .await?;
     Ok(Some(catalog))
+}
+
+/// The warning for a pipeline that waits at a transaction which the server no longer sends.
+async fn anonymous_warning(connection: &mut Connection, facts: &Facts, stored: Option<&Position>) -> Option<String> {
+    let stored = stored.filter(|_| facts.kind() == SourceKind::Gtid)?;
+    // The start reports a position that cannot be read.
+    next_is_anonymous(connection, stored).await.ok()?.then(|| {
+        format!(
+            "no changes can be replicated: the pipeline has not read all transactions without GTIDs, and the source \
+             does not send them with gtid_mode = ON. {ALLOW_ANONYMOUS}"
+        )
+    })
 }
 
 async fn read_catalog(config: &Config, connection: &mut Connection, found: &mut Findings) -> Option<Catalog> {
@@ -171,7 +186,7 @@ async fn read_catalog(config: &Config, connection: &mut Connection, found: &mut 
 }
 
 async fn choose_read_mode(connection: &mut Connection, facts: &Facts, found: &mut Findings) -> Option<ChunkReadMode> {
-    let kind = if found.has_file_position { SourceKind::Position } else { facts.kind() };
+    let kind = if found.file_position.is_some() { SourceKind::Position } else { facts.kind() };
     let dialect = match dialect_facts(connection, kind).await {
         Ok(facts) => ChunkReadMode::choose(&facts),
         Err(e) => {

@@ -8,8 +8,10 @@ use std::time::Duration;
 use millstream_wire::{ConnectOptions, Connection};
 
 use crate::config::{Address, Source};
-use crate::error::{RunError, RunErrorKind};
+use crate::connect::{is_permanent, plugin_advice};
+use crate::error::{RunError, RunErrorKind, chain};
 use crate::reason::StopReason;
+use crate::schema::account::Account;
 use crate::source::identity::{unavailable, unread};
 use crate::source::other_hosts::{FAILOVER_AFTER, OtherHosts, compare};
 use crate::source::peer::Listed;
@@ -40,6 +42,8 @@ pub(crate) struct Hosts {
     rejection: Option<Rejection>,
     /// A host with newer transactions that the last start has found, and could not move to.
     pub(crate) successor: Option<Successor>,
+    /// The account to name in advice.
+    account: Account,
     /// Whether the run ends at a binlog file and offset, which are valid only on one server.
     pub(crate) has_end_offset: bool,
     /// Whether the run has no end position, and so can wait for a single address that leads to a lagging replica.
@@ -49,10 +53,10 @@ pub(crate) struct Hosts {
 impl Hosts {
     pub(crate) fn new(source: &Source) -> Self {
         let host = |address: Address| Host { connect: source.connect_options_to(&address), address, refused: None };
-        Self::of(source.addresses().map(host).collect())
+        Self::of(source.addresses().map(host).collect(), Account::named(&format!("{}@%", source.user)))
     }
 
-    const fn of(hosts: Vec<Host>) -> Self {
+    const fn of(hosts: Vec<Host>, account: Account) -> Self {
         Self {
             hosts,
             at: 0,
@@ -61,6 +65,7 @@ impl Hosts {
             wanted: None,
             rejection: None,
             successor: None,
+            account,
             has_end_offset: false,
             is_patient: false,
         }
@@ -106,6 +111,12 @@ impl Hosts {
         }
     }
 
+    fn login_error(&self, e: millstream_wire::Error) -> RunError {
+        let Some(advice) = plugin_advice(&chain(&e), &self.account) else { return unavailable(e) };
+        let text = format!("cannot log in to the source {self}: {}{advice}", chain(&e));
+        if is_permanent(&e) { StopReason::SourceRefuses.stopped(text) } else { RunError::retryable(text).source_lost() }
+    }
+
     /// Records why the current host is not used, if the pipeline was moving there.
     fn note_rejection(&mut self, why: &dyn fmt::Display) {
         if self.wanted == Some(self.at) {
@@ -126,10 +137,10 @@ impl Hosts {
             }
             match crate::connect::connect_pipelined(&host.connect).await {
                 Ok(connection) => return Ok((connection, host.connect.clone())),
-                Err(e) if !self.are_several() => return Err(unavailable(e)),
+                Err(e) if !self.are_several() => return Err(self.login_error(e)),
                 Err(e) => {
                     tracing::warn!(host = %host.address, reason = %e, "cannot connect to this source host");
-                    let e = unavailable(e);
+                    let e = self.login_error(e);
                     self.note_rejection(&e);
                     if e.kind() == RunErrorKind::Away {
                         last = Some(e);
@@ -251,7 +262,7 @@ mod tests {
             connect: ConnectOptions::tcp("127.0.0.1", n),
             refused: None,
         };
-        Hosts { is_patient: true, ..Hosts::of((1..=count).map(host).collect()) }
+        Hosts { is_patient: true, ..Hosts::of((1..=count).map(host).collect(), Account::default()) }
     }
 
     #[test]

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use millstream_binlog::event::EventBody;
 use millstream_binlog::{GtidSet, Position, PositionTracker};
-use millstream_wire::{Connection, DumpStart};
+use millstream_wire::{Connection, DumpStart, Error};
 use tokio::time::Instant;
 
 use crate::source::scan::{ScanError, SourceServer, dump_from, files, is_at_anonymous};
@@ -13,6 +13,32 @@ use crate::source::scan::{ScanError, SourceServer, dump_from, files, is_at_anony
 /// The most binlog that a start reads for the conversion. A pipeline that is further behind catches up first.
 const MAX_BYTES: u64 = 4 << 30;
 const FILE_START: u64 = 4;
+
+/// The fix for unread transactions without GTIDs, on a server with `gtid_mode = ON`.
+pub(crate) const ALLOW_ANONYMOUS: &str = "Run on the source: SET GLOBAL gtid_mode = ON_PERMISSIVE. Set it to ON again when \
+     the pipeline has caught up";
+/// The most files in which [`next_is_anonymous`] looks for a transaction.
+const MAX_FILES: usize = 100;
+
+/// Whether the first transaction after `position` has no GTID. This needs no dump, which could disturb a running process.
+pub(crate) async fn next_is_anonymous(connection: &mut Connection, position: &Position) -> Result<bool, Error> {
+    let ends = files(connection).await?;
+    for end in ends.iter().skip_while(|end| end.file != position.file).take(MAX_FILES) {
+        let offset = if end.file == position.file { position.offset } else { FILE_START };
+        // The server has listed this file name.
+        let file = end.file.replace('\'', "''");
+        let events = connection.query_all(&format!("SHOW BINLOG EVENTS IN '{file}' FROM {offset} LIMIT 3")).await?;
+
+        for row in 0..events.len() {
+            match events.text(row, "Event_type") {
+                Some("Anonymous_Gtid") => return Ok(true),
+                Some("Gtid") => return Ok(false),
+                _ => {}
+            }
+        }
+    }
+    Ok(false)
+}
 
 /// Decides when a running pipeline restarts for the conversion.
 #[derive(Debug, Default)]

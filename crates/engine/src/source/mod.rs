@@ -31,4 +31,4 @@ pub use events::RawEvent;
 pub(crate) use reader::ReadAhead;
 pub use reader::{Batch, SourceReader, StreamEnd, StreamPlan};
 pub use scan::{ScanError, file_created, gtids_at};
-pub(crate) use scan::{SourceServer, creation_time, files, short_dump};
+pub(crate) use scan::{SourceServer, creation_time, files, is_at_anonymous, short_dump};

@@ -90,7 +90,7 @@ pub(crate) fn short_dump(start: DumpStart) -> BinlogDump {
 }
 
 /// Whether a dump has reached a transaction without a GTID, which MySQL does not send while `gtid_mode` is `ON`.
-pub(super) fn is_at_anonymous(e: &millstream_wire::Error) -> bool {
+pub(crate) fn is_at_anonymous(e: &millstream_wire::Error) -> bool {
     e.server_error().is_some_and(|e| e.code == 1236 && e.message.contains("Cannot replicate anonymous transaction"))
 }
 

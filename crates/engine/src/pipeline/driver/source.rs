@@ -7,16 +7,17 @@ use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 
 use crate::checkpoint::MetadataKey;
-use crate::connect::{is_permanent, way_on};
+use crate::connect::{is_permanent, plugin_advice, way_on};
 use crate::delivery::SourceOffset;
 use crate::error::{Fix, KEEP_LONGER, REBUILD_HINT, RunError, accept_hint, chain};
 use crate::pipeline::driver::{Driver, StopCondition, stream_decoder};
 use crate::reason::StopReason;
 use crate::schema::account::Object;
 use crate::source::events::Events;
+use crate::source::late_gtids::ALLOW_ANONYMOUS;
 use crate::source::monitor::{Finding, poll};
 use crate::source::status_connection::within;
-use crate::source::{ReadAhead, SourceReader, StreamEnd, pacer};
+use crate::source::{ReadAhead, SourceReader, StreamEnd, is_at_anonymous, pacer};
 use crate::status::Side;
 use crate::status::watermark::Clock;
 use millstream_binlog::GtidSet;
@@ -269,6 +270,13 @@ impl Driver<'_> {
 
         if e.server_error().is_some_and(|refusal| refusal.code == DUMP_REFUSED) {
             self.stream.refused_at = Some(self.core.dispatcher.merge().processed().clone());
+        }
+        if is_at_anonymous(&e) {
+            return self
+                .source_lost(&format!("{}. {ALLOW_ANONYMOUS}", chain(&e).trim_end_matches('.')), Fix::Statement);
+        }
+        if let Some(advice) = plugin_advice(&chain(&e), self.core.dispatcher.topology().account()) {
+            return self.source_lost(&(chain(&e) + &advice), Fix::Statement);
         }
         self.source_lost(&chain(&e), Fix::of(&e))
     }
