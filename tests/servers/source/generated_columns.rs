@@ -64,10 +64,15 @@ fn a_generated_column_that_is_needed_is_never_omitted() {
     assert_eq!(values(&rig, "t"), ["1 1 2", "2 2 4"]);
 
     rig.source_sql("UPDATE t SET net = 5");
-    let output = rig.run();
-    assert!(!output.exit.success(), "{output:?}");
-    assert_says(&output.stderr, &["does not write the generated column total"]);
-    assert_eq!(values(&rig, "t"), ["1 1 2", "2 2 4"]);
+    rig.run_well();
+    assert_eq!(values(&rig, "t"), ["1 5 10", "2 5 10"]);
+
+    // A filter on the column sees the new value.
+    rig.top = "[[table]]\nmatch = 'gc_need.t'\nfilter = 'total > 2'".to_owned();
+    rig.run_well();
+    rig.source_sql("UPDATE t SET net = 1 WHERE id = 1; UPDATE t SET net = 7 WHERE id = 2");
+    rig.run_well();
+    assert_eq!(values(&rig, "t"), ["2 7 14"]);
 }
 
 #[test]

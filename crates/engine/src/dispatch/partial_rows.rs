@@ -1,7 +1,7 @@
 //! Completes row images that lack columns (`binlog_row_image` other than FULL). A missing value comes from the other
 //! image or, for an insert, from the column's default; an update that is still incomplete becomes a partial update or,
-//! if it changes the key, a later read of the source. Any other case quarantines the table: a missing column is never
-//! treated as NULL.
+//! if it changes the key or lacks a generated column, a later read of the source. Any other case quarantines the table: a
+//! missing column is never treated as NULL.
 
 use std::sync::Arc;
 
@@ -16,10 +16,12 @@ use crate::dispatch::{BufferedRow, Dispatcher};
 use crate::error::RunError;
 use crate::reason::StopReason;
 use crate::schema::default::ColumnDefault;
+use crate::schema::ident::QualifiedName;
 use crate::schema::versioned;
 use crate::sink::batch::attached_target::AttachedTarget;
 use crate::sink::index::TableIndex;
 use crate::text::advice::argument;
+use crate::topology::{FailureScope, TargetFailure};
 
 /// Pairs of column ordinal and value, sorted by ordinal.
 type Values<'v> = Vec<(usize, ColumnValue<'v>)>;
@@ -161,18 +163,12 @@ impl Dispatcher {
             matches!(of.get(*ordinal), Some(ColumnDefault::Generated { logged: false }))
                 && after.value(*ordinal).is_none()
         };
-        if let Some(column) = (0..schema.columns.len()).find(unlogged).and_then(|i| schema.columns.get(i)) {
-            let database = &schema.database;
-            let name = &schema.table;
-            let reason = format!(
-                "{database}.{name}: this server does not write the generated column {0} to the binlog, so its value \
-                 after an UPDATE is unknown. Remove it from any filter or expression, exclude it ([[table]] match = \"{database}.{name}\", exclude = \
-                 [\"{0}\"]), restart millstream, and then run `millstream resync -c FILE --rebuild {1}`",
-                column.name,
-                argument(format_args!("{database}.{name}"))
-            );
-            self.fail_table(table, StopReason::PartialRows, &reason);
-            return Ok(());
+        let generated = (0..schema.columns.len()).find(unlogged).and_then(|i| schema.columns.get(i));
+        if let Some(column) = generated {
+            self.fail_unless_reread(table, schema, &column.name);
+            if !self.may_reread(table) {
+                return Ok(());
+            }
         }
 
         let was: Values<'_> = before.values().collect();
@@ -192,14 +188,18 @@ impl Dispatcher {
             values.binary_search_by_key(&ordinal, |(i, _)| *i).is_ok()
                 || of.get(ordinal).is_some_and(ColumnDefault::is_unread)
         };
-        let whole = (0..schema.columns.len()).all(is_there);
+        let whole = generated.is_none() && (0..schema.columns.len()).all(is_there);
         let mut image = Image::new(&values, after.as_bytes().len(), &held);
         image.partial_keeps_key = (!whole).then_some(!moved);
 
         let value = |ordinal| after.value(ordinal).or_else(|| before.value(ordinal));
         let is_catch_up = !self.cursor.is_main();
-        image.is_reread =
-            !whole && self.may_reread(table) && self.cascades.replaces_update(schema, value, moved, is_catch_up);
+        if generated.is_some() {
+            self.cascades.reread_update(schema, value, moved, is_catch_up);
+            image.is_reread = true;
+        } else if !whole && self.may_reread(table) {
+            image.is_reread = self.cascades.replaces_update(schema, value, moved, is_catch_up);
+        }
 
         if moved {
             self.delete(table, schema, before, moved)?;
@@ -208,6 +208,27 @@ impl Dispatcher {
             let held = || BufferedRow::Stream(before.share(&Bytes::new(), schema).into());
             let before = Image::new(&was, before.as_bytes().len(), &held);
             self.change(table, schema, Op::Update, Some(before), Some(image))
+        }
+    }
+
+    /// Fails the targets that cannot get the generated `column` of an updated row from a later read of the source.
+    fn fail_unless_reread(&mut self, table: TableIndex, schema: &TableSchema, column: &str) {
+        let may_reread = self.may_reread(table);
+        for target in self.target_indexes(table) {
+            let is_spared = |it: &AttachedTarget| !it.gate.takes_rows() || may_reread && it.accepts_rereads();
+            if self.outputs.target(target).is_some_and(is_spared) {
+                continue;
+            }
+
+            let name = QualifiedName::of(schema);
+            let text = format!(
+                "{name}: this server does not write the generated column {column} to the binlog, so its value after an \
+                 UPDATE is unknown. Remove it from any filter or expression, exclude it ([[table]] match = \"{name}\", \
+                 exclude = [\"{column}\"]), restart millstream, and then run `millstream resync -c FILE --rebuild {}`",
+                argument(&name)
+            );
+            let cause = if may_reread { FailureScope::Destination } else { FailureScope::Source };
+            self.outputs.fail(target, TargetFailure { why: StopReason::PartialRows, text, cause }, None);
         }
     }
 

@@ -73,8 +73,9 @@ fn needed_warning(rules: &TableRules, case: NameCase, table: &CatalogTable) -> O
         let name = QualifiedName::of(schema);
         format!(
             "{name} has generated columns that this server omits from the binlog for an UPDATE, but that Doris already \
-             has or a setting uses. At the first UPDATE, the table is quarantined (or the run stops, if quarantine is \
-             disabled or not possible). Remove them from keys, filters and expressions, and exclude them: [[table]] \
+             has or a setting uses. Upsert targets of a table with a key read each updated row from the source. Any \
+             other target is quarantined at the first UPDATE (or the run stops, if quarantine is disabled or not \
+             possible). To avoid both, remove them from keys, filters and expressions, and exclude them: [[table]] \
              match = \"{name}\", exclude = [{}]",
             names.join(", ")
         )

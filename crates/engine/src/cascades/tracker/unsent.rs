@@ -9,6 +9,10 @@ use super::Cascades;
 use crate::cascades::rows::value_text;
 use crate::schema::ident::QualifiedName;
 
+fn key_of<'v>(schema: &TableSchema, value: impl Fn(usize) -> Option<ColumnValue<'v>>) -> Option<Vec<String>> {
+    schema.key.iter().map(|at| value_text(schema.columns.get(*at)?, value(*at)?)).collect()
+}
+
 impl Cascades {
     /// Decides whether a round replaces a partial update, and schedules it if so. `value` returns the row's columns
     /// after the update, and `is_moved` means that its key has changed.
@@ -24,12 +28,35 @@ impl Cascades {
         }
 
         let table = self.name(schema);
-        let text = |at: &usize| value_text(schema.columns.get(*at)?, value(*at)?);
-        let key: Option<Vec<String>> = schema.key.iter().map(text).collect();
+        let key = key_of(schema, value);
         if !is_moved && !self.suspects.may_lack(&table, key.as_ref()) {
             return false;
         }
 
+        self.reread_row(schema, table, key, is_moved, is_catch_up);
+        true
+    }
+
+    /// Schedules a round for an update whose generated columns are unknown. The arguments are those of
+    /// [`Self::replaces_update`].
+    pub(crate) fn reread_update<'v>(
+        &mut self,
+        schema: &TableSchema,
+        value: impl Fn(usize) -> Option<ColumnValue<'v>>,
+        is_moved: bool,
+        is_catch_up: bool,
+    ) {
+        self.reread_row(schema, self.name(schema), key_of(schema, value), is_moved, is_catch_up);
+    }
+
+    fn reread_row(
+        &mut self,
+        schema: &TableSchema,
+        table: QualifiedName,
+        key: Option<Vec<String>>,
+        is_moved: bool,
+        is_catch_up: bool,
+    ) {
         let columns = schema.key.iter().filter_map(|at| schema.columns.get(*at));
         let names = Vec::from_iter(columns.map(|column| column.name.to_lowercase()));
         self.suspects.note_unsent(&table, &names, key, is_moved, self.now);
@@ -37,7 +64,6 @@ impl Cascades {
             self.suspects.note_catch_up(&table);
         }
         self.reread.insert(table);
-        true
     }
 
     /// The table may reach only the watermarks that the main cursor passed before this time. That cursor passed the
