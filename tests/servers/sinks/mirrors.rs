@@ -519,3 +519,22 @@ fn an_edit_that_leaves_a_history_without_a_setting_is_rejected_and_changes_nothi
     assert_eq!(rig.query("SELECT _ms_op FROM up_$db.bag").concat(), "rrrrr");
     assert_eq!(rig.old_tables(&rig.up, "bag"), Vec::<String>::new());
 }
+
+#[test]
+fn json_numbers_as_mysql_5_7_printed_them_are_no_difference() {
+    let Some(server) = server::lease_of(server::mysql()) else { return };
+    let rows = r#"('1'), ('{"a": 1, "b": [2, 3]}'), ('{"a": 1.0}'), ('[1.5]'), (NULL)"#;
+    let table = format!("CREATE TABLE bag (j JSON); INSERT INTO bag VALUES {rows}");
+    let Some(rig) = rig_on(server, Profile::V4_0, "mirror_json", &table) else { return };
+    rig.run_well();
+
+    // Doris now has the text that the earlier version would have printed.
+    rig.source_sql(
+        r#"SET sql_log_bin = 0; UPDATE bag SET j = '1.0' WHERE JSON_TYPE(j) = 'INTEGER';
+           UPDATE bag SET j = '{"a": 1.0, "b": [2.0, 3.0]}' WHERE JSON_LENGTH(j) = 2"#,
+    );
+    rig.expect("run --until current --verify", 0, "");
+
+    rig.source_sql("SET sql_log_bin = 0; UPDATE bag SET j = '[1.05]' WHERE JSON_TYPE(j) = 'ARRAY'");
+    rig.expect("run --until current --verify", 3, "differs");
+}

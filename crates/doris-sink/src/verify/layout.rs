@@ -3,7 +3,7 @@
 
 mod lookup;
 
-use millstream_binlog::{ColumnValue, TableSchema};
+use millstream_binlog::{ColumnType, ColumnValue, TableSchema};
 
 use super::dialect::printed;
 use super::text::framed;
@@ -15,6 +15,30 @@ use crate::encode::{Binary, Conversion, EncodeOptions, InvalidDate, ValueRules, 
 use crate::merged::SHARD;
 use crate::table::{ExistingTable, TargetTable, quote_name};
 use crate::types::DorisType;
+
+/// The characters that can follow a number in MySQL's JSON text, once a comma is appended to that text.
+const AFTER_NUMBER: [u8; 3] = *b",}]";
+
+/// Does to a JSON text what [`Compared::expression`] does in Doris.
+fn drop_zero_fractions(json: &mut Vec<u8>) {
+    json.push(b',');
+    let mut kept = Vec::with_capacity(json.len());
+    let mut rest = json.as_slice();
+    loop {
+        rest = match rest {
+            [] => break,
+            [b'.', b'0', end, after @ ..] if AFTER_NUMBER.contains(end) => {
+                kept.push(*end);
+                after
+            }
+            [byte, after @ ..] => {
+                kept.push(*byte);
+                after
+            }
+        };
+    }
+    *json = kept;
+}
 
 /// A column that is not compared.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -34,6 +58,8 @@ struct Compared {
     printer: Printer,
     /// The encoder that replaces values that Doris cannot store with NULL, and this column's ordinal in that encoder.
     encoder: Option<(RowEncoder, usize)>,
+    /// See [`Layout::ignore_zero_fractions`].
+    ignores_zero_fractions: bool,
 }
 
 impl Compared {
@@ -42,7 +68,14 @@ impl Compared {
     }
 
     fn expression(&self) -> String {
-        printed(&quote_name(&self.name), self.printer.stored)
+        let mut text = printed(&quote_name(&self.name), self.printer.stored);
+        if self.ignores_zero_fractions {
+            text = format!("CONCAT({text},',')");
+            for end in AFTER_NUMBER.map(char::from) {
+                text = format!("REPLACE({text},'.0{end}','{end}')");
+            }
+        }
+        text
     }
 
     const fn is_number(&self) -> bool {
@@ -136,6 +169,7 @@ impl Layout {
                 nullable: there.nullable,
                 printer,
                 encoder: None,
+                ignores_zero_fractions: false,
             });
         }
         let own = found.columns.iter().filter(|there| !source.columns.iter().any(|c| same(&c.name, &there.name)));
@@ -233,6 +267,17 @@ impl Layout {
         }
     }
 
+    /// Makes `1.0` equal `1` in JSON columns, for a comparison of sums. MySQL 5.7 prints both as `1`. Returns whether that
+    /// has changed anything.
+    #[doc(hidden)]
+    pub fn ignore_zero_fractions(&mut self) -> bool {
+        let mut has_changed = false;
+        for column in self.columns.iter_mut().filter(|column| column.printer.source == ColumnType::Json) {
+            has_changed |= !core::mem::replace(&mut column.ignores_zero_fractions, true);
+        }
+        has_changed
+    }
+
     /// Returns and resets the count of source values that were compared as NULL because Doris cannot store them.
     #[doc(hidden)]
     pub fn take_bad_values(&mut self) -> u64 {
@@ -258,6 +303,9 @@ impl Layout {
                     out.push(Field::Null);
                 } else {
                     let printed = column.printer.print(value, &self.dialect, &mut self.scratch);
+                    if column.ignores_zero_fractions {
+                        drop_zero_fractions(&mut self.scratch);
+                    }
                     out.push(printed.map_or(Field::Null, |()| Field::Text(&self.scratch)));
                 }
             }

@@ -23,6 +23,7 @@ pub(super) enum Function {
     Upper,
     /// Removes trailing spaces, but no other white space.
     Rtrim,
+    Replace,
     Regexp,
     Murmur32,
     Crc32,
@@ -61,6 +62,7 @@ pub(super) fn function(name: &str, arguments: &[Bound]) -> Option<(Function, Col
         ("upper" | "ucase", [_]) => (Function::Upper, TEXT),
         ("murmur_hash3_32", [_, ..]) => (Function::Murmur32, ColType::Int),
         ("rtrim", [_]) => (Function::Rtrim, TEXT),
+        ("replace", [_, _, _]) => (Function::Replace, TEXT),
         ("regexp", [_, _]) => (Function::Regexp, ColType::Boolean),
         ("crc32", [_]) => (Function::Crc32, ColType::BigInt),
         ("negative", [of]) if whole(of.ty) || of.ty.is_floating() => (Function::Negative, of.ty),
@@ -111,6 +113,7 @@ impl Function {
             Self::Lower => text(&of[0])?.to_lowercase().into(),
             Self::Upper => text(&of[0])?.to_uppercase().into(),
             Self::Rtrim => text(&of[0])?.trim_end_matches(' ').into(),
+            Self::Replace => text(&of[0])?.replace(&text(&of[1])?, &text(&of[2])?).into(),
             Self::Regexp => {
                 let pattern = regex_lite::Regex::new(&text(&of[1])?).ok()?;
                 u8::from(pattern.is_match(&text(&of[0])?)).to_string().into()

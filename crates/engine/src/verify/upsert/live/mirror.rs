@@ -63,11 +63,18 @@ impl Live<'_> {
         }
 
         let mut earlier = HashSet::new();
-        for _ in 0..READS {
+        let mut reads = 0..READS;
+        while reads.next().is_some() {
             let Reading { surpluses, found, was_quiet } = self.read_both().await?;
             if surpluses.contains(&Sums::default()) {
                 self.record_mirror(found, None);
                 return Ok(true);
+            }
+
+            // After an upgrade of the source, Doris can have JSON text from both versions.
+            if self.rows.layout.ignore_zero_fractions() {
+                reads = 0..READS;
+                continue;
             }
 
             // A real difference stays the same while the table changes. One that a race has caused does not.
