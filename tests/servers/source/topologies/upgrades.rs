@@ -1,5 +1,9 @@
 //! An upgrade of the source needs no command and no snapshot.
 
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
 use super::*;
 
 fn logins(server: &Server) -> u64 {
@@ -79,4 +83,126 @@ fn generated_columns_that_mariadb_11_omits_are_read_by_key() {
     let status = rig.expect("status", 0, "quarantined log_d.t (from d.t)");
     assert_says(&status, &["does not write the generated column total"]);
     assert_eq!(rig.history("t"), "r1 r2 r3");
+}
+
+const SHOP: &str = "CREATE DATABASE d; USE d; GRANT LOCK TABLES ON d.* TO repl;
+    CREATE TABLE keyed (id INT PRIMARY KEY, n INT, twice INT AS (n * 2) STORED);
+    CREATE TABLE bag (n INT, price DOUBLE, doc JSON);
+    CREATE TABLE events (id INT PRIMARY KEY, n INT);
+    CREATE TABLE large (id INT PRIMARY KEY, n INT);
+    INSERT INTO large VALUES (0, 0)";
+
+/// Writes to every table of [`SHOP`] on the current primary, until `is_done`. The lock is held during each transaction.
+fn write(primary: &Mutex<&Server>, is_done: &AtomicBool) {
+    for n in (1..).take_while(|_| !is_done.load(Ordering::Relaxed)) {
+        let gone = n - 7;
+        primary.lock().unwrap().sql(&format!(
+            r#"USE d; BEGIN; INSERT INTO keyed (id, n) VALUES ({n}, {n}); UPDATE keyed SET n = n + 1 WHERE id = {n} - 2;
+               INSERT INTO bag VALUES ({n}, {n} * 1.37, '{{"a": 1.0}}'), ({n}, {n} * 1.37, '{{"a": 1.0}}');
+               INSERT INTO events VALUES ({n}, 0); UPDATE events SET n = n + 1 WHERE id = {n} - 1;
+               UPDATE large SET n = n + 1 WHERE id = {n} * 97 % 4096;
+               DELETE FROM keyed WHERE id = {gone}; DELETE FROM bag WHERE n = {gone} LIMIT 1; COMMIT"#
+        ));
+        // This sets the rate of writes.
+        std::thread::sleep(Duration::from_millis(200));
+    }
+}
+
+/// Stops the writer, also if the test fails.
+struct Done<'d>(&'d AtomicBool);
+
+impl Drop for Done<'_> {
+    fn drop(&mut self) {
+        self.0.store(true, Ordering::Relaxed);
+    }
+}
+
+/// The file that `init` writes for `hosts`, with a history of `events`, and a snapshot that is too slow to end.
+fn initial_file(rig: &Rig, hosts: &[&Server]) -> String {
+    let source = format!("mysql://repl@{}/d", address(hosts[0]));
+    let doris = format!("{}/up_d", rig.cluster.fe_url.replace("://", &format!("://{}@", rig.cluster.user)));
+    let init = ["init", "--source", &source, "--doris", &doris, "--sql", &rig.cluster.sql_addr];
+    rig.home.finish(None, &init, PATIENCE).expect(0, &[]);
+
+    let file = std::fs::read_to_string(rig.home.path().join("millstream.toml")).unwrap();
+    let all = Vec::from_iter(hosts.iter().map(|host| address(host))).join(",");
+    let history = "[[route]]\nmatch = 'd.events'\nto = 'log_d.events'\nmode = 'append'\n";
+    assert_says(&file, &["[snapshot]"]);
+    let file = file.replace("[snapshot]", "[snapshot]\nchunk_rows = 20\nrows_per_second = 10");
+    format!("{}\n{history}", file.replace(&address(hosts[0]), &all))
+}
+
+/// Switches over to each of `flavors` in turn. The last two are equal, and the pipeline switches back between them.
+fn upgrade_by_switchovers(flavors: &[Flavor]) {
+    let Some(servers) = flavors.iter().map(|flavor| start(*flavor)).collect::<Option<Vec<_>>>() else { return };
+    let hosts = Vec::from_iter(&servers);
+    let doubled =
+        String::from_iter((0..12).map(|bit| format!("; INSERT INTO large SELECT id + {}, n FROM large", 1 << bit)));
+    hosts[0].sql(&format!("{SHOP}{doubled}"));
+    for pair in hosts.windows(2) {
+        follow(pair[1], pair[0]);
+        catch_up(pair[1], pair[0]);
+        pair[1].sql("SET GLOBAL read_only = ON");
+    }
+
+    let Some(mut rig) = Rig::simulated(hosts[0], &["d.*"]) else { return };
+    rig.home.set_env("MYSQL_PASSWORD", REPL_PASSWORD);
+    rig.home.set_env("DORIS_PASSWORD", rig.cluster.password.clone());
+    let file = initial_file(&rig, &hosts);
+    let launch = || rig.adopt(rig.home.spawn(Some(&file), &["run"]).unwrap());
+    let status = || rig.control(&["status", "--json"]).json();
+    let is_on = |host: &Server| status()["source_host"]["address"] == address(host);
+
+    let primary = Mutex::new(hosts[0]);
+    let is_done = AtomicBool::new(false);
+    let [.., before_last, last] = hosts[..] else { panic!("too few servers") };
+    std::thread::scope(|scope| {
+        let _done = Done(&is_done);
+        scope.spawn(|| write(&primary, &is_done));
+        launch();
+        rig.until("the mirror", || rig.table("up_d", "bag").is_some_and(|(_, rows)| !rows.is_empty()));
+
+        for (step, next) in hosts[1..].iter().copied().chain([before_last]).enumerate() {
+            let mut current = primary.lock().unwrap();
+            if step == hosts.len() - 1 {
+                rejoin(next, last);
+            }
+            switch_over(*current, next);
+            *current = next;
+            drop(current);
+
+            if step == 0 {
+                rig.logs("trying another source host");
+                rig.kill();
+                launch();
+            }
+            rig.until("the move", || is_on(next));
+            let epochs = || status()["counters"]["epochs"].as_u64();
+            let first = epochs();
+            rig.until("a commit", || epochs() > first.map(|epochs| epochs + 1));
+            assert!(status()["snapshot"].is_object(), "the snapshot has ended too early");
+        }
+    });
+
+    rig.control(&["set", "rows_per_second=0"]).expect(0, &[]);
+    rig.control(&["wait", "--timeout", "100s"]).expect(0, &["Complete"]);
+    let source = before_last.endpoint();
+    rig.assert_upsert_equal(&source, "d", &["keyed", "large"]);
+    assert_eq!(rig.append_faults(&source, "d", "events"), [""; 0]);
+    assert_eq!(
+        rig.query("SELECT COUNT(*), SUM(n) FROM up_d.bag"),
+        [before_last.sql("SELECT COUNT(*), SUM(n) FROM d.bag")[0].join(" ")]
+    );
+    rig.control(&["verify"]).expect(0, &[]);
+    assert!(!rig.engine_log().contains("quarantined target") && rig.old_tables("up_d", "bag").is_empty());
+}
+
+#[test(long)]
+fn mysql_is_upgraded_from_5_7_to_9_under_traffic() {
+    upgrade_by_switchovers(&[Flavor::Mysql57, Flavor::Mysql8033, Flavor::Mysql84, Flavor::Mysql9, Flavor::Mysql9]);
+}
+
+#[test(long)]
+fn mariadb_is_upgraded_from_10_11_to_11_8_under_traffic() {
+    upgrade_by_switchovers(&[Flavor::Mariadb1011, Flavor::Mariadb118, Flavor::Mariadb118]);
 }
