@@ -135,6 +135,8 @@ pub struct SimOptions {
     pub sql_tls: Option<(PathBuf, PathBuf)>,
     /// The simulated release.
     pub release: Release,
+    /// Imitates a rolling upgrade to 4.0: the BEs with the tables print floating-point numbers as that release does.
+    pub has_upgraded_backends: bool,
     /// Whether storage and compute are separated.
     pub cloud: bool,
     /// `lower_case_table_names`.
@@ -216,6 +218,7 @@ impl SimOptions {
                 Release::V4_0 => "doris-4.0.1",
             }
             .into(),
+            has_upgraded_backends: false,
             counting: false,
             sums: false,
             start_time: None,

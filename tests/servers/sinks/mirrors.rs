@@ -538,3 +538,24 @@ fn json_numbers_as_mysql_5_7_printed_them_are_no_difference() {
     rig.source_sql("SET sql_log_bin = 0; UPDATE bag SET j = '[1.05]' WHERE JSON_TYPE(j) = 'ARRAY'");
     rig.expect("run --until current --verify", 3, "differs");
 }
+
+#[test]
+fn floating_point_numbers_are_equal_while_the_backends_have_different_versions() {
+    let Some(server) = server::lease_of(Flavor::Mariadb1011) else { return };
+    let tables = "CREATE TABLE keyed (id INT PRIMARY KEY, f FLOAT, d DOUBLE);
+        INSERT INTO keyed SELECT seq, seq * 1.37e0, seq * 1.37e0 FROM seq_1_to_200; CREATE TABLE bag AS SELECT f, d FROM keyed";
+    let options = SimOptions { has_upgraded_backends: true, ..SimOptions::profile(Profile::V3_1) };
+    let Some(mut rig) = Rig::create_with(server, "mirror_upgrade", tables, options) else { return };
+    rig.source_sql("GRANT LOCK TABLES ON $db.* TO repl");
+    rig.appends = false;
+    rig.sink = "keyless = \"mirror\"".to_owned();
+    rig.go_live();
+
+    rig.source_sql("DELETE FROM bag WHERE d < 200");
+    rig.catch_up(&[]);
+    assert_eq!(ids(&rig, "bag").len(), 55);
+
+    rig.expect("verify $db.keyed", 0, "equal");
+    rig.source_sql("SET sql_log_bin = 0; UPDATE keyed SET d = d * (1 + 2.3e-16) WHERE id = 7");
+    rig.expect("verify $db.keyed", 3, "differs");
+}

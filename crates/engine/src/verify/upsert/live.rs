@@ -28,7 +28,7 @@ use crate::verify::upsert::order::SourceOrder;
 use crate::verify::upsert::rewrite::Rewrite;
 use crate::verify::upsert::rows::{Keyed, Rows};
 use crate::verify::upsert::scan::Scan;
-use crate::verify::upsert::{findings, json, keys};
+use crate::verify::upsert::{findings, keys, printing};
 use crate::verify::watch::{HighWatermark, Watch};
 use crate::verify::{files, kept};
 
@@ -281,7 +281,7 @@ impl Sides for Live<'_> {
         if self.context.link.lane == Lane::Verify {
             let (mut tally, mut differences) = Box::pin(self.confirm_after_rounds(keys)).await?;
             let equal = differences.extract_if(.., |it| {
-                !self.shared_keys.contains_key(&it.key) && json::is_only_printed_differently(&self.rows, it)
+                !self.shared_keys.contains_key(&it.key) && printing::is_only_printed_differently(&self.rows, it)
             });
             tally.equal = tally.equal.saturating_add(count(equal.count()));
             return Ok((tally, differences));

@@ -2,10 +2,10 @@
 
 mod expected;
 mod findings;
-mod json;
 mod keys;
 mod live;
 mod order;
+mod printing;
 mod rewrite;
 mod rows;
 mod scan;
