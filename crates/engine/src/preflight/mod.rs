@@ -50,14 +50,20 @@ pub use outcome::{Checked, Refused};
 pub(crate) use source::another_server;
 
 use crate::checkpoint::{DynStore, MemoryBackend, Store};
-use crate::config::{Config, Sink};
+use crate::config::{Config, Sink, Target};
 use crate::sink::doris::checked::FEW_TARGETS;
 use crate::status::Board;
 use findings::{Findings, Stored};
-use routes::Plan;
 
 /// Up to this many tables are queried individually.
 const ONE_BY_ONE: usize = 16;
+
+/// A captured table, as an index into the catalog, and one of its targets.
+#[derive(Debug)]
+struct Plan {
+    table: usize,
+    target: Target,
+}
 
 /// Checks everything that can be checked without changing anything.
 ///

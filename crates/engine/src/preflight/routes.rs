@@ -1,16 +1,9 @@
 //! Applies the routes to the captured tables.
 
-use super::{Findings, rules};
+use super::{Findings, Plan, rules};
 use crate::config::{Config, Target};
 use crate::schema::catalog::{self, Catalog};
 use crate::text::advice::with_route_hint;
-
-/// A captured table, as an index into the catalog, and one of its targets.
-#[derive(Debug)]
-pub(super) struct Plan {
-    pub(super) table: usize,
-    pub(super) target: Target,
-}
 
 /// Resolves the targets of every table, and reports tables whose targets conflict.
 pub(super) fn plans(config: &Config, catalog: &Catalog, found: &mut Findings) -> Vec<Plan> {
