@@ -43,7 +43,7 @@ fn chosen(load: &[u8], part_bytes: usize) -> Option<Vec<u8>> {
     let body = Vec::from_iter(load.chunks(part_bytes).map(Bytes::copy_from_slice)).into();
     has_deletes(header, &body).ok()?;
 
-    let mut chooser = Chooser::new(header, body, columns.into()).ok()?;
+    let mut chooser = Chooser::of_load(header, body, columns.into()).ok()?;
     while let Some(lookup) = chooser.next_lookup().ok()? {
         assert!(chooser.missing(&lookup) > 0);
     }

@@ -21,6 +21,13 @@ pub struct ComparedColumn {
 }
 
 impl ComparedColumn {
+    /// Always `false`.
+    #[deprecated(note = "lookups no longer depend on how Doris prints numbers")]
+    #[must_use]
+    pub const fn needs_dialect(&self) -> bool {
+        false
+    }
+
     /// `is_json` means that the column has the text of a MySQL JSON value.
     #[must_use]
     pub const fn new(name: String, doris_type: DorisType, is_json: bool) -> Self {

@@ -53,7 +53,7 @@ impl Chooser {
     ///
     /// # Errors
     /// The body cannot be read, or is no load of a mirror. The same applies to the other methods.
-    pub fn new(header: &str, body: LoadBody, mut columns: Vec<ComparedColumn>) -> io::Result<Self> {
+    pub fn of_load(header: &str, body: LoadBody, mut columns: Vec<ComparedColumn>) -> io::Result<Self> {
         let mut lines = LoadLines::new(header, &body)?;
         columns.retain(|column| lines.has_field(&column.name));
 
@@ -70,6 +70,20 @@ impl Chooser {
 
         let rest = LoadLines::new(header, &body)?;
         Ok(Self { header: header.to_owned(), body, columns, choice: Choice::new(changes), rest })
+    }
+
+    /// The earlier form of [`Self::of_load`].
+    ///
+    /// # Errors
+    /// As that method.
+    #[deprecated(note = "use `of_load`: lookups no longer depend on how Doris prints numbers")]
+    pub fn new(
+        header: &str,
+        body: LoadBody,
+        columns: Vec<ComparedColumn>,
+        _: crate::verify::Dialect,
+    ) -> io::Result<Self> {
+        Self::of_load(header, body, columns)
     }
 
     /// The next lookup, or `None` if all deletes have been looked up.

@@ -21,7 +21,7 @@ fn stored(n: &str, note: Option<&str>) -> u128 {
 fn chooser(body: &str) -> Chooser {
     // The parts of a body end anywhere.
     let parts = Vec::from_iter(body.as_bytes().chunks(7).map(Bytes::copy_from_slice));
-    Chooser::new(HEADER, parts.into(), columns()).unwrap()
+    Chooser::of_load(HEADER, parts.into(), columns()).unwrap()
 }
 
 fn written(chooser: Chooser) -> String {
@@ -94,7 +94,7 @@ fn a_damaged_load_is_an_error() {
 
     for length in 1..whole.len() {
         let body = Bytes::copy_from_slice(&whole.as_bytes()[..length]).into();
-        assert!(Chooser::new(HEADER, body, columns()).is_err(), "{length}");
+        assert!(Chooser::of_load(HEADER, body, columns()).is_err(), "{length}");
     }
 }
 
@@ -104,7 +104,7 @@ fn finds(doris_type: DorisType, loaded: &str, printed: &str) -> bool {
     let row = hash_of_row(&columns, &[Some(printed.as_bytes())]);
     let body = Bytes::from(csv(&format!("1,{loaded},a,100,100;")));
 
-    let mut chooser = Chooser::new(HEADER, body.into(), columns).unwrap();
+    let mut chooser = Chooser::of_load(HEADER, body.into(), columns).unwrap();
     chooser.offer(&[(1, row)]);
     chooser.write(&mut Vec::new()).is_ok()
 }

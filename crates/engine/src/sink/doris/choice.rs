@@ -98,7 +98,7 @@ impl ChoiceJob<'_> {
     pub(super) async fn run(&self, columns: Vec<ComparedColumn>) -> Result<(), Failed> {
         let (head, body) = self.load_log.body(self.label).map_err(|e| self.unreadable(e))?;
         let header = head.columns.clone();
-        let mut chooser = self.blocking(move || Chooser::new(&header, body, columns)).await?;
+        let mut chooser = self.blocking(move || Chooser::of_load(&header, body, columns)).await?;
         loop {
             let lookup;
             (lookup, chooser) = self.blocking(move || Ok((chooser.next_lookup()?, chooser))).await?;
