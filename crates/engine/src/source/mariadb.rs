@@ -75,6 +75,12 @@ impl Server {
         })
     }
 
+    /// The last transaction up to `gtid` that this server has logged from the same originating server and domain.
+    pub(crate) fn last_up_to(&self, gtid: MariaGtid) -> Option<MariaGtid> {
+        let last = self.logged.last_of(gtid.domain, gtid.server)?;
+        Some(MariaGtid { sequence: last.min(gtid.sequence), ..gtid })
+    }
+
     /// Whether the server may still receive `gtid`, because it has nothing later in that domain.
     pub(crate) fn may_get(&self, gtid: MariaGtid) -> bool {
         !self.logged.pos().contains(gtid)
@@ -108,7 +114,7 @@ impl<E: Into<ScanError>> From<E> for NotFound {
     }
 }
 
-/// A scan of a server that [lacks](Server::lacks) none of the wanted transactions.
+/// A scan of a server that [lacks](Server::lacks) none of the wanted transactions, except accepted ones.
 pub(crate) struct Search<'a> {
     pub(crate) server: &'a Server,
     pub(crate) connect: SourceServer<'a>,
@@ -188,8 +194,10 @@ impl Search<'_> {
         !self.accepted.contains(gtid) && self.wanted.iter().zip(found).any(skips)
     }
 
+    /// Whether `state` has all of `seen` that the server has. A GTID also stands for the earlier ones of its origin, which
+    /// the server may have even if it lacks that one.
     fn has_passed(&self, state: &MariaGtidList, seen: &MariaGtidList) -> bool {
-        seen.iter().all(|gtid| state.contains(gtid) || !self.server.logged.contains(gtid))
+        seen.iter().filter_map(|gtid| self.server.last_up_to(gtid)).all(|gtid| state.contains(gtid))
     }
 
     /// Checks a transaction boundary for wanted positions. `state` has the GTIDs before `here`, and `next` starts

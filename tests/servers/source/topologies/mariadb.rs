@@ -69,6 +69,40 @@ fn a_replica_that_lacks_transactions_or_has_others_is_not_used() {
 }
 
 #[test]
+fn accepting_a_lost_transaction_repeats_no_earlier_one() {
+    let Some(first) = start(Flavor::Mariadb1011) else { return };
+    let Some(second) = start(Flavor::Mariadb1011) else { return };
+    let Some(third) = start(Flavor::Mariadb1011) else { return };
+    first.sql(TABLE);
+    follow(&second, &first);
+    follow(&third, &first);
+    let Some(mut rig) = Rig::simulated(&first, &["d.*"]) else { return };
+    rig.run_well();
+
+    first.sql("INSERT INTO d.t VALUES (2, 2); INSERT INTO d.t VALUES (3, 3)");
+    for replica in [&second, &third] {
+        catch_up(replica, &first);
+        promote(replica);
+    }
+    first.sql("CREATE DATABASE errant");
+    rig.run_well();
+
+    rig.source_url = second.url("repl");
+    let output = rig.run();
+    stops_with(&output, 3, &["E0102", "lacks transactions that were already replicated"]);
+    follow_advice(&rig, &output.stderr, "accept");
+    rig.run_well();
+    assert_eq!(rig.history("t"), "r1 c2 c3");
+
+    // The next failover comes before any other transaction.
+    rig.source_url = third.url("repl");
+    third.sql("INSERT INTO d.t VALUES (4, 4)");
+    rig.run_well();
+    assert_eq!(rig.history("t"), "r1 c2 c3 c4");
+    rig.assert_exact(&third.endpoint(), "d", &["t"]);
+}
+
+#[test]
 fn a_new_port_or_host_name_is_not_a_new_server() {
     let (Some(server), Some(other)) = (start(Flavor::Mariadb1011), start(Flavor::Mariadb1011)) else { return };
     server.sql(TABLE);

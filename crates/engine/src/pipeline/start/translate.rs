@@ -173,9 +173,10 @@ pub(super) async fn to_mariadb(
     let mut gtids: BTreeMap<Position, GtidsAt> = BTreeMap::new();
     for ((old, kind), place) in &new {
         let Some(old) = known.get(old) else { continue };
-        // Omit accepted GTIDs, which the new server never had, so that the next failover does not search for them.
+        // The next failover must search for what the new server has instead of the accepted GTIDs, which it never had.
         let state = old.state.parse::<MariaGtidList>().unwrap_or_default();
-        let state: MariaGtidList = state.iter().filter(|gtid| !accepted.contains(*gtid)).collect();
+        let on_server = |gtid| if accepted.contains(gtid) { server.last_up_to(gtid) } else { Some(gtid) };
+        let state: MariaGtidList = state.iter().filter_map(on_server).collect();
         let at = || GtidsAt { position: place.position.clone(), state: state.to_string(), next: None };
         gtids.entry(place.position.clone()).or_insert_with(at).next =
             old.next.clone().filter(|_| *kind == Place::PartialStart);
