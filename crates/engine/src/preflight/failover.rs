@@ -81,6 +81,10 @@ fn compare_histories(source: &Peer, other: &Peer, upstream: &Upstream) -> Result
 
     let cause = match (other.role, &upstream.stall) {
         (Role::Replica | Role::Member, _) => return Ok(()),
+        _ if source.role == Role::ReadOnly && other.missing_on(source).is_some_and(|newer| !newer.is_empty()) => {
+            "it has newer ones. If it is the primary now, millstream cannot follow it: remove the old primary from \
+             source.url, and the start says what it needs"
+        }
         (_, Some(stall)) => stall,
         (Role::Primary, _) if source.role == Role::Replica => {
             "the source is a replica. If these are errant transactions, commit empty ones with their GTIDs on the primary"

@@ -157,6 +157,7 @@ fn a_pipeline_that_cannot_follow_the_writes_is_not_healthy() {
         rig.detach().stop();
         rig.source_url = format!("mysql://least:pw@{},{}", address(&new), address(&old));
         stops_with(&rig.run(), 1, &["the run ended with a gap", "remove the old primary from source.url"]);
+        rig.expect("check", 0, "it has newer ones. If it is the primary now, millstream cannot follow it");
 
         rig.source_url = format!("mysql://least:pw@{}", address(&old));
         follow_advice(&rig, &rig.run().stderr, "accept");
