@@ -35,6 +35,7 @@ fn unread_transactions_without_gtids_wait_for_a_setting() {
 
     server.sql(statement);
     rig.catch_up(&[]);
+    assert_eq!(rig.status()["source"]["state"], "connected", "the outage ends before the changes are committed");
     rig.assert_exact(&server.endpoint(), "d", &["t"]);
     rig.until("a healthy status", || rig.status()["health"] == "healthy");
 }

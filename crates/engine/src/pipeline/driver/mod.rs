@@ -597,6 +597,7 @@ impl Driver<'_> {
     /// Processes buffered events until other work is due.
     fn process_backlog(&mut self) -> Result<(), RunError> {
         let processed = self.process_events();
+        self.note_stream_progress();
         self.catch_up.has_turn = true;
 
         if processed.is_err() || self.shutdown.failed_at().is_some() {

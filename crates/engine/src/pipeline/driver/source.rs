@@ -115,6 +115,14 @@ impl Driver<'_> {
         }
     }
 
+    /// Ends the outage of a refused dump as soon as the stream has passed that position. The next batch may take seconds.
+    pub(super) fn note_stream_progress(&mut self) {
+        let is_on_probation = self.stream.refused_at.is_some() && self.stream.source.is_some();
+        if is_on_probation && self.stream.note_batch(self.core.dispatcher.merge().processed()) {
+            self.heard();
+        }
+    }
+
     /// Whether something waits for the stream to reach a position: the end of the run, a snapshot, a schema change or `verify`.
     pub(super) fn is_stream_awaited(&self) -> bool {
         !matches!(self.goal, StopCondition::None)
