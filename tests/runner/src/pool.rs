@@ -96,6 +96,8 @@ impl Process {
         let output = File::options().create(true).append(true).open(directory.path().join("output"))?;
         let mut command = Command::new(std::env::current_exe()?);
         command.arg(worker::ARGUMENT).arg(directory.path().join("socket")).stdin(Stdio::piped());
+        // Tests of the harness start a runner of their own, which is not part of this run's queue or summary.
+        command.env_remove("MILLSTREAM_QUEUE_DEADLINE").env_remove("MILLSTREAM_TEST_SKIPS");
         if capture_output {
             command.stdout(output.try_clone()?).stderr(output);
         }
