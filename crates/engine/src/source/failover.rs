@@ -86,7 +86,7 @@ impl Hosts {
         self.hosts.iter().enumerate().cycle().skip(current).take(self.hosts.len()).skip(1).map(listed).collect()
     }
 
-    /// Like [`Self::connect`], but goes on to a host that has taken over the writes. `has_start_offset` says that a new
+    /// Like [`Self::connect`], but moves to a host that has taken over the writes. `has_start_offset` says that a new
     /// pipeline starts at a binlog file and offset.
     pub(crate) async fn connect_to_newest(
         &mut self,
