@@ -790,7 +790,7 @@ fn end_csv(meta: &RowMeta<'_>, out: &mut Vec<u8>) {
     out.push(csv::LINE);
 }
 
-/// Formats the key columns as `name=value, …`. A value that cannot be encoded is shown in its `Debug` form.
+/// Formats the key columns as `name=value, …`. A value that cannot be encoded is quoted as the source prints it.
 #[cold]
 pub(crate) fn key_text<'a, 'p>(
     key: &[usize],
@@ -803,7 +803,8 @@ pub(crate) fn key_text<'a, 'p>(
         let Some(part) = key.iter().position(|key| *key == ordinal) else { continue };
         let mut text = Vec::new();
         let written = plan(ordinal).is_some_and(|plan| plan.write(&mut text, &mut Vec::new(), value).is_ok());
-        let text = if written { String::from_utf8_lossy(&text).into_owned() } else { format!("{value:?}") };
+        let text =
+            if written { String::from_utf8_lossy(&text).into_owned() } else { format!("{:?}", value.to_string()) };
         parts.push((part, format!("{}={text}", names.get(ordinal).map_or("", String::as_str))));
     }
     parts.sort_unstable_by_key(|(part, _)| *part);
