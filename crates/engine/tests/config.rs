@@ -159,7 +159,7 @@ fn each_mistake_is_named_with_its_key_and_the_way_out() {
         (change("\"2s\"", "\"2\""), &["sink.flush.interval: must be a duration such as \"2s\""]),
         (
             change("\"2s\"", "\"fast\""),
-            &["sink.flush.interval: must be a duration such as \"2s\" (ms, s, m, h), or \"auto\""],
+            &["sink.flush.interval: must be a duration such as \"2s\" (ms, s, m, h, d), or \"auto\""],
         ),
         (
             change("\"exactly-once\"", "\"at-least-once\""),

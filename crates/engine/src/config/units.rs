@@ -13,12 +13,12 @@ const SIZES: [(&str, u64); 8] = [
     ("", 1),
 ];
 
-const DURATIONS: [(&str, u64); 4] = [("ms", 1), ("s", 1_000), ("m", 60_000), ("h", 3_600_000)];
+const DURATIONS: [(&str, u64); 5] = [("ms", 1), ("s", 1_000), ("m", 60_000), ("h", 3_600_000), ("d", 86_400_000)];
 
 /// Describes the syntax that [`size`] accepts, for error messages.
 pub(crate) const SIZE_FORM: &str = "a size such as \"64MiB\" (B, KiB, MiB, GiB, KB, MB, GB)";
 /// Describes the syntax that [`duration`] accepts, for error messages.
-pub(crate) const DURATION_FORM: &str = "a duration such as \"2s\" (ms, s, m, h)";
+pub(crate) const DURATION_FORM: &str = "a duration such as \"2s\" (ms, s, m, h, d)";
 
 /// `"64MiB"` to bytes; None for anything that is not a whole number and a known unit.
 pub(crate) fn size(text: &str) -> Option<u64> {
