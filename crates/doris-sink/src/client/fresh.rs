@@ -12,9 +12,11 @@ use crate::sql_error::SqlFailure;
 pub(crate) const SCAN_TIMEOUT: Duration = Duration::from_secs(1800);
 
 /// Disables caches, and overrides global settings that could affect results.
-const SETTINGS: [&str; 6] = [
+const SETTINGS: [&str; 7] = [
     "enable_sql_cache = false",
     "enable_query_cache = false",
+    // An asynchronous materialized view may be stale during its grace period.
+    "enable_materialized_view_rewrite = false",
     "skip_missing_version = false",
     "enable_strict_cast = false",
     "sql_select_limit = 9223372036854775807",
@@ -38,7 +40,7 @@ pub(crate) enum Rows {
 }
 
 /// Applies session settings. Returns `false` if the FE does not have one of them.
-async fn set(session: &mut Connection, settings: &str) -> Result<bool, Error> {
+pub(crate) async fn set(session: &mut Connection, settings: &str) -> Result<bool, Error> {
     match session.execute(&format!("SET {settings}")).await {
         Err(e) if e.server_error().is_some_and(|e| SqlFailure::of(&e.message) == SqlFailure::Rejected) => Ok(false),
         result => result.map(|_| true),
