@@ -8,37 +8,14 @@ use millstream_binlog::{ColumnType, ColumnValue, TableSchema};
 use super::dialect::printed;
 use super::text::framed;
 use super::value::Printer;
-use super::{Dialect, Field, RowText, SinkKey, SinkRange};
+use super::{Dialect, Field, KeyPart, RowText, SinkKey, SinkRange};
 use crate::client::is_shard;
 use crate::encode::RowEncoder;
 use crate::encode::{Binary, Conversion, EncodeOptions, InvalidDate, ValueRules, Zone};
 use crate::merged::SHARD;
+use crate::mirror::without_zero_fractions;
 use crate::table::{ExistingTable, TargetTable, quote_name};
 use crate::types::DorisType;
-
-/// The characters that can follow a number in MySQL's JSON text, once a comma is appended to that text.
-const AFTER_NUMBER: [u8; 3] = *b",}]";
-
-/// Does to a JSON text what [`Compared::expression`] does in Doris.
-fn drop_zero_fractions(json: &mut Vec<u8>) {
-    json.push(b',');
-    let mut kept = Vec::with_capacity(json.len());
-    let mut rest = json.as_slice();
-    loop {
-        rest = match rest {
-            [] => break,
-            [b'.', b'0', end, after @ ..] if AFTER_NUMBER.contains(end) => {
-                kept.push(*end);
-                after
-            }
-            [byte, after @ ..] => {
-                kept.push(*byte);
-                after
-            }
-        };
-    }
-    *json = kept;
-}
 
 /// A column that is not compared.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -58,8 +35,6 @@ struct Compared {
     printer: Printer,
     /// The encoder that replaces values that Doris cannot store with NULL, and this column's ordinal in that encoder.
     encoder: Option<(RowEncoder, usize)>,
-    /// See [`Layout::ignore_zero_fractions`].
-    ignores_zero_fractions: bool,
 }
 
 impl Compared {
@@ -68,14 +43,19 @@ impl Compared {
     }
 
     fn expression(&self) -> String {
-        let mut text = printed(&quote_name(&self.name), self.printer.stored);
-        if self.ignores_zero_fractions {
-            text = format!("CONCAT({text},',')");
-            for end in AFTER_NUMBER.map(char::from) {
-                text = format!("REPLACE({text},'.0{end}','{end}')");
+        printed(&quote_name(&self.name), self.printer.stored)
+    }
+
+    /// The one form of a floating-point number, for a text that any BE has printed.
+    fn number(&self, text: &str) -> Option<String> {
+        match self.printer.stored {
+            DorisType::Float => Some(format!("{:?}", text.parse::<f32>().ok()?)),
+            DorisType::Double => {
+                let (most, rest) = text.split_once('~')?;
+                Some(format!("{:?}", most.parse::<f64>().ok()? + rest.parse::<f64>().ok()?))
             }
+            _ => None,
         }
-        text
     }
 
     const fn is_number(&self) -> bool {
@@ -113,6 +93,8 @@ pub struct Layout {
     pub(super) marker: Option<String>,
     /// The condition for the shard that is compared, in a merged table.
     shard: Option<String>,
+    /// Only the rows that match this condition are compared.
+    condition: Option<String>,
 }
 
 impl Layout {
@@ -169,7 +151,6 @@ impl Layout {
                 nullable: there.nullable,
                 printer,
                 encoder: None,
-                ignores_zero_fractions: false,
             });
         }
         let own = found.columns.iter().filter(|there| !source.columns.iter().any(|c| same(&c.name, &there.name)));
@@ -187,6 +168,7 @@ impl Layout {
             bad_values: 0,
             marker: None,
             shard: None,
+            condition: None,
         })
     }
 
@@ -234,9 +216,17 @@ impl Layout {
         Self { marker: Some(quote_name(column)), ..self }
     }
 
+    /// Ignores the rows in Doris that do not match an SQL condition.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn only_where(self, condition: &str) -> Self {
+        Self { condition: Some(format!("({condition})")), ..self }
+    }
+
     /// The conditions for the rows that are compared.
     fn scope(&self) -> impl Iterator<Item = String> {
-        self.marker.iter().map(|marker| format!("{marker} IS NULL")).chain(self.shard.clone())
+        let unmarked = self.marker.iter().map(|marker| format!("{marker} IS NULL"));
+        unmarked.chain(self.shard.clone()).chain(self.condition.clone())
     }
 
     /// `condition`, within the shard if the table is a merged one.
@@ -267,15 +257,43 @@ impl Layout {
         }
     }
 
-    /// Makes `1.0` equal `1` in JSON columns, for a comparison of sums. MySQL 5.7 prints both as `1`. Returns whether that
-    /// has changed anything.
+    /// Whether equal rows can have different texts, so that only their [normalized](Self::normalized) forms are equal.
     #[doc(hidden)]
-    pub fn ignore_zero_fractions(&mut self) -> bool {
-        let mut has_changed = false;
-        for column in self.columns.iter_mut().filter(|column| column.printer.source == ColumnType::Json) {
-            has_changed |= !core::mem::replace(&mut column.ignores_zero_fractions, true);
+    #[must_use]
+    pub fn has_several_spellings(&self) -> bool {
+        let is_inexact = |printer: &Printer| {
+            printer.source == ColumnType::Json || matches!(printer.stored, DorisType::Float | DorisType::Double)
+        };
+        self.columns.iter().any(|column| is_inexact(&column.printer))
+    }
+
+    /// Removes what depends on the version of a server. BEs print floating-point numbers with different digits, and
+    /// MySQL 5.7 prints the JSON number 1.0 as `1`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn normalized(&self, row: &RowText) -> RowText {
+        let mut out = RowText::default();
+        let mut columns = self.columns.iter();
+        for field in row.fields() {
+            let normal = match (field, columns.next()) {
+                (Field::Text(text), Some(column)) if column.printer.source == ColumnType::Json => {
+                    Some(without_zero_fractions(text))
+                }
+                (Field::Text(text), Some(column)) => {
+                    str::from_utf8(text).ok().and_then(|text| column.number(text)).map(String::into_bytes)
+                }
+                _ => None,
+            };
+            out.push(normal.as_deref().map_or(field, Field::Text));
         }
-        has_changed
+        out
+    }
+
+    /// The type in Doris of a compared column.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn stored_type(&self, column: &str) -> Option<DorisType> {
+        Some(self.columns.iter().find(|compared| compared.name == column)?.printer.stored)
     }
 
     /// Returns and resets the count of source values that were compared as NULL because Doris cannot store them.
@@ -303,9 +321,6 @@ impl Layout {
                     out.push(Field::Null);
                 } else {
                     let printed = column.printer.print(value, &self.dialect, &mut self.scratch);
-                    if column.ignores_zero_fractions {
-                        drop_zero_fractions(&mut self.scratch);
-                    }
                     out.push(printed.map_or(Field::Null, |()| Field::Text(&self.scratch)));
                 }
             }
@@ -340,21 +355,25 @@ impl Layout {
         self.key.iter().zip(key.parts()).map(|(c, part)| (c.name.clone(), part.text().map(str::to_owned))).collect()
     }
 
+    /// A key as a user would type it in a WHERE clause, such as `id = 7 AND day = '2026-01-31'`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn typed_key(&self, key: &SinkKey) -> String {
+        let term = |(column, part): (&Compared, KeyPart)| match part {
+            KeyPart::Null => format!("{} IS NULL", column.name),
+            KeyPart::Number(digits) => format!("{} = {digits}", column.name),
+            KeyPart::Text(text) => format!("{} = '{}'", column.name, text.replace('\\', "\\\\").replace('\'', "''")),
+        };
+        self.key.iter().zip(key.parts()).map(term).collect::<Vec<_>>().join(" AND ")
+    }
+
     /// The column names and values of a row, formatted for display.
     #[must_use]
     pub fn show_row(&self, row: &RowText) -> Vec<(String, Option<String>)> {
         let show = |column: &Compared, field| {
             let Field::Text(text) = field else { return None };
             let text = String::from_utf8_lossy(text);
-            let number = || match column.printer.stored {
-                DorisType::Float => Some(format!("{:?}", text.parse::<f32>().ok()?)),
-                DorisType::Double => {
-                    let (most, rest) = text.split_once('~')?;
-                    Some(format!("{:?}", most.parse::<f64>().ok()? + rest.parse::<f64>().ok()?))
-                }
-                _ => None,
-            };
-            Some(number().unwrap_or_else(|| text.to_string()))
+            Some(column.number(&text).unwrap_or_else(|| text.to_string()))
         };
         self.columns
             .iter()
@@ -373,6 +392,10 @@ impl Layout {
 
     pub(super) fn key_names(&self) -> String {
         self.key.iter().map(|column| quote_name(&column.name)).collect::<Vec<_>>().join(", ")
+    }
+
+    pub(super) fn key_descending(&self) -> String {
+        self.key.iter().map(|column| format!("{} DESC", quote_name(&column.name))).collect::<Vec<_>>().join(", ")
     }
 
     pub(super) fn in_range(&self, range: &SinkRange) -> String {

@@ -8,13 +8,18 @@ use tokio::time::Instant;
 use super::dialect::{Evaluate, printed};
 use super::line_hash::LoadSums;
 use super::{Dialect, Layout, RowHash, RowText, SinkKey, SinkRange, Sums};
-use crate::client::fresh::{Rows, SCAN_TIMEOUT};
+use crate::client::fresh::{Rows, SCAN_TIMEOUT, set};
 use crate::client::{DorisClient, IDLE, is_shard};
 use crate::error::{Kind, SinkError};
 use crate::table::{APPEND_SEQ, SEQUENCE_COL, TargetTable, quote_name};
 use crate::types::DorisType;
 
 const WHAT: &str = "comparing rows";
+
+/// Keeps a scan from evicting other data from a BE's caches. `disable_file_cache` still reads the file cache of decoupled
+/// mode, but marks what it adds as disposable.
+const WITHOUT_CACHING: [&str; 3] =
+    ["enable_page_cache = false", "disable_file_cache = true", "enable_condition_cache = false"];
 
 /// A row of an upsert target.
 #[derive(Clone, Debug)]
@@ -46,6 +51,7 @@ pub struct Session {
     dialect: Option<Dialect>,
     /// Whether queries use only one thread of each BE.
     is_gentle: bool,
+    fills_caches: bool,
 }
 
 /// SUM over no rows is NULL.
@@ -71,13 +77,20 @@ impl Session {
     /// Creates a session. It does not connect yet.
     #[must_use]
     pub const fn new(client: Arc<DorisClient>) -> Self {
-        Self { client, connection: None, dialect: None, is_gentle: true }
+        Self { client, connection: None, dialect: None, is_gentle: true, fills_caches: true }
     }
 
     /// Creates a session for queries that replication waits for. They may use all threads of a BE.
     #[must_use]
     pub const fn urgent(client: Arc<DorisClient>) -> Self {
-        Self { client, connection: None, dialect: None, is_gentle: false }
+        Self { client, connection: None, dialect: None, is_gentle: false, fills_caches: true }
+    }
+
+    /// Creates a session for scans of whole tables. They do not evict the data of other queries from Doris' caches.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn for_scans(client: Arc<DorisClient>) -> Self {
+        Self { client, connection: None, dialect: None, is_gentle: true, fills_caches: false }
     }
 
     /// Detects how the cluster prints values.
@@ -106,13 +119,19 @@ impl Session {
         if self.is_gentle {
             connection.execute("SET parallel_pipeline_task_num = 1").await.map_err(|e| port.error(WHAT, e))?;
         }
+        if !self.fills_caches {
+            for setting in WITHOUT_CACHING {
+                // Older versions lack some of these variables.
+                set(&mut connection, setting).await.map_err(|e| port.error(WHAT, e))?;
+            }
+        }
         Ok(connection)
     }
 
     pub(crate) async fn select<T>(
         &mut self,
         sql: &str,
-        read: impl Fn(&[Option<&[u8]>]) -> Option<T>,
+        mut read: impl FnMut(&[Option<&[u8]>]) -> Option<T>,
     ) -> Result<Vec<T>, SinkError> {
         let mut connection = self.synced().await?;
         let failed = |e| self.client.sql.error(WHAT, e);
@@ -159,6 +178,32 @@ impl Session {
         keys.sort_unstable();
         keys.dedup();
         Ok(keys)
+    }
+
+    /// Returns the highest key, or `None` if the table is empty.
+    #[doc(hidden)]
+    pub async fn last_key(&mut self, layout: &Layout) -> Result<Option<SinkKey>, SinkError> {
+        let key = layout.key_expression();
+        let all = layout.in_range(&SinkRange::default());
+        let sql =
+            format!("SELECT {key} FROM {} WHERE {all} ORDER BY {} LIMIT 1", layout.table, layout.key_descending());
+        Ok(self.select(&sql, |row| layout.read_key((*row.first()?)?)).await?.pop())
+    }
+
+    /// Like [`sums`](Self::sums) of the whole table, for the [normalized](Layout::normalized) rows. Doris sends every row.
+    #[doc(hidden)]
+    pub async fn normalized_sums(&mut self, layout: &Layout) -> Result<Sums, SinkError> {
+        let all = layout.in_range(&SinkRange::default());
+        let sql = format!("SELECT {} FROM {} WHERE {all}", layout.row_expression(), layout.table);
+
+        let mut sums = Sums::default();
+        let add = |row: &[Option<&[u8]>]| {
+            let text = RowText((*row.first()?)?.to_vec());
+            sums = sums.plus(Sums::of(layout.normalized(&text).hash()));
+            Some(())
+        };
+        self.select(&sql, add).await?;
+        Ok(sums)
     }
 
     /// Computes the row count and hash sums of a key range.

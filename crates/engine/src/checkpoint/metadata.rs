@@ -37,8 +37,12 @@ pub(crate) enum MetadataKey {
     History,
     /// The GTIDs that `millstream accept` has declared harmless.
     Accepted,
-    /// The latest of those for `status`, also after a start has applied them.
+    /// The latest of those, until the main loop has requested a comparison of all targets for them.
     AcceptedGaps,
+    /// The [`Acceptance`](super::Acceptance)s that the main loop has yet to apply.
+    AcceptedTargets,
+    /// With `state.url`, the progress of background verification, for the process that takes over.
+    Verification,
     /// The rollups that replaced tables have lost, and the work tables that could not be dropped.
     Remnants,
     /// The minimum era for the next start. It is set if an existing Doris table that is to become a target contains
@@ -105,6 +109,8 @@ impl MetadataKey {
             | Self::SourceHost
             | Self::ProtectedTables
             | Self::AcceptedGaps
+            | Self::AcceptedTargets
+            | Self::Verification
             | Self::Remnants
             | Self::Selection
             | Self::Floor
@@ -149,6 +155,8 @@ impl MetadataKey {
             Self::Exposures => "remark/exposures",
             Self::Accepted => "remark/accepted",
             Self::AcceptedGaps => "remark/accepted_gaps",
+            Self::AcceptedTargets => "remark/accepted_targets",
+            Self::Verification => "remark/verification",
             Self::Remnants => "remark/remnants",
             Self::Rebuild => "remark/rebuild",
             Self::UnusedTables => "remark/unused_tables",

@@ -47,6 +47,7 @@ pub(crate) use history_faults::{FaultCause, Severity};
 pub(crate) use leftover::{Leftover, Overlap, Rescue};
 pub use memory::MemoryBackend;
 pub(crate) use metadata::{MetadataKey, RebuildWhen};
+pub(crate) use notes::{Acceptance, Comparison, Difference, Doubt, Found, Remedy};
 pub(crate) use notes::{Alias, GapCause, LogPlace, Retry, RetryPhase, TableNotes, TargetNotes};
 pub(crate) use relocate::Relocation;
 pub(crate) use removal::{Removal, RemovalCause};

@@ -1,6 +1,7 @@
 //! Stores a table's metadata beyond its schema: dropped columns, rows that exist only in Doris, and the position from
 //! which the schema is valid.
 
+mod comparison;
 mod stored;
 mod summary;
 mod target;
@@ -10,6 +11,7 @@ use std::collections::BTreeSet;
 use millstream_binlog::Column;
 use serde::{Deserialize, Serialize};
 
+pub(crate) use comparison::{Acceptance, Comparison, Difference, Doubt, Found, Remedy};
 pub(crate) use stored::{KnownTarget, StoredNotes};
 pub(crate) use target::{Alias, GapCause, Retry, RetryPhase, TargetNotes, TargetRecords};
 
@@ -21,6 +23,7 @@ use crate::config::{Drops, Reloads, SchemaPolicy};
 use crate::delivery::{SourceOffset, TableMode, TargetNo};
 use crate::schema::hidden::has_column_name;
 use crate::schema::ident::QualifiedName;
+use crate::schema::partitions::Partitions;
 use crate::schema::shape::ColumnHistory;
 
 /// A position in one server's binlog.
@@ -50,6 +53,8 @@ pub(crate) struct TableNotes {
     pub(crate) last_kept: Option<i64>,
     /// Whether some kept rows come from a partition that was truncated or exchanged, and so can be filled again.
     pub(crate) reuses_partition: bool,
+    /// The source table's RANGE partitions, which tell where the kept rows are.
+    pub(crate) partitions: Option<Box<Partitions>>,
     /// Whether any upsert target has `keep_deleted`. Each start sets this from the configuration.
     pub(crate) keeps_deleted: bool,
     /// Whether append targets lack rows that `EXCHANGE PARTITION` added.
@@ -241,6 +246,14 @@ impl TableNotes {
 
     /// Records that upsert targets keep rows that are missing from the source, with sequence numbers up to `up_to`.
     pub(crate) fn keep_rows(&mut self, up_to: i64) {
+        self.keep_partition_rows(up_to);
+        if let Some(partitions) = &mut self.partitions {
+            partitions.lose_track();
+        }
+    }
+
+    /// Like [`Self::keep_rows`], for the rows that a partition statement has removed.
+    pub(crate) fn keep_partition_rows(&mut self, up_to: i64) {
         self.last_kept = self.last_kept.max(Some(up_to));
         self.reuses_partition &= self.keeps_rows;
         self.keeps_rows = true;
@@ -269,7 +282,7 @@ impl TableNotes {
 
     /// Whether nothing has happened to the table. The configuration alone requests histories.
     pub(crate) fn is_untouched(&self) -> bool {
-        let mut untouched = Self::default();
+        let mut untouched = Self { partitions: self.partitions.clone(), ..Self::default() };
         untouched.take_from(&mut self.clone(), |target| &mut target.is_requested_history);
         *self == untouched
     }

@@ -179,7 +179,7 @@ impl DetachedTable {
             targets: Vec::new(),
             detached: Vec::new(),
             columns,
-            notes: TableNotes { since: None, from_catalog: None, ..notes },
+            notes: TableNotes { since: None, from_catalog: None, partitions: None, ..notes },
             altered: false,
             asked: false,
             gone: false,

@@ -171,9 +171,8 @@ pub(super) fn overview(pipeline: &Locator) -> Result<Overview, String> {
         Holder::Nobody(store) => {
             let mut overview = stored_overview(pipeline, &store, Ownership::default())?;
             // If the verification state is unreadable, no table counts as verified.
-            overview
-                .detail
-                .verified(crate::verify::state::State::read(&pipeline.state_dir).unwrap_or_default().summaries());
+            let state = crate::verify::state::State::read(&pipeline.state_dir).unwrap_or_default();
+            overview.detail.note_verification(state.results());
             Ok(overview)
         }
         Holder::Remote(head) => {

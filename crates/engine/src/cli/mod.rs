@@ -164,7 +164,7 @@ enum Commands {
     Retry(recovery::RetryArgs),
     /// Wait until the targets of a running pipeline show every change up to a point
     Wait(wait::WaitArgs),
-    /// Declare transactions harmless that the source lacks or has purged, so that the pipeline continues without them
+    /// Continue without transactions that the source lacks or has purged, or let a target with a gap count as complete
     Accept(recovery::AcceptArgs),
     /// Stop reporting targets as stale that the configuration has released on purpose
     Dismiss(recovery::DismissArgs),

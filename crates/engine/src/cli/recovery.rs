@@ -10,7 +10,6 @@ use crate::cli::control::{Command, Holder, copy, hold, stored, unexpected};
 use crate::cli::file::default_file;
 use crate::config::Locator;
 use crate::control::protocol::Reply;
-use crate::control::recovery;
 use crate::control::retry::Retry;
 use crate::standby;
 
@@ -20,7 +19,8 @@ pub(super) struct AcceptArgs {
     /// Configuration file (TOML)
     #[arg(short, long, value_name = "FILE", default_value_os_t = default_file())]
     pub(super) config: PathBuf,
-    /// The transactions, as the error message names them
+    /// The transactions, as the error message names them. Or a target or its source table, as a name or a pattern
+    #[arg(value_name = "GTIDS|DB.TABLE")]
     pub(super) gtids: String,
 }
 
@@ -53,7 +53,7 @@ fn done(reply: Reply) -> Result<String, String> {
 
 pub(super) fn accept(pipeline: &Locator, gtids: &str) -> Result<String, String> {
     let holder = hold(pipeline, &Command::Accept { gtids: gtids.to_owned() })?;
-    when_stopped(pipeline, holder, |store| recovery::accept(store, gtids), done)
+    when_stopped(pipeline, holder, |store| crate::control::store_acceptance(store, gtids), done)
 }
 
 /// `millstream dismiss`.

@@ -39,6 +39,9 @@ pub(super) struct WaitArgs {
     /// How long to wait at most. 0s only checks, which takes up to 3 s
     #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = humantime::parse_duration)]
     timeout: Duration,
+    /// Wait for this table in Doris, but not for other targets of its source table, such as a history. Can be repeated
+    #[arg(long = "target", value_name = "DB.TABLE")]
+    targets: Vec<String>,
     /// Source or target tables, as names or patterns. The default is all tables
     #[arg(value_name = "DB.TABLE")]
     tables: Vec<String>,
@@ -49,7 +52,8 @@ pub(super) fn wait(pipeline: &Locator, args: &WaitArgs) -> Result<(), Failure> {
         Goal::Binlog(Until::Gtids(gtids)) if !gtids.is_empty() => gtids.to_string(),
         _ => args.until.clone(),
     };
-    let command = Command::Wait(Wait { until, began: Time::now().0, tables: args.tables.clone() });
+    let command =
+        Command::Wait(Wait { until, began: Time::now().0, tables: args.tables.clone(), targets: args.targets.clone() });
     if serde_json::to_vec(&command).is_ok_and(|request| request.len() >= REQUEST_LIMIT) {
         return Err(Failure::refused(format!(
             "--until and the table names are longer than {REQUEST_LIMIT} bytes. Pass only the GTIDs of the server that \

@@ -4,11 +4,12 @@
 const TOP_LEVEL: [&str; 5] = ["memory", "threads", "shutdown_timeout", "connect_timeout", "log_values"];
 
 /// The sections, each with its commonly used keys.
-const SECTIONS: [(&str, &[&str]); 6] = [
+const SECTIONS: [(&str, &[&str]); 7] = [
     ("source", &["tables", "server_id", "on_purged"]),
     ("snapshot", &["workers", "chunk_rows", "rows_per_second", "max_threads_running", "throttle_query"]),
     ("schema", &["changes", "drops", "reread", "truncate_markers"]),
     ("sink", &["fe", "flush", "delivery", "hash_key", "keyless", "on_bad_value", "on_existing", "time_zone"]),
+    ("verify", &["every"]),
     ("state", &["dir"]),
     ("http", &["listen", "table_metrics"]),
 ];

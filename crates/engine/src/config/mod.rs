@@ -44,6 +44,7 @@ mod text_file;
 pub(crate) mod throttle;
 mod units;
 mod values;
+pub(crate) mod verification;
 mod writers;
 
 use core::time::Duration;

@@ -4,11 +4,12 @@ use core::net::SocketAddr;
 use core::time::Duration;
 
 use crate::config::section::{Reading, Section};
+use crate::config::verification::{self, Schedule};
 
 /// The upper limit of `threads`.
 pub(crate) const MAX_THREADS: usize = 256;
 
-/// The settings `threads`, `shutdown_timeout`, `connect_timeout`, `log_values` and `[http]`.
+/// The settings `threads`, `shutdown_timeout`, `connect_timeout`, `log_values`, `[http]` and `[verify]`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Operation {
@@ -26,6 +27,8 @@ pub struct Operation {
     pub(crate) threads: Option<usize>,
     /// With `run --verify`, the ID of the verification pass that ends the run.
     pub(crate) final_verification: Option<u64>,
+    /// `None` if the file does not ask for background verification.
+    pub(crate) verification: Option<Schedule>,
 }
 
 impl Default for Operation {
@@ -38,6 +41,7 @@ impl Default for Operation {
             table_metrics: 1000,
             threads: None,
             final_verification: None,
+            verification: None,
         }
     }
 }
@@ -71,5 +75,6 @@ pub(super) fn read(r: &mut Reading<'_>, top: &mut Section) -> Operation {
         table_metrics: table_metrics.unwrap_or(default.table_metrics),
         threads,
         final_verification: None,
+        verification: verification::read(r, top),
     }
 }

@@ -31,7 +31,7 @@ pub use client::ask;
 pub(crate) use client::exchange;
 pub(crate) use observer::{Observer, ProbeRequests};
 pub(crate) use offline::{
-    full_status, left_out, store_dismissal, store_request, store_retry, stored_tables, uncaptured,
+    full_status, left_out, store_acceptance, store_dismissal, store_request, store_retry, stored_tables, uncaptured,
 };
 pub use offline::{request_when_stopped, stored_status};
 

@@ -120,6 +120,13 @@ pub(crate) fn store_retry(store: &mut DynStore<'_>, retry: &super::retry::Retry)
     retry.store(store, &topology, NameCase::Sensitive, "at the next start (the pipeline is not running)")
 }
 
+pub(crate) fn store_acceptance(store: &mut DynStore<'_>, argument: &str) -> Result<String, String> {
+    let state = store.read().map_err(|e| e.to_string())?;
+    let pending = store.pending_changes().map_err(|e| e.to_string())?;
+    let topology = state.map(|state| stored_topology(&state, &pending)).unwrap_or_default();
+    super::recovery::accept(store, &topology, argument, "at the next start")
+}
+
 pub(crate) fn store_dismissal(store: &mut DynStore<'_>, targets: &[String]) -> Result<String, String> {
     let state = store.read().map_err(|e| e.to_string())?;
     let pending = store.pending_changes().map_err(|e| e.to_string())?;
@@ -173,6 +180,7 @@ impl From<Status> for Tables {
             clear_text: Vec::new(),
             gaps: Vec::new(),
             uncompared: Vec::new(),
+            verification: None,
             era,
             position,
             durable,

@@ -1,37 +1,113 @@
-//! Stores the requests that let a pipeline continue although the source has lost or purged transactions: `accept` and
+//! Stores the requests that let a pipeline continue although transactions or rows are lost: `accept` and
 //! `resync --all --rebuild`.
 
 use millstream_binlog::{GtidSet, MariaGtidList};
 
-use crate::checkpoint::{DynStore, MetadataKey, RebuildWhen, StoreError};
+use crate::checkpoint::{Acceptance, DynStore, MetadataKey, RebuildWhen, StoreError};
+use crate::config::NameCase;
+use crate::config::selection::{Selected, select};
 use crate::status::gaps::Gap;
+use crate::text::some_of;
+use crate::topology::{Lack, Topology};
 
 /// How many accepted GTID sets `status` lists.
 const LISTED: usize = 10;
 
-/// Records that the pipeline may continue although the source lacks these transactions. Returns the reply for the user.
-pub(crate) fn accept(store: &mut DynStore<'_>, gtids: &str) -> Result<String, String> {
-    let mysql = gtids.parse::<GtidSet>().ok().filter(|set| !set.is_empty()).map(|set| set.to_string());
-    let mariadb = || gtids.parse::<MariaGtidList>().ok().filter(|list| !list.is_empty()).map(|list| list.to_string());
-    let gtids = mysql.or_else(mariadb).ok_or_else(|| {
-        format!(
-            "{gtids:?} is not a GTID set. Copy the whole `millstream accept` command from the message that names it"
-        )
-    })?;
-    let mut accepted: Vec<String> =
-        store.metadata(MetadataKey::Accepted).map_err(|e| e.to_string())?.unwrap_or_default();
-    accepted.retain(|other| *other != gtids);
-    accepted.push(gtids.clone());
-    let gap = Gap::accepted(&gtids);
-    let earlier = store.metadata::<Vec<Gap>>(MetadataKey::AcceptedGaps);
-    let earlier = earlier.map_err(|e| e.to_string())?.unwrap_or_default();
+/// Carries out `millstream accept`. `when` says when it takes effect. Returns the reply for the user.
+pub(crate) fn accept(
+    store: &mut DynStore<'_>,
+    topology: &Topology,
+    argument: &str,
+    when: &str,
+) -> Result<String, String> {
+    let mysql = argument.parse::<GtidSet>().ok().filter(|set| !set.is_empty()).map(|set| set.to_string());
+    let mariadb =
+        || argument.parse::<MariaGtidList>().ok().filter(|list| !list.is_empty()).map(|list| list.to_string());
+    match mysql.or_else(mariadb) {
+        Some(gtids) => accept_transactions(store, &gtids, when),
+        None if argument.contains('.') => accept_gaps(store, topology, argument, when),
+        None => Err(format!(
+            "{argument:?} is not a GTID set or a table. Copy the whole `millstream accept` command from the message that names it"
+        )),
+    }
+}
+
+/// The gaps that `accept` can take, for each target that has any.
+fn acceptable(topology: &Topology) -> Vec<Acceptance> {
+    let mut all = Vec::new();
+    for (name, source) in topology.sources() {
+        for (_, target) in topology.targets_of(source) {
+            let none = Acceptance {
+                source: name.clone(),
+                target: target.name.clone(),
+                difference: None,
+                doubt: None,
+                skip: None,
+            };
+            let mut gaps = none.clone();
+            for lack in source.lacks(target) {
+                match lack {
+                    Lack::Equality(difference) if !difference.is_accepted => gaps.difference = Some(difference.id),
+                    Lack::Doubted(doubt) | Lack::HistoryDoubted(doubt) => gaps.doubt = Some(doubt.id),
+                    Lack::SkippedBinlogs { end, is_accepted: false } => gaps.skip = Some(end.to_owned()),
+                    _ => {}
+                }
+            }
+            all.extend((gaps != none).then_some(gaps));
+        }
+    }
+    all
+}
+
+/// Records that the targets which `pattern` selects count as complete in spite of their present gaps.
+fn accept_gaps(store: &mut DynStore<'_>, topology: &Topology, pattern: &str, when: &str) -> Result<String, String> {
+    let all = acceptable(topology);
+    let names = Vec::from_iter(all.iter().map(|it| [it.target.to_string(), it.source.to_string()]));
+    let names = Vec::from_iter(names.iter().map(|pair| pair.each_ref().map(String::as_str)));
+    let (selected, _) = select(&[pattern.to_owned()], &names, NameCase::Sensitive);
+    let chosen =
+        Vec::from_iter(all.into_iter().zip(selected).filter(|(_, how)| *how != Selected::No).map(|(it, _)| it));
+    if chosen.is_empty() {
+        return Err(format!(
+            "{pattern} has no gap that can be accepted: a difference, a pending comparison, or skipped binlogs. Run \
+             `millstream status -c FILE` for the fix of other problems"
+        ));
+    }
+
+    let targets = some_of(&Vec::from_iter(chosen.iter().map(|it| it.target.to_string())));
+    let earlier = store.metadata::<Vec<Acceptance>>(MetadataKey::AcceptedTargets).map_err(|e| e.to_string())?;
+    let pending = [earlier.unwrap_or_default(), chosen].concat();
+    store
+        .set_metadata(MetadataKey::AcceptedTargets, &pending)
+        .and_then(|()| store.flush())
+        .map_err(|e| e.to_string())?;
+    Ok(format!(
+        "accepted the gap of {targets}. It stops blocking `wait` {when}, and a new difference blocks it again. Nothing has \
+         changed in Doris"
+    ))
+}
+
+/// Asks the main loop to compare all targets, because the pipeline continues without these transactions.
+pub(crate) fn request_comparison(store: &mut DynStore<'_>, gtids: &str) -> Result<(), StoreError> {
+    let gap = Gap::accepted(gtids);
+    let earlier: Vec<Gap> = store.metadata(MetadataKey::AcceptedGaps)?.unwrap_or_default();
     let gaps =
         Vec::from_iter([&gap].into_iter().chain(earlier.iter().filter(|it| it.reason != gap.reason)).take(LISTED));
-    store.set_metadata(MetadataKey::AcceptedGaps, &gaps).map_err(|e| e.to_string())?;
+    store.set_metadata(MetadataKey::AcceptedGaps, &gaps)
+}
+
+/// Records that the pipeline may continue although the source lacks these transactions.
+fn accept_transactions(store: &mut DynStore<'_>, gtids: &str, when: &str) -> Result<String, String> {
+    let mut accepted: Vec<String> =
+        store.metadata(MetadataKey::Accepted).map_err(|e| e.to_string())?.unwrap_or_default();
+    accepted.retain(|other| other != gtids);
+    accepted.push(gtids.to_owned());
+
+    request_comparison(store, gtids).map_err(|e| e.to_string())?;
     store.set_metadata(MetadataKey::Accepted, &accepted).and_then(|()| store.flush()).map_err(|e| e.to_string())?;
     Ok(format!(
         "accepted {gtids}: the pipeline continues even if the source lacks these transactions or has purged them. \
-         If they changed a captured table after all, `millstream verify -c FILE` finds the differences"
+         The tables in Doris are compared with the source {when}, and `wait` waits for each until it is equal"
     ))
 }
 

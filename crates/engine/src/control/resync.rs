@@ -65,7 +65,7 @@ impl Known {
             known.is_recovering |= topology.is_recovering(no, now);
             known.has_upsert |= destination.mode.holds_current_rows();
             known.has_gap |=
-                destination.mode.holds_current_rows() && source.notes.target(&destination.name).gap.is_some();
+                destination.mode.holds_current_rows() && source.notes.target(&destination.name).needs_sweep();
             if destination.is_quarantined() {
                 known.quarantined.push(destination.name.to_string());
             } else if destination.mode.is_history() {
@@ -203,7 +203,7 @@ impl Asking<'_> {
             (_, false) if truncate => Ok(Request::TRUNCATE),
             (true, true) => Err(format!("{name} has no quarantined target")),
             _ if self.kind == Kind::Rebuild => Ok(Request::REBUILD),
-            _ if self.kind == Kind::Sweep && k.keeps_rows && k.quarantined.is_empty() => Err(format!(
+            _ if self.kind == Kind::Sweep && k.keeps_rows && k.quarantined.is_empty() && !k.has_gap => Err(format!(
                 "{name}: its target keeps rows that the source no longer has (dropped partitions, sink.on_existing), and \
                  --sweep cannot tell them from stale rows. Resync without --sweep"
             )),
@@ -255,12 +255,17 @@ impl Asking<'_> {
                      loses the single changes since its quarantine."
                 }
                 _ if k.waits => "Existing upsert targets are rebuilt.",
+                Request { sweep: true, .. } if k.has_gap && k.keeps_rows => {
+                    "Rows that exist only in Doris are removed at the end. Kept rows move to a dated table if stale rows \
+                     may be among them. Histories are not changed, unless they are quarantined."
+                }
                 Request { sweep: true, .. } => {
                     "The upsert targets stay complete, and rows that exist only in Doris are removed at the end. \
                      Histories are not changed, unless they are quarantined."
                 }
                 _ if k.has_gap => {
-                    "Rows that exist only in Doris are removed at the end. Kept rows move to a dated table."
+                    "Rows that exist only in Doris are removed at the end. Kept rows move to a dated table if stale rows \
+                     may be among them."
                 }
                 _ if k.keeps_rows => "Rows that exist only in Doris stay.",
                 _ => {

@@ -19,6 +19,19 @@ pub(crate) struct Wait {
     /// after a restart or a failover.
     pub(crate) began: f64,
     pub(crate) tables: Vec<String>,
+    /// The arguments of `--target`, which match only the names of Doris tables.
+    #[serde(default)]
+    pub(crate) targets: Vec<String>,
+}
+
+impl Wait {
+    pub(crate) const fn is_for_all(&self) -> bool {
+        self.tables.is_empty() && self.targets.is_empty()
+    }
+
+    pub(crate) fn arguments(&self) -> impl Iterator<Item = &String> {
+        self.tables.iter().chain(&self.targets)
+    }
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]

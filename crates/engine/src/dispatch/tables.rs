@@ -104,6 +104,8 @@ impl Dispatcher {
                             || self.table_index(name).is_some_and(|table| !self.reads(table) || !self.has_passed(table))
                     };
                     let idle = name.filter(|name| alter.loses_partition() && misses(name));
+                    let change = name.cloned().zip(alter.partitions.clone());
+                    self.events.extend(change.map(|(name, change)| TableEvent::PartitionsChanged(name, change)));
                     self.events.extend(idle.cloned().map(TableEvent::PartitionDropped));
                 }
             },

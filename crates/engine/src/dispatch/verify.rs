@@ -137,27 +137,43 @@ pub(crate) struct Tap {
     pub(crate) was_overtaken: bool,
 }
 
-/// Who uses a tap: `verify` or a cascade repair. Each has its own tap and load counter, so that none waits for another.
+/// Who uses a tap: a verification or a cascade repair. Each has its own tap and load counter, so that none waits for
+/// another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Lane {
+    /// The passes that a command or a replaced table has started.
     Verify,
+    /// One of the queues of background verification.
+    Background(usize),
     /// One of the concurrent repairs of foreign key cascades.
     Round(usize),
 }
 
-/// The number of taps that can be open at once: one for `verify`, and one for each concurrent repair of foreign key
-/// cascades.
+/// The number of taps that can be open at once.
 pub(crate) const LANES: usize = crate::sink::batch::batcher::LOAD_COUNTERS;
+/// The number of queues of background verification: for small, medium and large tables.
+pub(crate) const QUEUES: usize = 3;
+/// The number of lanes that verify. They come first.
+pub(crate) const VERIFYING_LANES: usize = 1 + QUEUES;
 
 impl Lane {
-    pub(crate) fn rounds() -> impl Iterator<Item = Self> {
-        (0..LANES - 1).map(Self::Round)
+    pub(crate) fn verifying() -> impl Iterator<Item = Self> {
+        [Self::Verify].into_iter().chain((0..QUEUES).map(Self::Background))
     }
 
-    pub(crate) fn of<T>(self, [verify, rounds @ ..]: &mut [T; LANES]) -> &mut T {
+    pub(crate) fn rounds() -> impl Iterator<Item = Self> {
+        (0..LANES - VERIFYING_LANES).map(Self::Round)
+    }
+
+    pub(crate) const fn is_round(self) -> bool {
+        matches!(self, Self::Round(_))
+    }
+
+    pub(crate) fn of<T>(self, [verify, others @ ..]: &mut [T; LANES]) -> &mut T {
         match self {
             Self::Verify => verify,
-            Self::Round(index) => rounds.get_mut(index).unwrap_or(verify),
+            Self::Background(queue) => others.get_mut(queue).unwrap_or(verify),
+            Self::Round(index) => others.get_mut(index.saturating_add(QUEUES)).unwrap_or(verify),
         }
     }
 }
@@ -274,10 +290,12 @@ impl Dispatcher {
         lane.of(&mut self.tap.as_mut()?.0).as_mut()
     }
 
-    /// Notifies the tap of `verify` that a repair of foreign key cascades has started on `table`.
+    /// Notifies the taps of verifications that a repair of foreign key cascades has started on `table`.
     pub(crate) fn overtake_tap(&mut self, table: TableIndex) {
-        if let Some(tap) = self.tap(Lane::Verify) {
-            tap.was_overtaken |= tap.table == table;
+        for lane in Lane::verifying() {
+            if let Some(tap) = self.tap(lane) {
+                tap.was_overtaken |= tap.table == table;
+            }
         }
     }
 
@@ -285,7 +303,7 @@ impl Dispatcher {
     /// of the main loop, before tables are changed.
     pub(crate) fn check_taps(&mut self) {
         let Some(mut taps) = self.tap.take() else { return };
-        for lane in Lane::rounds().chain([Lane::Verify]) {
+        for lane in Lane::rounds().chain(Lane::verifying()) {
             let slot = lane.of(&mut taps.0);
             if slot.take_if(|tap| tap.owner.strong_count() == 0).is_some() {
                 *lane.of(&mut self.outputs.counters) = None;

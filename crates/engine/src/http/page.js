@@ -13,7 +13,7 @@
  *   source_host: ?SourceHost, host: ?string, version: ?string, config_file: ?string, store: ?Link, owner: ?string, standbys: ?string[],
  *   lag_seconds: ?number, backlog_bytes: ?number, last_commit: ?string, log_retention_seconds: ?number, snapshot: ?Snapshot,
  *   disk: ?{free_bytes: number, size_bytes: number}, position: ?string, durable: string, health: string, findings: Finding[],
- *   tables: Table[]}} Status
+ *   verification?: {targets: number, equal: number}, tables: Table[]}} Status
  * @typedef {{kind: string, label: string, text: string, fix: ?string, count: number}} Finding
  * @typedef {{title: string, reason: string, fix: ?string, tone?: string}} Card
  * @typedef {{time: number, lag_seconds: ?number, changes: number, snapshot_rows: number, loads: number}} Sample
@@ -198,7 +198,7 @@ function drawProblems({ state, health, findings }) {
 }
 
 /** @param {Status} status */
-function figures({ lag_seconds: lag, backlog_bytes: backlog, last_commit: commit, source, source_host: host, doris, disk, owner, standbys }) {
+function figures({ lag_seconds: lag, backlog_bytes: backlog, last_commit: commit, source, source_host: host, doris, disk, owner, standbys, verification }) {
   const change = host?.last_change;
   const all = {
     Lag: lag === null ? "unknown" : span(lag),
@@ -208,6 +208,7 @@ function figures({ lag_seconds: lag, backlog_bytes: backlog, last_commit: commit
     "Source host": host?.address,
     "Last change of host": change && `${age(change.at)} ago, from ${change.from}`,
     Doris: doris && linkState(doris),
+    "Verified targets": verification && `${count(verification.equal)} of ${count(verification.targets)}`,
     "Active process": owner,
     Standbys: standbys && String(standbys.length || "none"),
     "Free disk": disk && bytes(disk.free_bytes),

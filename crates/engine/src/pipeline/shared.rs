@@ -17,6 +17,7 @@ use crate::pipeline::{RunOptions, attempts, ending, ready, with_progress_and_sto
 use crate::reason::StopReason;
 use crate::standby::{DirectoryLock, Member, blocking};
 use crate::status::Side;
+use crate::verify::files;
 
 /// How long a shutdown that has timed out still tries to release the lease, so that a standby need not wait for it to
 /// expire.
@@ -93,7 +94,7 @@ impl Run<'_> {
     async fn work(&mut self, lease: &Lease) -> Option<Result<Report, RunError>> {
         let Self { config, options, session, member, stop, .. } = self;
         let mut store = Store::new(lease.clone());
-        let moved_in = forget_stale_verify_files(member.seat(), &mut store);
+        let moved_in = take_over_verify_files(member.seat(), &mut store);
 
         let work = async {
             moved_in?;
@@ -110,14 +111,18 @@ impl Run<'_> {
     }
 }
 
-/// Deletes the local files of `verify`, which are stale unless the pipeline last ran in this directory.
-fn forget_stale_verify_files(seat: &DirectoryLock, store: &mut Store<Lease>) -> Result<(), RunError> {
+/// Replaces the local files of `verify` with the progress in the state, unless the pipeline last ran in this directory.
+fn take_over_verify_files(seat: &DirectoryLock, store: &mut Store<Lease>) -> Result<(), RunError> {
     let was_here = store
         .metadata::<String>(MetadataKey::Worker)?
         .map_or_else(|| FileBackend::exists(&seat.dir), |id| seat.was_of(&id));
     if !was_here {
         let failed = |e| StopReason::StateDirectory.stopped(format!("cannot clean up {}: {e}", seat.dir.display()));
-        crate::verify::files::forget(&seat.dir).map_err(failed)?;
+        files::forget(&seat.dir).map_err(failed)?;
+
+        if let Some(progress) = store.metadata::<serde_json::Value>(MetadataKey::Verification)? {
+            files::replace(&seat.dir, files::SWEEPS, progress.to_string().as_bytes()).map_err(failed)?;
+        }
     }
 
     Ok(store.set_metadata(MetadataKey::Worker, &seat.engine.id)?)

@@ -44,6 +44,7 @@ mod state;
 mod tables;
 mod target;
 mod values;
+mod verification;
 mod xa;
 
 pub use outcome::{Checked, Refused};

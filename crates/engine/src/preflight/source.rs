@@ -125,6 +125,7 @@ pub(super) async fn examine(
     reads::throttle(address, config, found).await;
     cascades::inspect(connection, config, &facts, &catalog, &account, found).await;
     keys::prove(connection, &catalog, found).await?;
+    Box::pin(super::verification::inspect(connection, config, &catalog, found)).await?;
     if config.snapshot.mode != SnapshotMode::Never {
         full_scan::inspect(connection, &catalog, &account, found).await?;
     }

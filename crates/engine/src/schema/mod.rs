@@ -15,6 +15,7 @@ pub(crate) mod ident;
 pub(crate) mod lineage;
 pub(crate) mod lock_wait;
 pub(crate) mod migration;
+pub(crate) mod partitions;
 pub(crate) mod reach;
 pub(crate) mod secret;
 pub(crate) mod shape;

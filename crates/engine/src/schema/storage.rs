@@ -44,7 +44,7 @@ pub(crate) fn problem(engine: &str, (database, table): (&str, &str), allows_read
 /// A table's engine and approximate size.
 pub(crate) struct Storage {
     pub(crate) engine: String,
-    rows: u64,
+    pub(crate) rows: u64,
     bytes: u64,
 }
 

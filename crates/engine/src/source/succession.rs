@@ -50,7 +50,7 @@ impl Successor {
 
         let reason =
             format!("{address} has changes that the source does not receive, and millstream cannot move there: {why}");
-        Gap { reason, way_out, accepted: false, at: None }
+        Gap { reason, way_out, ..Gap::default() }
     }
 }
 

@@ -124,6 +124,7 @@ struct Notes {
     layout_settings: String,
     is_throttle_on: bool,
     table_metrics: usize,
+    logs_values: bool,
     pulse: Pulse,
     rereading: Rereading,
     log: SourceLog,
@@ -214,6 +215,7 @@ impl Board {
         board.notes().overview.store = config.remote_state().map(|_| Link::default());
         board.notes().overview.config_file = config.file.to_str().map(str::to_owned);
         board.notes().table_metrics = config.operation().table_metrics;
+        board.notes().logs_values = config.operation().log_values;
         board.notes().protected_tables = config.table_rules.protected_tables();
         config.layout_settings().clone_into(&mut board.notes().layout_settings);
         board
@@ -240,6 +242,7 @@ impl Board {
             layout_settings: String::new(),
             is_throttle_on: true,
             table_metrics: usize::MAX,
+            logs_values: false,
             pulse: Pulse::default(),
             rereading: Rereading::default(),
             log: SourceLog::default(),
@@ -276,6 +279,11 @@ impl Board {
     /// The layout settings with which this process was started.
     pub(crate) fn layout_settings(&self) -> String {
         self.notes().layout_settings.clone()
+    }
+
+    /// The setting `log_values`.
+    pub(crate) fn logs_values(&self) -> bool {
+        self.notes().logs_values
     }
 
     /// The maximum number of tables with per-table metrics (`http.table_metrics`).

@@ -3,21 +3,32 @@
 use serde::{Deserialize, Serialize};
 
 use super::time::Time;
-use crate::checkpoint::{FaultCause, GapCause, Severity};
+use super::verification::target_name;
+use crate::checkpoint::{FaultCause, Found, GapCause, Remedy, Severity};
 use crate::error::accept_hint;
 use crate::schema::ident::QualifiedName;
 use crate::text::advice::argument;
+use crate::text::plural;
 use crate::topology::{Destination, Lack, SourceTable, Topology};
 
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Gap {
     pub(crate) reason: String,
     pub(crate) way_out: String,
     /// Whether the user has chosen to continue without these changes.
     pub(crate) accepted: bool,
-    /// If set, the gap is closed once `verify` has compared every table after this time.
+    /// For accepted transactions, when they were accepted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) at: Option<Time>,
+    /// Whether a comparison has found it.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub(crate) differs: bool,
+    /// A few of the keys that differ, as SQL conditions.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) keys: Vec<String>,
+    /// Whether a bounded run succeeds in spite of it.
+    #[serde(skip)]
+    pub(crate) spares_runs: bool,
 }
 
 impl Gap {
@@ -28,20 +39,20 @@ impl Gap {
                  target may lack changes"
             ),
             way_out: format!(
-                "First {}, or the next reconnect stops the pipeline. Then run `millstream verify -c FILE --repair`.",
+                "First {}, or the next reconnect stops the pipeline. The tables are then compared with the source.",
                 accept_hint(gtids)
             ),
-            accepted: false,
-            at: None,
+            ..Self::default()
         }
     }
 
     pub(crate) fn accepted(gtids: &str) -> Self {
         Self {
             reason: format!("the pipeline ignores the accepted transactions {gtids}"),
-            way_out: "This warning ends when `millstream verify -c FILE` has compared all tables.".to_owned(),
+            way_out: "The next start compares the tables with the source.".to_owned(),
             accepted: true,
             at: Some(Time::now()),
+            ..Self::default()
         }
     }
 
@@ -55,8 +66,20 @@ impl Gap {
             Lack::Changes(GapCause::Unread) => {
                 own("lacks the single changes between a DROP or RENAME of a parked table and its catch-up")
             }
+            Lack::Equality(difference) => {
+                format!(
+                    "{} {}",
+                    target_name(&target.name.to_string(), &name.to_string()),
+                    describe_difference(&difference.found)
+                )
+            }
+            Lack::Doubted(doubt) if doubt.has_failed => {
+                own("may differ by the accepted transactions, and cannot be compared")
+            }
+            Lack::Doubted(_) => own("may differ by the accepted transactions, and has not been compared yet"),
+            Lack::HistoryDoubted(_) => own("is a history, and may differ by the accepted transactions"),
             Lack::ExchangedRows => of_history("the rows that EXCHANGE PARTITION added"),
-            Lack::SkippedBinlogs(end) => of_history(&format!("the changes of skipped binlogs, up to {end}")),
+            Lack::SkippedBinlogs { end, .. } => of_history(&format!("the changes of skipped binlogs, up to {end}")),
             Lack::CurrentRows(cause, severity) => {
                 let effect = if severity == Severity::Problem { "is wrong" } else { "can be wrong" };
                 format!("the history of {name} {}, so the query for its current rows {effect}", describe_fault(cause))
@@ -64,20 +87,97 @@ impl Gap {
         };
 
         let is_read_again = target.has_last_step() || topology.request(name).is_any();
+        let accept = format!("`millstream accept -c FILE {}`", argument(&target.name));
         let way_out = match (lack, topology.source(name)) {
-            (Lack::Suspected, _) => "A running pipeline compares it automatically.".to_owned(),
+            _ if lack.awaits_comparison() => "A running pipeline compares it automatically.".to_owned(),
             (Lack::Changes(_), _) if is_read_again => "Wait: the table is being read again.".to_owned(),
+            (Lack::Equality(_), _) if target.has_last_step() => "Wait: the table is being read again.".to_owned(),
             (Lack::CurrentRows(..), _) if topology.request(name).rebuild => {
                 "Wait: the table is being read again.".to_owned()
             }
+            (Lack::Equality(difference), Ok(source)) => {
+                let remedy = difference.found.remedy;
+                let moves_kept_rows =
+                    source.notes.keeps_rows && difference.found.has_extra_rows && remedy == Remedy::Sweep;
+                let kept = if moves_kept_rows { " Its kept rows move to a dated table." } else { "" };
+                format!("{}{kept}", remedy_advice(remedy, &name.to_string(), &target.name.to_string()))
+            }
+            (Lack::Doubted(_), _) => {
+                format!(
+                    "`millstream verify -c FILE {}` tries again, and says why. {accept} skips the comparison.",
+                    argument(name)
+                )
+            }
             (_, Ok(source)) if target.mode.holds_current_rows() => reread_advice(topology, name, source),
-            _ => format!(
-                "`millstream resync -c FILE --rebuild {}` starts a complete history, and keeps this one under a dated \
-                 name.",
-                argument(name)
+            (Lack::HistoryDoubted(_), _) => format!("{accept} ends this warning. {}", new_history(name)),
+            (Lack::SkippedBinlogs { is_accepted: false, .. }, _) => format!(
+                "`wait` fails for it until you choose: {accept} keeps it with the gap. {} `wait --target` waits only for the \
+                 targets that you name.",
+                new_history(name)
             ),
+            _ => new_history(name),
         };
-        Self { reason, way_out, accepted: lack.is_accepted(), at: None }
+
+        let found = if let Lack::Equality(difference) = lack { Some(&difference.found) } else { None };
+        Self {
+            reason,
+            way_out,
+            accepted: lack.is_accepted(),
+            at: None,
+            differs: found.is_some(),
+            keys: found.map(|found| found.keys.clone()).unwrap_or_default(),
+            spares_runs: !lack.fails_runs(),
+        }
+    }
+
+    /// The reason, with the keys.
+    pub(super) fn text(&self) -> String {
+        if self.keys.is_empty() {
+            self.reason.clone()
+        } else {
+            format!("{}, such as {}", self.reason, self.keys.join("; "))
+        }
+    }
+}
+
+fn new_history(table: impl core::fmt::Display) -> String {
+    format!(
+        "`millstream resync -c FILE --rebuild {}` starts a complete history, and keeps this one under a dated name.",
+        argument(table)
+    )
+}
+
+fn describe_difference(found: &Found) -> String {
+    let least = if found.is_partial { "at least " } else { "" };
+    match found.remedy {
+        Remedy::ReloadSchema => "differs from the source in its schema".to_owned(),
+        Remedy::NewHistory => format!("differs from what was loaded in {least}{}", plural(found.count, "range")),
+        Remedy::Sweep if found.keys.is_empty() => "differs from the source".to_owned(),
+        _ => format!("differs from the source in {least}{}", plural(found.count, "key")),
+    }
+}
+
+/// The command that closes a difference. It ends no history, unless the stored schema is wrong.
+pub(crate) fn remedy_advice(remedy: Remedy, table: &str, target: &str) -> String {
+    let name = argument(table);
+    let accept = format!("`millstream accept -c FILE {}`", argument(target));
+    match remedy {
+        Remedy::Repair => format!("`millstream verify -c FILE --repair {name}` loads the differing rows again."),
+        Remedy::Sweep | Remedy::NewTable => {
+            format!("`millstream resync -c FILE --sweep {name}` reads the table again.")
+        }
+        Remedy::ReloadSchema => {
+            format!(
+                "`millstream resync -c FILE --rebuild {name}` reads its schema and its rows again, and starts a new history if it has one."
+            )
+        }
+        Remedy::ChangeKeys => format!(
+            "Several keys of the source are one key in Doris. {accept} keeps one row of each. To get all rows, change those \
+             keys in the source."
+        ),
+        Remedy::NewHistory => {
+            format!("A history cannot be repaired. {accept} keeps it as it is. {}", new_history(table))
+        }
     }
 }
 

@@ -3,6 +3,7 @@
 
 use serde::Serialize;
 
+use crate::status::gaps::Gap;
 use crate::status::link::LinkState;
 use crate::status::overview::{Overview, Phase, Table};
 use crate::status::time::Time;
@@ -59,6 +60,14 @@ impl Kind {
 
     const fn warning(name: &'static str) -> Self {
         Self { name, label: "warning", health: Health::Healthy }
+    }
+
+    const fn of(gap: &Gap) -> Self {
+        match (gap.accepted, gap.differs) {
+            (true, _) => Self::ACCEPTED_GAP,
+            (false, true) => Self::DIFFERS,
+            (false, false) => Self::GAP,
+        }
     }
 
     pub(super) fn is_problem(self) -> bool {
@@ -166,12 +175,15 @@ impl Overview {
         all.extend(tables.iter().filter(|table| !table.is_only_shard()).flat_map(quarantines));
         add_some(&mut all, &mut shards, "shard", "quarantined");
         let gaps = |kind| {
-            let of_kind = self.detail.gaps.iter().filter(move |gap| gap.accepted == (kind == Kind::ACCEPTED_GAP));
-            of_kind.map(move |gap| finding(kind, gap.reason.clone(), &gap.way_out))
+            let of_kind = self.detail.gaps.iter().filter(move |gap| Kind::of(gap) == kind);
+            of_kind.map(move |gap| finding(kind, gap.text(), &gap.way_out))
         };
         add_some(&mut all, &mut gaps(Kind::GAP), "table", "with a gap");
         all.extend(self.detail.clear_text.iter().map(|it| finding(Kind::CLEAR_TEXT, it.reason.clone(), &it.way_out)));
-        all.extend(tables.iter().filter_map(difference));
+        add_some(&mut all, &mut gaps(Kind::DIFFERS), "table", "with a difference");
+        if gaps(Kind::DIFFERS).next().is_none() {
+            all.extend(tables.iter().filter_map(earlier_difference));
+        }
         all.extend(tables.iter().filter_map(refusal));
         add_some(&mut all, &mut self.delays(), "table", "delayed");
         if self.unproven && self.state == Phase::Running {
@@ -185,6 +197,12 @@ impl Overview {
             self.detail.uncompared.iter().map(|it| finding(Kind::OTHER, it.reason.clone(), &it.way_out));
         add_some(&mut all, &mut uncompared, "table", "to be compared");
         add_some(&mut all, &mut gaps(Kind::ACCEPTED_GAP), "table", "with such a warning");
+        if let Some(verification) = &self.detail.verification {
+            let mut unverified =
+                verification.unverified.iter().map(|it| finding(Kind::OTHER, it.reason.clone(), &it.way_out));
+            add_some(&mut all, &mut unverified, "target", "not verified");
+            all.extend(verification.shortfall.clone().map(|text| finding(Kind::OTHER, text, "")));
+        }
         if let Some((_, kept)) =
             self.lag_seconds.zip(self.log_retention_seconds).filter(|(lag, kept)| *lag > *kept as f64 / 2.0)
         {
@@ -246,7 +264,8 @@ fn quarantines(table: &Table) -> impl Iterator<Item = Finding> {
     })
 }
 
-fn difference(table: &Table) -> Option<Finding> {
+/// A difference that an earlier release has found. It becomes a gap when this release starts.
+fn earlier_difference(table: &Table) -> Option<Finding> {
     let name = &table.table;
     let keys = Some(table.differing()).filter(|keys| *keys > 0)?;
     let subject = if table.targets.len() > 1 { format!("a target of {name}") } else { name.clone() };

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use super::overview::{Table, Tables, Verified};
+use super::overview::{Table, Tables};
+use super::verification::Verified;
 use crate::text::count;
 use crate::topology::Topology;
 

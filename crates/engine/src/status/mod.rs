@@ -26,6 +26,7 @@ pub(crate) mod source_host;
 pub(crate) mod table_totals;
 mod time;
 pub(crate) mod verdict;
+pub(crate) mod verification;
 mod watchdog;
 pub(crate) mod watermark;
 pub(crate) mod zero_dates;
@@ -34,11 +35,10 @@ pub(crate) use board::{Board, Pulse, Side};
 pub(crate) use freshness::{Freshness, Reached};
 pub(crate) use health::Health;
 pub(crate) use link::LinkState;
-pub(crate) use overview::{
-    CascadeStatus, Disk, Overview, Paused, Phase, Problem, Table, Tables, TargetOwners, Verified,
-};
+pub(crate) use overview::{CascadeStatus, Disk, Overview, Paused, Phase, Problem, Table, Tables, TargetOwners};
 pub(crate) use ownership::{Ownership, Role};
 pub(crate) use print::{Screen, View};
 pub(crate) use snapshot::Size;
 pub(crate) use time::Time;
+pub(crate) use verification::Verified;
 pub(crate) use watchdog::Wait;

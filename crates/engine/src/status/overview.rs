@@ -15,6 +15,7 @@ use crate::status::ownership::Ownership;
 use crate::status::snapshot::Progress;
 use crate::status::source_host::SourceHost;
 use crate::status::time::Time;
+use crate::status::verification::{Results, Verification, Verified};
 use crate::tasks::{Registry, Scope};
 use crate::topology::Lack;
 use crate::topology::{QuarantinedTarget, Topology};
@@ -153,18 +154,6 @@ pub(crate) struct Table {
     pub(crate) verified: Option<Verified>,
 }
 
-/// The results of `verify` for a table.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub(crate) struct Verified {
-    /// Every row was compared at or after this time.
-    pub(crate) proved_since: Option<Time>,
-    pub(crate) rows: u64,
-    /// Keys that differ and are not repaired.
-    pub(crate) differing: u64,
-    /// Keys that were ever repaired.
-    pub(crate) repairs: u64,
-}
-
 impl Table {
     pub(crate) const STATES: [&str; 7] =
         ["live", "snapshot", "resync", "requested", "adding", "refused", "quarantined"];
@@ -234,9 +223,12 @@ pub(crate) struct Tables {
     pub(crate) clear_text: Vec<Problem>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) gaps: Vec<Gap>,
-    /// The targets that were replaced in Doris, until a comparison shows whether they have a gap.
+    /// The targets that were replaced in Doris or are in doubt, until a comparison shows whether they have a gap.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) uncompared: Vec<Gap>,
+    /// Present with background verification.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) verification: Option<Verification>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) warnings: Vec<String>,
     /// Why reads of source tables are waiting.
@@ -264,14 +256,23 @@ impl Tables {
         self.tables.get_mut(at)
     }
 
-    pub(crate) fn verified(&mut self, all: impl IntoIterator<Item = (String, impl Into<Verified>)>) {
-        for (name, verified) in all {
+    /// Call this after [`Self::note_gaps`], which counts the differences.
+    pub(crate) fn note_verification(&mut self, results: Results) {
+        let Results { tables, mut targets, schedule, is_suspended } = results;
+        for (name, verified) in tables {
             if let Some(table) = self.find(&name) {
-                table.verified = Some(verified.into());
+                table.verified = Some(Verified { differing: verified.differing.max(table.differing()), ..verified });
             }
         }
-        let is_verified = |at: Time| self.tables.iter().all(|t| t.verified.and_then(|it| it.proved_since) >= Some(at));
-        self.gaps.retain(|gap| !gap.at.is_some_and(is_verified));
+
+        targets.retain(|result| self.find(&result.table).is_some_and(|table| !table.targets.is_empty()));
+        let all = self.tables.iter().map(|table| table.targets.len() as u64).sum();
+        self.verification = schedule.map(|it| Verification::of(it, is_suspended, all, &targets, Time::now()));
+    }
+
+    /// Removes the keys of differing rows.
+    pub(crate) fn hide_keys(&mut self) {
+        self.gaps.iter_mut().for_each(|gap| gap.keys.clear());
     }
 
     /// `first_snapshots` is the value of [`crate::checkpoint::MetadataKey::FirstSnapshots`].
@@ -295,9 +296,17 @@ impl Tables {
             for (_, target) in topology.targets_of(source).filter(|(_, it)| !it.is_quarantined()) {
                 for lack in source.lacks(target) {
                     let gap = Gap::of(topology, name, target, lack);
-                    if lack == Lack::Suspected {
+                    if let Lack::Equality(difference) = lack
+                        && !difference.is_accepted
+                        && let Some(table) = self.find(&name.to_string())
+                    {
+                        let verified = table.verified.get_or_insert_default();
+                        verified.differing = verified.differing.saturating_add(difference.found.count);
+                    }
+
+                    if lack.awaits_comparison() {
                         self.uncompared.push(gap);
-                    } else if reasons.insert(gap.reason.clone()) {
+                    } else if reasons.insert((gap.reason.clone(), gap.accepted)) {
                         self.gaps.push(gap);
                     }
                 }
@@ -307,7 +316,7 @@ impl Tables {
 
     /// Why targets that have received every change are not known to be complete, without what the user has accepted.
     pub(crate) fn open_gaps(&self) -> impl Iterator<Item = &Gap> {
-        self.gaps.iter().chain(&self.uncompared).filter(|gap| !gap.accepted)
+        self.gaps.iter().chain(&self.uncompared).filter(|gap| !gap.accepted && !gap.spares_runs)
     }
 
     pub(crate) fn note_waits(&mut self, topology: &Topology, tasks: &Registry, now: tokio::time::Instant) {

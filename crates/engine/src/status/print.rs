@@ -105,6 +105,7 @@ impl Overview {
                 cascades.pending_seconds.map_or_else(|| "up to date".to_owned(), |age| format!("{} behind", span(age)));
             format!("cascades {state}; {} repaired", plural(cascades.repaired_rows, "row"))
         }));
+        lines.extend(self.detail.verification.as_ref().map(|it| format!("verified {}", it.text())));
         lines.extend(self.ownership.lines());
         lines
     }

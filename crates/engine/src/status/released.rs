@@ -39,8 +39,7 @@ pub(crate) fn refusal(target: &ReleasedTarget) -> Option<Gap> {
     Some(Gap {
         reason: format!("{} is refused, and gets no rows from {}", target.sink, target.source),
         way_out: format!("{why}. Then restart this pipeline."),
-        accepted: false,
-        at: None,
+        ..Gap::default()
     })
 }
 

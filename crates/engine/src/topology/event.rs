@@ -7,13 +7,16 @@ use millstream_binlog::{Position, TableSchema};
 
 use crate::checkpoint::parking::{Departed, Parking};
 use crate::checkpoint::resume::ResumePoint;
+use crate::checkpoint::{Acceptance, Found};
 use crate::checkpoint::{DetachedTable, Request, Rewind, Step, StoredTable, TableNotes, TableWrite};
 use crate::checkpoint::{Leftover, Overlap, Removal};
 use crate::checkpoint::{SwapProof, Sweep};
 use crate::config::SchemaPolicy;
 use crate::delivery::{TableMode, TargetNo, TargetOffset, TargetState};
 use crate::reason::StopReason;
+use crate::schema::ddl::PartitionChange;
 use crate::schema::ident::QualifiedName;
+use crate::schema::partitions::Partitions;
 
 /// The run's state that transitions can read.
 pub(crate) struct Context<'c> {
@@ -260,6 +263,29 @@ pub(crate) enum CheckResult {
     SchemaDiffers(String),
 }
 
+/// What a comparison has shown about one target.
+#[derive(Clone, Debug)]
+pub(crate) struct Compared {
+    /// The IDs of the difference and the doubt that the comparison may end: those that the target had when it began, and a
+    /// difference that it has found itself.
+    pub(crate) difference: Option<u64>,
+    pub(crate) doubt: Option<u64>,
+    pub(crate) result: ComparedAs,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) enum ComparedAs {
+    /// All rows are equal.
+    Equal,
+    /// All rows are equal after the comparison's repairs.
+    Repaired,
+    /// The comparison has confirmed a difference, and continues.
+    DiffersSoFar(Found),
+    Differs(Found),
+    /// The comparison has ended without a result.
+    Undecided,
+}
+
 #[derive(Clone, Debug)]
 pub(crate) enum TableEvent {
     /// At startup: these tables and targets were removed from the configuration.
@@ -292,6 +318,10 @@ pub(crate) enum TableEvent {
     DatabaseDropped(String),
     /// The main cursor has read the removal of a partition. The table may never get to apply it.
     PartitionDropped(QualifiedName),
+    /// The main cursor has read any statement about a table's partitions.
+    PartitionsChanged(QualifiedName, PartitionChange),
+    /// The RANGE partitions that the source's catalog shows.
+    PartitionsRead(BTreeMap<QualifiedName, Partitions>),
     /// A shard was renamed to a table that is not captured yet. That table inherits the shard's retained rows in these
     /// merged tables.
     Inherits(Box<DetachedTable>, Vec<QualifiedName>),
@@ -390,6 +420,10 @@ pub(crate) enum TableEvent {
         target: TargetNo,
         gap: u64,
     },
+    Compared(TargetNo, Box<Compared>),
+    /// The pipeline continues without some transactions. The tables in the set were compared since then.
+    TransactionsAccepted(BTreeSet<QualifiedName>),
+    GapsAccepted(Vec<Acceptance>),
     /// A load of this upsert target was committed without a check of its columns.
     Doubted(TargetNo),
     /// A table that is about to be released has got the second name.

@@ -8,7 +8,7 @@
 
 use super::event::{Context, FailureScope, TargetFailure};
 use super::{Destination, SourceTable, Topology};
-use crate::checkpoint::{FaultCause, GapCause, Severity, TableNotes};
+use crate::checkpoint::{Difference, Doubt, FaultCause, GapCause, Severity, TableNotes};
 use crate::delivery::TargetNo;
 use crate::error::RunError;
 use crate::reason::StopReason;
@@ -20,18 +20,45 @@ pub(crate) enum Lack<'t> {
     /// Perhaps nothing: its table was replaced in Doris, and is not compared yet.
     Suspected,
     Changes(GapCause),
+    /// A comparison has found a difference.
+    Equality(&'t Difference),
+    /// Perhaps nothing: this upsert target was not compared since the user has accepted transactions.
+    Doubted(Doubt),
+    /// The same for a history, which cannot be compared with the source.
+    HistoryDoubted(Doubt),
     /// A history lacks the rows that EXCHANGE PARTITION added.
     ExchangedRows,
     /// A history lacks the changes of skipped binlogs, up to this point.
-    SkippedBinlogs(&'t str),
+    SkippedBinlogs {
+        end: &'t str,
+        is_accepted: bool,
+    },
     /// A history has every logged change, but the query for its current rows can differ from the source.
     CurrentRows(&'t FaultCause, Severity),
 }
 
 impl Lack<'_> {
-    /// Whether this is only a warning. A history continues after skipped binlogs only on request.
+    /// Whether this is only a warning. The target is then complete for `wait` and `ms_freshness`.
     pub(crate) const fn is_accepted(self) -> bool {
-        matches!(self, Self::SkippedBinlogs(_) | Self::CurrentRows(_, Severity::Warning))
+        match self {
+            Self::Equality(difference) => difference.is_accepted,
+            Self::SkippedBinlogs { is_accepted, .. } => is_accepted,
+            Self::HistoryDoubted(_) | Self::CurrentRows(_, Severity::Warning) => true,
+            Self::Suspected | Self::Changes(_) | Self::Doubted(_) | Self::ExchangedRows | Self::CurrentRows(..) => {
+                false
+            }
+        }
+    }
+
+    /// Whether a comparison that is due will decide it, without a command.
+    pub(crate) const fn awaits_comparison(self) -> bool {
+        matches!(self, Self::Suspected | Self::Doubted(Doubt { has_failed: false, .. }))
+    }
+
+    /// Whether `run --until` and `verify` fail. A history continues after skipped binlogs only on request, and the run
+    /// that carries out that request succeeds.
+    pub(crate) const fn fails_runs(self) -> bool {
+        !self.is_accepted() && !matches!(self, Self::SkippedBinlogs { .. })
     }
 }
 
@@ -43,10 +70,16 @@ impl SourceTable {
         let confirmed = own.filter(|gap| !gap.is_suspected).map(|gap| Lack::Changes(gap.cause));
         let suspected = own.filter(|gap| gap.is_suspected).map(|_| Lack::Suspected);
 
+        let comparison = &notes.target(&target.name).comparison;
+        let difference = comparison.difference.as_ref().map(Lack::Equality);
+        let doubt = comparison.doubt.map(if target.mode.is_history() { Lack::HistoryDoubted } else { Lack::Doubted });
+
         let of_history = match notes.gaps.last() {
             _ if !target.mode.is_history() || target.rebuild.is_some() => None,
             _ if notes.history_lacks_rows => Some(Lack::ExchangedRows),
-            Some(end) => Some(Lack::SkippedBinlogs(end)),
+            Some(end) => {
+                Some(Lack::SkippedBinlogs { end, is_accepted: comparison.accepted_skip.as_ref() == Some(end) })
+            }
             None => {
                 notes.history_lacks_marker.then_some(Lack::CurrentRows(&FaultCause::MissingMarker, Severity::Warning))
             }
@@ -58,7 +91,7 @@ impl SourceTable {
             .worst()
             .filter(|_| target.mode.is_history() && !target.has_last_step());
         let current_rows = fault.map(|(cause, severity)| Lack::CurrentRows(cause, severity));
-        [confirmed, suspected, of_history, current_rows].into_iter().flatten()
+        [confirmed, difference, suspected, doubt, of_history, current_rows].into_iter().flatten()
     }
 }
 

@@ -1,13 +1,27 @@
 //! Transitions that track retained rows: rows that the source has dropped and that now exist only in Doris.
 
-use super::{CaptureState, Context, Destination, Topology};
-use crate::checkpoint::TableNotes;
+use std::collections::BTreeMap;
+
+use super::{CaptureState, Context, Destination, SourceTable, Topology};
 use crate::checkpoint::{DetachedTable, DetachedTarget, GapCause, Step};
+use crate::checkpoint::{TableNotes, TableWrite};
 use crate::config::Drops;
 use crate::delivery::{TableMode, TargetNo};
 use crate::error::RunError;
 use crate::offset::TargetOffset;
+use crate::schema::ddl::PartitionChange;
 use crate::schema::ident::QualifiedName;
+use crate::schema::partitions::Partitions;
+
+/// A table's partitions. If they were not tracked so far, the range of the rows that are already kept is unknown.
+fn partitions_of(notes: &mut TableNotes) -> &mut Partitions {
+    let is_unknown = notes.keeps_rows && notes.partitions.is_none();
+    let partitions = notes.partitions.get_or_insert_default();
+    if is_unknown {
+        partitions.lose_track();
+    }
+    partitions
+}
 
 impl Topology {
     pub(super) fn partition_dropped(&mut self, name: &QualifiedName, context: &Context<'_>) -> Result<(), RunError> {
@@ -19,7 +33,38 @@ impl Topology {
         if let Some(renewal) = &mut self.source_mut(name)?.renewal {
             renewal.altered |= renewal.is_heir();
         }
-        self.change_notes(name, |notes| notes.keep_rows(context.sequence.saturating_sub(1)))
+        self.change_notes(name, |notes| notes.keep_partition_rows(context.sequence.saturating_sub(1)))
+    }
+
+    pub(super) fn partitions_changed(
+        &mut self,
+        name: &QualifiedName,
+        change: &PartitionChange,
+    ) -> Result<(), RunError> {
+        // A table that is not captured has no stored partitions.
+        if !self.source(name).is_ok_and(SourceTable::is_captured) {
+            return Ok(());
+        }
+        self.change_notes(name, |notes| partitions_of(notes).apply(change))
+    }
+
+    pub(super) fn partitions_read(&mut self, all: BTreeMap<QualifiedName, Partitions>) -> Result<(), RunError> {
+        let mut updates = Vec::new();
+        for (name, catalog) in all {
+            let Some(source) = self.sources.get(&name).filter(|source| source.is_captured()) else { continue };
+            let before = source.notes.partitions.clone();
+
+            let notes = &mut self.source_mut(&name)?.notes;
+            partitions_of(notes).learn(catalog);
+            if notes.partitions != before {
+                updates.push(self.build_update(&name, [])?);
+            }
+        }
+
+        if !updates.is_empty() {
+            self.persist(TableWrite::Updates(updates));
+        }
+        Ok(())
     }
 
     /// Changes and stores the metadata of a table, whether it is captured or detached.
@@ -151,6 +196,9 @@ impl Topology {
         // No snapshot brings back the deleted rows that an upsert target has missed. A requested resync accepts that.
         let is_permanent = |cause| cause == GapCause::Unread && mode.holds_current_rows();
         target.gap.take_if(|gap| Some(gap.found_at) <= read_from && !is_permanent(gap.cause));
+        if let Some(from) = read_from {
+            target.comparison.read_again(from, mode.is_history());
+        }
 
         match step {
             Some(Step::Create) => target.history_faults.new_table_created(),

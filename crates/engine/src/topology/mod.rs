@@ -40,6 +40,7 @@ mod change;
 mod check;
 mod copy_check;
 mod departure;
+mod differences;
 mod event;
 mod failure;
 mod feed;
@@ -75,8 +76,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 pub(crate) use cause::MUST_ASK;
 pub(crate) use event::{
-    AllCommitted, Barrier, CheckResult, Context, Described, Description, FailureScope, NewTarget, NextNumbers,
-    NotCreated, Origin, Outcome, Planned, TableAction, TableEvent, TargetFailure, TargetPlan,
+    AllCommitted, Barrier, CheckResult, Compared, ComparedAs, Context, Described, Description, FailureScope, NewTarget,
+    NextNumbers, NotCreated, Origin, Outcome, Planned, TableAction, TableEvent, TargetFailure, TargetPlan,
 };
 pub(crate) use gaps::Lack;
 pub(crate) use names::{dated_prefix, is_copy_by_other};
@@ -260,6 +261,8 @@ impl Topology {
                 self.described(&table, ticket, renewal, found)?
             }
             TableEvent::PartitionDropped(name) => self.partition_dropped(&name, context)?,
+            TableEvent::PartitionsChanged(name, change) => self.partitions_changed(&name, &change)?,
+            TableEvent::PartitionsRead(all) => self.partitions_read(all)?,
             TableEvent::Inherits(renewal, tables) => self.inherits(renewal, tables)?,
             TableEvent::Passed(here) => self.passed(&here, context)?,
             TableEvent::Barrier(barrier) => self.barrier(&barrier, context)?,
@@ -298,6 +301,9 @@ impl Topology {
             TableEvent::WentBack(target) => self.went_back(target, context)?,
             TableEvent::ReplacedInDoris(target) => self.replaced_in_doris(target, context)?,
             TableEvent::FoundEqual { target, gap } => self.found_equal(target, gap)?,
+            TableEvent::Compared(target, compared) => self.compared(target, *compared, context)?,
+            TableEvent::TransactionsAccepted(compared) => self.transactions_accepted(&compared)?,
+            TableEvent::GapsAccepted(all) => self.gaps_accepted(all)?,
             TableEvent::Doubted(target) => self.doubted(target)?,
             TableEvent::Stuck(tables) => self.stuck = tables,
             TableEvent::CascadesMissed(target) => self.cascades_missed(target)?,
@@ -450,7 +456,7 @@ impl Topology {
         self.sources.get_mut(name).ok_or_else(|| impossible(format_args!("the table {name} is not known")))
     }
 
-    fn target_notes(&self, no: TargetNo) -> Result<&TargetNotes, RunError> {
+    pub(crate) fn target_notes(&self, no: TargetNo) -> Result<&TargetNotes, RunError> {
         Ok(self.source(self.source_of(no)?)?.notes.target(&self.destination(no)?.name))
     }
 

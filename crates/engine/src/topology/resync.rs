@@ -20,6 +20,7 @@ use super::cause::RebuildCause;
 use super::event::{Barrier, Context, FailureScope, TargetFailure};
 use super::feed::Feeding;
 use super::state::{CaptureState, Destination, DestinationState, Review, SourceTable};
+use crate::checkpoint::Remedy;
 use crate::checkpoint::Trigger;
 use crate::checkpoint::{Request, Step, TableWrite, restarted};
 use crate::checkpoint::{Sweep, TableUpdate};
@@ -223,10 +224,12 @@ impl Topology {
         let mut leftovers = Vec::new();
         let mut copied = Vec::new();
         for no in source.targets.clone() {
-            let cannot_be_swept = self.cannot_be_swept(no)?;
+            let own = before.target(&self.destination(no)?.name);
+            let needs_new_table =
+                own.comparison.difference.as_ref().is_some_and(|it| it.found.remedy == Remedy::NewTable);
+            let cannot_be_swept = needs_new_table || self.cannot_be_swept(no)?;
             let rebuilds = request.rebuild || resumed.contains(&no);
-            let has_gap = before.target(&self.destination(no)?.name).gap.is_some();
-            let sweeps = request.sweep || request.refill && (has_gap || barrier.always_swept.contains(&no));
+            let sweeps = request.sweep || request.refill && (own.needs_sweep() || barrier.always_swept.contains(&no));
 
             let destination = self.destination_mut(no)?;
             let table = destination.name.clone();

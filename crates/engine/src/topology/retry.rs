@@ -131,7 +131,7 @@ impl Topology {
 
         // A gap is repaired only by a command, also once it has made a delete miss its row.
         let destination = self.destination(no)?;
-        let has_gap = self.target_notes(no)?.gap.is_some();
+        let has_gap = self.target_notes(no)?.needs_sweep();
         let needs_command = has_gap && self.kind(no)?.is_mirror();
 
         let is_possible = destination.mode.holds_current_rows() && !needs_command || self.resumable(no).is_some();

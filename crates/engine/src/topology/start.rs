@@ -7,6 +7,7 @@ use super::cause::RebuildCause;
 use super::event::{Context, NewTarget, Origin, Planned};
 use super::state::{CaptureState, Destination, SourceTable};
 use super::{Topology, impossible};
+use crate::checkpoint::Comparison;
 use crate::checkpoint::Trigger;
 use crate::checkpoint::{DetachedTable, Rewind, Step, StoredTable, TableUpdate, TableWrite};
 use crate::delivery::{TargetNo, TargetOffset};
@@ -52,7 +53,9 @@ impl Topology {
             let is_copy = self.end_feed(*no, context)?;
             leftovers.extend(self.abandon_rebuild(*no, is_copy)?);
             let table = self.remove_target(*no)?.name;
-            self.source_mut(&name)?.notes.target_mut(&table).gap = None;
+            let notes = self.source_mut(&name)?.notes.target_mut(&table);
+            notes.gap = None;
+            notes.comparison = Comparison::default();
             self.outdated.remove(no);
         }
 
@@ -107,6 +110,7 @@ impl Topology {
         notes.parked = source.notes.parked.take();
         notes.departed = source.notes.departed.take();
         notes.take_from(&mut source.notes, |target| &mut target.gap);
+        notes.take_from(&mut source.notes, |target| &mut target.comparison);
 
         if is_new || !targets.is_empty() {
             notes.forbid_resuming("the table has got another target or key");
@@ -118,6 +122,7 @@ impl Topology {
             notes.departed = None;
             notes.since = None;
             notes.from_catalog = None;
+            notes.partitions = None;
             notes.frozen_columns = Vec::new();
         }
         if targets.iter().any(|target| target.origin == Origin::Resynced) {

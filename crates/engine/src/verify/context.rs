@@ -7,17 +7,23 @@ use millstream_doris_sink::table::ExistingTable;
 use millstream_doris_sink::verify::{Dialect, Session};
 use tokio::time::Instant;
 
+use crate::mutex::lock;
 use crate::verify::files::fingerprint;
 use crate::verify::link::{Halt, Link};
 use crate::verify::report::{Options, TargetReport};
 use crate::verify::source::Source;
-use crate::verify::state::Progress;
+use crate::verify::state::{Pace, Progress, Slot};
 use crate::verify::subject::Subject;
 use crate::verify::watch::Watch;
+
+/// How often a paused background comparison looks whether it may continue.
+pub(crate) const YIELD_POLL: Duration = Duration::from_millis(250);
 
 pub(crate) struct Context {
     pub(crate) link: Link,
     pub(crate) progress: Progress,
+    /// The options of the pass, and those for its current target.
+    requested: Options,
     pub(crate) options: Options,
     pub(crate) source: Source,
     pub(crate) doris: Session,
@@ -25,8 +31,11 @@ pub(crate) struct Context {
     pub(crate) omits_rows: bool,
     /// The number of keys looked up in the source while repairing foreign key cascades.
     pub(crate) looked_up: u64,
-    /// When the rate limit allows the next read.
-    next_read_at: Instant,
+    /// The rows that may be read beyond the rate limit, because the table has grown by them. A pass could otherwise chase
+    /// the inserts for ever.
+    pub(crate) growth: u64,
+    /// The rate limit of a pass that is not in the background.
+    next_read: Pace,
 }
 
 /// A target and its table definition in Doris.
@@ -41,8 +50,20 @@ pub(crate) struct Described {
 impl Context {
     pub(crate) fn new(link: Link, progress: Progress, options: Options) -> Self {
         let source = Source::new(Arc::clone(&link.setup));
-        let doris = Session::new(Arc::clone(&link.setup.client));
-        Self { link, progress, options, source, doris, omits_rows: true, looked_up: 0, next_read_at: Instant::now() }
+        let client = Arc::clone(&link.setup.client);
+        let doris = if link.lane.is_round() { Session::new(client) } else { Session::for_scans(client) };
+        Self {
+            link,
+            progress,
+            requested: options.clone(),
+            options,
+            source,
+            doris,
+            omits_rows: true,
+            looked_up: 0,
+            growth: 0,
+            next_read: Pace::default(),
+        }
     }
 
     /// Reads the target's definition from Doris. Restarts the target's verification if the schema fingerprint has
@@ -61,8 +82,20 @@ impl Context {
         let form = fingerprint(&(subject.no, &subject.table.schema, &subject.plan, &found.columns));
         if self.progress.with(|_, cursor| cursor.form) != Some(form) {
             self.progress.reset();
-            self.progress.with(|outcome, _| outcome.began_with_gap = subject.gap);
+            self.growth = 0;
+            self.progress.with(|outcome, _| {
+                outcome.began_with_gap = subject.gap;
+                outcome.difference = subject.comparison.difference.as_ref().map(|it| it.id);
+                outcome.doubt = subject.comparison.doubt.filter(|_| report.mode.holds_current_rows()).map(|it| it.id);
+            });
         }
+
+        self.source.is_gentle = self.progress.is_periodic();
+        self.options = if self.progress.is_urgent() {
+            Options { rows_per_second: self.link.setup.config.snapshot.rows_per_second, ..Options::default() }
+        } else {
+            self.requested.clone()
+        };
         Ok(Described { subject, found, dialect: self.doris.dialect().await?, form })
     }
 
@@ -84,9 +117,34 @@ impl Context {
     /// Waits until the rate limit allows `rows` more rows. Earlier idle time shortens this wait, but does not carry
     /// over to later calls.
     pub(crate) async fn throttle(&mut self, rows: u64) {
-        let Some(micros) = rows.saturating_mul(1_000_000).checked_div(self.options.rows_per_second) else { return };
-        let now = Instant::now();
-        self.next_read_at = self.next_read_at.checked_add(Duration::from_micros(micros)).unwrap_or(now).max(now);
-        tokio::time::sleep_until(self.next_read_at).await;
+        let charged = rows.saturating_sub(self.growth);
+        self.growth = self.growth.saturating_sub(rows);
+        let Some(micros) = charged.saturating_mul(1_000_000).checked_div(self.options.rows_per_second) else { return };
+        if charged == 0 && rows > 0 {
+            return;
+        }
+
+        let [periodic, urgent] = &self.progress.shared.next_reads;
+        let pace = match self.progress.slot {
+            Slot::Once | Slot::Check => &self.next_read,
+            Slot::Queue(_) if self.progress.is_urgent() => urgent,
+            Slot::Queue(_) => periodic,
+        };
+        tokio::time::sleep_until(reserve(pace, Duration::from_micros(micros))).await;
     }
+
+    /// Waits while this background comparison has to pause for a one-time pass. No tap may be collecting changes.
+    pub(crate) async fn yield_to_foreground(&self) {
+        while self.progress.must_yield() {
+            tokio::time::sleep(YIELD_POLL).await;
+        }
+    }
+}
+
+/// Takes the next `time` of a rate limit. Returns when it ends.
+fn reserve(pace: &Pace, time: Duration) -> Instant {
+    let now = Instant::now();
+    let mut next = lock(pace);
+    let end = next.unwrap_or(now).checked_add(time).unwrap_or(now).max(now);
+    *next.insert(end)
 }

@@ -2,6 +2,7 @@
 //! migration, is also repaired. A target that was replaced in Doris is only compared.
 
 use crate::dispatch::Dispatcher;
+use crate::dispatch::verify::Lane;
 use crate::schema::ident::QualifiedName;
 use crate::topology::{CheckResult, Destination, SourceTable, TableEvent};
 use crate::verify::report::{Options, Outcome, Stage, TargetReport};
@@ -47,7 +48,7 @@ impl Verifier {
             let is_running = state.check.take().is_some_and(|sweep| sweep.current().is_some());
             drop(state);
             if is_running {
-                self.restart();
+                self.restart(Lane::Verify);
             }
             return Some(event);
         }
@@ -61,7 +62,7 @@ impl Verifier {
         let restarts = was_running || is_changed && state.check_goes_first();
         drop(state);
         if restarts {
-            self.restart();
+            self.restart(Lane::Verify);
         }
         None
     }
@@ -70,7 +71,14 @@ impl Verifier {
     pub(crate) fn comparison_progress(&self) -> u64 {
         let state = self.shared.lock();
         let sweeps = state.check.iter().flat_map(|check| [Some(check), state.running()]).flatten();
-        sweeps.flat_map(|sweep| &sweep.targets).map(|target| target.outcome.cells).fold(0, u64::wrapping_add)
+        let is_urgent = |sweep: &&Sweep| sweep.current().is_some_and(|report| report.outcome.doubt.is_some());
+
+        let mut progress = 0_u64;
+        for sweep in sweeps.chain(state.queues.iter().flatten().filter(is_urgent)) {
+            let cells = sweep.targets.iter().map(|target| target.outcome.cells);
+            progress = cells.fold(progress.wrapping_add(sweep.cursor.read), u64::wrapping_add);
+        }
+        progress
     }
 
     /// Returns an empty report for the `suspected` target, or else for each upsert target of a table. `None` while a
@@ -111,7 +119,7 @@ fn result(table: &impl core::fmt::Display, sweep: &Sweep) -> CheckResult {
         match &outcome.stage {
             Stage::Unfinished(reason) if outcome.schema_differs => return CheckResult::SchemaDiffers(reason.clone()),
             _ if outcome.unrepaired() > 0 => return CheckResult::Differs("too many rows differ to repair".to_owned()),
-            Stage::Done => repaired = repaired.saturating_add(outcome.findings.len()),
+            Stage::Done if outcome.skipped.is_none() => repaired = repaired.saturating_add(outcome.findings.len()),
             // The reason may quote keys, so it is not logged.
             _ => return CheckResult::Differs("the target cannot be compared with the source".to_owned()),
         }

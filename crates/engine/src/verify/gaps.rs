@@ -1,12 +1,23 @@
-//! Connects comparisons with gaps: an equal one may close its target's gap, and a gap that remains is part of the result.
+//! Connects comparisons with gaps: a difference opens one, an equal comparison may close one, and a gap that remains is
+//! part of the result.
 
+use crate::checkpoint::{Found, Remedy};
 use crate::delivery::TargetNo;
 use crate::dispatch::Dispatcher;
 use crate::schema::ident::QualifiedName;
 use crate::status::gaps::Gap;
-use crate::topology::{Lack, TableEvent};
+use crate::topology::{Compared, ComparedAs, Lack, TableEvent};
 use crate::verify::context::Context;
-use crate::verify::report::TargetReport;
+use crate::verify::files::fingerprint;
+use crate::verify::link::Link;
+use crate::verify::report::{Finding, Kind, MAX_FINDINGS, Outcome, Stage, TargetReport, count};
+use crate::verify::state::{Slot, is_sampled};
+use crate::verify::subject;
+
+/// How many keys of a difference `status` shows.
+const SHOWN_KEYS: usize = 3;
+/// Up to this many findings are told apart from later ones, once the user has accepted them.
+const HASHED_FINDINGS: usize = 100;
 
 /// The source table and the number of a reported target.
 fn find<'d>(dispatcher: &'d Dispatcher, table: &str, target: &str) -> Option<(&'d QualifiedName, TargetNo)> {
@@ -17,35 +28,173 @@ fn find<'d>(dispatcher: &'d Dispatcher, table: &str, target: &str) -> Option<(&'
     Some((name, no))
 }
 
-fn open_gap(dispatcher: &Dispatcher, table: &str, target: &str) -> Option<Gap> {
+/// The number of a target, unless it is gone, stopped or being read again.
+fn live(dispatcher: &Dispatcher, table: &str, target: &str) -> Option<TargetNo> {
+    let (_, no) = find(dispatcher, table, target)?;
+    dispatcher.target_by_number(no).filter(|target| !subject::is_being_read(dispatcher, target)).map(|_| no)
+}
+
+pub(super) async fn is_live(link: &Link, report: &TargetReport) -> bool {
+    let table = report.table.clone();
+    let target = report.target.clone();
+    link.call(move |stream, _| Ok(Some(live(stream.dispatcher, &table, &target).is_some()))).await
+}
+
+/// The gap that a result has to mention. A difference that the result shows itself is left out.
+fn open_gap(dispatcher: &Dispatcher, table: &str, target: &str, shows_difference: bool) -> Option<Gap> {
     let topology = dispatcher.topology();
     let (name, no) = find(dispatcher, table, target)?;
     let destination = topology.destination(no).ok()?;
-    let mut lacks = topology.source(name).ok()?.lacks(destination);
-    let lack = lacks.find(|lack| !lack.is_accepted() && *lack != Lack::Suspected)?;
+    let is_mentioned = |lack: &Lack<'_>| match lack {
+        Lack::Equality(_) if shows_difference => false,
+        _ => lack.fails_runs() && !lack.awaits_comparison(),
+    };
+
+    let lack = topology.source(name).ok()?.lacks(destination).find(is_mentioned)?;
     Some(Gap::of(topology, name, destination, lack))
 }
 
-/// Call this when a target's comparison is done, before its result is published.
-pub(super) async fn settle(context: &Context, report: &TargetReport) {
-    let is_complete = context.options.sample.is_none();
-    let closed =
-        context.progress.with(|outcome, _| outcome.began_with_gap.filter(|_| is_complete && outcome.is_proof()));
+fn short_hash(of: &impl core::fmt::Debug) -> u32 {
+    u32::try_from(fingerprint(of) >> 32).unwrap_or_default()
+}
 
+/// Identifies the findings. The ranges of a history change when its checksums are compacted, so only its rows are counted.
+fn hashes(left: &[&Finding], remedy: Remedy) -> Vec<u32> {
+    match remedy {
+        Remedy::ReloadSchema => vec![0],
+        Remedy::NewHistory => {
+            let rows = left.iter().map(|found| found.rows_found.abs_diff(found.rows_expected).max(1));
+            vec![short_hash(&rows.fold(0, u64::saturating_add))]
+        }
+        _ if left.len() > HASHED_FINDINGS => Vec::new(),
+        _ => left.iter().map(|found| short_hash(&found.bytes)).collect(),
+    }
+}
+
+/// Sums up the differences that are not repaired, if there are any.
+fn found(TargetReport { mode, outcome, .. }: &TargetReport, was_repair: bool) -> Option<Found> {
+    let remedy = outcome.remedy(*mode, was_repair)?;
+    let left = Vec::from_iter(outcome.findings.iter().filter(|found| !found.repaired));
+    let keys = left.iter().map(|found| found.condition.clone()).filter(|key| !key.is_empty());
+    let is_extra = |found: &&Finding| match found.kind {
+        Kind::Extra | Kind::Doubled => true,
+        Kind::Changed => found.key.is_empty(),
+        Kind::Missing => false,
+    };
+
+    Some(Found {
+        count: count(left.len().clamp(1, MAX_FINDINGS)),
+        is_partial: outcome.stage != Stage::Done,
+        keys: keys.take(SHOWN_KEYS).collect(),
+        hashes: hashes(&left, remedy),
+        has_extra_rows: left.iter().any(is_extra),
+        remedy,
+    })
+}
+
+/// The event for a difference that an earlier release has found. That release has not stored the keys.
+pub(super) fn earlier_difference(dispatcher: &Dispatcher, table: &str, target: &str, keys: u64) -> Option<TableEvent> {
+    let (_, no) = find(dispatcher, table, target)?;
+    let is_history = dispatcher.topology().destination(no).ok()?.mode.is_history();
+    let found = Found {
+        count: keys,
+        is_partial: false,
+        keys: Vec::new(),
+        hashes: Vec::new(),
+        has_extra_rows: false,
+        remedy: if is_history { Remedy::NewHistory } else { Remedy::Repair },
+    };
+    Some(TableEvent::Compared(
+        no,
+        Box::new(Compared { difference: None, doubt: None, result: ComparedAs::Differs(found) }),
+    ))
+}
+
+fn current(context: &Context) -> Option<TargetReport> {
+    context.progress.state(|state| state.slot(context.progress.slot)?.current().cloned())
+}
+
+/// Has the main loop apply a result, and close the gap with this ID. Returns the ID of the difference that this comparison
+/// may close later.
+async fn publish(
+    context: &Context,
+    report: &TargetReport,
+    result: Option<ComparedAs>,
+    gap: Option<u64>,
+) -> Option<u64> {
+    let Outcome { difference, doubt, .. } = report.outcome;
     let table = report.table.clone();
     let target = report.target.clone();
-    let mut unreported = closed;
-    let remaining = context.link.call(move |stream, loads| {
-        if let Some(gap) = unreported.take()
-            && let Some((_, target)) = find(stream.dispatcher, &table, &target)
-        {
-            // The main loop applies the event, and then repeats this call.
-            loads.events.push(TableEvent::FoundEqual { target, gap });
-            return Ok(None);
-        }
-        Ok(Some(open_gap(stream.dispatcher, &table, &target)))
-    });
+    let mut unreported = Some((result, gap));
+    let mut is_own = false;
 
-    let remaining = remaining.await;
-    context.progress.with(|outcome, _| outcome.gap = remaining);
+    let call = context.link.call(move |stream, loads| {
+        let Some(no) = live(stream.dispatcher, &table, &target) else { return Ok(Some(difference)) };
+        let known = stream.dispatcher.topology().target_notes(no)?.comparison.difference.as_ref().map(|it| it.id);
+        let Some((result, gap)) = unreported.take() else {
+            return Ok(Some(if is_own { known } else { difference }));
+        };
+
+        is_own = known == difference;
+        loads.events.extend(gap.map(|gap| TableEvent::FoundEqual { target: no, gap }));
+        loads
+            .events
+            .extend(result.map(|result| TableEvent::Compared(no, Box::new(Compared { difference, doubt, result }))));
+        // The main loop applies the events, and then repeats this call.
+        Ok(loads.events.is_empty().then_some(difference))
+    });
+    call.await
+}
+
+/// Records the differences that the current target has shown so far. The pass of a large table takes days.
+pub(super) async fn record_early(context: &Context) {
+    // An automatic comparison acts on its differences itself.
+    if context.progress.slot == Slot::Check {
+        return;
+    }
+
+    let Some(report) = current(context) else { return };
+    let was_repair = false;
+    let Some(found) = found(&report, was_repair) else { return };
+    let id = publish(context, &report, Some(ComparedAs::DiffersSoFar(found)), None).await;
+
+    context.progress.with(|outcome, _| outcome.difference = id);
+    context.progress.state(|state| {
+        state.proofs.note_difference(&report);
+        Some(())
+    });
+}
+
+/// Call this when the current target's comparison has ended with `stage`, before its result is published.
+pub(super) async fn settle(context: &Context, stage: &Stage) {
+    let Some(mut report) = current(context) else { return };
+    report.outcome.stage = stage.clone();
+    let outcome = &report.outcome;
+
+    let slot = context.progress.slot;
+    let is_sample = is_sampled(slot, &context.options, outcome);
+    let is_complete = *stage == Stage::Done && !is_sample && outcome.skipped.is_none();
+    let found = found(&report, context.options.repair);
+    let shows_difference = found.is_some();
+
+    let result = match found {
+        Some(_) if slot == Slot::Check => None,
+        Some(found) if is_sample => Some(ComparedAs::DiffersSoFar(Found { is_partial: true, ..found })),
+        Some(found) => Some(ComparedAs::Differs(found)),
+        // After a takeover, a history's earlier loads have no checksums.
+        None if !is_complete || outcome.not_compared > 0 => slot.is_background().then_some(ComparedAs::Undecided),
+        None if outcome.findings.is_empty() => Some(ComparedAs::Equal),
+        None => Some(ComparedAs::Repaired),
+    };
+    let gap = outcome.began_with_gap.filter(|_| is_complete && outcome.is_proof());
+    publish(context, &report, result, gap).await;
+
+    if *stage == Stage::Done && !slot.is_background() {
+        let TargetReport { table, target, .. } = report;
+        let call = context
+            .link
+            .call(move |stream, _| Ok(Some(open_gap(stream.dispatcher, &table, &target, shows_difference))));
+        let remaining = call.await;
+        context.progress.with(|outcome, _| outcome.gap = remaining);
+    }
 }

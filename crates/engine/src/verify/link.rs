@@ -62,8 +62,7 @@ pub(crate) struct Stream<'s> {
 pub(crate) struct Loads {
     /// The most recently committed loads.
     pub(crate) committed: VecDeque<(TargetNo, Label)>,
-    /// For `verify` and for each concurrent repair of foreign key cascades, the index of the target whose next load it
-    /// is waiting for.
+    /// For each lane, the index of the target whose next load it is waiting for.
     pub(crate) awaited: [Option<TargetIndex>; LANES],
     /// Whether `verify` is waiting for foreign key cascades to be repaired. If so, the repairs run without pauses.
     pub(crate) awaits_rounds: bool,
@@ -72,6 +71,15 @@ pub(crate) struct Loads {
     pub(crate) repaired: u64,
     /// What finished comparisons mean for the topology, until the main loop has applied it.
     pub(crate) events: Vec<TableEvent>,
+}
+
+impl Loads {
+    /// Records whether a lane waits for cascades. The background does not hurry their rounds.
+    pub(crate) fn hurry_rounds(&mut self, lane: Lane, waits: bool) {
+        if lane == Lane::Verify {
+            self.awaits_rounds = waits;
+        }
+    }
 }
 
 /// A closure that the main loop runs until it returns `true`.
@@ -85,8 +93,8 @@ pub(crate) struct Link {
 }
 
 impl Link {
-    /// This task's memory limit: all of [`Setup::room`] for `verify`, and a quarter of it for a repair of foreign key
-    /// cascades.
+    /// This task's memory limit: all of [`Setup::room`] for `verify`, and a quarter of it for a background queue or a
+    /// repair of foreign key cascades.
     pub(crate) fn room(&self) -> usize {
         if self.lane == Lane::Verify { self.setup.room() } else { self.setup.room() / 4 }
     }
@@ -127,6 +135,15 @@ pub(crate) enum Halt {
 }
 
 impl Halt {
+    pub(crate) fn into_reason(self) -> String {
+        let (Self::Away(reason)
+        | Self::Changed(reason)
+        | Self::Failed(reason)
+        | Self::Final(reason)
+        | Self::Schema(reason)) = self;
+        reason
+    }
+
     pub(crate) fn too_many() -> Self {
         Self::Final("more than 10,000 differences".to_owned())
     }

@@ -1,10 +1,11 @@
 //! Implements `millstream verify`, which compares targets with their source while the pipeline runs (docs/verify.md).
 //!
-//! Verification runs in a separate task, and replication never waits for it. [`proof`] contains the comparison logic
+//! Verification runs in separate tasks, and replication never waits for them. [`proof`] contains the comparison logic
 //! and does no I/O; `upsert` connects it to the real servers; `append` compares load checksums. The main loop owns a
-//! `Verifier`, which answers the task's calls between iterations.
+//! `Verifier`, which answers the tasks' calls between iterations.
 
 mod append;
+mod background;
 mod context;
 mod copy_check;
 pub(crate) mod files;
@@ -16,6 +17,7 @@ pub mod proof;
 pub(crate) mod protocol;
 pub(crate) mod report;
 mod requests;
+mod results;
 mod rounds;
 mod schema;
 mod source;
@@ -27,11 +29,12 @@ mod turns;
 mod upsert;
 mod watch;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
+use futures_util::future::select_all;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
@@ -44,10 +47,11 @@ use crate::error::RunError;
 use crate::schema::ident::QualifiedName;
 use crate::sink::batch::attached_target::{AttachedTarget, Upload, rows_name};
 use crate::sink::index::TargetIndex;
+use crate::status::verification::Results;
 use crate::topology::TableEvent;
 use append::JournalWriter;
 use link::{Call, Link, Loads, Setup, Stream};
-use report::Summary;
+use report::Options;
 use state::Shared;
 
 pub(crate) const NEEDS_DORIS: &str = "only Doris tables can be verified, but this pipeline uses the jsonl sink";
@@ -55,10 +59,20 @@ pub(crate) const NEEDS_DORIS: &str = "only Doris tables can be verified, but thi
 const RECENT_LOADS: usize = 1024;
 
 struct Task {
+    id: u64,
     handle: JoinHandle<()>,
     calls: mpsc::UnboundedReceiver<Call>,
     /// The verification task's pending call into the main loop.
     call: Option<Call>,
+}
+
+impl Task {
+    /// Waits for a call of the lane's task. Returns the lane if the task has exited instead.
+    async fn next(lane: Lane, task: &mut Option<Self>) -> Option<Lane> {
+        let Some(task) = task else { return core::future::pending().await };
+        task.call = task.calls.recv().await;
+        task.call.is_none().then_some(lane)
+    }
 }
 
 impl Drop for Task {
@@ -72,7 +86,8 @@ pub(crate) struct Verifier {
     /// `None` if the sink is not Doris.
     setup: Option<Arc<Setup>>,
     shared: Arc<Shared>,
-    task: Option<Task>,
+    /// The task of each lane that verifies.
+    tasks: [Option<Task>; LANES],
     loads: Loads,
     journal: Option<JournalWriter>,
     /// The binlog position before the pending DDL statement. It is set once `note_statement` has handled that
@@ -80,15 +95,17 @@ pub(crate) struct Verifier {
     noted: Option<SourceOffset>,
     /// The targets that were in quarantine in the previous loop iteration.
     quarantined: Vec<(String, String)>,
-    /// Whether `shared` may contain a background comparison (see the `copy_check` module).
+    /// Whether `shared` may contain an automatic comparison (see the `copy_check` module).
     is_checking: bool,
     rounds: rounds::Rounds,
     turns: turns::Turns,
+    timers: background::Timers,
 }
 
 impl Drop for Verifier {
     fn drop(&mut self) {
-        if self.task.take().is_some() {
+        let was_running = core::mem::take(&mut self.tasks).iter().any(Option::is_some);
+        if was_running || self.shared.lock().periodic().is_some() {
             self.shared.close();
         }
     }
@@ -100,15 +117,29 @@ impl Verifier {
         let is_exact = |setup: &&Setup| matches!(&setup.config.sink, Sink::Doris(doris) if doris.delivery != Delivery::AtLeastOnce);
         let journal = setup.as_ref().filter(is_exact).map(|setup| JournalWriter::new(dir.to_owned(), setup.era));
         let shared = Arc::new(Shared::open(dir));
-        if let (Some(check), Some(setup)) = (&mut shared.lock().check, &setup) {
-            check.options.rows_per_second = setup.config.snapshot.rows_per_second;
+        if let Some(setup) = &setup {
+            let mut state = shared.lock();
+            if let Some(check) = &mut state.check {
+                check.options.rows_per_second = setup.config.snapshot.rows_per_second;
+            }
+
+            let configured = setup.config.operation().verification.map(Options::from);
+            let is_changed = state.configured != configured;
+            state.configured = configured;
+            state.suspended_in.take_if(|process| *process != *background::PROCESS);
+            state.apply_options();
+            drop(state);
+            if is_changed {
+                shared.save();
+            }
         }
+
         let setup = setup.map(Arc::new);
         let loads = Loads::default();
         let mut verifier = Self {
             setup,
             shared,
-            task: None,
+            tasks: Default::default(),
             loads,
             journal,
             noted: None,
@@ -116,60 +147,82 @@ impl Verifier {
             is_checking: true,
             rounds: rounds::Rounds::default(),
             turns: turns::Turns::default(),
+            timers: background::Timers::default(),
         };
-        verifier.restart();
+        verifier.restart(Lane::Verify);
         verifier
     }
 
-    /// Aborts the verification task, and starts a new one if any pass is pending.
-    fn restart(&mut self) {
+    /// Aborts the task of a lane, and starts a new one if the lane has work.
+    fn restart(&mut self, lane: Lane) {
         let mut state = self.shared.lock();
-        state.task = state.task.wrapping_add(1);
-        *Lane::Verify.of(&mut self.loads.awaited) = None;
-        self.loads.awaits_rounds = false;
-        self.task = self.setup.clone().filter(|_| state.has_work()).map(|setup| {
+        state.retire_task(lane);
+        *lane.of(&mut self.loads.awaited) = None;
+        self.loads.hurry_rounds(lane, false);
+
+        let id = state.task(lane);
+        *lane.of(&mut self.tasks) = self.setup.clone().filter(|_| state.has_work(lane)).map(|setup| {
             let (sender, calls) = mpsc::unbounded_channel();
-            let work =
-                task::run(Link { setup, calls: sender, lane: Lane::Verify }, Arc::clone(&self.shared), state.task);
-            Task { handle: tokio::spawn(crate::tasks::supervised(work)), calls, call: None }
+            let work = task::run(Link { setup, calls: sender, lane }, Arc::clone(&self.shared), id);
+            Task { id, handle: tokio::spawn(crate::tasks::supervised(work)), calls, call: None }
         });
     }
 
+    /// Whether the main loop needs regular ticks. A background task wakes it with each call.
     pub(crate) fn is_busy(&self) -> bool {
-        self.task.is_some() || self.rounds.is_busy()
+        let [foreground, background @ ..] = &self.tasks;
+        foreground.is_some() || background.iter().flatten().any(|task| task.call.is_some()) || self.rounds.is_busy()
     }
 
-    /// Waits until the verification task or a cascade repair task sends a call to the main loop, or exits. Cancel-safe.
+    pub(crate) fn has_tasks(&self) -> bool {
+        self.tasks.iter().any(Option::is_some) || self.rounds.is_busy()
+    }
+
+    /// Waits until a verification task or a cascade repair task sends a call to the main loop, or exits. Cancel-safe.
     pub(crate) async fn next(&mut self) {
-        let called = async {
-            let Some(task) = &mut self.task else { return core::future::pending().await };
-            task.call = task.calls.recv().await;
-            task.call.is_some()
-        };
-        tokio::select! {
+        let tasks = Lane::verifying().zip(&mut self.tasks).filter(|(_, task)| task.is_some());
+        let calls = Vec::from_iter(tasks.map(|(lane, task)| Box::pin(Task::next(lane, task))));
+        let called = async { if calls.is_empty() { core::future::pending().await } else { select_all(calls).await.0 } };
+
+        let exited = tokio::select! {
             biased;
-            // Another verification may have been requested while the task was exiting.
-            is_called = called => if !is_called { self.restart() },
-            () = self.rounds.next() => {}
+            exited = called => exited,
+            () = self.rounds.next() => None,
+        };
+        // Another verification may have been requested while the task was exiting.
+        if let Some(lane) = exited {
+            self.restart(lane);
         }
     }
 
-    /// Answers the task's pending call. Called in every iteration of the main loop, before tables are changed.
+    /// Answers the tasks' pending calls. Called in every iteration of the main loop, before tables are changed.
     pub(crate) fn serve(&mut self, stream: &mut Stream<'_>) -> Result<(), RunError> {
         stream.dispatcher.check_taps();
         self.note_quarantines(stream.dispatcher);
         self.note_statement(stream.dispatcher);
         self.journal(|journal| journal.track_snapshots(stream.dispatcher));
-        if let Some(task) = &mut self.task
-            && let Some(call) = &mut task.call
-            && call(stream, &mut self.loads)?
-        {
-            task.call = None;
+
+        for lane in Lane::verifying() {
+            let Some(task) = lane.of(&mut self.tasks) else { continue };
+            let Some(call) = &mut task.call else { continue };
+            if task.id != self.shared.lock().task(lane) {
+                self.restart(lane);
+            } else if call(stream, &mut self.loads)? {
+                task.call = None;
+            }
+
+            // The next call must see what these events have changed.
+            if !self.loads.events.is_empty() {
+                return Ok(());
+            }
         }
 
-        if self.task.is_some() && self.turns.give_way(&self.shared, stream.dispatcher) {
-            self.restart();
+        if self.has_tasks() {
+            for lane in self.turns.give_way(&self.shared, stream.dispatcher) {
+                self.restart(lane);
+            }
         }
+        self.schedule(stream.dispatcher);
         Ok(())
     }
 
@@ -179,7 +232,7 @@ impl Verifier {
     }
 
     /// Makes each table's results those of its present targets. Called at a start, since routes may have changed.
-    pub(crate) fn note_routes(&self, dispatcher: &Dispatcher) {
+    pub(crate) fn note_routes(&mut self, dispatcher: &Dispatcher) {
         let Some(setup) = &self.setup else { return };
         let topology = dispatcher.topology();
         let mut state = self.shared.lock();
@@ -188,13 +241,18 @@ impl Verifier {
         for (name, source) in topology.sources().filter(|(_, source)| source.is_captured()) {
             let table = name.to_string();
             let targets = Vec::from_iter(topology.targets_of(source).map(|(_, it)| it.name.to_string()));
-            is_changed |= state.retain_targets(&table, &targets);
+            is_changed |= state.proofs.retain_targets(&table, &targets);
 
             for target in topology.targets_of(source).filter_map(|(no, _)| dispatcher.target_by_number(no)) {
                 if subject::is_being_read(dispatcher, target) && subject::permanent_refusal(setup, target).is_none() {
-                    is_changed |= state.add_unverified(&table, target.name(), target.mode);
+                    is_changed |= state.proofs.add_unverified(&table, target.name(), target.mode);
                 }
             }
+        }
+
+        for (table, target, keys) in state.proofs.take_earlier_differences() {
+            self.loads.events.extend(gaps::earlier_difference(dispatcher, &table, &target, keys));
+            is_changed = true;
         }
 
         drop(state);
@@ -214,7 +272,7 @@ impl Verifier {
         }
         self.quarantined = now.iter().map(|q| (q.source.clone(), q.target.clone())).collect();
         let mut state = self.shared.lock();
-        let cleared = now.iter().filter(|q| state.quarantine(&q.source, &q.target)).count();
+        let cleared = now.iter().filter(|q| state.proofs.quarantine(&q.source, &q.target)).count();
         drop(state);
         if cleared > 0 && self.setup.is_some() {
             self.shared.save();
@@ -231,7 +289,7 @@ impl Verifier {
 
     /// Deletes the results of source tables, and the load checksums of append targets, that no longer exist.
     pub(crate) fn forget(&mut self, tables: &[QualifiedName], targets: &BTreeSet<QualifiedName>) {
-        let removed = tables.iter().filter(|table| self.shared.lock().forget(&table.to_string())).count();
+        let removed = tables.iter().filter(|table| self.shared.lock().proofs.forget(&table.to_string())).count();
         if removed > 0 && self.setup.is_some() {
             self.shared.save();
         }
@@ -245,9 +303,8 @@ impl Verifier {
         self.loads.awaited
     }
 
-    /// The verification summary of each source table.
-    pub(crate) fn summaries(&self) -> BTreeMap<String, Summary> {
-        self.shared.lock().summaries()
+    pub(crate) fn results(&self) -> Results {
+        self.shared.lock().results()
     }
 
     /// Called before a load is uploaded.

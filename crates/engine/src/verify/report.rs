@@ -4,6 +4,8 @@ use std::time::{Duration, SystemTime};
 
 use serde::{Deserialize, Serialize};
 
+use crate::checkpoint::Remedy;
+use crate::config::verification::Schedule;
 use crate::delivery::TableMode;
 use crate::status::gaps::Gap;
 use crate::status::{Time, Verified};
@@ -11,6 +13,9 @@ use crate::verify::proof::Tally;
 
 /// A target's verification stops after this many differences. This also limits its repairs.
 pub(crate) const MAX_FINDINGS: usize = 10_000;
+/// Up to this many keys are repaired even if they exceed 1% of the table.
+const FEW_KEYS: u64 = 100;
+pub(crate) const TOO_MANY_TO_REPAIR: &str = "more than 1% of the rows differ";
 
 /// What stands in [`Outcome::not_repaired`] if a rebuild repairs a mirror instead.
 pub(crate) const BEING_REBUILT: &str = "the table has no key, so it is rebuilt; `millstream status` shows the progress";
@@ -38,7 +43,18 @@ pub(crate) struct Options {
     pub(crate) every: Option<Duration>,
 }
 
+impl From<Schedule> for Options {
+    fn from(schedule: Schedule) -> Self {
+        Self { rows_per_second: schedule.rows_per_second, every: Some(schedule.every), ..Self::default() }
+    }
+}
+
 impl Options {
+    /// `None` for a one-time pass.
+    pub(crate) fn schedule(&self) -> Option<Schedule> {
+        Some(Schedule { every: self.every?, rows_per_second: self.rows_per_second })
+    }
+
     /// Whether both request the same work, ignoring the rate limit and interval.
     pub(crate) fn is_same_work(&self, other: &Self) -> bool {
         (&self.tables, self.sample, self.repair) == (&other.tables, other.sample, other.repair)
@@ -92,8 +108,11 @@ pub(crate) struct Values {
 /// A key that differs or, for an append target, a range of sequence numbers.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Finding {
-    /// The encoded key.
+    /// The encoded key. For a whole mirror, a hash of what Doris has in addition to the source.
     pub(crate) bytes: Vec<u8>,
+    /// The key as an SQL condition. Empty for a whole mirror.
+    #[serde(default)]
+    pub(crate) condition: String,
     /// The name and value of each key column.
     pub(crate) key: Vec<(String, Option<String>)>,
     pub(crate) kind: Kind,
@@ -148,6 +167,21 @@ pub(crate) struct Outcome {
     /// The ID of the gap that the target had when its comparison began.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) began_with_gap: Option<u64>,
+    /// The ID of the difference that the target had when its comparison began, or that this comparison has recorded.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) difference: Option<u64>,
+    /// The ID of the doubt that the target had when its comparison began.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) doubt: Option<u64>,
+    /// Why nothing was compared, although that is no failure.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) skipped: Option<String>,
+    /// Which differences would pass for kept rows.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) cannot_see: Option<String>,
+    /// The number of rows that Doris had when the comparison began.
+    #[serde(default)]
+    pub(crate) rows_in_doris: u64,
     /// Whether Doris could lack rows or values without this comparison showing a difference.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub(crate) is_inconclusive: bool,
@@ -164,6 +198,38 @@ impl Outcome {
 
     pub(crate) fn unrepaired(&self) -> u64 {
         count(self.findings.iter().filter(|finding| !finding.repaired).count())
+    }
+
+    /// Whether so many keys differ that a repair does not write them one by one.
+    pub(crate) fn is_beyond_repair(&self) -> bool {
+        let limit = (self.rows().max(self.rows_in_doris) / 100).max(FEW_KEYS);
+        self.findings.len() > MAX_FINDINGS || count(self.findings.len()) > limit
+    }
+
+    /// What removes the differences that are left, if there are any.
+    pub(crate) fn remedy(&self, mode: TableMode, was_repair: bool) -> Option<Remedy> {
+        if self.schema_differs {
+            return Some(Remedy::ReloadSchema);
+        }
+
+        let left = Vec::from_iter(self.findings.iter().filter(|found| !found.repaired));
+        let first = left.first()?;
+        let has_been_written = was_repair && self.stage == Stage::Done;
+        Some(if mode.is_history() {
+            Remedy::NewHistory
+        } else if first.key.is_empty() {
+            Remedy::Sweep
+        } else if left.iter().all(|found| found.rows_expected > 1) {
+            Remedy::ChangeKeys
+        } else if left.iter().any(|found| found.foreign) {
+            Remedy::NewTable
+        } else if self.is_beyond_repair() {
+            Remedy::Sweep
+        } else if has_been_written {
+            Remedy::NewTable
+        } else {
+            Remedy::Repair
+        })
     }
 
     /// The number of compared rows that should exist in Doris. Extra rows are not counted.
@@ -183,6 +249,10 @@ pub(crate) struct TargetReport {
 }
 
 impl TargetReport {
+    pub(crate) fn is_same_target(&self, other: &Self) -> bool {
+        self.table == other.table && self.target == other.target
+    }
+
     /// The display name: the source table, followed by the target if their names differ.
     pub(crate) fn name(&self) -> String {
         if self.table == self.target { self.table.clone() } else { format!("{} -> {}", self.table, self.target) }
@@ -208,7 +278,7 @@ pub(crate) struct Summary {
     pub(crate) proved_since: Option<u64>,
     /// The number of rows that the last complete pass compared.
     pub(crate) rows: u64,
-    /// Keys that differ and are not repaired.
+    /// Keys that an earlier release has found to differ. The next start moves them into the pipeline's state.
     pub(crate) differing: u64,
     /// The total number of repaired keys.
     pub(crate) repairs: u64,

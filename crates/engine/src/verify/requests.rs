@@ -1,6 +1,8 @@
 //! Handles requests to start a verification pass, report its progress and stop it.
 
 use crate::dispatch::Dispatcher;
+use crate::dispatch::verify::Lane;
+use crate::verify::background::PROCESS;
 use crate::verify::protocol::{Reply, Request, Running};
 use crate::verify::report::{Options, Stage, TargetReport};
 use crate::verify::state::{Slot, Sweep};
@@ -33,46 +35,70 @@ impl Verifier {
             _ => None,
         };
         let refused: Vec<String> = targets.iter().filter_map(refusal).collect();
-        // A pattern or an empty list selects only the targets that can be verified.
+        // A pattern or an empty list selects only the targets that can be verified. So does the repair that `status` advises.
         let has_pattern = options.tables.is_empty() || options.tables.iter().any(|name| name.contains(['*', '?']));
+        let is_lenient = has_pattern || options.repair;
         match refused.len() {
             // Continuous verification accepts targets that cannot be verified now, and retries them later.
             _ if options.every.is_some() => Ok(targets),
             _ if targets.is_empty() && !options.tables.is_empty() => Err("these patterns select no table".to_owned()),
             _ if targets.is_empty() => Err("this pipeline has no captured tables".to_owned()),
-            some if some == 0 || has_pattern && some < targets.len() => Ok(targets),
+            some if some == 0 || is_lenient && some < targets.len() => Ok(targets),
             _ => Err(refused.into_iter().take(20).collect::<Vec<_>>().join("\n")),
         }
     }
 
     fn start(&mut self, options: Options, dispatcher: &Dispatcher) -> Result<Reply, String> {
         let targets = self.targets(&options, dispatcher)?;
-        let slot = if options.every.is_some() { Slot::Continuous } else { Slot::Once };
+        if options.every.is_some() {
+            return self.start_continuous(options);
+        }
+
         let mut state = self.shared.lock();
-        let is_first = slot == Slot::Once || state.running().is_none();
-        let (id, joined, is_news) = match state.slot(slot).as_mut().filter(|sweep| sweep.current().is_some()) {
+        let (id, joined, is_news) = match state.once.as_mut().filter(|sweep| sweep.current().is_some()) {
             Some(sweep) if sweep.options.is_same_work(&options) => {
                 (sweep.id, true, core::mem::replace(&mut sweep.options, options) != sweep.options)
             }
-            Some(_) if slot == Slot::Once => {
+            Some(_) => {
                 return Err("another verification is running; repeat its command to attach to it, or run `millstream \
                             verify --stop` to cancel it"
                     .to_owned());
             }
-            _ => (state.slot(slot).insert(Sweep::new(options, targets)).id, false, true),
+            None => (state.once.insert(Sweep::new(options, targets)).id, false, true),
         };
-        let restarts = is_news && is_first;
-        state.task = state.task.wrapping_add(restarts.into());
+        if is_news {
+            state.retire_task(Lane::Verify);
+        }
         drop(state);
+
         self.shared.save();
         let unsaved = self.shared.lock().unsaved.clone();
         if unsaved.is_some() && !joined {
-            *self.shared.lock().slot(slot) = None;
+            self.shared.lock().once = None;
         }
-        if restarts {
-            self.restart();
+        if is_news {
+            self.restart(Lane::Verify);
         }
         unsaved.map_or(Ok(Reply::Started { id, joined }), Err)
+    }
+
+    fn start_continuous(&mut self, options: Options) -> Result<Reply, String> {
+        let sweep = Sweep::new(options, Vec::new());
+        let id = sweep.id;
+        let earlier = self.shared.lock().continuous.replace(sweep);
+        let joined = earlier.is_some();
+
+        self.shared.save();
+        let mut state = self.shared.lock();
+        if let Some(error) = state.unsaved.clone() {
+            state.continuous = earlier;
+            return Err(error);
+        }
+
+        state.apply_options();
+        drop(state);
+        self.reschedule();
+        Ok(Reply::Started { id, joined })
     }
 
     fn progress(&self, id: u64) -> Reply {
@@ -97,17 +123,23 @@ impl Verifier {
 
     fn stop(&mut self, id: Option<u64>) -> bool {
         let mut state = self.shared.lock();
-        let mut any = (id.is_none() || id == state.running().map(|sweep| sweep.id)) && state.stop(Slot::Once);
-        if id.is_none() {
-            state.stop(Slot::Continuous);
-            any |= state.continuous.take().is_some();
+        let had_pass = (id.is_none() || id == state.running().map(|sweep| sweep.id)) && state.stop(Slot::Once);
+        let was_periodic = id.is_none() && state.periodic().is_some();
+        if was_periodic {
+            state.continuous = None;
+            state.suspended_in = Some(*PROCESS);
+            state.apply_options();
         }
         drop(state);
-        if any {
-            self.restart();
+
+        if had_pass {
+            self.restart(Lane::Verify);
+        }
+        if had_pass || was_periodic {
+            self.reschedule();
             self.shared.save();
         }
-        any
+        had_pass || was_periodic
     }
 
     /// Starts to verify all tables at the end of a run, or resumes an identical pass from an earlier run. Returns
@@ -122,10 +154,10 @@ impl Verifier {
         let begun = state.running().filter(|sweep| sweep.options.is_same_work(&options)).cloned();
         let sweep = begun.unwrap_or_else(|| Sweep::new(options.clone(), subject::list(dispatcher, setup, &[]).0));
         state.once = Some(Sweep { id, options, ..sweep });
-        state.task = state.task.wrapping_add(1);
+        state.retire_task(Lane::Verify);
         drop(state);
         self.shared.save();
-        self.restart();
+        self.restart(Lane::Verify);
         false
     }
 }

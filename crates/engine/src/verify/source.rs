@@ -9,11 +9,14 @@ use millstream_wire::{Connection, Request, Row, Statement};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 
+use crate::config::verification::LONGEST_SCAN;
 use crate::key::{Key, KeyRange};
 use crate::schema::catalog::{self, CatalogTable};
-use crate::schema::exact;
 use crate::schema::ident::quoted;
+use crate::schema::storage::{self, Storage};
+use crate::schema::{exact, lock_wait};
 use crate::snapshot::chunk::{PreparedChunk, fetch, learn_order};
+use crate::snapshot::dialect::ChunkReadMode;
 use crate::snapshot::pool::TableReader;
 use crate::snapshot::reader::{self, ChunkRows, ChunkTable};
 use crate::snapshot::spool::Spool;
@@ -25,21 +28,30 @@ use crate::verify::watch::{HighWatermark, Processed};
 
 /// For how long, and at which interval, a lookup of locked rows is repeated.
 const LOCKED_RETRY: (Duration, Duration) = (Duration::from_secs(5), Duration::from_millis(50));
+/// How often a full table scan looks whether a statement waits for its metadata lock.
+const LOCK_PROBE: Duration = Duration::from_millis(500);
 
 /// A batch of rows from a full table scan. The last batch carries the high watermark.
 pub(crate) type Piece = Result<(Vec<Row>, Option<HighWatermark>), Halt>;
 
 pub(crate) struct Source {
     setup: Arc<Setup>,
+    /// Whether the reads are those of a periodic pass. Its scans take no locks, and keep no read view for long.
+    pub(crate) is_gentle: bool,
 }
 
 fn wire(e: millstream_wire::Error) -> ReadError {
     ReadError::wire("reading rows to compare", e)
 }
 
+/// A statement that needs only the table's metadata lock.
+fn lock_probe(schema: &TableSchema) -> String {
+    format!("SELECT 1 FROM {}.{} LIMIT 0", quoted(&schema.database), quoted(&schema.table))
+}
+
 impl Source {
     pub(crate) const fn new(setup: Arc<Setup>) -> Self {
-        Self { setup }
+        Self { setup, is_gentle: false }
     }
 
     /// Takes a connection from the pool. Callers put it back only after a successful statement.
@@ -120,11 +132,25 @@ impl Source {
         })
     }
 
+    /// Reads the table's storage engine and size. `None` if the table does not exist.
+    pub(crate) async fn storage(&self, schema: &TableSchema) -> Result<Option<Storage>, Halt> {
+        let mut connection = self.connection().await?;
+        let found = Storage::read(&mut connection, &schema.database, &schema.table).await.map_err(wire)?;
+        self.setup.sessions.put(connection).await;
+        Ok(found)
+    }
+
+    /// The read mode of a scan in chunks. Without its locks, a read can miss a transaction that is logged but not yet
+    /// visible. That only makes a key suspect, and [`Self::select`] then decides.
+    fn scan_mode(&self) -> ChunkReadMode {
+        let mode = self.setup.fence.dialect;
+        if self.is_gentle && mode.locks() { ChunkReadMode::ExecutedSet } else { mode }
+    }
+
     /// Waits for the table's metadata lock, which a DDL statement holds until it is in the binlog.
     pub(crate) async fn wait_for_ddl(&self, schema: &TableSchema) -> Result<(), Halt> {
         let mut connection = self.connection().await?;
-        let statement = format!("SELECT 1 FROM {}.{} LIMIT 0", quoted(&schema.database), quoted(&schema.table));
-        match connection.execute(&statement).await.map_err(wire) {
+        match connection.execute(&lock_probe(schema)).await.map_err(wire) {
             Err(e) if e.is_locked() || e.connection().is_some_and(|e| e.server_error().is_none()) => {
                 return Err(e.into());
             }
@@ -148,7 +174,7 @@ impl Source {
         processed: &Processed,
     ) -> Result<(ChunkRows, Option<(Key, Row)>, HighWatermark), Halt> {
         let mut connection = self.reader().await?;
-        let table = ChunkTable { schema, codec, sql, dialect: self.setup.fence.dialect };
+        let table = ChunkTable { schema, codec, sql, dialect: self.scan_mode() };
         let limit = rows.saturating_add(looks_ahead.into());
         let fence = self.setup.fence;
         let version = connection.version();
@@ -172,7 +198,7 @@ impl Source {
         processed: &Processed,
     ) -> Result<Option<(Key, Row)>, Halt> {
         let mut connection = self.reader().await?;
-        let table = ChunkTable { schema, codec, sql, dialect: self.setup.fence.dialect };
+        let table = ChunkTable { schema, codec, sql, dialect: self.scan_mode() };
         let text = sql.last_row((lo.as_ref(), hi.as_ref())).map_err(|e| table.bad_key(e))?;
         let statement = self.prepare(&mut connection, &text, processed).await?;
         let leave = self.setup.fence.leave_requests();
@@ -236,7 +262,7 @@ impl Source {
     /// Scans a table without a usable key in one non-locking SELECT. Stops when the receiver is dropped.
     pub(crate) fn full_scan(&self, table: Arc<TableReader>, rows: u64, processed: Processed) -> mpsc::Receiver<Piece> {
         let (pieces, receiver) = mpsc::channel(1);
-        let source = Self::new(Arc::clone(&self.setup));
+        let source = Self { setup: Arc::clone(&self.setup), is_gentle: self.is_gentle };
         tokio::spawn(supervised(async move {
             tokio::select! {
                 last = Box::pin(source.send_pieces(&table, rows, &processed, &pieces)) => drop(pieces.send(last).await),
@@ -244,6 +270,33 @@ impl Source {
             }
         }));
         receiver
+    }
+
+    /// Returns why a running full table scan must be cancelled, once that is so.
+    ///
+    /// A statement that waits for the scan's metadata lock blocks every later query of the table. So a query of our own
+    /// shows it, without any privilege.
+    async fn guard_scan(&self, schema: &TableSchema) -> Halt {
+        let began = Instant::now();
+        loop {
+            sleep(LOCK_PROBE).await;
+            if self.is_gentle && began.elapsed() > LONGEST_SCAN.saturating_mul(2) {
+                return Halt::Final("it has no usable key, and one query would read it for too long".to_owned());
+            }
+
+            let mut connection = match self.connection().await {
+                Ok(connection) => connection,
+                Err(halt) if self.is_gentle => return halt,
+                Err(_) => continue,
+            };
+            match lock_wait::query(&mut connection, &lock_probe(schema)).await {
+                Err(e) if exact::is_locked(&e) => {
+                    return Halt::Away("a statement in the source was waiting for the table".to_owned());
+                }
+                Err(e) if !e.is_connection_usable() => {}
+                _ => self.setup.sessions.put(connection).await,
+            }
+        }
     }
 
     /// Sends all batches except the last, which it returns.
@@ -254,26 +307,40 @@ impl Source {
         processed: &Processed,
         to: &mpsc::Sender<Piece>,
     ) -> Piece {
+        let config = &self.setup.config;
+        let schema = &table.schema;
+        let may_block = config.table_rules.capture().allows_read_lock(&schema.database, &schema.table, self.setup.case);
+        let blocks_writers =
+            may_block && self.storage(schema).await?.is_none_or(|it| storage::needs_read_lock(&it.engine));
+
         let mut connection = self.reader().await?;
         table_lock::limit_waits(&mut connection).await?;
         let statement = self.prepare(&mut connection, &table.sql.whole(), processed).await?;
         let mut result = connection.execute_statement(&statement, &[]).await.map_err(wire)?;
-        let config = &self.setup.config;
-        let schema = &table.schema;
         let mut spool = Spool::new(&result, schema, &config.state_dir);
         let bytes = self.chunk_bytes() / 2;
-        if config.table_rules.capture().allows_read_lock(&schema.database, &schema.table, self.setup.case) {
-            // The SELECT may block writers, so it must not wait for the comparison.
+        if blocks_writers {
+            // The SELECT blocks writers, so it must not wait for the comparison.
             spool.fill(&mut result).await?;
         }
-        let mut last = None;
-        while let Some(room) = spool.wait_for(&mut result, to.reserve()).await? {
-            let room = room.map_err(|_| Halt::Away("the comparison has ended".to_owned()))?;
-            match spool.next_rows(&mut result, most, bytes).await? {
-                (rows, _, true) => last = Some(rows),
-                (rows, ..) => room.send(Ok((rows, None))),
+
+        let send = async {
+            let mut last = None;
+            while let Some(room) = spool.wait_for(&mut result, to.reserve()).await? {
+                let room = room.map_err(|_| Halt::Away("the comparison has ended".to_owned()))?;
+                match spool.next_rows(&mut result, most, bytes).await? {
+                    (rows, _, true) => last = Some(rows),
+                    (rows, ..) => room.send(Ok((rows, None))),
+                }
             }
-        }
+            Ok::<_, Halt>(last)
+        };
+        // An error drops the connection, which ends the SELECT.
+        let mut last = tokio::select! {
+            last = send => last?,
+            halt = Box::pin(self.guard_scan(schema)) => return Err(halt),
+        };
+
         // This ends the transaction, if there is one, and its metadata lock.
         connection.close().await;
         while last.is_none() {

@@ -4,16 +4,20 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use millstream_doris_sink::verify::{SinkKey, SinkRange};
 use serde::{Deserialize, Serialize};
 
-use crate::delivery::TableMode;
+use crate::dispatch::verify::{LANES, Lane, QUEUES};
 use crate::mutex::lock;
+use crate::status::verification::Results;
 use crate::verify::files;
-use crate::verify::report::OtherRows;
-use crate::verify::report::{BEING_REBUILT, Options, Outcome, Stage, Summary, TargetReport, now};
+use crate::verify::report::{Options, OtherRows, Outcome, Stage, TargetReport, now};
+use crate::verify::results::Proofs;
+
+/// Background verification saves its progress at most this often.
+const BACKGROUND_SAVES: Duration = Duration::from_secs(2);
 
 /// The progress within the current target.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -30,6 +34,9 @@ pub(crate) struct Cursor {
     pub(crate) expected: u64,
     /// The size of the largest row, in bytes.
     pub(crate) widest: usize,
+    /// Since when attempts have failed, and how many cells were finished then.
+    #[serde(skip)]
+    pub(crate) stuck: Option<(Instant, u64)>,
 }
 
 mod ranges {
@@ -47,7 +54,7 @@ mod ranges {
     }
 }
 
-/// One verification pass, which compares its targets one after the other.
+/// One verification pass, or one queue of background verification. It compares its targets one after the other.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Sweep {
     pub(crate) id: u64,
@@ -65,6 +72,9 @@ pub(crate) struct Sweep {
     /// What the pass is waiting for, as shown to the user.
     #[serde(skip)]
     pub(crate) waiting: Option<String>,
+    /// Whether it is pausing before a retry, and so reads nothing.
+    #[serde(skip)]
+    pub(crate) is_backing_off: bool,
 }
 
 impl Sweep {
@@ -79,6 +89,7 @@ impl Sweep {
             postponed: BTreeMap::new(),
             other_rows: Vec::new(),
             waiting: None,
+            is_backing_off: false,
         }
     }
 
@@ -99,6 +110,24 @@ impl Sweep {
         let name = self.current().map(TargetReport::name);
         self.cursor = name.and_then(|name| self.postponed.remove(&name)).unwrap_or_default();
         self.waiting = None;
+        self.is_backing_off = false;
+    }
+
+    pub(crate) fn unfinished(&self) -> &[TargetReport] {
+        self.targets.get(self.at..).unwrap_or_default()
+    }
+
+    /// Takes targets out of a queue, with their progress. Returns whether the current one was among them.
+    fn remove(&mut self, is_removed: impl Fn(&TargetReport) -> bool) -> bool {
+        let was_current = self.current().is_some_and(&is_removed);
+        for report in self.targets.extract_if(.., |report| is_removed(report)) {
+            self.postponed.remove(&report.name());
+        }
+
+        if was_current {
+            self.begin_target();
+        }
+        was_current
     }
 
     /// Adds targets that are now quarantined or no longer replicated to a finished pass. A target that was compared
@@ -122,29 +151,27 @@ impl Sweep {
     }
 }
 
-/// The kinds of verification passes, in the order in which they normally run.
+/// The kinds of verification passes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Slot {
     /// A one-time pass that a user is waiting for.
     Once,
-    /// The automatic background comparison of a table (see the `copy_check` module).
+    /// The automatic comparison of a table that was replaced (see the `copy_check` module).
     Check,
-    Continuous,
+    /// A queue of background verification (see the `background` module).
+    Queue(usize),
 }
 
-#[derive(Clone, Debug, Serialize, Deserialize)]
-struct Proof {
-    mode: TableMode,
-    #[serde(flatten)]
-    summary: Summary,
-    /// Whether the target was quarantined after its last verification.
-    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
-    quarantined: bool,
-}
+impl Slot {
+    pub(crate) const fn lane(self) -> Lane {
+        match self {
+            Self::Once | Self::Check => Lane::Verify,
+            Self::Queue(queue) => Lane::Background(queue),
+        }
+    }
 
-impl Proof {
-    fn new(mode: TableMode) -> Self {
-        Self { mode, summary: Summary::default(), quarantined: false }
+    pub(crate) const fn is_background(self) -> bool {
+        matches!(self, Self::Queue(_))
     }
 }
 
@@ -153,15 +180,28 @@ pub(crate) struct State {
     pub(crate) once: Option<Sweep>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) check: Option<Sweep>,
+    /// Has the options of `verify --continuous`, which take precedence over the configuration, and no targets.
     pub(crate) continuous: Option<Sweep>,
-    /// The latest results, by source table and target.
-    proofs: BTreeMap<String, BTreeMap<String, Proof>>,
-    /// The id of the task that may modify the state. A replaced task keeps running until its next await point.
+    /// The options that the configuration gives background verification.
+    #[serde(default)]
+    pub(crate) configured: Option<Options>,
+    /// The process in which `verify --stop` has suspended the configured verification.
+    #[serde(default)]
+    pub(crate) suspended_in: Option<u64>,
+    /// The targets that are due, by size. A queue forgets its finished targets.
+    #[serde(default)]
+    pub(crate) queues: [Option<Sweep>; QUEUES],
+    pub(crate) proofs: Proofs,
+    /// For each lane, the id of the task that may modify the state. A replaced task keeps running until its next await
+    /// point.
     #[serde(skip)]
-    pub(crate) task: u64,
+    tasks: [u64; LANES],
     /// The error from the last save, if that save failed.
     #[serde(skip)]
     pub(crate) unsaved: Option<String>,
+    /// How often the state was saved.
+    #[serde(skip)]
+    pub(crate) saves: u64,
 }
 
 impl State {
@@ -173,19 +213,69 @@ impl State {
         }
     }
 
-    pub(crate) const fn slot(&mut self, slot: Slot) -> &mut Option<Sweep> {
+    pub(crate) fn slot(&mut self, slot: Slot) -> Option<&mut Sweep> {
         match slot {
-            Slot::Once => &mut self.once,
-            Slot::Check => &mut self.check,
-            Slot::Continuous => &mut self.continuous,
+            Slot::Once => self.once.as_mut(),
+            Slot::Check => self.check.as_mut(),
+            Slot::Queue(queue) => self.queues.get_mut(queue)?.as_mut(),
         }
     }
 
-    pub(crate) fn has_work(&self) -> bool {
-        self.running().is_some() || self.check.as_ref().and_then(Sweep::current).is_some() || self.continuous.is_some()
+    /// The id of the task that runs in a lane.
+    pub(crate) fn task(&mut self, lane: Lane) -> u64 {
+        *lane.of(&mut self.tasks)
     }
 
-    /// Whether the background comparison runs before a user's verification. It must if both cover the same table, or
+    /// Keeps the task of a lane from writing any more results.
+    pub(crate) fn retire_task(&mut self, lane: Lane) {
+        let task = lane.of(&mut self.tasks);
+        *task = task.wrapping_add(1);
+    }
+
+    /// The unfinished passes that background verification yields to.
+    pub(crate) fn foreground(&self) -> impl Iterator<Item = &Sweep> {
+        self.once.iter().chain(&self.check).filter(|sweep| sweep.current().is_some())
+    }
+
+    pub(crate) fn has_work(&mut self, lane: Lane) -> bool {
+        match lane {
+            Lane::Background(queue) => self.slot(Slot::Queue(queue)).is_some_and(|sweep| sweep.current().is_some()),
+            Lane::Verify | Lane::Round(_) => self.foreground().next().is_some(),
+        }
+    }
+
+    /// The options of background verification, unless it is off.
+    pub(crate) fn periodic(&self) -> Option<&Options> {
+        let configured = self.configured.as_ref().filter(|_| self.suspended_in.is_none());
+        self.continuous.as_ref().map(|sweep| &sweep.options).or(configured)
+    }
+
+    /// Adds a target to the end of a queue.
+    pub(crate) fn enqueue(&mut self, queue: usize, report: TargetReport) {
+        let options = self.periodic().cloned().unwrap_or_default();
+        if let Some(queue) = self.queues.get_mut(queue) {
+            queue.get_or_insert_with(|| Sweep::new(options, Vec::new())).targets.push(report);
+        }
+    }
+
+    /// Takes targets out of all queues, with their progress.
+    pub(crate) fn dequeue(&mut self, is_removed: impl Fn(&TargetReport) -> bool) {
+        for queue in 0..QUEUES {
+            if self.slot(Slot::Queue(queue)).is_some_and(|sweep| sweep.remove(&is_removed)) {
+                self.retire_task(Lane::Background(queue));
+            }
+        }
+    }
+
+    /// Takes the current target out of a queue. Only the queue's own task calls this.
+    pub(crate) fn pop(&mut self, slot: Slot) -> Option<TargetReport> {
+        let sweep = self.slot(slot)?;
+        let report = sweep.current()?.clone();
+        sweep.remove(|other| other.is_same_target(&report));
+        Some(report)
+    }
+
+    /// Whether the automatic comparison runs before a user's verification. It must if both cover the same table, or
     /// the user would see differences that are about to be repaired.
     pub(crate) fn check_goes_first(&self) -> bool {
         let checked = self.check.as_ref().and_then(|check| check.targets.first()).map(|target| &target.table);
@@ -199,129 +289,102 @@ impl State {
 
     /// Finishes the current target with `stage`, unless the target was refused.
     pub(crate) fn finish(&mut self, slot: Slot, stage: Stage) {
-        let sweep = match slot {
-            Slot::Once => &mut self.once,
-            Slot::Check => &mut self.check,
-            Slot::Continuous => &mut self.continuous,
-        };
-        let Some(sweep) = sweep else { return };
-        let finished = sweep.at;
-        if sweep.current().is_some() {
+        let Some(sweep) = self.slot(slot) else { return };
+        let options = sweep.options.clone();
+        let Some(current) = sweep.targets.get_mut(sweep.at) else { return };
+        let was_open = current.outcome.stage == Stage::Open;
+        if was_open {
+            current.outcome.stage = stage;
+        }
+
+        let report = current.clone();
+        if slot.is_background() {
+            self.pop(slot);
+        } else {
             sweep.at = sweep.at.saturating_add(1);
             sweep.begin_target();
         }
 
-        let Some(TargetReport { table, target, mode, outcome }) = sweep.targets.get_mut(finished) else { return };
-        if outcome.stage != Stage::Open {
-            return;
-        }
-        outcome.stage = stage;
         // The differences of a table that was replaced in Doris are reported as its gap.
-        if slot == Slot::Check && !sweep.options.repair {
+        if !was_open || slot == Slot::Check && !options.repair {
             return;
         }
 
-        // The rebuild discards the target's results, and may already have done so.
-        if outcome.not_repaired.as_deref() == Some(BEING_REBUILT) {
-            return;
-        }
+        let is_complete = report.outcome.stage == Stage::Done && !is_sampled(slot, &options, &report.outcome);
+        self.proofs.record(&report, is_complete, slot.is_background());
 
-        let proofs = self.proofs.entry(table.clone()).or_default();
-        let proof = proofs.entry(target.clone()).or_insert_with(|| Proof::new(*mode));
-        proof.mode = *mode;
-        let Proof { summary, quarantined, .. } = proof;
-        *quarantined &= outcome.stage != Stage::Done;
-        let repaired = outcome.findings.iter().filter(|finding| finding.repaired);
-        summary.repairs = repaired.fold(summary.repairs, |n, _| n.saturating_add(1));
-        if outcome.stage == Stage::Done && sweep.options.sample.is_none() {
-            summary.proved_since = outcome.from.as_ref().map(|from| from.time);
-            summary.rows = outcome.rows();
-            summary.differing = 0;
+        // This result replaces that of an unfinished background pass, whose findings may just have been repaired.
+        let has_repaired = report.outcome.findings.iter().any(|found| found.repaired);
+        if !slot.is_background() && (is_complete || has_repaired) {
+            self.dequeue(|queued| queued.is_same_target(&report));
         }
-        if outcome.schema_differs {
-            // Count a schema mismatch as at least one differing key, so that the monitoring alert fires.
-            summary.proved_since = None;
-            summary.differing = summary.differing.max(1);
-        }
-        summary.differing = summary.differing.max(outcome.unrepaired());
-    }
-
-    /// Discards the results of a quarantined target, so that its table counts as not verified. Returns whether anything
-    /// changed.
-    pub(crate) fn quarantine(&mut self, table: &str, target: &str) -> bool {
-        // `Append` is a placeholder until the next pass sets the mode. The mode only selects which target's row count
-        // the summary shows.
-        let proofs = self.proofs.entry(table.to_owned()).or_default();
-        let proof = proofs.entry(target.to_owned()).or_insert_with(|| Proof::new(TableMode::Append));
-        proof.summary = Summary { repairs: proof.summary.repairs, ..Summary::default() };
-        !core::mem::replace(&mut proof.quarantined, true)
     }
 
     /// Discards the results of a target that gets a new snapshot. Returns whether there were any.
     pub(crate) fn read_again(&mut self, table: &str, target: &str) -> bool {
-        let Some(Proof { summary, .. }) = self.proofs.get_mut(table).and_then(|proofs| proofs.get_mut(target)) else {
-            return false;
-        };
-        let before = core::mem::replace(summary, Summary { repairs: summary.repairs, ..Summary::default() });
-        before.proved_since.is_some() || before.differing > 0
-    }
+        let is_it = |report: &TargetReport| report.table == table && report.target == target;
+        self.dequeue(is_it);
 
-    /// Deletes a table's results for other targets than these. Returns whether there were any.
-    pub(crate) fn retain_targets(&mut self, table: &str, targets: &[String]) -> bool {
-        let Some(proofs) = self.proofs.get_mut(table) else { return false };
-        let removed = proofs.extract_if(.., |target, _| !targets.contains(target)).count();
-        if proofs.is_empty() {
-            self.proofs.remove(table);
+        // The current target of a pass notices this itself.
+        if let Some(sweep) = &mut self.once {
+            let waiting = sweep.targets.iter_mut().skip(sweep.at.saturating_add(1));
+            for report in waiting.filter(|report| is_it(report)) {
+                if sweep.postponed.remove(&report.name()).is_some() {
+                    report.outcome = Outcome::default();
+                }
+            }
         }
-        removed > 0
-    }
-
-    /// Keeps a table with results from counting as verified until its new target is. Returns whether anything changed.
-    pub(crate) fn add_unverified(&mut self, table: &str, target: String, mode: TableMode) -> bool {
-        let Some(proofs) = self.proofs.get_mut(table).filter(|proofs| !proofs.contains_key(&target)) else {
-            return false;
-        };
-        proofs.insert(target, Proof::new(mode));
-        true
-    }
-
-    /// Deletes the results of a source table. Returns whether there were any.
-    pub(crate) fn forget(&mut self, table: &str) -> bool {
-        self.proofs.remove(table).is_some()
+        self.proofs.read_again(table, target)
     }
 
     /// Stops the pass in `slot`. Returns whether it was running.
     pub(crate) fn stop(&mut self, slot: Slot) -> bool {
-        let left = self.slot(slot).as_ref().map_or(0, |sweep| sweep.targets.len().saturating_sub(sweep.at));
+        let left = self.slot(slot).map_or(0, |sweep| sweep.unfinished().len());
         (0..left).for_each(|_| self.finish(slot, Stage::Unfinished("it was stopped".to_owned())));
         left > 0
     }
 
-    /// The verification summary of each source table.
-    pub(crate) fn summaries(&self) -> BTreeMap<String, Summary> {
-        let of_table = |proofs: &BTreeMap<String, Proof>| {
-            let all = || proofs.values().map(|proof| &proof.summary);
-            let summary = Summary {
-                proved_since: all().map(|summary| summary.proved_since).min().flatten(),
-                rows: proofs.values().min_by_key(|proof| proof.mode).map_or(0, |proof| proof.summary.rows),
-                differing: all().map(|summary| summary.differing).fold(0, u64::saturating_add),
-                repairs: all().map(|summary| summary.repairs).fold(0, u64::saturating_add),
-            };
-            let is_quarantined = proofs.values().any(|proof| proof.quarantined);
-            (!is_quarantined || summary.differing > 0 || summary.repairs > 0).then_some(summary)
-        };
-        let mut all: BTreeMap<_, _> =
-            self.proofs.iter().filter_map(|(table, proofs)| Some((table.clone(), of_table(proofs)?))).collect();
-        let under_way = self.running().or(self.continuous.as_ref()).and_then(Sweep::current);
-        if let Some(report) = under_way.filter(|report| !report.outcome.findings.is_empty()) {
-            let summary = all.entry(report.table.clone()).or_default();
-            summary.differing = summary.differing.max(report.outcome.unrepaired());
+    /// What `status` shows.
+    pub(crate) fn results(&self) -> Results {
+        Results {
+            tables: self.proofs.summaries(),
+            targets: self.proofs.targets(),
+            schedule: self.periodic().or(self.configured.as_ref()).and_then(Options::schedule),
+            is_suspended: self.periodic().is_none(),
         }
-        all
+    }
+
+    /// What a process on another machine needs to continue. It has no keys or values of differing rows.
+    pub(crate) fn portable(&self) -> Self {
+        let mut portable = Self { once: None, check: None, ..self.clone() };
+        for sweep in portable.queues.iter_mut().flatten() {
+            let differing = sweep.targets.iter().filter(|report| !report.outcome.findings.is_empty());
+            let differing = Vec::from_iter(differing.map(TargetReport::name));
+            sweep.remove(|report| differing.contains(&report.name()));
+        }
+        portable
+    }
+
+    /// Moves the unfinished target of an earlier release's continuous pass into a queue.
+    fn adopt_continuous_pass(&mut self) {
+        let Some(sweep) = self.continuous.as_mut().filter(|sweep| !sweep.targets.is_empty()) else { return };
+        let earlier = core::mem::replace(sweep, Sweep::new(sweep.options.clone(), Vec::new()));
+
+        let current = earlier.current().filter(|report| report.outcome.stage == Stage::Open).cloned();
+        let [.., largest] = &mut self.queues;
+        *largest = current.map(|report| Sweep { targets: vec![report], at: 0, postponed: BTreeMap::new(), ..earlier });
     }
 }
 
-/// The state shared by the main loop and the verification task.
+/// Whether only a sample of a target is compared. A target in doubt is compared completely.
+pub(crate) const fn is_sampled(slot: Slot, options: &Options, outcome: &Outcome) -> bool {
+    options.sample.is_some() && !(slot.is_background() && outcome.doubt.is_some())
+}
+
+/// When a rate limit allows the next read.
+pub(crate) type Pace = Mutex<Option<tokio::time::Instant>>;
+
+/// The state shared by the main loop and the verification tasks.
 #[derive(Debug)]
 pub(crate) struct Shared {
     pub(crate) dir: PathBuf,
@@ -329,6 +392,8 @@ pub(crate) struct Shared {
     /// The earliest time for the next optional save; locked while the file is written. `None` disables saving, for
     /// example once the run has retried and a new verifier owns the file.
     saving: Mutex<Option<Instant>>,
+    /// When the rate limit allows the next read: of periodic passes, and of the targets in doubt. All queues share them.
+    pub(crate) next_reads: [Pace; 2],
 }
 
 impl Shared {
@@ -338,11 +403,12 @@ impl Shared {
             dir: dir.to_owned(),
             state: Mutex::new(State { check: Some(sweep), ..State::default() }),
             saving: Mutex::new(None),
+            next_reads: Default::default(),
         }
     }
 
     pub(crate) fn open(dir: &Path) -> Self {
-        let state = State::read(dir).unwrap_or_else(|e| {
+        let mut state = State::read(dir).unwrap_or_else(|e| {
             let file = files::path(dir, files::SWEEPS);
             tracing::warn!(
                 file = %file.display(),
@@ -351,7 +417,10 @@ impl Shared {
             );
             State::default()
         });
-        Self { dir: dir.to_owned(), state: Mutex::new(state), saving: Mutex::new(Some(Instant::now())) }
+        state.adopt_continuous_pass();
+
+        let saving = Mutex::new(Some(Instant::now()));
+        Self { dir: dir.to_owned(), state: Mutex::new(state), saving, next_reads: Default::default() }
     }
 
     pub(crate) fn lock(&self) -> MutexGuard<'_, State> {
@@ -364,7 +433,10 @@ impl Shared {
         let began = Instant::now();
         let text = serde_json::to_vec(&*self.lock());
         let written = text.map_err(io::Error::from).and_then(|text| files::replace(&self.dir, files::SWEEPS, &text));
-        self.lock().unsaved = written.err().map(|e| e.to_string());
+
+        let mut state = self.lock();
+        state.unsaved = written.err().map(|e| e.to_string());
+        state.saves = state.saves.wrapping_add(1);
         *again = began.checked_add(began.elapsed().saturating_mul(20)).unwrap_or(began);
     }
 
@@ -372,13 +444,6 @@ impl Shared {
     pub(crate) fn close(&self) {
         self.save();
         *lock(&self.saving) = None;
-    }
-
-    /// Saves the state unless the last save was too recent. This limits saving to 5% of the elapsed time.
-    pub(crate) fn save_if_cheap(&self) {
-        if self.saving.try_lock().is_ok_and(|again| again.is_some_and(|at| Instant::now() >= at)) {
-            self.save();
-        }
     }
 }
 
@@ -394,13 +459,13 @@ pub(crate) struct Progress {
 impl Progress {
     pub(crate) fn state<T>(&self, with: impl FnOnce(&mut State) -> Option<T>) -> Option<T> {
         let mut state = self.shared.lock();
-        if state.task == self.task { with(&mut state) } else { None }
+        if state.task(self.slot.lane()) == self.task { with(&mut state) } else { None }
     }
 
     /// Calls `with` on the outcome and cursor of the current target.
     pub(crate) fn with<T: Default>(&self, with: impl FnOnce(&mut Outcome, &mut Cursor) -> T) -> T {
         let done = self.state(|state| {
-            let sweep = state.slot(self.slot).as_mut()?;
+            let sweep = state.slot(self.slot)?;
             Some(with(&mut sweep.targets.get_mut(sweep.at)?.outcome, &mut sweep.cursor))
         });
         done.unwrap_or_default()
@@ -408,10 +473,47 @@ impl Progress {
 
     /// Discards the current target's progress and results, so that its verification restarts.
     pub(crate) fn reset(&self) {
-        self.with(|outcome, cursor| (*outcome, *cursor) = Default::default());
+        self.with(|outcome, cursor| {
+            *outcome = Outcome::default();
+            *cursor = Cursor { stuck: cursor.stuck, ..Cursor::default() };
+        });
     }
 
     pub(crate) fn waits(&self, reason: Option<&str>) {
-        self.state(|state| state.slot(self.slot).as_mut().map(|sweep| sweep.waiting = reason.map(str::to_owned)));
+        self.state(|state| state.slot(self.slot).map(|sweep| sweep.waiting = reason.map(str::to_owned)));
+    }
+
+    /// Whether `wait` and bounded runs are waiting for this background comparison.
+    pub(crate) fn is_urgent(&self) -> bool {
+        self.slot.is_background() && self.with(|outcome, _| outcome.doubt.is_some())
+    }
+
+    /// Whether this is a periodic pass, which nobody waits for.
+    pub(crate) fn is_periodic(&self) -> bool {
+        self.slot.is_background() && !self.is_urgent()
+    }
+
+    /// Whether this background comparison has to pause for a one-time pass. An urgent one does so only for a pass of its
+    /// own target, which may repair it.
+    pub(crate) fn must_yield(&self) -> bool {
+        let yields = self.state(|state| {
+            let own = state.slot(self.slot)?.current()?;
+            let is_urgent = own.outcome.doubt.is_some();
+            let name = (own.table.clone(), own.target.clone());
+
+            let has_it = |sweep: &Sweep| sweep.unfinished().iter().any(|it| it.table == name.0 && it.target == name.1);
+            let is_backing_off = state.foreground().any(|sweep| sweep.is_backing_off);
+            Some(state.foreground().any(|sweep| !is_urgent || has_it(sweep)) && !is_backing_off)
+        });
+        self.slot.is_background() && yields == Some(true)
+    }
+
+    /// Saves the state unless the last save was too recent. This limits saving to 5% of the elapsed time.
+    pub(crate) fn save_if_cheap(&self) {
+        let pause = if self.slot.is_background() { BACKGROUND_SAVES } else { Duration::ZERO };
+        let is_due = |at: Instant| Instant::now().checked_duration_since(at) >= Some(pause);
+        if self.shared.saving.try_lock().is_ok_and(|again| again.is_some_and(is_due)) {
+            self.shared.save();
+        }
     }
 }

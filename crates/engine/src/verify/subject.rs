@@ -6,6 +6,7 @@ use millstream_doris_sink::RowEncoder;
 use millstream_doris_sink::TargetTable;
 use millstream_doris_sink::ValueRules;
 
+use crate::checkpoint::Comparison;
 use crate::config::selection::{Selected, select};
 use crate::config::{Delivery, Sink};
 use crate::delivery::{TableMode, TargetNo};
@@ -14,6 +15,7 @@ use crate::dispatch::{Dispatcher, TableVersion};
 use crate::key::Collations;
 use crate::merge::GroupId;
 use crate::schema::ident::QualifiedName;
+use crate::schema::partitions::{PartitionColumn, Span};
 use crate::sink::batch::attached_target::{AttachedTarget, Writer};
 use crate::sink::index::TargetIndex;
 use crate::sink::mapping::RowMapping;
@@ -62,6 +64,11 @@ pub(crate) fn is_stopped(report: &TargetReport) -> bool {
     matches!(&report.outcome.stage, Stage::Refused(reason) if [QUARANTINED, NOT_FOLLOWED].contains(&reason.as_str()))
 }
 
+/// Whether the reason of a refusal passes, or is a problem of its own in `status`.
+pub(super) fn is_temporary(refusal: &str) -> bool {
+    [QUARANTINED, NOT_FOLLOWED, BEING_READ].contains(&refusal)
+}
+
 /// The targets that these names and patterns select, directly or by their source table; without names, all targets. Also
 /// returns the names that match nothing.
 pub(crate) fn list<'n>(
@@ -95,12 +102,6 @@ pub(crate) fn list<'n>(
     (all, unknown)
 }
 
-fn gap_id(dispatcher: &Dispatcher, no: TargetNo) -> Option<u64> {
-    let topology = dispatcher.topology();
-    let source = topology.source(topology.source_of(no).ok()?).ok()?;
-    Some(source.notes.target(&topology.destination(no).ok()?.name).gap?.id)
-}
-
 /// A target's metadata. It is valid until the next DDL statement on its table.
 pub(crate) struct Subject {
     pub(crate) encoder: RowEncoder,
@@ -118,6 +119,10 @@ pub(crate) struct Subject {
     pub(crate) collations: Collations,
     /// The ID of its gap, if it has one.
     pub(crate) gap: Option<u64>,
+    /// What earlier comparisons have left open.
+    pub(crate) comparison: Comparison,
+    /// Where the rows of its dropped partitions are, if that is known.
+    pub(crate) kept_span: Option<(PartitionColumn, Span)>,
 }
 
 impl Subject {
@@ -155,9 +160,14 @@ impl Subject {
                 None => Halt::Failed("the source table was dropped".to_owned()),
             });
         };
-        if is_being_read(dispatcher, target) && (lane == Lane::Verify || !dispatcher.topology().is_feed(target.no)) {
+        if is_being_read(dispatcher, target) && (!lane.is_round() || !dispatcher.topology().is_feed(target.no)) {
             return Err(Halt::Changed("the table is being resynced".to_owned()));
         }
+
+        let topology = dispatcher.topology();
+        let notes = topology.target_notes(target.no).ok();
+        let table_notes = topology.source_of(target.no).and_then(|name| topology.source(name)).ok().map(|it| &it.notes);
+        let partitions = table_notes.filter(|it| it.keeps_rows).and_then(|it| it.partitions.as_ref());
         match (dispatcher.table(target.source), &target.writer) {
             (Some(table), Writer::Doris { plan, encoder, .. }) if dispatcher.is_steady(target) => Ok(Self {
                 encoder: encoder.clone(),
@@ -172,7 +182,9 @@ impl Subject {
                 mapping: target.mapping.clone(),
                 values: target.writer.values().clone(),
                 collations: stream.collations.clone(),
-                gap: gap_id(dispatcher, target.no),
+                gap: notes.and_then(|notes| notes.gap).map(|gap| gap.id),
+                comparison: notes.map(|notes| notes.comparison.clone()).unwrap_or_default(),
+                kept_span: partitions.and_then(|it| it.removed()).map(|(column, span)| (column.clone(), span)),
             }),
             _ => Err(Halt::Away("the table is being altered, or replication has not reached it yet".to_owned())),
         }

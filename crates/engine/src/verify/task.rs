@@ -1,51 +1,51 @@
-//! The verification task. It verifies one target at a time, and decides after an error whether to retry or give up.
+//! The verification task of a lane. It verifies one target at a time, and decides after an error whether to retry or give
+//! up.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use millstream_doris_sink::retry::Backoff;
-use tokio::time::Instant;
 
 use crate::delivery::TableMode;
 use crate::dispatch::verify::Lane;
+use crate::schema::storage;
 use crate::verify::append::{self, JournalReader};
 use crate::verify::context::Context;
 use crate::verify::link::{Halt, Link};
-use crate::verify::report::{Outcome, Stage, TargetReport, now};
-use crate::verify::state::{Progress, Shared, Slot, Sweep};
-use crate::verify::{gaps, schema, subject, upsert};
+use crate::verify::report::{Outcome, Stage, TargetReport};
+use crate::verify::results::FAILED;
+use crate::verify::state::{Progress, Shared, Slot};
+use crate::verify::subject::Subject;
+use crate::verify::{background, gaps, schema, subject, upsert};
 
 /// How long a target is retried without finishing a cell.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(600);
+/// In the background, the next target gets its turn after this long.
+const TURN: Duration = Duration::from_secs(10);
 /// The maximum number of retries after a server rejects a query.
 const REFUSALS: u32 = 5;
+/// In the background, at most this many targets are compared each second. Even an empty one costs a dozen queries.
+const TARGETS_PER_SECOND: u64 = 10;
 
-/// Runs the one-time pass and the background comparison, then continuous passes if requested.
+/// Runs the passes of a lane until it has no more work.
 pub(crate) async fn run(link: Link, shared: Arc<Shared>, task: u64) {
     let progress = |slot| Progress { shared: Arc::clone(&shared), task, slot };
-    if shared.lock().check_goes_first() {
-        sweep(&link, &progress(Slot::Check)).await;
+    if let Lane::Background(queue) = link.lane {
+        return Box::pin(sweep(&link, &progress(Slot::Queue(queue)))).await;
     }
-    sweep(&link, &progress(Slot::Once)).await;
-    sweep(&link, &progress(Slot::Check)).await;
-    let progress = progress(Slot::Continuous);
-    while let Some((options, began)) =
-        progress.state(|state| state.continuous.as_ref().map(|s| (s.options.clone(), s.began)))
-    {
-        sweep(&link, &progress).await;
-        let rest = options.every.unwrap_or_default().saturating_sub(Duration::from_secs(now().saturating_sub(began)));
-        tokio::time::sleep(rest.max(Duration::from_secs(1))).await;
-        let setup = Arc::clone(&link.setup);
-        let names = options.tables.clone();
-        let targets = link.call(move |stream, _| Ok(Some(subject::list(stream.dispatcher, &setup, &names).0))).await;
-        progress.state(|state| state.continuous.replace(Sweep::new(options, targets)));
+
+    if shared.lock().check_goes_first() {
+        Box::pin(sweep(&link, &progress(Slot::Check))).await;
+    }
+    for slot in [Slot::Once, Slot::Check] {
+        Box::pin(sweep(&link, &progress(slot))).await;
     }
 }
 
 async fn sweep(link: &Link, progress: &Progress) {
     let current = || {
         progress.state(|state| {
-            let sweep = state.slot(progress.slot).as_ref()?;
+            let sweep = state.slot(progress.slot)?;
             let TargetReport { table, target, mode, outcome } = sweep.current()?;
             let outcome = Outcome { stage: outcome.stage.clone(), ..Outcome::default() };
             Some((
@@ -57,26 +57,37 @@ async fn sweep(link: &Link, progress: &Progress) {
     let Some((options, ..)) = current() else { return };
     let mut context = Context::new(link.clone(), progress.clone(), options);
     let mut journal = JournalReader::default();
+
     while let Some((_, report)) = current() {
         let mut stage = report.outcome.stage.clone();
         if stage == Stage::Open {
-            stage = Box::pin(sweep_with_retries(&mut context, &mut journal, &report)).await;
+            let Some(ended) = Box::pin(sweep_with_retries(&mut context, &mut journal, &report)).await else { continue };
+            stage = ended;
+
+            // A repair that is running makes this result obsolete, and ends this task.
+            context.yield_to_foreground().await;
             log(progress, &report, &stage);
-            if stage == Stage::Done {
-                gaps::settle(&context, &report).await;
-            }
+            gaps::settle(&context, &stage).await;
         }
+
+        if progress.is_periodic() {
+            let least = context.options.rows_per_second / TARGETS_PER_SECOND;
+            context.throttle(least.saturating_sub(progress.with(|outcome, _| outcome.rows()))).await;
+        }
+
         count_other_rows(link, progress).await;
         let stopped = stopped_at_end(link, progress).await;
         progress.state(|state| {
             state.finish(progress.slot, stage);
-            state.slot(progress.slot).as_mut().map(|sweep| sweep.note_stopped(stopped))
+            state.slot(progress.slot).map(|sweep| sweep.note_stopped(stopped))
         });
-        progress.shared.save_if_cheap();
+        progress.save_if_cheap();
     }
+
     progress.shared.save();
     // This call also wakes the main loop, because the run may be waiting for this pass before it exits.
-    link.call(|_, loads| Ok(Some(Lane::Verify.of(&mut loads.awaited).take()))).await;
+    let lane = link.lane;
+    link.call(move |_, loads| Ok(Some(lane.of(&mut loads.awaited).take()))).await;
 }
 
 /// Records which rows of merged tables belong to other pipelines or to none. Does nothing before the last target of a
@@ -108,82 +119,176 @@ async fn stopped_at_end(link: &Link, progress: &Progress) -> Vec<TargetReport> {
 fn log(progress: &Progress, report: &TargetReport, stage: &Stage) {
     let table: &str = &report.target;
     let result = if report.mode.is_history() { "history intact; not compared with the source" } else { "equal" };
-    let (rows, differ) = progress.with(|outcome, _| (outcome.rows(), outcome.findings.len()));
-    match stage {
-        // The main loop logs the result of a background comparison when it handles that result.
-        _ if progress.slot == Slot::Check => {}
-        _ if progress.with(|outcome, _| outcome.schema_differs) => {
-            tracing::warn!(
-                table,
-                "the source's schema differs from the stored schema; run `millstream verify` for details"
-            )
+    let (rows, differs) =
+        progress.with(|outcome, _| (outcome.rows(), !outcome.findings.is_empty() || outcome.schema_differs));
+    let skipped = progress.with(|outcome, _| outcome.skipped.clone());
+    let known = progress.state(|state| state.proofs.problem(report).map(str::to_owned));
+
+    match (stage, skipped) {
+        // The main loop logs a new difference, and the result of an automatic comparison.
+        _ if differs || progress.slot == Slot::Check => {}
+        (_, Some(reason)) if known.as_ref() != Some(&reason) => {
+            tracing::warn!(table, reason, "this target is not verified")
         }
-        _ if differ > 0 => {
-            tracing::warn!(table, rows, differ, "verification found differences; run `millstream verify` to list them")
-        }
-        Stage::Done if progress.slot == Slot::Once => tracing::info!(table, rows, "verified: {result}"),
-        Stage::Done => tracing::debug!(table, rows, "verified: {result}"),
+        (_, Some(_)) => {}
+        (Stage::Done, None) if progress.slot == Slot::Once => tracing::info!(table, rows, "verified: {result}"),
+        (Stage::Done, None) => tracing::debug!(table, rows, "verified: {result}"),
+        _ if progress.slot.is_background() && known.is_some() => {}
         _ => tracing::warn!(table, rows, "verification did not finish; run `millstream verify` for the reason"),
     }
 }
 
-/// Verifies one target, with retries.
-async fn sweep_with_retries(context: &mut Context, journal: &mut JournalReader, report: &TargetReport) -> Stage {
+/// How long the current target's attempts have failed without any progress.
+fn stuck_for(progress: &Progress) -> Duration {
+    progress.with(|outcome, cursor| {
+        // The next attempt repeats everything, unless the cursor shows what is left.
+        let is_resumed = !cursor.left.is_empty() || cursor.seq.is_some();
+        let cells = if is_resumed { outcome.cells } else { 0 };
+        cursor.stuck.take_if(|(_, settled)| *settled < cells);
+        cursor.stuck.get_or_insert_with(|| (Instant::now(), cells)).0.elapsed()
+    })
+}
+
+/// Verifies one target, with retries. Returns `None` if it has left its queue, or has given way to the next target.
+async fn sweep_with_retries(
+    context: &mut Context,
+    journal: &mut JournalReader,
+    report: &TargetReport,
+) -> Option<Stage> {
+    let progress = context.progress.clone();
+    let is_background = progress.slot.is_background();
+    let began = Instant::now();
     let mut backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(5));
-    let mut stuck = None;
     let mut refusals = 0_u32;
+
     loop {
-        let Err(halt) = attempt(context, journal, report).await else { return Stage::Done };
-        let cells = context.progress.with(|outcome, _| outcome.cells);
-        if stuck.take_if(|(settled, _)| *settled < cells).is_some() {
+        let cells = progress.with(|outcome, _| outcome.cells);
+        let halt = match attempt(context, journal, report).await {
+            Ok(stage) => return stage,
+            Err(halt) => halt,
+        };
+        if progress.with(|outcome, cursor| outcome.cells > cells && !cursor.left.is_empty()) {
             backoff.reset();
             refusals = 0;
         }
-        // A rebuild may take hours, so reset the retry limits. Only continuous verification times out here, because it
-        // returns to the table later.
-        if matches!(halt, Halt::Changed(_)) && context.progress.slot != Slot::Continuous {
-            stuck = None;
-            refusals = 0;
+
+        // If the table still exists, it is due again once it is live.
+        if is_background && (matches!(halt, Halt::Changed(_)) || !gaps::is_live(&context.link, report).await) {
+            progress.state(|state| state.pop(progress.slot));
+            return None;
         }
-        let (_, since) = *stuck.get_or_insert_with(|| (cells, Instant::now()));
+
         match halt {
             Halt::Away(_) => {}
+            // A rebuild may take hours, so reset the retry limits.
             Halt::Changed(_) => {
-                context.progress.reset();
-                stuck = Some((0, since));
+                progress.reset();
+                progress.with(|_, cursor| cursor.stuck = None);
+                refusals = 0;
             }
             Halt::Failed(_) => refusals = refusals.saturating_add(1),
             Halt::Final(_) => refusals = u32::MAX,
             Halt::Schema(_) => {
-                context.progress.with(|outcome, _| outcome.schema_differs = true);
+                progress.with(|outcome, _| outcome.schema_differs = true);
                 refusals = u32::MAX;
             }
         }
-        let (Halt::Away(reason)
-        | Halt::Changed(reason)
-        | Halt::Failed(reason)
-        | Halt::Final(reason)
-        | Halt::Schema(reason)) = halt;
-        if refusals > REFUSALS || since.elapsed() > RETRY_TIMEOUT {
-            return Stage::Unfinished(reason);
+
+        let reason = halt.into_reason();
+        let is_overdue = stuck_for(&progress) > RETRY_TIMEOUT;
+        // An outage must not discard the days that a large table has taken.
+        let is_worth_keeping =
+            progress.is_periodic() && progress.with(|it, cursor| it.cells > 0 && !cursor.left.is_empty());
+        if refusals > REFUSALS || is_overdue && !is_worth_keeping {
+            return Some(Stage::Unfinished(reason));
         }
-        context.progress.waits(Some(&reason));
-        tokio::time::sleep(backoff.next(&mut fastrand::Rng::new())).await;
+
+        progress.waits(Some(&reason));
+        back_off(&progress, backoff.next(&mut fastrand::Rng::new())).await;
+        if is_background && began.elapsed() > TURN && refusals == 0 {
+            progress.state(|state| {
+                if is_overdue {
+                    state.proofs.note_problem(report, FAILED);
+                }
+                state.slot(progress.slot).map(|sweep| sweep.postpone(|other| other.is_same_target(report)))
+            });
+            return None;
+        }
     }
 }
 
-async fn attempt(context: &mut Context, journal: &mut JournalReader, report: &TargetReport) -> Result<(), Halt> {
+async fn back_off(progress: &Progress, pause: Duration) {
+    let set =
+        |is_backing_off| progress.state(|state| state.slot(progress.slot).map(|it| it.is_backing_off = is_backing_off));
+    set(true);
+    tokio::time::sleep(pause).await;
+    set(false);
+}
+
+/// What a background queue does with a target.
+enum Admission {
+    Compare,
+    Skip(String),
+    MoveTo(usize),
+}
+
+/// Decides by the source table's size and storage engine whether a queue compares its current target.
+async fn admit(context: &Context, subject: &Subject, report: &TargetReport, queue: usize) -> Result<Admission, Halt> {
+    // The schema check finds out why a table is missing.
+    let Some(table) = context.source.storage(&subject.table.schema).await? else { return Ok(Admission::Compare) };
+    let known_rows = context.progress.state(|state| {
+        state.proofs.note_estimate(report, table.rows);
+        Some(state.proofs.rows(report))
+    });
+
+    let schedule = context.options.schedule();
+    let is_scanned = report.mode.holds_current_rows() && subject.table.access.is_whole();
+    let locking_engine = storage::needs_read_lock(&table.engine).then_some(&*table.engine);
+    if let Some(reason) = schedule.filter(|_| is_scanned).and_then(|it| it.obstacle_to_scan(table.rows, locking_engine))
+    {
+        return Ok(Admission::Skip(reason));
+    }
+
+    let fitting = background::queue_for(table.rows.max(known_rows.unwrap_or(0)), schedule);
+    let has_begun = context.progress.with(|_, cursor| cursor.form.is_some());
+    Ok(if fitting > queue && !has_begun { Admission::MoveTo(fitting) } else { Admission::Compare })
+}
+
+/// Returns `None` if the target was moved to another queue.
+async fn attempt(
+    context: &mut Context,
+    journal: &mut JournalReader,
+    report: &TargetReport,
+) -> Result<Option<Stage>, Halt> {
     let described = context.describe(report).await?;
     let subject = Arc::clone(&described.subject);
+    context.yield_to_foreground().await;
+
+    let slot = context.progress.slot;
+    if let Slot::Queue(queue) = slot {
+        match Box::pin(admit(context, &subject, report, queue)).await? {
+            Admission::Compare => {}
+            Admission::Skip(reason) => {
+                context.progress.with(|outcome, _| outcome.skipped = Some(reason));
+                return Ok(Some(Stage::Done));
+            }
+            Admission::MoveTo(larger) => {
+                context.progress.state(|state| state.pop(slot).map(|report| state.enqueue(larger, report)));
+                return Ok(None);
+            }
+        }
+    }
+
     Box::pin(schema::check(context, &subject)).await?;
     match report.mode {
         TableMode::Upsert => Box::pin(upsert::sweep(context, described)).await?,
         TableMode::Append => Box::pin(append::sweep(context, described, journal)).await?,
     }
+
     // Check the schema again, because an unlogged ALTER may have run during the pass. A logged ALTER does not
     // invalidate the result: it lies after the verified binlog positions.
     match Box::pin(schema::check(context, &subject)).await {
-        Err(Halt::Changed(_)) => Ok(()),
-        checked => checked,
+        Ok(()) | Err(Halt::Changed(_)) => Ok(Some(Stage::Done)),
+        Err(halt) => Err(halt),
     }
 }

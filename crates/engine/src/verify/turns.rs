@@ -6,6 +6,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use crate::dispatch::Dispatcher;
+use crate::dispatch::verify::{LANES, Lane, QUEUES};
 use crate::verify::report::{Stage, TargetReport};
 use crate::verify::state::{Shared, Slot};
 
@@ -15,8 +16,8 @@ const INTERVAL: Duration = Duration::from_secs(2);
 #[derive(Default)]
 pub(super) struct Turns {
     looked: Option<Instant>,
-    /// The current target, if it was blocked at the last look.
-    blocked: Option<String>,
+    /// For each lane, its current target if that was blocked at the last look.
+    blocked: [Option<String>; LANES],
 }
 
 /// The source tables that are parked, are being changed in Doris, or have loads that Doris does not take.
@@ -31,31 +32,32 @@ fn blocked_tables(dispatcher: &Dispatcher) -> BTreeSet<String> {
 }
 
 impl Turns {
-    /// Moves the blocked targets to the end of the running pass, if that is due. The task must then be restarted.
-    pub(super) fn give_way(&mut self, shared: &Shared, dispatcher: &Dispatcher) -> bool {
+    /// Moves the blocked targets to the end of their passes, if that is due. Returns the lanes whose tasks must then be
+    /// restarted.
+    pub(super) fn give_way(&mut self, shared: &Shared, dispatcher: &Dispatcher) -> Vec<Lane> {
         if self.looked.is_some_and(|looked| looked.elapsed() < INTERVAL) {
-            return false;
+            return Vec::new();
         }
         self.looked = Some(Instant::now());
 
         let blocked = blocked_tables(dispatcher);
-        let earlier = self.blocked.take();
+        let is_blocked = |report: &TargetReport| blocked.contains(&report.table);
+        let is_ready = |report: &TargetReport| report.outcome.stage == Stage::Open && !is_blocked(report);
+
         let mut state = shared.lock();
-        let slot = if state.running().is_some() { Slot::Once } else { Slot::Continuous };
-        let Some(sweep) = state.slot(slot) else { return false };
+        let mut lanes = Vec::new();
+        for slot in [Slot::Once].into_iter().chain((0..QUEUES).map(Slot::Queue)) {
+            let Some(sweep) = state.slot(slot) else { continue };
+            let current = sweep.current().filter(|report| is_blocked(report)).map(TargetReport::name);
+            let earlier = core::mem::replace(slot.lane().of(&mut self.blocked), current.clone());
 
-        self.blocked = sweep.current().filter(|report| blocked.contains(&report.table)).map(TargetReport::name);
-        if self.blocked.is_none() || self.blocked != earlier {
-            return false;
+            if current.is_some() && current == earlier && sweep.unfinished().iter().any(is_ready) {
+                sweep.postpone(is_blocked);
+                // The running task must not write its results to the new target.
+                state.retire_task(slot.lane());
+                lanes.push(slot.lane());
+            }
         }
-
-        let is_ready = |report: &TargetReport| report.outcome.stage == Stage::Open && !blocked.contains(&report.table);
-        if !sweep.targets.iter().skip(sweep.at).any(is_ready) {
-            return false;
-        }
-        sweep.postpone(|report| blocked.contains(&report.table));
-        // The running task must not write its results to the new target.
-        state.task = state.task.wrapping_add(1);
-        true
+        lanes
     }
 }

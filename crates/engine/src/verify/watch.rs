@@ -18,7 +18,7 @@ use crate::merge::Xid;
 use crate::verify::link::{Halt, Link, Loads, Stream};
 use crate::verify::proof::{LoadNo, Mark};
 use crate::verify::report::{Point, now};
-use crate::verify::state::{Progress, Slot};
+use crate::verify::state::Progress;
 use crate::verify::subject::Subject;
 
 /// How many loads committed before the start of a watch are checked for visibility.
@@ -150,7 +150,7 @@ impl Watch {
     pub(crate) async fn next(&mut self, hw: Option<HighWatermark>) -> Result<(Tapped, Option<Mark>), Halt> {
         let subject = Arc::clone(&self.subject);
         let lane = self.link.lane;
-        let hurries = self.idle.is_some() && self.progress.slot != Slot::Continuous;
+        let hurries = self.idle.is_some() && !self.progress.is_periodic();
         let reason = if hw.is_some() { BEHIND } else { "a load is not yet visible in Doris" };
         self.progress.waits(Some(reason));
         let taken = self.link.call(move |stream, loads| {

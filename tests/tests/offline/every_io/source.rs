@@ -197,6 +197,7 @@ impl Source {
                 let listed = TABLES.map(|table| [Some("shop"), Some(table), Some("BASE TABLE"), Some("InnoDB")]);
                 Some(server::result_set(&["d", "t", "k", "e"], listed))
             }
+            _ if sql.contains("information_schema.PARTITIONS") => rows(&["d", "t", "p", "e", "b"], &[]),
             _ if sql.contains("information_schema.COLLATIONS") => {
                 rows(&["n", "i"], &[&[Some("utf8mb4_0900_ai_ci"), Some("255")]])
             }

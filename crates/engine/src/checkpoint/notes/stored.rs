@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
+use super::comparison::Comparison;
 use super::target::{Alias, KeptColumns, Retry, TargetGap, TargetRecords};
 use super::{LogPlace, TableNotes};
 use crate::checkpoint::history_faults::Fault;
@@ -11,6 +12,7 @@ use crate::checkpoint::parking::{Departed, Parking};
 use crate::checkpoint::resume::Stop;
 use crate::delivery::{SourceOffset, TableMode, TargetNo};
 use crate::schema::ident::QualifiedName;
+use crate::schema::partitions::Partitions;
 use crate::schema::shape::ColumnHistory;
 
 /// See [`TableNotes`] and [`TargetNotes`](super::TargetNotes) for the meaning of the fields.
@@ -117,9 +119,13 @@ pub(crate) struct StoredNotes {
     replaces: BTreeSet<QualifiedName>,
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     taken_over: BTreeSet<QualifiedName>,
-    /// Earlier versions lack this key, and discard it when they rewrite the value.
+    /// Earlier versions lack this key and the following ones, and discard them when they rewrite the value.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     per_target: Vec<PerTarget>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    comparisons: Vec<(QualifiedName, Comparison)>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    partitions: Option<Box<Partitions>>,
 }
 
 /// What the other lists do not say about a target: its own kept columns, and its numbers.
@@ -181,6 +187,7 @@ impl StoredNotes {
             keeps_rows: self.keeps_rows,
             last_kept: self.last_kept,
             reuses_partition: self.reuses_partition,
+            partitions: self.partitions,
             keeps_deleted: self.keeps_deleted,
             history_lacks_rows: self.history_lacks_rows,
             marked_at: self.marked_at,
@@ -265,6 +272,9 @@ impl StoredNotes {
         for OfTarget { target, fact } in &self.target_gaps {
             records.get_mut(target).gap = Some(*fact);
         }
+        for (sink, comparison) in &self.comparisons {
+            records.get_mut(sink).comparison = comparison.clone();
+        }
         for OfTarget { target, fact } in &self.history_faults {
             records.get_mut(target).history_faults.0.push(fact.clone());
         }
@@ -304,6 +314,9 @@ impl StoredNotes {
         self.former_targets.extend(notes.former_modes.into_iter().map(|mode| (sink.clone(), mode)));
         self.reloaded_columns.extend(notes.reloaded_columns.map(|columns| (sink.clone(), columns)));
         self.target_gaps.extend(notes.gap.map(|fact| OfTarget { target: sink.clone(), fact }));
+        if notes.comparison != Comparison::default() {
+            self.comparisons.push((sink.clone(), notes.comparison));
+        }
         for fact in notes.history_faults.0 {
             self.history_faults.push(OfTarget { target: sink.clone(), fact });
         }
@@ -336,6 +349,7 @@ impl From<TableNotes> for StoredNotes {
             keeps_rows: notes.keeps_rows,
             last_kept: notes.last_kept,
             reuses_partition: notes.reuses_partition,
+            partitions: notes.partitions,
             keeps_deleted: notes.keeps_deleted,
             history_lacks_rows: notes.history_lacks_rows,
             marked_at: notes.marked_at,

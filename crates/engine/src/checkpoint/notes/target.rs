@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
+use super::comparison::Comparison;
 use crate::checkpoint::history_faults::HistoryFaults;
 use crate::checkpoint::resume::Stop;
 use crate::delivery::{TableMode, TargetNo};
@@ -36,6 +37,7 @@ pub(crate) struct TargetNotes {
     pub(crate) is_unmasked: bool,
     /// Set if the target lacks earlier changes, until it is read again.
     pub(crate) gap: Option<TargetGap>,
+    pub(crate) comparison: Comparison,
     pub(crate) history_faults: HistoryFaults,
     /// The next sequence number when the pipeline last emptied an upsert target. A feed has its own target number.
     pub(crate) emptied_at: BTreeMap<TargetNo, i64>,
@@ -72,6 +74,11 @@ impl TargetNotes {
     /// Why the target lacks changes, or may lack them.
     pub(crate) fn gap_cause(&self) -> Option<GapCause> {
         self.gap.map(|gap| gap.cause)
+    }
+
+    /// Whether a refill must end with a sweep, because the target may have missed changes.
+    pub(crate) const fn needs_sweep(&self) -> bool {
+        self.gap.is_some() || self.comparison.difference.is_some()
     }
 
     pub(crate) fn add_gap(&mut self, cause: GapCause, found_at: i64) {

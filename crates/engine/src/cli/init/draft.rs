@@ -165,6 +165,13 @@ impl fmt::Display for Draft {
         writeln!(f, "# on_existing = \"replace\"  # take over Doris tables that another tool has filled")?;
         writeln!(f, "\n[schema]\ntruncate_markers = true  # a history gets a row with _ms_op = 't' at a TRUNCATE")?;
         writeln!(f, "reloads = \"replace\"  # a table that is dropped and created again leaves no dated table")?;
+        writeln!(
+            f,
+            "\n[verify]\n# Compares every table with Doris in the background. A difference fails `status` and `wait`.\n\
+             # Each period reads all rows once from the source and from Doris, at {} rows per second (rows_per_second).\n\
+             every = \"7d\"",
+            crate::text::count(crate::config::verification::ROWS_PER_SECOND)
+        )?;
         writeln!(f, "\n[state]\ndir = {}  # checkpoints; keep this directory", string(&self.state_dir))?;
         writeln!(f, "\n# [http]\n# listen = \"127.0.0.1:9870\"  # a status page, health checks and metrics")?;
         self.routes.iter().try_for_each(|routes| writeln!(f, "\n{routes}"))?;

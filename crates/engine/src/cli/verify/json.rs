@@ -18,6 +18,7 @@ pub(super) fn lines(sweep: &Sweep, show_values: bool) -> Vec<String> {
 
 fn target(sweep: &Sweep, TargetReport { table, target, mode, outcome }: &TargetReport) -> Value {
     let (result, reason) = match &outcome.stage {
+        Stage::Done if outcome.skipped.is_some() => ("skipped", outcome.skipped.as_ref()),
         Stage::Done => ("equal", None),
         Stage::Open => ("unfinished", None),
         Stage::Unfinished(reason) => ("unfinished", Some(reason)),
@@ -44,6 +45,7 @@ fn target(sweep: &Sweep, TargetReport { table, target, mode, outcome }: &TargetR
         "bad_values": outcome.bad_values,
         "omitted": outcome.tally.omitted,
         "kept": outcome.tally.kept,
+        "cannot_see": outcome.cannot_see,
         "only_counted": outcome.only_counted,
         "not_compared": outcome.not_compared,
         "from": outcome.from.as_ref().map(point),

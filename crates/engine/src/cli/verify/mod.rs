@@ -14,6 +14,7 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use crate::cli::file::{default_file, locate};
 use crate::cli::{FAILED, Failure, NEEDS_A_PERSON, ignore_closed, print_reply, runtime};
+use crate::config::verification::ROWS_PER_SECOND;
 use crate::config::{Config, Locator, Until};
 use crate::control::command::{Answer, Command};
 use crate::control::exchange;
@@ -25,7 +26,7 @@ use crate::verify::state::{State, Sweep};
 use progress::Meter;
 
 /// The default rows per second and interval between passes for `--continuous`.
-const CONTINUOUS: (u64, Duration) = (5000, Duration::from_secs(60));
+const CONTINUOUS: (u64, Duration) = (ROWS_PER_SECOND, Duration::from_secs(60));
 const POLL: Duration = Duration::from_millis(100);
 /// How long to wait for a pipeline that is restarting.
 const RESTART_TIMEOUT: Duration = Duration::from_secs(600);
@@ -62,13 +63,13 @@ pub(super) struct VerifyArgs {
     /// Return immediately. The verification continues in the background
     #[arg(long)]
     detach: bool,
-    /// Verify repeatedly, also after restarts. `status` shows the results
+    /// Verify repeatedly, also after restarts, instead of what [verify] in the configuration says
     #[arg(long)]
     continuous: bool,
     /// Minimum time between the starts of two passes, such as 7d [default: 1m]
     #[arg(long, value_name = "TIME", requires = "continuous", value_parser = humantime::parse_duration)]
     every: Option<Duration>,
-    /// Stop all verification, including continuous verification
+    /// Stop all verification. That of the configuration resumes at the next start
     #[arg(long, conflicts_with_all = ["tables", "sample", "repair", "rows_per_second", "detach", "continuous"])]
     stop: bool,
 }
@@ -135,6 +136,9 @@ pub(super) fn verify(args: &VerifyArgs) -> Result<(), Failure> {
     let dir = &crate::cli::control::engine_dir(&pipeline);
     let request = if args.stop { Request::Stop(None) } else { Request::Start(args.options()) };
     match ask(dir, &request).map_err(Failure::refused)? {
+        Some(Reply::Stopped(true)) if State::read(dir).is_ok_and(|state| state.configured.is_some()) => {
+            args.say("stopped", "verification stopped. The background verification of [verify] resumes at the next start")
+        }
         Some(Reply::Stopped(true)) => args.say("stopped", "verification stopped"),
         Some(Reply::Stopped(false)) => args.say("stopped", "no verification was running"),
         Some(Reply::Started { .. }) if args.continuous => args.say(

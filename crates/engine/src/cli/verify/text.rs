@@ -2,10 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::checkpoint::Remedy;
 use crate::cli::file;
 use crate::cli::verify::Output;
 use crate::delivery::TableMode;
-use crate::text::advice::argument;
+use crate::status::gaps::remedy_advice;
 use crate::text::some_of;
 use crate::text::{count, one_line, plural, width};
 use crate::verify::files;
@@ -51,6 +52,7 @@ fn other_rows(OtherRows { target, other_owners, unclaimed_shards, unclaimed_rows
 fn is_plainly_equal(TargetReport { outcome, .. }: &TargetReport) -> bool {
     outcome.stage == Stage::Done
         && outcome.findings.is_empty()
+        && outcome.skipped.is_none()
         && notes(outcome).count() == outcome.columns_left_out.len()
 }
 
@@ -89,6 +91,10 @@ fn as_sent(changes: u64) -> String {
 }
 
 fn verdict(TargetReport { mode, outcome, .. }: &TargetReport) -> String {
+    if let Some(reason) = &outcome.skipped {
+        return format!("skipped: {reason}");
+    }
+
     let all = rows(outcome.rows());
     let differ = report::count(outcome.findings.len());
     let what = if mode.has_unique_key() { "key" } else { "range" };
@@ -202,67 +208,50 @@ fn notes(outcome: &Outcome) -> impl Iterator<Item = String> {
         .then(|| format!("and {} more (--json lists them)", count(unlisted)))
         .into_iter()
         .chain(counts)
+        .chain(outcome.cannot_see.clone())
         .chain(columns)
         .chain(gap_note(outcome))
 }
 
-fn gap_note(outcome: &Outcome) -> Option<String> {
-    let gap = outcome.gap.as_ref()?;
-    let file = file::name().unwrap_or_else(|| "FILE".to_owned());
-    let way_out = gap.way_out.replace("-c FILE", &format!("-c {file}"));
-    Some(format!("it still has a gap: {}. {way_out}", gap.reason))
+fn with_file(advice: &str) -> String {
+    advice.replace("-c FILE", &format!("-c {}", file::name().as_deref().unwrap_or("FILE")))
 }
 
-fn advice(TargetReport { table, mode, outcome, .. }: &TargetReport, repairs: bool, output: &Output<'_>) -> Vec<String> {
-    let file = file::name().unwrap_or_else(|| "FILE".to_owned());
-    let left = outcome.unrepaired();
-    let table = argument(table);
-    let repaired = report::count(outcome.findings.len()).saturating_sub(left);
+fn gap_note(outcome: &Outcome) -> Option<String> {
+    let gap = outcome.gap.as_ref()?;
+    Some(format!("it still has a gap: {}. {}", gap.reason, with_file(&gap.way_out)))
+}
+
+fn advice(
+    TargetReport { table, target, mode, outcome }: &TargetReport,
+    repairs: bool,
+    output: &Output<'_>,
+) -> Vec<String> {
+    let repaired = report::count(outcome.findings.len()).saturating_sub(outcome.unrepaired());
     let kept = files::path(output.dir, files::REPAIRS);
     let mut lines = Vec::from_iter(
         (repaired > 0).then(|| format!("{} repaired; old and new rows are in {}", count(repaired), kept.display())),
     );
-    if outcome
-        .findings
-        .iter()
-        .any(|found| mode.has_unique_key() && !is_whole_table(*mode, found) && found.rows_expected > 1)
-    {
-        lines.push(
-            "different source keys become one key in Doris, which keeps only one of their rows. Correct those keys in \
-             the source, or use a history"
-                .to_owned(),
-        );
-        if outcome.findings.iter().all(|found| found.repaired || found.rows_expected > 1) {
-            return lines;
+
+    let Some(remedy) = outcome.remedy(*mode, repairs) else { return lines };
+    let why_not = match remedy {
+        _ if outcome.not_repaired.as_deref() == Some(report::BEING_REBUILT) => {
+            return vec![report::BEING_REBUILT.to_owned()];
         }
-    }
-    let why_not = match &outcome.not_repaired {
-        _ if outcome.schema_differs => Some("a schema change was not replicated"),
-        _ if left == 0 => return lines,
-        Some(reason) if reason == report::BEING_REBUILT => return vec![reason.clone()],
-        _ if !repairs && outcome.findings.iter().any(|found| is_whole_table(*mode, found)) => {
-            return vec![format!(
-                "the table has no key; run `millstream verify -c {file} {table} --repair` to rebuild it with a full \
-                 table scan"
-            )];
+        Remedy::Repair | Remedy::ChangeKeys | Remedy::NewHistory => None,
+        Remedy::ReloadSchema => Some("a schema change was not replicated"),
+        Remedy::Sweep if outcome.findings.iter().any(|found| is_whole_table(*mode, found)) => {
+            Some("the table has no key")
         }
-        Some(reason) => Some(reason.as_str()),
-        _ if mode.is_history() => Some("a history cannot be rewritten"),
-        _ if outcome.findings.len() > MAX_FINDINGS => Some("too many keys differ"),
-        _ if outcome.findings.iter().all(|found| found.repaired || found.foreign) => {
+        Remedy::Sweep if outcome.findings.len() > MAX_FINDINGS => Some("too many keys differ"),
+        Remedy::Sweep => Some(report::TOO_MANY_TO_REPAIR),
+        Remedy::NewTable if outcome.findings.iter().any(|found| found.foreign) => {
             Some("the rows in Doris have higher sequence numbers than a repair would have")
         }
-        _ => (repairs && outcome.stage == Stage::Done).then_some("the rows still differ after being written again"),
+        Remedy::NewTable => Some("the rows still differ after being written again"),
     };
-    lines.push(match why_not {
-        Some(why) => format!(
-            "cannot repair, because {why}. Run `millstream resync -c {file} --rebuild {table}` to copy the \
-             table again"
-        ),
-        None => format!(
-            "run `millstream verify -c {file} {table} --repair` to fix these rows in Doris; the source is never \
-             changed"
-        ),
-    });
+
+    let why_not = why_not.map(|why| format!("cannot repair single rows, because {why}. ")).unwrap_or_default();
+    lines.push(format!("{why_not}{}", with_file(&remedy_advice(remedy, table, target))));
     lines
 }

@@ -32,8 +32,11 @@ impl Driver<'_> {
                 return Ok(());
             }
             Asked::Accept(gtids, reply) => {
-                reply.send(crate::control::recovery::accept(self.core.store, &gtids)).ok();
-                return self.watermarks.read_accepted(self.core.store);
+                let answer =
+                    crate::control::recovery::accept(self.core.store, self.core.dispatcher.topology(), &gtids, "now");
+                self.apply_accepted()?;
+                reply.send(answer).ok();
+                return Ok(());
             }
             Asked::Dismiss(targets, reply) => {
                 let topology = self.core.dispatcher.topology();

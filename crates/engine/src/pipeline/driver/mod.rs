@@ -17,6 +17,7 @@ mod gtid_switch;
 mod idle;
 mod incomplete;
 mod lifecycle;
+mod partitions;
 mod questions;
 mod read_failures;
 
@@ -226,6 +227,7 @@ struct Core<'r> {
     weight_fetcher: WeightFetcher,
     reporter: Reporter,
     verifier: Verifier,
+    partitions: partitions::PartitionReader,
     hooks: Hooks,
     session: &'r mut RunContext,
     preparer: Arc<TablePreparer>,
@@ -291,6 +293,7 @@ impl<'r> Driver<'r> {
             background: Background::default(),
             inherited: parts.inherited,
             verifier,
+            partitions: partitions::PartitionReader::new(workers.sessions()),
             reporter,
         };
         Self {
@@ -448,9 +451,11 @@ impl Driver<'_> {
             self.monitor.request(None);
         }
 
-        self.watermarks.read_accepted(self.core.store)?;
         self.remnants.known = self.core.store.metadata(crate::checkpoint::MetadataKey::Remnants)?.unwrap_or_default();
         self.core.verifier.note_routes(&self.core.dispatcher);
+        self.core.apply_comparisons()?;
+        self.apply_accepted()?;
+        self.core.partitions.request_at_start(&self.core.dispatcher);
         Tracking::of(self).update_watermarks(Instant::now());
         self.report_tables(Instant::now())?;
         self.core.session.board.enter(Phase::Running, None);
@@ -530,7 +535,7 @@ impl Driver<'_> {
             answer = self.xa_poller.next(), if self.xa_poller.is_busy() => self.xa_listed(answer)?,
             answer = self.questions.next(), if awaits_answer => questions::answered_or_parked(&mut self.core, answer)?,
             answer = self.cascades.reader.next() => self.on_foreign_keys(answer)?,
-            () = self.core.verifier.next(), if self.core.verifier.is_busy() => {}
+            () = self.core.verifier.next(), if self.core.verifier.has_tasks() => {}
             examined = self.resumer.tasks.next() => self.resumer.examined.push(examined),
 
             // An idle loop has no regular ticks, so the end of any other task must wake it.
@@ -843,8 +848,9 @@ impl Driver<'_> {
         // The registry knows only of work that has started.
         self.advance_tasks(now)?;
         let topology = self.core.dispatcher.topology();
-        let is_changing =
-            topology.is_busy() || topology.awaiting_comparison().next().is_some() || self.resumer.is_pending();
+        let is_compared =
+            topology.awaiting_comparison().next().is_some() || topology.in_doubt().any(|(.., doubt)| !doubt.has_failed);
+        let is_changing = topology.is_busy() || is_compared || self.resumer.is_pending();
         Ok(!is_changing && !self.tasks.blocks_goal())
     }
 }

@@ -471,8 +471,7 @@ impl Driver<'_> {
         }
         tables.note_waits(self.core.dispatcher.topology(), &self.tasks, now);
 
-        let mut gaps: Vec<_> = self.core.store.metadata(MetadataKey::AcceptedGaps)?.unwrap_or_default();
-        gaps.extend(self.watermarks.marks.gap());
+        let mut gaps = Vec::from_iter(self.watermarks.marks.gap());
         gaps.extend(self.core.preparer.released.iter().filter_map(released::refusal));
         tables.note_gaps(self.core.dispatcher.topology(), gaps);
 
@@ -504,7 +503,7 @@ impl Driver<'_> {
             tables.bad_values = tables.bad_values.saturating_add(count);
         }
 
-        tables.verified(self.core.verifier.summaries());
+        tables.note_verification(self.core.verifier.results());
         tables.cascades = self.cascade_status();
         tables.note_clear_text(self.core.background.clear_text.exposures(), self.core.dispatcher.topology());
         let owners = self.core.preparer.claims.iter().flat_map(|claims| claims.tables());

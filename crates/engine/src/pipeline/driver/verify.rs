@@ -1,16 +1,20 @@
-//! Serves `verify` requests from the main loop.
+//! Serves verification from the main loop, and applies its results and those of `accept`.
 
 use serde_json::Value;
 
 use super::deliver::CommitState;
+use crate::checkpoint::MetadataKey;
 use crate::dispatch::Dispatcher;
 use crate::error::RunError;
 use crate::pipeline::add_table::TablePreparer;
 use crate::pipeline::driver::{Core, Driver};
 use crate::pipeline::targets::encode_options;
+use crate::schema::ident::QualifiedName;
 use crate::sink::index::TargetIndex;
 use crate::snapshot::pool::Workers;
 use crate::source::throttle::ReadThrottle;
+use crate::status::gaps::Gap;
+use crate::topology::TableEvent;
 use crate::verify::Verifier;
 use crate::verify::link::{Setup, Stream};
 use crate::verify::protocol::{Reply, Request};
@@ -34,7 +38,55 @@ pub(super) fn verifier(preparer: &TablePreparer, workers: &Workers, throttle: Re
     Verifier::new(&config.state_dir, setup)
 }
 
+impl Core<'_> {
+    /// Applies what comparisons have found. Returns whether there was anything.
+    pub(super) fn apply_comparisons(&mut self) -> Result<bool, RunError> {
+        let events = self.verifier.take_events();
+        let has_events = !events.is_empty();
+        for event in events {
+            self.apply(event)?;
+        }
+        Ok(has_events)
+    }
+
+    /// Puts the targets in doubt, unless they were compared after the transactions were accepted. That can be so if an
+    /// earlier release has stored the request.
+    fn doubt_targets(&mut self, accepted: &[Gap]) -> Result<(), RunError> {
+        let results = self.verifier.results().tables;
+        let is_compared = |name: &&QualifiedName| {
+            let since = results.get(&name.to_string()).and_then(|verified| verified.proved_since);
+            accepted.iter().all(|gap| since > gap.at)
+        };
+        let compared =
+            self.dispatcher.topology().sources().map(|(name, _)| name).filter(is_compared).cloned().collect();
+
+        self.apply(TableEvent::TransactionsAccepted(compared))?;
+        self.verifier.compare_doubted();
+        Ok(())
+    }
+}
+
 impl Driver<'_> {
+    /// Carries out the requests that `millstream accept` has stored.
+    pub(super) fn apply_accepted(&mut self) -> Result<(), RunError> {
+        self.watermarks.read_accepted(self.core.store)?;
+
+        if let Some(targets) = self.core.store.metadata(MetadataKey::AcceptedTargets)? {
+            self.core.apply(TableEvent::GapsAccepted(targets))?;
+            self.core.store.clear_metadata(MetadataKey::AcceptedTargets)?;
+            self.core.verifier.drop_settled_doubts(&self.core.dispatcher);
+        }
+
+        if let Some(accepted) = self.core.store.metadata::<Vec<Gap>>(MetadataKey::AcceptedGaps)? {
+            // Only Doris tables can be compared.
+            if self.core.preparer.client.is_some() {
+                self.core.doubt_targets(&accepted)?;
+            }
+            self.core.store.clear_metadata(MetadataKey::AcceptedGaps)?;
+        }
+        Ok(())
+    }
+
     /// Returns whether `verify` may act now ([`Stream::at_boundary`]), and whether there is memory for repaired rows
     /// ([`Stream::has_room`]).
     pub(super) fn verifier_conditions(&self) -> (bool, bool) {
@@ -50,13 +102,15 @@ impl Driver<'_> {
         loop {
             let Core { dispatcher, sink, collations, verifier, .. } = &mut self.core;
             verifier.serve(&mut Stream { dispatcher, sink, collations, at_boundary, has_room })?;
-            let events = verifier.take_events();
-            if events.is_empty() {
+            if !self.core.apply_comparisons()? {
                 break;
             }
-            for event in events {
-                self.core.apply(event)?;
-            }
+        }
+
+        if self.core.store.lease().is_some()
+            && let Some(progress) = self.core.verifier.changed_progress(&self.core.dispatcher)
+        {
+            self.core.store.set_metadata(MetadataKey::Verification, &progress)?;
         }
 
         if at_boundary && let Some(event) = self.core.verifier.check_copies(&self.core.dispatcher) {

@@ -32,7 +32,7 @@ pub(super) struct Stored {
     /// The positions of parked tables, which `positions` omits.
     pub(super) parked: BTreeMap<TargetNo, TargetState>,
     /// The arguments of `millstream accept`.
-    accepted: Vec<String>,
+    pub(super) accepted: Vec<String>,
 }
 
 impl Stored {

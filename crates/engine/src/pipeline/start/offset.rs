@@ -105,6 +105,12 @@ pub(crate) async fn find_offset(
                         notes.forbid_resuming("binlog positions have changed in a failover");
                     }
                 }
+
+                // The tables may have been compared since `accept`, while the source still had those transactions.
+                let has_lost_any = !to.keeps_ids || !to.stream.passed.is_superset(&stored.positions.stream.passed);
+                if has_lost_any && !stored.accepted.is_empty() {
+                    crate::control::recovery::request_comparison(store, &stored.accepted.join(","))?;
+                }
                 store.relocate(era, &to)?;
                 return Ok(None);
             }

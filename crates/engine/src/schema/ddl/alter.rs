@@ -5,6 +5,7 @@ use crate::schema::ddl::column::{Collating, Definition, definition};
 use crate::schema::ddl::cursor::is_primary;
 use crate::schema::ddl::cursor::{Cursor, at_clause_end, skip, word_or_text};
 use crate::schema::ddl::literal::{Literal, literal};
+use crate::schema::ddl::partitions::{PartitionChange, partition_change};
 use crate::schema::ddl::token::Token;
 
 /// ALTER TABLE.
@@ -14,6 +15,7 @@ pub(crate) struct AlterTable {
     /// IGNORE silently deletes rows that violate the new definition (MariaDB, and MySQL before 5.7).
     pub(crate) ignore: bool,
     pub(crate) clauses: Vec<Clause>,
+    pub(crate) partitions: Option<PartitionChange>,
 }
 
 /// What one clause does.
@@ -161,6 +163,8 @@ pub(crate) fn alter_table(c: &mut Cursor<'_>, ignore: bool) -> Option<AlterTable
     c.if_exists()?;
     let table = c.table()?;
     c.lock_wait();
+    let partitions = partition_change(c.clone());
+
     let mut clauses = Vec::new();
     while c.peek().is_some() && !c.is_symbol(b';') {
         clauses.push(clause(c)?);
@@ -169,7 +173,7 @@ pub(crate) fn alter_table(c: &mut Cursor<'_>, ignore: bool) -> Option<AlterTable
         }
     }
     c.end()?;
-    Some(AlterTable { table, ignore, clauses })
+    Some(AlterTable { table, ignore, clauses, partitions })
 }
 
 /// Parses one clause, up to the next comma. A trailing partitioning clause is not preceded by a comma.

@@ -21,6 +21,7 @@ pub mod fuzz;
 mod judge;
 mod literal;
 mod parse;
+mod partitions;
 mod resolve;
 mod session;
 mod token;
@@ -39,6 +40,7 @@ pub(crate) use facts::{Definition, Facts, Known, Object, Question, Routine, View
 pub(crate) use foreign_key::{Action, ForeignKey, foreign_keys, has_keyword};
 pub(crate) use judge::{Certainty, Context, Effect, Follow, Tables, Unseen, judge};
 pub(crate) use parse::{Statement, union_members};
+pub(crate) use partitions::PartitionChange;
 pub(crate) use session::{Session, Writer};
 
 /// A table name as written in a statement.

@@ -41,9 +41,9 @@ use crate::sink::mapping::shaper::Shaper;
 use crate::sink::verify::LoadCounter;
 use crate::topology::{FailureScope, Gate, TargetFailure};
 
-/// The number of targets whose loads can be counted at once: one for `verify`, and one for each concurrent repair of
-/// foreign key cascades.
-pub(crate) const LOAD_COUNTERS: usize = 9;
+/// The number of targets whose loads can be counted at once: four for verifications, and one for each concurrent repair
+/// of foreign key cascades.
+pub(crate) const LOAD_COUNTERS: usize = 12;
 
 /// Above this many loads in an epoch, small batches are spilled instead of loaded.
 const SMALL_LOADS: usize = 200;

@@ -17,10 +17,10 @@ pub(crate) use writer::JournalWriter;
 
 use crate::checkpoint::{era_of, first_number};
 use crate::verify::context::{Context, Described};
-use crate::verify::kept;
 use crate::verify::link::Halt;
 use crate::verify::report::{Finding, Kind, MAX_FINDINGS, Outcome};
 use crate::verify::watch::Watch;
+use crate::verify::{gaps, kept};
 
 const CELL_ROWS: u64 = 100_000;
 
@@ -223,6 +223,7 @@ impl AppendSweep<'_> {
         };
         self.found.findings.push(Finding {
             bytes: Vec::new(),
+            condition: format!("{APPEND_SEQ} BETWEEN {first} AND {last}"),
             key: vec![(APPEND_SEQ.to_owned(), Some(format!("{first}..{last}")))],
             kind,
             rows_expected,
@@ -239,6 +240,8 @@ impl AppendSweep<'_> {
     async fn settle(&mut self, up_to: i64, rows: u64) -> Result<(), Halt> {
         self.watch.next(None).await?;
         let found = core::mem::take(&mut self.found);
+        let had_findings = self.context.progress.with(|outcome, _| !outcome.findings.is_empty());
+        let is_first_difference = !had_findings && !found.findings.is_empty();
         let findings = self.context.progress.with(|outcome, cursor| {
             cursor.seq = Some(up_to);
             cursor.read = cursor.read.saturating_add(rows);
@@ -250,9 +253,13 @@ impl AppendSweep<'_> {
             outcome.findings.extend(found.findings);
             outcome.findings.len()
         });
+        if is_first_difference {
+            gaps::record_early(self.context).await;
+        }
         if rows > 0 {
-            self.context.progress.shared.save_if_cheap();
+            self.context.progress.save_if_cheap();
             self.context.throttle(rows).await;
+            self.context.yield_to_foreground().await;
         }
         if findings > MAX_FINDINGS { Err(Halt::too_many()) } else { Ok(()) }
     }

@@ -14,6 +14,7 @@ use tokio::task::JoinHandle;
 
 use crate::delivery::{EpochRecord, LoadId, TargetNo};
 use crate::dispatch::Dispatcher;
+use crate::dispatch::verify::VERIFYING_LANES;
 use crate::sink::batch::attached_target::{AttachedTarget, Upload, Writer};
 use crate::sink::batch::spill::Sums;
 use crate::verify::append::journal::{JournalReader, Line, Shape};
@@ -140,11 +141,11 @@ impl JournalWriter {
         self.filling.retain(|no| dispatcher.target_by_number(*no).is_some_and(continues));
         // The snapshot of an empty table produces no load, so `verify` would not wait for its checkpoint. Journal the
         // start of that snapshot now.
-        let [counter, ..] = &dispatcher.outputs().counters;
-        let verified = counter.as_ref().and_then(|counter| dispatcher.target(counter.target));
-        if let Some(target) = verified.filter(|t| t.last.done.is_empty() && dispatcher.merge().is_live(t.group)) {
+        let counters = dispatcher.outputs().counters.iter().take(VERIFYING_LANES).flatten();
+        let verified = counters.filter_map(|counter| dispatcher.target(counter.target));
+        for target in verified.filter(|t| t.last.done.is_empty() && dispatcher.merge().is_live(t.group)) {
             self.begin_fill(target);
-            return self.write(false);
+            self.write(false)?;
         }
         Ok(())
     }

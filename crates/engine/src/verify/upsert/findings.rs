@@ -38,6 +38,7 @@ pub(super) fn finding(
     let sequence = stored.iter().filter_map(|row| row.seq).max();
     Finding {
         bytes: key.0.clone(),
+        condition: shortened(layout.typed_key(key)),
         key: layout.show_key(key),
         kind,
         rows_expected: source.is_some().into(),

@@ -8,6 +8,7 @@ use crate::key::{Key, KeyValue, literal};
 use crate::snapshot::pool::TableReader;
 use crate::snapshot::sql::{key_term, quoted};
 use crate::snapshot::values::convert;
+use crate::verify::upsert::spellings;
 
 const EPOCH: Date = Date { year: 1970, month: 1, day: 1 };
 
@@ -159,9 +160,7 @@ fn term(column: &Column, value: &KeyValue, epoch: bool) -> String {
     let or_invalid =
         || format!("({name} = {is} OR (DAYOFMONTH({name}) BETWEEN 1 AND DAYOFMONTH(LAST_DAY({name}))) IS NOT TRUE)");
     match (value, &column.ty) {
-        (KeyValue::Text { bytes, .. }, _) if !converts(bytes, column.charset) => {
-            format!("CAST(CONVERT({name} USING utf8mb4) AS BINARY) = {}", literal(&KeyValue::Bytes(bytes.clone())))
-        }
+        (KeyValue::Text { bytes, .. }, _) => text_term(&name, bytes, column.charset),
         (KeyValue::Date(EPOCH), _) if epoch => or_invalid(),
         (KeyValue::DateTime(at), _) if epoch && at.date == EPOCH => or_invalid(),
         // An empty ENUM or SET label and the numeric value 0 both become an empty string in Doris, so match both.
@@ -175,20 +174,36 @@ fn term(column: &Column, value: &KeyValue, epoch: bool) -> String {
     }
 }
 
-/// Whether `text` has exactly one encoding in `charset`. Otherwise the server rejects the comparison, or misses rows
-/// with another encoding.
-fn converts(text: &[u8], charset: Charset) -> bool {
-    let text = String::from_utf8_lossy(text);
-    if charset.max_char_bytes() == 1 {
-        let mut all = Vec::new();
-        (0..=u8::MAX).for_each(|byte| charset.decode(&[byte], &mut all).unwrap_or_default());
-        let all = String::from_utf8_lossy(&all);
-        return text.chars().all(|c| all.matches(c).count() == 1);
-    }
+/// A condition for the rows whose text is `utf8`, as millstream decodes it or as the server converts it.
+fn text_term(name: &str, utf8: &[u8], charset: Charset) -> String {
+    let text = String::from_utf8_lossy(utf8);
     let is_unicode = charset.name().starts_with("utf") || charset.name() == "ucs2";
-    text.chars().all(|c| {
+    let has_one_code = |c: char| {
         if is_unicode { c.len_utf8() < 4 || charset.max_char_bytes() == 4 } else { c.is_ascii() && !"\\~".contains(c) }
-    })
+    };
+    if (is_unicode || charset.max_char_bytes() > 1) && text.chars().all(has_one_code) {
+        return format!("{name} = {}", literal(&KeyValue::Text { bytes: utf8.into(), charset: Charset::Utf8mb4 }));
+    }
+
+    let spellings = if is_unicode { Some(Vec::new()) } else { spellings::of(&text, charset) };
+    if let Some([bytes]) = spellings.as_deref().filter(|_| charset.max_char_bytes() == 1) {
+        return format!("{name} = {}", literal(&KeyValue::Text { bytes: bytes.as_slice().into(), charset }));
+    }
+
+    // The server rejects a comparison with text that it cannot convert, so these terms compare bytes.
+    let binary = |bytes: &[u8]| literal(&KeyValue::Bytes(bytes.into()));
+    let converted = format!("CAST(CONVERT({name} USING utf8mb4) AS BINARY) = {}", binary(utf8));
+    match spellings {
+        Some(all) if all.is_empty() => converted,
+        Some(all) => {
+            let all = Vec::from_iter(all.iter().map(|bytes| binary(bytes)));
+            format!("({converted} OR CAST({name} AS BINARY) IN ({}))", all.join(","))
+        }
+        None => format!(
+            "({converted} OR CHAR_LENGTH({name}) = {} AND CONVERT({name} USING utf8mb4) LIKE '%?%')",
+            text.chars().count()
+        ),
+    }
 }
 
 /// Builds a row for a delete: the key, and valid placeholders in the other columns.

@@ -8,16 +8,16 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use millstream_doris_sink::InvalidDate;
-use millstream_doris_sink::verify::{RowHash, RowText, SinkKey, SinkRange, StoredRow, Sums};
+use millstream_doris_sink::verify::{Layout, RowHash, RowText, SinkKey, SinkRange, StoredRow, Sums};
 use millstream_wire::Row;
 
 use crate::dispatch::BufferedRow;
-use crate::dispatch::verify::Lane;
 use crate::dispatch::verify::Tapped;
+use crate::key::KeyRange;
 use crate::sink::doris::empty::{delete_key, sweep_key};
 use crate::sink::mapping::shaper::now;
 use crate::sink::removal::{Archive, FullPermit, Reason, grant};
-use crate::verify::context::Context;
+use crate::verify::context::{Context, YIELD_POLL};
 use crate::verify::link::Halt;
 use crate::verify::proof::{
     Change, Chunk, Difference, Ledger, LoadNo, Mark, Repair, Sides, SourceRow, Tally, Terms, subtract,
@@ -28,9 +28,9 @@ use crate::verify::upsert::order::SourceOrder;
 use crate::verify::upsert::rewrite::Rewrite;
 use crate::verify::upsert::rows::{Keyed, Rows};
 use crate::verify::upsert::scan::Scan;
-use crate::verify::upsert::{findings, keys, printing};
+use crate::verify::upsert::{findings, keys};
 use crate::verify::watch::{HighWatermark, Watch};
-use crate::verify::{files, kept};
+use crate::verify::{files, gaps, kept};
 
 /// The estimated memory for one key and row hash in a ledger.
 const HASH_BYTES: usize = 256;
@@ -53,6 +53,10 @@ pub(super) struct Live<'c> {
     hw: Option<HighWatermark>,
     /// Whether a reported difference may depend on the last read.
     decisive: bool,
+    /// The last key of the pass, if it has one.
+    pub(super) end: Option<SinkKey>,
+    /// Whether the first difference was found, and the main loop does not know it yet.
+    has_unrecorded: bool,
 }
 
 impl<'c> Live<'c> {
@@ -78,6 +82,29 @@ impl<'c> Live<'c> {
             shared_keys: BTreeMap::new(),
             hw: None,
             decisive: false,
+            end: None,
+            has_unrecorded: false,
+        })
+    }
+
+    /// The highest key on either side. A pass that ends there does not chase the rows that are appended meanwhile.
+    pub(super) async fn last_key(&mut self) -> Result<Option<SinkKey>, Halt> {
+        let row = self.context.source.last_row(&self.rows.table, &KeyRange::default(), &self.watch.processed).await?;
+        let in_source = row.map(|(_, row)| self.rows.key(&row));
+        let in_doris = self.context.doris.last_key(&self.rows.layout).await?;
+
+        let last = in_source.max(in_doris);
+        Ok(last.filter(|key| keys::bound(&self.rows.table, &mut self.rows.layout, key).is_some()))
+    }
+
+    /// Says which differences of a keyed table would pass for kept rows.
+    pub(super) fn blind_spot(&self) -> Option<String> {
+        self.kept_up_to?;
+        Some(match &self.rows.kept_range {
+            Some(range) => format!("a lost delete where {} would count as a kept row", range.describe()),
+            None => {
+                "a lost delete of a row that is older than the newest kept row would count as a kept row".to_owned()
+            }
         })
     }
 
@@ -86,6 +113,10 @@ impl<'c> Live<'c> {
             if after.is_none() {
                 self.scan.expected.deleted(&key);
             }
+            if before.is_none() && !rows.table.is_whole() && self.end.as_ref().is_none_or(|end| key <= *end) {
+                self.context.growth = self.context.growth.saturating_add(1);
+            }
+
             let order = match (&mut self.order, after.or(before)) {
                 (Some(order), Some(row)) if L::NEEDS_ORDER => order.of(rows, row),
                 _ => self.ordered.then_some(key.0.as_slice()),
@@ -104,7 +135,9 @@ impl<'c> Live<'c> {
     ///
     /// Returns `false` if nothing was written because they may be stale.
     async fn enter(&mut self, keys: &[SinkKey], old: &[StoredRow<RowText>], read: Vec<Row>, hw: HighWatermark) -> bool {
-        let repair = Repair::new(keys, read.into_iter().map(|row| (self.rows.key(&row), BufferedRow::Select(row))));
+        // A row stays under the key that a load gives it, whatever the server makes of its text.
+        let repair =
+            Repair::new(keys, read.into_iter().map(|row| (self.rows.loaded_key(&row), BufferedRow::Select(row))));
         let subject = Arc::clone(&self.subject);
         let lane = self.context.link.lane;
         let mut stored: BTreeMap<SinkKey, Vec<RowText>> = BTreeMap::new();
@@ -133,7 +166,7 @@ impl<'c> Live<'c> {
     /// flagged row keeps its sequence number, so any later change overwrites it.
     async fn mark_deleted(&mut self, stored: &[StoredRow<RowText>], read: &[Row]) -> Result<(), Halt> {
         let Some(value) = self.subject.mapping.shape().and_then(|shape| shape.mark(now())) else { return Ok(()) };
-        let present: Vec<SinkKey> = read.iter().map(|row| self.rows.key(row)).collect();
+        let present: Vec<SinkKey> = read.iter().map(|row| self.rows.loaded_key(row)).collect();
         let archive = Archive { has_marks: true, mark: Some(&value), ..Archive::NONE };
         for StoredRow { key, seq, .. } in stored.iter().filter(|row| !present.contains(&row.key)) {
             let reason = if self.has_moved(key).await? { Reason::Reshaped } else { Reason::ReadAgain };
@@ -154,6 +187,13 @@ impl<'c> Live<'c> {
         grant(Reason::ReadAgain, Archive { has_marks, ..Archive::NONE })?.full()
     }
 
+    /// Makes the first difference a gap of the target.
+    pub(super) async fn record_findings(&mut self) {
+        if core::mem::take(&mut self.has_unrecorded) {
+            gaps::record_early(self.context).await;
+        }
+    }
+
     /// Counts the rows that `keep_deleted` has flagged as deleted.
     pub(super) async fn count_marked(&mut self) -> Result<u64, Halt> {
         Ok(self.context.doris.count_marked(&self.rows.layout).await?)
@@ -164,6 +204,12 @@ impl<'c> Live<'c> {
         let condition = keys::condition(&self.rows.table, &mut self.rows.layout, keys, epoch);
         self.context.source.select(&self.rows.table, &condition, &self.watch.processed).await
     }
+}
+
+/// During an upgrade of Doris and after one of the source, equal rows can have different texts.
+fn is_only_printed_differently(layout: &Layout, Difference { source, stored, .. }: &Difference) -> bool {
+    let (Some(source), [stored]) = (source, stored.as_slice()) else { return false };
+    *source != stored.value && layout.normalized(source) == layout.normalized(&stored.value)
 }
 
 impl Sides for Live<'_> {
@@ -180,9 +226,15 @@ impl Sides for Live<'_> {
         }
     }
 
+    fn may_be_kept(&self, key: &SinkKey) -> bool {
+        self.rows.kept_range.as_ref().is_none_or(|range| range.has_key(&self.rows.layout, key))
+    }
+
     async fn follow<L: Ledger>(&mut self, ledger: &mut L) -> Result<Mark, Halt> {
+        self.record_findings().await;
         let hw = self.hw.take();
         let decisive = core::mem::take(&mut self.decisive);
+        let is_between_chunks = hw.is_some() && !decisive;
         loop {
             let (tapped, mark) = self.watch.next(hw.clone()).await?;
             // If the server crashed, the read may have seen transactions that its binlog has lost.
@@ -193,7 +245,12 @@ impl Sides for Live<'_> {
                 order.prepare(&self.rows, &tapped).await?;
             }
             self.feed(&tapped, ledger);
-            if let Some(mark) = mark {
+
+            // A paused pass still follows the changes, so that it keeps its progress.
+            if mark.is_some() && is_between_chunks && self.context.progress.must_yield() {
+                tokio::time::sleep(YIELD_POLL).await;
+                self.watch.visible().await.ok();
+            } else if let Some(mark) = mark {
                 if let Err(reason) = self.scan.check()
                     && !self.may_have_cascaded().await
                 {
@@ -278,10 +335,10 @@ impl Sides for Live<'_> {
     }
 
     async fn decide(&mut self, keys: &[SinkKey]) -> Result<(Tally, Vec<Difference>), Halt> {
-        if self.context.link.lane == Lane::Verify {
+        if !self.context.link.lane.is_round() {
             let (mut tally, mut differences) = Box::pin(self.confirm_after_rounds(keys)).await?;
             let equal = differences.extract_if(.., |it| {
-                !self.shared_keys.contains_key(&it.key) && printing::is_only_printed_differently(&self.rows, it)
+                !self.shared_keys.contains_key(&it.key) && is_only_printed_differently(&self.rows.layout, it)
             });
             tally.equal = tally.equal.saturating_add(count(equal.count()));
             return Ok((tally, differences));
@@ -304,6 +361,7 @@ impl Sides for Live<'_> {
             outcome.findings.extend(differences.iter().map(finding));
             outcome.findings.len()
         });
+        self.has_unrecorded |= found > 0 && found == differences.len();
         if found > MAX_FINDINGS { Err(Halt::too_many()) } else { Ok(()) }
     }
 
@@ -316,6 +374,6 @@ impl Sides for Live<'_> {
             outcome.tally.add(tally);
             outcome.to = Some(self.watch.point());
         });
-        self.context.progress.shared.save_if_cheap();
+        self.context.progress.save_if_cheap();
     }
 }

@@ -2,31 +2,33 @@
 
 mod expected;
 mod findings;
+mod kept_range;
 mod keys;
 mod live;
 mod order;
-mod printing;
 mod rewrite;
 mod rows;
 mod scan;
 mod shaped;
+mod spellings;
 
 use std::sync::Arc;
 
 use millstream_doris_sink::InvalidDate;
 use millstream_doris_sink::verify::{Layout, SinkKey, SinkRange};
 
+use self::kept_range::KeptRange;
 use self::shaped::ShapedRows;
 use crate::cascades::Work;
 use crate::config::SnapshotMode;
-use crate::dispatch::verify::Lane;
 use crate::schema::shape::DELETED_AT;
 use crate::sink::mapping::periods::Retention;
 use crate::snapshot::pool::TableReader;
 use crate::verify::context::{Context, Described};
+use crate::verify::gaps;
 use crate::verify::link::{Halt, Setup};
 use crate::verify::proof::{self, Sides as _};
-use crate::verify::report::{BEING_REBUILT, count};
+use crate::verify::report::{BEING_REBUILT, TOO_MANY_TO_REPAIR, count};
 use crate::verify::state::{Progress, Slot};
 use live::Live;
 use rows::{Omitted, Rows};
@@ -34,8 +36,6 @@ use rows::{Omitted, Rows};
 /// The preferred number of cells per table, subject to the size limits in `CELL_ROWS`.
 const CELLS: u64 = 100;
 const CELL_ROWS: (u64, u64) = (10_000, 100_000);
-/// Up to this many keys are repaired even if they exceed 1% of the table.
-const FEW_KEYS: u64 = 100;
 
 /// Verifies a target, resuming from the saved cursor.
 pub(crate) async fn sweep(context: &mut Context, described: Described) -> Result<(), Halt> {
@@ -53,12 +53,21 @@ pub(crate) async fn sweep(context: &mut Context, described: Described) -> Result
     let total = context.doris.count(&rows.layout, &SinkRange::default()).await?;
     let bounds = bounds(context, &mut rows, total, ordered).await?;
     let progress = context.progress.clone();
-    let repairs = context.options.repair;
-    let lane = context.link.lane;
+    let options = context.options.clone();
+    let is_round = context.link.lane.is_round();
+    let may_omit_rows = !matches!(rows.omitted, Omitted::None);
+    let left_out = Vec::from_iter(rows.layout.left_out().iter().map(|c| (c.column.clone(), c.reason.clone())));
+
+    let mut live = Live::open(context, Arc::clone(&described.subject), rows, ordered).await?;
+    let is_new = progress.with(|_, cursor| cursor.form.is_none());
+    let is_bounded = is_new && ordered && !is_round && options.rows_per_second > 0;
+    let end = if is_bounded { live.last_key().await? } else { None };
+    let cannot_see = live.blind_spot();
+
     let cells = progress.with(|outcome, cursor| {
         if cursor.form.replace(described.form).is_none() {
-            let all = [SinkRange::default()];
-            let sample = context.options.sample.map(|_| context.options.choose(proof::cut(&all, &bounds)));
+            let all = [SinkRange { lo: None, hi: end }];
+            let sample = options.sample.map(|_| options.choose(proof::cut(&all, &bounds)));
             let share = sample.as_ref().filter(|_| ordered).map(|cells| total.saturating_mul(count(cells.len())));
             cursor.expected =
                 share.and_then(|rows| rows.checked_div(count(bounds.len()).saturating_add(1))).unwrap_or(total);
@@ -67,19 +76,22 @@ pub(crate) async fn sweep(context: &mut Context, described: Described) -> Result
         cursor.read = if ordered { outcome.rows() } else { 0 };
         // Drop the findings of unfinished cells, which are compared again.
         outcome.findings.retain(|found| proof::find(&cursor.left, &SinkKey(found.bytes.clone())).is_none());
-        outcome.columns_left_out =
-            rows.layout.left_out().iter().map(|c| (c.column.clone(), c.reason.clone())).collect();
+        outcome.columns_left_out = left_out;
+        outcome.cannot_see = cannot_see;
+        outcome.rows_in_doris = total;
         proof::cut(&cursor.left, &bounds)
     });
-    let may_omit_rows = !matches!(rows.omitted, Omitted::None);
-    let mut live = Live::open(context, Arc::clone(&described.subject), rows, ordered).await?;
+
+    live.end = cells.last().and_then(|cell| cell.hi.clone());
     Box::pin(proof::compare(&mut live, &cells)).await?;
-    if lane != Lane::Verify {
+    if is_round {
         return live.wait_for_loads().await;
     }
+
+    live.record_findings().await;
     let marked = live.count_marked().await?;
-    if repairs {
-        Box::pin(repair(&mut live, &progress, &described.subject.name, total)).await?;
+    if options.repair {
+        Box::pin(repair(&mut live, &progress, &described.subject.name)).await?;
     }
     progress.with(|outcome, _| {
         outcome.tally.kept = outcome.tally.kept.saturating_add(marked);
@@ -101,9 +113,14 @@ async fn compare_mirror(context: &mut Context, described: &Described) -> Result<
         return Ok(());
     }
 
-    // A background comparison that finds a difference starts a rebuild automatically.
+    // An automatic comparison that finds a difference starts a rebuild automatically.
     let is_requested = context.options.repair && context.progress.slot != Slot::Check;
-    let is_round = context.link.lane != Lane::Verify;
+    let is_round = context.link.lane.is_round();
+    if is_requested {
+        // The swap of the rebuild closes the difference, so it must be recorded first.
+        gaps::record_early(context).await;
+    }
+
     let no = described.subject.no;
     let rebuild = context.link.call(move |stream, _| {
         let topology = stream.dispatcher.topology();
@@ -179,7 +196,19 @@ fn rows(setup: &Setup, Described { subject, found, dialect, .. }: &Described) ->
     let source = (&*schema.database, &*schema.table);
     let sink = (&*subject.plan.database, &*subject.plan.table);
     let retention = Retention::of(&setup.config.layout(source, sink, setup.case), &subject.mapping);
-    Ok(Rows { shaped, table, defaults, layout, omitted, retention, converted, trailing })
+    let kept_range = KeptRange::of(subject, &layout);
+    Ok(Rows {
+        shaped,
+        table,
+        defaults,
+        layout,
+        omitted,
+        retention,
+        kept_range,
+        ignores_kept: false,
+        converted,
+        trailing,
+    })
 }
 
 /// Chooses cell boundaries that give cells of similar size. Correctness does not depend on the choice.
@@ -194,10 +223,10 @@ async fn bounds(context: &mut Context, rows: &mut Rows, total: u64, ordered: boo
     Ok(bounds)
 }
 
-async fn repair(live: &mut Live<'_>, progress: &Progress, target: &str, total: u64) -> Result<(), Halt> {
+async fn repair(live: &mut Live<'_>, progress: &Progress, target: &str) -> Result<(), Halt> {
     let keys: Vec<SinkKey> = progress.with(|outcome, _| {
-        if count(outcome.findings.len()) > (outcome.rows().max(total) / 100).max(FEW_KEYS) {
-            outcome.not_repaired = Some("more than 1% of the rows differ".to_owned());
+        if outcome.is_beyond_repair() {
+            outcome.not_repaired = Some(TOO_MANY_TO_REPAIR.to_owned());
             return Vec::new();
         }
         let open =

@@ -49,7 +49,7 @@ impl Rewrite {
             }
         });
         if is_raced
-            && self.lane != Lane::Verify
+            && self.lane.is_round()
             && self.subject.mapping.shape().is_some_and(|shape| !shape.extra_key.is_empty())
         {
             // A binlog change raced with the repair. It does not overwrite a stale row that has other values in the
@@ -60,7 +60,7 @@ impl Rewrite {
         let target = self.subject.index;
         let name = stream.dispatcher.cascades().name(&table.schema);
         let emit = |dispatcher: &mut Dispatcher, op, row: &[(usize, ColumnValue<'_>)], bytes| match self.lane {
-            Lane::Verify => dispatcher.emit_repair(target, op, row),
+            Lane::Verify | Lane::Background(_) => dispatcher.emit_repair(target, op, row),
             Lane::Round(_) => dispatcher.emit_cascaded(target, op, row, bytes),
         };
         for (key, row) in repair.into_rows() {
@@ -70,7 +70,7 @@ impl Rewrite {
             }
             let bytes = row.as_ref().map_or(0, BufferedRow::len);
             let row = row.as_ref().map(|row| row.values(&table.schema, defaults));
-            loads.repaired = loads.repaired.saturating_add((self.lane != Lane::Verify).into());
+            loads.repaired = loads.repaired.saturating_add(self.lane.is_round().into());
             if row.is_none() && self.permit.is_none() {
                 continue;
             }

@@ -6,6 +6,7 @@ use millstream_binlog::{Charset, Column, ColumnValue, TableSchema};
 use millstream_doris_sink::verify::{Layout, RowText, SinkKey};
 use millstream_wire::{Row, Value};
 
+use super::kept_range::KeptRange;
 use super::shaped::ShapedRows;
 use crate::dispatch::verify::{Tapped, TappedRow};
 use crate::schema::default::ColumnDefault;
@@ -41,6 +42,9 @@ pub(super) struct Rows {
     pub(super) shaped: Option<ShapedRows>,
     pub(super) omitted: Omitted,
     pub(super) retention: Option<Retention>,
+    pub(super) kept_range: Option<KeptRange>,
+    /// Whether the rows in `kept_range` are left out on both sides.
+    pub(super) ignores_kept: bool,
     /// Ordinals of the columns that the server also returns as UTF-8 text. These texts follow the regular values in
     /// each result row.
     pub(super) converted: Vec<usize>,
@@ -62,6 +66,16 @@ pub(super) fn converted(schema: &TableSchema, defaults: &[ColumnDefault]) -> Vec
         .collect()
 }
 
+/// Whether the server's `converted` text has a `?` for a character that it cannot convert. Doris has the character that
+/// millstream decodes, or NULL if the bytes are not valid text.
+fn has_unconverted(value: ColumnValue<'_>, converted: &[u8]) -> bool {
+    let ColumnValue::Text { bytes, charset } = value else { return false };
+    let question_marks = |text: &[u8]| text.split(|byte| *byte == b'?').count();
+    let mut decoded = Vec::new();
+    converted.contains(&b'?')
+        && (charset.decode(bytes, &mut decoded).is_err() || question_marks(converted) > question_marks(&decoded))
+}
+
 /// The values of a selected row, with the server's text for the `converted` columns.
 fn values<'r>(schema: &'r TableSchema, row: &'r Row, converted: &[usize], trailing: usize) -> Vec<ColumnValue<'r>> {
     let mut values: Vec<_> = select_values(schema, row).map(|value| value.unwrap_or(ColumnValue::Null)).collect();
@@ -70,8 +84,7 @@ fn values<'r>(schema: &'r TableSchema, row: &'r Row, converted: &[usize], traili
         for (ordinal, text) in converted.iter().zip(row.values().skip(first)) {
             // The server returns NULL for a converted text that exceeds `max_allowed_packet`.
             if let (Some(value), Ok(Value::Bytes(bytes))) = (values.get_mut(*ordinal), text)
-// The server puts "?" for bytes that are not valid text, where Doris has NULL.
-&& !(bytes.contains(&b'?') && matches!(value, ColumnValue::Text { bytes, charset } if charset.decode(bytes, &mut Vec::new()).is_err()))
+                && !has_unconverted(*value, bytes)
             {
                 *value = ColumnValue::Text { bytes, charset: Charset::Utf8mb4 };
             }
@@ -100,6 +113,17 @@ impl Rows {
         self.layout.key(|ordinal| values.get(ordinal).copied())
     }
 
+    /// The key that a load gives the row. It differs from [`Self::key`] if the server converts a text in another way.
+    pub(super) fn loaded_key(&mut self, row: &Row) -> SinkKey {
+        let values = values(&self.table.schema, row, &[], self.trailing);
+        self.layout.key(|ordinal| values.get(ordinal).copied())
+    }
+
+    /// Whether a row of a mirror is not compared, because it may be a kept one.
+    fn is_among_kept(&self, text: &RowText) -> bool {
+        self.ignores_kept && self.kept_range.as_ref().is_some_and(|range| range.has_row(&self.layout, text))
+    }
+
     /// Returns the rows that pass the target's filter, with their text mapped by `keep`.
     pub(super) fn selected<V>(&mut self, rows: &[Row], keep: fn(&RowText) -> V) -> Vec<SourceRow<V>> {
         let mut text = RowText::default();
@@ -107,6 +131,10 @@ impl Rows {
         let one = |row: &Row| {
             let values = values(&self.table.schema, row, &self.converted, self.trailing);
             write(&mut self.layout, &mut self.shaped, values.iter().copied().enumerate(), &mut text).then_some(())?;
+            if self.is_among_kept(&text) {
+                return None;
+            }
+
             let optional = match self.omitted {
                 Omitted::None => false,
                 Omitted::Marked => !matches!(row.values().last(), Some(Ok(Value::Int(1) | Value::UInt(1)))),
@@ -130,7 +158,8 @@ impl Rows {
     /// Returns the text of a row from the stream, or `None` if the row does not match the target's filter.
     pub(super) fn text(&mut self, row: TappedRow<'_>) -> Option<RowText> {
         let mut text = RowText::default();
-        write(&mut self.layout, &mut self.shaped, row.values(&self.defaults).into_iter(), &mut text).then_some(text)
+        let is_inside = write(&mut self.layout, &mut self.shaped, row.values(&self.defaults).into_iter(), &mut text);
+        (is_inside && !self.is_among_kept(&text)).then_some(text)
     }
 
     /// Calls `visit` for each tapped change. An update that changes the key is split into a delete and an insert.

@@ -79,6 +79,10 @@ impl Core<'_> {
     }
 
     fn apply_one(&mut self, event: TableEvent) -> Result<(), RunError> {
+        if let TableEvent::PartitionsChanged(table, _) = &event {
+            self.partitions.request(table);
+        }
+
         let actions = self.dispatcher.transition(event, unix_seconds(), &|no| self.reporter.as_of(no))?;
         for action in actions {
             self.perform(action)?;
@@ -235,6 +239,7 @@ impl Core<'_> {
             target.throttle = throttles.remove(&no).unwrap_or(target.throttle);
             if target.last.done.is_empty() {
                 self.verifier.read_again(&name.to_string(), &target);
+                self.partitions.request(&name);
             }
             outputs.push(target);
         }

@@ -251,7 +251,7 @@ impl Core<'_> {
             && policy(&self.preparer, &name).drops == Drops::Keep
             && !self.dispatcher.topology().upserts_of(&name).is_empty()
         {
-            notes.keep_rows(marker.sequence);
+            notes.keep_partition_rows(marker.sequence);
             notes.reuses_partition |= evolution.reuses_partition && !notes.keeps_deleted;
         }
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use tokio::time::Instant;
 
-use crate::checkpoint::{Altering, Severity, Step, Trigger};
+use crate::checkpoint::{Altering, Doubt, GapCause, Step, Trigger};
 use crate::delivery::TargetNo;
 use crate::dispatch::Dispatcher;
 use crate::reason::StopReason;
@@ -88,20 +88,28 @@ pub(super) struct Progress {
     pub(super) unconfirmed: Option<String>,
 }
 
-/// Why a target that lacks this is not complete. An accepted gap counts too, since `wait` promises every change.
+/// Why a target that lacks this is not complete.
 const fn reason_to_wait(lack: Lack<'_>) -> Option<(&'static str, Activity)> {
     Some(match lack {
+        _ if lack.is_accepted() => return None,
+        Lack::Equality(_) => ("it differs from the source, and `millstream status` shows the fix", Activity::Streaming),
+        Lack::Doubted(Doubt { has_failed: false, .. }) => {
+            ("it is being compared with the source, because transactions were accepted", Activity::Rereading)
+        }
+        Lack::Doubted(_) | Lack::HistoryDoubted(_) => {
+            ("it cannot be compared with the source, and `millstream status` shows what to do", Activity::Streaming)
+        }
         Lack::Suspected => ("its table was replaced in Doris, and is being compared", Activity::Rereading),
         Lack::Changes(_) => {
             ("it has a gap, and `millstream status` shows the resync that closes it", Activity::Streaming)
         }
-        Lack::ExchangedRows | Lack::SkippedBinlogs(_) => {
-            ("its history has a gap, until `resync --rebuild` starts a new history", Activity::Streaming)
-        }
-        Lack::CurrentRows(_, Severity::Problem) => {
+        Lack::ExchangedRows | Lack::SkippedBinlogs { .. } => (
+            "its history has a gap, and `millstream status` shows what to do. --target waits only for the targets that you name",
+            Activity::Streaming,
+        ),
+        Lack::CurrentRows(..) => {
             ("its current rows differ, until `resync --rebuild` starts a new history", Activity::Streaming)
         }
-        Lack::CurrentRows(..) => return None,
     })
 }
 
@@ -158,8 +166,13 @@ impl View<'_> {
         } else {
             return None;
         };
-        let is_incomplete =
-            is_incomplete || notes.target(&destination.name).gap_cause() == Some(crate::checkpoint::GapCause::WentBack);
+
+        // These put the target's earlier watermarks in doubt too.
+        let may_have_been_wrong =
+            |lack: Lack<'_>| matches!(lack, Lack::Equality(_) | Lack::Doubted(_)) && !lack.is_accepted();
+        let is_incomplete = is_incomplete
+            || notes.target(&destination.name).gap_cause() == Some(GapCause::WentBack)
+            || source.lacks(destination).any(may_have_been_wrong);
         Some(Hold { why, is_incomplete, is_frozen, activity })
     }
 }

@@ -92,21 +92,21 @@ impl Tracking<'_> {
 
     /// Fails if the command names a stale target. Its name may also be that of a source table with other targets.
     fn reject_stale(&self, wait: &Wait) -> Result<(), WaitReply> {
-        if wait.tables.is_empty() {
+        if wait.is_for_all() {
             return Ok(());
         }
 
         let stale = released::stale(self.store, self.dispatcher.topology()).map_err(|e| blocked(e.to_string()))?;
-        let is_named = |name: String| wait.tables.iter().any(|argument| self.preparer.case.same(argument, &name));
+        let is_named = |name: String| wait.arguments().any(|argument| self.preparer.case.same(argument, &name));
         let named = stale.iter().find(|target| is_named(target.sink.to_string()));
         named.map_or(Ok(()), |target| Err(invalid(released::notice(target))))
     }
 
     /// Fails if the command names a refused target, or waits for all targets.
     fn reject_refused(&self, wait: &Wait) -> Result<(), WaitReply> {
-        let is_named = |name: String| wait.tables.iter().any(|argument| self.preparer.case.same(argument, &name));
+        let is_named = |name: String| wait.arguments().any(|argument| self.preparer.case.same(argument, &name));
         let refused = self.preparer.released.iter().filter(|target| target.refusal.is_some());
-        let mut awaited = refused.filter(|target| wait.tables.is_empty() || is_named(target.sink.to_string()));
+        let mut awaited = refused.filter(|target| wait.is_for_all() || is_named(target.sink.to_string()));
 
         let gap = awaited.find_map(released::refusal);
         gap.map_or(Ok(()), |gap| Err(blocked(format!("{}. {}", gap.reason, gap.way_out))))
@@ -121,14 +121,23 @@ impl Tracking<'_> {
         let case = self.preparer.case;
         let names = Vec::from_iter(targets.keys().map(|(target, source)| [source.to_string(), target.to_string()]));
         let names = Vec::from_iter(names.iter().map(|pair| pair.each_ref().map(String::as_str)));
-        let (selected, unmatched) = select(&wait.tables, &names, case);
+        let (by_table, unmatched) = select(&wait.tables, &names, case);
+        let target_names = Vec::from_iter(names.iter().map(|[_, target]| [*target]));
+        let (by_target, unknown_targets) = select(&wait.targets, &target_names, case);
+        let selected = by_table.into_iter().zip(by_target).map(|(a, b)| a.max(b));
+
+        if let Some(name) = unknown_targets.iter().find(|_| is_read) {
+            return Err(invalid(format!(
+                "{name} is no target of this pipeline. Run `millstream status -c FILE` to list them"
+            )));
+        }
         // An unknown table name is not an error while the stream may still deliver its CREATE TABLE.
         let is_captured = |(database, table)| self.preparer.config.source.tables.captures(database, table, case);
         if let Some(name) = unmatched.iter().find(|name| is_read || !name.split_once('.').is_some_and(is_captured)) {
             let advice = "Run `millstream status -c FILE` to list them";
             return Err(invalid(format!("{name} is no table of this pipeline. {advice}")));
         }
-        let is_chosen = |how| wait.tables.is_empty() || matches!(how, Selected::ByName | Selected::ByPattern);
+        let is_chosen = |how| wait.is_for_all() || matches!(how, Selected::ByName | Selected::ByPattern);
         Ok(targets.keys().zip(selected).filter(|(_, how)| is_chosen(*how)).map(|((to, _), _)| to.clone()).collect())
     }
 

@@ -31,7 +31,9 @@ impl StepJob {
             has_marks,
             mark: self.mark.as_deref().filter(|_| has_marks),
             kept_up_to: self.notes.kept_up_to(),
-            has_gap: self.destination.sweep.is_some_and(|sweep| sweep.has_gap) || self.target_notes().gap.is_some(),
+            has_gap: self.destination.sweep.is_some_and(|sweep| sweep.has_gap)
+                || self.target_notes().gap.is_some()
+                || self.target_notes().comparison.has_extra_rows(),
             is_foreign: self.target_notes().has_earlier_shard_rows || self.target_notes().is_of_dropped_table,
             // Before a full table scan, existing rows also count as outdated: their sequence numbers could be higher
             // than those of the scanned rows.

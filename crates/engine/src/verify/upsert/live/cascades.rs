@@ -204,12 +204,14 @@ impl Live<'_> {
         let mut since = None;
         loop {
             let subject = Arc::clone(&self.subject);
+            let lane = self.context.link.lane;
             let call = self.context.link.call(move |stream, loads| {
                 let cascades = stream.dispatcher.cascades();
                 let name = cascades.name(&subject.table.schema);
                 let since = since.unwrap_or_else(|| cascades.now());
-                loads.awaits_rounds = cascades.oldest(Some(&name)).is_some_and(|oldest| oldest <= since);
-                Ok(Some((since, loads.awaits_rounds, cascades.is_child(&name) || cascades.is_reread(&name))))
+                let waits = cascades.oldest(Some(&name)).is_some_and(|oldest| oldest <= since);
+                loads.hurry_rounds(lane, waits);
+                Ok(Some((since, waits, cascades.is_child(&name) || cascades.is_reread(&name))))
             });
             let (now, waits, gets_rounds) = call.await;
             if !waits {

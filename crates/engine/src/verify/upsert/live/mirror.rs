@@ -5,10 +5,11 @@
 
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use millstream_doris_sink::verify::{RowText, SinkRange, Sums};
 
-use crate::dispatch::verify::Lane;
+use crate::verify::files::fingerprint;
 use crate::verify::link::Halt;
 use crate::verify::proof::{LoadNo, Mark};
 use crate::verify::report::{Finding, Kind, count};
@@ -17,6 +18,9 @@ use crate::verify::watch::HighWatermark;
 
 /// How often a table that changes is read before the comparison gives up.
 const READS: usize = 4;
+/// Where chunks need locks, a scan without them can miss a transaction that is logged but not yet visible. The read that
+/// confirms a difference starts this much later.
+const COMMIT_TIME: Duration = Duration::from_secs(2);
 
 /// What the stream has changed since a scan began.
 #[derive(Default)]
@@ -27,6 +31,8 @@ struct Changes {
     maybe_seen: HashSet<Sums>,
     is_past_scan: bool,
     is_any: bool,
+    /// Whether the hashes are those of normalized rows. Doris cannot compute them, and has to send its rows.
+    is_normalized: bool,
 }
 
 impl Changes {
@@ -57,42 +63,75 @@ struct Reading {
 impl Live<'_> {
     /// Compares a mirror, and records the result. Returns whether it is equal.
     pub(crate) async fn compare_mirror(&mut self) -> Result<bool, Halt> {
-        if self.kept_up_to.is_some() {
+        let is_round = self.context.link.lane.is_round();
+        if self.kept_up_to.is_some() && !self.leave_out_kept_rows().await? {
             let why = "it has no key, so the rows that it keeps of dropped partitions cannot be told from a difference";
-            return Err(Halt::Final(why.to_owned()));
+            if is_round {
+                return Err(Halt::Final(why.to_owned()));
+            }
+            self.context.progress.with(|outcome, _| outcome.skipped = Some(why.to_owned()));
+            return Ok(true);
         }
 
+        let may_miss_commits = self.context.link.setup.fence.dialect.locks();
+        let mut is_normalized = false;
         let mut earlier = HashSet::new();
         let mut reads = 0..READS;
         while reads.next().is_some() {
-            let Reading { surpluses, found, was_quiet } = self.read_both().await?;
+            let Reading { surpluses, found, was_quiet } = self.read_both(is_normalized).await?;
             if surpluses.contains(&Sums::default()) {
                 self.record_mirror(found, None);
                 return Ok(true);
             }
 
-            // After an upgrade of the source, Doris can have JSON text from both versions.
-            if self.rows.layout.ignore_zero_fractions() {
+            // The BEs may have different versions, and Doris may have JSON text from two versions of the source.
+            if !is_normalized && self.rows.layout.has_several_spellings() {
+                is_normalized = true;
                 reads = 0..READS;
                 continue;
             }
 
             // A real difference stays the same while the table changes. One that a race has caused does not.
-            let is_certain = self.context.link.lane != Lane::Verify || was_quiet && !self.may_have_cascaded().await;
+            let is_certain = is_round || was_quiet && !may_miss_commits && !self.may_have_cascaded().await;
             if let Some(surplus) = surpluses.iter().find(|surplus| is_certain || earlier.contains(*surplus)) {
                 self.record_mirror(found, Some(found.minus(*surplus)));
                 return Ok(false);
             }
+
             earlier = surpluses;
+            if may_miss_commits {
+                tokio::time::sleep(COMMIT_TIME).await;
+            }
         }
         Err(Halt::Final("it has no key, and changed too often through foreign key cascades to be compared".to_owned()))
     }
 
-    async fn read_both(&mut self) -> Result<Reading, Halt> {
+    /// Limits the comparison to the rows outside the range of the dropped partitions. Returns whether that range is known.
+    async fn leave_out_kept_rows(&mut self) -> Result<bool, Halt> {
+        let Some(range) = self.rows.kept_range.clone() else { return Ok(false) };
+        let outside = range.outside();
+        let inside = self.rows.layout.clone().only_where(&format!("NOT ({outside})"));
+        let kept = self.context.doris.count(&inside, &SinkRange::default()).await?;
+
+        self.rows.layout = self.rows.layout.clone().only_where(&outside);
+        self.rows.ignores_kept = true;
+        self.context.progress.with(|outcome, _| {
+            outcome.tally.kept = kept;
+            outcome.cannot_see =
+                Some(format!("the rows where {} are not compared, because they may be kept ones", range.describe()));
+        });
+        Ok(true)
+    }
+
+    fn sums_of(&self, text: &RowText, is_normalized: bool) -> Sums {
+        Sums::of(if is_normalized { self.rows.layout.normalized(text).hash() } else { text.hash() })
+    }
+
+    async fn read_both(&mut self, is_normalized: bool) -> Result<Reading, Halt> {
         self.mark().await?;
-        let mut changes = Changes { maybe_seen: [Sums::default()].into(), ..Changes::default() };
+        let mut changes = Changes { maybe_seen: [Sums::default()].into(), is_normalized, ..Changes::default() };
         let scanned = self.scan_sums(&mut changes).await?;
-        while self.context.link.lane == Lane::Verify && self.awaits_rounds_before(scanned.1).await {
+        while !self.context.link.lane.is_round() && self.awaits_rounds_before(scanned.1).await {
             self.watch.idle().await;
             self.follow_sums(&mut changes, None).await?;
         }
@@ -104,7 +143,11 @@ impl Live<'_> {
             self.follow_sums(&mut changes, None).await?;
             first = self.watch.visible().await?;
         }
-        let found = self.context.doris.sums(&self.rows.layout, &SinkRange::default()).await?;
+        let found = if is_normalized {
+            self.context.doris.normalized_sums(&self.rows.layout).await?
+        } else {
+            self.context.doris.sums(&self.rows.layout, &SinkRange::default()).await?
+        };
         let last = self.follow_sums(&mut changes, None).await?.cut;
         if core::mem::take(&mut self.watch.was_lost) {
             return Err(Halt::Away("the connection to the source was lost".to_owned()));
@@ -133,8 +176,9 @@ impl Live<'_> {
             let (read, end) = piece??;
 
             self.rows.layout.take_bad_values();
-            let rows = self.rows.selected(&read, RowText::hash);
-            sums = rows.iter().fold(sums, |sums, row| sums.plus(Sums::of(row.value)));
+            for row in self.rows.selected(&read, RowText::clone) {
+                sums = sums.plus(self.sums_of(&row.value, changes.is_normalized));
+            }
             let bad_values = self.rows.layout.take_bad_values();
             self.context.progress.with(|outcome, cursor| {
                 outcome.bad_values = outcome.bad_values.saturating_add(bad_values);
@@ -163,11 +207,13 @@ impl Live<'_> {
 
     async fn awaits_rounds_before(&self, time: u64) -> bool {
         let subject = Arc::clone(&self.subject);
+        let lane = self.context.link.lane;
         let call = self.context.link.call(move |stream, loads| {
             let cascades = stream.dispatcher.cascades();
             let oldest = cascades.oldest(Some(&cascades.name(&subject.table.schema)));
-            loads.awaits_rounds = oldest.is_some_and(|oldest| oldest <= time);
-            Ok(Some(loads.awaits_rounds))
+            let waits = oldest.is_some_and(|oldest| oldest <= time);
+            loads.hurry_rounds(lane, waits);
+            Ok(Some(waits))
         });
         call.await
     }
@@ -179,7 +225,7 @@ impl Live<'_> {
             for (load, images) in tapped.changes() {
                 let [before, after] = images.map(|row| {
                     let text = row.and_then(|row| self.rows.text(row));
-                    text.map(|text| Sums::of(text.hash())).unwrap_or_default()
+                    text.map(|text| self.sums_of(&text, changes.is_normalized)).unwrap_or_default()
                 });
                 changes.add(load, after.minus(before));
             }
@@ -199,7 +245,8 @@ impl Live<'_> {
     fn record_mirror(&self, found: Sums, expected: Option<Sums>) {
         let at = self.watch.point();
         let finding = expected.map(|expected| Finding {
-            bytes: Vec::new(),
+            bytes: fingerprint(&found.minus(expected)).to_be_bytes().to_vec(),
+            condition: String::new(),
             key: Vec::new(),
             kind: match found.rows().cmp(&expected.rows()) {
                 core::cmp::Ordering::Less => Kind::Missing,
