@@ -26,9 +26,13 @@ impl Advice {
                 _ => {}
             }
         }
-        for gap in
-            status["gaps"].as_array().into_iter().flatten().filter(|gap| text(&gap["way_out"]).contains("resync"))
-        {
+
+        // Following the advice for a difference would hide it. Skipped binlogs are a choice that the test has made.
+        let is_followed = |gap: &&Value| {
+            let way_out = text(&gap["way_out"]);
+            way_out.contains("resync") && gap["differs"] != true && !way_out.contains("millstream accept")
+        };
+        for gap in status["gaps"].as_array().into_iter().flatten().filter(is_followed) {
             let reason = text(&gap["reason"]);
             if let Some((target, (table, _))) =
                 reason.split_once(" (from ").and_then(|(target, rest)| Some((target, rest.split_once(')')?)))
@@ -94,4 +98,9 @@ impl Advice {
 pub(crate) fn resyncs_in(message: &str) -> impl Iterator<Item = String> {
     let rests = message.split("`millstream resync -c FILE ").skip(1);
     rests.filter_map(|rest| Some(format!("resync {}", rest.split_once('`')?.0)))
+}
+
+/// The log lines that report a new difference.
+pub(crate) fn alarms_in(log: &str) -> Vec<String> {
+    log.lines().filter(|line| line.contains("verification found a difference")).map(str::to_owned).collect()
 }

@@ -1,5 +1,6 @@
 //! The `millstream run` processes, restarted as the systemd unit does, and commands against them.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::time::{Duration, Instant};
@@ -8,6 +9,7 @@ use millstream_tests::engine::{Engine, Home, Output};
 use millstream_tests::server::Seaweed;
 use serde_json::Value;
 
+use super::advice::alarms_in;
 use super::settings::without_key;
 use super::trace::Trace;
 use super::{Failure, patience};
@@ -33,6 +35,9 @@ pub(super) struct Engines<'r> {
     hosts: Vec<Host>,
     store: Option<Store>,
     trace: &'r Trace,
+    /// The differences that verification has logged, and those of them that the test has seen.
+    alarms: BTreeSet<String>,
+    seen_alarms: BTreeSet<String>,
 }
 
 impl<'r> Engines<'r> {
@@ -58,7 +63,8 @@ impl<'r> Engines<'r> {
             fs::set_permissions(&file, fs::Permissions::from_mode(0o600)).unwrap();
             Host { home, process: None, not_before: Instant::now(), thaws_at: None }
         };
-        Self { name, hosts: (0..=usize::from(store.is_some())).map(host).collect(), store, trace }
+        let hosts = (0..=usize::from(store.is_some())).map(host).collect();
+        Self { name, hosts, store, trace, alarms: BTreeSet::new(), seen_alarms: BTreeSet::new() }
     }
 
     pub(super) const fn store(&self) -> Option<&Store> {
@@ -90,6 +96,7 @@ impl<'r> Engines<'r> {
             if let Some(exit) = host.process.as_mut().and_then(|process| process.try_wait().unwrap()) {
                 let log = host.process.take().unwrap().stderr();
                 self.trace.log(&format!("{}-{number}.log", self.name), &log);
+                self.alarms.extend(alarms_in(&log));
                 self.trace.note(format!("{} {number} exited with {}", self.name, exit.code));
                 let error = log.rsplit_once("\nerror").map_or(&*log, |(_, error)| error);
                 // During a password rotation, a running process waits for the new password, but a starting one may
@@ -109,6 +116,17 @@ impl<'r> Engines<'r> {
             }
         }
         Ok(())
+    }
+
+    /// The differences that any process has logged since the last call.
+    pub(super) fn new_alarms(&mut self) -> Vec<String> {
+        for process in self.hosts.iter().filter_map(|host| host.process.as_ref()) {
+            self.alarms.extend(alarms_in(&process.stderr()));
+        }
+
+        let new = Vec::from_iter(self.alarms.difference(&self.seen_alarms).cloned());
+        self.seen_alarms.clone_from(&self.alarms);
+        new
     }
 
     pub(super) fn signal(&mut self, host: usize, signal: &str) {

@@ -9,11 +9,11 @@ use super::{number, pairs};
 const OPERATED: &str = "config=random,source=mariadb-10.11,image=FULL,compress=OFF,zone=+08:00,doris=4.0,decoupled=no,\
     be=redirected,state=file,password=command,keyless=mirror,interval=1s,delivery=exactly-once,format=auto,\
     compression=gzip,drops=keep,memory=128MiB,threads=8,load=64KiB,bulk=64KiB,concurrency=2,chunk=50,rate=0,\
-    bad_values=setting,retry=1s,max_delay=60s,on_purged=rebuild,parking=3";
+    bad_values=setting,retry=1s,max_delay=60s,on_purged=rebuild,verify=2s,parking=3";
 
 /// The settings from `delivery` on are keys that `init` omits, so they have no effect.
 const INIT: &str = "config=init,source=mysql-9.6,image=FULL,compress=OFF,zone=+08:00,doris=4.0,decoupled=no,\
-    be=redirected,parking=off,state=file,password=file,keyless=mirror,interval=auto,bad_values=null,retry=1s,\
+    be=redirected,parking=off,state=file,password=file,keyless=mirror,interval=auto,bad_values=null,retry=1s,verify=2s,\
     delivery=exactly-once,format=auto,compression=none,drops=keep,memory=128MiB,threads=2,load=64MiB,bulk=0,\
     concurrency=default,chunk=50,rate=0,max_delay=60s,on_purged=stop";
 

@@ -53,11 +53,14 @@ pub(super) const CHOICES: &[(&str, &[&str])] = &[
     // `yes` replaces `doris` and `delivery`.
     ("decoupled", &["no", "no", "no", "yes"]),
     ("keyless", &["mirror", "mirror", "append"]),
+    // The period of background verification.
+    ("verify", &["2s", "2s", "off"]),
 ];
 
-/// The settings for `config=init`. Only `retry` differs from what `init` writes, so that a run does not wait for
-/// minutes.
-const INIT: [(&str, &str); 6] = [
+/// The settings for `config=init`. Only `retry` and `verify` differ from what `init` writes, so that a run does not
+/// wait for minutes or days.
+const INIT: [(&str, &str); 7] = [
+    ("verify", "2s"),
     ("keyless", "mirror"),
     ("state", "file"),
     ("bad_values", "null"),
@@ -103,6 +106,10 @@ impl Settings {
 
     pub(super) fn get(&self, name: &str) -> &str {
         &self.0[name]
+    }
+
+    pub(super) fn verification_period(&self) -> Option<&str> {
+        Some(self.get("verify")).filter(|period| *period != "off")
     }
 
     pub(super) fn reloads(&self) -> &'static str {
@@ -211,6 +218,9 @@ dir = "state"
         if let Some(port) = store_port {
             writeln!(config, "url = \"s3://states/chaos\"\nendpoint = \"http://127.0.0.1:{port}\"\nlease = \"3s\"")
                 .unwrap();
+        }
+        if let Some(period) = self.verification_period() {
+            config = config.replace("[state]\n", &format!("[verify]\nevery = \"{period}\"\n[state]\n"));
         }
         config.push_str(&super::cascades::route());
         for table in tables {

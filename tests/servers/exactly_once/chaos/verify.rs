@@ -23,7 +23,16 @@ pub(super) fn check(run: &mut Run<'_>, tables: &mut [Table], rng: &mut Rng) -> R
         return Err(format!("`verify` reports a difference that the oracle does not see:\n{}", not_equal(&output)));
     }
     repairs_damage(run, tables, rng)?;
-    if rng.u8(..4) == 0 { finds_damaged_history(run, tables, rng) } else { Ok(()) }
+    if rng.u8(..4) == 0 {
+        finds_damaged_history(run, tables, rng)?;
+    }
+
+    // The damage has raised true alarms, and `verify --stop` has suspended the background verification.
+    run.engines.new_alarms();
+    if let Some(period) = run.settings.verification_period() {
+        run.engines.run(&format!("verify --continuous --every {period}"))?;
+    }
+    Ok(())
 }
 
 fn lines(output: &Output) -> impl Iterator<Item = Value> {
@@ -46,12 +55,13 @@ fn no_alarm_during_workload(run: &mut Run<'_>, tables: &[Table]) -> Result<(), F
             return Err(format!("`verify` reported a difference during the workload:\n{}", not_equal(&output)));
         }
     }
-    let status = run.engines.status()?;
-    let differs = |table: &&Value| table["verified"]["differing"].as_u64() > Some(0) && !is_excused(&table["table"]);
-    match status["tables"].as_array().into_iter().flatten().find(differs) {
-        Some(table) => {
+
+    let is_false =
+        |line: &String| !line.split_once(" source=").is_some_and(|(_, name)| is_excused(&name.trim().into()));
+    match run.engines.new_alarms().into_iter().find(is_false) {
+        Some(alarm) => {
             let (output, _) = verdict(run, "")?;
-            Err(format!("a background verification has reported a difference: {table}\nNow: {}", not_equal(&output)))
+            Err(format!("a background verification has reported a difference: {alarm}\nNow: {}", not_equal(&output)))
         }
         None => Ok(()),
     }
@@ -98,7 +108,7 @@ fn any_row<'t>(tables: &'t [Table], is_history: bool, rng: &mut Rng) -> Option<(
 fn repairs_damage(run: &mut Run<'_>, tables: &[Table], rng: &mut Rng) -> Result<(), Failure> {
     let Some((table, target, uid)) = any_row(tables, false, rng) else { return Ok(()) };
     let how = rng.choice([Damage::Lose, Damage::Double, Damage::alter("wid", "-1")]).unwrap();
-    // A continuous verification would count the damage as a difference after its repair.
+    // The command below has to find the damage first.
     run.engines.run("verify --stop")?;
     damage(run, table, target, &format!("uid = {uid}"), &how);
     let (output, is_first_try) = verdict(run, &format!("--repair {}", target.name))?;

@@ -62,6 +62,7 @@ pub(super) fn file(shared: &Shared, doris: &DorisTarget, cells: &[Cell]) -> Stri
     let mode = if *takes_snapshots { "initial" } else { "never" };
     // With `auto`, a pipeline of many tables takes 2 s for each step.
     let interval = if shared.is_from_init && is_long() { "auto" } else { "100ms" };
+    let verify = lines(&[(shared.is_from_init || is_long(), "[verify]\nevery = \"2s\"")]);
 
     format!(
         r#"name = "combinations"
@@ -83,7 +84,7 @@ password_file = {sink_file:?}
 time_zone = "{time_zone}"
 loads_per_minute = 0
 flush.interval = "{interval}"
-{sink}[state]
+{sink}{verify}[state]
 dir = "state"
 [[route]]
 match = "{DATABASE}.{BYSTANDER}"

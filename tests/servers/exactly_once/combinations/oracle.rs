@@ -32,6 +32,10 @@ impl Leeway {
         self.extra = self.extra.max(Some(until));
     }
 
+    pub(super) const fn allows_any(&self) -> bool {
+        self.extra.is_some() || self.missing.is_some() || !self.values.is_empty()
+    }
+
     pub(super) fn may_lack(&mut self, until: Step) {
         self.missing = self.missing.max(Some(until));
     }

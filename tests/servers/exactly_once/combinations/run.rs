@@ -20,7 +20,7 @@ use super::kind::{Feature, Kind};
 use super::settle::Goal;
 use super::supervisor::{Supervisor, error_in};
 use super::table::{ASIDE, DATABASE, QUIET_ROW, Step, Table};
-use crate::exactly_once::chaos::advice::resyncs_in;
+use crate::exactly_once::chaos::advice::{alarms_in, resyncs_in};
 use crate::exactly_once::chaos::passwords::Passwords;
 
 /// The tables of another tool are replaced only at the first start.
@@ -178,7 +178,26 @@ impl<'s> Run<'s> {
         }
         self.pipeline.stop()?;
         self.check_load_kinds()?;
+        self.check_alarms();
         self.search_secrets()
+    }
+
+    /// Background verification may report only a table that the test has damaged, or that is documented to differ.
+    fn check_alarms(&mut self) {
+        let alarms = alarms_in(self.pipeline.outputs().1);
+        for cell in &mut self.cells {
+            let event = cell.combination.event;
+            let is_damaged =
+                event.is_in_doris() || matches!(event.action, Action::Resync(_)) || event.name.contains("unlogged");
+            if is_damaged || cell.tables.iter().any(|table| table.leeway.allows_any()) {
+                continue;
+            }
+
+            let source = format!(" source={DATABASE}.{}", cell.prefix);
+            if let Some(alarm) = alarms.iter().find(|line| line.contains(&source)) {
+                cell.fail(format!("a false alarm: {alarm}"));
+            }
+        }
     }
 
     pub(super) fn note_kept_rows(&mut self) {
