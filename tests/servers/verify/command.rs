@@ -203,10 +203,11 @@ fn continuous_sweeps_outlive_a_kill_until_they_are_stopped() {
     wait::until("proof", || proof(&rig)["proved_since"].is_number());
     rig.kill_and_start();
     rig.damage("up_always.t", "id = 9", &Damage::Lose);
-    wait::until("difference", || proof(&rig)["differing"] == 1);
+    let verified = |field: &str| rig.status_of("always.t")["verified"][field].clone();
+    wait::until("difference", || verified("differing") == 1);
     assert_says(&rig.says("verify --repair", 3), &["1 repaired", "repairs.jsonl"]);
     assert_says(&rig.says("verify --stop", 0), &["verification stopped"]);
-    assert_eq!((&proof(&rig)["differing"], &proof(&rig)["repairs"]), (&json!(0), &json!(1)));
+    assert_eq!([verified("differing"), verified("repairs")], [0, 1]);
     assert_says(&rig.says("verify --stop", 0), &["no verification"]);
 }
 

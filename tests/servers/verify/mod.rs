@@ -2,7 +2,10 @@
 //! Doris.
 
 mod append;
+mod background;
 mod command;
+mod differences;
+mod false_alarms;
 mod independence;
 mod running;
 mod schema;

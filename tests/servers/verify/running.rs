@@ -67,6 +67,10 @@ pub(super) trait Verify {
     fn damage(&self, target: &str, which: &str, how: &Damage);
     /// The saved verification state.
     fn saved(&self) -> Value;
+    /// Waits until the text of `status` contains `text`, and returns it.
+    fn status_says(&self, text: &str) -> String;
+    /// Runs the first command that `status` advises for a problem, and returns it.
+    fn run_first_advice(&self) -> String;
 }
 
 impl Verify for Rig {
@@ -112,6 +116,28 @@ impl Verify for Rig {
     fn damage(&self, target: &str, which: &str, how: &Damage) {
         let (database, table) = target.split_once('.').unwrap();
         self.sim().damage(database, table, which, how).unwrap();
+    }
+
+    #[track_caller]
+    fn status_says(&self, text: &str) -> String {
+        let mut status = String::new();
+        let is_said = wait::within(PATIENCE, || {
+            status = self.says("status", 0);
+            status.contains(text)
+        });
+        assert!(is_said, "{text:?} is not in\n{status}");
+        status
+    }
+
+    #[track_caller]
+    fn run_first_advice(&self) -> String {
+        let status: Value = serde_json::from_str(&self.says("status --json", 0)).unwrap();
+        let fix = status["findings"][0]["fix"].as_str().unwrap_or_else(|| panic!("{status}"));
+        let command = fix.split('`').nth(1).unwrap().replace("millstream ", "").replace("-c FILE ", "");
+
+        // A repair exits with 3, because there was a difference.
+        self.says(&command, if command.starts_with("verify") { 3 } else { 0 });
+        command
     }
 
     fn saved(&self) -> Value {

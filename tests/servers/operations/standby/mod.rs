@@ -7,6 +7,7 @@ mod moving;
 mod shapes;
 mod stores;
 mod torture;
+mod verification;
 
 use std::ops::{Deref, DerefMut};
 

@@ -100,6 +100,39 @@ fn harmless_gtids_are_accepted_without_a_new_snapshot() {
 }
 
 #[test]
+fn after_accepting_lost_transactions_each_table_is_complete_only_once_it_is_equal() {
+    for flavor in [Flavor::Mysql9, Flavor::Mariadb1011] {
+        let (Some(primary), Some(replica)) = (start(flavor), start(flavor)) else { continue };
+        primary.sql(&format!("{TABLE}; CREATE TABLE d.quiet LIKE d.t; INSERT INTO d.quiet VALUES (1, 1)"));
+        follow(&replica, &primary);
+        catch_up(&replica, &primary);
+        promote(&replica);
+        let Some(mut rig) = Rig::simulated(&primary, &["d.*"]) else { return };
+        rig.run_well();
+        primary.sql("INSERT INTO d.t VALUES (2, 2)");
+        rig.run_well();
+
+        rig.source_url = replica.url("repl");
+        follow_advice(&rig, &rig.run().stderr, "accept");
+        stops_with(&rig.run(), 1, &["up_d.t (from d.t) differs from the source in 1 key"]);
+
+        // The history has the lost insert too.
+        rig.launch();
+        rig.catch_up(&["quiet"]);
+        let status =
+            rig.expect("status --exit-code", 3, "log_d.t (from d.t) is a history, and may differ by the accepted");
+        assert!(!status.contains("(from d.quiet)"), "{status}");
+
+        rig.expect("verify --repair d.t", 3, "1 repaired");
+        rig.succeeds(&["accept", "log_d.t"]);
+        replica.sql("CREATE TABLE d.later LIKE d.t");
+        rig.catch_up(&[]);
+        assert!(!rig.status_text().contains("accepted transactions"));
+        rig.assert_upsert_equal(&replica.endpoint(), "d", &["t", "quiet"]);
+    }
+}
+
+#[test]
 fn a_table_whose_binlog_disagrees_with_its_catalog_is_read_again_only_once() {
     let Some(server) = start(Flavor::Mariadb1011) else { return };
     server.sql(&format!("{TABLE}; CREATE TABLE d.odd LIKE d.t; CREATE TABLE d.rds (id INT NOT NULL UNIQUE, v INT)"));

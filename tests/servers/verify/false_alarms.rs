@@ -1,0 +1,105 @@
+//! What is no difference, and what such an exception must not hide.
+
+use millstream_tests::doris::Damage;
+use millstream_tests::rig::{Rig, assert_says, servers};
+
+use crate::verify::running::{Verify as _, after_snapshot};
+
+#[test]
+fn characters_that_the_server_cannot_convert_are_equal_and_survive_a_repair() {
+    let tables = "CREATE TABLE wide (name VARCHAR(9) PRIMARY KEY, v VARCHAR(9), n INT) CHARSET gbk;
+        INSERT INTO wide VALUES (x'CDF5', x'AAA13F', 1), (x'CDF5AAA1', '', 2), (x'CDF5AAA2', '', 3), (x'AAA1', '', 4), ('?', '', 5);
+        CREATE TABLE narrow (name VARCHAR(9) PRIMARY KEY, v VARCHAR(9), n INT) CHARSET cp1250 COLLATE cp1250_bin;
+        INSERT INTO narrow VALUES (x'4181', x'83', 1), (x'4183', '', 2), (x'41E9', '', 3)";
+
+    for server in servers() {
+        let Some(mut rig) = Rig::create(server, "unconverted", tables) else { return };
+        rig.appends = false;
+        let rig = after_snapshot(rig, "");
+        rig.verify("--repair", 0);
+
+        for (table, rows) in [("wide", 5), ("narrow", 3)] {
+            let target = format!("up_unconverted.{table}");
+            rig.damage(&target, "n = 2", &Damage::Lose);
+            rig.damage(&target, "n <> 2", &Damage::alter("v", "x"));
+            assert_eq!(rig.verify(&format!("--repair {target}"), 3).target(&target)["repaired"], rows, "{table}");
+            assert_eq!(rig.row_count("up_unconverted", table), rows);
+        }
+        rig.verify("", 0);
+    }
+}
+
+/// Creates a table with the rows 1 to 90, on the days since 2024-01-01, in three partitions of 30 rows.
+fn partitioned(table: &str, key: &str, by: &str, bounds: [&str; 2]) -> String {
+    let rows = Vec::from_iter((1..=90).map(|id| format!("({id}, '2023-12-31' + INTERVAL {id} DAY)")));
+    format!(
+        "CREATE TABLE {table} (id INT NOT NULL, d DATETIME NOT NULL {key}) PARTITION BY RANGE {by} (PARTITION a VALUES LESS THAN \
+         ({}), PARTITION b VALUES LESS THAN ({}), PARTITION c VALUES LESS THAN MAXVALUE); INSERT INTO {table} VALUES {};",
+        bounds[0],
+        bounds[1],
+        rows.join(", ")
+    )
+}
+
+#[test]
+fn kept_rows_excuse_only_the_range_of_their_partition() {
+    let key = ", PRIMARY KEY (id, d)";
+    let days = ["TO_DAYS('2024-01-31')", "TO_DAYS('2024-03-01')"];
+    let tables = [
+        partitioned("by_id", key, "(id)", ["31", "61"]),
+        partitioned("by_days", key, "(TO_DAYS(d))", days),
+        partitioned("by_column", key, "COLUMNS (d)", ["'2024-01-31'", "'2024-03-01'"]),
+        partitioned("bag", "", "(TO_DAYS(d))", days),
+    ];
+    let names = ["by_id", "by_days", "by_column", "bag"];
+
+    for server in servers() {
+        let grant = "GRANT LOCK TABLES ON ranged.* TO repl;";
+        let Some(mut rig) = Rig::create(server, "ranged", &format!("{grant}{}", tables.concat())) else { return };
+        rig.appends = false;
+        rig.sink = "keyless = 'mirror'".to_owned();
+        rig.run_well();
+
+        // The catalog no longer has the partition when the pipeline reads this.
+        for table in names {
+            rig.source_sql(&format!("ALTER TABLE {table} DROP PARTITION b"));
+        }
+        let rig = after_snapshot(rig, "");
+        let results = rig.verify("", 0);
+        for table in names {
+            let result = results.target(&format!("up_ranged.{table}"));
+            assert_eq!([&result["equal"], &result["kept"]], [60, 30], "{result}");
+        }
+        assert_says(&rig.says("verify", 0), &["a lost delete where id >= 31 and id < 61 would count as a kept row"]);
+
+        for table in names {
+            rig.source_sql(&format!("SET sql_log_bin = 0; DELETE FROM {table} WHERE id IN (30, 61)"));
+        }
+        let results = rig.verify("--repair ranged.by_*", 3);
+        assert_eq!(results.ids(), ["30 extra", "61 extra"].repeat(3));
+        assert_eq!(rig.row_count("up_ranged", "by_days"), 88);
+        assert_eq!(rig.verify("ranged.bag", 3).target("up_ranged.bag")["result"], "different");
+    }
+}
+
+#[test]
+fn where_kept_rows_cannot_be_told_apart_the_result_says_so() {
+    let by = "PARTITION BY LIST (id) (PARTITION a VALUES IN (1, 3), PARTITION b VALUES IN (2))";
+    let tables = format!(
+        "GRANT LOCK TABLES ON listed.* TO repl; CREATE TABLE t (id INT PRIMARY KEY) {by}; CREATE TABLE bag (id INT) {by};
+         INSERT INTO t VALUES (1), (2), (3); INSERT INTO bag SELECT * FROM t"
+    );
+    let Some(server) = servers().next() else { return };
+    let Some(mut rig) = Rig::create(server, "listed", &tables) else { return };
+    rig.appends = false;
+    rig.sink = "keyless = 'mirror'".to_owned();
+    let rig = after_snapshot(rig, "[verify]\nevery = '1s'\n");
+
+    rig.source_sql("ALTER TABLE t DROP PARTITION a; ALTER TABLE bag DROP PARTITION a");
+    assert_says(
+        &rig.says("verify", 0),
+        &["would count as a kept row", "skipped: it has no key, so the rows that it keeps"],
+    );
+    rig.status_says("up_listed.bag (from listed.bag) is not verified in the background");
+    rig.catch_up(&[]);
+}
