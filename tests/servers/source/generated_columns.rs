@@ -76,6 +76,21 @@ fn a_generated_column_that_is_needed_is_never_omitted() {
 }
 
 #[test]
+fn check_says_that_a_needed_generated_column_stops_an_atomic_database() {
+    let Some(mut rig) = rig("gc_atomic") else { return };
+    rig.appends = false;
+    rig.top = "[[table]]\nmatch = 'gc_atomic.t'\nfilter = 'total > 2'".to_owned();
+    rig.expect("check", 0, "Each updated row is therefore read again from the source");
+
+    rig.top += "\n[[database]]\nname = 'up_gc_atomic'\natomic = true";
+    rig.expect("check", 0, "stops the run, because the database up_gc_atomic is atomic");
+    rig.run_well();
+    rig.source_sql("UPDATE t SET net = 5");
+    assert_says(&rig.run().stderr, &["does not write the generated column total"]);
+    assert_eq!(values(&rig, "t"), ["2 2 4"]);
+}
+
+#[test]
 fn a_dropped_column_that_returns_as_a_generated_one_is_omitted() {
     let Some(rig) = rig("gc_return") else { return };
     rig.source_sql("ALTER TABLE t ADD tax INT DEFAULT 3");

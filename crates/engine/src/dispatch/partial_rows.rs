@@ -120,6 +120,13 @@ impl Dispatcher {
                     self.change(table, schema, Op::Create, None, Some(image))?;
                 }
                 RowChange::Delete(row) => {
+                    // With other missing columns, the cause is `binlog_row_image`, and the encoder reports that.
+                    if let Some(column) = unlogged_column(schema, &of, &row)
+                        && has_ordinary_columns(schema, &of, &row)
+                    {
+                        self.fail_for_unlogged(table, schema, column, |target| target.kind().replaces_by_key());
+                    }
+
                     let moved = false;
                     self.delete(table, schema, &row, moved)?;
                 }
@@ -159,14 +166,11 @@ impl Dispatcher {
         before: &Row<'_, '_>,
         after: &Row<'_, '_>,
     ) -> Result<(), RunError> {
-        let unlogged = |ordinal: &usize| {
-            matches!(of.get(*ordinal), Some(ColumnDefault::Generated { logged: false }))
-                && after.value(*ordinal).is_none()
-        };
-        let generated = (0..schema.columns.len()).find(unlogged).and_then(|i| schema.columns.get(i));
+        let generated = unlogged_column(schema, of, after);
         if let Some(column) = generated {
-            self.fail_unless_reread(table, schema, &column.name);
-            if !self.may_reread(table) {
+            let may_reread = self.may_reread(table);
+            self.fail_for_unlogged(table, schema, column, |target| may_reread && target.accepts_rereads());
+            if !may_reread {
                 return Ok(());
             }
         }
@@ -211,23 +215,33 @@ impl Dispatcher {
         }
     }
 
-    /// Fails the targets that cannot get the generated `column` of an updated row from a later read of the source.
-    fn fail_unless_reread(&mut self, table: TableIndex, schema: &TableSchema, column: &str) {
-        let may_reread = self.may_reread(table);
-        for target in self.target_indexes(table) {
-            let is_spared = |it: &AttachedTarget| !it.gate.takes_rows() || may_reread && it.accepts_rereads();
-            if self.outputs.target(target).is_some_and(is_spared) {
-                continue;
+    /// Fails the targets that cannot continue when a change lacks the generated `column`.
+    fn fail_for_unlogged(
+        &mut self,
+        table: TableIndex,
+        schema: &TableSchema,
+        column: &str,
+        continues: impl Fn(&AttachedTarget) -> bool,
+    ) {
+        let mut failing = Vec::new();
+        let mut cause = FailureScope::Source;
+        for index in self.target_indexes(table) {
+            match self.outputs.target(index) {
+                Some(target) if continues(target) => cause = FailureScope::Destination,
+                Some(target) if target.gate.takes_rows() => failing.push(index),
+                _ => {}
             }
+        }
 
+        for target in failing {
             let name = QualifiedName::of(schema);
             let text = format!(
-                "{name}: this server does not write the generated column {column} to the binlog, so its value after an \
-                 UPDATE is unknown. Remove it from any filter or expression, exclude it ([[table]] match = \"{name}\", \
-                 exclude = [\"{column}\"]), restart millstream, and then run `millstream resync -c FILE --rebuild {}`",
+                "{name}: this server does not write the generated column {column} to the binlog, so its value in an \
+                 UPDATE or DELETE is unknown. Remove it from any filter or expression, exclude it ([[table]] match = \
+                 \"{name}\", exclude = [\"{column}\"]), restart millstream, and then run `millstream resync -c FILE \
+                 --rebuild {}`",
                 argument(&name)
             );
-            let cause = if may_reread { FailureScope::Destination } else { FailureScope::Source };
             self.outputs.fail(target, TargetFailure { why: StopReason::PartialRows, text, cause }, None);
         }
     }
@@ -248,6 +262,22 @@ impl Dispatcher {
         self.fail_table(table, StopReason::PartialRows, &partial_row_message(schema, &what));
         false
     }
+}
+
+/// The first generated column that a target needs, and that the server has omitted from `row`.
+fn unlogged_column<'s>(schema: &'s TableSchema, of: &[ColumnDefault], row: &Row<'_, '_>) -> Option<&'s str> {
+    let is_unlogged = |ordinal: &usize| {
+        matches!(of.get(*ordinal), Some(ColumnDefault::Generated { logged: false })) && row.value(*ordinal).is_none()
+    };
+    let ordinal = (0..schema.columns.len()).find(is_unlogged)?;
+    schema.columns.get(ordinal).map(|column| &*column.name)
+}
+
+/// Whether `row` has every replicated column that is not generated.
+fn has_ordinary_columns(schema: &TableSchema, of: &[ColumnDefault], row: &Row<'_, '_>) -> bool {
+    let may_lack = |default: &ColumnDefault| default.is_unread() || matches!(default, ColumnDefault::Generated { .. });
+    let ordinary = (0..schema.columns.len()).filter(|ordinal| !of.get(*ordinal).is_some_and(may_lack));
+    first_missing_column(schema, ordinary, &row.values().collect()).is_none()
 }
 
 /// The first of these columns that has no value.

@@ -3,10 +3,12 @@
 use millstream_wire::Connection;
 
 use super::source::{another_server, explained};
-use super::{Findings, login};
+use super::{Findings, generated, login};
 use crate::config::{Address, Config};
 use crate::connect::connect_pipelined;
 use crate::error::chain;
+use crate::planner::unlogged;
+use crate::schema::catalog::Catalog;
 use crate::source::peer::Peer;
 use crate::source::upstream::{Role, Upstream};
 
@@ -15,11 +17,21 @@ pub(super) fn warning(address: &Address, why: &str) -> String {
     format!("a failover to {address} would not work: {why}")
 }
 
-/// Adds a line or a warning about the host at `address`. `source` is the host that a run would use.
-pub(super) async fn check(config: &Config, source: &Peer, address: &Address, found: &mut Findings) {
+/// Adds a line or a warning about the host at `address`. `source` is the host that a run would use, and `logged` is
+/// its catalog if it writes generated columns to the binlog.
+pub(super) async fn check(
+    config: &Config,
+    source: &Peer,
+    logged: Option<&Catalog>,
+    address: &Address,
+    found: &mut Findings,
+) {
     let result = match connect_pipelined(&config.source.connect_options_to(address)).await {
         Ok(mut connection) => {
             let result = Box::pin(examine(config, source, address, &mut connection, found)).await;
+            if let Some(catalog) = logged.filter(|_| unlogged::applies_to(connection.version())) {
+                generated::check_upgrade(config, catalog, address, found);
+            }
             connection.close().await;
             result
         }

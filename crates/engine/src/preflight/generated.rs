@@ -5,7 +5,7 @@ use millstream_doris_sink::client::DorisClient;
 
 use super::Findings;
 use crate::checkpoint::TableNotes;
-use crate::config::{Config, NameCase, TableRules};
+use crate::config::{Address, Config, NameCase, Sink, Target};
 use crate::planner::unlogged;
 use crate::schema::catalog::{Catalog, CatalogTable};
 use crate::schema::default::ColumnDefault;
@@ -56,28 +56,68 @@ pub(super) async fn check(config: &Config, catalog: &mut Catalog, found: &mut Fi
         }
 
         found.warnings.extend(unlogged::warning(&table.schema, &table.defaults));
-        found.warnings.extend(needed_warning(&config.table_rules, catalog.case, table).filter(|_| can_ask_doris));
+        let needed = needed_warning(config, catalog.case, table, found, &[]);
+        found.warnings.extend(needed.filter(|_| can_ask_doris));
     }
 }
 
-/// The warning for a table with generated columns that are neither omitted nor excluded.
-fn needed_warning(rules: &TableRules, case: NameCase, table: &CatalogTable) -> Option<String> {
-    let CatalogTable { schema, defaults, .. } = table;
-    let excluded = hidden::excluded(rules, schema, defaults, &[], case).unwrap_or_default();
-    let is_needed =
-        |at: &usize| matches!(defaults.get(*at), Some(ColumnDefault::Generated { .. })) && !excluded.contains(at);
-    let columns = schema.columns.iter().enumerate().filter(|(at, _)| is_needed(at));
-    let names = Vec::from_iter(columns.map(|(_, column)| format!("{:?}", column.name)));
+/// Warns about the generated columns of `catalog`, which is that of a server that logs them, and which the host at
+/// `address` would not log.
+pub(super) fn check_upgrade(config: &Config, catalog: &Catalog, address: &Address, found: &mut Findings) {
+    for table in &catalog.tables {
+        let omitted = found.omitted.get(&QualifiedName::of(&table.schema)).map_or(&[][..], Vec::as_slice);
+        let needed = needed_warning(config, catalog.case, table, found, omitted);
+        found.warnings.extend(needed.map(|warning| format!("after a failover to {address}: {warning}")));
+    }
+}
 
-    (!names.is_empty()).then(|| {
-        let name = QualifiedName::of(schema);
-        format!(
-            "{name} has generated columns that this server omits from the binlog for an UPDATE, but that Doris already \
-             has or a setting uses. Upsert targets of a table with a key read each updated row from the source. Any \
-             other target is quarantined at the first UPDATE (or the run stops, if quarantine is disabled or not \
-             possible). To avoid both, remove them from keys, filters and expressions, and exclude them: [[table]] \
-             match = \"{name}\", exclude = [{}]",
-            names.join(", ")
-        )
-    })
+/// The warning for a table with generated columns that are neither excluded nor omitted. `omitted` names those that
+/// `table` does not mark as such.
+fn needed_warning(
+    config: &Config,
+    case: NameCase,
+    table: &CatalogTable,
+    found: &Findings,
+    omitted: &[String],
+) -> Option<String> {
+    let CatalogTable { schema, defaults, .. } = table;
+    let excluded = hidden::excluded(&config.table_rules, schema, defaults, &[], case).unwrap_or_default();
+
+    let mut names = Vec::new();
+    for (at, column) in schema.columns.iter().enumerate() {
+        let is_generated = matches!(defaults.get(at), Some(ColumnDefault::Generated { .. }));
+        if is_generated && !excluded.contains(&at) && !has_column_name(&column.name, omitted) {
+            names.push(format!("{:?}", column.name));
+        }
+    }
+    if names.is_empty() {
+        return None;
+    }
+
+    let name = QualifiedName::of(schema);
+    Some(format!(
+        "{name} has replicated generated columns that the server omits from the binlog for an UPDATE or DELETE. {}. To \
+         avoid that, remove them from keys, filters and expressions, and exclude them: [[table]] match = \"{name}\", \
+         exclude = [{}]",
+        consequence(config, table, &found.targets_of(config, schema, case)),
+        names.join(", ")
+    ))
+}
+
+/// What happens to the `targets` of a table when a change lacks a column that they have.
+fn consequence(config: &Config, table: &CatalogTable, targets: &[Target]) -> String {
+    let Sink::Doris(doris) = &config.sink else { return "The first such change stops the run".to_owned() };
+    if let Some(target) = targets.iter().find(|target| doris.is_atomic(&target.database)) {
+        return format!("Such a change stops the run, because the database {} is atomic", target.database);
+    }
+
+    let stopped = targets.iter().filter(|target| table.whole || target.mode.is_history());
+    let stopped = Vec::from_iter(stopped.map(|target| format!("{}.{}", target.database, target.table)));
+    if stopped.is_empty() {
+        return "Each updated row is therefore read again from the source".to_owned();
+    }
+    format!(
+        "Such a change quarantines {} (or stops the run, if quarantine is disabled or no other target is left)",
+        stopped.join(", ")
+    )
 }

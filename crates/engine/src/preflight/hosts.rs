@@ -9,6 +9,7 @@ use super::{Findings, failover, login};
 use crate::config::{Address, Config};
 use crate::connect::prepare_pipelined;
 use crate::error::chain;
+use crate::planner::unlogged;
 use crate::schema::catalog::Catalog;
 use crate::source::failover::Hosts;
 use crate::source::other_hosts::compare;
@@ -25,15 +26,22 @@ async fn successor(config: &Config, index: usize, connection: &mut Connection) -
 }
 
 /// Says of each of the `others` whether it could take over from the server of `connection`.
-async fn check_failovers(config: &Config, connection: &mut Connection, others: &[&Address], found: &mut Findings) {
+async fn check_failovers(
+    config: &Config,
+    connection: &mut Connection,
+    catalog: Option<&Catalog>,
+    others: &[&Address],
+    found: &mut Findings,
+) {
     if others.is_empty() {
         return;
     }
 
+    let logged = catalog.filter(|_| !unlogged::applies_to(connection.version()));
     match Peer::read(connection).await {
         Ok(source) => {
             for address in others {
-                failover::check(config, &source, address, found).await;
+                failover::check(config, &source, logged, address, found).await;
             }
         }
         Err(e) => found.warnings.push(format!("cannot compare the source with its other hosts: {}", chain(&e))),
@@ -86,7 +94,7 @@ pub(super) async fn choose(config: &Config, found: &mut Findings) -> Option<Cata
             Ok(catalog) => {
                 if found.is_check && found.problems.len() == before.2 {
                     let untried = Vec::from_iter(queue.iter().map(|(_, address)| address));
-                    Box::pin(check_failovers(config, &mut connection, &untried, found)).await;
+                    Box::pin(check_failovers(config, &mut connection, catalog.as_ref(), &untried, found)).await;
                 }
                 connection.close().await;
                 catalog

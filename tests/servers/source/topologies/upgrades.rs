@@ -86,6 +86,56 @@ fn generated_columns_that_mariadb_11_omits_are_read_by_key() {
     assert_eq!(rig.history("t"), "r1 r2 r3");
 }
 
+#[test]
+fn targets_that_need_omitted_generated_columns_are_predicted_and_stop_alone() {
+    let Some(old) = start(Flavor::Mariadb1011) else { return };
+    let Some(new) = start(Flavor::Mariadb118) else { return };
+    old.sql(
+        "CREATE DATABASE d; USE d; GRANT LOCK TABLES ON d.* TO repl;
+         CREATE TABLE t (id INT PRIMARY KEY, net INT, total INT AS (net * 2) STORED);
+         CREATE TABLE updated (net INT, total INT AS (net * 2) STORED); CREATE TABLE pruned LIKE updated;
+         INSERT INTO t (id, net) VALUES (1, 1), (2, 2);
+         INSERT INTO updated (net) VALUES (1), (2); INSERT INTO pruned (net) VALUES (1), (2)",
+    );
+    follow(&new, &old);
+    catch_up(&new, &old);
+
+    let Some(mut rig) = Rig::simulated(&old, &["d.*"]) else { return };
+    rig.source_url = url(&[&old, &new]);
+    rig.sink = "keyless = 'mirror'".to_owned();
+    rig.appends = false;
+    rig.routes = "[[route]]\nmatch = 'd.t'\nto = 'log_d.t'\nmode = 'append'\n".to_owned();
+    rig.go_live();
+
+    let report = rig.expect("check", 0, &format!("after a failover to {}: d.t has replicated", address(&new)));
+    assert_says(&report, &["quarantines log_d.t (", "quarantines up_d.updated (", "quarantines up_d.pruned ("]);
+
+    switch_over(&old, &new);
+    new.sql(
+        "USE d; DELETE FROM t WHERE id = 2; UPDATE updated SET net = 5 WHERE net = 1; DELETE FROM pruned WHERE net = 1;
+         INSERT INTO t (id, net) VALUES (3, 3)",
+    );
+    rig.until("the upsert target", || rig.query("SELECT id, total FROM up_d.t") == ["1 2", "3 6"]);
+    rig.until("three quarantines", || rig.status_text().matches("does not write the generated column").count() == 3);
+    for mirror in ["updated", "pruned"] {
+        assert_eq!(rig.query(&format!("SELECT net, total FROM up_d.{mirror} ORDER BY net")), ["1 2", "2 4"]);
+    }
+    assert_eq!(rig.history("t"), "r1 r2");
+
+    // The advice makes all three continue.
+    rig.kill();
+    rig.top = "[[table]]\nmatch = 'd.*'\nexclude = ['total']".to_owned();
+    rig.launch();
+    rig.logs("loading into Doris");
+    rig.expect("resync --rebuild d.t d.updated d.pruned", 0, "");
+    rig.catch_up(&[]);
+    new.sql("USE d; UPDATE t SET net = 7 WHERE id = 3; UPDATE updated SET net = 6 WHERE net = 5; DELETE FROM pruned");
+    rig.catch_up(&[]);
+    assert_eq!(rig.history("t"), "r1 r3 u3");
+    assert_eq!(rig.query("SELECT net FROM up_d.updated ORDER BY net"), ["2", "6"]);
+    assert_eq!(rig.row_count("up_d", "pruned"), 0);
+}
+
 const SHOP: &str = "CREATE DATABASE d; USE d; GRANT LOCK TABLES ON d.* TO repl;
     CREATE TABLE keyed (id INT PRIMARY KEY, n INT, twice INT AS (n * 2) STORED);
     CREATE TABLE bag (n INT, price DOUBLE, doc JSON);
