@@ -14,15 +14,17 @@ use crate::schema::catalog::Catalog;
 use crate::source::failover::Hosts;
 use crate::source::other_hosts::compare;
 use crate::source::peer::Peer;
-use crate::source::succession::Way;
+use crate::source::succession::{Successor, Verdict, Way};
 use crate::status::Side;
 
 /// The index of the host that a start would move to from the one at `index`.
 async fn successor(config: &Config, index: usize, connection: &mut Connection) -> Option<usize> {
     let others = Hosts::new(&config.source).others(index);
     // The checks that follow report why the server does not answer.
-    let successor = Box::pin(compare(connection, others, None)).await.ok()??;
-    (successor.way == Way::Open).then_some(successor.host.index)
+    match Box::pin(compare(connection, others, None)).await {
+        Ok(Verdict::Superseded(Successor { host, way: Way::Open })) => Some(host.index),
+        _ => None,
+    }
 }
 
 /// Says of each of the `others` whether it could take over from the server of `connection`.

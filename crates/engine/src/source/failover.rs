@@ -15,7 +15,8 @@ use crate::schema::account::Account;
 use crate::source::identity::{unavailable, unread};
 use crate::source::other_hosts::{FAILOVER_AFTER, OtherHosts, compare};
 use crate::source::peer::Listed;
-use crate::source::succession::{Rejection, Successor, Way};
+use crate::source::succession::{Rejection, Successor, Verdict, Way};
+use crate::status::gaps::Gap;
 use tokio::time::Instant;
 
 /// The longest wait on a stalled host before the others are tried again.
@@ -40,8 +41,8 @@ pub(crate) struct Hosts {
     wanted: Option<usize>,
     /// Why the start did not use that host.
     rejection: Option<Rejection>,
-    /// A host with newer transactions that the last start has found, and could not move to.
-    pub(crate) successor: Option<Successor>,
+    /// What the other hosts showed about the one that the last start has chosen.
+    verdict: Verdict,
     /// The account to name in advice.
     account: Account,
     /// Whether the run ends at a binlog file and offset, which are valid only on one server.
@@ -64,7 +65,7 @@ impl Hosts {
             switches: None,
             wanted: None,
             rejection: None,
-            successor: None,
+            verdict: Verdict::Current,
             account,
             has_end_offset: false,
             is_patient: false,
@@ -96,18 +97,35 @@ impl Hosts {
         loop {
             let (mut connection, options) = self.connect().await?;
             let compared = compare(&mut connection, self.others(self.at), self.rejection.as_ref());
-            self.successor = Box::pin(compared).await.map_err(unread)?;
+            let verdict = Box::pin(compared).await.map_err(unread)?;
 
             // After a rejection, the monitor decides when to try again.
             let may_move = !is_pinned && self.rejection.is_none();
-            let Some(Successor { host, .. }) = self.successor.take_if(|it| may_move && it.way == Way::Open) else {
-                return Ok((connection, options));
+            let host = match verdict {
+                Verdict::Superseded(Successor { host, way: Way::Open }) if may_move => host,
+                verdict => {
+                    self.verdict = verdict;
+                    return Ok((connection, options));
+                }
             };
 
             tracing::info!(from = %self, to = host.address, "another source host has taken over the writes");
             connection.close().await;
             self.at = host.index;
             self.wanted = Some(host.index);
+        }
+    }
+
+    /// Returns the gap if the start has found a newer host that it cannot move to. A host that could not be asked only
+    /// gets a warning, so that a migration can end while a standby is down.
+    pub(crate) fn report_verdict(&mut self) -> Option<Gap> {
+        match core::mem::take(&mut self.verdict) {
+            Verdict::Superseded(successor) => Some(successor.gap()),
+            Verdict::Unknown(why) => {
+                tracing::warn!("the source may lack recent changes: {why}");
+                None
+            }
+            Verdict::Current | Verdict::Replaceable(_) => None,
         }
     }
 

@@ -29,19 +29,15 @@ pub(crate) async fn compare(
     connection: &mut Connection,
     others: Vec<Listed>,
     rejection: Option<&Rejection>,
-) -> Result<Option<Successor>, ReadError> {
+) -> Result<Verdict, ReadError> {
     if others.is_empty() || !Peer::read(connection).await?.role.is_cut_off() {
-        return Ok(None);
+        return Ok(Verdict::Current);
     }
 
     let answers = ask_all(others).await;
     let source = Peer::read(connection).await?;
     // A promoted replica that has kept its channel looks stalled, until the stream shows that it takes the writes.
-    let may_be_primary = source.takes_writes();
-    Ok(match judge(&source, &answers, rejection) {
-        Verdict::Superseded(successor) if !may_be_primary => Some(successor),
-        _ => None,
-    })
+    Ok(if source.takes_writes() { Verdict::Current } else { judge(&source, &answers, rejection) })
 }
 
 /// The hosts that are not in use, and what they have last shown about the source.

@@ -167,6 +167,31 @@ fn a_pipeline_that_cannot_follow_the_writes_is_not_healthy() {
 }
 
 #[test]
+fn a_migration_ends_while_a_standby_is_down() {
+    let Some((primary, standby, mut rig)) = pair(Flavor::Mariadb1011) else { return };
+    primary.sql("INSERT INTO d.t SELECT seq, 0 FROM d.seq_2_to_40; SET GLOBAL read_only = ON");
+    catch_up(&standby, &primary);
+    standby.stop().unwrap();
+
+    // The snapshot lasts until the source counts as unavailable, and longer.
+    rig.snapshot = "chunk_rows = 2\nrows_per_second = 2".to_owned();
+    rig.expect("check", 0, &format!("warning: a failover to {} would not work", address(&standby)));
+    let log = rig.expect("run --until current --verify", 0, "the source may lack recent changes");
+    assert_says(&log, &["the source is unavailable"]);
+    rig.assert_exact(&primary.endpoint(), "d", &["t"]);
+
+    // A pipeline that continues has no proof, because the standby may have taken over the writes.
+    rig.launch();
+    rig.until("an outage", || rig.status_text().contains("may be the primary now, but cannot be asked"));
+    rig.expect("status --exit-code", 1, "remove it from source.url");
+    rig.expect("wait --timeout 2s", 1, "cannot be asked");
+
+    standby.start_again().unwrap();
+    assert_follows(&rig, &primary);
+    assert_eq!(restarts(&rig), 0);
+}
+
+#[test]
 fn a_replica_is_left_only_if_its_primary_no_longer_gets_the_writes() {
     let Some((old, new, mut rig)) = pair(Flavor::Mariadb1011) else { return };
     let Some(replica) = start(Flavor::Mariadb1011) else { return };

@@ -158,8 +158,7 @@ pub(crate) async fn build<'r>(
     let status_connection =
         StatusConnection::new(connect.clone(), server_uuid.clone(), sessions.clone(), Account::of(&config));
 
-    let unreachable_changes = carried.hosts.successor.take().map(|successor| successor.gap());
-    session.board.set_source_notices(upstream.read_only_warning(), unreachable_changes);
+    session.board.set_source_notices(upstream.read_only_warning(), carried.hosts.report_verdict());
 
     let mut driver = Driver::new(Parts {
         monitor: Monitor::start(carried.hosts.settle(), status_connection, &upstream, session.board.clone()),
