@@ -28,6 +28,8 @@ pub(crate) enum MetadataKey {
     Worker,
     /// The source host of the last start and its last change, for `status`.
     SourceHost,
+    /// The gap that `status` reports while the changes go to a host that the pipeline cannot move to.
+    SourceGap,
     /// The tables that `exclude` rules named at the last start. Such a rule stays valid if its table disappears.
     ProtectedTables,
     /// With `snapshot.mode = "never"`: the last start's `source.tables`, and the tables that get no snapshot.
@@ -107,6 +109,7 @@ impl MetadataKey {
             | Self::CheckedTargets
             | Self::Worker
             | Self::SourceHost
+            | Self::SourceGap
             | Self::ProtectedTables
             | Self::AcceptedGaps
             | Self::AcceptedTargets
@@ -164,6 +167,7 @@ impl MetadataKey {
             Self::ClaimDatabases => "remark/claim_databases",
             Self::Worker => "remark/worker",
             Self::SourceHost => "remark/source_host",
+            Self::SourceGap => "remark/source_gap",
             Self::HeldCommits => "remark/held_commits",
             Self::Selection => "remark/selection",
             Self::ProtectedTables => "remark/protected_tables",

@@ -16,6 +16,7 @@ use crate::control::resync::Asking;
 use crate::control::resync::Kind;
 use crate::control::{exchange, full_status, store_request, stored_tables};
 use crate::standby;
+use crate::status::gaps::Gap;
 use crate::status::{Disk, Overview, Ownership, Phase, Problem, Role, Time, View};
 use crate::text::rounded;
 
@@ -183,7 +184,9 @@ pub(super) fn overview(pipeline: &Locator) -> Result<Overview, String> {
 }
 
 fn stored_overview(pipeline: &Locator, store: &Store<impl Backend>, ownership: Ownership) -> Result<Overview, String> {
-    let detail = stored_tables(store, &stored(pipeline, store)?).map_err(|e| e.to_string())?;
+    let mut detail = stored_tables(store, &stored(pipeline, store)?).map_err(|e| e.to_string())?;
+    detail.gaps.extend(store.metadata::<Gap>(MetadataKey::SourceGap).unwrap_or_default());
+
     let clean_stop: Option<Option<Time>> = store.metadata(MetadataKey::CleanStop).unwrap_or_default();
     let unknown = (clean_stop == Some(None) && ownership.owner.is_none()).then(Problem::unknown_end);
     let stop = store.metadata(MetadataKey::LastStop).unwrap_or_default().or(unknown);
@@ -191,6 +194,7 @@ fn stored_overview(pipeline: &Locator, store: &Store<impl Backend>, ownership: O
         pipeline: pipeline.name.clone(),
         clean_stop: clean_stop.flatten().filter(|_| stop.is_none()),
         stop,
+        source_host: store.metadata(MetadataKey::SourceHost).unwrap_or_default(),
         disk: Disk::of(&pipeline.state_dir),
         ownership,
         detail,

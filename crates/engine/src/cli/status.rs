@@ -47,9 +47,11 @@ pub(super) fn show(args: &StatusArgs, options: &Options) -> Result<(), Failure> 
         Health::NotReplicating if options.exit_code => {
             (FAILED, "the pipeline is not replicating, or a table is delayed")
         }
-        Health::NeedsAction if options.exit_code => {
-            (NEEDS_A_PERSON, "a table is quarantined, refused or different from the source, or has a gap or clear text")
-        }
+        Health::NeedsAction if options.exit_code => (
+            NEEDS_A_PERSON,
+            "a table is quarantined, refused or different from the source, or has a gap or clear text, or the writes \
+             go to a source host that millstream cannot move to",
+        ),
         _ => return Ok(()),
     };
     Err(Failure { code, message: message.to_owned(), causes: Vec::new() })

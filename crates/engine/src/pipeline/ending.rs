@@ -4,7 +4,8 @@
 use crate::checkpoint::{DynStore, MetadataKey, StoreError};
 use crate::error::RunError;
 use crate::reason::StopReason;
-use crate::status::{Problem, Time};
+use crate::status::gaps::Gap;
+use crate::status::{Board, Problem, Time};
 
 /// Whether the pipeline has completed a start.
 pub(super) fn has_run(store: &DynStore<'_>) -> bool {
@@ -30,6 +31,16 @@ pub(super) fn remember_clean_stop(store: &mut DynStore<'_>) {
 pub(super) fn remember_stop(store: &mut DynStore<'_>, e: &RunError) {
     if e.reason() != Some(StopReason::OtherPipeline) && matches!(store.read(), Ok(Some(_))) {
         store.set_metadata(MetadataKey::LastStop, &Problem::stop(e)).ok();
+    }
+}
+
+/// Stores whether the changes go to a host that the pipeline cannot move to, for the `status` of a stopped pipeline.
+pub(super) fn remember_source_gap(store: &mut DynStore<'_>, board: &Board) -> Result<(), StoreError> {
+    let stored: Option<Gap> = store.metadata(MetadataKey::SourceGap)?;
+    match board.source_gap() {
+        Some(gap) if stored.is_some_and(|stored| stored.reason == gap.reason) => Ok(()),
+        Some(gap) => store.set_metadata(MetadataKey::SourceGap, &gap),
+        None => store.clear_metadata(MetadataKey::SourceGap),
     }
 }
 

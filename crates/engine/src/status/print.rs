@@ -86,10 +86,10 @@ impl Overview {
         lines.extend(self.clean_stop.map(|at| format!("last run stopped cleanly at {}", at.ago(now))));
         let counts = self.table_counts();
         lines.extend((!counts.is_empty()).then(|| format!("tables   {}", counts.join(", "))));
+        lines.extend(self.started.map(|_| format!("source   {}", link(&self.source, now))));
+        let host = self.source_host.as_ref().filter(|host| host.is_notable());
+        lines.extend(host.map(|host| format!("host     {}", host.text(now))));
         if self.started.is_some() {
-            lines.push(format!("source   {}", link(&self.source, now)));
-            let host = self.source_host.as_ref().filter(|host| host.is_notable());
-            lines.extend(host.map(|host| format!("host     {}", host.text(now))));
             lines.extend(self.doris.as_ref().map(|doris| format!("Doris    {}", link(doris, now))));
             lines.extend(self.store.as_ref().map(|store| format!("store    {}", link(store, now))));
         }

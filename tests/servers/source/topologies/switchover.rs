@@ -108,7 +108,8 @@ fn the_pipeline_follows_the_writes_on_mariadb_10_11() {
 #[track_caller]
 fn assert_needs_a_person(rig: &Rig, reason: &str) {
     rig.until(reason, || rig.status()["gaps"][0]["reason"].as_str().is_some_and(|text| text.contains(reason)));
-    rig.expect("status --exit-code", 3, "has changes that the source does not receive");
+    let status = rig.expect("status --exit-code", 3, "has changes that the source does not receive");
+    assert_says(&status, &["the writes go to a source host that millstream cannot move to"]);
     rig.expect("wait --timeout 3s", 1, "has changes that the source does not receive");
 }
 
@@ -155,6 +156,8 @@ fn a_pipeline_that_cannot_follow_the_writes_is_not_healthy() {
         assert_needs_a_person(&rig, "lacks transactions of the source");
         rig.expect("verify", 2, "millstream cannot move there");
         rig.detach().stop();
+        let stopped = rig.expect("status --exit-code", 3, "lacks transactions of the source");
+        assert_says(&stopped, &["not running", &format!("host     127.0.0.1:{} since", link.port())]);
         rig.source_url = format!("mysql://least:pw@{},{}", address(&new), address(&old));
         stops_with(&rig.run(), 1, &["the run ended with a gap", "remove the old primary from source.url"]);
         rig.expect("check", 0, "it has newer ones. If it is the primary now, millstream cannot follow it");
@@ -163,6 +166,7 @@ fn a_pipeline_that_cannot_follow_the_writes_is_not_healthy() {
         follow_advice(&rig, &rig.run().stderr, "accept");
         rig.run_well();
         rig.assert_exact(&old.endpoint(), "d", &["t"]);
+        assert!(!rig.status_text().contains("cannot move there"));
     }
 }
 

@@ -446,6 +446,7 @@ impl Driver<'_> {
     /// Publishes the first status, and requests the quarantined targets that resume.
     fn prepare_loop(&mut self) -> Result<(), RunError> {
         super::ending::remember_start(self.core.store)?;
+        super::ending::remember_source_gap(self.core.store, &self.core.session.board)?;
         // Most runs with an end position finish before the first regular probe, and need none.
         if matches!(self.goal, StopCondition::None) || self.core.sink.freshness().is_some() {
             self.monitor.request(None);

@@ -11,6 +11,7 @@ use crate::connect::{is_permanent, plugin_advice, way_on};
 use crate::delivery::SourceOffset;
 use crate::error::{Fix, KEEP_LONGER, REBUILD_HINT, RunError, accept_hint, chain};
 use crate::pipeline::driver::{Driver, StopCondition, stream_decoder};
+use crate::pipeline::ending::remember_source_gap;
 use crate::reason::StopReason;
 use crate::schema::account::Object;
 use crate::source::events::Events;
@@ -163,6 +164,8 @@ impl Driver<'_> {
                     .with_better_host(index))
             }
             Finding::Polled { polled, is_doubtful } => {
+                remember_source_gap(self.core.store, &self.core.session.board)?;
+
                 let (probe, upstream) = *polled;
                 self.core.session.gtid_switch.is_offered = upstream.has_gtids;
                 self.stream.missing_privilege = upstream.missing_privilege;
