@@ -222,7 +222,7 @@ fn risky_server_settings_cause_warnings() {
     assert!(output.stderr.contains("gh-ost seems to be changing d.u"), "{output:?}");
     assert!(output.stderr.contains("only 300 s (binlog_expire_logs_seconds): after a longer pause"), "{output:?}");
     server.sql("CHANGE REPLICATION SOURCE TO SOURCE_HOST = '127.0.0.1', SOURCE_PORT = 1");
-    refused(&check(&config), &["the source is a replica with log_replica_updates = OFF"]);
+    refused(&check(&config), &["this server is a replica with log_replica_updates = OFF"]);
 }
 
 #[test]

@@ -16,6 +16,7 @@ use crate::schema::catalog::Catalog;
 use crate::schema::default::ColumnDefault;
 use crate::schema::exact::is_locked;
 use crate::schema::ident::QualifiedName;
+use crate::status::source_host::SourceHost;
 use crate::status::{Board, Side};
 
 /// The condition of a target according to the stored state.
@@ -57,6 +58,8 @@ pub(super) struct Findings {
     pub(super) processed: Option<GtidSet>,
     /// Whether the pipeline is running during this check.
     pub(super) running: bool,
+    /// The address of the source host that the last start has chosen, if it had a choice.
+    pub(super) last_host: Option<String>,
     /// The source's `binlog_row_image`, once queried.
     pub(super) row_image: Option<String>,
     /// Instructions for setting `binlog_row_image` to FULL.
@@ -244,8 +247,10 @@ impl Findings {
         seen.extend(columns.keys().map(ToString::to_string));
         seen.extend(pending.renewals.iter().map(|renewal| format!("{}.{}", renewal.database, renewal.table)));
         let nulls_zero_dates = fresh || store.nulls_zero_dates().unwrap_or_default();
+        let last_host: Option<SourceHost> = store.metadata(MetadataKey::SourceHost).unwrap_or_default();
         Self {
             fresh,
+            last_host: last_host.map(|host| host.address),
             nulls_zero_dates,
             has_run: known.is_some(),
             continues,

@@ -27,6 +27,12 @@ async fn successor(config: &Config, index: usize, connection: &mut Connection) -
     }
 }
 
+/// The line for a running pipeline that has moved away from the host that a start would choose.
+fn running_elsewhere(chosen: &Address, found: &Findings) -> Option<String> {
+    let current = found.last_host.as_ref().filter(|host| found.running && **host != chosen.to_string())?;
+    Some(format!("         the running pipeline reads from {current}; a restart would use {chosen}"))
+}
+
 /// Says of each of the `others` whether it could take over from the server of `connection`.
 async fn check_failovers(
     config: &Config,
@@ -95,6 +101,7 @@ pub(super) async fn choose(config: &Config, found: &mut Findings) -> Option<Cata
         let catalog = match examine(config, &address, &mut connection, found).await {
             Ok(catalog) => {
                 if found.is_check && found.problems.len() == before.2 {
+                    found.lines.extend(running_elsewhere(&address, found));
                     let untried = Vec::from_iter(queue.iter().map(|(_, address)| address));
                     Box::pin(check_failovers(config, &mut connection, catalog.as_ref(), &untried, found)).await;
                 }

@@ -286,7 +286,7 @@ impl Upstream {
     ) -> Option<String> {
         if self.omits_updates {
             return Some(
-                "the source is a replica with log_replica_updates = OFF (log_slave_updates on MariaDB and older \
+                "this server is a replica with log_replica_updates = OFF (log_slave_updates on MariaDB and older \
                  MySQL), so the changes that it receives are not in its binlog. Set it to ON and restart the server, \
                  or replicate from its primary"
                     .to_owned(),
@@ -297,7 +297,7 @@ impl Upstream {
         // databases of its own primary.
         let (database, table) = tables.find(|(d, t)| self.channels.iter().all(|channel| channel.hide(d, t, case)))?;
         Some(format!(
-            "the source is a replica whose replication filters ({filters}) hide the changes of {database}.{table}. \
+            "this server is a replica whose replication filters ({filters}) hide the changes of {database}.{table}. \
              Remove the filter, exclude the table in source.tables, or replicate from another server"
         ))
     }

@@ -64,6 +64,8 @@ fn the_pipeline_follows_the_writes(flavor: Flavor) {
 
     // The old primary becomes a replica that works, and then stops. It wrote the last change that the pipeline read.
     rejoin(&first, &second);
+    let hosts = format!("reads from {}; a restart would use {}", address(&second), address(&first));
+    rig.expect("check", 0, &hosts);
     switch_over(&second, &first);
     rejoin(&second, &first);
     first.sql("CREATE DATABASE other");
@@ -244,6 +246,16 @@ fn check_says_of_each_host_whether_it_could_take_over() {
         replica.sql("SET sql_log_bin = 0; ALTER USER least IDENTIFIED BY 'pw'; SET GLOBAL binlog_format = 'MIXED'");
         assert_says(&rig.expect("check", 0, &format!("{failover} would not work")), &["binlog_format"]);
         replica.sql("SET GLOBAL binlog_format = 'ROW'");
+
+        replica.stop().unwrap();
+        replica.start_with(&["--read-only", "--log-slave-updates=OFF"]).unwrap();
+        rig.expect(
+            "check",
+            0,
+            &format!("{failover} would not work: this server is a replica with log_replica_updates"),
+        );
+        replica.stop().unwrap();
+        replica.start_with(&["--read-only"]).unwrap();
 
         replication(&replica, "STOP REPLICA");
         primary.sql("INSERT INTO d.t VALUES (2, 2)");
