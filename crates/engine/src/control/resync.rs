@@ -287,7 +287,8 @@ impl Asking<'_> {
             let cause = if when == RebuildWhen::Purged { "was purged" } else { "cannot be read any further" };
             format!(
                 "Only if the binlog {cause}, the pipeline continues from the current binlog position. Histories \
-                 then keep their rows and get a new snapshot; `millstream status` shows their gap."
+                 then keep their rows and get a new snapshot, but have a gap. To start a complete one, run \
+                 `millstream resync --rebuild DB.TABLE` afterwards; `millstream status` lists them."
             )
         });
         sentences.chain(skipping).collect::<Vec<_>>().join(" ")

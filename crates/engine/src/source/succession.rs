@@ -40,7 +40,11 @@ impl Successor {
             Way::Retry(why) | Way::Blocked(why) => why,
         };
         let way_out = if matches!(self.way, Way::Retry(_)) {
-            format!("Correct that on {address}. millstream tries again within five minutes, or at a restart.")
+            format!(
+                "Correct that on {address}. millstream tries again within five minutes, or at a restart. If it cannot \
+                 be corrected there, first remove the old primary from source.url and restart millstream; the start \
+                 says what it needs."
+            )
         } else {
             format!(
                 "If {address} is the primary now, remove the old primary from source.url and restart millstream; the \

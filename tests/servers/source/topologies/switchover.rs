@@ -173,6 +173,32 @@ fn a_pipeline_that_cannot_follow_the_writes_is_not_healthy() {
 }
 
 #[test]
+fn the_advice_recovers_from_a_new_primary_that_has_purged_unread_changes() {
+    let Some((old, new, mut rig)) = pair(Flavor::Mariadb1011) else { return };
+    rig.run_well();
+    switch_over(&old, &new);
+    new.sql("INSERT INTO d.t VALUES (2, 2); FLUSH BINARY LOGS");
+    // MariaDB keeps a file until its transactions are durable in InnoDB.
+    let purge = format!("PURGE BINARY LOGS TO '{}'; SHOW BINARY LOGS", new.position().0);
+    millstream_tests::wait::until("the purge", || new.sql(&purge).len() == 1);
+
+    stops_with(&rig.run(), 1, &["purged", "first remove the old primary from source.url"]);
+    rig.expect("status --exit-code", 3, "millstream cannot move there");
+
+    rig.source_url = format!("mysql://least:pw@{}", address(&new));
+    assert_says(&rig.run().stderr, &["--all --rebuild"]);
+    rig.expect("resync --all --rebuild", 0, "run `millstream resync --rebuild DB.TABLE` afterwards");
+    rig.run_well();
+    rig.assert_upsert_equal(&new.endpoint(), "d", &["t"]);
+    assert_says(&rig.status_text(), &["the history of d.t lacks the changes of skipped binlogs"]);
+
+    rig.expect("resync --rebuild d.t", 0, "");
+    rig.run_well();
+    assert_eq!(rig.history("t"), "r1 r2");
+    assert_eq!(rig.status()["gaps"].as_array().map_or(0, Vec::len), 0);
+}
+
+#[test]
 fn a_migration_ends_while_a_standby_is_down() {
     let Some((primary, standby, mut rig)) = pair(Flavor::Mariadb1011) else { return };
     primary.sql("INSERT INTO d.t SELECT seq, 0 FROM d.seq_2_to_40; SET GLOBAL read_only = ON");
