@@ -23,6 +23,9 @@ assert.match(await page.locator(".problem", { hasText: "quarantined up_ops_http.
 assert.match(await page.locator(".problem", { hasText: "is not replicated" }).innerText(), /z<img src=x/);
 assert.equal(await page.locator("#state").getAttribute("class"), "badge bad");
 assert.match(await page.locator("#process").innerText(), /. · version \d/);
+const figure = (name) => page.locator(".card", { hasText: name }).locator("dd");
+assert.match(await figure("Source host").innerText(), /^127\.0\.0\.1:\d+$/);
+assert.equal(await figure("Last change of host").count(), 0);
 assert.match(await page.locator("#snapshot").innerText(), /Snapshot \d+ %.*of about [\d,]+ rows/s);
 assert.match(await page.locator("#tables").innerText(), /z<img src=x onerror=alert\(1\)>/);
 assert.equal(await page.locator("img").count(), 0);
@@ -86,6 +89,13 @@ assert.match(await page.locator("#problems").innerText(), /show 4,997 more.*t_94
 await page.screenshot({ path: "many.png", fullPage: true, clip: { x: 0, y: 0, width: 1200, height: 1500 } });
 await page.getByRole("button", { name: "differs 1" }).click();
 assert.equal(await page.locator("#shown").innerText(), "1 of 10,000");
+
+// After a switchover, the page names both hosts.
+const at = new Date(Date.now() - 600_000).toISOString();
+real.source_host = { ...real.source_host, address: "db2:3306", last_change: { at, from: "db1:3306" } };
+await show("moved", () => ({}));
+assert.equal(await figure("Source host").innerText(), "db2:3306");
+assert.match(await figure("Last change of host").innerText(), /^\d+ min.* ago, from db1:3306$/);
 
 assert.deepEqual(faults, []);
 await browser.close();
