@@ -3,5 +3,6 @@
 pub(crate) mod gate;
 pub(crate) mod health;
 pub(crate) mod known_failure;
+pub(crate) mod replication;
 pub(crate) mod script;
 pub(crate) mod stored;
