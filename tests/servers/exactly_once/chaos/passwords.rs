@@ -51,7 +51,8 @@ impl Passwords {
     }
 }
 
-/// The source's URL without a password.
-pub(crate) fn source_url(port: u16) -> String {
-    format!("mysql://repl@127.0.0.1:{port}")
+/// The source's URL without a password, with a host for each port.
+pub(crate) fn source_url(ports: impl IntoIterator<Item = u16>) -> String {
+    let hosts = Vec::from_iter(ports.into_iter().map(|port| format!("127.0.0.1:{port}")));
+    format!("mysql://repl@{}", hosts.join(","))
 }

@@ -160,7 +160,7 @@ impl Settings {
                 "file" => format!("password_file = {file:?}"),
                 _ => format!("password_command = [\"cat\", {file:?}]"),
             });
-        let source_url = source_url(source_port);
+        let source_url = source_url([source_port]);
         let DorisTarget { fe_url, sql_addr, user, .. } = doris;
         let mut config = format!(
             r#"name = "chaos"

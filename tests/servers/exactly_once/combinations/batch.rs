@@ -9,8 +9,10 @@ use std::time::Duration;
 use millstream_tests::server::Server;
 
 use super::cell::Combination;
+use super::events::Action;
 use super::kind::PIPELINE_FEATURES;
 use super::run::Run;
+use super::start_server;
 
 /// A trade-off: test cases in one pipeline share its startup and waiting time, but all are rerun if it fails.
 const CELLS_PER_PIPELINE: usize = 150;
@@ -44,7 +46,11 @@ pub(super) fn judge(server: &Server, batch: &[Combination], patience: Duration) 
 }
 
 fn judge_within(server: &Server, batch: &[Combination], patience: Duration, repeats: u32) -> Vec<Verdict> {
-    let Some(mut run) = Run::new(server, batch, patience) else { return Vec::new() };
+    // A switchover leaves its servers in other roles, so it cannot use the one that the batches share.
+    let count = if matches!(batch[0].event.action, Action::SwitchOver) { 2 } else { 0 };
+    let Some(own) = (0..count).map(|_| start_server()).collect::<Option<Vec<_>>>() else { return Vec::new() };
+
+    let Some(mut run) = Run::new(own.first().unwrap_or(server), own.get(1), batch, patience) else { return Vec::new() };
     let stop = run.play().err();
     let Run { pipeline, mut cells, .. } = run;
     let has_failed = stop.is_some() || cells.iter().any(|cell| cell.failure.is_some());

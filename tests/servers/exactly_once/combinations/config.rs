@@ -16,6 +16,8 @@ pub(super) const LOOKALIKE: &str = "lookalike";
 /// The settings that all test cases share.
 pub(super) struct Shared {
     pub(super) source_port: u16,
+    /// The port of a second host in `source.url`.
+    pub(super) other_port: Option<u16>,
     pub(super) passwords: Passwords,
     pub(super) takes_snapshots: bool,
     pub(super) time_zone: &'static str,
@@ -31,7 +33,7 @@ pub(super) struct Shared {
 
 pub(super) fn file(shared: &Shared, doris: &DorisTarget, cells: &[Cell]) -> String {
     let Shared { passwords: Passwords { source_file, sink_file, .. }, takes_snapshots, time_zone, .. } = shared;
-    let source_url = source_url(shared.source_port);
+    let source_url = source_url([shared.source_port].into_iter().chain(shared.other_port));
     let source = lines(&[(shared.rebuilds_if_purged, "on_purged = \"rebuild\"")]);
     let snapshot = lines(&[
         (shared.has_bulk_loads, "chunk_rows = 2"),

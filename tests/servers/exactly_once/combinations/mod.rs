@@ -71,7 +71,7 @@ fn number(name: &str) -> Option<u64> {
 fn start_server() -> Option<Server> {
     let options = ServerOptions::new().flavor(Flavor::Mariadb1011).full_row_metadata(false);
     // The cells create thousands of tables.
-    let flags = ["--innodb-file-per-table=0", "--table-open-cache=2000"];
+    let flags = ["--innodb-file-per-table=0", "--table-open-cache=2000", "--log-slave-updates"];
     server::or_skip(Server::start(flags.into_iter().fold(options, ServerOptions::flag)))
 }
 

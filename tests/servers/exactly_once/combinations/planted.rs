@@ -61,7 +61,7 @@ fn the_oracle_finds_planted_damage() {
     let of_kind =
         |kind| *all.iter().find(|it| lists::matches(&format!("live/add_index/{kind}"), &it.to_string())).unwrap();
     let combinations = Vec::from_iter(cases.iter().map(|(kind, ..)| of_kind(kind)));
-    let Some(mut run) = Run::new(&server, &combinations, wait::TIMEOUT) else { return };
+    let Some(mut run) = Run::new(&server, None, &combinations, wait::TIMEOUT) else { return };
     run.start_first().unwrap();
     run.settle(Goal::Equal).unwrap();
     run.write(AfterStart);

@@ -22,6 +22,7 @@ use super::supervisor::{Supervisor, error_in};
 use super::table::{ASIDE, DATABASE, QUIET_ROW, Step, Table};
 use crate::exactly_once::chaos::advice::{alarms_in, resyncs_in};
 use crate::exactly_once::chaos::passwords::Passwords;
+use crate::support::replication::{rejoin, switch_over};
 
 /// The tables of another tool are replaced only at the first start.
 const FIRST_START: &str = "--on-existing replace";
@@ -29,7 +30,10 @@ const FIRST_START: &str = "--on-existing replace";
 pub(super) struct Run<'s> {
     pub(super) pipeline: Supervisor,
     pub(super) cells: Vec<Cell>,
+    /// The primary.
     pub(super) server: &'s Server,
+    /// Its replica, until a switchover.
+    replica: Option<&'s Server>,
     pub(super) source: Session,
     pub(super) rig: Rig,
     pub(super) shared: Shared,
@@ -53,11 +57,22 @@ pub(super) struct Run<'s> {
 
 impl<'s> Run<'s> {
     /// The combinations must have the same condition, group of events and pipeline features. `None`: the test is skipped.
-    pub(super) fn new(server: &'s Server, combinations: &[Combination], patience: Duration) -> Option<Self> {
+    pub(super) fn new(
+        server: &'s Server,
+        replica: Option<&'s Server>,
+        combinations: &[Combination],
+        patience: Duration,
+    ) -> Option<Self> {
+        if let Some(replica) = replica {
+            replica.sql("SET GLOBAL read_only = ON");
+            rejoin(replica, server);
+        }
+
         let rig = Rig::simulated(server, &["*.*"])?;
         let Combination { condition, event, kind } = combinations[0];
         let shared = Shared {
             source_port: server.port(),
+            other_port: replica.map(Server::port),
             passwords: Passwords::new(server, &rig),
             takes_snapshots: !kind.has(Feature::Never),
             time_zone: "+00:00",
@@ -75,6 +90,7 @@ impl<'s> Run<'s> {
             pipeline: Supervisor::new(),
             cells: combinations.iter().enumerate().map(|(number, it)| Cell::new(number, *it)).collect(),
             server,
+            replica,
             source: server.session().unwrap(),
             shared,
             rig,
@@ -88,10 +104,14 @@ impl<'s> Run<'s> {
             has_new_settings: false,
             has_lost_loads: false,
         };
-        let image = if kind.has(Feature::Minimal) { "MINIMAL" } else { "FULL" };
-        run.sql(&format!("SET GLOBAL binlog_row_image = {image}; SET binlog_row_image = FULL"));
+        run.set_row_image();
         run.create_tables();
         Some(run)
+    }
+
+    fn set_row_image(&mut self) {
+        let image = if self.cells[0].combination.kind.has(Feature::Minimal) { "MINIMAL" } else { "FULL" };
+        self.sql(&format!("SET GLOBAL binlog_row_image = {image}; SET binlog_row_image = FULL"));
     }
 
     fn create_tables(&mut self) {
@@ -230,6 +250,7 @@ impl<'s> Run<'s> {
                     self.server.end_dumps();
                     self.shared.passwords.write_files();
                 }
+                Action::SwitchOver => self.switch_over(),
                 Action::Restore if number == 0 => self.restore_targets()?,
                 Action::Restore | Action::RotatePasswords | Action::Wait | Action::EditAndUndo(_) => {}
             }
@@ -259,6 +280,22 @@ impl<'s> Run<'s> {
             None => {}
         }
         if was_running && (restart.is_some() || self.has_new_settings) { self.start() } else { Ok(()) }
+    }
+
+    /// Makes the replica the primary, unless that has happened already.
+    fn switch_over(&mut self) {
+        let Some(replica) = self.replica.take() else { return };
+        self.pipeline.note("switchover");
+        switch_over(self.server, replica);
+        self.server = replica;
+        self.source = replica.session().unwrap();
+        self.set_row_image();
+
+        // If the new primary purges unread changes, the advice is to remove the old one from `source.url`.
+        if self.cells[0].combination.condition.is_purged() {
+            self.shared.source_port = replica.port();
+            self.shared.other_port = None;
+        }
     }
 
     /// Runs with the edits that are to be undone, and leaves the earlier settings for the next start.

@@ -99,6 +99,11 @@ fn restored() {
 }
 
 #[test]
+fn switched_over() {
+    run("rebuilding,quarantined/switchover/plain,history,shard,filter+mask,keep_deleted,mirror");
+}
+
+#[test]
 fn undone() {
     run("live/undo_remove_table,undo_rename_target/plain,history,shard,history+shard,filter+mask,keep_deleted");
 }

@@ -39,6 +39,8 @@ pub(super) enum Action {
     Restart(Restart),
     /// The source and Doris accounts get new passwords, and the binlog connection is closed.
     RotatePasswords,
+    /// The source becomes read-only and stays up, and its replica gets the writes.
+    SwitchOver,
     /// A scheduler asks `wait` and `ms_freshness` whether the data is complete.
     Wait,
 }
@@ -79,7 +81,9 @@ impl Event {
         match self.action {
             Action::Source(_) | Action::Doris(_) | Action::Resync(_) => "tables",
             Action::Settings(_) | Action::EditAndUndo(_) => "settings",
-            Action::Restart(_) | Action::RotatePasswords | Action::Restore | Action::Wait => self.name,
+            Action::Restart(_) | Action::RotatePasswords | Action::SwitchOver | Action::Restore | Action::Wait => {
+                self.name
+            }
         }
     }
 }

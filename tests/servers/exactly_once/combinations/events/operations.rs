@@ -1,4 +1,4 @@
-//! What an operator does to Doris or to the process.
+//! What an operator does to Doris, to the source servers or to the process.
 
 use super::super::kind::Feature::Never;
 use super::{Action, Event, Restart};
@@ -16,5 +16,6 @@ pub(super) const EVENTS: &[Event] = &[
     Event::new("lose_state", Action::Restart(Restart::StateLost)).only(|kind| !kind.has(Never)),
     Event::new("kill", Action::Restart(Restart::Killed)),
     Event::new("rotate_passwords", Action::RotatePasswords),
+    Event::new("switchover", Action::SwitchOver),
     Event::new("wait", Action::Wait),
 ];
