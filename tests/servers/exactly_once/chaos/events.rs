@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use fastrand::Rng;
 use millstream_tests::doris::{Fault, Knob, LostAt, Op, Side};
-use millstream_tests::proxy::Direction;
+use millstream_tests::proxy::{Direction, Proxy};
 
 use super::run::Run;
 use super::schema_changes::ASIDE;
@@ -235,15 +235,22 @@ fn store_faults(run: &mut Run<'_>, rng: &mut Rng) {
 
 fn cut_source(run: &mut Run<'_>, rng: &mut Rng) {
     if rng.bool() {
-        run.proxy.cut_now();
+        cut_connections(run);
     } else {
-        run.proxy.cut_after(Direction::ToClient, rng.u64(..20_000));
+        let bytes = rng.u64(..20_000);
+        run.hosts.proxies.iter().for_each(|proxy| proxy.cut_after(Direction::ToClient, bytes));
+    }
+}
+
+fn cut_connections(run: &Run<'_>) {
+    for proxy in &run.hosts.proxies {
+        proxy.cut_now();
     }
 }
 
 fn freeze_source(run: &mut Run<'_>, rng: &mut Rng) {
-    run.proxy.freeze();
-    run.later(a_few_seconds(rng), |run| run.proxy.thaw());
+    run.hosts.proxies.iter().for_each(Proxy::freeze);
+    run.later(a_few_seconds(rng), |run| run.hosts.proxies.iter().for_each(Proxy::thaw));
 }
 
 /// Restarts with another number of buckets, and copies a few tables to that layout.
@@ -256,7 +263,8 @@ fn layout(run: &mut Run<'_>, rng: &mut Rng) {
 
 /// Runs a statement on the source. It may fail, because the workload restarts the source.
 fn try_at_source(run: &Run<'_>, statement: &str) -> Vec<Vec<String>> {
-    run.server
+    run.hosts
+        .primary()
         .try_sql(statement)
         .map_err(|error| run.trace.note(format!("rejected: {statement}: {error}")))
         .unwrap_or_default()
@@ -276,8 +284,8 @@ fn kill_readers(run: &mut Run<'_>, _: &mut Rng) {
 
 /// Changes the passwords on the servers, and a few seconds later in the password files.
 fn rotate_passwords(run: &mut Run<'_>, rng: &mut Rng) {
-    run.passwords.rotate(run.server, &run.rig);
-    run.proxy.cut_now();
+    run.passwords.rotate(run.hosts.primary(), &run.rig);
+    cut_connections(run);
     run.later(a_few_seconds(rng), |run| run.passwords.write_files());
 }
 
@@ -289,14 +297,14 @@ fn purge(run: &mut Run<'_>, rng: &mut Rng) {
     // Treat tables without an append target as resynced, because `keep_deleted` cannot mark rows whose deletes were
     // purged. An append target must still be complete, unless `status` reports it.
     run.resynced.extend(run.victims.iter().filter(|(_, has_history)| !has_history).map(|(table, _)| table.clone()));
-    run.proxy.refuse();
-    run.proxy.cut_now();
-    run.heartbeat.insert(run.server);
+    run.hosts.proxies.iter().for_each(Proxy::refuse);
+    cut_connections(run);
+    run.heartbeat.insert(run.hosts.primary());
     let files = try_at_source(run, "FLUSH BINARY LOGS; SHOW BINARY LOGS");
     run.later(a_few_seconds(rng), move |run| {
         if let Some(last) = files.last() {
             try_at_source(run, &format!("PURGE BINARY LOGS TO '{}'", last[0]));
         }
-        run.proxy.pass().unwrap();
+        run.hosts.proxies.iter().for_each(|proxy| proxy.pass().unwrap());
     });
 }

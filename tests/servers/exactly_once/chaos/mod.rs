@@ -5,7 +5,7 @@
 //! commands that `status` advises are run, and every target must equal the source ([`rest`]). The [`oracle`] reads both
 //! sides itself and shares no code with the engine. A second pipeline, the [`neighbor`], writes to the same merged
 //! tables. The [`heartbeat`] checks `status`, `wait` and `ms_freshness`. Loads finish out of order
-//! all the time ([`reordering`]).
+//! all the time ([`reordering`]). With two [`hosts`], each round has a planned switchover.
 //!
 //! The full set has two runs with [`named`] settings. In the long test, each seed chooses them.
 //!
@@ -35,6 +35,7 @@ mod cascades;
 mod engines;
 mod events;
 mod heartbeat;
+mod hosts;
 mod named;
 mod neighbor;
 mod oracle;

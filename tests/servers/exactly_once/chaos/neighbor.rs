@@ -6,11 +6,11 @@ use std::time::{Duration, Instant};
 
 use fastrand::Rng;
 use millstream_tests::doris::DorisSim;
-use millstream_tests::server::Server;
 
 use super::Failure;
 use super::advice::Advice;
 use super::engines::Engines;
+use super::hosts::Hosts;
 use super::table::DATABASE;
 use super::trace::Trace;
 
@@ -18,7 +18,7 @@ const PAUSE: Duration = Duration::from_millis(400);
 
 pub(super) struct Neighbor<'r> {
     pub(super) engines: Engines<'r>,
-    server: &'r Server,
+    hosts: &'r Hosts,
     trace: &'r Trace,
     rng: Rng,
     has_history: bool,
@@ -29,8 +29,8 @@ pub(super) struct Neighbor<'r> {
 
 impl<'r> Neighbor<'r> {
     /// `config` is the first pipeline's configuration, with its state in a file.
-    pub(super) fn new(server: &'r Server, config: &str, seed: u64, trace: &'r Trace) -> Self {
-        server.sql("CREATE DATABASE neighbor; CREATE TABLE neighbor.t (id INT PRIMARY KEY)");
+    pub(super) fn new(hosts: &'r Hosts, config: &str, seed: u64, trace: &'r Trace) -> Self {
+        hosts.primary().sql("CREATE DATABASE neighbor; CREATE TABLE neighbor.t (id INT PRIMARY KEY)");
         let has_history = config.contains(&format!("log_{DATABASE}.merged"));
         let route = |database: &str, mode: &str| {
             format!(
@@ -45,7 +45,7 @@ impl<'r> Neighbor<'r> {
             config += &route("log", "append");
         }
         let (engines, rng) = (Engines::new("neighbor", (&config, "off"), None, trace), Rng::with_seed(seed));
-        Self { engines, server, trace, rng, has_history, last_id: 0, next_step: Instant::now() }
+        Self { engines, hosts, trace, rng, has_history, last_id: 0, next_step: Instant::now() }
     }
 
     /// Runs the next random action, if one is due.
@@ -69,7 +69,7 @@ impl<'r> Neighbor<'r> {
 
     /// Runs a statement on the source. It may fail, because the workload restarts the source.
     fn write(&self, statement: &str) {
-        match self.server.try_sql(statement) {
+        match self.hosts.primary().try_sql(statement) {
             Ok(_) => self.trace.count("writes of the neighbor", 1),
             Err(error) => self.trace.note(format!("rejected: {statement}: {error}")),
         }
@@ -81,7 +81,8 @@ impl<'r> Neighbor<'r> {
             let rows = doris.sql(&format!("SELECT id FROM {database}_{DATABASE}.merged WHERE _ms_shard = 'neighbor'"));
             rows.unwrap_or_default().into_iter().flatten().flatten().collect()
         };
-        let source: BTreeSet<String> = self.server.sql("SELECT id FROM neighbor.t").into_iter().flatten().collect();
+        let source: BTreeSet<String> =
+            self.hosts.primary().sql("SELECT id FROM neighbor.t").into_iter().flatten().collect();
         let (rows, history, mut wrong) = (ids("up"), ids("log"), Vec::new());
         if rows.len() != source.len() || !rows.iter().all(|id| source.contains(id)) {
             wrong.push(format!("the neighbor's shard has {rows:?}, not {source:?}"));

@@ -42,7 +42,7 @@ pub(super) fn wait_for_start(run: &mut Run<'_>) -> Result<(), Failure> {
 
 pub(super) fn check(run: &mut Run<'_>, tables: &mut [Table], rng: &mut Rng) -> Result<(), Failure> {
     // A restart of the source may have interrupted a rotation.
-    assert!(run.passwords.set_on_servers(run.server, &run.rig), "the passwords cannot be set");
+    assert!(run.passwords.set_on_servers(run.hosts.primary(), &run.rig), "the passwords cannot be set");
     settle(run, tables)?;
     wait_succeeds(run)?;
     verify::check(run, tables, rng)?;
@@ -52,7 +52,7 @@ pub(super) fn check(run: &mut Run<'_>, tables: &mut [Table], rng: &mut Rng) -> R
 
 fn wait_succeeds(run: &mut Run<'_>) -> Result<(), Failure> {
     run.heartbeat.may_be_emptied = false;
-    run.heartbeat.insert(run.server);
+    run.heartbeat.insert(run.hosts.primary());
     eventually(run, |run| {
         let output = run.engines.run("wait --timeout 10s")?;
         Ok((!output.exit.success()).then(|| format!("`wait` fails at rest: {}{}", output.stdout, output.stderr)))
@@ -96,9 +96,9 @@ pub(super) fn settle(run: &mut Run<'_>, tables: &mut [Table]) -> Result<(), Fail
             table.expect_round(run.settings);
         }
         let mut wrong: Vec<String> =
-            tables.iter().flat_map(|table| oracle::differences(run.server, run.rig.sim(), table)).collect();
+            tables.iter().flat_map(|table| oracle::differences(run.hosts.primary(), run.rig.sim(), table)).collect();
         wrong.extend(run.neighbor.differences(run.rig.sim())?);
-        wrong.extend(super::cascades::differences(run.server, run.rig.sim()));
+        wrong.extend(super::cascades::differences(run.hosts.primary(), run.rig.sim()));
         Ok((!wrong.is_empty())
             .then(|| format!("wrong data, and `status` names no problem:\n{}\n{status}", wrong.join("\n"))))
     })?;
@@ -110,9 +110,10 @@ pub(super) fn settle(run: &mut Run<'_>, tables: &mut [Table]) -> Result<(), Fail
 }
 
 fn is_caught_up(run: &Run<'_>, status: &Value) -> bool {
-    let (file, offset) = run.server.position();
+    let (file, offset) = run.hosts.primary().position();
     let is_settled = |table: &Value| matches!(table["state"].as_str(), Some("live" | "quarantined" | "refused"));
     status["state"] == "running"
+        && status["source_host"]["address"] == run.hosts.primary_address()
         && status["position"] == format!("{file}:{offset}")
         && status["lag_seconds"] == 0.0
         && status["tables"].as_array().is_some_and(|tables| tables.iter().all(is_settled))

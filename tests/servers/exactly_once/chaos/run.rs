@@ -8,12 +8,12 @@ use millstream_tests::doris::{BeHosts, Fault, Knob, SimOptions};
 use millstream_tests::engine::{self, Engine, Output};
 use millstream_tests::proxy::Proxy;
 use millstream_tests::rig::Rig;
-use millstream_tests::server::{self, Server};
 
 use super::advice::Advice;
 use super::engines::Engines;
 use super::events::{EVENTS, RECOVERIES};
 use super::heartbeat::{self, Heartbeat};
+use super::hosts::Hosts;
 use super::neighbor::Neighbor;
 use super::passwords::Passwords;
 use super::schema_changes::ASIDE;
@@ -37,9 +37,7 @@ pub(super) struct Run<'r> {
     pub(super) passwords: Passwords,
     pub(super) settings: &'r Settings,
     pub(super) rig: Rig,
-    /// The proxy between the engines and the source.
-    pub(super) proxy: Proxy,
-    pub(super) server: &'r Server,
+    pub(super) hosts: &'r Hosts,
     pub(super) trace: &'r Trace,
     /// The tables that commands and faults may choose, and whether each has an append target.
     pub(super) victims: Vec<(String, bool)>,
@@ -72,14 +70,14 @@ pub(super) fn run(plan: &Plan) -> Result<(), Failure> {
     let Plan { seed, rounds, .. } = *plan;
     let mut rng = Rng::with_seed(seed);
     let settings = Settings::choose(&mut rng, plan.settings);
-    let Some(server) = server::or_skip(Server::start(settings.server())) else { return Ok(()) };
+    let Some(hosts) = Hosts::start(&settings) else { return Ok(()) };
     let patterns = [format!("{DATABASE}.*")];
     let mut cluster =
         SimOptions { be_ports: vec![0; 3], be_hosts: BeHosts::Distinct, ..SimOptions::profile(settings.doris()) };
     if settings.is_decoupled() {
         cluster.limits.aborts_per_label = 3;
     }
-    let Some(rig) = Rig::simulated_with(&server, &[&patterns[0]], cluster) else {
+    let Some(rig) = Rig::simulated_with(hosts.primary(), &[&patterns[0]], cluster) else {
         return Ok(());
     };
     let mut tables = table::tables(&settings, &mut rng);
@@ -87,7 +85,7 @@ pub(super) fn run(plan: &Plan) -> Result<(), Failure> {
     let began = Instant::now();
     trace.note(&settings);
 
-    let mut source = Source::new(&server, &trace);
+    let mut source = Source::new(&hosts, &trace);
     source.run(&format!(
         "CREATE DATABASE {DATABASE}; CREATE DATABASE {ASIDE}; GRANT LOCK TABLES ON {DATABASE}.* TO repl@'%'"
     ));
@@ -95,7 +93,8 @@ pub(super) fn run(plan: &Plan) -> Result<(), Failure> {
     source.run(&format!("INSERT INTO {ASIDE}.throttle VALUES (NOW())"));
     workload::create_missing(&mut tables, &mut source, &mut rng);
     cascades::create(&mut source);
-    let mut run = Run::new(&server, rig, (&settings, seed), &tables, &trace);
+    let mut run = Run::new(&hosts, rig, (&settings, seed), &tables, &trace);
+    hosts.prepare_standby();
     let result = rest::wait_for_start(&mut run).and_then(|()| {
         (1..=rounds).try_for_each(|round| {
             trace.note(format!("ROUND {round}"));
@@ -136,18 +135,19 @@ pub(super) fn run(plan: &Plan) -> Result<(), Failure> {
 
 impl<'r> Run<'r> {
     fn new(
-        server: &'r Server,
+        hosts: &'r Hosts,
         rig: Rig,
         (settings, seed): (&'r Settings, u64),
         tables: &[Table],
         trace: &'r Trace,
     ) -> Self {
-        let proxy = Proxy::to_port(server.port()).unwrap();
+        let server = hosts.primary();
+        let proxy_ports = Vec::from_iter(hosts.proxies.iter().map(Proxy::port));
         let has_histories = tables.iter().any(Table::has_history);
         let (passwords, heartbeat) = (Passwords::new(server, &rig), Heartbeat::new(server, has_histories));
         let store = (settings.get("state") == "s3").then(Store::start);
         let config =
-            settings.config(proxy.port(), &passwords, &rig.cluster, store.as_ref().map(|store| store.port), tables)
+            settings.config(&proxy_ports, &passwords, &rig.cluster, store.as_ref().map(|store| store.port), tables)
                 + &heartbeat.routes();
         let victims = tables
             .iter()
@@ -158,7 +158,7 @@ impl<'r> Run<'r> {
             .collect();
         let engines = Engines::new("engine", (&config, settings.get("parking")), store, trace);
         let neighbor =
-            Neighbor::new(server, &settings.config(server.port(), &passwords, &rig.cluster, None, tables), seed, trace);
+            Neighbor::new(hosts, &settings.config(&hosts.ports(), &passwords, &rig.cluster, None, tables), seed, trace);
         let (timers, commands, resynced, verifications) = Default::default();
         Self {
             engines,
@@ -167,8 +167,7 @@ impl<'r> Run<'r> {
             passwords,
             settings,
             rig,
-            proxy,
-            server,
+            hosts,
             trace,
             victims,
             timers,
@@ -229,25 +228,42 @@ impl<'r> Run<'r> {
         events.0.retain(|event| !(self.settings.is_init() && RECOVERIES.contains(&event.name)));
         for _ in 0..EVENTS_PER_ROUND {
             if let Some(event) = events.draw(rng) {
-                self.trace.note(format!("event {}", event.name));
-                self.trace.count("faults and commands", 1);
-                (event.run)(self, &mut rng.fork());
+                self.outside_switchovers(|run| {
+                    run.trace.note(format!("event {}", event.name));
+                    run.trace.count("faults and commands", 1);
+                    (event.run)(run, &mut rng.fork());
+                })?;
             }
             let end = Instant::now() + Duration::from_millis(rng.u64(..1800));
             while Instant::now() < end {
-                self.neighbor.step();
-                self.heartbeat.step(self.server);
+                self.outside_switchovers(|run| {
+                    run.neighbor.step();
+                    run.heartbeat.step(run.hosts.primary());
+                })?;
                 self.wait(TICK)?;
             }
         }
         Ok(())
     }
 
+    /// Runs an `action` that may write to the source. Faults still end while it waits, because the switchover may be
+    /// waiting for a lock that a frozen engine holds.
+    fn outside_switchovers(&mut self, action: impl FnOnce(&mut Self)) -> Result<(), Failure> {
+        let hosts = self.hosts;
+        loop {
+            if let Some(_held) = hosts.hold() {
+                action(self);
+                return Ok(());
+            }
+            self.wait(TICK)?;
+        }
+    }
+
     fn end_faults(&mut self) {
         for (_, action) in std::mem::take(&mut self.timers) {
             action(self);
         }
-        self.proxy.pass().unwrap();
+        self.hosts.proxies.iter().for_each(|proxy| proxy.pass().unwrap());
         self.rig.sim().clear_knobs();
     }
 

@@ -55,6 +55,8 @@ pub(super) const CHOICES: &[(&str, &[&str])] = &[
     ("keyless", &["mirror", "mirror", "append"]),
     // The period of background verification.
     ("verify", &["2s", "2s", "off"]),
+    // `yes`: `source.url` lists a second server, and each round has a switchover.
+    ("switchovers", &["no", "no", "yes"]),
 ];
 
 /// The settings for `config=init`. Only `retry` and `verify` differ from what `init` writes, so that a run does not
@@ -90,6 +92,10 @@ impl Settings {
         if settings.is_init() {
             settings.0.extend(INIT.map(|(name, value)| (name, value.to_owned())));
         }
+        if settings.has_standby() {
+            // The standby needs the binlogs of a whole round.
+            settings.0.insert("on_purged", "stop".to_owned());
+        }
         if settings.is_decoupled() {
             settings.0.extend([("doris", "cloud".to_owned()), ("delivery", "label".to_owned())]);
         }
@@ -98,6 +104,10 @@ impl Settings {
 
     pub(super) fn is_decoupled(&self) -> bool {
         self.get("decoupled") == "yes"
+    }
+
+    pub(super) fn has_standby(&self) -> bool {
+        self.get("switchovers") == "yes"
     }
 
     pub(super) fn is_init(&self) -> bool {
@@ -127,6 +137,7 @@ impl Settings {
         let options =
             if flavor.is_mysql_since((9, 6)) { options.flag("--innodb-native-foreign-keys=ON") } else { options };
         let options = options.flag(format!("--default-time-zone={}", self.get("zone")));
+        let options = if flavor.is_mariadb() { options.flag("--log-slave-updates") } else { options };
         match self.get("compress") {
             "OFF" => options,
             _ if flavor.is_mariadb() => options.flag("--log-bin-compress=ON"),
@@ -140,7 +151,7 @@ impl Settings {
 
     pub(super) fn config(
         &self,
-        source_port: u16,
+        source_ports: &[u16],
         passwords: &Passwords,
         doris: &DorisTarget,
         store_port: Option<u16>,
@@ -160,7 +171,7 @@ impl Settings {
                 "file" => format!("password_file = {file:?}"),
                 _ => format!("password_command = [\"cat\", {file:?}]"),
             });
-        let source_url = source_url([source_port]);
+        let source_url = source_url(source_ports.iter().copied());
         let DorisTarget { fe_url, sql_addr, user, .. } = doris;
         let mut config = format!(
             r#"name = "chaos"

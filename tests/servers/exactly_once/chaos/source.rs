@@ -2,26 +2,27 @@
 
 use std::time::Instant;
 
-use millstream_tests::server::{Server, Session};
+use millstream_tests::server::Session;
 
+use super::hosts::Hosts;
 use super::patience;
-use super::trace::Trace;
+use super::trace::{SWITCHOVERS, Trace};
 
 pub(super) struct Source<'r> {
-    pub(super) server: &'r Server,
+    hosts: &'r Hosts,
     pub(super) trace: &'r Trace,
     session: Option<Session>,
 }
 
 impl<'r> Source<'r> {
-    pub(super) const fn new(server: &'r Server, trace: &'r Trace) -> Self {
-        Self { server, trace, session: None }
+    pub(super) const fn new(hosts: &'r Hosts, trace: &'r Trace) -> Self {
+        Self { hosts, trace, session: None }
     }
 
     /// An error ends the session, which rolls back its transaction and resets its variables.
     pub(super) fn try_sql(&mut self, statements: &str) -> Result<(), String> {
         let mut session = self.session.take().unwrap_or_else(|| {
-            let mut session = self.server.session().unwrap();
+            let mut session = self.hosts.primary().session().unwrap();
             session.sql("SET lock_wait_timeout = 5, innodb_lock_wait_timeout = 5").unwrap();
             session
         });
@@ -58,6 +59,14 @@ impl<'r> Source<'r> {
     pub(super) fn restart(&mut self) {
         self.trace.note("the source restarts");
         self.session = None;
-        self.server.restart().unwrap();
+        self.hosts.primary().restart().unwrap();
+    }
+
+    pub(super) fn switch_over(&mut self) {
+        self.trace.note("a switchover begins");
+        self.session = None;
+        self.hosts.switch_over();
+        self.trace.note(format!("{} is the primary", self.hosts.primary_address()));
+        self.trace.count(SWITCHOVERS, 1);
     }
 }

@@ -15,6 +15,7 @@ pub(super) const UPSERT_INTERVENTIONS: &str = "interventions for upsert targets"
 pub(super) const BULK_LOADS: &str = "switches to bulk loads";
 pub(super) const EARLY_FLUSHES: &str = "starts with early flushes";
 pub(super) const MIRROR_LOADS: &str = "requests to load a mirror";
+pub(super) const SWITCHOVERS: &str = "switchovers";
 
 /// Log messages that show which features a run has reached, and their names in the summary.
 const COUNTED: [(&str, &str); 3] = [

@@ -90,7 +90,7 @@ fn damage(run: &Run<'_>, table: &Table, target: &Target, condition: &str, how: &
     run.rig.sim().damage(database, name, &target.rows_where(condition), how).unwrap();
     run.trace.count("damaged rows", 1);
     assert!(
-        !oracle::differences(run.server, run.rig.sim(), table).is_empty(),
+        !oracle::differences(run.hosts.primary(), run.rig.sim(), table).is_empty(),
         "the oracle misses {how:?} in {}",
         target.name
     );
@@ -113,12 +113,12 @@ fn repairs_damage(run: &mut Run<'_>, tables: &[Table], rng: &mut Rng) -> Result<
     damage(run, table, target, &format!("uid = {uid}"), &how);
     let (output, is_first_try) = verdict(run, &format!("--repair {}", target.name))?;
     // The background comparison after an online migration may have repaired the row first.
-    let is_repaired = || oracle::differences(run.server, run.rig.sim(), table).is_empty();
+    let is_repaired = || oracle::differences(run.hosts.primary(), run.rig.sim(), table).is_empty();
     if output.exit.code != DIFFERENT && is_first_try && !is_repaired() {
         return Err(format!("`verify` misses {how:?} of uid {uid} in {}: {}", target.name, output.stdout));
     }
     eventually(run, |run| {
-        let left = oracle::differences(run.server, run.rig.sim(), table);
+        let left = oracle::differences(run.hosts.primary(), run.rig.sim(), table);
         Ok((!left.is_empty()).then(|| format!("`verify --repair` leaves {left:?}\n{}", not_equal(&output))))
     })
 }

@@ -19,10 +19,14 @@ pub(super) fn round(tables: &mut [Table], source: &mut Source<'_>, settings: &Se
     let image = settings.get("image");
     // In strict mode, the source cannot copy a table with an invalid date.
     tables.iter_mut().for_each(|table| writes::correct_date(table, source, &mut rng.fork()));
-    let (writes, schema_changes) = (Mix::new(WRITES, rng), Mix::new(SCHEMA_CHANGES, rng));
+    let writes = Mix::new(WRITES, rng);
+    let mut schema_changes = Mix::new(SCHEMA_CHANGES, rng);
+    // An ALTER that is not in the binlog would stop the standby's replication.
+    schema_changes.0.retain(|change| !(settings.has_standby() && change.name == "unlogged_alter"));
     let may_restart = !list("CHAOS_WITHOUT").iter().any(|name| name == "restart_source");
     let cascades = !list("CHAOS_WITHOUT").iter().any(|name| name == "cascades");
     let restart_at = Some(rng.u32(..TRANSACTIONS * 8)).filter(|_| may_restart);
+    let switchover_at = settings.has_standby().then(|| rng.u32(..TRANSACTIONS / 2));
     for step in 0..TRANSACTIONS {
         // A failed transaction must not change the choices that follow.
         transaction(tables, source, image, &mut rng.fork());
@@ -54,6 +58,9 @@ pub(super) fn round(tables: &mut [Table], source: &mut Source<'_>, settings: &Se
         }
         if restart_at == Some(step) {
             source.restart();
+        }
+        if switchover_at == Some(step) {
+            source.switch_over();
         }
         std::thread::sleep(PAUSE);
     }
