@@ -34,6 +34,9 @@ data:
     truncate_markers = true  # a history gets a row with _ms_op = 't' at a TRUNCATE
     reloads = "replace"  # a table that is dropped and created again leaves no dated table
 
+    [verify]
+    every = "7d"  # compares every table with Doris in the background, at 5,000 rows per second
+
     [state]
     dir = "/var/lib/millstream"
 
