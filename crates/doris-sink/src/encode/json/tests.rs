@@ -173,3 +173,12 @@ fn invalid_dates_follow_the_policy() {
     let error = key.encode(row.into_iter().enumerate(), &meta(Op::Read), &mut Vec::new()).unwrap_err();
     assert!(error.is_invalid_date() && error.column() == "day", "{error}");
 }
+
+#[test]
+fn a_key_that_cannot_be_encoded_is_printed_as_in_sql() {
+    let mut row = values(1, "", 2);
+    row[3] = ColumnValue::Date(millstream_binlog::Date { year: 0, month: 0, day: 0 });
+
+    let encoder = encoder(&[0, 3], Mode::Upsert, InvalidDate::Fail);
+    assert_eq!(encoder.plan.key_text(row.into_iter().enumerate()), r#"id=1, day="0000-00-00""#);
+}
