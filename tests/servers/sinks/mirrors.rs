@@ -555,7 +555,9 @@ fn floating_point_numbers_are_equal_while_the_backends_have_different_versions()
     rig.catch_up(&[]);
     assert_eq!(ids(&rig, "bag").len(), 55);
 
-    rig.expect("verify $db.keyed", 0, "equal");
-    rig.source_sql("SET sql_log_bin = 0; UPDATE keyed SET d = d * (1 + 2.3e-16) WHERE id = 7");
-    rig.expect("verify $db.keyed", 3, "differs");
+    for table in ["keyed", "bag"] {
+        rig.expect(&format!("verify $db.{table}"), 0, "equal");
+        rig.source_sql(&format!("SET sql_log_bin = 0; UPDATE {table} SET d = d * (1 + 2.3e-16) ORDER BY d LIMIT 1"));
+        rig.expect(&format!("verify $db.{table}"), 3, "differs");
+    }
 }

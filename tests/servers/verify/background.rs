@@ -108,29 +108,34 @@ fn a_large_table_delays_no_small_one_and_keeps_its_progress() {
 fn tables_that_grow_faster_than_the_rate_finish_their_passes() {
     let Some((server, mut rig)) = rig("growing", 200) else { return };
     server.sql(
-        "USE growing; ALTER TABLE t MODIFY id INT AUTO_INCREMENT; CREATE TABLE named (id VARCHAR(12) PRIMARY KEY);
-         CREATE TABLE tenants (tenant INT, id INT, PRIMARY KEY (tenant, id)); INSERT INTO tenants VALUES (2, 1);
-         CREATE TRIGGER a AFTER INSERT ON t FOR EACH ROW INSERT INTO named VALUES (LPAD(NEW.id, 12, '0'));
-         CREATE TRIGGER b AFTER INSERT ON t FOR EACH ROW INSERT INTO tenants VALUES (1, NEW.id)",
+        "USE growing; CREATE TABLE named (id VARCHAR(12) PRIMARY KEY) SELECT LPAD(id, 12, '0') AS id FROM t;
+         CREATE TABLE tenants (PRIMARY KEY (tenant, id)) SELECT 1 AS tenant, id FROM t UNION SELECT 2, 1",
     );
-    let grow = "INSERT INTO growing.t (v) SELECT 'x' FROM growing.t LIMIT 100";
-    server.sql(&format!("{grow}; {grow}"));
     rig.appends = false;
     let rig = after_snapshot(rig, "");
 
-    let is_done = AtomicBool::new(false);
-    let mut session = server.session().unwrap();
-    std::thread::scope(|scope| {
-        scope.spawn(|| {
-            // At most as long as the wait below, so that a failure ends the test.
-            for _ in (0..1200).take_while(|_| !is_done.load(Ordering::SeqCst)) {
-                session.sql(&format!("{grow}; DO SLEEP(0.25)")).unwrap();
-            }
+    // The rows of `tenants` arrive in front of its last key.
+    let inserts = [("t", "id + @n, v"), ("named", "LPAD(id + @n, 12, '0')"), ("tenants", "1, id + @n")];
+    for (table, columns) in inserts {
+        let grow = format!(
+            "SET @n = COALESCE(@n, 100) + 100; INSERT INTO growing.{table} SELECT {columns} FROM growing.t WHERE id <= 100; DO SLEEP(0.25)"
+        );
+        let is_done = AtomicBool::new(false);
+        let mut session = server.session().unwrap();
+
+        std::thread::scope(|scope| {
+            scope.spawn(|| {
+                // Longer than the wait below, but limited, so that a failure ends the test.
+                for _ in (0..600).take_while(|_| !is_done.load(Ordering::SeqCst)) {
+                    session.sql(&grow).unwrap();
+                }
+            });
+            let table = format!("growing.{table}");
+            rig.says(&format!("verify --continuous --every 1h --rows-per-second 50 {table}"), 0);
+            wait::until("complete pass", || rig.status_of(&table)["verified"]["proved_since"].is_string());
+            is_done.store(true, Ordering::SeqCst);
         });
-        rig.says("verify --continuous --every 1h --rows-per-second 100", 0);
-        rig.status_says("verified 3 of 3");
-        is_done.store(true, Ordering::SeqCst);
-    });
+    }
 }
 
 #[test]

@@ -9,8 +9,8 @@ use crate::verify::running::{Verify as _, after_snapshot};
 fn characters_that_the_server_cannot_convert_are_equal_and_survive_a_repair() {
     let tables = "CREATE TABLE wide (name VARCHAR(9) PRIMARY KEY, v VARCHAR(9), n INT) CHARSET gbk;
         INSERT INTO wide VALUES (x'CDF5', x'AAA13F', 1), (x'CDF5AAA1', '', 2), (x'CDF5AAA2', '', 3), (x'AAA1', '', 4), ('?', '', 5);
-        CREATE TABLE narrow (name VARCHAR(9) PRIMARY KEY, v VARCHAR(9), n INT) CHARSET cp1250 COLLATE cp1250_bin;
-        INSERT INTO narrow VALUES (x'4181', x'83', 1), (x'4183', '', 2), (x'41E9', '', 3)";
+        CREATE TABLE pair (id INT, name CHAR(9), v VARCHAR(9), n INT, PRIMARY KEY (id, name)) CHARSET gbk COLLATE gbk_bin;
+        INSERT INTO pair VALUES (1, x'41AAA1', x'F8A1', 1), (1, x'41F8A1', '', 2), (2, x'41AAA1', '', 3)";
 
     for server in servers() {
         let Some(mut rig) = Rig::create(server, "unconverted", tables) else { return };
@@ -18,7 +18,7 @@ fn characters_that_the_server_cannot_convert_are_equal_and_survive_a_repair() {
         let rig = after_snapshot(rig, "");
         rig.verify("--repair", 0);
 
-        for (table, rows) in [("wide", 5), ("narrow", 3)] {
+        for (table, rows) in [("wide", 5), ("pair", 3)] {
             let target = format!("up_unconverted.{table}");
             rig.damage(&target, "n = 2", &Damage::Lose);
             rig.damage(&target, "n <> 2", &Damage::alter("v", "x"));

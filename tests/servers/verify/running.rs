@@ -132,7 +132,8 @@ impl Verify for Rig {
     #[track_caller]
     fn run_first_advice(&self) -> String {
         let status: Value = serde_json::from_str(&self.says("status --json", 0)).unwrap();
-        let fix = status["findings"][0]["fix"].as_str().unwrap_or_else(|| panic!("{status}"));
+        let mut fixes = status["findings"].as_array().unwrap().iter().filter_map(|finding| finding["fix"].as_str());
+        let fix = fixes.find(|fix| fix.contains("`millstream ")).unwrap_or_else(|| panic!("{status}"));
         let command = fix.split('`').nth(1).unwrap().replace("millstream ", "").replace("-c FILE ", "");
 
         // A repair exits with 3, because there was a difference.

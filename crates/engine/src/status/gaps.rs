@@ -111,8 +111,7 @@ impl Gap {
             (_, Ok(source)) if target.mode.holds_current_rows() => reread_advice(topology, name, source),
             (Lack::HistoryDoubted(_), _) => format!("{accept} ends this warning. {}", new_history(name)),
             (Lack::SkippedBinlogs { is_accepted: false, .. }, _) => format!(
-                "`wait` fails for it until you choose: {accept} keeps it with the gap. {} `wait --target` waits only for the \
-                 targets that you name.",
+                "{accept} keeps it with the gap. {} Until you choose, `wait` fails for it; `wait --target` can leave it out.",
                 new_history(name)
             ),
             _ => new_history(name),

@@ -243,12 +243,12 @@ fn advice(
         Remedy::Sweep if outcome.findings.iter().any(|found| is_whole_table(*mode, found)) => {
             Some("the table has no key")
         }
-        Remedy::Sweep if outcome.findings.len() > MAX_FINDINGS => Some("too many keys differ"),
-        Remedy::Sweep => Some(report::TOO_MANY_TO_REPAIR),
-        Remedy::NewTable if outcome.findings.iter().any(|found| found.foreign) => {
+        _ if outcome.findings.len() > MAX_FINDINGS => Some("too many keys differ"),
+        _ if outcome.is_beyond_repair() => Some(report::TOO_MANY_TO_REPAIR),
+        _ if outcome.findings.iter().any(|found| found.foreign) => {
             Some("the rows in Doris have higher sequence numbers than a repair would have")
         }
-        Remedy::NewTable => Some("the rows still differ after being written again"),
+        Remedy::Sweep | Remedy::NewTable => Some("the rows still differ after being written again"),
     };
 
     let why_not = why_not.map(|why| format!("cannot repair single rows, because {why}. ")).unwrap_or_default();
