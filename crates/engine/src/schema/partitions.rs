@@ -16,6 +16,8 @@ use crate::schema::ident::QualifiedName;
 
 /// How many partitions are remembered that the catalog no longer lists.
 const FORMER: usize = 64;
+/// How many separate ranges of removed rows are remembered.
+const RANGES: usize = 8;
 /// `TO_DAYS('1970-01-01')`.
 const EPOCH_DAY: i64 = 719_528;
 const DAY: i64 = 86_400;
@@ -47,27 +49,43 @@ pub(crate) struct Partitions {
     column: Option<PartitionColumn>,
     /// By names in lower case. A name that was used again has several entries.
     spans: Vec<(String, Span)>,
-    /// Covers all partitions that have lost their rows.
-    removed: Option<Span>,
+    /// They cover all partitions that have lost their rows. They are in order, and do not touch.
+    removed: Vec<Span>,
 }
 
 impl Partitions {
-    /// The column and the range outside of which no row was removed, if they are known.
-    pub(crate) fn removed(&self) -> Option<(&PartitionColumn, Span)> {
-        self.column.as_ref().zip(self.removed.filter(|span| *span != Span::ALL))
+    /// The column and the ranges outside of which no row was removed, if they are known.
+    pub(crate) fn removed(&self) -> Option<(&PartitionColumn, &[Span])> {
+        let is_known = !self.removed.is_empty() && self.removed != [Span::ALL];
+        self.column.as_ref().filter(|_| is_known).map(|column| (column, self.removed.as_slice()))
     }
 
     /// Records that Doris keeps rows of any value.
-    pub(crate) const fn lose_track(&mut self) {
-        self.removed = Some(Span::ALL);
+    pub(crate) fn lose_track(&mut self) {
+        self.removed = vec![Span::ALL];
+    }
+
+    fn add_removed(&mut self, span: Span) {
+        let mut all = core::mem::take(&mut self.removed);
+        all.push(span);
+        all.sort_by_key(|span| span.from);
+
+        let mut surplus = all.len().saturating_sub(RANGES);
+        for span in all {
+            match self.removed.last_mut() {
+                Some(last) if surplus > 0 || last.below.is_none_or(|below| span.from <= Some(below)) => {
+                    *last = last.with(span);
+                    surplus = 0;
+                }
+                _ => self.removed.push(span),
+            }
+        }
     }
 
     pub(crate) fn apply(&mut self, change: &PartitionChange) {
         match change {
-            PartitionChange::Removes(names) => {
-                let span = names.iter().map(|name| self.span_of(name)).reduce(Span::with).unwrap_or(Span::ALL);
-                self.removed = Some(self.removed.map_or(span, |earlier| earlier.with(span)));
-            }
+            PartitionChange::Removes(names) if names.is_empty() => self.lose_track(),
+            PartitionChange::Removes(names) => names.iter().for_each(|name| self.add_removed(self.span_of(name))),
             PartitionChange::Redefines(names) => self.spans.retain(|(name, _)| !names.contains(name)),
             PartitionChange::Replaces => self.spans.clear(),
         }
@@ -82,8 +100,10 @@ impl Partitions {
     pub(crate) fn learn(&mut self, mut catalog: Self) {
         if self.column != catalog.column {
             self.spans.clear();
-            self.removed = self.removed.map(|_| Span::ALL);
             self.column = catalog.column;
+            if !self.removed.is_empty() {
+                self.lose_track();
+            }
         }
 
         let mut former = Vec::new();
@@ -118,7 +138,7 @@ impl Partitions {
         }
 
         let is_date = !function.is_empty() || bounds.iter().any(|(_, bound)| bound.starts_with('\''));
-        Some(Self { column: Some(PartitionColumn { name: name.to_owned(), is_date }), spans, removed: None })
+        Some(Self { column: Some(PartitionColumn { name: name.to_owned(), is_date }), spans, removed: Vec::new() })
     }
 }
 
@@ -180,7 +200,21 @@ mod tests {
     }
 
     fn removed(partitions: &Partitions) -> Option<(Option<i64>, Option<i64>)> {
-        partitions.removed().map(|(_, span)| (span.from, span.below))
+        let [span] = partitions.removed()?.1 else { panic!("{partitions:?}") };
+        Some((span.from, span.below))
+    }
+
+    #[test]
+    fn the_rows_between_removed_partitions_are_not_covered() {
+        let bounds = [("a", "10"), ("b", "20"), ("c", "30"), ("d", "MAXVALUE")];
+        let mut partitions = Partitions::of_catalog("id", &bounds).unwrap();
+        partitions.apply(&removes(&["d", "a"]));
+        partitions.apply(&removes(&["b"]));
+        let outer = [Span { from: None, below: Some(20) }, Span { from: Some(30), below: None }];
+        assert_eq!(partitions.removed().unwrap().1, outer);
+
+        partitions.apply(&removes(&["c"]));
+        assert_eq!(partitions.removed(), None);
     }
 
     #[test]

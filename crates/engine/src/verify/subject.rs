@@ -122,7 +122,7 @@ pub(crate) struct Subject {
     /// What earlier comparisons have left open.
     pub(crate) comparison: Comparison,
     /// Where the rows of its dropped partitions are, if that is known.
-    pub(crate) kept_span: Option<(PartitionColumn, Span)>,
+    pub(crate) kept_spans: Option<(PartitionColumn, Vec<Span>)>,
 }
 
 impl Subject {
@@ -184,7 +184,9 @@ impl Subject {
                 collations: stream.collations.clone(),
                 gap: notes.and_then(|notes| notes.gap).map(|gap| gap.id),
                 comparison: notes.map(|notes| notes.comparison.clone()).unwrap_or_default(),
-                kept_span: partitions.and_then(|it| it.removed()).map(|(column, span)| (column.clone(), span)),
+                kept_spans: partitions
+                    .and_then(|it| it.removed())
+                    .map(|(column, spans)| (column.clone(), spans.to_vec())),
             }),
             _ => Err(Halt::Away("the table is being altered, or replication has not reached it yet".to_owned())),
         }

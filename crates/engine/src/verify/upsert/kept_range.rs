@@ -13,7 +13,7 @@ use crate::verify::subject::Subject;
 pub(super) struct KeptRange {
     column: String,
     is_date: bool,
-    span: Span,
+    spans: Vec<Span>,
 }
 
 impl KeptRange {
@@ -21,7 +21,7 @@ impl KeptRange {
     pub(super) fn of(subject: &Subject, layout: &Layout) -> Option<Self> {
         use DorisType::{BigInt, Date, DateTime, Int, LargeInt, SmallInt, TinyInt};
 
-        let (partitioned, span) = subject.kept_span.as_ref()?;
+        let (partitioned, spans) = subject.kept_spans.as_ref()?;
         let schema = &subject.table.schema;
         let is_it = |name: &str| name.to_lowercase() == partitioned.name.to_lowercase();
         let (ordinal, column) = schema.columns.iter().enumerate().find(|(_, column)| is_it(&column.name))?;
@@ -34,7 +34,7 @@ impl KeptRange {
             _ => false,
         };
         let is_at_hand = subject.mapping.has_row_id() || schema.key.contains(&ordinal);
-        (is_comparable && is_at_hand).then(|| Self { column: column.name.clone(), is_date, span: *span })
+        (is_comparable && is_at_hand).then(|| Self { column: column.name.clone(), is_date, spans: spans.clone() })
     }
 
     /// An invalid date is NULL or 1970-01-01 in Doris, so its partition is unknown.
@@ -47,8 +47,9 @@ impl KeptRange {
         };
 
         let Some(value) = value else { return true };
-        let Span { from, below } = self.span;
-        from.is_none_or(|from| value >= from.into()) && below.is_none_or(|below| value < below.into())
+        self.spans.iter().any(|Span { from, below }| {
+            from.is_none_or(|from| value >= from.into()) && below.is_none_or(|below| value < below.into())
+        })
     }
 
     pub(super) fn has_key(&self, layout: &Layout, key: &SinkKey) -> bool {
@@ -74,18 +75,24 @@ impl KeptRange {
     /// The condition in Doris for the rows that [`Self::has_row`] rejects.
     pub(super) fn outside(&self) -> String {
         let column = quote_name(&self.column);
-        let before = self.span.from.map(|from| format!("{column} < {}", self.literal(from)));
-        let after = self.span.below.map(|below| format!("{column} >= {}", self.literal(below)));
-        let either = Vec::from_iter(before.into_iter().chain(after)).join(" OR ");
-        if self.is_date { format!("{column} >= {} AND ({either})", self.literal(1)) } else { either }
+        let mut all = Vec::from_iter(self.is_date.then(|| format!("{column} >= {}", self.literal(1))));
+        for span in &self.spans {
+            let before = span.from.map(|from| format!("{column} < {}", self.literal(from)));
+            let after = span.below.map(|below| format!("{column} >= {}", self.literal(below)));
+            all.push(format!("({})", Vec::from_iter(before.into_iter().chain(after)).join(" OR ")));
+        }
+        all.join(" AND ")
     }
 
     /// Such as `id >= 100 and id < 200`.
     pub(super) fn describe(&self) -> String {
         let column = &self.column;
-        let from = self.span.from.map(|from| format!("{column} >= {}", self.literal(from)));
-        let below = self.span.below.map(|below| format!("{column} < {}", self.literal(below)));
-        Vec::from_iter(from.into_iter().chain(below)).join(" and ")
+        let describe = |span: &Span| {
+            let from = span.from.map(|from| format!("{column} >= {}", self.literal(from)));
+            let below = span.below.map(|below| format!("{column} < {}", self.literal(below)));
+            Vec::from_iter(from.into_iter().chain(below)).join(" and ")
+        };
+        Vec::from_iter(self.spans.iter().map(describe)).join(", or ")
     }
 }
 
@@ -96,7 +103,7 @@ mod tests {
     #[test]
     fn both_sides_agree_on_a_range_of_dates() {
         let january = Span { from: Some(19_723), below: Some(19_754) };
-        let range = KeptRange { column: "d".to_owned(), is_date: true, span: january };
+        let range = KeptRange { column: "d".to_owned(), is_date: true, spans: vec![january] };
         assert_eq!(range.outside(), "`d` >= '1970-01-02' AND (`d` < '2024-01-01' OR `d` >= '2024-02-01')");
 
         let values =
