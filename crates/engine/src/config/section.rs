@@ -242,7 +242,10 @@ impl Section {
         };
         match value {
             Some(d) if d >= min && d <= max => return Some(d),
-            Some(d) => r.problems.push(name, format!("{d:?} is not allowed: use a duration from {min:?} to {max:?}")),
+            Some(d) => {
+                let [d, min, max] = [d, min, max].map(units::show_duration);
+                r.problems.push(name, format!("{d} is not allowed: use a duration from {min} to {max}{alternative}"));
+            }
             None => r.problems.push(name, format!("must be {}{alternative}{hint}", units::DURATION_FORM)),
         }
         None

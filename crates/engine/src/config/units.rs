@@ -40,6 +40,14 @@ pub(crate) fn show_size(bytes: u64) -> String {
     format!("{bytes}B")
 }
 
+/// Formats a duration in the largest unit that gives a whole number.
+pub(super) fn show_duration(duration: Duration) -> String {
+    let millis = u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
+    let unit = DURATIONS.iter().rev().find(|(_, factor)| millis >= *factor && millis.is_multiple_of(*factor));
+    let (unit, factor) = unit.unwrap_or(&("s", 1));
+    format!("{}{unit}", millis.checked_div(*factor).unwrap_or(0))
+}
+
 /// A message suffix that rewrites a size with a fraction, such as `1.5GiB`.
 pub(super) fn whole_size(text: &str) -> Option<String> {
     Some(format!(". Use a whole number: \"{}\"", show_size(with_fraction(text, &SIZES)?)))
@@ -47,9 +55,8 @@ pub(super) fn whole_size(text: &str) -> Option<String> {
 
 /// A message suffix that rewrites a duration with a fraction, such as `0.5s`.
 pub(super) fn whole_duration(text: &str) -> Option<String> {
-    let millis = with_fraction(text, &DURATIONS)?;
-    let (unit, factor) = DURATIONS.iter().rev().find(|(_, factor)| millis.is_multiple_of(*factor))?;
-    Some(format!(". Use a whole number: \"{}{unit}\"", millis.checked_div(*factor)?))
+    let duration = Duration::from_millis(with_fraction(text, &DURATIONS)?);
+    Some(format!(". Use a whole number: \"{}\"", show_duration(duration)))
 }
 
 /// The value of a number with a decimal point, rounded down.

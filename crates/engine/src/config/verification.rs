@@ -23,7 +23,8 @@ pub(crate) struct Schedule {
 pub(super) fn read(r: &mut Reading<'_>, top: &mut Section) -> Option<Schedule> {
     let mut section = top.section(r, "verify");
     let has_period = section.has("every");
-    let every = section.duration(r, "every", Duration::from_secs(1), LONGEST_PERIOD);
+    let every =
+        section.duration_or(r, "every", Duration::from_secs(1), LONGEST_PERIOD, ", or remove it to turn this off");
     let rate = section.integer(r, "rows_per_second", 0, 1_000_000_000).and_then(|n| u64::try_from(n).ok());
     if rate.is_some() && !has_period {
         r.problems.push(section.key("rows_per_second"), "has no effect without a period: add every = \"7d\"");
