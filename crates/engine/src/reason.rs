@@ -57,8 +57,8 @@ reasons! {
     OtherSource "E0102" "the source is a different server, or has lost transactions"
         "The server at `source.url` lacks transactions that were already replicated. It may be a different server, a \
          replica that does not catch up, or a restored backup, or its binlog was reset. No data from it was written."
-        "Point `source.url` at the correct server. If the missing transactions changed no captured table, run the \
-     `millstream accept` command in the message. If the old transactions no longer exist, run `millstream resync -c \
+        "Point `source.url` at the correct server. To continue without the missing transactions, run the \
+         `millstream accept` command in the message, which compares the tables. If the source was replaced or reset, run `millstream resync -c \
          FILE --all --rebuild`, then start millstream again.";
     LogPurged "E0103" "required binlogs were purged"
         "The pipeline was stopped or lagging for longer than the source keeps its binlogs, or an XA transaction \

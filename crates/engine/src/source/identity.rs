@@ -322,8 +322,8 @@ pub(crate) fn check_history(at: &Relocation, facts: &SourceFacts) -> Result<(), 
     if !ahead.is_empty() {
         let e = StopReason::OtherSource.stopped(format!(
             "the source lacks transactions that were already replicated ({ahead}). It is a different server, or it \
-             has lost them. If they are errant transactions that changed no captured table, {}, or commit empty \
-             transactions with these GTIDs on the source. Otherwise point source.url at the right server, or \
+             has lost them. If it is the wrong server, point source.url at the right one. To continue without them, \
+             {}: the tables are then compared, and you repair what differs. If it is another database altogether, \
              {REBUILD_HINT}",
             accept_hint(&ahead)
         ));

@@ -241,8 +241,8 @@ async fn wait_for(
 
         let error = StopReason::OtherSource.stopped(format!(
             "the source is not the server that this pipeline replicated from, and lacks transactions that were \
-             already replicated (up to {lacking}). If they changed no captured table, {}. Otherwise point source.url \
-             at the right server, or {REBUILD_HINT}",
+             already replicated (up to {lacking}). Point source.url at the right server. To continue without them, {}: \
+             the tables are then compared, and you repair what differs. If it is another database altogether, {REBUILD_HINT}",
             accept_hint(&lacking)
         ));
         return Ok(Err(if is_behind { Unfit::Behind(error) } else { Unfit::Other(error) }));
