@@ -139,6 +139,28 @@ fn a_difference_that_the_last_release_has_found_becomes_a_gap() {
 }
 
 #[test]
+fn accepted_keys_that_become_equal_excuse_no_other_damage() {
+    let Some((server, rig)) = rig("healed", 300) else { return };
+    let rig = after_snapshot(rig, "");
+    rig.damage("up_healed.t", "id <= 150", &Damage::Lose);
+    rig.verify("up_healed.t", 3);
+    assert_says(&rig.says("accept up_healed.t", 0), &["A new difference blocks it again"]);
+
+    server.sql("UPDATE healed.t SET v = 'new' WHERE id <= 40");
+    rig.catch_up(&[]);
+    rig.verify("up_healed.t", 3);
+    assert_says(&rig.says("status --exit-code", 0), &["in 110 keys, such as id = 41;"]);
+    rig.damage("up_healed.t", "id = 1", &Damage::Lose);
+    rig.verify("up_healed.t", 3);
+    assert_says(&rig.says("status --exit-code", 3), &["in 111 keys, such as id = 1;"]);
+
+    server.sql("SET sql_log_bin = 0; ALTER TABLE healed.t ADD n INT");
+    rig.verify("up_healed.t", 3);
+    assert_says(&rig.says("accept up_healed.t", 0), &["can hide new damage"]);
+    rig.status_says("in its schema (which can hide other differences)");
+}
+
+#[test]
 fn a_history_that_has_skipped_binlogs_needs_a_decision() {
     let Some(server) = server::lease_of(Flavor::Mariadb1011) else { return };
     let Some(rig) = Rig::create(server, "skipped", "CREATE TABLE t (id INT PRIMARY KEY); INSERT INTO t VALUES (1)")

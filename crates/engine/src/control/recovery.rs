@@ -69,22 +69,29 @@ fn accept_gaps(store: &mut DynStore<'_>, topology: &Topology, pattern: &str, whe
         Vec::from_iter(all.into_iter().zip(selected).filter(|(_, how)| *how != Selected::No).map(|(it, _)| it));
     if chosen.is_empty() {
         return Err(format!(
-            "{pattern} has no gap that can be accepted: a difference, a pending comparison, or skipped binlogs. Run \
+            "{pattern} has no gap that can be accepted: a new difference, a pending comparison, or skipped binlogs. Check the name, or run \
              `millstream status -c FILE` for the fix of other problems"
         ));
     }
 
     let targets = some_of(&Vec::from_iter(chosen.iter().map(|it| it.target.to_string())));
+    let hides_others = |it: &Acceptance| {
+        let comparison = topology.source(&it.source).ok().map(|source| &source.notes.target(&it.target).comparison);
+        comparison.and_then(|it| it.difference.as_ref()).is_some_and(|it| it.found.hides_others())
+    };
+    let later = if chosen.iter().any(hides_others) {
+        "A difference in the schema or in over 1,000 keys can hide new damage, so fix it soon"
+    } else {
+        "A new difference blocks it again"
+    };
+
     let earlier = store.metadata::<Vec<Acceptance>>(MetadataKey::AcceptedTargets).map_err(|e| e.to_string())?;
     let pending = [earlier.unwrap_or_default(), chosen].concat();
     store
         .set_metadata(MetadataKey::AcceptedTargets, &pending)
         .and_then(|()| store.flush())
         .map_err(|e| e.to_string())?;
-    Ok(format!(
-        "accepted the gap of {targets}. It stops blocking `wait` {when}, and a new difference blocks it again. Nothing has \
-         changed in Doris"
-    ))
+    Ok(format!("accepted the gap of {targets}. It stops blocking `wait` {when}, and nothing changes in Doris. {later}"))
 }
 
 /// Asks the main loop to compare all targets, because the pipeline continues without these transactions.

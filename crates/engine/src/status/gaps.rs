@@ -67,8 +67,10 @@ impl Gap {
                 own("lacks the single changes between a DROP or RENAME of a parked table and its catch-up")
             }
             Lack::Equality(difference) => {
+                let is_blind = difference.is_accepted && difference.found.hides_others();
+                let blind = if is_blind { " (which can hide other differences)" } else { "" };
                 format!(
-                    "{} {}",
+                    "{} {}{blind}",
                     target_name(&target.name.to_string(), &name.to_string()),
                     describe_difference(&difference.found)
                 )
@@ -95,6 +97,7 @@ impl Gap {
             (Lack::CurrentRows(..), _) if topology.request(name).rebuild => {
                 "Wait: the table is being read again.".to_owned()
             }
+            (Lack::Equality(difference), _) if difference.is_accepted && target.mode.is_history() => new_history(name),
             (Lack::Equality(difference), Ok(source)) => {
                 let remedy = difference.found.remedy;
                 let moves_kept_rows =

@@ -17,17 +17,19 @@ use crate::schema::ident::QualifiedName;
 
 /// Records what a comparison has found. Returns whether the user has to learn of it.
 fn record(comparison: &mut Comparison, found: Found, is_final: bool, sequence: i64) -> bool {
-    let known = comparison.difference.as_ref();
-    let is_covered = match known {
-        Some(known) if known.is_accepted => found.is_within(&known.found),
-        Some(known) => !is_final || known.found == found,
-        None => false,
+    let is_new = match &mut comparison.difference {
+        Some(known) if known.is_accepted && found.is_within(&known.found) => {
+            // A key that has become equal is no longer excused.
+            if is_final && !found.is_partial {
+                known.found = found;
+            }
+            return false;
+        }
+        Some(known) if !known.is_accepted && (!is_final || known.found == found) => return false,
+        Some(known) => known.is_accepted,
+        None => true,
     };
-    if is_covered {
-        return false;
-    }
 
-    let is_new = known.is_none_or(|known| known.is_accepted);
     comparison.difference = Some(Difference { id: fastrand::u64(..), found_at: sequence, is_accepted: false, found });
     is_new
 }
@@ -161,7 +163,7 @@ mod tests {
         comparison.difference.as_mut().unwrap().is_accepted = true;
         assert!(!record(&mut comparison, found(&[3]), is_final, 10));
         assert!(comparison.difference.as_ref().unwrap().is_accepted);
-        assert!(record(&mut comparison, found(&[4]), !is_final, 11));
+        assert!(record(&mut comparison, found(&[1]), !is_final, 11));
         assert!(!comparison.difference.unwrap().is_accepted);
     }
 }

@@ -17,7 +17,7 @@ use crate::verify::subject;
 /// How many keys of a difference `status` shows.
 const SHOWN_KEYS: usize = 3;
 /// Up to this many findings are told apart from later ones, once the user has accepted them.
-const HASHED_FINDINGS: usize = 100;
+const HASHED_FINDINGS: usize = 1000;
 
 /// The source table and the number of a reported target.
 fn find<'d>(dispatcher: &'d Dispatcher, table: &str, target: &str) -> Option<(&'d QualifiedName, TargetNo)> {

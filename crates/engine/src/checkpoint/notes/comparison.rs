@@ -44,6 +44,11 @@ pub(crate) struct Found {
 }
 
 impl Found {
+    /// Whether new damage can pass for this difference.
+    pub(crate) fn hides_others(&self) -> bool {
+        self.hashes.is_empty() || self.remedy == Remedy::ReloadSchema
+    }
+
     /// Whether an `earlier` result covers this one, as far as they can be compared.
     pub(crate) fn is_within(&self, earlier: &Self) -> bool {
         if earlier.hashes.is_empty() {
