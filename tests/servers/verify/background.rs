@@ -105,6 +105,33 @@ fn a_large_table_delays_no_small_one_and_keeps_its_progress() {
 }
 
 #[test]
+fn a_table_that_proves_large_during_its_pass_makes_room() {
+    let Some((server, mut rig)) = rig("outgrown", 20) else { return };
+    // The source's estimate stays at 0 rows.
+    server.sql(&format!(
+        "USE outgrown; CREATE TABLE large (id INT PRIMARY KEY, v VARCHAR(40)) STATS_AUTO_RECALC = 0; {} FLUSH TABLES large",
+        fill("large", 20_000)
+    ));
+    rig.appends = false;
+    let rig = after_snapshot(rig, "[verify]\nevery = \"7d\"\nrows_per_second = 200\n");
+    wait::until("progress", || equal_so_far(&rig, "up_outgrown.large") > 0);
+    let began = queue_of(&rig, "up_outgrown.large")["targets"][0]["outcome"]["from"].clone();
+
+    // With this period, the table no longer counts as small.
+    rig.damage("up_outgrown.t", "id = 5", &Damage::Lose);
+    rig.says("verify --continuous --every 1s --rows-per-second 100", 0);
+    rig.status_says("up_outgrown.t (from outgrown.t) differs");
+    wait::until("its own queue", || equal_so_far(&rig, "up_outgrown.large") > 0);
+    assert_eq!(queue_of(&rig, "up_outgrown.large")["targets"][0]["outcome"]["from"], began);
+
+    rig.succeeds(&["resync", "--rebuild", "outgrown.large"]);
+    rig.verify("--repair outgrown.t", 3);
+    rig.catch_up(&[]);
+    wait::until("a new pass", || equal_so_far(&rig, "up_outgrown.large") > 0);
+    assert_eq!(rig.saved()["queues"][2]["targets"][0]["target"], "up_outgrown.large");
+}
+
+#[test]
 fn tables_that_grow_faster_than_the_rate_finish_their_passes() {
     let Some((server, mut rig)) = rig("growing", 200) else { return };
     server.sql(

@@ -258,7 +258,7 @@ impl Tables {
 
     /// Call this after [`Self::note_gaps`], which counts the differences.
     pub(crate) fn note_verification(&mut self, results: Results) {
-        let Results { tables, mut targets, schedule, is_suspended } = results;
+        let Results { tables, mut targets, is_selective, schedule, is_suspended } = results;
         for (name, verified) in tables {
             if let Some(table) = self.find(&name) {
                 table.verified = Some(Verified { differing: verified.differing.max(table.differing()), ..verified });
@@ -268,6 +268,9 @@ impl Tables {
         targets.retain(|result| self.find(&result.table).is_some_and(|table| !table.targets.is_empty()));
         let all = self.tables.iter().map(|table| table.targets.len() as u64).sum();
         self.verification = schedule.map(|it| Verification::of(it, is_suspended, all, &targets, Time::now()));
+        if let Some(verification) = self.verification.as_mut().filter(|_| is_selective) {
+            verification.shortfall = None;
+        }
     }
 
     /// Removes the keys of differing rows.

@@ -42,6 +42,8 @@ pub(crate) struct TargetResult {
 pub(crate) struct Results {
     pub(crate) tables: BTreeMap<String, Verified>,
     pub(crate) targets: Vec<TargetResult>,
+    /// Whether background verification reads only some tables, or a sample.
+    pub(crate) is_selective: bool,
     /// `None` without background verification.
     pub(crate) schedule: Option<Schedule>,
     /// Whether `verify --stop` has stopped it.

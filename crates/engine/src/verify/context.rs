@@ -8,6 +8,7 @@ use millstream_doris_sink::verify::{Dialect, Session};
 use tokio::time::Instant;
 
 use crate::mutex::lock;
+use crate::verify::background;
 use crate::verify::files::fingerprint;
 use crate::verify::link::{Halt, Link};
 use crate::verify::report::{Options, TargetReport};
@@ -107,6 +108,12 @@ impl Context {
             outcome.from.get_or_insert_with(|| watch.point());
         });
         Ok(watch)
+    }
+
+    /// The queue to which a table of this size must move, so that it does not delay smaller ones.
+    pub(crate) fn larger_queue(&self, rows: u64) -> Option<usize> {
+        let Slot::Queue(queue) = self.progress.slot else { return None };
+        Some(background::queue_for(rows, self.options.schedule())).filter(|fitting| *fitting > queue)
     }
 
     /// Caps the row count of one read at the number that the rate limit allows in half a second.

@@ -275,6 +275,21 @@ impl State {
         Some(report)
     }
 
+    /// Moves the current target of a queue, with its progress, to the end of another one.
+    pub(crate) fn pass_on(&mut self, slot: Slot, queue: usize) -> Option<()> {
+        let cursor = core::mem::take(&mut self.slot(slot)?.cursor);
+        let report = self.pop(slot)?;
+        let name = report.name();
+        self.enqueue(queue, report);
+
+        let sweep = self.slot(Slot::Queue(queue))?;
+        sweep.postponed.insert(name, cursor);
+        if sweep.unfinished().len() == 1 {
+            sweep.begin_target();
+        }
+        Some(())
+    }
+
     /// Whether the automatic comparison runs before a user's verification. It must if both cover the same table, or
     /// the user would see differences that are about to be repaired.
     pub(crate) fn check_goes_first(&self) -> bool {
@@ -350,6 +365,7 @@ impl State {
             tables: self.proofs.summaries(),
             targets: self.proofs.targets(),
             schedule: self.periodic().or(self.configured.as_ref()).and_then(Options::schedule),
+            is_selective: self.periodic().is_some_and(|it| !it.tables.is_empty() || it.sample.is_some()),
             is_suspended: self.periodic().is_none(),
         }
     }

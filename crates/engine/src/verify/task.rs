@@ -16,7 +16,7 @@ use crate::verify::report::{Outcome, Stage, TargetReport};
 use crate::verify::results::FAILED;
 use crate::verify::state::{Progress, Shared, Slot};
 use crate::verify::subject::Subject;
-use crate::verify::{background, gaps, schema, subject, upsert};
+use crate::verify::{gaps, schema, subject, upsert};
 
 /// How long a target is retried without finishing a cell.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(600);
@@ -233,7 +233,7 @@ enum Admission {
 }
 
 /// Decides by the source table's size and storage engine whether a queue compares its current target.
-async fn admit(context: &Context, subject: &Subject, report: &TargetReport, queue: usize) -> Result<Admission, Halt> {
+async fn admit(context: &Context, subject: &Subject, report: &TargetReport) -> Result<Admission, Halt> {
     // The schema check finds out why a table is missing.
     let Some(table) = context.source.storage(&subject.table.schema).await? else { return Ok(Admission::Compare) };
     let known_rows = context.progress.state(|state| {
@@ -249,9 +249,9 @@ async fn admit(context: &Context, subject: &Subject, report: &TargetReport, queu
         return Ok(Admission::Skip(reason));
     }
 
-    let fitting = background::queue_for(table.rows.max(known_rows.unwrap_or(0)), schedule);
-    let has_begun = context.progress.with(|_, cursor| cursor.form.is_some());
-    Ok(if fitting > queue && !has_begun { Admission::MoveTo(fitting) } else { Admission::Compare })
+    let rows_in_doris = context.progress.with(|outcome, _| outcome.rows_in_doris);
+    let rows = table.rows.max(known_rows.unwrap_or(0)).max(rows_in_doris);
+    Ok(context.larger_queue(rows).map_or(Admission::Compare, Admission::MoveTo))
 }
 
 /// Returns `None` if the target was moved to another queue.
@@ -265,15 +265,15 @@ async fn attempt(
     context.yield_to_foreground().await;
 
     let slot = context.progress.slot;
-    if let Slot::Queue(queue) = slot {
-        match Box::pin(admit(context, &subject, report, queue)).await? {
+    if slot.is_background() {
+        match Box::pin(admit(context, &subject, report)).await? {
             Admission::Compare => {}
             Admission::Skip(reason) => {
                 context.progress.with(|outcome, _| outcome.skipped = Some(reason));
                 return Ok(Some(Stage::Done));
             }
             Admission::MoveTo(larger) => {
-                context.progress.state(|state| state.pop(slot).map(|report| state.enqueue(larger, report)));
+                context.progress.state(|state| state.pass_on(slot, larger));
                 return Ok(None);
             }
         }

@@ -55,6 +55,7 @@ pub(crate) async fn sweep(context: &mut Context, described: Described) -> Result
     let progress = context.progress.clone();
     let options = context.options.clone();
     let is_round = context.link.lane.is_round();
+    let needs_larger_queue = context.larger_queue(total).is_some();
     let may_omit_rows = !matches!(rows.omitted, Omitted::None);
     let left_out = Vec::from_iter(rows.layout.left_out().iter().map(|c| (c.column.clone(), c.reason.clone())));
 
@@ -81,6 +82,10 @@ pub(crate) async fn sweep(context: &mut Context, described: Described) -> Result
         outcome.rows_in_doris = total;
         proof::cut(&cursor.left, &bounds)
     });
+
+    if needs_larger_queue {
+        return Err(Halt::Away("the table is larger than the source has estimated".to_owned()));
+    }
 
     live.end = cells.last().and_then(|cell| cell.hi.clone());
     Box::pin(proof::compare(&mut live, &cells)).await?;

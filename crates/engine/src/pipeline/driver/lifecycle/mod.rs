@@ -239,7 +239,7 @@ impl Core<'_> {
             target.throttle = throttles.remove(&no).unwrap_or(target.throttle);
             if target.last.done.is_empty() {
                 self.verifier.read_again(&name.to_string(), &target);
-                self.partitions.request(&name);
+                self.partitions.request(name);
             }
             outputs.push(target);
         }
