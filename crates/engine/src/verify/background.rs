@@ -195,9 +195,9 @@ impl Verifier {
     }
 
     /// Returns what a standby needs to continue, if that has changed and was not returned recently.
-    pub(crate) fn changed_progress(&mut self, dispatcher: &Dispatcher) -> Option<State> {
+    pub(crate) fn changed_progress(&mut self, dispatcher: &Dispatcher, is_stopping: bool) -> Option<State> {
         let time = Instant::now();
-        if self.timers.copied.is_some_and(|(next, _)| time < next) {
+        if !is_stopping && self.timers.copied.is_some_and(|(next, _)| time < next) {
             return None;
         }
 

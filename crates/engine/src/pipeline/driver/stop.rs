@@ -20,6 +20,7 @@ impl Driver<'_> {
         if *self.shutdown.request.borrow() && !self.shutdown.is_requested() {
             tracing::info!(within = %humantime::format_duration(timeout), "stopping: committing the last epoch");
             self.shutdown.requested_at = Some(now);
+            self.store_verification_progress()?;
         }
         if !self.shutdown.is_requested() && self.shutdown.failed_at().is_none() {
             return Ok(());

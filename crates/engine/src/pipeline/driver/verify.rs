@@ -107,14 +107,21 @@ impl Driver<'_> {
             }
         }
 
-        if self.core.store.lease().is_some()
-            && let Some(progress) = self.core.verifier.changed_progress(&self.core.dispatcher)
-        {
-            self.core.store.set_metadata(MetadataKey::Verification, &progress)?;
-        }
+        self.store_verification_progress()?;
 
         if at_boundary && let Some(event) = self.core.verifier.check_copies(&self.core.dispatcher) {
             self.core.apply(event)?;
+        }
+        Ok(())
+    }
+
+    /// Copies the progress of background verification into a shared state, for the next process.
+    pub(super) fn store_verification_progress(&mut self) -> Result<(), RunError> {
+        let Core { dispatcher, store, verifier, .. } = &mut self.core;
+        if store.lease().is_some()
+            && let Some(progress) = verifier.changed_progress(dispatcher, self.shutdown.is_requested())
+        {
+            store.set_metadata(MetadataKey::Verification, &progress)?;
         }
         Ok(())
     }
