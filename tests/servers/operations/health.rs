@@ -149,10 +149,12 @@ fn unlogged_transactions_need_action_until_they_are_accepted() {
     rig.expect("wait --timeout 2s", 1, "");
     await_status(&rig, 3, &format!("accept -c millstream.toml {DUMP}"));
     rig.expect(&format!("accept {DUMP}"), 0, "");
-    rig.expect(&format!("wait --until {DUMP}"), 0, "Complete");
-    rig.go_live();
-    rig.expect("status --exit-code", 0, DUMP);
+    await_status(&rig, 3, "differs from the source");
+    rig.launch();
+    rig.expect(&format!("wait --timeout 5s --until {DUMP}"), 1, "");
+    await_status(&rig, 3, "differs from the source");
     rig.expect("verify --repair", 3, "repaired");
+    rig.expect(&format!("wait --until {DUMP}"), 0, "Complete");
     rig.assert_tables_equal(&["t"]);
     await_status(&rig, 0, "verified");
     assert!(rig.status()["gaps"].is_null());

@@ -113,7 +113,7 @@ fn gap_in_a_target_with_kept_rows_needs_the_advised_resync() {
     rig.catch_up(&[]);
     swap_in_copy(&rig, &rig.up);
 
-    // The deleted row looks like a kept one.
+    // A comparison cannot tell whether the kept rows are complete.
     rig.assert_blocked("$db.a", "it has a gap");
     rig.expect("verify $db.a", 3, "it still has a gap");
     close_gap(&rig, "a", "moves its kept rows to a dated table");

@@ -181,7 +181,7 @@ impl Overview {
         add_some(&mut all, &mut gaps(Kind::GAP), "table", "with a gap");
         all.extend(self.detail.clear_text.iter().map(|it| finding(Kind::CLEAR_TEXT, it.reason.clone(), &it.way_out)));
         add_some(&mut all, &mut gaps(Kind::DIFFERS), "table", "with a difference");
-        if gaps(Kind::DIFFERS).next().is_none() {
+        if gaps(Kind::DIFFERS).chain(gaps(Kind::GAP)).next().is_none() {
             all.extend(tables.iter().filter_map(earlier_difference));
         }
         all.extend(tables.iter().filter_map(refusal));

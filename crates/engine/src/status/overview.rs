@@ -297,6 +297,7 @@ impl Tables {
             // All histories of a table lack the same.
             let mut reasons = std::collections::BTreeSet::new();
             for (_, target) in topology.targets_of(source).filter(|(_, it)| !it.is_quarantined()) {
+                let lacks_changes = source.lacks(target).any(|lack| matches!(lack, Lack::Changes(_)));
                 for lack in source.lacks(target) {
                     let gap = Gap::of(topology, name, target, lack);
                     if let Lack::Equality(difference) = lack
@@ -305,6 +306,11 @@ impl Tables {
                     {
                         let verified = table.verified.get_or_insert_default();
                         verified.differing = verified.differing.saturating_add(difference.found.count);
+                    }
+
+                    // The fix of the gap also removes the difference.
+                    if lacks_changes && matches!(lack, Lack::Equality(_)) {
+                        continue;
                     }
 
                     if lack.awaits_comparison() {
