@@ -6,6 +6,7 @@ mod failover;
 pub(crate) mod foreign_keys;
 mod generated_columns;
 mod live_traffic;
+mod ordinary_sql;
 mod privileges;
 mod protocol;
 mod row_images;

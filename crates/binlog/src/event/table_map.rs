@@ -72,7 +72,8 @@ impl<'a> TableMap<'a> {
 
     /// Checks the table map against the schema from the catalog and returns the combined schema. It compares everything
     /// that the table map contains: column count, types, sizes, nullability, signedness, collations, names, labels and
-    /// key. Any difference is an error with [`Error::schema_mismatch`] set.
+    /// key. Any difference is an error with [`Error::schema_mismatch`] set. A table map whose columns are all nullable
+    /// says nothing about nullability, because some servers write one for an outer join.
     ///
     /// Success does not prove that the catalog is right for this event. Without logged names, two columns of the same
     /// type may have changed places: see [what a catalog cannot know](crate::catalog#what-a-catalog-cannot-know).

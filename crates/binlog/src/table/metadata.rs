@@ -112,6 +112,11 @@ impl<'a> Definition<'a> {
         !hidden.is_empty() && hidden.iter().all(|name| self.is_hash(name))
     }
 
+    /// Whether every column is logged as nullable. MariaDB and MySQL 5.7 do that for the inner table of an outer join.
+    fn is_all_nullable(&self) -> bool {
+        (0..self.physical.len()).all(|i| self.nullable.is_set(i))
+    }
+
     fn is_hash(&self, name: &str) -> bool {
         self.is_mariadb() && name.starts_with(Column::HASH_PREFIX)
     }
@@ -305,7 +310,13 @@ impl<'a> Definition<'a> {
             return Ok(Err(differ(None, "the number of columns", log, other)));
         }
 
-        let columns = self.columns(&|at| catalog.columns.get(at))?;
+        let mut columns = self.columns(&|at| catalog.columns.get(at))?;
+        if self.is_all_nullable() {
+            for (ours, theirs) in columns.iter_mut().zip(&catalog.columns) {
+                ours.nullable = theirs.nullable;
+            }
+        }
+
         for (i, (ours, theirs)) in columns.iter().zip(&catalog.columns).enumerate() {
             let at = Some((i, theirs));
             if ours.name != theirs.name {

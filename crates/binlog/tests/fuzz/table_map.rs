@@ -29,7 +29,9 @@ pub(crate) fn run(data: &[u8]) {
         differs(&map, &schema, |s| drop(s.columns.pop()));
     }
     for at in [0, schema.columns.len() / 2, schema.columns.len() - 1] {
-        differs(&map, &schema, |s| s.columns[at].nullable ^= true);
+        if schema.columns.iter().any(|column| !column.nullable) {
+            differs(&map, &schema, |s| s.columns[at].nullable ^= true);
+        }
         if !schema.columns[at].name.starts_with('@') {
             differs(&map, &schema, |s| s.columns[at].name.push('x'));
         }

@@ -224,10 +224,13 @@ fn place(columns: &ResultSet, row: usize) -> Option<usize> {
 /// Adds the row ID that Alibaba's RDS logs after the columns of a table without a primary key. Its catalog does not show
 /// that column, and the binlog names it only with `binlog_row_metadata = FULL`.
 pub(crate) fn with_row_id(mut schema: TableSchema, logged: Option<&TableSchema>) -> TableSchema {
+    // An outer join makes all columns nullable.
+    let is_all_nullable = logged.is_some_and(|logged| logged.columns.iter().all(|column| column.nullable));
+    let has_required = schema.columns.iter().any(|column| !column.nullable);
     let is_row_id = |column: &Column| {
         let is_unnamed = column.name.is_empty() || column.name.starts_with('@');
         matches!(column.ty, ColumnType::BigInt { .. })
-            && !column.nullable
+            && (!column.nullable || is_all_nullable && has_required)
             && (is_unnamed || column.name == "__#alibaba_rds_row_id#__")
     };
     if let Some([last]) = logged.and_then(|logged| logged.columns.get(schema.columns.len()..))
