@@ -29,6 +29,9 @@ pub enum Conversion {
     Decimal,
     /// A TINYINT is a BOOLEAN. Values other than 0 and 1 are an error.
     Boolean,
+    /// A TIMESTAMP has the [standard offset](Zone::standard_offset) of the zone all year, so that no two values have the
+    /// same local time.
+    StandardTime,
 }
 
 impl Conversion {
@@ -40,6 +43,7 @@ impl Conversion {
             (Self::Json | Self::Variant, ty) => *ty == ColumnType::Json,
             (Self::BigInt | Self::Decimal, ty) => *ty == ColumnType::BigInt { unsigned: true },
             (Self::Boolean, ty) => matches!(ty, ColumnType::TinyInt { .. }),
+            (Self::StandardTime, ty) => matches!(ty, ColumnType::Timestamp { .. } | ColumnType::OldTimestamp { .. }),
             (Self::Text | Self::Encoded(_), ColumnType::Compressed { .. }) => column.charset == Charset::Binary,
             (Self::Text | Self::Encoded(_), ty) => {
                 matches!(ty, ColumnType::Binary { .. } | ColumnType::VarBinary { .. } | ColumnType::Blob { .. })
@@ -50,7 +54,7 @@ impl Conversion {
     /// The column's type in Doris; `None` if it is the default one.
     fn doris_type(self, ty: &ColumnType, is_key: bool) -> Option<DorisType> {
         Some(match (self, ty) {
-            (Self::Encoded(_), _) => return None,
+            (Self::Encoded(_) | Self::StandardTime, _) => return None,
             (Self::Text, ColumnType::Binary { bytes } | ColumnType::VarBinary { max_bytes: bytes })
                 if *bytes <= VARCHAR_MAX =>
             {
@@ -92,6 +96,14 @@ impl ValueRules {
     #[must_use]
     pub fn conversion(&self, column: &str) -> Option<Conversion> {
         self.conversions.iter().find(|(name, _)| name == column).map(|(_, conversion)| *conversion)
+    }
+
+    /// The zone in which the column with this name stores TIMESTAMP values.
+    pub(crate) fn zone_of(&self, column: &str) -> Zone {
+        match self.conversion(column) {
+            Some(Conversion::StandardTime) => self.zone.standard_time(),
+            _ => self.zone.clone(),
+        }
     }
 
     /// Gives the columns of `target`, which was planned from `schema`, the types that these rules need.

@@ -209,11 +209,14 @@ impl ValuePlan {
         if self.nullable && !is_key && self.invalid_date == InvalidDate::Fail {
             self.zero_dates.clone_from(&rules.zero_dates);
         }
-        if let (Kind::Timestamp { fsp }, false) = (&self.kind, rules.zone.is_utc()) {
-            self.kind = Kind::Zoned { fsp: *fsp, zone: rules.zone.clone() };
+        if let Kind::Timestamp { fsp } = self.kind
+            && let zone = rules.zone_of(&column.name)
+            && !zone.is_utc()
+        {
+            self.kind = Kind::Zoned { fsp, zone };
         }
         match rules.conversion(&column.name) {
-            None | Some(Conversion::Decimal) => {}
+            None | Some(Conversion::Decimal | Conversion::StandardTime) => {}
             Some(Conversion::Uuid) => self.kind = Kind::Address,
             parsed @ Some(Conversion::Json | Conversion::Variant) => self.parsed_as = parsed,
             Some(Conversion::BigInt) => self.kind = Kind::Bounded { max: i64::MAX.unsigned_abs() },

@@ -121,6 +121,11 @@ impl Zone {
         Some(offset_text(self.offset(1_893_456_000).min(self.offset(1_909_094_400))))
     }
 
+    /// The zone that has the [standard offset](Self::standard_offset) all year.
+    pub(crate) fn standard_time(&self) -> Self {
+        self.standard_offset().and_then(|offset| offset.parse().ok()).unwrap_or_else(|| self.clone())
+    }
+
     /// A hash of the zone's offsets and transitions. Equal zones have the same hash in every millstream version.
     #[must_use]
     pub fn fingerprint(&self) -> String {

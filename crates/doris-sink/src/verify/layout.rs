@@ -180,7 +180,7 @@ impl Layout {
         let key: Vec<usize> = self.key.iter().map(|column| column.ordinal).collect();
         for Compared { name, ordinal, printer, .. } in self.columns.iter_mut().chain(&mut self.key) {
             printer.conversion = rules.conversion(name);
-            printer.zone = rules.zone.clone();
+            printer.zone = rules.zone_of(name);
             if let Some(Conversion::Encoded(binary)) = printer.conversion {
                 printer.base64 = binary == Binary::Base64 && !key.contains(ordinal);
             }

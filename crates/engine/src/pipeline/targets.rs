@@ -108,7 +108,8 @@ pub(crate) fn output(
     let mut staging = None;
     let (writer, columns) = match &config.sink {
         config::Sink::Jsonl(_) => {
-            let encoder = Box::new(EventEncoder::with_rules(schema, &EncodeOptions::default(), table.values(&mapping)));
+            let encoder =
+                Box::new(EventEncoder::with_rules(schema, &EncodeOptions::default(), table.values(&mapping, mode)));
             (Writer::Jsonl { encoder }, String::new())
         }
         config::Sink::Doris(doris) => {
@@ -117,7 +118,7 @@ pub(crate) fn output(
             plan.staged = staging.is_some();
             let options = encode_options(config);
             let auto = config.chooses_format();
-            let mut values = table.values(&mapping);
+            let mut values = table.values(&mapping, mode);
             values.shard = table.shard((&database, &visible)).map(str::to_owned);
             let source = topology.source_of(no)?;
             let partition_column = mapping.partition_by().map(|(column, _)| column);

@@ -118,7 +118,7 @@ fn form(config: &Config, table: &TableSpec, sink: (&str, &str), mode: TableMode)
     let mapping = table.mapping(sink, mode)?;
     let Shaping { zone, hash_key, .. } = config.shaping();
     let plan = table.plan(&mapping, sink, mode)?;
-    let values = table.values(&mapping);
+    let values = table.values(&mapping, mode);
     let shape = mapping.to_shape();
     let reads_timestamp =
         |inputs: &[usize]| inputs.iter().filter_map(|at| table.schema.columns.get(*at)).any(is_timestamp);

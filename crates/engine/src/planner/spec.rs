@@ -12,7 +12,7 @@ use super::targets::routed_targets;
 use crate::checkpoint::Alias;
 use crate::checkpoint::{StoredTable, StoredTarget, TableNotes};
 use crate::config::{self, Config, NameCase, fallback};
-use crate::delivery::{TableMode, sink_mode};
+use crate::delivery::{ModeQuestions, TableMode, sink_mode};
 use crate::error::RunError;
 use crate::key::{Collations, KeyCodec, UnsupportedKey};
 use crate::reason::StopReason;
@@ -147,7 +147,7 @@ impl TableSpec {
         (database, table): (&str, &str),
         mode: TableMode,
     ) -> Result<TargetTable, RunError> {
-        let mut plan = values::plan(mapping, &self.values(mapping), (database, table), sink_mode(mode))
+        let mut plan = values::plan(mapping, &self.values(mapping, mode), (database, table), sink_mode(mode))
             .map_err(|e| StopReason::TableRefused.refused(e.to_string()))?;
         partition::require_value(mapping, &mut plan);
         Ok(if self.shard((database, table)).is_some() { plan.merged() } else { plan })
@@ -159,8 +159,8 @@ impl TableSpec {
     }
 
     /// The rules for converting the values of `mapping` for the sink.
-    pub(crate) fn values(&self, mapping: &RowMapping) -> ValueRules {
-        values::rules(&self.values, &self.schema, &self.defaults, mapping)
+    pub(crate) fn values(&self, mapping: &RowMapping, mode: TableMode) -> ValueRules {
+        values::rules(&self.values, &self.schema, &self.defaults, mapping, mode)
     }
 
     /// The layout of a new table for the target `plan`.
@@ -173,7 +173,8 @@ impl TableSpec {
     ) -> TableLayout {
         let mut layout = config.layout(name(&self.schema), (&plan.database, &plan.table), self.case);
         layout.partition = mapping.partition_by();
-        let names = ColumnNames::of(&self.schema, mapping, plan);
+        let mode = if plan.mode.is_history() { TableMode::Append } else { TableMode::Upsert };
+        let names = ColumnNames::of(&self.schema, mapping, plan, &self.values(mapping, mode));
         names.annotate(&mut layout, annotations.get(&QualifiedName::of(&self.schema)));
         layout
     }

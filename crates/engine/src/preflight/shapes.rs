@@ -96,7 +96,7 @@ pub(super) fn check(config: &Config, catalog: &Catalog, plans: &[Plan], found: &
             if target.mode.holds_current_rows() && shape.schema.key.is_empty() {
                 mapping = mapping.with_row_id().unwrap_or(mapping);
             }
-            let rules = values::rules(&settings, &table.schema, &table.defaults, &mapping);
+            let rules = values::rules(&settings, &table.schema, &table.defaults, &mapping, target.mode);
             let mode = sink_mode(target.mode);
             let plan = values::plan(&mapping, &rules, (&target.database, &target.table), mode).ok();
             describe(&shape, target, plan.as_ref(), &mut found.lines);

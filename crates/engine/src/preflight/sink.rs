@@ -65,6 +65,7 @@ pub(crate) async fn doris(
         ));
     }
     found.warnings.extend(super::values::variant_warning(targets.iter().map(|t| &t.target)));
+    found.lines.extend(super::values::fixed_offset_line(&targets));
     let client = match config.doris_client() {
         Ok(Some(client)) => client,
         Ok(None) => return,

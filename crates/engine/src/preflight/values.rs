@@ -6,10 +6,11 @@ use millstream_binlog::{Column, ColumnType};
 use millstream_doris_sink::{Conversion, DorisType, TargetTable, Zone};
 
 use super::Findings;
+use super::planned::Planned;
 use super::settings::Facts;
 use crate::config::{Config, OnInvalidDate, Sink};
 use crate::schema::catalog::{Catalog, CatalogTable};
-use crate::sink::mapping::values::is_timestamp;
+use crate::sink::mapping::values::{fixed_offsets, is_timestamp};
 use crate::text::{plural, some_of};
 
 pub(super) fn check(config: &Config, catalog: &Catalog, found: &mut Findings) {
@@ -34,6 +35,25 @@ pub(super) fn zone_warning(config: &Config, facts: &Facts, catalog: &Catalog) ->
              to the zone in which they are read, such as \"Asia/Shanghai\" or \"+08:00\", or to \"UTC\" to keep this"
         )
     })
+}
+
+/// Describes the key columns that do not follow the clock changes of `sink.time_zone`.
+pub(super) fn fixed_offset_line(targets: &[Planned<'_>]) -> Option<String> {
+    let mut names = BTreeSet::new();
+    let mut offset = None;
+    for planned @ Planned { spec, mode, target, .. } in targets {
+        let Ok(mapping) = spec.mapping(planned.sink(), *mode) else { continue };
+        for (column, fixed) in fixed_offsets(&spec.values(&mapping, *mode)) {
+            names.insert(format!("{}.{}.{column}", target.database, target.table));
+            offset = Some(fixed);
+        }
+    }
+
+    Some(format!(
+        "values   a TIMESTAMP in a key has the fixed offset {}, so that no two keys have the same local time: {}",
+        offset?,
+        some_of(&Vec::from_iter(names))
+    ))
 }
 
 /// Warns that VARIANT columns normalize JSON documents.

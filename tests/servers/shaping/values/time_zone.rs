@@ -46,14 +46,45 @@ fn timestamps_are_local_times_across_clock_changes() {
 }
 
 #[test]
-fn a_timestamp_key_needs_a_fixed_offset() {
+fn only_a_timestamp_in_a_key_has_a_fixed_offset() {
+    // Berlin's clocks went back at 01:00 UTC on 27 October 2024.
+    let tables = "SET time_zone = '+00:00';
+        CREATE TABLE t (ts TIMESTAMP PRIMARY KEY COMMENT 'sent', paid TIMESTAMP NULL);
+        INSERT INTO t VALUES ('2024-10-27 00:30:00', '2024-06-30 22:30:00');
+        CREATE TABLE late (id INT PRIMARY KEY, ts TIMESTAMP NOT NULL); INSERT INTO late VALUES (1, '2024-06-30 22:30:00')";
+    for mut rig in rigs(server::database(), tables) {
+        let definition = |rig: &Rig, table| rig.query(&format!("SHOW CREATE TABLE up_$db.{table}")).concat();
+        rig.sink = "time_zone = \"Europe/Berlin\"".to_owned();
+        rig.expect("check", 0, "fixed offset +01:00, so that no two keys have the same local time: up_$db.t.ts\n");
+        rig.run_well();
+        assert_eq!(rows(&rig, "late"), ["1|2024-07-01 00:30:00"]);
+
+        rig.source_sql(
+            "SET time_zone = '+00:00'; INSERT INTO t VALUES ('2024-10-27 01:30:00', NULL);
+             ALTER TABLE late DROP PRIMARY KEY, ADD PRIMARY KEY (id, ts); INSERT INTO late VALUES (2, '2024-07-01 22:30:00')",
+        );
+        verify(&rig);
+        assert_eq!(rows(&rig, "t"), ["2024-10-27 01:30:00|2024-07-01 00:30:00", "2024-10-27 02:30:00|NULL"]);
+        assert_eq!(rows(&rig, "late"), ["1|2024-06-30 23:30:00", "2|2024-07-01 23:30:00"]);
+        assert_eq!(rig.query("SELECT ts FROM log_$db.late"), ["2024-07-01 00:30:00", "2024-07-02 00:30:00"]);
+        assert_says(&definition(&rig, "t"), &["sent (UTC+01:00 all year)"]);
+        assert_says(&definition(&rig, "late"), &["UTC+01:00 all year"]);
+        lose_and_repair(&rig, "t", "paid IS NOT NULL");
+
+        rig.source_sql("ALTER TABLE late DROP PRIMARY KEY, ADD PRIMARY KEY (id)");
+        verify(&rig);
+        assert_eq!(rows(&rig, "late"), ["1|2024-07-01 00:30:00", "2|2024-07-02 00:30:00"]);
+        assert!(!definition(&rig, "late").contains("all year"));
+    }
+}
+
+#[test]
+fn an_offset_applies_to_keys_and_commit_times() {
     let tables = "SET time_zone = '+00:00'; CREATE TABLE t (ts TIMESTAMP(1) PRIMARY KEY, v INT);
         INSERT INTO t VALUES ('1991-09-14 16:30:00.5', 1), ('1991-09-14 17:30:00.5', 2)";
     for mut rig in rigs(server::database(), tables) {
         rig.sink = "time_zone = \"CST\"".to_owned();
         assert_says(&rig.run().stderr, &["sink.time_zone", "is not a time zone"]);
-        rig.sink = "time_zone = \"Asia/Shanghai\"".to_owned();
-        assert_says(&rig.run().stderr, &["`ts`: it is a TIMESTAMP in the key", "sink.time_zone = \"+08:00\""]);
         rig.sink = "time_zone = \"+08:00\"".to_owned();
         rig.run_well();
         let now = || rig.source_sql("SELECT CONVERT_TZ(UTC_TIMESTAMP(6), '+00:00', '+08:00')").concat().concat();

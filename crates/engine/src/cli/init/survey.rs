@@ -158,8 +158,7 @@ async fn settings(connection: &mut Connection, tables: &[CatalogTable], draft: &
         tokio::time::sleep(LOAD_SAMPLES.1).await;
     }
     suggest_lock_grants(connection, draft).await?;
-    let (zone, note) =
-        time_zone::setting(connection, tables, draft.servers.source.options.time_zone.as_deref()).await?;
+    let (zone, note) = time_zone::setting(connection, draft.servers.source.options.time_zone.as_deref()).await?;
     draft.sink.push(zone);
     draft.notes.extend(note);
     let keyless: Vec<String> =

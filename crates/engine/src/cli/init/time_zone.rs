@@ -4,8 +4,6 @@ use millstream_doris_sink::Zone;
 use millstream_wire::{Connection, Error};
 
 use super::draft::{comment, string};
-use crate::schema::catalog::CatalogTable;
-use crate::sink::mapping::values::is_timestamp;
 
 /// The time zones to try for a server with `time_zone = SYSTEM` whose UTC offset varies. Such a server reports its zone
 /// only as an ambiguous abbreviation.
@@ -38,7 +36,6 @@ const EXACT: &str = "the source's; TIMESTAMP values are written in this zone";
 /// `from_url` is used if the server does not name its zone, and only if it has the server's offsets.
 pub(super) async fn setting(
     connection: &mut Connection,
-    tables: &[CatalogTable],
     from_url: Option<&str>,
 ) -> Result<(String, Option<String>), Error> {
     connection.execute("SET SESSION time_zone = @@GLOBAL.time_zone").await?;
@@ -53,9 +50,8 @@ pub(super) async fn setting(
     let rows = connection.query_all(&times.map(offset).collect::<Vec<_>>().join(" UNION ALL ")).await?;
     let sample = |row| Some((rows.text(row, "t")?.parse().ok()?, rows.text(row, "o")?.parse().ok()?));
     let samples: Vec<(i64, i32)> = (0..rows.len()).filter_map(sample).collect();
-    let is_key = |t: &CatalogTable| t.schema.key.iter().filter_map(|i| t.schema.columns.get(*i)).any(is_timestamp);
     let name = server.text(0, "zone").filter(|name| *name != "SYSTEM").or(from_url).unwrap_or("SYSTEM");
-    let (zone, why) = choose(name, &samples, tables.iter().any(is_key));
+    let (zone, why) = choose(name, &samples);
     let note = if why == EXACT {
         let differs = from_url.is_some_and(|name| name != zone);
         differs.then(|| format!("sink.time_zone = {} comes from the server, not from the URL", string(&zone)))
@@ -66,22 +62,17 @@ pub(super) async fn setting(
 }
 
 /// Returns the zone and the reason for it. `samples` are pairs of a Unix time and the server's UTC offset, newest first.
-fn choose(name: &str, samples: &[(i64, i32)], has_timestamp_key: bool) -> (String, &'static str) {
+fn choose(name: &str, samples: &[(i64, i32)]) -> (String, &'static str) {
     let least = samples.iter().take(RECENT).map(|(_, offset)| *offset).min().unwrap_or(0);
     let minutes = least.unsigned_abs() / 60;
     let standard = format!("{}{:02}:{:02}", if least < 0 { '-' } else { '+' }, minutes / 60, minutes % 60);
     let fitting = |name: &str| {
         name.parse::<Zone>().ok().filter(|zone| samples.iter().all(|(time, offset)| zone.offset(*time) == *offset))
     };
-    // Avoid zones with daylight saving time if a key has a TIMESTAMP: when clocks go back, two keys can map to the same
-    // local time.
-    let named = |name: &str| fitting(name).filter(|zone| !has_timestamp_key || zone.standard_offset().is_none());
-    if let Some(zone) = named(name).or_else(|| fitting(&standard)) {
+    if let Some(zone) = fitting(name).or_else(|| fitting(&standard)) {
         (zone.to_string(), EXACT)
-    } else if let Some(zone) = COMMON.into_iter().find_map(named) {
+    } else if let Some(zone) = COMMON.into_iter().find_map(fitting) {
         (zone.to_string(), "for TIMESTAMP values; it has the source's offsets, but the source does not tell its name")
-    } else if has_timestamp_key {
-        (standard, "the source's standard time, without daylight saving time, because a key has a TIMESTAMP")
     } else {
         (standard, "the source's standard time; for daylight saving time and earlier offsets, write the zone's name")
     }
@@ -95,17 +86,16 @@ mod tests {
     fn the_zone_has_the_offsets_of_the_server() {
         // January and July 2026.
         let year = |winter: i32, summer: i32| [(1_768_000_000, winter * 1800), (1_783_000_000, summer * 1800)];
-        for (name, samples, has_timestamp_key, zone) in [
-            ("SYSTEM", year(0, 0), false, "UTC"),
-            ("SYSTEM", year(16, 16), false, "+08:00"),
-            ("-03:30", year(-7, -7), true, "-03:30"),
-            ("Asia/Seoul", year(18, 18), false, "Asia/Seoul"),
-            ("Asia/Seoul", year(18, 18), true, "+09:00"),
-            ("SYSTEM", year(-12, -10), false, "America/Chicago"),
-            ("Europe/Paris", year(2, 4), true, "+01:00"),
-            ("SYSTEM", year(-7, -5), false, "-03:30"),
+        for (name, samples, zone) in [
+            ("SYSTEM", year(0, 0), "UTC"),
+            ("SYSTEM", year(16, 16), "+08:00"),
+            ("-03:30", year(-7, -7), "-03:30"),
+            ("Asia/Seoul", year(18, 18), "Asia/Seoul"),
+            ("SYSTEM", year(-12, -10), "America/Chicago"),
+            ("Europe/Paris", year(2, 4), "Europe/Paris"),
+            ("SYSTEM", year(-7, -5), "-03:30"),
         ] {
-            assert_eq!(choose(name, &samples, has_timestamp_key).0, zone);
+            assert_eq!(choose(name, &samples).0, zone);
         }
     }
 }

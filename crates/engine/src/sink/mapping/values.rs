@@ -3,11 +3,10 @@
 use std::sync::Arc;
 
 use millstream_binlog::{Column, ColumnType, TableSchema};
-use millstream_doris_sink::types::RefusedColumn;
-use millstream_doris_sink::{Mode, Refused, TargetTable, ValueRules, Zone};
+use millstream_doris_sink::{Conversion, Mode, Refused, TargetTable, ValueRules};
 
 use crate::config::TableValues;
-use crate::delivery::ModeQuestions;
+use crate::delivery::TableMode;
 use crate::schema::default::{ColumnDefault, booleans};
 use crate::sink::mapping::RowMapping;
 
@@ -17,6 +16,7 @@ pub(crate) fn rules(
     source: &TableSchema,
     defaults: &[ColumnDefault],
     mapping: &RowMapping,
+    mode: TableMode,
 ) -> ValueRules {
     let booleans = booleans(defaults);
     let route = mapping.shape().map_or(&[][..], |shape| &shape.types);
@@ -24,9 +24,18 @@ pub(crate) fn rules(
     rules.zero_dates = settings.zero_dates.then(Arc::default);
     rules.zone = settings.zone.clone();
 
+    // When clocks go back, two keys would have the same local time, and their rows would become one. An extra key
+    // column is safe, because the source's key identifies a row without it.
+    let needs_distinct_times = mode.has_unique_key() && settings.zone.standard_offset().is_some();
+
     for (ordinal, original) in source.columns.iter().enumerate() {
         let Some(column) = mapping.ordinal(ordinal).and_then(|at| mapping.schema().columns.get(at)) else { continue };
-        let conversion = settings.conversion(&original.name, booleans.contains(&ordinal), column, route);
+        let is_key = source.key.contains(&ordinal);
+        let conversion = if is_key && needs_distinct_times && is_timestamp(column) {
+            Some(Conversion::StandardTime)
+        } else {
+            settings.conversion(&original.name, booleans.contains(&ordinal), column, route)
+        };
         if let Some(to) = conversion {
             rules.conversions.push((column.name.clone(), to));
         }
@@ -44,36 +53,16 @@ pub(crate) fn plan(
     let schema = mapping.schema();
     let mut plan = TargetTable::plan(schema, database, table, mode)?;
     rules.retype(schema, &mut plan);
-
-    let columns = if mode.has_unique_key() { ambiguous_keys(mapping, &rules.zone) } else { Vec::new() };
-    if columns.is_empty() {
-        return Ok(plan);
-    }
-    Err(Refused { tables: format!("{}.{} to {database}.{table}", schema.database, schema.table), columns })
+    Ok(plan)
 }
 
 pub(crate) const fn is_timestamp(column: &Column) -> bool {
     matches!(column.ty, ColumnType::Timestamp { .. } | ColumnType::OldTimestamp { .. })
 }
 
-/// Finds TIMESTAMP key columns that are ambiguous in `zone`. When daylight saving time ends, two values have the same
-/// local time, so two rows would collapse into one.
-fn ambiguous_keys(mapping: &RowMapping, zone: &Zone) -> Vec<RefusedColumn> {
-    let refused = |column: &Column| {
-        let reason = format!(
-            "it is a TIMESTAMP in the key, and two values can have the same local time in {zone}. Use a fixed \
-             offset, such as sink.time_zone = \"{}\"",
-            zone.standard_offset()?
-        );
-        Some(RefusedColumn {
-            column: column.name.clone(),
-            reason: reason.into(),
-            hint: "or set \"key\" to another unique key",
-        })
-    };
-
-    // The source's key identifies a row without the extra key columns.
-    let key =
-        mapping.schema().key.iter().filter(|at| mapping.shape().is_none_or(|shape| !shape.extra_key.contains(at)));
-    key.filter_map(|at| mapping.schema().columns.get(*at)).filter(|c| is_timestamp(c)).filter_map(refused).collect()
+/// The columns that have the standard offset of the zone all year, each with that offset.
+pub(crate) fn fixed_offsets(rules: &ValueRules) -> Vec<(String, String)> {
+    let Some(offset) = rules.zone.standard_offset() else { return Vec::new() };
+    let fixed = rules.conversions.iter().filter(|(_, conversion)| *conversion == Conversion::StandardTime);
+    fixed.map(|(name, _)| (name.clone(), offset.clone())).collect()
 }

@@ -179,7 +179,7 @@ impl Core<'_> {
             no,
             source: QualifiedName::of(schema),
             table: QualifiedName::new(&destination.name.database, destination.loads_into()),
-            names: ColumnNames::of(schema, &target.mapping, plan),
+            names: ColumnNames::of(schema, &target.mapping, plan, target.writer.values()),
             copied: self.store.copied_comments(no),
         })
     }

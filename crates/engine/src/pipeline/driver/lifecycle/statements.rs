@@ -434,7 +434,7 @@ fn plan_target(
 ) -> Result<Plan, String> {
     let merge = dispatcher.merge();
     let mapping = table.mapping((&target.database, &target.visible), target.mode).map_err(|e| e.to_string())?;
-    let values = table.values(&mapping);
+    let values = table.values(&mapping, target.mode);
 
     let new;
     let shapes = match &target.writer {

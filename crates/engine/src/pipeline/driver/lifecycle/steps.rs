@@ -318,7 +318,7 @@ impl Core<'_> {
                 next_scan_row: table.is_whole().then(|| outputs.sequence().upcoming().scan_row),
                 layout,
             },
-            ColumnNames::of(&table.schema, &target.mapping, plan),
+            ColumnNames::of(&table.schema, &target.mapping, plan, target.writer.values()),
         )))
     }
 
