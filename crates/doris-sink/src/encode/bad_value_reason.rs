@@ -16,7 +16,7 @@ pub(super) fn reason(plan: &ValuePlan, value: ColumnValue<'_>) -> Option<&'stati
         Fault::TooLong { .. } => "too_long",
         Fault::InvalidDate | Fault::InvalidRequiredDate => "invalid_date",
         Fault::BadText | Fault::NotUtf8 => "invalid_text",
-        Fault::OutOfRange { .. } => "out_of_range",
+        Fault::OutOfRange { .. } | Fault::TooManyDigits { .. } => "out_of_range",
         Fault::NotANumber => "not_a_number",
         Fault::JsonLimit | Fault::VariantNumber | Fault::VariantPath => "json_limit",
         _ => return None,

@@ -17,6 +17,8 @@ pub(crate) enum Fault {
     NotUtf8,
     /// A number outside 0 to `max`, the range of the Doris type that the `types` setting selects for the column.
     OutOfRange { max: u64 },
+    /// A DECIMAL that does not fit into 38 digits with this scale.
+    TooManyDigits { scale: u8 },
     /// A document that Doris' JSON and VARIANT cannot hold.
     JsonLimit,
     /// A document with a number that VARIANT would change.
@@ -62,6 +64,11 @@ impl fmt::Display for Fault {
                 f,
                 "the value is outside 0 to {max}, the range of the Doris type that \"types\" selects; correct the \
                  value, or remove the entry from \"types\""
+            ),
+            Self::TooManyDigits { scale } => write!(
+                f,
+                "the value has more digits than DECIMAL(38,{scale}), the Doris type that \"types\" selects; round it with \
+                 a CAST in \"columns\", or remove \"wide decimal\" from \"types\""
             ),
             Self::JsonLimit => f.write_str(
                 "the document has a member name of more than 255 bytes (254 for VARIANT) or more than 100 levels, which \

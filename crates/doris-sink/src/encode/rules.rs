@@ -5,7 +5,7 @@ use std::sync::atomic::AtomicU64;
 
 use millstream_binlog::{Charset, Column, ColumnType, TableSchema};
 
-use super::{Binary, Zone};
+use super::{Binary, Zone, wide_decimal};
 use crate::table::{Source, TargetTable};
 use crate::types::{DorisType, VARCHAR_MAX};
 
@@ -32,6 +32,8 @@ pub enum Conversion {
     /// A TIMESTAMP has the [standard offset](Zone::standard_offset) of the zone all year, so that no two values have the
     /// same local time.
     StandardTime,
+    /// A DECIMAL of more than 38 digits is a DECIMAL of 38. Values that would be rounded or cut are an error.
+    WideDecimal,
 }
 
 impl Conversion {
@@ -43,6 +45,9 @@ impl Conversion {
             (Self::Json | Self::Variant, ty) => *ty == ColumnType::Json,
             (Self::BigInt | Self::Decimal, ty) => *ty == ColumnType::BigInt { unsigned: true },
             (Self::Boolean, ty) => matches!(ty, ColumnType::TinyInt { .. }),
+            (Self::WideDecimal, ty) => {
+                matches!(ty, ColumnType::Decimal { precision, .. } if *precision > wide_decimal::PRECISION)
+            }
             (Self::StandardTime, ty) => matches!(ty, ColumnType::Timestamp { .. } | ColumnType::OldTimestamp { .. }),
             (Self::Text | Self::Encoded(_), ColumnType::Compressed { .. }) => column.charset == Charset::Binary,
             (Self::Text | Self::Encoded(_), ty) => {
@@ -54,7 +59,11 @@ impl Conversion {
     /// The column's type in Doris; `None` if it is the default one.
     fn doris_type(self, ty: &ColumnType, is_key: bool) -> Option<DorisType> {
         Some(match (self, ty) {
-            (Self::Encoded(_) | Self::StandardTime, _) => return None,
+            (Self::WideDecimal, ColumnType::Decimal { precision, scale }) => DorisType::Decimal {
+                precision: wide_decimal::PRECISION,
+                scale: wide_decimal::stored_scale(*precision, *scale),
+            },
+            (Self::Encoded(_) | Self::StandardTime | Self::WideDecimal, _) => return None,
             (Self::Text, ColumnType::Binary { bytes } | ColumnType::VarBinary { max_bytes: bytes })
                 if *bytes <= VARCHAR_MAX =>
             {

@@ -15,7 +15,9 @@ use super::csv;
 use super::error::Fault;
 use super::escape::{LARGE, make_room, push_escaped, push_hex, push_json_text};
 use super::temporal::{push_valid_date, push_valid_datetime, push_valid_time, push_valid_timestamp};
-use super::{Binary, Conversion, EncodeOptions, InvalidDate, ValueRules, Zone, json_limits, unpadded, uuid};
+use super::{
+    Binary, Conversion, EncodeOptions, InvalidDate, ValueRules, Zone, json_limits, unpadded, uuid, wide_decimal,
+};
 use crate::types::DorisType;
 
 /// Which integers are written as JSON strings.
@@ -64,6 +66,10 @@ pub(super) enum Kind {
     /// An integer whose Doris type holds only 0 to `max`.
     Bounded {
         max: u64,
+    },
+    /// A DECIMAL whose Doris type has fewer digits, and this scale.
+    WideDecimal {
+        scale: u8,
     },
     /// Bytes that are UTF-8 text, perhaps followed by the padding of a `BINARY(n)`.
     Utf8 {
@@ -217,6 +223,11 @@ impl ValuePlan {
         }
         match rules.conversion(&column.name) {
             None | Some(Conversion::Decimal | Conversion::StandardTime) => {}
+            Some(Conversion::WideDecimal) => {
+                if let ColumnType::Decimal { precision, scale } = column.ty {
+                    self.kind = Kind::WideDecimal { scale: wide_decimal::stored_scale(precision, scale) };
+                }
+            }
             Some(Conversion::Uuid) => self.kind = Kind::Address,
             parsed @ Some(Conversion::Json | Conversion::Variant) => self.parsed_as = parsed,
             Some(Conversion::BigInt) => self.kind = Kind::Bounded { max: i64::MAX.unsigned_abs() },
@@ -279,9 +290,7 @@ impl ValuePlan {
             }
             (Kind::Text, ColumnValue::Text { bytes, charset }) => self.write_text::<CSV>(out, scratch, bytes, charset),
             (Kind::Decimal, ColumnValue::DecimalText(text)) => {
-                if text.is_empty() || !text.iter().all(|b| b.is_ascii_digit() || matches!(b, b'-' | b'.')) {
-                    return Err(Fault::Malformed);
-                }
+                let text = checked_decimal(text)?;
                 quote::<CSV>(out);
                 out.extend_from_slice(text);
                 quote::<CSV>(out);
@@ -295,6 +304,7 @@ impl ValuePlan {
                 quote::<CSV>(out);
                 Ok(())
             }
+            (Kind::WideDecimal { scale }, _) => write_wide_decimal::<CSV>(out, scratch, value, *scale),
             (Kind::DateTime { fsp }, ColumnValue::DateTime(at)) => {
                 self.write_dated::<CSV>(out, *fsp, at == ZERO_DATETIME, |out| push_valid_datetime(out, &at, *fsp))
             }
@@ -443,7 +453,7 @@ impl ValuePlan {
             Kind::Int { quoted } | Kind::Bit { quoted } => ("0", *quoted),
             Kind::Bounded { .. } | Kind::Year | Kind::Float | Kind::Double => ("0", false),
             Kind::Json if self.parsed_as.is_some() => ("{}", true),
-            Kind::Decimal => ("0", true),
+            Kind::Decimal | Kind::WideDecimal { .. } => ("0", true),
             Kind::Date => ("1970-01-01", true),
             Kind::DateTime { .. } | Kind::Timestamp { .. } | Kind::Zoned { .. } => ("1970-01-01 00:00:00", true),
             Kind::Time { .. } => ("00:00:00", true),
@@ -649,6 +659,36 @@ fn quoted<const CSV: bool>(out: &mut Vec<u8>, write: impl FnOnce(&mut Vec<u8>)) 
 #[inline]
 fn quoted_if<const CSV: bool>(is_quoted: bool, out: &mut Vec<u8>, write: impl FnOnce(&mut Vec<u8>)) {
     if is_quoted && !CSV { quoted::<CSV>(out, write) } else { write(out) }
+}
+
+fn checked_decimal(text: &[u8]) -> Result<&[u8], Fault> {
+    let is_number = !text.is_empty() && text.iter().all(|b| b.is_ascii_digit() || matches!(b, b'-' | b'.'));
+    if is_number { Ok(text) } else { Err(Fault::Malformed) }
+}
+
+#[inline(never)]
+fn write_wide_decimal<const CSV: bool>(
+    out: &mut Vec<u8>,
+    scratch: &mut Vec<u8>,
+    value: ColumnValue<'_>,
+    stored_scale: u8,
+) -> Result<(), Fault> {
+    let text = match value {
+        ColumnValue::DecimalText(text) => checked_decimal(text)?,
+        ColumnValue::Decimal { bytes, precision, scale } => {
+            scratch.clear();
+            if !Decimal::write_packed(bytes, precision, scale, scratch) {
+                return Err(Fault::Malformed);
+            }
+            scratch
+        }
+        _ => return Err(Fault::Mismatch),
+    };
+
+    quote::<CSV>(out);
+    wide_decimal::push(out, text, stored_scale)?;
+    quote::<CSV>(out);
+    Ok(())
 }
 
 fn push_bounded(out: &mut Vec<u8>, n: Option<u64>, max: u64) -> Result<(), Fault> {

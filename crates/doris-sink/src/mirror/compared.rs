@@ -8,6 +8,7 @@ use std::borrow::Cow;
 use md5::{Digest as _, Md5};
 
 use super::lines::Line;
+use crate::encode::without_trailing_zeros;
 use crate::table::quote_name;
 use crate::types::DorisType;
 use crate::verify::{plain_decimal, printed};
@@ -135,15 +136,6 @@ fn double_bits(text: &[u8]) -> Option<Vec<u8>> {
     // The two greatest values have the same sixteen digits, which overflow.
     let greatest = f64::MAX.next_down();
     Some(number.clamp(-greatest, greatest).to_be_bytes().to_vec())
-}
-
-fn without_trailing_zeros(mut number: &[u8]) -> &[u8] {
-    if number.contains(&b'.') {
-        while let [rest @ .., b'0'] = number {
-            number = rest;
-        }
-    }
-    number.strip_suffix(b".").unwrap_or(number)
 }
 
 /// Writes the numbers of a JSON text as MySQL 5.7 prints them: `1` instead of `1.0`.

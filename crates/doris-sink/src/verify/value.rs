@@ -5,7 +5,7 @@ use millstream_binlog::value::{Decimal, write_uuid};
 use millstream_binlog::{Charset, ColumnType, ColumnValue, Date, DateTime};
 
 use super::Dialect;
-use crate::encode::{Conversion, Zone, unpadded, uuid};
+use crate::encode::{Conversion, Zone, unpadded, uuid, without_trailing_zeros};
 use crate::types::DorisType;
 
 const EPOCH: Date = Date { year: 1970, month: 1, day: 1 };
@@ -72,6 +72,9 @@ impl Printer {
         }
         if let DorisType::Decimal { scale, .. } = self.stored {
             out.drain(..out.len().saturating_sub(plain_decimal(out).len()));
+            if self.conversion == Some(Conversion::WideDecimal) {
+                out.truncate(without_trailing_zeros(out).len());
+            }
             pad_fraction(out, scale.into());
         }
         Some(())

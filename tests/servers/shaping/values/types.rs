@@ -77,3 +77,37 @@ fn a_route_maps_tinyint_1_to_boolean_and_a_2_is_refused() {
         assert_eq!(rig.differences("t"), [""; 0]);
     }
 }
+
+#[test]
+fn a_wide_decimal_is_a_number_or_a_bad_value() {
+    let tables = "CREATE TABLE t (id INT PRIMARY KEY, price DECIMAL(65,30));
+        INSERT INTO t VALUES (1, 9.5), (2, 1000000000000000000);
+        CREATE TABLE bag (price DECIMAL(65,30)); INSERT INTO bag VALUES (2.5), (0.000000000000000000001), (7)";
+    for mut rig in rigs(server::database(), tables) {
+        rig.source_sql("GRANT LOCK TABLES ON $db.* TO repl");
+        rig.sink = "types.\"wide decimal\" = \"decimal\"\non_bad_value = \"null\"\nkeyless = \"mirror\"".to_owned();
+        assert_says(&rig.succeeds(&["check", "--ddl"]).stdout, &["`price` DECIMAL(38,20)"]);
+        rig.run_well();
+
+        rig.source_sql(
+            "INSERT INTO t VALUES (3, 100), (4, -999999999999999999.99999999999999999999), (5, 0.000000000000000000001);
+             ALTER TABLE t ADD tax DECIMAL(65,30) NOT NULL DEFAULT 0.25; DELETE FROM bag WHERE price < 3",
+        );
+        verify(&rig);
+        let tax = "0.25000000000000000000";
+        let prices = [
+            "1|9.50000000000000000000",
+            "2|NULL",
+            "3|100.00000000000000000000",
+            "4|-999999999999999999.99999999999999999999",
+            "5|NULL",
+        ];
+        assert_eq!(rows(&rig, "t"), prices.map(|price| format!("{price}|{tax}")));
+        assert_eq!(rig.query("SELECT MAX(price) FROM up_$db.t"), ["100.00000000000000000000"]);
+        assert_eq!(rig.query("SELECT price FROM up_$db.bag"), ["7.00000000000000000000"]);
+
+        let recorded = rig.query("SELECT row_key, reason FROM up_$db.ms_errors WHERE target_table = 't'");
+        assert_eq!(recorded, ["id=2 out_of_range", "id=5 out_of_range"]);
+        lose_and_repair(&rig, "t", "id > 1");
+    }
+}

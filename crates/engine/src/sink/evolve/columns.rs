@@ -242,7 +242,9 @@ fn encoded(
     options: &EncodeOptions,
     rules: &ValueRules,
 ) -> Option<serde_json::Value> {
-    if let ColumnValue::DecimalText(text) = value {
+    if let ColumnValue::DecimalText(text) = value
+        && rules.conversion(name).is_none()
+    {
         return Some(String::from_utf8_lossy(text).into());
     }
 

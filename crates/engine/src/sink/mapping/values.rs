@@ -36,7 +36,8 @@ pub(crate) fn rules(
         } else {
             settings.conversion(&original.name, booleans.contains(&ordinal), column, route)
         };
-        if let Some(to) = conversion {
+        // A key that does not fit could not become NULL, and would stop the target.
+        if let Some(to) = conversion.filter(|to| !is_key || *to != Conversion::WideDecimal) {
             rules.conversions.push((column.name.clone(), to));
         }
     }
