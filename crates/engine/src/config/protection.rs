@@ -112,14 +112,12 @@ impl<'c> Protection<'c> {
 
     /// The names of the excluded columns, and of those that `columns` masks or computes.
     pub(crate) fn hidden(&self) -> Vec<String> {
-        let replaced = self.sections().into_iter().flat_map(|section| &section.columns).map(|(name, _)| name.clone());
-        replaced.chain(self.excluded()).collect()
+        self.sections().into_iter().flat_map(ShapeSection::hidden_columns).chain(self.excluded()).collect()
     }
 
     /// Like [`Self::hidden`], for the target `sink` alone.
     pub(crate) fn hidden_in(&self, sink: (&str, &str)) -> Vec<String> {
-        let entries = self.of_target(sink).into_iter().flat_map(|section| &section.columns);
-        entries.map(|(name, _)| name.clone()).chain(self.excluded()).collect()
+        self.of_target(sink).into_iter().flat_map(ShapeSection::hidden_columns).chain(self.excluded()).collect()
     }
 
     /// Whether an entry of `columns` reads the source column `name`.

@@ -48,6 +48,12 @@ pub(super) enum CastType {
     String,
 }
 
+impl CastType {
+    const fn is_number(self) -> bool {
+        !matches!(self, Self::Boolean | Self::Date | Self::DateTime(_) | Self::VarChar(_) | Self::String)
+    }
+}
+
 impl fmt::Display for CastType {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -285,6 +291,13 @@ impl Expr {
             }
         });
         names
+    }
+
+    /// Whether the expression only casts `column` to a number type, which does not hide its values.
+    pub(crate) fn is_numeric_cast_of(&self, column: &str) -> bool {
+        let Kind::Call(Func::Cast(to) | Func::TryCast(to), args) = &self.kind else { return false };
+        let [Self { kind: Kind::Column(name), .. }] = args.as_slice() else { return false };
+        to.is_number() && name.to_lowercase() == column.to_lowercase()
     }
 
     pub(super) fn has_dashes(&self, dashes: Dashes) -> bool {

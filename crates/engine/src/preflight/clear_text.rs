@@ -7,7 +7,7 @@ use crate::config::{Config, NameCase, Target};
 use crate::schema::catalog::{Catalog, CatalogTable};
 use crate::schema::hidden::{self, has_column_name};
 use crate::schema::ident::QualifiedName;
-use crate::schema::shape::Origin;
+use crate::schema::shape::{Origin, is_numeric_cast};
 use crate::text::plural;
 
 /// The source columns that a target loads.
@@ -27,6 +27,11 @@ impl Loaded {
                 for origin in &shape.origins {
                     match origin {
                         Origin::Source(_, name) => loaded.clear.push(name.clone()),
+                        Origin::Computed { formula, replaces: Some((_, name)) }
+                            if is_numeric_cast(&formula.canonical, name) =>
+                        {
+                            loaded.clear.push(name.clone());
+                        }
                         Origin::Computed { formula, replaces: Some((_, name)) } => {
                             loaded.masked.push((name.clone(), formula.key.clone()));
                         }

@@ -111,3 +111,23 @@ fn a_wide_decimal_is_a_number_or_a_bad_value() {
         lose_and_repair(&rig, "t", "id > 1");
     }
 }
+
+#[test]
+fn a_numeric_cast_is_no_mask() {
+    let tables = "CREATE TABLE t (id INT PRIMARY KEY, price DECIMAL(65,30)); INSERT INTO t VALUES (1, 9.5)";
+    let setting = |expression| format!("[[table]]\nmatch = \"$db.t\"\ncolumns.price = \"{expression}\"");
+    for mut rig in rigs(server::database(), tables) {
+        rig.run_well();
+        rig.tail = setting("cast(price as decimal(38,2))");
+        assert!(!rig.succeeds(&["check"]).stdout.contains("clear text"));
+        rig.source_sql("INSERT INTO t VALUES (2, 0.125)");
+        verify(&rig);
+        assert_eq!(rows(&rig, "t"), ["1|9.50", "2|0.13"]);
+        assert_eq!(rig.history("t"), "r1 c2");
+        assert!(!rig.status_text().contains("clear text"));
+
+        // A mask that replaces the cast hides values that the history has.
+        rig.tail = setting("cast(price * 0 as decimal(38,2))");
+        assert_says(&rig.run().stderr, &["its history has column `price` in clear text"]);
+    }
+}

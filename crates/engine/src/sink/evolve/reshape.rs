@@ -20,6 +20,7 @@ use super::plan::Read;
 use crate::checkpoint::Step;
 use crate::config::{Drops, Reread, SchemaPolicy};
 use crate::delivery::TableMode;
+use crate::schema::shape::is_numeric_cast;
 use crate::topology::MUST_ASK;
 
 /// How the values of a column, or the result of a filter, derive from a source row.
@@ -48,8 +49,10 @@ impl ColumnDefinition {
         self.source == other.source && (self.source.is_some() || self.name.to_lowercase() == other.name.to_lowercase())
     }
 
-    const fn is_copy(&self) -> bool {
-        self.source.is_some() && self.recipe.expression.is_none()
+    /// Whether the column shows the values of its source column, unchanged or cast to a number.
+    fn is_clear(&self) -> bool {
+        let Some(source) = &self.source else { return false };
+        self.recipe.expression.as_ref().is_none_or(|canonical| is_numeric_cast(canonical, source))
     }
 
     /// Whether this is the column in which `keep_deleted` stores the deletion time.
@@ -233,7 +236,7 @@ impl Differences {
         self.what.push(format!("column `{name}` removed"));
         self.needs_rebuild |= column.is_key;
 
-        if column.is_copy() {
+        if column.is_clear() {
             self.masked.push(name);
         } else if drop && !column.is_mark() {
             self.steps.push(Step::Drop { name });
@@ -248,7 +251,7 @@ impl Differences {
         self.needs_rebuild |= column.is_key;
         self.values |= !column.is_mark();
 
-        if column.is_copy() {
+        if column.is_clear() {
             self.unmasked.push(name.clone());
         }
         // If `keep_deleted` is enabled again, reuse its old column, so that rows stay marked as deleted.
@@ -277,7 +280,7 @@ impl Differences {
         }
 
         self.what.push(format!("the values of `{name}`"));
-        match (before.is_copy(), now.is_copy()) {
+        match (before.is_clear(), now.is_clear()) {
             (true, false) => self.masked.push(name.clone()),
             (false, true) => self.unmasked.push(name.clone()),
             _ => {}
@@ -339,10 +342,11 @@ pub(crate) fn outdates([old, new]: [&TargetDefinition; 2], filter_counts: bool) 
     filter_counts && old.filter != new.filter || old.columns.iter().any(is_outdated)
 }
 
-/// Returns the columns that `old` copies unchanged and `new` masks or excludes.
+/// Returns the columns that `old` has in clear text and `new` masks or excludes.
 pub(crate) fn newly_hidden([old, new]: [&TargetDefinition; 2]) -> Vec<String> {
-    let is_hidden =
-        |before: &&ColumnDefinition| before.is_copy() && !new.columns.iter().any(|now| now.is(before) && now.is_copy());
+    let is_hidden = |before: &&ColumnDefinition| {
+        before.is_clear() && !new.columns.iter().any(|now| now.is(before) && now.is_clear())
+    };
     old.columns.iter().filter(is_hidden).map(|column| column.name.clone()).collect()
 }
 
