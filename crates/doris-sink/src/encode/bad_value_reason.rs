@@ -17,6 +17,7 @@ pub(super) fn reason(plan: &ValuePlan, value: ColumnValue<'_>) -> Option<&'stati
         Fault::InvalidDate | Fault::InvalidRequiredDate => "invalid_date",
         Fault::BadText | Fault::NotUtf8 => "invalid_text",
         Fault::OutOfRange { .. } | Fault::TooManyDigits { .. } => "out_of_range",
+        Fault::NotGeometry => "invalid_geometry",
         Fault::NotANumber => "not_a_number",
         Fault::JsonLimit | Fault::VariantNumber | Fault::VariantPath => "json_limit",
         _ => return None,

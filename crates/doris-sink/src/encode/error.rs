@@ -19,6 +19,8 @@ pub(crate) enum Fault {
     OutOfRange { max: u64 },
     /// A DECIMAL that does not fit into 38 digits with this scale.
     TooManyDigits { scale: u8 },
+    /// A spatial value that is not valid well-known binary.
+    NotGeometry,
     /// A document that Doris' JSON and VARIANT cannot hold.
     JsonLimit,
     /// A document with a number that VARIANT would change.
@@ -69,6 +71,9 @@ impl fmt::Display for Fault {
                 f,
                 "the value has more digits than DECIMAL(38,{scale}), the Doris type that \"types\" selects; round it with \
                  a CAST in \"columns\", or remove \"wide decimal\" from \"types\""
+            ),
+            Self::NotGeometry => f.write_str(
+                "the value is not a valid geometry, so it has no text; correct the value, or remove geometry from \"types\"",
             ),
             Self::JsonLimit => f.write_str(
                 "the document has a member name of more than 255 bytes (254 for VARIANT) or more than 100 levels, which \

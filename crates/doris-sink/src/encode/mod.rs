@@ -23,6 +23,7 @@ mod temporal;
 mod value;
 mod value_pieces;
 mod wide_decimal;
+pub(crate) mod wkt;
 mod zone;
 
 pub use auto::{Converting, ToJson};

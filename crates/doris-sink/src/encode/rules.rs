@@ -34,6 +34,8 @@ pub enum Conversion {
     StandardTime,
     /// A DECIMAL of more than 38 digits is a DECIMAL of 38. Values that would be rounded or cut are an error.
     WideDecimal,
+    /// A spatial value is well-known text, without its SRID.
+    Wkt,
 }
 
 impl Conversion {
@@ -45,6 +47,7 @@ impl Conversion {
             (Self::Json | Self::Variant, ty) => *ty == ColumnType::Json,
             (Self::BigInt | Self::Decimal, ty) => *ty == ColumnType::BigInt { unsigned: true },
             (Self::Boolean, ty) => matches!(ty, ColumnType::TinyInt { .. }),
+            (Self::Wkt, ty) => *ty == ColumnType::Geometry,
             (Self::WideDecimal, ty) => {
                 matches!(ty, ColumnType::Decimal { precision, .. } if *precision > wide_decimal::PRECISION)
             }
@@ -63,7 +66,7 @@ impl Conversion {
                 precision: wide_decimal::PRECISION,
                 scale: wide_decimal::stored_scale(*precision, *scale),
             },
-            (Self::Encoded(_) | Self::StandardTime | Self::WideDecimal, _) => return None,
+            (Self::Encoded(_) | Self::StandardTime | Self::WideDecimal | Self::Wkt, _) => return None,
             (Self::Text, ColumnType::Binary { bytes } | ColumnType::VarBinary { max_bytes: bytes })
                 if *bytes <= VARCHAR_MAX =>
             {

@@ -16,7 +16,7 @@ use super::error::Fault;
 use super::escape::{LARGE, make_room, push_escaped, push_hex, push_json_text};
 use super::temporal::{push_valid_date, push_valid_datetime, push_valid_time, push_valid_timestamp};
 use super::{
-    Binary, Conversion, EncodeOptions, InvalidDate, ValueRules, Zone, json_limits, unpadded, uuid, wide_decimal,
+    Binary, Conversion, EncodeOptions, InvalidDate, ValueRules, Zone, json_limits, unpadded, uuid, wide_decimal, wkt,
 };
 use crate::types::DorisType;
 
@@ -87,6 +87,8 @@ pub(super) enum Kind {
     },
     Json,
     Geometry,
+    /// A spatial value as well-known text.
+    Wkt,
     Vector,
     /// UUID, INET4, INET6.
     Address,
@@ -228,6 +230,7 @@ impl ValuePlan {
                     self.kind = Kind::WideDecimal { scale: wide_decimal::stored_scale(precision, scale) };
                 }
             }
+            Some(Conversion::Wkt) => self.kind = Kind::Wkt,
             Some(Conversion::Uuid) => self.kind = Kind::Address,
             parsed @ Some(Conversion::Json | Conversion::Variant) => self.parsed_as = parsed,
             Some(Conversion::BigInt) => self.kind = Kind::Bounded { max: i64::MAX.unsigned_abs() },
@@ -359,6 +362,7 @@ impl ValuePlan {
                 written.map_err(|fault| if fault == Fault::BadText { Fault::NotUtf8 } else { fault })
             }
             (Kind::Geometry, ColumnValue::Geometry(bytes)) => self.write_hex::<CSV>(out, bytes, 0),
+            (Kind::Wkt, ColumnValue::Geometry(bytes)) => self.write_wkt::<CSV>(out, bytes),
             (Kind::Enum { labels }, ColumnValue::Enum(n)) => write_enum::<CSV>(out, labels, n),
             (Kind::Set { labels }, ColumnValue::Set(bits)) => write_set::<CSV>(out, labels, bits),
             (Kind::Json, ColumnValue::JsonText(text)) => self.write_text::<CSV>(out, scratch, text, Charset::Utf8mb4),
@@ -601,6 +605,16 @@ impl ValuePlan {
         let text = base64::engine::general_purpose::STANDARD.encode(bytes);
         self.fits(text.len())?;
         push_text::<CSV>(out, text.as_bytes())
+    }
+
+    #[inline(never)]
+    fn write_wkt<const CSV: bool>(&self, out: &mut Vec<u8>, bytes: &[u8]) -> Result<(), Fault> {
+        quote::<CSV>(out);
+        let start = out.len();
+        wkt::push(out, bytes)?;
+        self.fits(out.len().saturating_sub(start))?;
+        quote::<CSV>(out);
+        Ok(())
     }
 
     fn write_vector<const CSV: bool>(&self, out: &mut Vec<u8>, bytes: &[u8]) -> Result<(), Fault> {

@@ -43,7 +43,7 @@ impl ValuePlan {
             (ColumnValue::Bytes(bytes), Kind::Utf8 { padded: false }) => {
                 text(bytes, Charset::Utf8mb4)?.map(ColumnValue::Bytes)
             }
-            (ColumnValue::Geometry(bytes), _) => cut(bytes, PIECE)?.map(ColumnValue::Geometry),
+            (ColumnValue::Geometry(bytes), Kind::Geometry) => cut(bytes, PIECE)?.map(ColumnValue::Geometry),
             (ColumnValue::JsonText(bytes), _) => text(bytes, Charset::Utf8mb4)?.map(ColumnValue::JsonText),
             (ColumnValue::Text { bytes, charset }, _) => {
                 text(bytes, charset)?.map(|bytes| ColumnValue::Text { bytes, charset })

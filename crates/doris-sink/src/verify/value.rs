@@ -5,7 +5,7 @@ use millstream_binlog::value::{Decimal, write_uuid};
 use millstream_binlog::{Charset, ColumnType, ColumnValue, Date, DateTime};
 
 use super::Dialect;
-use crate::encode::{Conversion, Zone, unpadded, uuid, without_trailing_zeros};
+use crate::encode::{Conversion, Zone, unpadded, uuid, without_trailing_zeros, wkt};
 use crate::types::DorisType;
 
 const EPOCH: Date = Date { year: 1970, month: 1, day: 1 };
@@ -47,6 +47,7 @@ impl Printer {
             ColumnValue::Text { bytes, charset } => charset.decode(bytes, out).ok()?,
             ColumnValue::JsonText(text) => out.extend_from_slice(text),
             ColumnValue::Json(document) => document.write_to(out).ok()?,
+            ColumnValue::Geometry(bytes) if self.conversion == Some(Conversion::Wkt) => wkt::push(out, bytes).ok()?,
             ColumnValue::Bytes(bytes) | ColumnValue::Geometry(bytes) => self.binary(bytes, out)?,
             ColumnValue::Enum(0) => {}
             ColumnValue::Enum(n) => push(self.labels().get(usize::from(n).checked_sub(1)?)?),

@@ -16,13 +16,14 @@ const BINARY: [(&str, Conversion); 3] = [
 /// A MySQL type name that the `types` setting accepts, with its allowed conversions. `None` is the default conversion.
 type Mapped = (&'static str, &'static [(&'static str, Option<Conversion>)]);
 
-const TYPES: [Mapped; 5] = [
+const TYPES: [Mapped; 6] = [
     ("json", &[("json", Some(Conversion::Json)), ("variant", Some(Conversion::Variant)), ("string", None)]),
     (
         "bigint unsigned",
         &[("bigint", Some(Conversion::BigInt)), ("decimal(20,0)", Some(Conversion::Decimal)), ("largeint", None)],
     ),
     ("wide decimal", &[("decimal", Some(Conversion::WideDecimal)), ("string", None)]),
+    ("geometry", &[("wkt", Some(Conversion::Wkt)), ("string", None)]),
     ("tinyint(1)", &[("boolean", Some(Conversion::Boolean)), ("tinyint", None)]),
     ("binary(16)", &[("uuid", Some(Conversion::Uuid)), ("string", None)]),
 ];

@@ -131,3 +131,39 @@ fn a_numeric_cast_is_no_mask() {
         assert_says(&rig.run().stderr, &["its history has column `price` in clear text"]);
     }
 }
+
+#[test]
+fn spatial_values_are_well_known_text() {
+    let shapes = [
+        "POINT(116.397128 -39.9)",
+        "LINESTRING(0 0,1 1.5)",
+        "POLYGON((0 0,9 0,9 9,0 0),(5 1,6 1,6 2,5 1))",
+        "MULTIPOINT((1 2),(3 4))",
+        "MULTILINESTRING((0 0,1 1),(2 2,3 3))",
+        "MULTIPOLYGON(((0 0,1 0,1 1,0 0)))",
+        "GEOMETRYCOLLECTION(POINT(1 2),LINESTRING(0 0,1 1))",
+    ];
+    let insert = |first: usize| {
+        let row = |(id, shape): (usize, &str)| {
+            format!("({id}, ST_GeomFromText('{}'))", shape.replace("((1 2),(3 4))", "(1 2,3 4)"))
+        };
+        format!("INSERT INTO t VALUES {}", Vec::from_iter((first..).zip(shapes).map(row)).join(", "))
+    };
+    let tables = format!("CREATE TABLE t (id INT PRIMARY KEY, g GEOMETRY); {}", insert(10));
+    for mut rig in rigs(server::database(), &tables) {
+        rig.sink = "types.geometry = \"wkt\"".to_owned();
+        rig.run_well();
+        rig.source_sql(&insert(17));
+        verify(&rig);
+        let expected = Vec::from_iter((10..24).zip(shapes.iter().cycle()).map(|(id, shape)| format!("{id}|{shape}")));
+        assert_eq!(rows(&rig, "t"), expected);
+        lose_and_repair(&rig, "t", "id > 15");
+
+        // MySQL's text has the latitude first, and Doris expects the longitude first.
+        if !rig.server.flavor().is_mariadb() {
+            rig.source_sql("INSERT INTO t VALUES (99, ST_GeomFromText('POINT(39.9 116.4)', 4326))");
+            rig.run_well();
+            assert_eq!(rig.query("SELECT g FROM up_$db.t WHERE id = 99"), ["POINT(116.4 39.9)"]);
+        }
+    }
+}

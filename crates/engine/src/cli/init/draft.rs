@@ -9,7 +9,7 @@ use super::servers::{Servers, is_pattern};
 use crate::text::one_line;
 
 /// The mappings that are better than the defaults, which cannot change because existing targets have them.
-const TYPES: &str = r#"{ "bigint unsigned" = "decimal(20,0)", "wide decimal" = "decimal" }"#;
+const TYPES: &str = r#"{ "bigint unsigned" = "decimal(20,0)", "wide decimal" = "decimal", geometry = "wkt" }"#;
 
 /// Quotes `text` as a one-line TOML string, and escapes `${` so that it is not expanded.
 pub(super) fn string(text: &str) -> String {
@@ -165,7 +165,7 @@ impl fmt::Display for Draft {
             f,
             "on_bad_value = \"null\"  # a value that Doris cannot store becomes NULL, and is listed in ms_errors"
         )?;
-        writeln!(f, "types = {TYPES}  # without this, queries and drivers get text")?;
+        writeln!(f, "types = {TYPES}  # numbers instead of text, and shapes that ST_GeomFromText reads")?;
         writeln!(f, "# on_existing = \"replace\"  # take over Doris tables that another tool has filled")?;
         writeln!(f, "\n[schema]\ntruncate_markers = true  # a history gets a row with _ms_op = 't' at a TRUNCATE")?;
         writeln!(f, "reloads = \"replace\"  # a table that is dropped and created again leaves no dated table")?;
