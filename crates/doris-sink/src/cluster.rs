@@ -108,6 +108,41 @@ impl Cluster {
         self.invalid_qualified_name(&table.database, &table.table).chain(columns).collect()
     }
 
+    /// The version as (major, minor, patch), if it is known.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn release(self) -> Option<(u16, u16, u16)> {
+        self.release
+    }
+
+    /// A cluster with the result of [`release`](Self::release).
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn of_release(release: Option<(u16, u16, u16)>) -> Self {
+        Self { release, cloud: false }
+    }
+
+    /// Whether a database can have this name.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn accepts_database(self, name: &str) -> bool {
+        self.refused_database(name).is_none()
+    }
+
+    /// Whether a table can have this name, now and after an upgrade.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn accepts_table(self, name: &str) -> bool {
+        [self, Self::default()].iter().all(|cluster| cluster.refused_table(name).is_none())
+    }
+
+    /// Whether a column can have this name, now and after an upgrade.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn accepts_column(self, name: &str) -> bool {
+        [self, Self::default()].iter().all(|cluster| cluster.bad_column(name, !name.is_ascii()).is_none())
+    }
+
     /// Validates a database name and a table name.
     pub(crate) fn invalid_qualified_name<'n>(
         self,
@@ -131,7 +166,7 @@ impl Cluster {
         Some(RefusedColumn {
             column: name.to_owned(),
             reason: self.bad_column(name, non_ascii)?.into(),
-            hint: "rename the column in the source, or exclude it in a [[table]] section",
+            hint: "give the column another name with \"rename\" in a [[table]] section, or exclude it",
         })
     }
 

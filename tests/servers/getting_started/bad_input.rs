@@ -301,7 +301,7 @@ fn unsupported_tables_are_rejected() {
     server.sql(
         "USE bi_tab; CREATE TABLE beginning (k VARCHAR(90), PRIMARY KEY (k(3)));
          CREATE TABLE nokey (a INT); CREATE VIEW seen AS SELECT * FROM t;
-         CREATE TABLE fl (k DOUBLE PRIMARY KEY); CREATE TABLE reserved (id INT PRIMARY KEY, _ms_x INT)",
+         CREATE TABLE fl (k DOUBLE PRIMARY KEY)",
     );
     let Some(mut rig) = Rig::simulated(server, &[]) else { return };
     for (tables, words) in [
@@ -320,10 +320,6 @@ fn unsupported_tables_are_rejected() {
         rig.tables = tables.iter().map(ToString::to_string).collect();
         assert_error(&rig.run(), REFUSED, words);
     }
-    rig.tables = vec!["bi_tab.reserved".to_owned()];
-    let output = rig.run();
-    assert_eq!(output.exit.code, REFUSED, "{}", output.stderr);
-    assert!(output.stderr.contains("bi_tab.reserved") && output.stderr.contains("_ms_x"), "{}", output.stderr);
     assert!(!rig.home.path().join("state").exists(), "nothing was changed");
     rig.tables = vec!["bi_tab.t".to_owned(), "bi_tab.none_*".to_owned()];
     let output = rig.run();

@@ -231,7 +231,7 @@ async fn check_validates_existing_targets() {
     let Some(server) = server::lease() else { return };
     server.sql(
         "CREATE DATABASE check_doris; USE check_doris; CREATE TABLE a (id INT PRIMARY KEY, v INT);
-         CREATE TABLE b (id INT PRIMARY KEY, _ms_x INT);",
+         CREATE TABLE b (id DECIMAL(40,0) PRIMARY KEY);",
     );
     let sim = DorisSim::start(SimOptions::default()).await.unwrap();
     let url = server.url("repl");

@@ -16,6 +16,7 @@ mod policy;
 mod random;
 mod reasons;
 mod recovery;
+mod rejected_names;
 mod reloads;
 mod source;
 mod statements;

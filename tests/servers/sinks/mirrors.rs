@@ -485,11 +485,11 @@ fn status_shows_a_running_scan_and_blames_doris_once_its_rows_are_read() {
 }
 
 #[test]
-fn a_reserved_column_name_stops_only_its_table_also_after_a_resync() {
+fn a_reserved_column_name_whose_substitute_is_taken_stops_only_its_table_also_after_a_resync() {
     for (database, table, column) in [("mirror_name", "bag", "_ms_id"), ("keyed_name", "keyed", "_ms_own")] {
         let Some(rig) = rig(database, BAG) else { return };
         rig.go_live();
-        rig.source_sql(&format!("ALTER TABLE {table} ADD {column} INT"));
+        rig.source_sql(&format!("ALTER TABLE {table} ADD {column} INT, ADD c{column} INT"));
         rig.until("the quarantine", || rig.status_text().contains("1 quarantined"));
         rig.expect(&format!("resync $db.{table}"), 0, "");
         rig.until("the refusal", || rig.status_text().contains("1 refused"));

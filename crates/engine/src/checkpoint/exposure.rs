@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::checkpoint::notes::TableNotes;
+use crate::config::naming::column_substitute;
 use crate::delivery::TableMode;
 use crate::schema::hidden::has_column_name;
 use crate::schema::ident::QualifiedName;
@@ -80,9 +81,12 @@ impl Exposure {
 
     /// Those of a table's `columns` that may have the clear text. A table that `is_old` has missed later renames.
     pub(crate) fn suspects<'c>(&mut self, table: &str, is_old: bool, columns: &[&'c str]) -> Vec<&'c str> {
+        let substitute = column_substitute(&self.column);
         let is_named = |name: &&str| {
             let stem = name.rsplit_once("_until_").map_or(*name, |(stem, _)| stem);
-            [*name, stem].iter().any(|name| name.eq_ignore_ascii_case(&self.column))
+            [*name, stem]
+                .iter()
+                .any(|name| name.eq_ignore_ascii_case(&self.column) || name.eq_ignore_ascii_case(&substitute))
                 || has_column_name(stem, &self.earlier_names) && (is_old || !has_column_name(name, &self.present))
         };
         let named = Vec::from_iter(columns.iter().copied().filter(is_named));

@@ -82,6 +82,8 @@ pub(crate) enum MetadataKey {
     Rebuild,
     /// Set once the pipeline has used `label` as the default of `sink.delivery`.
     ChoseLabels,
+    /// The pipeline's [`Naming`](crate::config::naming::Naming).
+    Naming,
 }
 
 /// The condition under which the next start skips to the current binlog position and rebuilds all targets.
@@ -134,6 +136,7 @@ impl MetadataKey {
             | Self::UnansweredLoads
             | Self::AwaitedXa
             | Self::ChoseLabels
+            | Self::Naming
             | Self::Lineage
             | Self::Released
             | Self::Exposures => false,
@@ -153,6 +156,7 @@ impl MetadataKey {
             Self::LabelSearches => "remark/label_searches",
             Self::UnansweredLoads => "remark/unanswered_loads",
             Self::ChoseLabels => "remark/chose_labels",
+            Self::Naming => "remark/naming",
             Self::Lineage => "remark/lineage",
             Self::Released => "remark/released",
             Self::Exposures => "remark/exposures",

@@ -15,6 +15,7 @@ mod login;
 mod mirror;
 mod misplaced;
 mod name_case;
+pub(crate) mod naming;
 pub(crate) mod on_existing;
 mod operation;
 mod pacing;
@@ -131,6 +132,7 @@ pub(crate) struct Added {
     shaping: Shaping,
     remote: Option<remote::RemoteState>,
     shapes: shape::ShapeRules,
+    naming: Option<std::sync::Arc<naming::Naming>>,
     /// The routes that have `shard`.
     shards: Vec<(Route, Template)>,
     /// Warnings about settings that are valid but probably unintended.

@@ -4,6 +4,7 @@ use core::fmt;
 
 use super::Template;
 use super::Writers;
+use super::naming::Naming;
 use crate::config::{Added, NameCase, Pattern, fallback};
 pub use crate::delivery::TableMode;
 
@@ -21,9 +22,17 @@ pub struct Route {
 }
 
 impl Route {
-    /// The target database and table for a source table that matches this route.
-    fn to(&self, source: (&str, &str), case: NameCase) -> (String, String) {
-        (self.database.fill(&self.pattern, source, case), self.table.fill(&self.pattern, source, case))
+    /// The target database and table for a source table that matches this route. A name that the user has written in
+    /// full is never replaced.
+    fn to(&self, source: (&str, &str), case: NameCase, naming: Option<&Naming>) -> (String, String) {
+        let fill = |template: &Template, valid: fn(&Naming, String) -> String| {
+            let name = template.fill(&self.pattern, source, case);
+            match naming {
+                Some(naming) if template.has_placeholder() => valid(naming, name),
+                _ => name,
+            }
+        };
+        (fill(&self.database, Naming::database), fill(&self.table, Naming::table))
     }
 
     /// The route's target as a pattern, with `*` for each placeholder.
@@ -106,21 +115,39 @@ impl Routes {
     /// The targets of one table: one per matching route in the order written, or `db.table` in the default mode.
     #[must_use]
     pub fn targets(&self, database: &str, table: &str, case: NameCase) -> Vec<Target> {
+        self.targets_named(database, table, case, self.added.naming.as_deref())
+    }
+
+    /// Like [`Self::targets`], with another naming. Without one, the targets have the names that the routes give them.
+    pub(crate) fn targets_named(
+        &self,
+        database: &str,
+        table: &str,
+        case: NameCase,
+        naming: Option<&Naming>,
+    ) -> Vec<Target> {
         let mode = self.modes.iter().find(|(pattern, _)| pattern.matches(database, table, case)).map(|(_, mode)| *mode);
         let routed: Vec<Target> = self
             .list
             .iter()
             .filter(|r| r.pattern.matches(database, table, case))
             .map(|r| {
-                let (database, table) = r.to((database, table), case);
+                let (database, table) = r.to((database, table), case, naming);
                 Target { database, table, mode: mode.or(r.mode).unwrap_or(self.default_mode) }
             })
             .collect();
         if routed.is_empty() {
             let mode = mode.unwrap_or(self.default_mode);
-            return vec![Target { database: database.to_owned(), table: table.to_owned(), mode }];
+            let database = naming.map_or_else(|| database.to_owned(), |it| it.database(database.to_owned()));
+            let table = naming.map_or_else(|| table.to_owned(), |it| it.table(table.to_owned()));
+            return vec![Target { database, table, mode }];
         }
         routed
+    }
+
+    /// Whether `naming` replaces the name of any target of this table.
+    pub(crate) fn replaces_name(&self, (database, table): (&str, &str), case: NameCase, naming: &Naming) -> bool {
+        self.targets_named(database, table, case, Some(naming)) != self.targets_named(database, table, case, None)
     }
 
     /// Finds targets that would be written twice. Shards of a merged table clash only if they have the same shard name.
@@ -182,7 +209,7 @@ impl Routes {
     /// Whether `route` maps this source table to this target.
     pub(super) fn leads(&self, route: &Route, source: (&str, &str), sink: (&str, &str), case: NameCase) -> bool {
         route.pattern.matches(source.0, source.1, case) && {
-            let (database, table) = route.to(source, case);
+            let (database, table) = route.to(source, case, self.added.naming.as_deref());
             self.is_target(source, (&database, &table), sink, case)
         }
     }

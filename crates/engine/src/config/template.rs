@@ -69,6 +69,10 @@ impl Template {
         })
     }
 
+    pub(super) fn has_placeholder(&self) -> bool {
+        self.0.iter().any(|piece| matches!(piece, Piece::Placeholder(..)))
+    }
+
     /// The name with `*` for each placeholder.
     pub(super) fn outline(&self) -> String {
         self.filled(|_| "*".to_owned())

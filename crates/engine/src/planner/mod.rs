@@ -1,6 +1,7 @@
 //! Decides what each table and target needs, for `check`, for startup and for a table that is added later. Does no I/O.
 
 mod alias;
+pub(crate) mod collisions;
 mod decide;
 mod events;
 pub(crate) mod exposure;

@@ -11,6 +11,7 @@ use millstream_doris_sink::{TargetTable, ValueRules};
 use super::targets::routed_targets;
 use crate::checkpoint::Alias;
 use crate::checkpoint::{StoredTable, StoredTarget, TableNotes};
+use crate::config::naming::Naming;
 use crate::config::{self, Config, NameCase, fallback};
 use crate::delivery::{ModeQuestions, TableMode, sink_mode};
 use crate::error::RunError;
@@ -25,7 +26,7 @@ use crate::schema::versioned;
 use crate::sink::mapping::RowMapping;
 use crate::sink::mapping::layout::ColumnNames;
 use crate::sink::mapping::partition::{self, Partitioning};
-use crate::sink::mapping::values;
+use crate::sink::mapping::{names, values};
 use crate::snapshot::pool::TableReader;
 use crate::snapshot::sql::TableSql;
 
@@ -51,6 +52,7 @@ pub(crate) struct TableSpec {
     /// The shape of each target, or why its settings do not fit. Empty if the table has no shape settings.
     shapes: Vec<(QualifiedName, Bound)>,
     values: config::TableValues,
+    naming: Option<Arc<Naming>>,
     /// The merged tables that this table is routed to, each with its shard name.
     shards: Vec<(QualifiedName, String)>,
     pub(super) aliases: Vec<(QualifiedName, Alias)>,
@@ -112,6 +114,7 @@ impl TableSpec {
             whole,
             case,
             values,
+            naming: config.naming().cloned(),
         })
     }
 
@@ -147,6 +150,10 @@ impl TableSpec {
         (database, table): (&str, &str),
         mode: TableMode,
     ) -> Result<TargetTable, RunError> {
+        if let Some(why) = names::collision(mapping) {
+            return Err(StopReason::TableRefused.refused(why));
+        }
+
         let mut plan = values::plan(mapping, &self.values(mapping, mode), (database, table), sink_mode(mode))
             .map_err(|e| StopReason::TableRefused.refused(e.to_string()))?;
         partition::require_value(mapping, &mut plan);
@@ -225,7 +232,11 @@ impl TableSpec {
 
     /// The part of [`mapping`](Self::mapping) that is the same in every mode.
     fn columns(&self, sink: (&str, &str)) -> Result<RowMapping, RunError> {
-        let mapping = self.unpartitioned(sink)?;
+        let mut mapping = self.unpartitioned(sink)?;
+        if let Some(naming) = &self.naming {
+            mapping = names::with_valid_names(mapping, naming);
+        }
+
         let mapping = match entry_of(&self.partitionings, sink) {
             Some((_, partitioning)) => {
                 partitioning.apply(mapping).map_err(|why| StopReason::TableRefused.refused(why))?

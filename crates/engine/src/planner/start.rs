@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
 use millstream_binlog::TableSchema;
 
+use super::collisions;
 use super::key::{NewKey, lacks_index};
 use super::mode::StartMode;
 use super::protection;
@@ -221,14 +222,17 @@ impl StartPlan {
         let helpers = catalog.migration_helpers(&config.source.tables);
         let renewed: HashSet<QualifiedName> =
             pending.renewals.iter().map(|r| QualifiedName::new(&r.database, &r.table)).collect();
+        let colliding = collisions::new_tables(config, catalog, |table| stored.contains_key(&table.parts()));
         for table in &catalog.tables {
             let key = QualifiedName::of(&table.schema);
             let before = stored.get(&name(&table.schema));
             if before.is_some() && past != StartMode::Dropped {
                 continue;
             }
-            // The main loop skips the helper table of an online migration, and reports that.
-            if past == StartMode::Kept || renewed.contains(&key) || before.is_none() && helpers.contains(&key) {
+            // The main loop skips the helper table of an online migration, refuses a table whose names collide, and
+            // reports both.
+            let is_left_out = before.is_none() && helpers.contains(&key) || colliding.contains_key(&key);
+            if past == StartMode::Kept || renewed.contains(&key) || is_left_out {
                 self.appeared.push(key);
                 continue;
             }

@@ -7,6 +7,7 @@ use millstream_wire::Error;
 
 use crate::checkpoint::released::ReleasedTargets;
 use crate::checkpoint::{DynStore, MetadataKey, PendingChanges, Request, StoredState, TableNotes};
+use crate::config::naming::Naming;
 use crate::config::{Config, NameCase, Sink, Target};
 use crate::connect::is_permanent;
 use crate::planner::prediction::Predictions;
@@ -16,6 +17,7 @@ use crate::schema::catalog::Catalog;
 use crate::schema::default::ColumnDefault;
 use crate::schema::exact::is_locked;
 use crate::schema::ident::QualifiedName;
+use crate::sink::doris::naming::unusual_targets;
 use crate::status::source_host::SourceHost;
 use crate::status::{Board, Side};
 
@@ -44,6 +46,10 @@ pub(super) struct Findings {
     pub(super) nulls_zero_dates: bool,
     /// The `sink.hash_version` of the last run.
     pub(super) hash_version: u8,
+    /// The stored naming, or the one that the next start chooses.
+    pub(super) naming: Option<Naming>,
+    /// Without a stored naming: see [`unusual_targets`].
+    pub(super) unusual_targets: BTreeSet<QualifiedName>,
     /// Whether the pipeline has started before.
     pub(super) has_run: bool,
     /// Whether the next start continues from the stored position. A first start and a full resync do not.
@@ -237,6 +243,8 @@ impl Findings {
         let targets = state.as_ref().map(|state| stored_targets(state, &pending));
         let targets = targets.or_else(|| is_unstarted.then(BTreeMap::new));
         let existing = state.as_ref().map(|state| existing_targets(state, &pending)).unwrap_or_default();
+        let naming = store.metadata::<Naming>(MetadataKey::Naming).ok().flatten();
+        let unusual = state.as_ref().filter(|_| naming.is_none()).map(|state| unusual_targets(state, &pending));
         let known: Option<BTreeSet<_>> = state.map(|state| {
             let left_out = state.left_out();
             let followed = state.tables.iter().filter(|t| !left_out.contains(&(&*t.schema.database, &*t.schema.table)));
@@ -252,6 +260,8 @@ impl Findings {
             fresh,
             last_host: last_host.map(|host| host.address),
             nulls_zero_dates,
+            naming,
+            unusual_targets: unusual.unwrap_or_default(),
             has_run: known.is_some(),
             continues,
             file_position,

@@ -81,8 +81,14 @@ fn target_databases(config: &Config, case: NameCase) -> BTreeSet<String> {
         }
     }
     tables.retain(|(database, table)| config.source.tables.captures(database, table, case));
-    let targets = tables.into_iter().flat_map(|(database, table)| config.routes.targets(database, table, case));
-    targets.map(|target| target.database).filter(|database| !database.contains(WILDCARDS)).collect()
+
+    let mut databases = BTreeSet::new();
+    for (database, table) in tables {
+        let routed = config.routes.targets_named(database, table, case, None);
+        let targets = routed.into_iter().zip(config.routes.targets(database, table, case));
+        databases.extend(targets.filter(|(routed, _)| !routed.database.contains(WILDCARDS)).map(|(_, to)| to.database));
+    }
+    databases
 }
 
 /// Warnings for the Doris databases that are not `used` yet.

@@ -2,14 +2,26 @@
 
 use super::{Findings, Plan, rules};
 use crate::config::{Config, Target};
-use crate::schema::catalog::{self, Catalog};
+use crate::planner::collisions;
+use crate::schema::catalog::{self, Catalog, CatalogTable};
+use crate::schema::ident::QualifiedName;
 use crate::text::advice::with_route_hint;
 
 /// Resolves the targets of every table, and reports tables whose targets conflict.
 pub(super) fn plans(config: &Config, catalog: &Catalog, found: &mut Findings) -> Vec<Plan> {
     let names: Vec<(String, String)> =
         catalog.tables.iter().map(|t| (t.schema.database.clone(), t.schema.table.clone())).collect();
-    let targets = Vec::from_iter(catalog.tables.iter().map(|t| found.targets_of(config, &t.schema, catalog.case)));
+    let colliding = collisions::new_tables(config, catalog, |table| found.columns.contains_key(table));
+    let targets_of = |CatalogTable { schema, .. }: &CatalogTable| {
+        let is_left_out = colliding.contains_key(&QualifiedName::of(schema));
+        if is_left_out { Vec::new() } else { found.targets_of(config, schema, catalog.case) }
+    };
+    let targets = Vec::from_iter(catalog.tables.iter().map(targets_of));
+    for (table, why) in colliding {
+        found.warnings.push(format!("{why} (this table is not replicated until this is fixed)"));
+        found.rejected.insert(table, why);
+    }
+
     let sources = names.iter().map(|(d, t)| (d.as_str(), t.as_str()));
     let clashes = config.routes.clashes_among(sources.zip(targets.iter().cloned()), catalog.case);
     for clash in clashes {

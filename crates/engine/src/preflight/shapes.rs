@@ -13,6 +13,7 @@ use crate::schema::hidden::{self, has_column_name};
 use crate::schema::ident::QualifiedName;
 use crate::schema::shape::{self, Origin, Shape, SourceTable};
 use crate::sink::mapping::RowMapping;
+use crate::sink::mapping::names::with_valid_names;
 use crate::sink::mapping::values;
 
 const OLD_HASH: &str = "hashes its argument as earlier releases computed it, which differs from MySQL for some values. Set \
@@ -93,6 +94,10 @@ pub(super) fn check(config: &Config, catalog: &Catalog, plans: &[Plan], found: &
         if !found.is_unchanged(config, catalog.case, &table.schema) && described.insert(target) {
             let settings = config.values().of(database, name, catalog.case);
             let mut mapping = RowMapping::shaped(shape.clone());
+            if let Some(naming) = config.naming() {
+                mapping = with_valid_names(mapping, naming);
+            }
+            let shape = mapping.to_shape();
             if target.mode.holds_current_rows() && shape.schema.key.is_empty() {
                 mapping = mapping.with_row_id().unwrap_or(mapping);
             }

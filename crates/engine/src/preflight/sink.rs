@@ -65,6 +65,8 @@ pub(crate) async fn doris(
         ));
     }
     found.warnings.extend(super::values::variant_warning(targets.iter().map(|t| &t.target)));
+    let replaced_names = super::names::warning(config, &targets, found);
+    found.warnings.extend(replaced_names);
     found.lines.extend(super::values::fixed_offset_line(&targets));
     let client = match config.doris_client() {
         Ok(Some(client)) => client,

@@ -60,6 +60,14 @@ impl Origin {
         }
     }
 
+    /// The name of the source column that is copied or replaced.
+    pub(crate) fn source_name(&self) -> Option<&str> {
+        match self {
+            Self::Source(_, name) | Self::Computed { replaces: Some((_, name)), .. } => Some(name),
+            Self::Computed { .. } | Self::DeletedAt | Self::RowId => None,
+        }
+    }
+
     /// Whether the same source row can give different values.
     pub(crate) fn is_volatile(&self) -> bool {
         match self {

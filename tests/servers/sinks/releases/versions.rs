@@ -18,8 +18,8 @@ fn the_string_limit_is_probed_unless_it_is_set() {
 }
 
 #[test]
-fn check_rejects_a_name_that_only_early_2_1_releases_allow() {
+fn a_name_that_only_early_2_1_releases_allow_is_replaced() {
     let Some(rig) = fixture(SimOptions::profile(Profile::V2_1)) else { return };
     rig.source_sql("ALTER TABLE t ADD `a>b` INT");
-    rig.expect("check", 2, "does not allow");
+    rig.expect("check --ddl", 0, "`a_b` INT");
 }

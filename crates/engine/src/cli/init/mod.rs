@@ -158,7 +158,7 @@ pub(super) fn init(args: &InitArgs) -> Result<(), Failure> {
 async fn inspect(config: &Config, draft: &mut Draft) -> Vec<String> {
     let probed = Box::pin(probe_doris(config, &draft.servers)).await;
     let cluster = probed.as_ref().copied().unwrap_or_default();
-    let mut problems = Box::pin(survey::source(config, cluster, draft)).await.err().unwrap_or_default();
+    let mut problems = Box::pin(survey::source(config, draft)).await.err().unwrap_or_default();
     problems.extend(probed.err());
     if cluster.is_cloud() {
         draft.sink.push(

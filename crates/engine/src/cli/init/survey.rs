@@ -3,13 +3,14 @@
 use std::time::Duration;
 
 use millstream_binlog::{Column, ColumnType, TableSchema};
-use millstream_doris_sink::{Cluster, Mode, TargetTable};
+use millstream_doris_sink::{Mode, Refused, TargetTable};
 use millstream_wire::{Connection, Error};
 
 use super::draft::{Draft, comment, string};
 use super::servers::is_pattern;
 use super::time_zone;
 use super::url::distinct;
+use crate::config::naming::Naming;
 use crate::config::{Config, Pattern};
 use crate::error::chain;
 use crate::preflight;
@@ -31,7 +32,7 @@ const SAMPLE: (usize, usize) = (200, 1000);
 const LOAD_SAMPLES: (u32, Duration) = (10, Duration::from_millis(50));
 
 /// Adds the settings that the source's tables need to the draft. The error lists the problems to fix first.
-pub(super) async fn source(config: &Config, cluster: Cluster, draft: &mut Draft) -> Result<(), Vec<String>> {
+pub(super) async fn source(config: &Config, draft: &mut Draft) -> Result<(), Vec<String>> {
     let failed = |e: Error| vec![super::advice::source(config, &e)];
     let mut connection = crate::connect::connect(&config.source.connect_options()).await.map_err(failed)?;
     // This read fails if no table matches. A table that cannot be captured is not an error: it is listed in `left_out`.
@@ -70,7 +71,7 @@ pub(super) async fn source(config: &Config, cluster: Cluster, draft: &mut Draft)
         }
     };
     exclude_unsupported(&mut connection, &catalog, draft).await;
-    let tables = choose_tables(config, cluster, catalog, draft);
+    let tables = choose_tables(config, catalog, draft);
     super::shards::suggest(&tables, draft);
     settings(&mut connection, &tables, draft)
         .await
@@ -108,13 +109,18 @@ fn full_name(schema: &TableSchema) -> String {
     format!("{}.{}", schema.database, schema.table)
 }
 
-/// Returns why Doris would reject `name` as a table name. Database and column names are left to the preflight check at
-/// the end of `init`.
-fn invalid_name(cluster: Cluster, schema: &TableSchema, name: String) -> Option<String> {
-    let mut target = TargetTable::plan(schema, "d", "t", Mode::Append).ok()?;
-    target.table = name;
-    target.columns.clear();
-    cluster.refused_names(&target).first().map(|refused| format!("{}. To include it, {}", refused.reason, refused.hint))
+/// Why Doris cannot use the key of a table that can still be a history.
+fn unusable_key(schema: &TableSchema, (database, table): (String, String)) -> Option<Refused> {
+    let naming = Naming::default();
+    let database = naming.database(database);
+    let table = naming.table(table);
+    let mut schema = schema.clone();
+    for column in &mut schema.columns {
+        column.name = naming.column(core::mem::take(&mut column.name));
+    }
+
+    let plan = |mode| TargetTable::plan(&schema, &database, &table, mode);
+    plan(Mode::Upsert).err().filter(|_| !schema.key.is_empty() && plan(Mode::Append).is_ok())
 }
 
 /// Excludes the tables with unsupported definitions. A missing privilege or a lock is temporary, so such a table stays
@@ -129,7 +135,7 @@ async fn exclude_unsupported(connection: &mut Connection, catalog: &Catalog, dra
 }
 
 /// Excludes the tables that cannot be replicated, and returns the others.
-fn choose_tables(config: &Config, cluster: Cluster, mut catalog: Catalog, draft: &mut Draft) -> Vec<CatalogTable> {
+fn choose_tables(config: &Config, mut catalog: Catalog, draft: &mut Draft) -> Vec<CatalogTable> {
     let helpers = catalog.migration_helpers(&config.source.tables);
     catalog.read_whole(|_, _| true);
     let mut tables = catalog.tables;
@@ -137,15 +143,11 @@ fn choose_tables(config: &Config, cluster: Cluster, mut catalog: Catalog, draft:
         if helpers.contains(&QualifiedName::new(&schema.database, &schema.table)) {
             return false;
         }
-        let problem = if storage::has_consistent_reads(engine) || storage::needs_read_lock(engine) {
-            let (_, name) = draft.servers.target_of(&schema.database, &schema.table);
-            // Excluding a name that contains a wildcard could also exclude other tables.
-            invalid_name(cluster, schema, name).filter(|_| !is_pattern(&schema.table))
-        } else {
-            Some(format!("the storage engine {engine} is not supported"))
-        };
-        problem.iter().for_each(|why| draft.exclude(&full_name(schema), why));
-        problem.is_none()
+        let is_supported = storage::has_consistent_reads(engine) || storage::needs_read_lock(engine);
+        if !is_supported {
+            draft.exclude(&full_name(schema), &format!("the storage engine {engine} is not supported"));
+        }
+        is_supported
     });
     draft.tables = tables.len();
     tables
@@ -172,8 +174,7 @@ async fn settings(connection: &mut Connection, tables: &[CatalogTable], draft: &
     let mut waits = Vec::new();
     for CatalogTable { schema, engine, .. } in tables {
         let target = draft.servers.target_of(&schema.database, &schema.table);
-        let plan = |mode| TargetTable::plan(schema, &target.0, &target.1, mode);
-        if let (false, Err(refused), Ok(_)) = (schema.key.is_empty(), plan(Mode::Upsert), plan(Mode::Append)) {
+        if let Some(refused) = unusable_key(schema, target) {
             draft.histories.push(full_name(schema));
             draft.section(
                 &full_name(schema),

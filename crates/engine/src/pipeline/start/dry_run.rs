@@ -74,7 +74,7 @@ fn describe_restart(config: &Config) -> Result<Vec<String>, RunError> {
 }
 
 async fn dry_run(config: &Config, store: Store<MemoryBackend>, checked: &mut Checked) -> Result<(), RunError> {
-    let config = &config.clone().with_default_hash_version(store.semantics()?.1);
+    let config = &config.clone().with_default_hash_version(store.semantics()?.1).with_naming(checked.naming.clone());
 
     // A running process has checked the binlog itself, and has moved on since it sent its state.
     let hosts = Hosts::new(&config.source);

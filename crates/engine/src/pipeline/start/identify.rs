@@ -12,6 +12,7 @@ use millstream_wire::{ConnectOptions, Connection};
 use crate::checkpoint::RebuildWhen;
 use crate::checkpoint::remote::Lease;
 use crate::checkpoint::{DynStore, MetadataKey, StoredState};
+use crate::config::naming::Naming;
 use crate::config::{self, Config};
 use crate::error::RunError;
 use crate::planner::StartMode;
@@ -20,6 +21,7 @@ use crate::preflight;
 use crate::random::{new_uuid, random_bits};
 use crate::reason::StopReason;
 use crate::sink;
+use crate::sink::doris::naming;
 use crate::snapshot::dialect::ChunkReadMode;
 use crate::snapshot::reader;
 use crate::source::failover::Hosts;
@@ -172,8 +174,25 @@ async fn with_cluster_defaults(
             // Each load writes an object for each tablet.
             config.disable_early_closes();
         }
+        config = config.with_naming(Some(stored_naming(client, store, state).await?));
     }
     Ok(config)
+}
+
+/// Reads the pipeline's naming, or chooses and stores it.
+async fn stored_naming(
+    client: &DorisClient,
+    store: &mut DynStore<'_>,
+    state: &StoredState,
+) -> Result<Naming, RunError> {
+    if let Some(stored) = store.metadata(MetadataKey::Naming)? {
+        return Ok(stored);
+    }
+
+    let existing = naming::unusual_targets(state, &store.pending_changes()?);
+    let chosen = Box::pin(naming::choose(client, &existing)).await.map_err(sink::unanswered)?;
+    store.set_metadata(MetadataKey::Naming, &chosen)?;
+    Ok(chosen)
 }
 
 /// Checks that a new pipeline's JSON Lines file is empty, because existing lines cannot be its own output.

@@ -19,6 +19,7 @@ pub(crate) mod last_loads;
 mod leftovers;
 pub(crate) mod load;
 pub(crate) mod load_log;
+pub(crate) mod naming;
 pub(crate) mod observed;
 mod open_loads;
 pub(crate) mod patience;

@@ -5,6 +5,7 @@ use millstream_doris_sink::table::{ExistingColumn, ExistingTable, Source, Target
 use millstream_doris_sink::{DorisType, TargetTable};
 
 use crate::checkpoint::{Step, TableNotes};
+use crate::config::naming::column_substitute;
 use crate::delivery::{ModeQuestions, TableMode};
 use crate::schema::hidden::has_column_name;
 use crate::schema::ident::QualifiedName;
@@ -200,6 +201,8 @@ impl ExtraColumns {
         let planned: Vec<String> = plan.columns.iter().map(|column| column.name.clone()).collect();
         let kept = &notes.target(sink).kept;
         let kept = if plan.mode.holds_current_rows() { kept.of(TableMode::Upsert).clone() } else { kept.all() };
+        // Some of these are the source's names.
+        let substitutes = Vec::from_iter(notes.superseded.iter().map(|name| column_substitute(name)));
         let mut extra = Self::default();
 
         for name in columns.iter().map(|column| column.name.clone()) {
@@ -209,6 +212,7 @@ impl ExtraColumns {
             } else if name.starts_with(SWAPPED)
                 || name == millstream_doris_sink::table::ROW_ID
                 || has_column_name(&name, &notes.superseded)
+                || has_column_name(&name, &substitutes)
             {
                 extra.superseded.push(name);
             } else {

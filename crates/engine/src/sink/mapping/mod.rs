@@ -2,6 +2,7 @@
 //! takes into a load.
 
 pub(crate) mod layout;
+pub(crate) mod names;
 pub(crate) mod partition;
 pub(crate) mod periods;
 pub(crate) mod shaper;
