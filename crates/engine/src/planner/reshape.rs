@@ -285,6 +285,7 @@ fn plan_target(
         mode,
         policy: rules.schema(database, name, case),
         is_table: matches!(configs[1].sink, Sink::Doris(_)),
+        is_shard,
         keeps_rows: notes.keeps_rows,
         kept: notes.target(&pending.visible(target)).kept.of(mode),
         can_refill: !table.is_whole() && rules.filter(database, name, case).is_none(),

@@ -203,3 +203,35 @@ fn another_hash_key_refills() {
         assert!(!state.windows(7).any(|bytes| bytes == b"-secret"));
     }
 }
+
+#[test]
+fn a_history_loses_an_excluded_column_only_after_a_resync() {
+    for setting in ["exclude = [\"v\"]", "include = [\"id\", \"w\"]"] {
+        for mut rig in rigs(server::database(), &plain(&["t", "other"])) {
+            let values = |rig: &Rig, table: &str| rig.query(&format!("SELECT MAX(v) FROM log_$db.{table}"));
+            rig.upserts = false;
+            rig.run_well();
+            rig.source_sql("UPDATE t SET v = 77 WHERE id = 1; UPDATE t SET v = 0 WHERE id = 1");
+            rig.run_well();
+
+            let edit = format!("[[table]]\nmatch = \"$db.t\"\n{setting}");
+            rig.tail.clone_from(&edit);
+            rig.expect("check", 0, "its history has earlier values of `v`");
+            rig.source_sql("UPDATE t SET v = 78 WHERE id = 2");
+            assert!(!rig.run().exit.success());
+            assert_eq!(values(&rig, "t"), ["77"]);
+
+            rig.tail.clear();
+            rig.run_well();
+            assert_eq!(rig.history("t"), "r1 r2 u1 u1 u2");
+
+            rig.tail = edit;
+            rig.run();
+            rig.expect("resync $db.t", 0, "");
+            rig.run();
+            assert_eq!(rig.history("t"), "r1 r2");
+            assert_eq!(values(&rig, "t"), [""; 0]);
+            assert_eq!(values(&rig, &rig.old_tables(&rig.log, "t")[0]), ["78"]);
+        }
+    }
+}

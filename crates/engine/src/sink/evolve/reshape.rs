@@ -3,7 +3,7 @@
 //! | What changed | Upsert target | History |
 //! |---|---|---|
 //! | a column is added, removed or renamed | the same in Doris; a new column is refilled | the same in Doris |
-//! | a column is excluded | it is dropped | it is dropped |
+//! | a column is excluded | it is dropped | waits for a resync |
 //! | an expression | refill | applies to later rows |
 //! | the time zone or the hash key | refill | waits for a resync |
 //! | a column's type or conversion | rebuild | the old column is renamed and kept |
@@ -96,6 +96,8 @@ pub(crate) struct TargetFacts<'s> {
     pub(crate) policy: SchemaPolicy,
     /// Whether the target is a Doris table rather than JSON Lines output.
     pub(crate) is_table: bool,
+    /// Whether the target is a shard of a merged table, which never loses a column.
+    pub(crate) is_shard: bool,
     /// Whether the target keeps rows that the source no longer has.
     pub(crate) keeps_rows: bool,
     /// The columns that remain in the target but no longer receive values.
@@ -178,6 +180,7 @@ struct Differences {
     steps: Vec<Step>,
     renames: Vec<(String, String)>,
     kept: Vec<String>,
+    excluded: Vec<String>,
     masked: Vec<String>,
     unmasked: Vec<String>,
     /// Whether the new settings would produce different values for existing rows.
@@ -228,6 +231,7 @@ impl Differences {
     fn excluded(&mut self, column: &ColumnDefinition) {
         self.what.push(format!("column `{}` excluded", column.name));
         self.needs_rebuild |= column.is_key;
+        self.excluded.push(column.name.clone());
         self.steps.push(Step::Drop { name: column.name.clone() });
     }
 
@@ -317,6 +321,11 @@ impl Differences {
             // The table that is being rebuilt has no readers yet, so the rebuild can simply restart.
             _ if target.is_rebuilding => Ok(Read::Rebuild),
             [name] => Err(format!("its history has column `{name}` in clear text")),
+            [] if !self.excluded.is_empty() && !target.is_shard => Err(format!(
+                "its history has earlier values of {}, which the source cannot supply again. A resync starts a new \
+                 history, and keeps this one as a dated table",
+                quoted(&self.excluded)
+            )),
             [] if self.settings => Err("its history has values of another time zone or hash key".to_owned()),
             [] if target.is_altering && !self.steps.is_empty() => {
                 Err("its columns must change, and an earlier schema change is unfinished".to_owned())
