@@ -35,6 +35,16 @@ impl Pattern {
         }
     }
 
+    /// Parses what follows a `!`. An exclusion that matches nothing would go unnoticed, so stray spaces are removed. An
+    /// exact name keeps those around its dot: it may have them, and `check` warns if it excludes nothing.
+    fn parse_exclusion(text: &str) -> Result<Self, String> {
+        let pattern = Self::parse(text.trim_start())?;
+        if pattern.is_exact() {
+            return Ok(pattern);
+        }
+        Self::parse(&format!("{}.{}", pattern.database.trim_end(), pattern.table.trim_start()))
+    }
+
     /// A pattern that is a regular expression over `db.table`.
     pub(super) fn regex(text: &str) -> Result<Self, String> {
         Ok(Self { regex: Some(Arc::new(TableRegex::parse(text)?)), ..Self::parse("*.*")? })
@@ -134,6 +144,9 @@ impl Pattern {
             let list = regex::as_patterns(&self.to_string())?;
             return Some(format!("each pattern must be a separate string: write {list:?}"));
         }
+        if self.table.split_whitespace().skip(1).any(|word| word.contains('.')) {
+            return Some("each pattern must be a separate string".to_owned());
+        }
         has(&['%']).then(|| {
             format!("patterns use the wildcards * and ?, not % and _: write {:?}", self.to_string().replace('%', "*"))
         })
@@ -181,11 +194,11 @@ impl TablePatterns {
         let mut errors = Vec::new();
         for (i, text) in list.iter().enumerate() {
             let text = text.as_ref().trim();
-            let (target, text) = match text.strip_prefix('!') {
-                Some(rest) => (&mut patterns.exclude, rest),
-                None => (&mut patterns.include, text),
+            let (target, parsed) = match text.strip_prefix('!') {
+                Some(rest) => (&mut patterns.exclude, Pattern::parse_exclusion(rest)),
+                None => (&mut patterns.include, Pattern::parse(text)),
             };
-            match Pattern::parse(text) {
+            match parsed {
                 Ok(p) if is_system(&p.database) => {
                     errors.push((i, format!("{} is a system schema and cannot be captured", p.database)));
                 }
@@ -341,5 +354,16 @@ mod tests {
         assert!(!all.captures("mysql", "user", Sensitive));
         assert!(TablePatterns::parse(&["mysql.user"]).is_err());
         assert_eq!(TablePatterns::parse(&["ok.t", "orders", ".x"]).unwrap_err().len(), 2);
+    }
+
+    #[test]
+    fn spaces_do_not_disable_an_exclusion() {
+        for exclusion in ["! s.tmp_*", " !\ts.tmp_a ", "!s. tmp_*", "!s .tmp_?", "!\u{a0}*.tmp_a"] {
+            let patterns = TablePatterns::parse(&["s.*", exclusion]).unwrap();
+            let captured = ["tmp_a", "t"].map(|table| patterns.captures("s", table, Sensitive));
+            assert_eq!(captured, [false, true], "{exclusion:?}");
+        }
+        assert!(Pattern::parse("s.tmp_* !s.old_*").unwrap().doubt().is_some());
+        assert!(Pattern::parse("s.tabLeave *").unwrap().doubt().is_none());
     }
 }

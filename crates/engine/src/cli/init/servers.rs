@@ -163,7 +163,7 @@ impl Servers {
             self.tables.clear();
         }
         for pattern in patterns.iter().map(|pattern| pattern.trim()) {
-            let (sign, name) = pattern.strip_prefix('!').map_or(("", pattern), |name| ("!", name));
+            let (sign, name) = pattern.strip_prefix('!').map_or(("", pattern), |name| ("!", name.trim_start()));
             match name.split_once('.') {
                 None if name.is_empty() => return Err("--tables has an empty name".to_owned()),
                 None => self.tables.extend(self.databases.iter().map(|database| format!("{sign}{database}.{name}"))),
