@@ -312,3 +312,25 @@ fn unchanged_bad_value_is_counted_once() {
     rig.catch_up(&[]);
     assert_eq!(rig.row_count(&rig.up, "ms_errors"), 1);
 }
+
+#[test]
+fn the_warning_outlasts_a_restart_until_the_records_are_deleted() {
+    let Some(mut rig) = on_mariadb() else { return };
+    rig.appends = false;
+    rig.sink = SETTINGS.to_owned();
+    rig.source_sql(&format!("ALTER TABLE a ADD note TEXT; UPDATE a SET note = {TOO_LONG}"));
+    rig.run_well();
+    let warning =
+        format!("{} bad values written as NULL before the start, in {}.a", records(&rig, "up").len(), rig.database);
+
+    rig.go_live();
+    rig.until("the warning", || rig.status_text().contains(&warning));
+    assert_eq!(rig.status()["bad_values"], 0);
+
+    rig.kill();
+    rig.sql(&format!("DELETE FROM {}.ms_errors WHERE target_table = 'a'", rig.up)).unwrap();
+    rig.sim().take_statements();
+    rig.go_live();
+    rig.until("the count", || rig.sim().take_statements().iter().any(|sql| sql.contains("GROUP BY `source_table`")));
+    assert!(!rig.status_text().contains("as NULL"));
+}

@@ -120,6 +120,15 @@ impl DorisClient {
         Ok((0..all.len()).filter_map(|row| all.text(row, "_ms_shard")).map(str::to_owned).collect())
     }
 
+    /// The number of `rows` for each value of a text column.
+    pub async fn count_by(&self, rows: RowSet<'_>, column: &str) -> Result<Vec<(String, u64)>, SinkError> {
+        let column = quote_name(column);
+        let sql = format!("SELECT {column} AS v, COUNT(*) AS n FROM {} GROUP BY {column}", rows.sql());
+        let all = self.sql.read("counting rows", Rows::Live, &sql).await?;
+        let group = |row| Some((all.text(row, "v")?.to_owned(), all.text(row, "n")?.parse().ok()?));
+        Ok((0..all.len()).filter_map(group).collect())
+    }
+
     pub async fn count_all(&self, rows: RowSet<'_>) -> Result<u64, SinkError> {
         self.counted("counting copied rows", &format!("SELECT COUNT(*) FROM {}", rows.sql())).await
     }

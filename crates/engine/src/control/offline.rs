@@ -172,6 +172,7 @@ impl From<Status> for Tables {
             resume_age_seconds: None,
             cascades: None,
             bad_values: 0,
+            earlier_bad_values: Default::default(),
             throttled: None,
             concurrency: None,
             bottleneck: None,

@@ -233,6 +233,17 @@ impl Overview {
                 "The table ms_errors in the target's Doris database lists their keys and the reasons.",
             ));
         }
+        if let earlier = &self.detail.earlier_bad_values
+            && !earlier.is_empty()
+        {
+            let count = plural(earlier.values().copied().fold(0, u64::saturating_add), "bad value");
+            let tables = crate::text::some_of(&Vec::from_iter(earlier.keys().cloned()));
+            all.push(finding(
+                Kind::BAD_VALUES,
+                format!("{count} written as NULL before the start, in {tables}"),
+                "The table ms_errors in the target's Doris database lists them. Delete its rows to end this warning.",
+            ));
+        }
         let conflicts = self.detail.target_owners.iter().filter_map(|owners| owners.conflict.clone());
         all.extend(conflicts.chain(self.detail.warnings.clone()).map(|text| finding(Kind::OTHER, text, "")));
         if let Some(disk) = self.disk.filter(|disk| disk.free_bytes < disk.size_bytes / 10) {

@@ -243,6 +243,9 @@ pub(crate) struct Tables {
     /// The total of [`Table::bad_values`].
     #[serde(default)]
     pub(crate) bad_values: u64,
+    /// The number of records in `ms_errors` for each table that has had no bad value since the start.
+    #[serde(default, skip_serializing_if = "std::collections::BTreeMap::is_empty")]
+    pub(crate) earlier_bad_values: std::collections::BTreeMap<String, u64>,
     /// The age of the oldest binlog position from which a quarantined target can resume.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) resume_age_seconds: Option<f64>,

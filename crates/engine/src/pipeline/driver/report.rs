@@ -502,6 +502,11 @@ impl Driver<'_> {
             }
             tables.bad_values = tables.bad_values.saturating_add(count);
         }
+        for (name, count) in self.core.sink.errors().into_iter().flat_map(ErrorLog::earlier_counts) {
+            if tables.find(&name).is_some() {
+                tables.earlier_bad_values.insert(name, count);
+            }
+        }
 
         tables.note_verification(self.core.verifier.results());
         tables.cascades = self.cascade_status();

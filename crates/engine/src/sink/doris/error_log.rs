@@ -11,9 +11,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
+use millstream_doris_sink::client::RowSet;
 use millstream_doris_sink::encode::bad_value::{BadValue, Recorder, SharedRecorder};
 use millstream_doris_sink::types::DorisType;
-use millstream_doris_sink::{DorisClient, Op};
+use millstream_doris_sink::{DorisClient, Mode, Op, SinkError};
 use sha2::{Digest, Sha256};
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
@@ -52,6 +53,8 @@ const OVERFLOW: usize = 4 * FULL;
 const REMEMBERED: usize = 100_000;
 
 const HOUR: Duration = Duration::from_secs(3600);
+/// The interval at which `ms_errors` is counted, as long as it has records of the pipeline.
+const RECOUNT: Duration = Duration::from_secs(60);
 /// The number of failed writes to `ms_errors` after which a load that waits for them fails.
 const ATTEMPTS: u64 = 3;
 
@@ -83,6 +86,8 @@ struct Queue {
 struct Database {
     queue: Mutex<Queue>,
     wake: Notify,
+    /// The number of records in `ms_errors` for each source table, if it had any at the start.
+    recorded: Mutex<Vec<(String, u64)>>,
 }
 
 #[derive(Debug)]
@@ -196,7 +201,10 @@ impl ErrorLog {
         let mut databases = lock(&self.databases);
         let database = databases.entry(target.database.to_string()).or_insert_with_key(|name| {
             let database = Arc::default();
-            lock(&self.writers).spawn(supervised(write(Arc::clone(&self.client), name.clone(), Arc::clone(&database))));
+            let mut tasks = lock(&self.writers);
+            tasks.spawn(supervised(write(Arc::clone(&self.client), name.clone(), Arc::clone(&database))));
+            let client = Arc::clone(&self.client);
+            tasks.spawn(supervised(keep_counting(client, self.pipeline.clone(), name.clone(), Arc::clone(&database))));
             database
         });
         Arc::new(TargetRecorder {
@@ -214,6 +222,21 @@ impl ErrorLog {
 
     pub(crate) fn counts(&self) -> BTreeMap<String, u64> {
         lock(&self.counts).clone()
+    }
+
+    /// The number of records that earlier runs have left in `ms_errors`, for each source table without a new bad value.
+    pub(crate) fn earlier_counts(&self) -> BTreeMap<String, u64> {
+        let mut earlier = BTreeMap::<String, u64>::new();
+        for database in lock(&self.databases).values() {
+            for (table, count) in lock(&database.recorded).iter() {
+                let total = earlier.entry(table.clone()).or_default();
+                *total = total.saturating_add(*count);
+            }
+        }
+
+        let counts = lock(&self.counts);
+        earlier.retain(|table, _| !counts.contains_key(table));
+        earlier
     }
 
     /// Whether reading must pause until queued error records are written. A failing writer does not count: it delays
@@ -262,6 +285,32 @@ impl Pending {
             sleep(Duration::from_millis(20)).await;
         }
     }
+}
+
+/// Counts the pipeline's records in the database `name` until there are none, so that a restart keeps their warning.
+async fn keep_counting(client: Arc<DorisClient>, pipeline: String, name: String, database: Arc<Database>) {
+    loop {
+        match count(&client, &pipeline, &name).await {
+            Ok(counts) => {
+                let is_empty = counts.is_empty();
+                *lock(&database.recorded) = counts;
+                if is_empty {
+                    return;
+                }
+            }
+            Err(e) => tracing::debug!(database = name, reason = chain(&e), "cannot count the records of ms_errors"),
+        }
+        sleep(RECOUNT).await;
+    }
+}
+
+async fn count(client: &DorisClient, pipeline: &str, database: &str) -> Result<Vec<(String, u64)>, SinkError> {
+    if client.describe_table(database, TABLE.name).await?.is_none() {
+        return Ok(Vec::new());
+    }
+
+    let is_own = format!("`pipeline` = '{}'", pipeline.replace('\\', "\\\\").replace('\'', "''"));
+    client.count_by(RowSet::new((database, TABLE.name), Mode::Upsert, None).matching(&is_own), "source_table").await
 }
 
 async fn write(client: Arc<DorisClient>, name: String, database: Arc<Database>) {
