@@ -107,3 +107,24 @@ fn partial_row_images_use_the_new_defaults_and_column_order() {
         rig.ends_equal(&["t", "m"]);
     }
 }
+
+#[test]
+fn a_rebuild_keeps_the_order_of_the_columns() {
+    let tables =
+        "CREATE TABLE t (id INT PRIMARY KEY, net INT, tax INT, code INT); INSERT INTO t VALUES (1, 100, 19, 7)";
+    for rig in rigs(server::database(), tables) {
+        rig.run_well();
+        rig.source_sql("ALTER TABLE t ADD discount INT DEFAULT 5 AFTER net, DROP tax");
+        rig.run_well();
+        assert_eq!(rig.columns("t"), "id net tax code discount");
+
+        rig.source_sql("ALTER TABLE t CHANGE code label VARCHAR(10) FIRST, ADD added INT DEFAULT 3 AFTER id");
+        rig.run_well();
+        assert_eq!(rig.columns("t"), "id net tax label discount added");
+        assert_eq!(rig.query("SELECT * FROM up_$db.t"), ["1 100 NULL 7 5 3"]);
+
+        rig.expect("resync --rebuild $db.t", 0, "");
+        rig.run_well();
+        assert_eq!(rig.columns("t"), "id net tax label discount added");
+    }
+}

@@ -108,7 +108,7 @@ fn a_kept_column_is_remembered_although_another_target_lacks_it() {
              RENAME TABLE t TO sc_two_aside.old, sc_two_aside.next TO t; DROP DATABASE sc_two_aside",
         );
         rig.ends_equal(&["t"]);
-        assert_eq!([rig.columns("t"), rig.columns("late")], ["id v v_until_1 w v_until_2", "id v v_until_1"]);
+        assert_eq!([rig.columns("t"), rig.columns("late")], ["id v_until_1 w v_until_2 v", "id v_until_1 v"]);
     }
 }
 

@@ -201,6 +201,13 @@ impl Draft {
             let is_filled = own.default.is_some() || !own.auto_increment.is_empty();
             columns.push(Column { nullable: own.nullable || !is_filled, ..own.clone() });
         }
+
+        // Readers of `SELECT *` depend on the order. Doris needs the key first, and new columns come last.
+        let old_position =
+            |column: &Column| self.table.columns.iter().position(|old| same_name(&old.name, &column.name));
+        if let Some(values) = columns.get_mut(target.key_columns..) {
+            values.sort_by_cached_key(|column| old_position(column).unwrap_or(usize::MAX));
+        }
         self.table.columns = columns;
     }
 
