@@ -6,31 +6,63 @@ use super::draft::Draft;
 use crate::schema::catalog::CatalogTable;
 use crate::text::some_of;
 
-/// A database or table name without its trailing number.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+/// A number with this many digits is probably a year, wherever it is in a numbered name.
+const YEAR_DIGITS: usize = 4;
+const SEPARATORS: [char; 2] = ['_', '-'];
+
+/// A database or table name without the numbers that differ within a series, as in `log_2026_12`.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct Series<'n> {
-    stem: &'n str,
-    /// The underscores before the number, or `None` if the name has no number.
-    separator: Option<&'n str>,
+    /// The text before each number, or `None` if the name has none.
+    before_numbers: Option<Vec<&'n str>>,
+    stem: String,
 }
 
 impl<'n> Series<'n> {
     /// Returns `None` for a name that would need escaping in a route.
     fn of(name: &'n str) -> Option<Self> {
-        let unnumbered = name.trim_end_matches(|c: char| c.is_ascii_digit());
-        let stem = unnumbered.trim_end_matches('_');
-        is_plain(name).then(|| {
-            if stem.is_empty() || unnumbered == name {
-                Self { stem: name, separator: None }
-            } else {
-                Self { stem, separator: unnumbered.strip_prefix(stem) }
-            }
+        if !is_plain(name) {
+            return None;
+        }
+
+        let mut before_numbers = Vec::new();
+        let mut rest = name;
+        while let Some((before, after)) = next_number(rest) {
+            before_numbers.push(before);
+            rest = after;
+        }
+
+        let words = before_numbers.iter().map(|text| text.trim_end_matches(SEPARATORS));
+        let stem = words.collect::<String>();
+        Some(if rest.is_empty() && !stem.is_empty() {
+            Self { before_numbers: Some(before_numbers), stem }
+        } else {
+            Self { before_numbers: None, stem: name.to_owned() }
         })
     }
 
-    /// The name with `placeholder` instead of its number.
-    fn with(self, placeholder: &str) -> String {
-        self.separator.map_or_else(|| self.stem.to_owned(), |separator| [self.stem, separator, placeholder].concat())
+    /// The name with `placeholder` instead of each number.
+    fn with(&self, placeholder: &str) -> String {
+        self.before_numbers.as_ref().map_or_else(|| self.stem.clone(), |texts| texts.join(placeholder) + placeholder)
+    }
+}
+
+/// The text before and after the first number that is a year, or that only other numbers follow.
+fn next_number(name: &str) -> Option<(&str, &str)> {
+    let is_digit = |c: char| c.is_ascii_digit();
+    let mut rest = name;
+    loop {
+        let number = rest.trim_start_matches(|c| !is_digit(c));
+        rest = number.trim_start_matches(is_digit);
+        let digits = number.len().checked_sub(rest.len()).filter(|digits| *digits > 0)?;
+
+        let is_trailing = rest.chars().all(|c| is_digit(c) || SEPARATORS.contains(&c));
+        // The digit of `oauth2_01` belongs to its word.
+        let before = name.strip_suffix(number)?;
+        let is_separate = rest.is_empty() || before.ends_with(SEPARATORS);
+        if digits >= YEAR_DIGITS || is_trailing && is_separate {
+            return Some((before, rest));
+        }
     }
 }
 
@@ -67,12 +99,12 @@ pub(super) fn suggest(tables: &[CatalogTable], draft: &mut Draft) {
         }
         let mut to = match draft.servers.target.as_deref().filter(|target| is_plain(target)) {
             Some(target) if needs_prefix => format!("{target}.{}_{}", database.stem, table.stem),
-            target => format!("{}.{}", target.unwrap_or(database.stem), table.stem),
+            target => format!("{}.{}", target.unwrap_or(&database.stem), table.stem),
         };
         while !used_targets.insert(to.to_lowercase()) {
             to.push_str("_all");
         }
-        let regex = [database, table].map(|series| series.with(r"\d+")).join(r"\.");
+        let regex = [&database, &table].map(|series| series.with(r"\d+")).join(r"\.");
         routes.push(format!(
             "# [[route]]\n# regex = '{regex}'\n# to = \"{to}\"\n# shard = \"{{db}}.{{table}}\"\n# last = true"
         ));
@@ -98,5 +130,21 @@ mod tests {
         let names = ["orders_07", "t1", "v2_log__3", "orders_", "2024", "_1", "a'b_1"];
         let found = names.map(|name| super::Series::of(name).map(|series| series.with("N")).unwrap_or_default());
         assert_eq!(found, ["orders_N", "tN", "v2_log__N", "orders_", "2024", "_1", ""]);
+    }
+
+    #[test]
+    fn a_series_continues_next_year() {
+        for (name, series, stem) in [
+            ("log_2026_12", "log_N_N", "log"),
+            ("log2026-12-31", "logN-N-N", "log"),
+            ("log_26_12", "log_N_N", "log"),
+            ("sales_2026_q4", "sales_N_qN", "sales_q"),
+            ("oauth2_01", "oauth2_N", "oauth2"),
+            ("log_2026_old", "log_2026_old", "log_2026_old"),
+            ("2026_12", "2026_12", "2026_12"),
+        ] {
+            let found = super::Series::of(name).unwrap();
+            assert_eq!((&*found.with("N"), &*found.stem), (series, stem));
+        }
     }
 }
