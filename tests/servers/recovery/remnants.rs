@@ -25,7 +25,7 @@ fn status_names_lost_rollups_until_they_are_created_again() {
 }
 
 #[test]
-fn status_and_retire_name_a_work_table_that_cannot_be_dropped() {
+fn without_the_drop_privilege_one_work_table_remains_and_is_named() {
     let Some(mut rig) = on_mariadb() else { return };
     rig.appends = false;
     rig.query("CREATE USER 'cdc' IDENTIFIED BY 'doris'");
@@ -35,14 +35,23 @@ fn status_and_retire_name_a_work_table_that_cannot_be_dropped() {
     rig.go_live();
 
     rig.expect("pause snapshots", 0, "");
-    rig.source_sql("ALTER TABLE a MODIFY id BIGINT");
-    rig.until("a rebuild", || !work_tables(&rig, &rig.up).is_empty());
-    let statement = format!("DROP TABLE `{}`.`{}`;", rig.up, work_tables(&rig, &rig.up)[0]);
-    rig.source_sql("ALTER TABLE a MODIFY id DECIMAL(30, 0)");
-    rig.until("the warning", || rig.status_text().contains(&statement));
+    let abandoned = || work_tables(&rig, &rig.up).into_iter().find(|table| table.ends_with("_abandoned"));
+    let mut seen = Vec::new();
+    for (table, ty) in
+        [("a", "BIGINT"), ("a", "DECIMAL(30, 0)"), ("b", "BIGINT"), ("b", "DECIMAL(30, 0)"), ("a", "INT")]
+    {
+        rig.source_sql(&format!("ALTER TABLE {table} MODIFY id {ty}"));
+        let is_new = |table: &String| !seen.contains(table) && !table.ends_with("_abandoned");
+        rig.until("a rebuild", || work_tables(&rig, &rig.up).iter().any(is_new));
+        seen.extend(work_tables(&rig, &rig.up));
+    }
 
     rig.expect("resume", 0, "");
-    rig.assert_exact_after_wait(&["a"]);
+    rig.assert_exact_after_wait(&["a", "b"]);
+    rig.until("one work table", || work_tables(&rig, &rig.up) == Vec::from_iter(abandoned()));
+    let statement = format!("DROP TABLE `{}`.`{}`;", rig.up, abandoned().unwrap());
+    rig.until("the warning", || rig.status_text().contains(&statement));
+    assert_eq!(rig.status_text().matches("work table").count(), 1);
     rig.kill();
     rig.expect("status", 0, &statement);
     rig.expect("retire rig", 0, &statement);

@@ -236,12 +236,43 @@ impl DorisClient {
     /// # Errors
     /// Fails if the SQL statement fails.
     pub async fn drop_table(&self, database: &str, table: &str) -> Result<(), SinkError> {
-        let sql = format!("DROP TABLE IF EXISTS {}", name(database, table));
-        let statement = TableStatement { table: format!("{database}.{table}"), sql, scope: Scope::SingleUse };
-        let dropped = self.change_table(&format!("dropping {database}.{table}"), &statement, false).await;
+        let dropped = self.try_to_drop(database, table).await;
         if dropped.as_ref().is_err_and(|error| !error.is_retryable()) {
             self.remnants.add(Remnant::NotDropped { database: database.to_owned(), table: table.to_owned() });
         }
         dropped
+    }
+
+    /// Drops a table that will never be used again. Without the DROP privilege, it replaces the table `bin` instead, so
+    /// that only one such table remains.
+    ///
+    /// # Errors
+    /// Fails if the table was not dropped, also if it is `bin` now.
+    #[doc(hidden)]
+    pub async fn discard_table(&self, database: &str, table: &str, bin: &str) -> Result<(), SinkError> {
+        let denied = match self.try_to_drop(database, table).await {
+            Err(error) if !error.is_retryable() => error,
+            other => return other,
+        };
+
+        let mut moved = self.replace(database, bin, table, Scope::SingleUse).await;
+        if moved.as_ref().is_err_and(|error| !error.is_retryable()) {
+            // Another table may have become the first `bin` at the same time.
+            moved = self.replace(database, bin, table, Scope::SingleUse).await;
+        }
+
+        let left = match moved {
+            Ok(()) => bin,
+            Err(error) if error.is_retryable() => return Err(error),
+            Err(_) => table,
+        };
+        self.remnants.add(Remnant::NotDropped { database: database.to_owned(), table: left.to_owned() });
+        Err(denied)
+    }
+
+    async fn try_to_drop(&self, database: &str, table: &str) -> Result<(), SinkError> {
+        let sql = format!("DROP TABLE IF EXISTS {}", name(database, table));
+        let statement = TableStatement { table: format!("{database}.{table}"), sql, scope: Scope::SingleUse };
+        self.change_table(&format!("dropping {database}.{table}"), &statement, false).await
     }
 }

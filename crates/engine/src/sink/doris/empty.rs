@@ -14,8 +14,7 @@ use super::unanswered::settle;
 use crate::error::chain;
 use crate::schema::ident::QualifiedName;
 use crate::sink::removal::{FullPermit, Permit};
-use crate::topology::names::name_hash;
-use crate::topology::names::rebuild_prefix;
+use crate::topology::names::{abandoned_name, name_hash, rebuild_prefix};
 
 /// Replaces a table that has no load in progress with an empty copy.
 ///
@@ -120,16 +119,27 @@ pub(crate) async fn drop_unfinished(
     table: &QualifiedName,
     but: &str,
 ) -> Result<(), SinkError> {
-    let database = &*table.database;
-    for table in client.drop_leftovers(database, &rebuild_prefix(pipeline, &table.table), but).await? {
-        tracing::warn!(
-            database,
-            table,
-            "a rebuild was cancelled, and the Doris user lacks the privilege to drop its temporary table; drop \
-             the table manually"
-        );
+    let unfinished = client.tables(&table.database, &rebuild_prefix(pipeline, &table.table)).await?;
+    for work_table in unfinished.iter().filter(|name| *name != but) {
+        discard(client, &table.database, work_table).await?;
     }
     Ok(())
+}
+
+/// Removes the work table of an abandoned rebuild. Only a temporary error is returned, and `status` reports a table that
+/// remains.
+pub(crate) async fn discard(client: &DorisClient, database: &str, work_table: &str) -> Result<(), SinkError> {
+    match client.discard_table(database, work_table, &abandoned_name(work_table)).await {
+        Err(e) if !e.is_retryable() => {
+            tracing::warn!(
+                table = format!("{database}.{work_table}"),
+                reason = chain(&e),
+                "cannot drop the table of an abandoned rebuild; `millstream status` names the table that remains"
+            );
+            Ok(())
+        }
+        other => other,
+    }
 }
 
 /// What becomes of a table that is replaced.

@@ -12,13 +12,13 @@ use crate::delivery::ModeQuestions;
 use crate::error::chain;
 use crate::schema::ident::QualifiedName;
 use crate::schema::shape::DELETED_AT;
+use crate::sink::doris::empty::discard;
 
 const PAUSE: Duration = Duration::from_secs(1);
 
 /// Drops a table, unless it has rows that exist nowhere else. Returns its name if it is kept.
 ///
 /// `unseen` lists the loads of its database that may not be visible yet.
-#[allow(clippy::disallowed_methods, reason = "the table has no row that exists nowhere else")]
 pub(crate) async fn dispose(
     client: &DorisClient,
     Leftover { table, rescue }: &Leftover,
@@ -36,11 +36,7 @@ pub(crate) async fn dispose(
         }
     }
 
-    while let Err(e) = client.drop_table(&table.database, &table.table).await {
-        if !e.is_retryable() {
-            tracing::warn!(%table, reason = chain(&e), "cannot drop the table of an abandoned rebuild; drop it manually");
-            break;
-        }
+    while discard(client, &table.database, &table.table).await.is_err() {
         tokio::time::sleep(PAUSE).await;
     }
     None
