@@ -36,3 +36,39 @@ fn outer_joins_in_deletes_and_updates_are_ordinary_changes() {
     }
     assert_eq!(rig.query("SELECT id, body FROM up_$db.note"), ["12 x", "13 x"]);
 }
+
+#[test]
+fn a_hidden_hash_column_comes_and_goes_without_a_rebuild() {
+    let changes = [
+        ("url VARCHAR(2000)", "ALTER TABLE $t ADD UNIQUE long_key (url)"),
+        ("url TEXT NOT NULL", "CREATE UNIQUE INDEX long_key ON $t (url)"),
+        ("url VARCHAR(9)", "ALTER TABLE $t ADD UNIQUE long_key (url) USING HASH"),
+        ("url VARCHAR(200), UNIQUE long_key (url)", "ALTER TABLE $t MODIFY url VARCHAR(2000)"),
+        ("url TEXT, UNIQUE long_key (url)", "ALTER TABLE $t ADD more TEXT UNIQUE"),
+    ];
+    let names = ["a", "b", "c", "d", "e"];
+    let in_each = |statements: &dyn Fn(&str, &str) -> String| -> String {
+        let of_table = |(name, (columns, change))| statements(columns, change).replace("$t", name) + ";\n";
+        names.into_iter().zip(changes).map(of_table).collect()
+    };
+
+    let create = in_each(&|columns, _| {
+        format!("CREATE TABLE $t (id INT PRIMARY KEY, {columns}) CHARSET utf8mb4; INSERT INTO $t VALUES (1, 'a')")
+    });
+    let Some(rig) = on_mariadb(&create) else { return };
+    rig.run_well();
+
+    assert_flows(&rig, &in_each(&|_, change| format!("{change}; INSERT INTO $t SET id = 2, url = 'b'")), &names);
+    assert_flows(&rig, &in_each(&|_, _| "UPDATE $t SET url = 'c' WHERE id = 2".to_owned()), &names);
+    rig.source_sql(&in_each(&|_, _| {
+        "ALTER TABLE $t ADD n BIGINT; UPDATE $t SET n = 5; DROP INDEX long_key ON $t; DELETE FROM $t WHERE id = 1"
+            .to_owned()
+    }));
+    assert_eq!(rig.run_well().json()["snapshot_rows"], 0);
+    rig.assert_tables_equal(&names);
+    assert_eq!(names.map(|name| rig.history(name)), ["r1 c2 u2 u1 u2 d1"; 5]);
+
+    // Another column is no hash column.
+    rig.source_sql("SET sql_log_bin = 0; ALTER TABLE a ADD x INT; SET sql_log_bin = 1; UPDATE a SET x = 1");
+    assert!(rig.run().stderr.contains("do not match its known schema"));
+}

@@ -38,6 +38,7 @@ impl StoredTable {
         let (index, whole) = match &evolution.catalog {
             Some(catalog) => (catalog.index.clone(), catalog.whole),
             None => {
+                defaults.extend(evolution.may_add_hashes.then_some(ColumnDefault::Hashes));
                 // Keep the trailing entries, which describe columns that appear only in the binlog.
                 defaults.extend(self.defaults.iter().skip(self.schema.columns.len()).cloned());
                 (self.index.clone(), self.whole)

@@ -190,7 +190,7 @@ impl ddl::Tables for ByName<'_> {
 
         if dispatcher.statements.past.is_ahead(index, dispatcher.cursor.at.position()) {
             Certainty::Ahead
-        } else if table.row_end.is_some() || !table.unseen.is_none() {
+        } else if table.row_end.is_some() || table.unseen.has_denied_columns() {
             Certainty::HiddenColumns
         } else {
             Certainty::Sure

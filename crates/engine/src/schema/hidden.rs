@@ -245,25 +245,35 @@ pub(crate) fn with_row_id(mut schema: TableSchema, logged: Option<&TableSchema>)
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Unseen {
     ordinals: Vec<usize>,
-    /// Whether more columns may follow the last known one.
+    /// Whether any columns may follow the last known one.
     more: bool,
+    /// Whether MariaDB's hash columns may follow it.
+    hashes: bool,
 }
 
 impl Unseen {
     pub(crate) fn of(schema: &TableSchema, defaults: &[ColumnDefault]) -> Self {
         let columns = schema.columns.len();
         let is_unseen = |i: &usize| defaults.get(*i) == Some(&ColumnDefault::Unseen);
-        let more = matches!(defaults.get(columns), Some(ColumnDefault::Unseen | ColumnDefault::Hashes));
-        Self { ordinals: (0..columns).filter(is_unseen).collect(), more }
+        Self {
+            ordinals: (0..columns).filter(is_unseen).collect(),
+            more: is_unseen(&columns),
+            hashes: defaults.get(columns) == Some(&ColumnDefault::Hashes),
+        }
     }
 
     /// Whether rows may have values after the last known column.
     pub(crate) const fn has_trailing_columns(&self) -> bool {
-        self.more
+        self.more || self.hashes
+    }
+
+    /// Whether a statement may name a column that the schema lacks. No statement names a hash column.
+    pub(crate) const fn has_denied_columns(&self) -> bool {
+        !self.ordinals.is_empty() || self.more
     }
 
     pub(crate) const fn is_none(&self) -> bool {
-        self.ordinals.is_empty() && !self.more
+        !self.has_denied_columns() && !self.hashes
     }
 
     /// Returns `schema` with the binlog-only columns filled in from `logged`, the schema in a `TABLE_MAP` event.
@@ -274,11 +284,18 @@ impl Unseen {
                 column.clone_from(logged);
             }
         }
-        if self.more {
-            filled.columns.extend(logged.columns.iter().skip(schema.columns.len()).cloned());
+
+        let trailing = logged.columns.get(schema.columns.len()..).unwrap_or_default();
+        if self.more || self.hashes && trailing.iter().all(may_be_hash) {
+            filled.columns.extend_from_slice(trailing);
         }
         filled
     }
+}
+
+/// Without `binlog_row_metadata = FULL`, a column's name is `@` and its number.
+fn may_be_hash(logged: &Column) -> bool {
+    matches!(logged.ty, ColumnType::BigInt { .. }) && ["@", "DB_ROW_HASH_"].iter().any(|it| logged.name.starts_with(it))
 }
 
 #[cfg(test)]
@@ -288,7 +305,7 @@ mod tests {
     fn schema(names: &[&str]) -> TableSchema {
         let column = |name: &&str| Column {
             name: (*name).to_owned(),
-            ty: ColumnType::Year,
+            ty: ColumnType::BigInt { unsigned: true },
             nullable: false,
             charset: Charset::Binary,
             collation: 63,

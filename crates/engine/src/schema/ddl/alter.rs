@@ -132,14 +132,19 @@ impl AlterTable {
         })
     }
 
-    /// Whether the statement may complete a unique index on `NOT NULL` columns.
-    pub(crate) fn may_add_unique_key(&self) -> bool {
+    pub(crate) fn adds_unique_index(&self) -> bool {
         self.clauses.iter().any(|clause| match clause {
             Clause::AddsIndex { unique } => *unique,
             Clause::Adds { columns, .. } => columns.iter().any(|column| column.unique),
-            Clause::Defines { definition, .. } => definition.unique || definition.nullable == Some(false),
+            Clause::Defines { definition, .. } => definition.unique,
             _ => false,
         })
+    }
+
+    /// Whether the statement may complete a unique index on `NOT NULL` columns.
+    pub(crate) fn may_add_unique_key(&self) -> bool {
+        let requires_value = |clause: &Clause| matches!(clause, Clause::Defines { definition, .. } if definition.nullable == Some(false));
+        self.adds_unique_index() || self.clauses.iter().any(requires_value)
     }
 
     /// Whether the statement leaves columns and rows unchanged, whatever the table's schema is.

@@ -40,6 +40,8 @@ pub(crate) struct Evolution {
     pub(crate) copied: bool,
     /// Whether a partition has lost its rows but still exists, so that it can be filled again.
     pub(crate) reuses_partition: bool,
+    /// Whether the statement may have given the table its first [hash column](ColumnDefault::Hashes).
+    pub(crate) may_add_hashes: bool,
 }
 
 /// How a statement affects existing rows without logging row events.
@@ -88,6 +90,7 @@ impl Evolution {
             formats: Vec::new(),
             copied: false,
             reuses_partition: rows == Rows::Exchanged,
+            may_add_hashes: false,
         }
     }
 

@@ -10,6 +10,7 @@ use crate::schema::ddl::cursor::is_primary;
 use crate::schema::ddl::dml::Writes;
 use crate::schema::ddl::evolve::{Evolution, Rows, evolve, keeps_generated, keeps_values};
 use crate::schema::ddl::facts::{Facts, Known, Question};
+use crate::schema::ddl::long_unique::may_add_hashes;
 use crate::schema::ddl::parse::Statement;
 use crate::schema::ddl::resolve::Resolver;
 use crate::schema::ddl::session::Session;
@@ -17,6 +18,7 @@ use crate::schema::ddl::token::{Token, Tokens};
 use crate::schema::ddl::{SkipRule, TableName, bodies};
 use crate::schema::default::{ColumnDefault, booleans};
 use crate::schema::format::declared;
+use crate::schema::hidden;
 use crate::schema::ident::QualifiedName;
 use crate::schema::migration::{Migrations, Role, belongs_to};
 
@@ -225,6 +227,13 @@ impl<'a> Judge<'a> {
                     }
                     (None, _) => {}
                 }
+
+                if let Some(known) = self.captured(table).filter(|_| self.effect.impacts.is_empty()) {
+                    let mut evolution = Evolution::of_rows(known.schema, Rows::Same);
+                    let adds_unique = self.c.tokens().any(|token| token.is_word("UNIQUE"));
+                    self.expect_hashes(known, adds_unique, &mut evolution);
+                    self.effect.defaults = evolution.may_add_hashes.then(|| Box::new(evolution));
+                }
             }
             Statement::Alter(alter) => self.alter(alter),
             Statement::Drop(names) => names.iter().for_each(|name| self.name_lost("DROP TABLE", name, Follow::Drop)),
@@ -312,7 +321,11 @@ impl<'a> Judge<'a> {
 
     /// What an ALTER TABLE does to its table.
     fn altered(&mut self, known: Known<'_>, alter: &AlterTable, session: Session<'_>) -> Altered {
-        let altered = self.altered_by_clauses(known, alter, session);
+        let mut altered = self.altered_by_clauses(known, alter, session);
+        if let Altered::Defaults(after) | Altered::Table(_, Follow::Evolve(after)) = &mut altered {
+            self.expect_hashes(known, alter.adds_unique_index(), after);
+        }
+
         if let Altered::Defaults(after) | Altered::Table(_, Follow::Evolve(after)) = &altered
             && alter.may_add_unique_key()
             && let Some(follow) = self.gained_key(known, &alter.clauses, &after.schema)
@@ -320,6 +333,14 @@ impl<'a> Judge<'a> {
             return Altered::Table(of_captured("ALTER TABLE", known), follow);
         }
         altered
+    }
+
+    /// Lets the rows after a statement have hash columns, if it may have added some. The catalog shows them itself.
+    fn expect_hashes(&self, known: Known<'_>, adds_unique: bool, after: &mut Evolution) {
+        after.may_add_hashes = self.c.session.mariadb
+            && after.catalog.is_none()
+            && !hidden::Unseen::of(known.schema, known.defaults).has_trailing_columns()
+            && may_add_hashes(self.c.tokens(), adds_unique, known.schema, after);
     }
 
     fn altered_by_clauses(&mut self, known: Known<'_>, alter: &AlterTable, session: Session<'_>) -> Altered {

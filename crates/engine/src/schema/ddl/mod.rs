@@ -20,6 +20,7 @@ mod foreign_key;
 pub mod fuzz;
 mod judge;
 mod literal;
+mod long_unique;
 mod parse;
 mod partitions;
 mod resolve;
