@@ -72,3 +72,21 @@ fn a_hidden_hash_column_comes_and_goes_without_a_rebuild() {
     rig.source_sql("SET sql_log_bin = 0; ALTER TABLE a ADD x INT; SET sql_log_bin = 1; UPDATE a SET x = 1");
     assert!(rig.run().stderr.contains("do not match its known schema"));
 }
+
+#[test]
+fn a_two_digit_year_has_four_digits_in_snapshots_and_changes() {
+    let tables = "SET sql_mode = ''; CREATE TABLE t (id INT PRIMARY KEY, y YEAR(2), wide YEAR);
+        INSERT INTO t VALUES (1, 1999, 1999), (2, 2000, 0), (3, 1950, NULL), (4, 3000, 2155);
+        CREATE TABLE k (y YEAR(2) PRIMARY KEY, v INT); INSERT INTO k VALUES (1950, 0), (1999, 0), (2000, 0), (2050, 0)";
+    let Some(mut rig) = on_mariadb(tables) else { return };
+    rig.snapshot = "chunk_rows = 1".to_owned();
+    rig.source_sql("GRANT LOCK TABLES ON $db.* TO repl");
+    rig.run_well();
+    let years = ["0 2155", "1950 NULL", "1999 1999", "2000 0"];
+    assert_eq!(rig.query("SELECT y, wide FROM up_$db.t"), years);
+
+    rig.source_sql("UPDATE t SET id = id + 10; UPDATE k SET v = 1");
+    rig.succeeds(&["run", "--until", "current", "--verify"]);
+    assert_eq!(rig.query("SELECT y, wide FROM up_$db.t"), years);
+    assert_eq!(rig.query("SELECT y, v FROM up_$db.k"), ["1950 1", "1999 1", "2000 1", "2050 1"]);
+}

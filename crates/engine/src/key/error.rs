@@ -22,7 +22,8 @@ impl UnsupportedKey {
     }
 
     pub(crate) fn prefix(table: &TableSchema, column: &str) -> Self {
-        Self::new(table, column, "is indexed only by a prefix")
+        let is_year = table.columns.iter().any(|it| it.name == column && it.ty == millstream_binlog::ColumnType::Year);
+        Self::new(table, column, if is_year { "is a YEAR(2)" } else { "is indexed only by a prefix" })
     }
 
     /// The table, `db.table`.

@@ -676,12 +676,17 @@ async fn table(
     format::set_formats(&mut defaults, &formats);
     set_booleans(&mut defaults, booleans);
     set_table_collation(&mut defaults, collations.get(&listed.collation).copied().unwrap_or(0));
+    // Conditions on a YEAR(2) ignore its century, so its index supports no range scans either.
+    let short_years = (0..columns.len()).filter(|row| columns.text(*row, "column_type") == Some("year(2)"));
+    let short_years = Vec::from_iter(short_years.map(|row| columns.text(row, "name")));
     let parts: Vec<IndexPart<'_>> = (0..indexes.len())
         .filter(|row| !period.as_ref().is_some_and(|period| period.ends_with(indexes.text(*row, "name"))))
         .map(|row| IndexPart {
             index: indexes.text(row, "i").unwrap_or_default(),
             column: indexes.text(row, "name"),
-            whole: indexes.value(row, "part").is_none() && !is_hash(row),
+            whole: indexes.value(row, "part").is_none()
+                && !is_hash(row)
+                && !short_years.contains(&indexes.text(row, "name")),
         })
         .collect();
     let Keys { key, index, prefix_column, unique } = keys(&schema, &parts);

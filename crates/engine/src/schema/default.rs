@@ -221,6 +221,8 @@ fn constant_of<'a>(ty: &ColumnType, text: &'a str) -> Option<ColumnValue<'a>> {
             let digits = text.strip_prefix("b'").and_then(|t| t.strip_suffix('\''))?;
             ColumnValue::Bit(u64::from_str_radix(digits, 2).ok()?)
         }
+        // The catalog omits the century of a YEAR(2).
+        ColumnType::Year if text.len() < 4 => return None,
         ColumnType::Year => ColumnValue::Year(text.parse().ok()?),
         ColumnType::Date => ColumnValue::Date(date(text)?),
         ColumnType::DateTime { .. } | ColumnType::OldDateTime { .. } => ColumnValue::DateTime(datetime(text)?),

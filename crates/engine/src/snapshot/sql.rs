@@ -482,6 +482,8 @@ fn number(value: &KeyValue) -> Option<u64> {
 fn selected(name: &str, ty: &ColumnType) -> String {
     match ty {
         ColumnType::Enum { .. } | ColumnType::Set { .. } => format!("CAST({} AS UNSIGNED)", quoted(name)),
+        // MariaDB stores the century of a YEAR(2) and logs it, but selects only two digits.
+        ColumnType::Year => format!("CAST(IF(LENGTH({0}) = 2, YEAR({0}), {0}) AS UNSIGNED)", quoted(name)),
         _ => quoted(name),
     }
 }

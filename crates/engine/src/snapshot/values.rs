@@ -73,6 +73,8 @@ pub fn convert<'r>(column: &Column, value: Value<'r>) -> Option<ColumnValue<'r>>
         (ColumnType::Bit { .. }, Value::Bytes(bytes)) if bytes.len() <= 8 => {
             ColumnValue::Bit(bytes.iter().fold(0, |acc, b| (acc << 8) | u64::from(*b)))
         }
+        // The zero value of a YEAR(2).
+        (ColumnType::Year, Value::UInt(1900)) => ColumnValue::Year(0),
         (ColumnType::Year, Value::UInt(v)) => ColumnValue::Year(u16::try_from(v).ok()?),
         (ColumnType::Date, Value::Date { year, month, day }) => ColumnValue::Date(Date { year, month, day }),
         (ColumnType::Time { .. }, Value::Time { negative, days, hours, minutes, seconds, micros }) => {
