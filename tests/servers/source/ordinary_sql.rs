@@ -90,3 +90,35 @@ fn a_two_digit_year_has_four_digits_in_snapshots_and_changes() {
     assert_eq!(rig.query("SELECT y, wide FROM up_$db.t"), years);
     assert_eq!(rig.query("SELECT y, v FROM up_$db.k"), ["1950 1", "1999 1", "2000 1", "2050 1"]);
 }
+
+#[test]
+fn a_versioned_table_that_adds_its_partitions_needs_no_command() {
+    let tables = "CREATE TABLE t (id INT PRIMARY KEY, v INT) WITH SYSTEM VERSIONING PARTITION BY SYSTEM_TIME INTERVAL 1 DAY AUTO;
+        INSERT INTO t VALUES (1, 0); CREATE TABLE other (id INT PRIMARY KEY)";
+    let Some(mut rig) = on_mariadb(tables) else { return };
+    rig.appends = false;
+    rig.run_well();
+
+    let after_a_row =
+        "BEGIN; INSERT INTO other SET id = $day; DELETE FROM t WHERE id = 0; INSERT INTO t SET id = -$day; COMMIT";
+    let statements = [
+        "UPDATE t SET v = 1 WHERE id = 0",
+        after_a_row,
+        after_a_row,
+        "SET binlog_format = STATEMENT; UPDATE t SET v = 7; SET binlog_format = ROW",
+    ];
+    for (day, statement) in (2..).zip(statements) {
+        let statement = statement.replace("$day", &day.to_string());
+        rig.source_sql(&format!(
+            "SET timestamp = UNIX_TIMESTAMP() + {day} * 86400; {statement}; INSERT INTO t SET id = {day}"
+        ));
+        rig.run_well();
+        assert_eq!(
+            rig.query("SELECT id, v FROM up_$db.t").len(),
+            rig.source_sql("SELECT id FROM t").len(),
+            "{statement}"
+        );
+    }
+    assert_eq!(rig.query("SELECT id FROM up_$db.t WHERE v = 7"), ["-3", "-4", "1", "2", "3", "4"]);
+    rig.assert_tables_equal(&["other"]);
+}

@@ -404,6 +404,14 @@ impl Dispatcher {
     /// Returns the tables that a statement changed without row events. Fails if the run cannot continue past the statement.
     fn changed_tables(&self, effect: Effect, text: &str, is_change: bool) -> Result<Vec<ChangedTable>, RunError> {
         let mut tables = Vec::from_iter(effect.defaults.and_then(|evolution| self.with_defaults(evolution, text)));
+        // Even in ROW format, MariaDB logs the text of a statement that changes no row but makes a system-versioned table
+        // add a partition. The binlog does not tell it from one that has changed rows.
+        let is_versioned = |name: &QualifiedName| {
+            let table = self.names.find(&name.database, &name.table).and_then(|index| self.tables.get(index));
+            table.is_some_and(|table| table.row_end.is_some())
+        };
+        let may_be_routine = is_change && effect.impacts.iter().any(|harm| is_versioned(&harm.table));
+
         for harm in effect.impacts {
             let QualifiedName { database, table: name } = &harm.table;
             // A restart may read a statement again that was already applied to the table.
@@ -427,13 +435,18 @@ impl Dispatcher {
                     .advising_rebuild("Set schema.changes = \"follow\", or"));
             }
 
+            let follow = match harm.follow {
+                _ if stops && !harm.gone => Follow::LeaveOut,
+                Follow::LeaveOut if may_be_routine && self.may_rebuild(table) => Follow::Renew,
+                follow => follow,
+            };
             let reason = format!("{}: {text:?}", harm.what);
             tables.push(ChangedTable {
                 name: self.qualified_name(table)?,
                 reason,
                 gone: harm.gone,
                 renamed: None,
-                follow: if stops && !harm.gone { Follow::LeaveOut } else { harm.follow },
+                follow,
                 what: harm.what,
                 statement: text.to_owned(),
             });
@@ -488,6 +501,9 @@ impl Dispatcher {
                 Some(table) if changed.follow == Follow::LeaveOut => {
                     self.fail_table(table, StopReason::Statement, &changed.reason)
                 }
+                Some(table) if changed.follow == Follow::Renew && self.may_rebuild(table) => {
+                    self.events.push_back(TableEvent::RowsDoNotFit { table: changed.name, what: changed.reason })
+                }
                 Some(table) => self.handle_schema_mismatch(table, &changed.statement)?,
                 None if changed.gone => self.events.push_back(TableEvent::Vanished(changed.name)),
                 None => {}
@@ -527,13 +543,17 @@ impl Dispatcher {
         targets.is_empty() || self.topology.may_quarantine(&targets, FailureScope::Source)
     }
 
-    /// Handles a table whose rows can no longer be decoded: reloads its schema, quarantines it, or stops the run.
-    pub(crate) fn handle_schema_mismatch(&mut self, table: TableIndex, what: &str) -> Result<(), RunError> {
+    /// Whether a table has an upsert target that may be rebuilt without a command.
+    fn may_rebuild(&self, table: TableIndex) -> bool {
         let indexes = self.target_indexes(table);
         let targets = || indexes.iter().filter_map(|index| self.target(*index));
         let can_rebuild = targets().all(|t| t.staging.is_none()) && targets().any(|t| t.mode.holds_current_rows());
+        can_rebuild && self.follows_changes(table)
+    }
 
-        if self.follows_changes(table) && can_rebuild {
+    /// Handles a table whose rows can no longer be decoded: reloads its schema, quarantines it, or stops the run.
+    pub(crate) fn handle_schema_mismatch(&mut self, table: TableIndex, what: &str) -> Result<(), RunError> {
+        if self.may_rebuild(table) {
             self.events
                 .push_back(TableEvent::RowsDoNotMatch { table: self.qualified_name(table)?, what: what.to_owned() });
         } else if self.may_continue_without(&[table]) {

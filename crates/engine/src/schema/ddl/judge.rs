@@ -21,6 +21,7 @@ use crate::schema::format::declared;
 use crate::schema::hidden;
 use crate::schema::ident::QualifiedName;
 use crate::schema::migration::{Migrations, Role, belongs_to};
+use crate::schema::versioned;
 
 /// The currently captured tables.
 pub(crate) trait Tables {
@@ -501,9 +502,10 @@ impl<'a> Judge<'a> {
         });
         let what = |does: &str, known: Known<'_>| {
             let QualifiedName { database, table } = known.name();
+            let other_cause = versioned::row_end(known.defaults).map_or("", |_| "it added a history partition, or ");
             format!(
-                "{verb} was logged as a statement (the session's binlog_format was not ROW) and {does} the captured \
-                 table {database}.{table}"
+                "{verb} was logged as a statement ({other_cause}the session's binlog_format was not ROW) and {does} the \
+                 captured table {database}.{table}"
             )
         };
         let tables = self.tables;
