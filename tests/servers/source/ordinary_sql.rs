@@ -122,3 +122,40 @@ fn a_versioned_table_that_adds_its_partitions_needs_no_command() {
     assert_eq!(rig.query("SELECT id FROM up_$db.t WHERE v = 7"), ["-3", "-4", "1", "2", "3", "4"]);
     rig.assert_tables_equal(&["other"]);
 }
+
+#[test]
+fn archiving_a_partition_reads_the_table_only_if_it_gets_rows() {
+    let partitions = Vec::from_iter((1..=5).map(|n| format!("PARTITION p{n} VALUES LESS THAN ({n}0)"))).join(", ");
+    let tables = format!(
+        "CREATE TABLE t (id INT PRIMARY KEY) PARTITION BY RANGE (id) ({partitions});
+         INSERT INTO t VALUES (1), (11), (21), (31), (41)"
+    );
+    let Some(mut rig) = on_mariadb(&tables) else { return };
+    rig.appends = false;
+    rig.tables = vec!["$db.t".to_owned()];
+    rig.run_well();
+
+    let create = "CREATE OR REPLACE TABLE old LIKE t; ALTER TABLE old REMOVE PARTITIONING";
+    for statements in [
+        &format!("{create}; ALTER TABLE t EXCHANGE PARTITION p1 WITH TABLE old; ALTER TABLE t DROP PARTITION p1"),
+        "INSERT INTO old VALUES (2); TRUNCATE old; ALTER TABLE t EXCHANGE PARTITION p2 WITH TABLE old",
+        "ALTER TABLE t CONVERT PARTITION p3 TO TABLE older",
+    ] {
+        rig.source_sql(statements);
+        assert_eq!(rig.run_well().json()["snapshot_rows"], 0, "{statements}");
+    }
+    assert!(!rig.status_text().contains("count both"));
+
+    for (id, fill) in [
+        (32, "INSERT INTO old VALUES (32)"),
+        (33, "SET binlog_format = STATEMENT; INSERT INTO old VALUES (33)"),
+        (34, "CREATE OR REPLACE TABLE old (id INT PRIMARY KEY) SELECT 34 AS id"),
+        (35, "CREATE TABLE a LIKE old; INSERT INTO a VALUES (35); RENAME TABLE old TO b, a TO old"),
+        (35, "ALTER TABLE t EXCHANGE PARTITION p4 WITH TABLE old"),
+    ] {
+        rig.source_sql(&format!("{create}; {fill}; ALTER TABLE t EXCHANGE PARTITION p4 WITH TABLE old"));
+        assert_eq!(rig.run_well().json()["snapshot_rows"], 2, "{fill}");
+        assert!(rig.query("SELECT id FROM up_$db.t").contains(&id.to_string()), "{fill}");
+    }
+    assert_eq!(rig.row_count(&rig.up, "t"), 9);
+}

@@ -66,6 +66,8 @@ impl Dispatcher {
         let database = map.database;
         let table = map.table;
         let name = QualifiedName::new(database, table);
+        self.may_have_rows(&name);
+
         let index = self.names.tables.get(&name).copied();
         if !self.cursor.is_main() && !index.is_some_and(|index| self.reads(index)) {
             let is_merged = index.is_none() && self.stop_members((database, table));

@@ -6,6 +6,7 @@
 
 mod committed;
 mod departures;
+mod empty_tables;
 mod events;
 mod idle;
 mod lineage;
@@ -54,6 +55,8 @@ pub(crate) struct Statements {
     pub(super) held: Option<PendingStatement>,
     /// The temporary tables that have the same name as a captured table, each with the ID of its source session.
     temporary: BTreeSet<(u32, QualifiedName)>,
+    /// The tables that the binlog has shown to be empty, oldest first.
+    empty: Vec<QualifiedName>,
     pub(super) migrations: Migrations,
     /// Whether the migrations have changed since the driver last stored them.
     unsaved: bool,
@@ -103,6 +106,7 @@ impl Statements {
         self.proposal = None;
         self.questioned = Vec::new();
         self.temporary.clear();
+        self.empty.clear();
     }
 }
 
@@ -179,6 +183,10 @@ impl ddl::Tables for ByName<'_> {
 
     fn all(&self) -> Box<dyn Iterator<Item = Known<'_>> + '_> {
         Box::new(self.dispatcher.names.tables.values().filter_map(|index| self.known(*index)))
+    }
+
+    fn is_empty(&self, table: &QualifiedName) -> bool {
+        self.dispatcher.is_known_empty(table)
     }
 
     fn certainty(&self, known: Known<'_>) -> Certainty {
@@ -262,6 +270,7 @@ impl Dispatcher {
                 self.cursor.at.position(),
             );
         }
+        self.notice_empty_tables(statement, &database, effect.emptied.as_ref());
         self.notice_migration(statement, &database, sql, query.status.sql_mode().unwrap_or(0));
 
         if let Statement::Alter(alter) = statement

@@ -75,6 +75,8 @@ pub(crate) enum Clause {
     Renames(TableName),
     /// Moves rows to or from another table.
     Exchanges(TableName),
+    /// Turns a partition into this new table.
+    Extracts(TableName),
     /// Changes rows or columns in another way, or is not recognized.
     Changes,
 }
@@ -84,7 +86,7 @@ impl AlterTable {
     pub(crate) fn loses_partition(&self) -> bool {
         matches!(
             self.clauses.last(),
-            Some(Clause::DropsPartitions | Clause::TruncatesPartitions | Clause::Exchanges(_))
+            Some(Clause::DropsPartitions | Clause::TruncatesPartitions | Clause::Exchanges(_) | Clause::Extracts(_))
         )
     }
 
@@ -117,7 +119,15 @@ impl AlterTable {
 
     /// The other tables named in `EXCHANGE PARTITION`, `CONVERT PARTITION` or `CONVERT TABLE`.
     pub(crate) fn others(&self) -> impl Iterator<Item = &TableName> {
-        self.clauses.iter().filter_map(|clause| if let Clause::Exchanges(name) = clause { Some(name) } else { None })
+        self.clauses.iter().filter_map(|clause| match clause {
+            Clause::Exchanges(name) | Clause::Extracts(name) => Some(name),
+            _ => None,
+        })
+    }
+
+    /// Whether an empty table is still empty and has its name after the statement.
+    pub(crate) fn adds_no_rows(&self) -> bool {
+        self.renamed().is_none() && self.others().next().is_none() && !self.clauses.contains(&Clause::Changes)
     }
 
     /// Whether the statement adds a constraint that existing rows may violate.
@@ -240,7 +250,7 @@ fn partitions(c: &mut Cursor<'_>) -> Option<Option<Clause>> {
     } else if c.take_all(&["CONVERT", "PARTITION"]) {
         c.name()?;
         c.all(&["TO", "TABLE"])?;
-        Clause::Exchanges(c.table()?)
+        Clause::Extracts(c.table()?)
     } else if c.take_all(&["CONVERT", "TABLE"]) {
         Clause::Exchanges(c.table()?)
     } else if c.take_all(&["DROP", "PARTITION"]) {

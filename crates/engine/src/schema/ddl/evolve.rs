@@ -325,6 +325,7 @@ impl Table<'_> {
             Clause::Default { column, default } => self.set_default(column, default),
             Clause::Renames(_)
             | Clause::Exchanges(_)
+            | Clause::Extracts(_)
             | Clause::DropsPartitions
             | Clause::TruncatesPartitions
             | Clause::Changes => None,

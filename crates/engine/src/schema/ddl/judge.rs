@@ -31,6 +31,10 @@ pub(crate) trait Tables {
     fn certainty(&self, _: Known<'_>) -> Certainty {
         Certainty::Sure
     }
+    /// Whether the binlog has shown that a table has no rows. It need not be captured.
+    fn is_empty(&self, _: &QualifiedName) -> bool {
+        false
+    }
 }
 
 /// How reliably a table's schema is known at the stream's position.
@@ -78,6 +82,8 @@ pub(crate) struct Effect {
     pub(crate) unseen: Option<Unseen>,
     /// The tables whose rows the statement changes without row events, whether or not they are captured.
     pub(crate) written: Vec<QualifiedName>,
+    /// The table that certainly has no rows after the statement, whether or not it is captured.
+    pub(crate) emptied: Option<QualifiedName>,
 }
 
 /// A change to a captured table that row events do not show.
@@ -122,7 +128,7 @@ pub(crate) struct Unseen {
 
 impl Effect {
     const fn none(rule: SkipRule) -> Self {
-        Self { rule, impacts: Vec::new(), defaults: None, unseen: None, written: Vec::new() }
+        Self { rule, impacts: Vec::new(), defaults: None, unseen: None, written: Vec::new(), emptied: None }
     }
 }
 
@@ -131,8 +137,24 @@ impl Effect {
 pub(crate) fn judge(statement: &Statement, c: &Context<'_>, tables: &dyn Tables) -> Result<Effect, Question> {
     let mut judge = Judge { c, tables, effect: Effect::none(SkipRule::OtherTable), ask: Question::default() };
     judge.statement(statement);
+    judge.effect.emptied = emptied(statement, c);
     let Judge { effect, ask, .. } = judge;
     if ask == Question::default() { Ok(effect) } else { Err(ask) }
+}
+
+/// Computes [`Effect::emptied`].
+fn emptied(statement: &Statement, c: &Context<'_>) -> Option<QualifiedName> {
+    match statement {
+        Statement::Truncate(table) => Some(table.in_database(c.database)),
+        Statement::Create { table, .. } => {
+            // The table may exist already, or get the rows of a query.
+            let may_have_rows =
+                c.tokens().any(|token| ["EXISTS", "SELECT", "VALUES"].iter().any(|it| token.is_word(it)))
+                    || c.tokens().filter(|token| token.is_word("TABLE")).count() > 1;
+            (!may_have_rows).then(|| table.in_database(c.database))
+        }
+        _ => None,
+    }
 }
 
 /// What an ALTER TABLE changes.
@@ -383,7 +405,10 @@ impl<'a> Judge<'a> {
     fn follow(&mut self, known: Known<'_>, alter: &AlterTable, resolver: Resolver<'_>) -> Follow {
         // Only options such as ALGORITHM can precede a partition operation.
         match alter.clauses.last() {
-            Some(Clause::DropsPartitions) => return Follow::rows(known, Rows::Dropped),
+            Some(Clause::DropsPartitions | Clause::Extracts(_)) => return Follow::rows(known, Rows::Dropped),
+            Some(Clause::Exchanges(other)) if self.tables.is_empty(&self.full(other)) => {
+                return Follow::rows(known, Rows::Dropped);
+            }
             Some(Clause::TruncatesPartitions) => {
                 let dropped = Evolution::of_rows(known.schema, Rows::Dropped);
                 return Follow::Evolve(Box::new(Evolution { reuses_partition: true, ..dropped }));
@@ -485,6 +510,7 @@ impl<'a> Judge<'a> {
             | Clause::TruncatesPartitions
             | Clause::Renames(_)
             | Clause::Exchanges(_)
+            | Clause::Extracts(_)
             | Clause::Changes => false,
         }
     }

@@ -92,7 +92,7 @@ impl Statement {
             Self::Alter(alter) if alter.is_harmless() => Classified::Skip(SkipRule::IndexOnly),
             Self::Alter(AlterTable { table, clauses, .. }) => {
                 let others = clauses.into_iter().filter_map(|clause| match clause {
-                    Clause::Renames(other) | Clause::Exchanges(other) => Some(other),
+                    Clause::Renames(other) | Clause::Exchanges(other) | Clause::Extracts(other) => Some(other),
                     _ => None,
                 });
                 ddl("ALTER TABLE", [table].into_iter().chain(others).collect())
