@@ -9,6 +9,7 @@ mod claims;
 mod clear_text;
 mod effects;
 mod environment;
+mod equal_keys;
 mod failover;
 mod files;
 mod findings;
@@ -139,6 +140,7 @@ async fn inspect(config: &Config, mut found: Findings) -> Result<Checked, Refuse
         shapes::check(config, catalog, &plans, &mut found);
         clear_text::check(config, catalog, &plans, &mut found);
         values::check(config, catalog, &mut found);
+        equal_keys::check(config, catalog, &plans, &mut found);
         predict::new_targets(config, catalog, &plans, &mut found);
     }
 
