@@ -100,3 +100,18 @@ fn cascades_are_applied_although_the_foreign_key_is_read_late() {
         assert_eq!(rig.query("SELECT id FROM up_$db.victim"), ["2"]);
     }
 }
+
+#[test]
+fn failed_query_about_a_new_table_is_reported_with_its_cause() {
+    let Some((rig, proxy)) = start() else { return };
+    proxy.watch("newcomer", None);
+    rig.source_sql("CREATE TABLE newcomer LIKE a");
+    rig.catch_up(&[]);
+
+    let kinds = proxy.watch("", None);
+    let columns = kinds.into_iter().find(|kind| kind.contains("column_name")).unwrap();
+    proxy.watch("latecomer", Some((columns, false)));
+    rig.source_sql("CREATE TABLE latecomer LIKE a");
+    rig.logs("an error of a future version");
+    assert_b_continues(&rig);
+}

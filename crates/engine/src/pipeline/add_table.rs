@@ -30,7 +30,7 @@ use crate::source::{ScanError, SourceServer};
 use crate::checkpoint::{DetachedTable, TableNotes};
 use crate::config::{Config, NameCase, TablePatterns};
 use crate::delivery::TableMode;
-use crate::error::{RunError, RunErrorKind};
+use crate::error::{RunError, RunErrorKind, chain};
 use crate::key::Collations;
 use crate::pipeline::prepare::{NewRoute, prepare_targets};
 use crate::pipeline::shards::failed;
@@ -73,9 +73,9 @@ pub(crate) enum PrepareError {
 impl From<RunError> for PrepareError {
     fn from(e: RunError) -> Self {
         if e.kind() == RunErrorKind::Away {
-            Self::Later(e.to_string())
+            Self::Later(chain(&e))
         } else if e.source().is_some() {
-            Self::Denied(e.to_string())
+            Self::Denied(chain(&e))
         } else {
             Self::Refused(e.to_string())
         }
@@ -85,14 +85,14 @@ impl From<RunError> for PrepareError {
 impl From<millstream_wire::Error> for PrepareError {
     fn from(e: millstream_wire::Error) -> Self {
         let is_transient = e.is_retryable() || exact::is_locked(&e) || e.is_transport() || e.is_connect();
-        if is_transient { Self::Later(e.to_string()) } else { Self::Denied(e.to_string()) }
+        if is_transient { Self::Later(chain(&e)) } else { Self::Denied(chain(&e)) }
     }
 }
 
 impl From<ReadError> for PrepareError {
     fn from(e: ReadError) -> Self {
         let is_transient = e.is_retryable() || e.connection().is_some_and(millstream_wire::Error::is_transport);
-        if is_transient { Self::Later(e.to_string()) } else { Self::Denied(e.to_string()) }
+        if is_transient { Self::Later(chain(&e)) } else { Self::Denied(chain(&e)) }
     }
 }
 
@@ -401,7 +401,7 @@ impl TablePreparer {
     /// Reads which binlogs the source has.
     pub(crate) async fn binlogs(&self, kind: SourceKind) -> Result<SourceFacts, String> {
         let read = async {
-            let mut connection = crate::connect::connect(&self.connect).await.map_err(|e| crate::error::chain(&e))?;
+            let mut connection = crate::connect::connect(&self.connect).await.map_err(|e| chain(&e))?;
             let facts = source_facts(&mut connection, |_| Some(kind)).await.map_err(|e| e.to_string())?;
             connection.close().await;
             if facts.server_uuid == self.server_uuid {
@@ -525,7 +525,7 @@ impl TablePreparer {
                     Some(wire) if wire.is_retryable() || wire.is_transport() || exact::is_locked(wire) => {
                         PrepareError::Later(wire.to_string())
                     }
-                    Some(_) => PrepareError::Denied(e.to_string()),
+                    Some(_) => PrepareError::Denied(chain(&e)),
                     None => PrepareError::Refused(e.to_string()),
                 });
             }

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use crate::error::chain;
 use crate::pipeline::add_table::TablePreparer;
 use crate::schema::catalog::{self, CatalogError};
 use crate::schema::storage;
@@ -23,7 +24,7 @@ const INTERVAL: Duration = Duration::from_secs(2);
 pub(crate) async fn watch(preparer: Arc<TablePreparer>, board: Board) {
     let mut last_seen = None;
     while let Err(e) = Box::pin(open_and_wait(&preparer, &board, &mut last_seen)).await {
-        board.note(Task::MemoryTables, Err(e));
+        board.note(Task::MemoryTables, Err(chain(&*e)));
         tokio::time::sleep(INTERVAL).await;
     }
 }

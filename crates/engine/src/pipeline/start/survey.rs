@@ -12,7 +12,7 @@ use crate::checkpoint::{
 };
 use crate::config::{Changes, Config};
 use crate::delivery::TargetNo;
-use crate::error::RunError;
+use crate::error::{RunError, chain};
 use crate::pipeline::masks;
 use crate::pipeline::prepare::unfit_targets;
 use crate::planner::{Start, StartMode, StartPlan, TableSpec, name, released, reshape, unlogged};
@@ -64,7 +64,7 @@ async fn read_catalog(
 
     let read = catalog::read_known(control, &config.source.tables, &config.table_rules, is_required);
     let mut catalog = read.await.map_err(|e| match e.connection() {
-        Some(_) => RunError::retryable(e.to_string()),
+        Some(_) => RunError::retryable(chain(&e)),
         None => StopReason::TableRefused.refused(e.to_string()),
     })?;
     catalog.configure(config, |database, table| past == StartMode::Kept && stored.contains(&(database, table)));
