@@ -1,5 +1,6 @@
-//! What release b6f1e687 has left behind: a state with mirrors, its flags and its outputs.
+//! What release b6f1e687 has left behind: states with mirrors and with its mappings, its flags and its outputs.
 
+mod mappings;
 mod mirrors;
 
 use super::interface;
@@ -8,6 +9,7 @@ const RELEASE: &str = "b6f1e687";
 
 /// Records the fixtures that do not exist yet.
 pub(super) fn write_fixtures(binary: &std::path::Path) {
+    mappings::RECIPE.record_if_missing(binary, None);
     mirrors::RECIPE.record_missing(binary);
     interface::record_missing(RELEASE, binary);
 }
