@@ -44,7 +44,7 @@ mod reordering;
 mod rest;
 mod run;
 mod schema_changes;
-mod settings;
+pub(crate) mod settings;
 mod source;
 mod table;
 mod trace;

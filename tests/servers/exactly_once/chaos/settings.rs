@@ -70,6 +70,9 @@ const INIT: [(&str, &str); 7] = [
     ("on_purged", "stop"),
     ("retry", "1s"),
 ];
+/// The type mappings that `init` writes.
+pub(crate) const INIT_TYPES: &str =
+    r#"types = { "bigint unsigned" = "decimal(20,0)", "wide decimal" = "decimal", geometry = "wkt" }"#;
 /// The keys that `init` leaves at their defaults.
 const INIT_OMITS: &str = "memory threads on_purged workers chunk_rows rows_per_second throttle_query drops on_invalid_date \
     retry_max_delay delivery format compression flush";
@@ -217,7 +220,7 @@ dir = "state"
         );
         if self.is_init() {
             config = INIT_OMITS.split_whitespace().fold(config, |config, key| without_key(&config, key));
-            config = config.replace("[sink]\n", "[sink]\nflush.interval = \"auto\"\n");
+            config = config.replace("[sink]\n", &format!("[sink]\nflush.interval = \"auto\"\n{INIT_TYPES}\n"));
         }
         if self.is_decoupled() {
             config = without_key(&config, "delivery");

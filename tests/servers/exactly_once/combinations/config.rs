@@ -7,6 +7,7 @@ use super::cell::{Cell, DORIS_DATABASE};
 use super::kind::Feature;
 use super::table::{ASIDE, DATABASE};
 use crate::exactly_once::chaos::passwords::{Passwords, source_url};
+use crate::exactly_once::chaos::settings::INIT_TYPES;
 
 /// A control table that belongs to no test case. Its replication must continue whatever happens to the others.
 pub(super) const BYSTANDER: &str = "bystander";
@@ -46,6 +47,7 @@ pub(super) fn file(shared: &Shared, doris: &DorisTarget, cells: &[Cell]) -> Stri
         (shared.has_bulk_loads, "flush.bytes = \"64KiB\"\nflush.bulk_bytes = \"64KiB\"\nflush.concurrency = 3"),
         (shared.uses_labels, "delivery = \"label\""),
         (shared.is_from_init || has_mirrors, "keyless = \"mirror\""),
+        (shared.is_from_init, INIT_TYPES),
         // Without retries, a quarantine lasts until the test runs the advised command, however slow the machine is.
         (!shared.is_from_init, "on_invalid_date = \"fail\"\nretry_quarantined = \"0s\"\nretry_max_delay = \"1s\""),
         (shared.nulls_bad_values, "on_bad_value = \"null\""),
