@@ -1,4 +1,4 @@
-//! Generated columns on MariaDB 11, which does not write them to the binlog.
+//! Generated columns on MariaDB 11, which does not write them to the binlog, and virtual ones with wrong values in it.
 
 use millstream_tests::rig::{Rig, assert_says};
 use millstream_tests::server::{self, Flavor};
@@ -11,7 +11,9 @@ fn rig(database: &str) -> Option<Rig> {
 }
 
 fn omitted(table: &str, columns: &str) -> String {
-    format!("{table} are not replicated, because this server omits them from the binlog: {columns}.")
+    format!(
+        "{table} are not replicated, because this server omits them from the binlog or can log wrong values: {columns}."
+    )
 }
 
 fn values(rig: &Rig, table: &str) -> Vec<String> {
@@ -109,4 +111,44 @@ fn a_dropped_column_that_returns_as_a_generated_one_is_omitted() {
     rig.source_sql("UPDATE t SET net = 6 WHERE id = 2");
     rig.expect("run --until current --verify", 0, "");
     assert_eq!(rig.query("SELECT id, net FROM up_$db.t"), ["1 5", "2 6"]);
+}
+
+#[test]
+fn a_virtual_column_of_an_auto_increment_column_is_omitted_or_named() {
+    let tables = "CREATE TABLE t (label VARCHAR(20) AS (CONCAT('ORD-', id)), id INT AUTO_INCREMENT PRIMARY KEY, v INT,
+            size INT AS (LENGTH(label)), luck DOUBLE AS (RAND()), twice INT AS (v * 2));
+        CREATE TABLE kept (id INT AUTO_INCREMENT PRIMARY KEY, next INT AS (id + 1));
+        INSERT INTO t (v) VALUES (1)";
+    let Some(server) = server::lease_of(Flavor::Mariadb1011) else { return };
+    let Some(mut rig) = Rig::create(server, "gc_auto", tables) else { return };
+    rig.top = "[[table]]\nmatch = 'gc_auto.kept'\nfilter = 'next > 0'".to_owned();
+    let warnings = [&*omitted("gc_auto.t", "label, size, luck"), "match = \"gc_auto.kept\", exclude = [\"next\"]"];
+    assert_says(&rig.expect("check", 0, ""), &warnings);
+    assert_says(&rig.run_well().stderr, &warnings);
+
+    rig.source_sql(
+        "ALTER TABLE t ADD next BIGINT AS (`ID` + 1) VIRTUAL, ADD tag VARCHAR(20) AS (CONCAT('id', v)) VIRTUAL;
+         CREATE TABLE u LIKE t; INSERT INTO t (v) VALUES (2)",
+    );
+    assert_says(&rig.run_well().stderr, &[&omitted("gc_auto.t", "label, size, luck, next")]);
+    rig.source_sql("INSERT INTO u (v) VALUES (3); UPDATE t SET v = 4 WHERE id = 1");
+    rig.expect("run --until current --verify", 0, "");
+    assert_eq!(values(&rig, "t"), ["1 4 8 id4", "2 2 4 id2"]);
+    assert_eq!(values(&rig, "u"), ["1 3 6 id3"]);
+}
+
+#[test]
+fn a_virtual_column_that_depends_on_the_time_zone_is_omitted() {
+    let tables = "CREATE TABLE t (id INT PRIMARY KEY, ts TIMESTAMP NULL, h INT AS (HOUR(ts)) VIRTUAL,
+        tag VARCHAR(20) AS (CONCAT('it''s ts ', id)) VIRTUAL)";
+    for flavor in [server::mysql(), Flavor::Mariadb1011] {
+        let Some(rig) = server::lease_of(flavor).and_then(|server| Rig::create(server, "gc_zone", tables)) else {
+            continue;
+        };
+        assert_says(&rig.run_well().stderr, &[&omitted("gc_zone.t", "h")]);
+
+        rig.source_sql("SET time_zone = '+08:00'; INSERT INTO t (id, ts) VALUES (1, '2024-01-01 10:00:00')");
+        rig.expect("run --until current --verify", 0, "");
+        assert_eq!(values(&rig, "t"), ["1 2024-01-01 02:00:00 it's ts 1"]);
+    }
 }

@@ -267,7 +267,10 @@ impl Dispatcher {
 /// The first generated column that a target needs, and that the server has omitted from `row`.
 fn unlogged_column<'s>(schema: &'s TableSchema, of: &[ColumnDefault], row: &Row<'_, '_>) -> Option<&'s str> {
     let is_unlogged = |ordinal: &usize| {
-        matches!(of.get(*ordinal), Some(ColumnDefault::Generated { logged: false })) && row.value(*ordinal).is_none()
+        matches!(
+            of.get(*ordinal),
+            Some(ColumnDefault::Generated { logged: false } | ColumnDefault::Volatile { logged: false })
+        ) && row.value(*ordinal).is_none()
     };
     let ordinal = (0..schema.columns.len()).find(is_unlogged)?;
     schema.columns.get(ordinal).map(|column| &*column.name)
@@ -275,7 +278,7 @@ fn unlogged_column<'s>(schema: &'s TableSchema, of: &[ColumnDefault], row: &Row<
 
 /// Whether `row` has every replicated column that is not generated.
 fn has_ordinary_columns(schema: &TableSchema, of: &[ColumnDefault], row: &Row<'_, '_>) -> bool {
-    let may_lack = |default: &ColumnDefault| default.is_unread() || matches!(default, ColumnDefault::Generated { .. });
+    let may_lack = |default: &ColumnDefault| default.is_unread() || default.is_generated();
     let ordinary = (0..schema.columns.len()).filter(|ordinal| !of.get(*ordinal).is_some_and(may_lack));
     first_missing_column(schema, ordinary, &row.values().collect()).is_none()
 }

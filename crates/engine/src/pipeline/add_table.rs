@@ -200,10 +200,9 @@ impl TablePreparer {
                 .map_err(PrepareError::Refused)?;
         }
 
-        if self.omits_generated {
-            let omitted = generated::omit(&self.config, self.case, self.client.as_deref(), &mut table, &notes);
-            Box::pin(omitted).await.map_err(crate::sink::unanswered)?;
-        }
+        let omitted =
+            generated::omit(&self.config, self.case, self.client.as_deref(), &mut table, &notes, self.omits_generated);
+        Box::pin(omitted).await.map_err(crate::sink::unanswered)?;
 
         let table = TableSpec::new(&self.config, self.case, table.into(), &notes)?;
         let mut notes = self.adopt_keys(&table, &routes, renewal, notes).await?;

@@ -1,4 +1,5 @@
-//! Decides which generated columns are omitted, on a server that does not write them to the binlog.
+//! Decides which generated columns are omitted: the volatile ones, and all on a server that does not write them to the
+//! binlog.
 //!
 //! The decision is made when a column first appears, and is stored as [`ColumnDefault::Omitted`].
 
@@ -21,16 +22,21 @@ pub(crate) fn applies_to(version: ServerVersion) -> bool {
     version.is_at_least(Flavor::MariaDb, OMITTED_SINCE)
 }
 
-/// The generated columns that are not in the key, and that no setting names: each with its ordinal.
+/// The generated columns with unreliable values in the binlog that are not in the key, and that no setting names: each
+/// with its ordinal. `omits_generated` is the result of [`applies_to`].
 pub(crate) fn unused(
     config: &Config,
     case: NameCase,
     schema: &TableSchema,
     defaults: &[ColumnDefault],
     history: &ColumnHistory,
+    omits_generated: bool,
 ) -> Vec<(usize, String)> {
-    let is_generated = |at: usize| matches!(defaults.get(at), Some(ColumnDefault::Generated { .. }));
-    let columns = schema.columns.iter().enumerate().filter(|(at, _)| is_generated(*at) && !schema.key.contains(at));
+    let is_unreliable = |at: usize| match defaults.get(at) {
+        Some(ColumnDefault::Generated { .. }) => omits_generated,
+        default => matches!(default, Some(ColumnDefault::Volatile { .. })),
+    };
+    let columns = schema.columns.iter().enumerate().filter(|(at, _)| is_unreliable(*at) && !schema.key.contains(at));
     let mut generated = Vec::from_iter(columns.map(|(at, column)| (at, column.name.clone())));
     if generated.is_empty() {
         return generated;
@@ -84,8 +90,9 @@ pub(crate) fn warning(schema: &TableSchema, defaults: &[ColumnDefault]) -> Optio
     let names = omitted_names(schema, defaults);
     (!names.is_empty()).then(|| {
         format!(
-            "generated columns of {}.{} are not replicated, because this server omits them from the binlog: {}. To get \
-             them, compute them in a Doris view, or under other names in \"columns\" of a [[table]] section",
+            "generated columns of {}.{} are not replicated, because this server omits them from the binlog or can log \
+             wrong values: {}. To get them, compute them in a Doris view, or under other names in \"columns\" of a \
+             [[table]] section",
             schema.database,
             schema.table,
             names.join(", ")

@@ -54,7 +54,7 @@ pub(crate) fn complete(table: &mut StoredTable, catalog: &CatalogTable) -> bool 
         }
         let is_wrong =
             matches!((&*default, exact_default), (ColumnDefault::Text(a), ColumnDefault::Text(b)) if is_garbled(a, b));
-        if is_wrong || !had_defaults && matches!(exact_default, ColumnDefault::Generated { .. }) {
+        if is_wrong || !had_defaults && exact_default.is_generated() {
             default.clone_from(exact_default);
         }
         corrected |= is_wrong;

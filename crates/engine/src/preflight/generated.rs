@@ -1,4 +1,4 @@
-//! Omits the generated columns that MariaDB does not write to the binlog, and warns about them.
+//! Omits the generated columns for which the binlog has no reliable values, and warns about them.
 
 use millstream_doris_sink::SinkError;
 use millstream_doris_sink::client::DorisClient;
@@ -20,8 +20,9 @@ pub(crate) async fn omit(
     client: Option<&DorisClient>,
     table: &mut CatalogTable,
     notes: &TableNotes,
+    omits_generated: bool,
 ) -> Result<(), SinkError> {
-    let mut unused = unlogged::unused(config, case, &table.schema, &table.defaults, &notes.shaped);
+    let mut unused = unlogged::unused(config, case, &table.schema, &table.defaults, &notes.shaped, omits_generated);
     for target in config.possible_targets(&table.schema.database, &table.schema.table, case) {
         let Some(client) = client.filter(|_| !unused.is_empty()) else { break };
         let Some(found) = client.describe_table(&target.database, &target.table).await? else { continue };
@@ -36,28 +37,31 @@ pub(crate) async fn omit(
     Ok(())
 }
 
-/// Marks the columns in `catalog` that a run omits, and warns about all generated columns that are not excluded.
-pub(super) async fn check(config: &Config, catalog: &mut Catalog, found: &mut Findings) {
+/// Marks the columns in `catalog` that a run omits, and warns about the unreliable ones that are not excluded.
+pub(super) async fn check(config: &Config, catalog: &mut Catalog, found: &mut Findings, omits_generated: bool) {
     let client = config.doris_client().ok().flatten();
     let mut can_ask_doris = true;
 
-    for table in &mut catalog.tables {
+    for table in catalog.tables.iter_mut().filter(|table| table.defaults.iter().any(ColumnDefault::is_generated)) {
         let name = QualifiedName::of(&table.schema);
         let notes = found.notes.get(&name).cloned().unwrap_or_default();
 
         if let Some(stored) = found.columns.get(&name) {
             let omitted = found.omitted.get(&name).map_or(&[][..], Vec::as_slice);
-            let mut unused = unlogged::unused(config, catalog.case, &table.schema, &table.defaults, &notes.shaped);
+            let mut unused =
+                unlogged::unused(config, catalog.case, &table.schema, &table.defaults, &notes.shaped, omits_generated);
             unused.retain(|(_, name)| has_column_name(name, omitted) || !has_column_name(name, stored));
             unused.into_iter().for_each(|(ordinal, _)| unlogged::omit(&mut table.defaults, ordinal));
         } else if can_ask_doris {
             // The checks of Doris report why it does not answer.
-            can_ask_doris = omit(config, catalog.case, client.as_ref(), table, &notes).await.is_ok();
+            can_ask_doris = omit(config, catalog.case, client.as_ref(), table, &notes, omits_generated).await.is_ok();
         }
 
         found.warnings.extend(unlogged::warning(&table.schema, &table.defaults));
-        let needed = needed_warning(config, catalog.case, table, found, &[]);
-        found.warnings.extend(needed.filter(|_| can_ask_doris));
+        if can_ask_doris {
+            let needed = omits_generated.then(|| needed_warning(config, catalog.case, table, found, &[])).flatten();
+            found.warnings.extend(needed.into_iter().chain(volatile_warning(config, catalog.case, table)));
+        }
     }
 }
 
@@ -80,28 +84,47 @@ fn needed_warning(
     found: &Findings,
     omitted: &[String],
 ) -> Option<String> {
-    let CatalogTable { schema, defaults, .. } = table;
-    let excluded = hidden::excluded(&config.table_rules, schema, defaults, &[], case).unwrap_or_default();
+    let is_needed = |name: &str, default: &ColumnDefault| default.is_generated() && !has_column_name(name, omitted);
+    let names = replicated(config, case, table, is_needed)?;
 
-    let mut names = Vec::new();
-    for (at, column) in schema.columns.iter().enumerate() {
-        let is_generated = matches!(defaults.get(at), Some(ColumnDefault::Generated { .. }));
-        if is_generated && !excluded.contains(&at) && !has_column_name(&column.name, omitted) {
-            names.push(format!("{:?}", column.name));
-        }
-    }
-    if names.is_empty() {
-        return None;
-    }
-
+    let schema = &table.schema;
     let name = QualifiedName::of(schema);
     Some(format!(
         "{name} has replicated generated columns that the server omits from the binlog for an UPDATE or DELETE. {}. To \
          avoid that, remove them from keys, filters and expressions, and exclude them: [[table]] match = \"{name}\", \
-         exclude = [{}]",
-        consequence(config, table, &found.targets_of(config, schema, case)),
-        names.join(", ")
+         exclude = [{names}]",
+        consequence(config, table, &found.targets_of(config, schema, case))
     ))
+}
+
+/// The warning for a table with volatile columns that are neither excluded nor omitted.
+fn volatile_warning(config: &Config, case: NameCase, table: &CatalogTable) -> Option<String> {
+    let names = replicated(config, case, table, |_, default| matches!(default, ColumnDefault::Volatile { .. }))?;
+
+    let name = QualifiedName::of(&table.schema);
+    Some(format!(
+        "{name} has replicated virtual columns whose values in the binlog can be wrong, because they depend on an \
+         AUTO_INCREMENT column, the time or the session. Make them ordinary columns, or exclude them: [[table]] match = \
+         \"{name}\", exclude = [{names}]"
+    ))
+}
+
+/// Lists the quoted names of the columns that are wanted and not excluded, if there are any.
+fn replicated(
+    config: &Config,
+    case: NameCase,
+    CatalogTable { schema, defaults, .. }: &CatalogTable,
+    is_wanted: impl Fn(&str, &ColumnDefault) -> bool,
+) -> Option<String> {
+    let excluded = hidden::excluded(&config.table_rules, schema, defaults, &[], case).unwrap_or_default();
+
+    let mut names = Vec::new();
+    for (at, (column, default)) in schema.columns.iter().zip(defaults).enumerate() {
+        if is_wanted(&column.name, default) && !excluded.contains(&at) {
+            names.push(format!("{:?}", column.name));
+        }
+    }
+    (!names.is_empty()).then(|| names.join(", "))
 }
 
 /// What happens to the `targets` of a table when a change lacks a column that they have.

@@ -76,9 +76,7 @@ pub(super) async fn examine(
     privileges::check(connection, config, address, &mut facts, &account, logs, found).await?;
 
     let Some(mut catalog) = read_catalog(config, connection, found).await else { return Ok(None) };
-    if unlogged::applies_to(facts.number()) {
-        Box::pin(generated::check(config, &mut catalog, found)).await;
-    }
+    Box::pin(generated::check(config, &mut catalog, found, unlogged::applies_to(facts.number()))).await;
     full_scan::open_memory_tables(connection, &catalog).await?;
     replication::check(connection, &config.source.tables, &catalog, &account, found).await?;
     let to_try = found.to_try(&catalog);

@@ -11,6 +11,7 @@ use crate::config::{NameCase, Pattern, TablePatterns, TableRules, column_names, 
 use crate::key::{Collations, KeyCodec, UnsupportedKey, can_be_key};
 use crate::schema::account::{Account, Object};
 use crate::schema::column_type::{ColumnRow, column};
+use crate::schema::ddl::Words;
 use crate::schema::default::{ColumnDefault, DefaultRow, set_booleans, set_table_collation};
 use crate::schema::described::{AT_ONCE, Described, among, describe};
 use crate::schema::exact;
@@ -617,6 +618,19 @@ async fn select_grant(connection: &mut Connection, of: &Listed) -> Result<String
     Ok(account.grant("SELECT", Object::Table(&of.database, &of.table)) + account.or_role())
 }
 
+/// Marks the [volatile](ColumnDefault::Volatile) columns. A generated column can only use those that precede it.
+fn mark_volatile(rows: &ResultSet, schema: &TableSchema, defaults: &mut [ColumnDefault], mariadb: bool) {
+    for row in (0..rows.len()).filter(|row| rows.text(*row, "extra").is_some_and(|extra| extra.contains("VIRTUAL"))) {
+        let expression = Words::of_catalog(rows.text(row, "expression").unwrap_or_default(), mariadb);
+        let is_volatile = expression.are_volatile(&Vec::from_iter(schema.columns.iter().zip(&*defaults)), mariadb);
+
+        let ordinal = schema.columns.iter().position(|column| rows.text(row, "name") == Some(&column.name));
+        if let Some(default) = ordinal.filter(|_| is_volatile).and_then(|at| defaults.get_mut(at)) {
+            *default = ColumnDefault::Volatile { logged: !mariadb };
+        }
+    }
+}
+
 async fn table(
     connection: &mut Connection,
     listed: &Listed,
@@ -653,6 +667,7 @@ async fn table(
             )),
         }
     }
+    mark_volatile(&columns, &schema, &mut defaults, mariadb);
     if schema.columns.is_empty() && problems.is_empty() {
         let grant = select_grant(connection, listed).await?;
         problems.push(format!("{database}.{table}: the user has no privileges on its columns. Run: {grant}"));

@@ -55,11 +55,20 @@ pub enum ColumnDefault {
     /// Table metadata appended after the per-column defaults: the ID of the table's default collation for new text
     /// columns, or 0 if it is unknown.
     TableCollation(u16),
-    /// A generated column that is not replicated, because the server does not write it to the binlog.
+    /// A generated column that is not replicated, because the binlog lacks its values or can have wrong ones.
     Omitted,
     /// No target has this column, so any value is acceptable. This variant is never stored.
     #[serde(skip)]
     Excluded,
+    /// A virtual column whose value in the binlog can differ from what a SELECT returns.
+    ///
+    /// That matters only when the column first appears, so it is stored as [`Generated`](Self::Generated).
+    #[serde(rename = "generated", skip_deserializing)]
+    #[non_exhaustive]
+    Volatile {
+        /// As for [`Generated`](Self::Generated).
+        logged: bool,
+    },
 }
 
 /// The fields of `information_schema.COLUMNS` that describe a column's default.
@@ -102,6 +111,11 @@ impl ColumnDefault {
         }
     }
 
+    /// Whether the column is computed from other columns, and not omitted.
+    pub(crate) const fn is_generated(&self) -> bool {
+        matches!(self, Self::Generated { .. } | Self::Volatile { .. })
+    }
+
     /// Whether the column's values are never needed.
     pub(crate) const fn is_unread(&self) -> bool {
         matches!(self, Self::Excluded | Self::Omitted)
@@ -113,6 +127,7 @@ impl ColumnDefault {
         match self {
             Self::Unknown
             | Self::Generated { .. }
+            | Self::Volatile { .. }
             | Self::RowStart { .. }
             | Self::RowEnd { .. }
             | Self::Unseen

@@ -21,6 +21,12 @@ fn usable(version: ServerVersion) -> &'static str {
     }
 }
 
+/// Selects the expression of a generated column.
+fn expression(version: ServerVersion) -> &'static str {
+    let has_it = version.is_at_least(Flavor::MySql, (5, 7, 6)) || version.is_at_least(Flavor::MariaDb, (10, 2, 5));
+    if has_it { "GENERATION_EXPRESSION" } else { "NULL" }
+}
+
 /// Builds a condition that `column` is one of `names`. A single name uses `=`, because servers may scan for an IN list.
 pub(crate) fn among<'n>(column: &str, names: impl Iterator<Item = &'n str>) -> String {
     let literals: Vec<String> = names.collect::<BTreeSet<_>>().into_iter().map(text_literal).collect();
@@ -48,7 +54,8 @@ async fn ask(connection: &mut Connection, tables: &[(&str, &str)]) -> Result<Des
         "SELECT TABLE_SCHEMA AS d, TABLE_NAME AS t, COLUMN_NAME AS name, ORDINAL_POSITION AS o, IS_NULLABLE AS nullable, DATA_TYPE AS data_type, \
          COLUMN_TYPE AS column_type, CHARACTER_MAXIMUM_LENGTH AS characters, CHARACTER_OCTET_LENGTH AS octets, NUMERIC_PRECISION AS p, \
          NUMERIC_SCALE AS s, DATETIME_PRECISION AS fsp, CHARACTER_SET_NAME AS charset, COLLATION_NAME AS collation, COLUMN_DEFAULT AS dflt, \
-         EXTRA AS extra FROM information_schema.COLUMNS WHERE {place} ORDER BY ORDINAL_POSITION"
+         EXTRA AS extra, {} AS expression FROM information_schema.COLUMNS WHERE {place} ORDER BY ORDINAL_POSITION",
+        expression(connection.version())
     );
     let indexes = format!(
         "SELECT TABLE_SCHEMA AS d, TABLE_NAME AS t, INDEX_NAME AS i, COLUMN_NAME AS name, SUB_PART AS part, INDEX_TYPE AS kind \

@@ -71,12 +71,19 @@ async fn read_catalog(
     Ok(catalog)
 }
 
-async fn omit_generated(config: &Config, catalog: &mut Catalog, pending: &PendingChanges) -> Result<(), RunError> {
+async fn omit_generated(
+    config: &Config,
+    catalog: &mut Catalog,
+    pending: &PendingChanges,
+    omits_generated: bool,
+) -> Result<(), RunError> {
     let client = config.doris_client().map_err(|e| StopReason::Preflight.refused(e.to_string()))?;
     for table in &mut catalog.tables {
         let mut notes = pending.notes(&table.schema.database, &table.schema.table);
         notes.shaped.origins.extend(pending.lineage.of(name(&table.schema), catalog.case).origins);
-        generated::omit(config, catalog.case, client.as_ref(), table, &notes).await.map_err(unanswered)?;
+        generated::omit(config, catalog.case, client.as_ref(), table, &notes, omits_generated)
+            .await
+            .map_err(unanswered)?;
     }
     Ok(())
 }
@@ -154,8 +161,8 @@ impl Survey {
             Box::pin(masks::restore(config, &catalog, &mut pending.lineage)).await?;
         }
         // Otherwise, no schema is taken from this catalog.
-        if past != StartMode::Kept && unlogged::applies_to(control.version()) {
-            Box::pin(omit_generated(config, &mut catalog, &pending)).await?;
+        if past != StartMode::Kept {
+            Box::pin(omit_generated(config, &mut catalog, &pending, unlogged::applies_to(control.version()))).await?;
         }
 
         let start = Start {

@@ -3,6 +3,7 @@
 use crate::schema::ddl::cursor::{Cursor, at_clause_end, word_or_text};
 use crate::schema::ddl::literal::{Literal, literal};
 use crate::schema::ddl::token::Token;
+use crate::schema::ddl::volatile::Words;
 
 /// A parsed column definition: name, type, attributes and position.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -25,6 +26,8 @@ pub(crate) struct Definition {
     /// Whether the column is declared as the primary key.
     pub(crate) primary: bool,
     pub(crate) generated: bool,
+    /// The expression, if the column is virtual.
+    pub(crate) expression: Option<Words>,
     pub(crate) place: Option<Place>,
     /// Whether the definition contains syntax that the parser does not support.
     pub(crate) other: bool,
@@ -151,8 +154,11 @@ fn attribute(c: &mut Cursor<'_>, d: &mut Definition) -> Option<bool> {
         if !(c.take("AS") && c.is_symbol(b'(')) {
             return Some(false);
         }
-        c.skip_brackets()?;
-        c.take_any(&["VIRTUAL", "STORED", "PERSISTENT"]);
+        let tokens = c.brackets()?;
+        if !c.take_any(&["STORED", "PERSISTENT"]) {
+            c.take("VIRTUAL");
+            d.expression = Some(Words::from_iter(tokens));
+        }
     } else if c.take_any(&["COMMENT", "COLUMN_FORMAT", "STORAGE", "SRID", "ENGINE_ATTRIBUTE"]) {
         c.take_symbol(b'=');
         c.next()?;

@@ -151,13 +151,24 @@ impl<'a> Cursor<'a> {
 
     /// Skips a parenthesized group, if one is next.
     pub(crate) fn skip_brackets(&mut self) -> Option<()> {
+        self.visit_brackets(drop)
+    }
+
+    /// Like [`Self::skip_brackets`], but returns the tokens between the brackets.
+    pub(crate) fn brackets(&mut self) -> Option<Vec<Token<'a>>> {
+        let mut tokens = Vec::new();
+        self.visit_brackets(|token| tokens.push(token))?;
+        Some(tokens)
+    }
+
+    fn visit_brackets(&mut self, mut visit: impl FnMut(Token<'a>)) -> Option<()> {
         let mut depth = 0_usize;
         while depth > 0 || self.is_symbol(b'(') {
             match self.next()? {
                 Token::Symbol(b'(') => depth = depth.saturating_add(1),
                 Token::Symbol(b')') => depth = depth.saturating_sub(1),
                 Token::Bad => return None,
-                _ => {}
+                token => visit(token),
             }
             if depth == 0 {
                 break;

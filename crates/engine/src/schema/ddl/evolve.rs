@@ -109,7 +109,7 @@ impl Evolution {
         let is_computed = |i: &usize| {
             let name = now.schema.columns.get(*i).map_or("", |column| column.name.as_str());
             let defines = |c: &Clause| matches!(c, Clause::Defines { definition, .. } if same(&definition.name, name));
-            clauses.iter().any(defines) || now.defaults.get(*i).is_some_and(is_generated)
+            clauses.iter().any(defines) || now.defaults.get(*i).is_some_and(ColumnDefault::is_generated)
         };
         if rows == Rows::Changed && now.schema.key.iter().any(is_computed) {
             evolution.rows = Rows::Other;
@@ -159,10 +159,6 @@ fn name_after<'a>(name: &'a str, clauses: &'a [Clause]) -> Option<&'a str> {
     clauses.iter().find_map(of_clause).unwrap_or(Some(name))
 }
 
-const fn is_generated(default: &ColumnDefault) -> bool {
-    matches!(default, ColumnDefault::Generated { .. })
-}
-
 /// Whether defining the column at `ordinal` as `now` preserves its values.
 pub(crate) fn keeps_values(known: &Known<'_>, ordinal: usize, d: &Definition, now: &Column, how: Conversion) -> bool {
     let Some(was) = known.schema.columns.get(ordinal) else { return false };
@@ -177,7 +173,7 @@ pub(crate) fn keeps_values(known: &Known<'_>, ordinal: usize, d: &Definition, no
 /// Whether the table's generated columns keep their values when `was` is redefined as `now`. Their expressions are not
 /// stored, so any column may be an input.
 pub(crate) fn keeps_generated(known: &Known<'_>, was: &Column, now: &Column) -> bool {
-    let generated = || known.schema.columns.iter().zip(known.defaults).filter(|(_, default)| is_generated(default));
+    let generated = || known.schema.columns.iter().zip(known.defaults).filter(|(_, default)| default.is_generated());
     let is_string = |column: &Column| {
         column.charset != Charset::Binary
             || matches!(column.ty, ColumnType::Binary { .. } | ColumnType::VarBinary { .. } | ColumnType::Blob { .. })
@@ -239,7 +235,7 @@ impl Table<'_> {
     }
 
     fn generated_values_change(&mut self) {
-        let generated = self.known.defaults.iter().enumerate().filter(|(_, default)| is_generated(default));
+        let generated = self.known.defaults.iter().enumerate().filter(|(_, default)| default.is_generated());
         generated.for_each(|(ordinal, _)| self.values_change(Some(ordinal)));
     }
 
@@ -378,6 +374,24 @@ impl Table<'_> {
         Some(())
     }
 
+    /// Runs after all clauses, because an expression may name a column that a later clause adds.
+    fn mark_if_volatile(&mut self, definition: &Definition) {
+        let Some(expression) = &definition.expression else { return };
+        let is_mariadb = self.resolver.session.mariadb;
+        let columns = Vec::from_iter(self.items.iter().filter_map(|item| {
+            Some((&item.column, item.default.as_ref().or_else(|| self.known.defaults.get(item.was?))?))
+        }));
+        if !expression.are_volatile(&columns, is_mariadb) {
+            return;
+        }
+
+        let defined = self.items.iter_mut().find(|item| same(&item.column.name, &definition.name));
+        // `ADD IF NOT EXISTS` leaves an existing column unchanged.
+        if let Some(default) = defined.and_then(|item| item.default.as_mut()).filter(|it| it.is_generated()) {
+            *default = ColumnDefault::Volatile { logged: !is_mariadb };
+        }
+    }
+
     fn finish(mut self, alter: &AlterTable) -> Option<Evolution> {
         let known = self.known;
         let find = |items: &[Item], name: &str| items.iter().position(|item| same(&item.column.name, name));
@@ -387,8 +401,11 @@ impl Table<'_> {
             _ => Vec::new(),
         });
         let mut key: Option<Vec<usize>> = None;
-        for definition in defined.filter(|definition| definition.primary) {
-            key = Some(vec![find(&self.items, &definition.name)?]);
+        for definition in defined {
+            if definition.primary {
+                key = Some(vec![find(&self.items, &definition.name)?]);
+            }
+            self.mark_if_volatile(definition);
         }
         for clause in &alter.clauses {
             if let Clause::AddsKey(names) = clause {

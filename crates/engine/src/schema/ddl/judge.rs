@@ -600,7 +600,7 @@ fn same_column(
         Some(Place::After(name)) => columns.get(ordinal.checked_sub(1)?)?.name.eq_ignore_ascii_case(name),
     };
     let was_generated =
-        matches!(known.defaults.get(ordinal), Some(ColumnDefault::Generated { .. } | ColumnDefault::Omitted));
+        known.defaults.get(ordinal).is_some_and(|default| default.is_generated() || *default == ColumnDefault::Omitted);
     let is_same = stays
         && declared(known.defaults, ordinal) == definition.format()
         && now == *was

@@ -43,6 +43,7 @@ pub(crate) use judge::{Certainty, Context, Effect, Follow, Tables, Unseen, judge
 pub(crate) use parse::{Statement, union_members};
 pub(crate) use partitions::PartitionChange;
 pub(crate) use session::{Session, Writer};
+pub(crate) use volatile::Words;
 
 /// A table name as written in a statement.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -343,3 +344,4 @@ pub fn concerns(classified: &Classified, default_database: &str, captured: &dyn 
 mod fuzz_tests;
 #[cfg(test)]
 mod tests;
+mod volatile;

@@ -256,8 +256,9 @@ impl Core<'_> {
         }
 
         let mut now = before.evolved(evolution);
-        if self.preparer.omits_generated {
-            let unused = unlogged::unused(config, case, &now.schema, &now.defaults, &notes.shaped);
+        let unused =
+            unlogged::unused(config, case, &now.schema, &now.defaults, &notes.shaped, self.preparer.omits_generated);
+        if !unused.is_empty() {
             unlogged::follow(before, &mut now, &evolution.was, unused, &self.merged_columns(index));
         }
 
