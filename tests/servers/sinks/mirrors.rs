@@ -302,7 +302,7 @@ fn a_difference_is_found_by_verify_or_by_the_next_delete() {
     let damage = |condition: &str, how| rig.sim().damage(&rig.up, "bag", condition, &how).unwrap();
     damage("n = 2 LIMIT 1", millstream_tests::doris::Damage::alter("t", "x"));
     let said = rig.expect("verify $db.bag", 3, "the source has 5 rows and Doris has as many, with other values");
-    assert_says(&said, &["the table has no key; run", "--repair` to rebuild it"]);
+    assert_says(&said, &["because the table has no key", "--sweep mirror_damage.bag` reads the table again"]);
     rig.expect("verify --repair $db.bag", 3, "so it is rebuilt");
     rig.catch_up(&[]);
     rig.until("a status without the difference", || !rig.status_text().contains("differs from the source in"));
