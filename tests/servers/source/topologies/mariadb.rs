@@ -64,7 +64,9 @@ fn a_replica_that_lacks_transactions_or_has_others_is_not_used() {
     let output = rig.run();
     stops_with(&output, 3, &["E0102", "that changed a captured table"]);
     follow_advice(&rig, &output.stderr, "accept");
-    rig.run_well();
+
+    // Only the replica has row 70.
+    stops_with(&rig.run(), 1, &["up_d.t (from d.t) differs from the source in 1 key"]);
     rig.assert_exact(&primary.endpoint(), "d", &["t"]);
 }
 

@@ -80,7 +80,7 @@ impl Observer<'_> {
         self.rig.sim().set(Knob::always(Fault::FilterRows { rows: 1 }).table("up_outputs.b"));
         self.rig.source_sql("UPDATE b SET v = 11 WHERE id = 1");
         self.rig.until("the quarantine", || self.rig.table_status("b")["state"] == "quarantined");
-        self.rig.catch_up(&["a"]);
+        self.rig.catch_up(&["bag"]);
         self.poll("quarantined: status", |it| it.command("quarantined", "status --exit-code --json"));
         self.command("quarantined", "wait --timeout 1s $db.b");
         self.poll("metric ", |it| it.metrics(&request(address, "GET /metrics").1));
