@@ -229,6 +229,9 @@ pub(crate) struct Tables {
     /// Present with background verification.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) verification: Option<Verification>,
+    /// The source table and the target of each stored difference.
+    #[serde(skip)]
+    pub(crate) differing_targets: std::collections::BTreeSet<(String, String)>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) warnings: Vec<String>,
     /// Why reads of source tables are waiting.
@@ -269,6 +272,12 @@ impl Tables {
         }
 
         targets.retain(|result| self.find(&result.table).is_some_and(|table| !table.targets.is_empty()));
+        // After a takeover, the results can be older than a stored difference.
+        for result in &mut targets {
+            let differs = self.differing_targets.contains(&(result.table.clone(), result.target.clone()));
+            result.equal_since.take_if(|_| differs);
+        }
+
         let all = self.tables.iter().map(|table| table.targets.len() as u64).sum();
         self.verification = schedule.map(|it| Verification::of(it, is_suspended, all, &targets, Time::now()));
         if let Some(verification) = self.verification.as_mut().filter(|_| is_selective) {
@@ -309,6 +318,10 @@ impl Tables {
                     {
                         let verified = table.verified.get_or_insert_default();
                         verified.differing = verified.differing.saturating_add(difference.found.count);
+                    }
+
+                    if matches!(lack, Lack::Equality(_)) {
+                        self.differing_targets.insert((name.to_string(), target.name.to_string()));
                     }
 
                     // The fix of the gap also removes the difference.
