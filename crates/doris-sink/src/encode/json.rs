@@ -803,8 +803,11 @@ pub(crate) fn key_text<'a, 'p>(
         let Some(part) = key.iter().position(|key| *key == ordinal) else { continue };
         let mut text = Vec::new();
         let written = plan(ordinal).is_some_and(|plan| plan.write(&mut text, &mut Vec::new(), value).is_ok());
-        let text =
-            if written { String::from_utf8_lossy(&text).into_owned() } else { format!("{:?}", value.to_string()) };
+        let text = match value {
+            _ if written => String::from_utf8_lossy(&text).into_owned(),
+            ColumnValue::Null => "NULL".to_owned(),
+            _ => format!("{:?}", value.to_string()),
+        };
         parts.push((part, format!("{}={text}", names.get(ordinal).map_or("", String::as_str))));
     }
     parts.sort_unstable_by_key(|(part, _)| *part);

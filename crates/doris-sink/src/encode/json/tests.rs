@@ -140,10 +140,10 @@ fn errors_name_table_column_and_key_and_leave_the_buffer_alone() {
         ),
         (
             &[row[0], row[1], ColumnValue::Null, row[3]],
-            "shop.orders, column `region`, row with region=Null, id=7: the value is NULL",
+            "shop.orders, column `region`, row with region=NULL, id=7: the value is NULL",
         ),
         (&[row[0], row[1], row[2]], "shop.orders, column `day`, row with region=3, id=7: the column is missing"),
-        (&[row[0], row[1], row[1], row[3]], "shop.orders, column `region`, row with region=Text"),
+        (&[row[0], row[1], row[1], row[3]], "shop.orders, column `region`, row with region=\""),
         (&[], "shop.orders, column `id`, row with no key: the column is missing"),
     ];
     for mode in [Mode::Upsert, Mode::Append] {
