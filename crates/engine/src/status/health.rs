@@ -290,8 +290,10 @@ fn earlier_difference(table: &Table) -> Option<Finding> {
 /// The problem to report for a refused table. `None` if the table has quarantined targets, which are reported instead.
 fn refusal(table: &Table) -> Option<Finding> {
     let name = (table.state == "refused" && table.quarantine.is_empty()).then_some(&table.table)?;
+    // A target can have the name of another source table.
+    let is_about_target = |reason: &str| reason.starts_with("its ") || reason.starts_with("the Doris table ");
     let text = match table.reason.as_deref().unwrap_or("see the log") {
-        reason if reason.contains(name) => format!("not replicated: {reason}"),
+        reason if reason.contains(name) && !is_about_target(reason) => format!("not replicated: {reason}"),
         reason => format!("{name} is not replicated: {reason}"),
     };
     let fix = format!(

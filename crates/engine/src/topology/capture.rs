@@ -281,7 +281,9 @@ impl Topology {
                 return Some(format!("its shard name {shard:?} in {route} clashes with the table {other}"));
             }
             if other.is_some() || !own.insert(route.folded()) {
-                return Some(format!("its target {route} belongs to another table"));
+                return Some(format!(
+                    "its target {route} belongs to another table; give it another one with a [[route]]"
+                ));
             }
         }
         None
