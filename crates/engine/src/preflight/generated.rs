@@ -102,10 +102,16 @@ fn volatile_warning(config: &Config, case: NameCase, table: &CatalogTable) -> Op
     let names = replicated(config, case, table, |_, default| matches!(default, ColumnDefault::Volatile { .. }))?;
 
     let name = QualifiedName::of(&table.schema);
+    let is_in_key =
+        table.schema.key.iter().any(|at| matches!(table.defaults.get(*at), Some(ColumnDefault::Volatile { .. })));
+    let alternative = if is_in_key {
+        "give the table a primary key without them".to_owned()
+    } else {
+        format!("exclude them: [[table]] match = \"{name}\", exclude = [{names}]")
+    };
     Some(format!(
         "{name} has replicated virtual columns whose values in the binlog can be wrong, because they depend on an \
-         AUTO_INCREMENT column, the time or the session. Make them ordinary columns, or exclude them: [[table]] match = \
-         \"{name}\", exclude = [{names}]"
+         AUTO_INCREMENT column, the time or the session. Make them ordinary columns, or {alternative}"
     ))
 }
 
