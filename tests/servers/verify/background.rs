@@ -48,17 +48,16 @@ fn damage_to_each_kind_of_target_is_reported_without_a_command() {
         "USE watched; SET sql_log_bin = 0; DELETE FROM bag WHERE n = 1 LIMIT 1; UPDATE part_2 SET v = 'x' WHERE id = 9",
     );
 
-    let status = rig.status_says("verified 5 of 9");
-    assert_says(
-        &status,
-        &[
-            "; 4 problems",
-            "up_watched.t (from watched.t) differs from the source in 1 key, such as id = 7",
-            "log_watched.t (from watched.t) differs from what was loaded in 1 range",
-            "up_watched.bag (from watched.bag) differs from the source",
-            "up_watched.part (from watched.part_2) differs from the source in 1 key, such as id = 9",
-        ],
-    );
+    for line in [
+        "; 4 problems",
+        "verified 5 of 9",
+        "up_watched.t (from watched.t) differs from the source in 1 key, such as id = 7",
+        "log_watched.t (from watched.t) differs from what was loaded in 1 range",
+        "up_watched.bag (from watched.bag) differs from the source",
+        "up_watched.part (from watched.part_2) differs from the source in 1 key, such as id = 9",
+    ] {
+        rig.status_says(line);
+    }
     rig.says("wait --timeout 100s watched.fine", 0);
 
     // Further passes neither repair nor log anything.
