@@ -7,18 +7,20 @@ use super::{fixture, predicted};
 #[test(quick)]
 fn a_new_exclude_drops_the_column_and_reads_nothing() {
     let Some(mut rig) = fixture(&["t", "u"]) else { return };
+    // A history would wait for a resync.
+    rig.appends = false;
     rig.run_well();
     assert_eq!(predicted(&rig, &rig.config()), [""; 0]);
     rig.source_sql("UPDATE t SET v = 0 WHERE id = 1");
     rig.sink = "[[table]]\nmatch = '*.t'\nexclude = ['w']".to_owned();
-    assert_eq!(predicted(&rig, &rig.config()), ["log.t altered", "up.t altered"]);
+    assert_eq!(predicted(&rig, &rig.config()), ["up.t altered"]);
     assert_eq!(report(&rig.run_well())["snapshot_rows"], 0);
-    assert_eq!([rig.columns("t"), rig.columns("u"), rig.history("t")], ["id v", "id v w", "r1 r2 u1"]);
+    assert_eq!([rig.columns("t"), rig.columns("u")], ["id v", "id v w"]);
     assert_eq!(predicted(&rig, &rig.config()), [""; 0]);
 
     // Removing the exclusion is rejected, because the configuration file may be an old copy.
     rig.sink.clear();
-    assert_eq!(predicted(&rig, &rig.config()), ["log.t rejected", "up.t rejected"]);
+    assert_eq!(predicted(&rig, &rig.config()), ["up.t rejected"]);
     rig.run();
     assert_eq!(rig.columns("t"), "id v");
     rig.follow_advice("t");
