@@ -182,7 +182,7 @@ impl From<Status> for Tables {
             gaps: Vec::new(),
             uncompared: Vec::new(),
             verification: None,
-            differing_targets: std::collections::BTreeSet::new(),
+            differing_targets: BTreeSet::new(),
             era,
             position,
             durable,
