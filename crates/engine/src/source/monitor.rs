@@ -117,7 +117,14 @@ impl Poller {
                     result => self.board.note(Task::Login, result.map_err(|e| self.connection.advise(e))),
                 }
             }
-            let result = self.poll_hosts(quota).await.map_err(|e| self.connection.advise(e));
+
+            let result = self.poll_hosts(quota).await;
+            let is_denied = result.as_ref().is_err_and(StatusError::is_denial);
+            if let Some(index) = self.others.replacement(is_denied, quota).await {
+                self.findings.try_send(Finding::BetterHost(index, "it denies access to the account".to_owned())).ok();
+            }
+
+            let result = result.map_err(|e| self.connection.advise(e));
             let pause = if result.is_ok() { MIN_INTERVAL } else { INTERVAL.div_f32(2.0) };
             self.polled(result);
             sleep(pause).await;

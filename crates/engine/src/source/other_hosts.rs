@@ -7,7 +7,7 @@ use millstream_wire::Connection;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::peer::{Answer, Listed, Peer, ask_all};
+use super::peer::{Answer, Executed, Listed, Peer, ask_all};
 use super::status_connection::{StatusConnection, StatusError, TIMEOUT, within};
 use super::succession::{Rejection, Successor, Verdict, Way, judge};
 use super::upstream::{Role, Upstream};
@@ -52,11 +52,22 @@ pub(crate) struct OtherHosts {
     asked: Option<Instant>,
     /// The verdict unless it is `Current`, and since when there has been one.
     finding: Option<(Verdict, Instant)>,
+    /// Since when the source has denied every poll.
+    denied: Option<Instant>,
 }
 
 impl OtherHosts {
     pub(crate) fn new(hosts: Vec<Listed>, rejection: Option<Rejection>, patience: Duration) -> Self {
-        Self { hosts, rejection, patience, last: None, asking: JoinSet::new(), asked: None, finding: None }
+        Self {
+            hosts,
+            rejection,
+            patience,
+            last: None,
+            asking: JoinSet::new(),
+            asked: None,
+            finding: None,
+            denied: None,
+        }
     }
 
     /// Updates the verdict after a poll of the source. `quota` is the shortest interval between logins.
@@ -101,6 +112,18 @@ impl OtherHosts {
         let result = failure.map_or(Ok(()), |(address, e)| Err(format!("{address}: {}", source.advise(e))));
         board.note(Task::OtherHosts, result);
         Ok(())
+    }
+
+    /// Returns the index of a primary that accepts the account, once the source has denied it for a while. An old
+    /// primary misses a change of the password, and then cannot be asked whether it still gets the writes.
+    pub(super) async fn replacement(&mut self, is_denied: bool, quota: Duration) -> Option<usize> {
+        self.denied = is_denied.then(|| self.denied.unwrap_or_else(Instant::now));
+        let patience = self.patience.max(quota);
+        self.denied.take_if(|since| since.elapsed() >= patience)?;
+
+        let is_primary = |peer: &Peer| peer.takes_writes() && !matches!(peer.executed, Executed::Unknown);
+        let answers = ask_all(self.hosts.clone()).await;
+        answers.into_iter().find(|(_, peer)| peer.as_ref().is_ok_and(is_primary)).map(|(host, _)| host.index)
     }
 
     /// Asks the hosts if that is due, and returns their answers once they are complete.

@@ -36,6 +36,18 @@ pub(crate) enum StatusError {
     OtherServer(String),
 }
 
+impl StatusError {
+    /// Whether the server has denied the account. A running pipeline gets a denied password as an outage, so that it waits
+    /// for a new one.
+    pub(super) fn is_denial(&self) -> bool {
+        match self {
+            Self::Denied(_) => true,
+            Self::Unreachable(why) => why.contains("server error 1045"),
+            Self::Rejected(_) | Self::OtherServer(_) => false,
+        }
+    }
+}
+
 impl From<millstream_wire::Error> for StatusError {
     fn from(e: millstream_wire::Error) -> Self {
         if e.is_auth() || e.is_access_denied() {

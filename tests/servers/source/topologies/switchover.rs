@@ -45,6 +45,25 @@ fn assert_moved(rig: &Rig, from: &Server, to: &Server) {
     assert_eq!([&host["last_change"]["from"], &host["address"]], [&address(from), &address(to)]);
 }
 
+#[test]
+fn an_old_primary_that_denies_new_logins_is_left() {
+    let Some((first, second, rig)) = pair(Flavor::Mariadb1011) else { return };
+    rig.go_live();
+
+    // Only the binlog connection stays.
+    first.sql("SET sql_log_bin = 0; ALTER USER least IDENTIFIED BY 'outdated'");
+    let sessions = "SELECT ID FROM information_schema.PROCESSLIST WHERE USER = 'least' AND COMMAND NOT LIKE 'Binlog%'";
+    for id in first.sql(sessions).concat() {
+        first.try_sql(&format!("KILL {id}")).ok();
+    }
+
+    switch_over(&first, &second);
+    second.sql("INSERT INTO d.t VALUES (2, 2)");
+    rig.logs("it denies access to the account");
+    assert_follows(&rig, &second);
+    assert_moved(&rig, &first, &second);
+}
+
 fn the_pipeline_follows_the_writes(flavor: Flavor) {
     let Some((first, second, rig)) = pair(flavor) else { return };
     rig.go_live();
