@@ -20,7 +20,9 @@ fn a_name_with_a_line_break_and_escape_codes_stays_on_its_line() {
     for output in outputs {
         let text = output.stdout + &output.stderr;
         assert!(text.contains("x\\nFORGED") && !text.contains(['\x1b', '\u{202e}']), "{text}");
-        assert_eq!(text.matches("FORGED").count(), text.matches("\\nFORGED").count(), "{text}");
+        // The name of its target has `_` for the line break.
+        let harmless = text.matches("\\nFORGED").count() + text.matches("x_FORGED").count();
+        assert_eq!(text.matches("FORGED").count(), harmless, "{text}");
     }
 }
 

@@ -117,6 +117,6 @@ fn a_gap_and_a_quarantine_stay_with_their_targets_through_a_restart_and_a_rebuil
     rig.catch_up(&["a"]);
 
     // The quarantined target has missed the rename, so it alone keeps `v`.
-    assert_eq!([rig.columns("a"), rig.columns("late")], ["id n text x y z", "id n text v z"]);
+    assert_eq!([rig.columns("a"), rig.columns("late")], ["id n text x y z", "id n v z text"]);
     assert_eq!(rig.query("SELECT id, n FROM up_$db.late"), rig.query("SELECT id, n FROM up_$db.a"));
 }

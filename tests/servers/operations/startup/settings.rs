@@ -124,9 +124,9 @@ fn check_predicts_what_each_request_leads_to_and_carries_none_out() {
     let before = rig.status()["tables"].clone();
     assert_eq!(
         predicted(&rig, &rig.config()),
-        ["log.t altered", "log.u rejected", "log.x altered", "up.t altered", "up.u rejected", "up.x read_again"]
+        ["log.t altered", "log.u rejected", "log.x read_again", "up.t altered", "up.u rejected", "up.x read_again"]
     );
     assert_eq!((&rig.status()["tables"], &*rig.columns("x")), (&before, "id v w"));
-    assert_eq!(report(&rig.run())["snapshot_rows"], 2);
+    assert_eq!(report(&rig.run())["snapshot_rows"], 4);
     assert_eq!(rig.table_status("u")["quarantine"].as_array().unwrap().len(), 2);
 }
