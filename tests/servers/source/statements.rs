@@ -251,8 +251,12 @@ fn snapshot_completes_with_few_connections_and_a_selective_filter() {
     let Some(mut rig) = Rig::simulated(server, &["st_few.*"]) else { return };
     rig.source_url = format!("mysql://st_few:pw@127.0.0.1:{}", server.port());
     rig.top = "[[table]]\nmatch = \"st_few.c\"\nwhere = \"v = 19999 OR v < 3\"".to_owned();
+
+    // If another task meets the limit first, the readers share their connections and log nothing.
+    let refused = || server.sql("SHOW GLOBAL STATUS LIKE 'Aborted_connects'")[0][1].parse::<u64>().unwrap();
+    let before = refused();
     let output = rig.run_well();
-    assert!(output.stderr.contains("the source allows no more connections"), "{}", output.stderr);
+    assert!(refused() > before, "the limit was not reached: {}", output.stderr);
     assert!(output.stderr.matches("cannot read a snapshot chunk").count() < 5, "{}", output.stderr);
     for (table, rows) in [("a", 20000), ("b", 20000), ("c", 3)] {
         assert_eq!(rig.row_count("up_st_few", table), rows, "{table}");
