@@ -6,6 +6,7 @@ use std::time::Duration;
 use tokio::time::{Instant, timeout};
 
 use crate::dispatch::Dispatcher;
+use crate::error::chain;
 use crate::schema::ident::QualifiedName;
 use crate::schema::partitions::{self, Partitions};
 use crate::snapshot::sessions::Sessions;
@@ -17,8 +18,8 @@ const AT_ONCE: (usize, Duration) = (500, Duration::from_secs(10));
 /// The pause after a failed query. Until one succeeds, `verify` only knows less about kept rows.
 const PAUSE: Duration = Duration::from_secs(60);
 
-/// The partitions, or the tables that could not be read.
-type Read = Result<BTreeMap<QualifiedName, Partitions>, Vec<QualifiedName>>;
+/// The partitions, or the tables that could not be read and the reason.
+type Read = Result<BTreeMap<QualifiedName, Partitions>, (Vec<QualifiedName>, String)>;
 
 pub(super) struct PartitionReader {
     sessions: Sessions,
@@ -51,7 +52,8 @@ impl PartitionReader {
         let mut event = None;
         match self.task.try_next() {
             Some(Ok(found)) => event = (!found.is_empty()).then_some(TableEvent::PartitionsRead(found)),
-            Some(Err(tables)) => {
+            Some(Err((tables, reason))) => {
+                tracing::info!(reason, "cannot read the partitions of the source tables; retrying in a minute");
                 self.requested.extend(tables);
                 self.paused_until = now.checked_add(PAUSE);
             }
@@ -68,11 +70,11 @@ impl PartitionReader {
 
 async fn read(sessions: Sessions, tables: Vec<QualifiedName>) -> Read {
     let query = async {
-        let mut connection = sessions.take().await.ok()?;
-        let found = partitions::read(&mut connection, &tables).await.ok()?;
+        let mut connection = sessions.take().await.map_err(|e| e.to_string())?;
+        let found = partitions::read(&mut connection, &tables).await.map_err(|e| chain(&e))?;
         sessions.put(connection).await;
-        Some(found)
+        Ok(found)
     };
-    let found = timeout(AT_ONCE.1, Box::pin(query)).await.ok().flatten();
-    found.ok_or(tables)
+    let found = timeout(AT_ONCE.1, Box::pin(query)).await.unwrap_or_else(|_| Err("the query timed out".to_owned()));
+    found.map_err(|reason| (tables, reason))
 }
