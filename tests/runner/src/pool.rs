@@ -97,7 +97,8 @@ impl Process {
         let mut command = Command::new(std::env::current_exe()?);
         command.arg(worker::ARGUMENT).arg(directory.path().join("socket")).stdin(Stdio::piped());
         // Tests of the harness start a runner of their own, which is not part of this run's queue or summary.
-        command.env_remove("MILLSTREAM_QUEUE_DEADLINE").env_remove("MILLSTREAM_TEST_SKIPS");
+        command.env_remove("MILLSTREAM_QUEUE_SEED").env_remove("MILLSTREAM_QUEUE_DEADLINE");
+        command.env_remove("MILLSTREAM_TEST_SKIPS");
         if capture_output {
             command.stdout(output.try_clone()?).stderr(output);
         }

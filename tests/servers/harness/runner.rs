@@ -6,6 +6,9 @@ use std::process::Command;
 use millstream_tests::guard::DirGuard;
 use millstream_tests::server::{self, Flavor, Installation};
 
+/// Set for a runner that a test starts to run that test again.
+const NESTED: &str = "MILLSTREAM_TEST_NESTED";
+
 /// Runs tests of this program on a machine that has no server and cannot fetch one. Returns the success and the output.
 fn run_without_mysql(filters: &[&str], required: bool) -> (bool, String) {
     let dir = DirGuard::temp().unwrap();
@@ -54,6 +57,22 @@ fn the_quick_set_and_the_rest_make_up_the_full_set() {
     assert!(rest.contains("harness::runner::in_ci_a_test_without_its_server_fails: test"));
     let advice = format!("skipped {} of the full set's tests; to run them: cargo full", rest.len());
     assert!(run(&["--list"])[1].contains(&advice));
+}
+
+/// An inherited seed would reorder the tests of the runner that the next test starts.
+#[test(quick)]
+fn a_test_does_not_inherit_the_queue() {
+    if std::env::var_os(NESTED).is_some() {
+        assert_eq!(std::env::var_os("MILLSTREAM_QUEUE_SEED"), None);
+        assert_eq!(std::env::var_os("MILLSTREAM_QUEUE_DEADLINE"), None);
+        return;
+    }
+
+    let mut command = Command::new(std::env::current_exe().unwrap());
+    command.args(["--color", "never", "harness::runner::a_test_does_not_inherit_the_queue"]).env(NESTED, "1");
+    command.env("MILLSTREAM_QUEUE_SEED", "1").env("MILLSTREAM_QUEUE_DEADLINE", u32::MAX.to_string());
+    let output = String::from_utf8(command.output().unwrap().stdout).unwrap();
+    assert!(output.contains(" 1 passed; 0 failed; 0 ignored;"), "{output}");
 }
 
 #[test]
