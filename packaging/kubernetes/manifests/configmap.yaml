@@ -27,6 +27,7 @@ data:
     keyless = "mirror"  # tables without a key have their current rows, numbered in the column _ms_id
     flush.interval = "auto"  # every 2 s, or sooner while there are few loads (not in decoupled mode)
     on_bad_value = "null"  # a value that Doris cannot store becomes NULL, and is listed in ms_errors
+    types = { "bigint unsigned" = "decimal(20,0)", "wide decimal" = "decimal", geometry = "wkt" }  # for analysts' queries
     # Set the source's time zone before the first start, so that TIMESTAMP values read the same. The default is UTC.
     # time_zone = "Asia/Shanghai"
 
