@@ -29,7 +29,7 @@ fn await_status(rig: &Rig, code: i32, text: &str) {
 #[test]
 fn a_throttle_delays_a_frozen_table_but_not_a_refilled_one_on_mariadb_10_11() {
     let Some(mut rig) = on_mariadb(&["frozen", "refilled"]) else { return };
-    rig.source_sql("CREATE TABLE gate (id INT PRIMARY KEY); ALTER TABLE frozen MODIFY v DECIMAL(8, 2)");
+    rig.source_sql_with_scan("CREATE TABLE gate (id INT PRIMARY KEY); ALTER TABLE frozen MODIFY v DECIMAL(8, 2)");
     rig.snapshot = "throttle_query = \"SELECT COUNT(*) FROM $db.gate\"".to_owned();
     rig.go_live();
     rig.source_sql("INSERT INTO gate VALUES (1)");
@@ -39,7 +39,7 @@ fn a_throttle_delays_a_frozen_table_but_not_a_refilled_one_on_mariadb_10_11() {
     await_status(&rig, 0, "table reads are throttled");
     assert!(!rig.status_text().contains("problem"));
 
-    rig.source_sql(
+    rig.source_sql_with_scan(
         "ALTER TABLE frozen MODIFY v DECIMAL(12, 4); UPDATE frozen SET v = 0.0001; UPDATE refilled SET v = 0",
     );
     await_status(&rig, 1, "$db.frozen is delayed");

@@ -46,7 +46,7 @@ fn table_is_parked_while_its_statement_lacks_an_answer() {
 fn other_tables_do_not_wait_for_the_collation_of_a_new_key() {
     let Some((rig, proxy)) = start() else { return };
     proxy.watch("as pads", Some((super::statement_proxy::EVERY_KIND.to_owned(), true)));
-    rig.source_sql("ALTER TABLE victim MODIFY id VARCHAR(9) COLLATE utf8mb4_unicode_ci");
+    rig.source_sql_with_scan("ALTER TABLE victim MODIFY id VARCHAR(9) COLLATE utf8mb4_unicode_ci");
     assert_b_continues(&rig);
     assert!(proxy.was_hit());
     rig.until("the wait", || {

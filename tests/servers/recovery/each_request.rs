@@ -177,6 +177,12 @@ fn truncated_table() {
 
 #[test(long)]
 fn rebuilt_table() {
+    let statements = "SET sql_mode = ''; ALTER TABLE $t MODIFY id BIGINT; DELETE FROM $t WHERE id = 1";
+    Operation { before: TABLE, statements, result: &["2"], sample: "" }.affects_only_its_table();
+}
+
+#[test(long)]
+fn copied_table() {
     let statements = "ALTER TABLE $t MODIFY id BIGINT; DELETE FROM $t WHERE id = 1";
     Operation { before: TABLE, statements, result: &["2"], sample: "" }.affects_only_its_table();
 }

@@ -108,7 +108,7 @@ fn quarantine_during_a_rebuild_or_a_full_table_scan_needs_a_resync() {
     rig.launch();
     rig.catch_up(&["a", "b"]);
     rig.fault("$db.ms_new_", REJECTED);
-    rig.source_sql("ALTER TABLE a MODIFY id BIGINT");
+    rig.source_sql_with_scan("ALTER TABLE a MODIFY id BIGINT");
     rig.quarantined("a", 1);
     rig.quarantined("keyless", 1);
     rig.clear_faults();

@@ -112,7 +112,7 @@ fn snapshot_rebuild_sweep_and_schema_change_block_only_their_tables() {
     rig.source_sql(
         "CREATE DATABASE $db_other; CREATE TABLE $db_other.t LIKE a; INSERT INTO $db_other.t SELECT * FROM a",
     );
-    rig.source_sql("RENAME TABLE $db_other.t TO moved; ALTER TABLE rebuilt MODIFY id BIGINT");
+    rig.source_sql_with_scan("RENAME TABLE $db_other.t TO moved; ALTER TABLE rebuilt MODIFY id BIGINT");
     rig.expect("resync --sweep $db.swept", 0, "");
     rig.catch_up(&["b"]);
     rig.fault("$db.a", Fault::HeavyJob { ms: 60_000 });
@@ -352,7 +352,9 @@ fn published_time_stops_only_for_tables_with_unfinished_work_or_a_gap() {
 
     rig.expect("pause snapshots", 0, "");
     rig.expect("resync --sweep $db.swept", 0, "");
-    rig.source_sql("ALTER TABLE refilled ADD twice INT AS (id * 2) STORED; ALTER TABLE rebuilt MODIFY id BIGINT");
+    rig.source_sql_with_scan(
+        "ALTER TABLE refilled ADD twice INT AS (id * 2) STORED; ALTER TABLE rebuilt MODIFY id BIGINT",
+    );
     rig.catch_up(&["b"]);
     rig.fault("$db.a", Fault::HeavyJob { ms: 600_000 });
     rig.source_sql("ALTER TABLE a MODIFY n BIGINT");

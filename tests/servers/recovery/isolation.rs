@@ -20,7 +20,7 @@ fn a_table_that_is_altered_while_its_targets_are_created_gets_the_new_definition
     rig.write(&["a"]);
     rig.assert_exact_after_wait(&["a"]);
     rig.kill();
-    rig.source_sql("ALTER TABLE c MODIFY id BIGINT, DROP v, ADD w INT DEFAULT 7");
+    rig.source_sql_with_scan("ALTER TABLE c MODIFY id BIGINT, DROP v, ADD w INT DEFAULT 7");
     rig.clear_faults();
     rig.run_well();
     assert_eq!(rig.query("SELECT * FROM up_$db.c"), ["1 0 7", "2 0 7"]);

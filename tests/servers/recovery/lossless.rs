@@ -27,9 +27,11 @@ fn a_second_statement_during_a_rebuild_neither_loses_nor_revives_rows() {
     rig.source_sql(&format!("ALTER TABLE b {PARTITIONS}"));
     rig.go_live();
     rig.expect("pause snapshots", 0, "");
-    rig.source_sql("ALTER TABLE b MODIFY id BIGINT; DELETE FROM b WHERE id = 2; INSERT INTO b (id) VALUES (0); ALTER TABLE b DROP PARTITION p");
-    rig.source_sql("ALTER TABLE a MODIFY id BIGINT; INSERT INTO a (id) VALUES (7); DELETE FROM a WHERE id = 7");
-    rig.source_sql("ALTER TABLE a MODIFY id BIGINT UNSIGNED");
+    rig.source_sql_with_scan("ALTER TABLE b MODIFY id BIGINT; DELETE FROM b WHERE id = 2; INSERT INTO b (id) VALUES (0); ALTER TABLE b DROP PARTITION p");
+    rig.source_sql_with_scan(
+        "ALTER TABLE a MODIFY id BIGINT; INSERT INTO a (id) VALUES (7); DELETE FROM a WHERE id = 7",
+    );
+    rig.source_sql_with_scan("ALTER TABLE a MODIFY id BIGINT UNSIGNED");
     rig.until("the abandoned table", || dated(&rig, "a", "id") == ["7"]);
     rig.expect("resume", 0, "");
     rig.catch_up(&[]);

@@ -68,7 +68,7 @@ fn an_old_table_freezes_if_it_cannot_hold_the_rows_and_a_failed_history_continue
     rig.go_live();
     rig.expect("pause snapshots", 0, "");
     rebuild(&rig);
-    rig.source_sql("ALTER TABLE a MODIFY id BIGINT");
+    rig.source_sql_with_scan("ALTER TABLE a MODIFY id BIGINT");
     rig.write(&["a"]);
     rig.until("the changes in the old history", || rig.row_count(&rig.log, "a") == 6);
     rig.assert_blocked("up_$db.a", "snapshot");

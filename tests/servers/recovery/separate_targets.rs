@@ -60,7 +60,7 @@ fn kept_columns_stay_apart_through_a_rebuild_and_a_rename() {
     // `x` is a kept column only in the other upsert target. Here it is the user's, which stops an automatic rebuild.
     rig.query("ALTER TABLE up_$db.late ADD COLUMN x INT");
     rig.query("ALTER TABLE up_$db.a DROP COLUMN y");
-    rig.source_sql("ALTER TABLE a MODIFY id BIGINT");
+    rig.source_sql_with_scan("ALTER TABLE a MODIFY id BIGINT");
     assert_says(&rig.run().stderr, &[&rig.expand("up_$db.late stopped"), "columns that the source does not have (x)"]);
     assert_eq!(in_quarantine(&rig), ["up_$db.late"]);
 
@@ -105,7 +105,7 @@ fn a_gap_and_a_quarantine_stay_with_their_targets_through_a_restart_and_a_rebuil
     rig.expect("wait up_$db.a", 0, "");
     assert_apart();
 
-    rig.source_sql("ALTER TABLE a MODIFY id BIGINT");
+    rig.source_sql_with_scan("ALTER TABLE a MODIFY id BIGINT");
     rig.logs("rebuild done");
     rig.source_sql("ALTER TABLE a CHANGE v text LONGTEXT");
     rig.expect("wait up_$db.a", 0, "");

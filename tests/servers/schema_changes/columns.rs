@@ -49,7 +49,7 @@ fn keys_change() {
     for mut rig in rigs("sc_keys", &tables) {
         rig.top = "[[table]]\nmatch = \"sc_keys.named\"\nkey = [\"id\"]".to_owned();
         rig.run_well();
-        rig.source_sql(
+        rig.source_sql_with_scan(
             "ALTER TABLE wide MODIFY id BIGINT, MODIFY v BIGINT; INSERT INTO wide VALUES (5000000000, 5000000000, 1);
              ALTER TABLE text MODIFY id VARCHAR(9); INSERT INTO text VALUES ('x', 1, 1);
              ALTER TABLE named RENAME COLUMN id TO no; INSERT INTO named VALUES (3, 3, 3);
@@ -62,7 +62,7 @@ fn keys_change() {
             ["r1 r2 c5000000000", "r1 r2 c1", "r1 r2 c1"]
         );
         // After a type change, the append target keeps a column of the old type. It must not block a rebuild.
-        rig.source_sql("ALTER TABLE text MODIFY v DECIMAL(9,1); DELETE FROM named WHERE no = 1");
+        rig.source_sql_with_scan("ALTER TABLE text MODIFY v DECIMAL(9,1); DELETE FROM named WHERE no = 1");
         rig.ends_equal(&["text", "named"]);
     }
 }

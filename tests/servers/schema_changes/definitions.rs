@@ -65,7 +65,7 @@ fn text_that_doris_prints_as_invalid_sql_survives_truncate_and_rebuild() {
         rig.run_well();
         let before = tables.map(|table| shown(&rig, table));
         for t in tables {
-            rig.source_sql(&format!(
+            rig.source_sql_with_scan(&format!(
                 "TRUNCATE {t}; INSERT INTO {t} VALUES (2, '5\" disk', 'x', 2); ALTER TABLE {t} MODIFY n DECIMAL(9,1)"
             ));
         }
@@ -124,7 +124,7 @@ fn a_rebuild_logs_what_the_new_columns_cannot_have_and_keeps_the_rest() {
         rig.sql("ALTER TABLE up_df_lost.required ADD CONSTRAINT pk PRIMARY KEY (id, s)").unwrap();
         rig.run_well();
         for ((table, ..), change, ..) in cases {
-            rig.source_sql(&format!("ALTER TABLE `{table}` {}", change.replace(" stored", " `stored`")));
+            rig.source_sql_with_scan(&format!("ALTER TABLE `{table}` {}", change.replace(" stored", " `stored`")));
         }
         // The comparison cannot read a column with a backtick in its name.
         let log = rig.ends_equal(&Vec::from_iter(tables.into_iter().filter(|table| *table != "stored"))).stderr;
@@ -164,7 +164,10 @@ fn a_widened_column_keeps_its_comment_and_default_without_a_rebuild() {
         let log = rig.ends_equal(&["t"]).stderr;
         assert!(!log.contains("rebuil"), "{log}");
         let wider = before.replace("(80)", "(120)").replace("`n` int", "`n` bigint").replace("datetime", "datetime(3)");
-        assert_eq!(shown(&rig, "t"), wider.replace("\n) ENGINE", ",\n  `f` float NULL\n) ENGINE"));
+        assert_eq!(
+            shown(&rig, "t"),
+            wider.replace("\n) ENGINE", ",\n  `f` float NULL DEFAULT \"0.10000000149011612\"\n) ENGINE")
+        );
     }
 }
 

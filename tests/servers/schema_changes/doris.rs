@@ -114,7 +114,7 @@ fn statements_during_a_rebuild() {
         rig.snapshot = "rows_per_second = 2".to_owned();
         let before = rig.table(&rig.up, "a");
         let mut engine = rig.start();
-        rig.source_sql(
+        rig.source_sql_with_scan(
             "ALTER TABLE a MODIFY v TEXT; ALTER TABLE b MODIFY v TEXT; ALTER TABLE c ADD e INT DEFAULT (id + 1)",
         );
         rig.source_sql("ALTER TABLE c RENAME COLUMN w TO x; DELETE FROM c WHERE id > 100");
@@ -136,7 +136,7 @@ fn atomic_databases_follow_together() {
     rig.top = "[[database]]\nname = \"up_sc_atom\"\natomic = true".to_owned();
     rig.run_well();
     let mut engine = rig.start();
-    rig.source_sql(
+    rig.source_sql_with_scan(
         "ALTER TABLE a ADD z INT DEFAULT 5; BEGIN; INSERT INTO a VALUES (3, 3, 3, 3); INSERT INTO b VALUES (3, 3, 3); COMMIT;
          ALTER TABLE b MODIFY v DECIMAL(9,1); UPDATE b SET v = 1.5; TRUNCATE a; INSERT INTO a VALUES (7, 7, 7, 7)",
     );

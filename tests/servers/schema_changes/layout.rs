@@ -53,7 +53,7 @@ fn comments_are_copied_and_follow_the_source_but_a_users_own_stay() {
         rig.source_sql(r#"ALTER TABLE t COMMENT 'last', MODIFY w INT COMMENT 'kg', ADD x INT COMMENT 'it''s "new"'"#);
         rig.ends_equal(&["t"]);
         assert_eq!(comments(&rig, &rig.log), ["last", first[1], "", "kg", r#"it's "new""#]);
-        rig.source_sql(r"ALTER TABLE t MODIFY id BIGINT COMMENT 'k\\1', ADD y INT COMMENT 'y'");
+        rig.source_sql_with_scan(r"ALTER TABLE t MODIFY id BIGINT COMMENT 'k\\1', ADD y INT COMMENT 'y'");
         assert_says(&rig.ends_equal(&["t"]).stderr, &["rebuild done"]);
         assert_eq!(comments(&rig, &rig.up), ["last", r"k\1", "", "mine", r#"it's "new""#, "y"]);
     }

@@ -24,3 +24,4 @@ mod sweep;
 mod tables;
 mod tools;
 mod values;
+mod without_scan;

@@ -61,7 +61,8 @@ fn a_row_whose_partition_value_changes_exists_once_and_the_layout_survives_trunc
         let insert = "INSERT INTO t VALUES (1, '2020-01-01', 1), (2, '2021-01-01', 2)";
         for (change, column) in [
             (format!("TRUNCATE t; {insert}"), "created"),
-            ("ALTER TABLE t MODIFY id BIGINT".to_owned(), "created"),
+            ("SET sql_mode = ''; ALTER TABLE t MODIFY id BIGINT".to_owned(), "created"),
+            ("ALTER TABLE t MODIFY id BIGINT UNSIGNED".to_owned(), "created"),
             ("ALTER TABLE t RENAME COLUMN created TO made; UPDATE t SET made = '2022-02-02'".to_owned(), "made"),
         ] {
             rig.source_sql(&change);

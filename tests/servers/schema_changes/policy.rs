@@ -29,7 +29,7 @@ fn a_target_with_columns_of_the_user_is_not_rebuilt_automatically() {
         for table in ["own", "again"] {
             rig.sql(&format!("ALTER TABLE up_sc_more.{table} ADD COLUMN mine INT DEFAULT '4'")).unwrap();
         }
-        rig.source_sql(
+        rig.source_sql_with_scan(
             "ALTER TABLE own MODIFY id BIGINT;
              DROP TABLE again; CREATE TABLE again LIKE other; DELETE FROM other WHERE id = 1",
         );
@@ -58,7 +58,7 @@ fn a_dropped_column_does_not_stop_a_rebuild_and_keeps_its_values() {
     const TABLES: [&str; 3] = ["earlier", "at_once", "blank"];
     for rig in rigs("sc_kept", &(plain(&TABLES) + "UPDATE blank SET w = NULL")) {
         rig.run_well();
-        rig.source_sql(
+        rig.source_sql_with_scan(
             "ALTER TABLE earlier ADD x INT DEFAULT 7; ALTER TABLE earlier DROP w, DROP x; ALTER TABLE earlier MODIFY id BIGINT; ALTER TABLE at_once DROP w, MODIFY id BIGINT;
              ALTER TABLE blank DROP w, MODIFY id BIGINT",
         );
@@ -74,7 +74,7 @@ fn a_dropped_column_does_not_stop_a_rebuild_and_keeps_its_values() {
             assert_says(&rig.status_text(), &[old, "which you can drop"]);
             rig.sql(&format!("DROP TABLE up_sc_kept.{old}")).unwrap();
         }
-        rig.source_sql("ALTER TABLE earlier MODIFY v TEXT");
+        rig.source_sql_with_scan("ALTER TABLE earlier MODIFY v TEXT");
         rig.ends_equal(&TABLES);
         assert!(rig.old_tables(&rig.up, "earlier").is_empty() && !rig.status_text().contains("which you can drop"));
     }
@@ -96,7 +96,7 @@ fn a_kept_column_is_remembered_although_another_target_lacks_it() {
 
         // The user's column delays the rebuild of `late`, which then finishes last.
         rig.sql("ALTER TABLE up_sc_two.late ADD COLUMN mine INT").unwrap();
-        rig.source_sql("ALTER TABLE t MODIFY id BIGINT");
+        rig.source_sql_with_scan("ALTER TABLE t MODIFY id BIGINT");
         assert_says(&rig.run().stderr, &["columns that the source does not have (mine)"]);
         rig.succeeds(&["resync", "--quarantined", "sc_two.t"]);
         rig.ends_equal(&["t"]);
@@ -118,7 +118,7 @@ fn the_last_target_waits_without_ending_the_run() {
         rig.top = "[[table]]\nmatch = \"sc_ask.t\"\nmode = \"upsert\"\nreread = \"ask\"".to_owned();
         rig.run_well();
         let mut engine = rig.start();
-        rig.source_sql("ALTER TABLE t MODIFY v TEXT; UPDATE t SET v = 'x'");
+        rig.source_sql_with_scan("ALTER TABLE t MODIFY v TEXT; UPDATE t SET v = 'x'");
         engine.wait_until("word of it", || rig.status_text().contains("resync -c millstream.toml sc_ask.t"));
         rig.follow_advice("t");
         rig.stop_when_equal(engine, &["t"]);

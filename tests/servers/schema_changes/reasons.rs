@@ -17,7 +17,9 @@ fn a_rebuild_that_has_ended_or_never_began_is_not_reported_as_running() {
     for rig in rigs("rs_rebuild", &plain(&["kept", "own"])) {
         rig.run_well();
         rig.sql("ALTER TABLE up_rs_rebuild.own ADD COLUMN mine INT").unwrap();
-        rig.source_sql("ALTER TABLE kept DROP w; ALTER TABLE kept MODIFY id BIGINT; ALTER TABLE own MODIFY id BIGINT");
+        rig.source_sql_with_scan(
+            "ALTER TABLE kept DROP w; ALTER TABLE kept MODIFY id BIGINT; ALTER TABLE own MODIFY id BIGINT",
+        );
         let output = rig.run();
         assert!(output.exit.code == 1 && rig.differences("kept").is_empty(), "{}", output.stderr);
         assert!(!output.stderr.lines().last().unwrap().contains("resync -c"), "only `status` knows the flags");

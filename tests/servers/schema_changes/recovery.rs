@@ -80,7 +80,7 @@ fn a_request_survives_a_kill_and_a_dropped_table_leaves_no_rebuild_behind() {
         rig.run_well();
         let mut engine = rig.start();
         rig.succeeds(&["pause", "snapshots"]);
-        rig.source_sql("ALTER TABLE dropped MODIFY id BIGINT");
+        rig.source_sql_with_scan("ALTER TABLE dropped MODIFY id BIGINT");
         let has_rebuild = || rig.sim().tables(&rig.up).iter().any(|table| table.starts_with("ms_new_"));
         engine.wait_until("rebuild", has_rebuild);
         rig.source_sql("DROP TABLE dropped; DELETE FROM t WHERE id = 1");

@@ -17,6 +17,7 @@ const SILENT: &str = "";
 const STEPS: &str = "gets the same column changes";
 const KEEPS: &str = "keeps the old columns";
 const REFILL: &str = "gets the new columns and is resynced";
+const COPY: &str = "gets the new types by a copy inside Doris";
 const REBUILD: &str = "is being rebuilt";
 
 /// The expected operations in the append target if the statement keeps all rows.
@@ -50,7 +51,7 @@ const FORTY: [Case; 40] = [
     case("add (source varchar(16) not null default 'web', medium tinyint unsigned), add index i (source), algorithm=inplace", "medium = 200", STEPS),
     case("ADD shipped DATETIME(3) NULL FIRST /*!80029 , ALGORITHM=INSTANT */", "shipped = '2020-01-01'", STEPS),
     case("ADD is_gift BIT(1) NOT NULL DEFAULT b'0'", "is_gift = 1", STEPS),
-    case("ADD created TIMESTAMP DEFAULT CURRENT_TIMESTAMP ON UPDATE CURRENT_TIMESTAMP", "a = 1", REFILL),
+    case("ADD created TIMESTAMP DEFAULT CURRENT_TIMESTAMP ON UPDATE CURRENT_TIMESTAMP", "a = 1", STEPS),
     // MariaDB 11 does not log it, which `source/generated_columns.rs` covers.
     Case { on: |f| f != Flavor::Mariadb118, ..case("ADD vat DECIMAL(12,2) GENERATED ALWAYS AS (total * 0.2) STORED", "total = 5", REFILL) },
     Case { on: Flavor::is_mariadb, ..case("ADD ref CHAR(36) CHARACTER SET ascii COLLATE ascii_bin DEFAULT (uuid())", "a = 1", REFILL) },
@@ -62,7 +63,7 @@ const FORTY: [Case; 40] = [
     case("CHANGE `qty` `quantity` INT UNSIGNED NOT NULL DEFAULT '0'", "quantity = 3000000000", STEPS),
     Case { on: renames, ..case("RENAME COLUMN a TO b, RENAME COLUMN b TO a", "a = 1, b = 2", STEPS) },
     case("MODIFY COLUMN qty BIGINT NOT NULL", "qty = 3000000000", STEPS),
-    case("MODIFY `id` BIGINT UNSIGNED NOT NULL AUTO_INCREMENT", "a = 1", REBUILD),
+    case("MODIFY `id` BIGINT UNSIGNED NOT NULL AUTO_INCREMENT", "a = 1", COPY),
     case("MODIFY title VARCHAR(512) CHARACTER SET utf8mb4 COLLATE utf8mb4_bin", "title = REPEAT('😀', 512)", STEPS),
     case("MODIFY title VARCHAR(20)", "title = 't'", REFILL),
     case("MODIFY total DECIMAL(10,1), MODIFY qty VARCHAR(20)", "qty = 'many', total = 1.5", REBUILD),

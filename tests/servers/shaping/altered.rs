@@ -30,7 +30,7 @@ fn expressions_track_their_columns_through_schema_changes() {
         assert_says(&rig.status_text(), &["note (now memo)"]);
 
         // The number is unchanged, but its text gets longer, which changes its hash.
-        rig.source_sql("ALTER TABLE t MODIFY n DECIMAL(8,3)");
+        rig.source_sql_with_scan("ALTER TABLE t MODIFY n DECIMAL(8,3)");
         equals("SELECT id, SHA2(n, 256), UPPER(memo) FROM t WHERE level > 0");
 
         // After rounding, row 1 no longer matches the filter, but the binlog has no row event for that.

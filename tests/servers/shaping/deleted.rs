@@ -52,14 +52,16 @@ fn old_rows_are_marked_and_young_ones_deleted() {
         assert_eq!(rows(&rig, "t")[0], marked);
 
         // A rebuild keeps the rows that are marked as deleted, and applies the condition to deletes while it runs.
-        rig.source_sql("ALTER TABLE t MODIFY id BIGINT; DELETE FROM t WHERE id = 6; INSERT INTO t VALUES (2, NULL, 2)");
+        rig.source_sql_with_scan(
+            "ALTER TABLE t MODIFY id BIGINT; DELETE FROM t WHERE id = 6; INSERT INTO t VALUES (2, NULL, 2)",
+        );
         assert_says(&rig.run_well().stderr, &["rebuild done"]);
         run_and_verify(&rig);
         assert_eq!((&*keys(&rig), &rows(&rig, "t")[0]), ("1* 2 3* 7* 8* 9*", &marked));
         assert_eq!(rig.old_tables(&rig.up, "t"), [""; 0]);
 
         // The rows marked as deleted may not fit the new type, so they stay in the old table.
-        rig.source_sql("ALTER TABLE t MODIFY v DECIMAL(5,1)");
+        rig.source_sql_with_scan("ALTER TABLE t MODIFY v DECIMAL(5,1)");
         run_and_verify(&rig);
         assert_eq!(keys(&rig), "2");
         assert_eq!(rig.row_count(&rig.up, &rig.old_tables(&rig.up, "t")[0]), 6);

@@ -179,7 +179,9 @@ fn routes_have_their_own_shapes_and_tables_without_a_key_are_shaped_too() {
         rig.tables = vec!["sh_routes.t".to_owned()];
         rig.source_sql("GRANT LOCK TABLES ON sh_routes.* TO repl");
         rig.run_well();
-        rig.source_sql("UPDATE t SET v = v + 1; ALTER TABLE t MODIFY v DECIMAL(5,1); INSERT INTO t VALUES (3, 5)");
+        rig.source_sql_with_scan(
+            "UPDATE t SET v = v + 1; ALTER TABLE t MODIFY v DECIMAL(5,1); INSERT INTO t VALUES (3, 5)",
+        );
         run_and_verify(&rig);
         assert_eq!(
             (rig.columns("odd"), rows(&rig, "odd")),

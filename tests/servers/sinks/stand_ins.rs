@@ -45,7 +45,7 @@ fn status_names_each_history_whose_current_rows_differ() {
     rig.run_well();
     assert_eq!(named(&rig), Vec::<String>::new());
 
-    rig.source_sql(
+    rig.source_sql_with_scan(
         "ALTER TABLE asked ADD v INT DEFAULT 1; ALTER TABLE converted MODIFY id VARCHAR(20);
          ALTER TABLE defaulted ADD v INT DEFAULT 1; ALTER TABLE nullable ADD v INT; ALTER TABLE required ADD v INT NOT NULL;
          TRUNCATE emptied; ALTER TABLE emptied ADD v INT DEFAULT 1; ALTER TABLE unused ADD v INT DEFAULT 1;

@@ -60,7 +60,7 @@ fn disallowed_schema_change_quarantines_its_table_until_a_resync() {
     assert_eq!(rig.row_count("up_st_ddl", "scratch"), 2, "all of what came before is there");
 
     server.sql(
-        "USE st_ddl; INSERT INTO t VALUES (2, 2); ALTER TABLE t MODIFY v DECIMAL(5,1); INSERT INTO t VALUES (3, 3.5);
+        "USE st_ddl; SET sql_mode = ''; INSERT INTO t VALUES (2, 2); ALTER TABLE t MODIFY v DECIMAL(5,1); INSERT INTO t VALUES (3, 3.5);
          INSERT INTO log VALUES (3, 3, 'c')",
     );
     leaves_out(&rig, &[("st_ddl.t", "MODIFY v DECIMAL(5,1)")]);

@@ -268,7 +268,7 @@ fn a_sweep_waits_for_a_rebuild_or_a_replacement_of_its_table() {
     server.sql("ALTER TABLE rebuilt.t ADD n INT DEFAULT 7");
     let rig = after_snapshot(rig, "");
     for (statements, rows) in [
-        ("ALTER TABLE t MODIFY n VARCHAR(20)", 600),
+        ("SET sql_mode = ''; ALTER TABLE t MODIFY n VARCHAR(20)", 600),
         ("CREATE TABLE u LIKE t; INSERT INTO u SELECT * FROM t WHERE id > 100; RENAME TABLE t TO old, u TO t", 500),
     ] {
         rig.says("set rows_per_second=1", 0);

@@ -97,6 +97,13 @@ impl Rig {
         self.server.sql(&self.expand(&format!("USE $db; {statements}")))
     }
 
+    /// Like [`source_sql`](Self::source_sql), but outside strict mode. A change of a type that Doris cannot make in place then has
+    /// the table read again, instead of copied inside Doris.
+    #[track_caller]
+    pub fn source_sql_with_scan(&self, statements: &str) -> Vec<Vec<String>> {
+        self.source_sql(&format!("SET sql_mode = ''; {statements}"))
+    }
+
     /// Returns 0, 1, 2 and so on, for the keys of new rows.
     pub fn next_number(&self) -> u32 {
         self.counter.fetch_add(1, Ordering::Relaxed)

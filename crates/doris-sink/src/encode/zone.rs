@@ -113,6 +113,13 @@ impl Zone {
         self.0.is_none()
     }
 
+    /// The UTC offset in seconds, if it is the same for every TIMESTAMP.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn fixed_offset(&self) -> Option<i32> {
+        (self.spans().len() <= 1).then(|| self.offset(0))
+    }
+
     /// For a named zone, whose clocks may go back, its standard offset, such as `+08:00`. `None` for UTC and offsets.
     #[must_use]
     pub fn standard_offset(&self) -> Option<String> {

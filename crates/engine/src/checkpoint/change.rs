@@ -68,6 +68,8 @@ pub(crate) enum Step {
         #[serde(default)]
         nullable: bool,
     },
+    /// Rewrites the table if one of these columns needs its new type. Doris computes the values during that copy.
+    Cast(Vec<NewType>),
     /// Replaces the table with an empty one.
     Empty,
     /// Creates the new table for a rebuild.
@@ -95,6 +97,13 @@ pub(crate) enum Step {
     Mark(Marker),
 }
 
+/// A column of a [`Step::Cast`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct NewType {
+    pub(crate) name: String,
+    pub(crate) ty: String,
+}
+
 /// The row that [`Step::Mark`] adds to an append target.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Marker {
@@ -106,6 +115,10 @@ pub(crate) struct Marker {
 impl Step {
     pub(crate) fn is_layout(&self) -> bool {
         matches!(self, Self::Layout) || matches!(self, Self::Rewrite { change: Some(change), .. } if change.is_layout())
+    }
+
+    pub(crate) fn is_cast(&self) -> bool {
+        matches!(self, Self::Cast(_)) || matches!(self, Self::Rewrite { change: Some(change), .. } if change.is_cast())
     }
 
     /// Returns the step as a column change that Doris makes in place, if it is one.
@@ -121,6 +134,7 @@ impl Step {
                 SchemaStep::Modify { name: name.clone(), doris_type: parse(ty)?, nullable: *nullable }
             }
             Self::Describe
+            | Self::Cast(_)
             | Self::Empty
             | Self::Create
             | Self::Replace

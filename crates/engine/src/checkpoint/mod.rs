@@ -38,7 +38,7 @@ pub(crate) mod versions;
 
 use std::collections::BTreeMap;
 
-pub(crate) use change::{Altering, Feed, Marker, PendingChanges, Rebuild, Rewind, Step, SwapProof, Sweep};
+pub(crate) use change::{Altering, Feed, Marker, NewType, PendingChanges, Rebuild, Rewind, Step, SwapProof, Sweep};
 pub(crate) use comments::CopiedComments;
 pub use compat::{Again, with_interrupted};
 pub use fencing::{Claims, Mark, NoMark, Reach, SEQUENCE_BITS, Standing, era_of, first_number};

@@ -629,7 +629,7 @@ impl Dispatcher {
                         return Ok(());
                     }
                 }
-                self.query(query)
+                self.query(query, event.header.timestamp)
             }
             EventBody::XaPrepare(ref xa) => {
                 if xa.one_phase {

@@ -208,7 +208,13 @@ impl ddl::Tables for ByName<'_> {
 
 impl Dispatcher {
     /// Handles a statement that neither begins nor ends a transaction.
-    pub(crate) fn statement(&mut self, statement: &Statement, query: &Query<'_>, sql: &[u8]) -> Result<(), RunError> {
+    pub(crate) fn statement(
+        &mut self,
+        statement: &Statement,
+        query: &Query<'_>,
+        timestamp: u32,
+        sql: &[u8],
+    ) -> Result<(), RunError> {
         let database = String::from_utf8_lossy(query.schema).into_owned();
         let truncate = self.implicit_truncate(statement, sql);
         let statement = truncate.as_ref().unwrap_or(statement);
@@ -230,7 +236,7 @@ impl Dispatcher {
             .and_then(|d| d.names().map(|names| names.map(|n| String::from_utf8_lossy(n).into_owned()).collect()));
         let context = Context {
             sql,
-            session: Session::of(query, self.cursor.statements.writer),
+            session: Session::of(query, timestamp, self.cursor.statements.writer),
             database: &database,
             accessed: accessed.as_deref(),
             facts: &self.cursor.statements.facts,

@@ -162,7 +162,7 @@ impl Dispatcher {
         }
     }
 
-    pub(crate) fn query(&mut self, query: &Query<'_>) -> Result<(), RunError> {
+    pub(crate) fn query(&mut self, query: &Query<'_>, timestamp: u32) -> Result<(), RunError> {
         // Fast path: nearly every transaction starts with a plain `BEGIN`, which needs no parsing.
         if let (b"BEGIN", Some(t)) = (query.sql, &mut self.cursor.transaction) {
             t.begun = true;
@@ -205,7 +205,7 @@ impl Dispatcher {
                     _ => Ok(()),
                 }
             }
-            _ => self.statement(&statement, query, &sql),
+            _ => self.statement(&statement, query, timestamp, &sql),
         }
     }
 }

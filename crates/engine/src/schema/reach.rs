@@ -4,7 +4,7 @@
 use millstream_wire::{Connection, Error, Flavor};
 
 use crate::schema::catalog::collation_ids;
-use crate::schema::ddl::{Facts, Object, Question, Routine, View};
+use crate::schema::ddl::{Facts, Moment, Object, Question, Routine, View};
 use crate::schema::ident::{QualifiedName, quoted, text_literal};
 
 /// Queries the catalog. Objects that the user cannot see are reported as hidden, never as missing.
@@ -21,6 +21,9 @@ pub(crate) async fn answer(connection: &mut Connection, question: &Question) -> 
         facts.collations = collation_ids(connection).await?;
         server_defaults(connection, &mut facts).await?;
     }
+    for moment in &question.offsets {
+        facts.offsets.insert(moment.clone(), offset(connection, moment).await?);
+    }
     for name in &question.written {
         facts.written.insert(name.clone(), object(connection, name).await?);
     }
@@ -28,6 +31,22 @@ pub(crate) async fn answer(connection: &mut Connection, question: &Question) -> 
         facts.routines.insert(name.clone(), routine(connection, name).await?);
     }
     Ok(facts)
+}
+
+/// Asks for a UTC offset, because only the server knows its `SYSTEM` zone and the age of its zone tables.
+async fn offset(connection: &mut Connection, Moment { zone, seconds }: &Moment) -> Result<Option<i32>, Error> {
+    // Outside this range, CONVERT_TZ returns its argument.
+    if !(1..i64::from(i32::MAX)).contains(seconds) {
+        return Ok(None);
+    }
+
+    let utc = format!("TIMESTAMP '1970-01-01 00:00:00' + INTERVAL {seconds} SECOND");
+    let local = format!("CONVERT_TZ({utc}, '+00:00', {})", text_literal(zone));
+    match connection.query_all(&format!("SELECT TIMESTAMPDIFF(SECOND, {utc}, {local}) AS s")).await {
+        Ok(found) => Ok(found.text(0, "s").and_then(|text| text.parse().ok())),
+        Err(error) if error.is_connection_usable() => Ok(None),
+        Err(error) => Err(error),
+    }
 }
 
 /// Reads the server defaults that apply to column definitions.

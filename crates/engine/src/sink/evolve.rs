@@ -1,6 +1,7 @@
 //! Applies a source table's schema changes to its targets. `plan`, `columns` and `fit` choose the steps without I/O,
 //! `queue` keeps them in order, and `run` executes them.
 
+mod casts;
 pub(crate) mod columns;
 pub(crate) mod fit;
 mod history;

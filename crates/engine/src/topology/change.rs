@@ -514,7 +514,8 @@ impl Topology {
             }
         }
 
-        let only_alters = change.steps.iter().all(|step| step.of_columns().is_some() || step.is_layout());
+        let only_alters =
+            change.steps.iter().all(|step| step.of_columns().is_some() || step.is_layout() || step.is_cast());
         if !(is_upsert && may_reread && only_alters) {
             notes.rebuild_refused |= matches!(change.steps.get(change.next), Some(Step::Create | Step::Replace));
             let cause = if awaits_user { FailureScope::Decision } else { FailureScope::Rejection };
@@ -522,7 +523,12 @@ impl Topology {
             return self.recover_if_unserved(&name, context);
         }
 
-        tracing::warn!(%table, reason = why, "Doris rejected a schema change; rebuilding the target in a new table");
+        let what = if change.step().is_some_and(Step::is_cast) {
+            "the copy inside Doris has failed"
+        } else {
+            "Doris rejected a schema change"
+        };
+        tracing::warn!(%table, reason = why, "{what}; rebuilding the target in a new table");
         self.rebuild_now(no, change.trigger.clone(), context)
     }
 

@@ -126,7 +126,7 @@ fn periodic(state: &mut State, dispatcher: &Dispatcher, setup: &Setup) -> Vec<Ta
     }
 
     // If the rate is too low for the period, the targets still take turns.
-    due.sort_by_key(|report| state.proofs.last_began(report));
+    due.sort_by_key(|report| (!state.proofs.is_first(report), state.proofs.last_began(report)));
     due
 }
 
@@ -152,6 +152,7 @@ impl Verifier {
             due.retain(|report| !queued.contains(&report.name()));
 
             let room = BATCH.saturating_sub(state.slot(Slot::Queue(0)).map_or(0, |sweep| sweep.targets.len()));
+            let room = room.max(due.iter().filter(|report| state.proofs.is_first(report)).count().min(BATCH));
             self.timers.has_more = due.len() > room;
             for report in due.into_iter().take(room) {
                 state.enqueue(0, report);

@@ -287,6 +287,20 @@ impl Verifier {
         }
     }
 
+    /// Gives a target the next background pass, because its rows rely on what was derived from a schema change.
+    pub(crate) fn put_first(&mut self, table: &str, target: &AttachedTarget) {
+        let mut state = self.shared.lock();
+        if self.setup.is_none() || state.periodic().is_none() {
+            return;
+        }
+
+        state.read_again(table, &target.name());
+        state.proofs.put_first(table, &target.name(), target.mode);
+        drop(state);
+        self.shared.save();
+        self.reschedule();
+    }
+
     /// Deletes the results of source tables, and the load checksums of append targets, that no longer exist.
     pub(crate) fn forget(&mut self, tables: &[QualifiedName], targets: &BTreeSet<QualifiedName>) {
         let removed = tables.iter().filter(|table| self.shared.lock().proofs.forget(&table.to_string())).count();

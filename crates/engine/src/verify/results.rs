@@ -34,6 +34,9 @@ struct Proof {
     /// Why that pass has compared nothing, or not everything. It quotes no keys.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     problem: Option<String>,
+    /// Whether its next pass goes before those of other targets.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    is_first: bool,
     /// The source's estimate of its rows.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     estimate: Option<u64>,
@@ -42,7 +45,16 @@ struct Proof {
 impl Proof {
     fn new(mode: TableMode) -> Self {
         let summary = Summary::default();
-        Self { mode, summary, quarantined: false, differs: false, attempt: None, problem: None, estimate: None }
+        Self {
+            mode,
+            summary,
+            quarantined: false,
+            differs: false,
+            attempt: None,
+            problem: None,
+            is_first: false,
+            estimate: None,
+        }
     }
 
     /// Discards everything except the number of repairs.
@@ -105,6 +117,7 @@ impl Proofs {
         if is_complete || is_background {
             let is_decided =
                 outcome.stage == Stage::Done || outcome.schema_differs || outcome.findings.len() > MAX_FINDINGS;
+            proof.is_first = false;
             proof.attempt = Some((began.unwrap_or_else(now), now()));
             proof.problem = outcome.skipped.clone().or_else(|| (!is_decided).then(|| FAILED.to_owned()));
         }
@@ -115,6 +128,14 @@ impl Proofs {
         let Some((proof, began)) = self.get(report).zip(self.last_began(report)) else { return true };
         // A time in the future means that the clock was set back.
         now.abs_diff(began) >= every.as_secs() || proof.retry_at(RETRY.0).is_some_and(|at| at <= now)
+    }
+
+    pub(crate) fn put_first(&mut self, table: &str, target: &str, mode: TableMode) {
+        self.entry(table, target, mode).is_first = true;
+    }
+
+    pub(crate) fn is_first(&self, report: &TargetReport) -> bool {
+        self.get(report).is_some_and(|proof| proof.is_first)
     }
 
     pub(crate) fn last_began(&self, report: &TargetReport) -> Option<u64> {

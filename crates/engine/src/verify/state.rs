@@ -250,12 +250,15 @@ impl State {
         self.continuous.as_ref().map(|sweep| &sweep.options).or(configured)
     }
 
-    /// Adds a target to the end of a queue.
+    /// Adds a target to the end of a queue, or behind its current target if it goes first.
     pub(crate) fn enqueue(&mut self, queue: usize, report: TargetReport) {
         let options = self.periodic().cloned().unwrap_or_default();
-        if let Some(queue) = self.queues.get_mut(queue) {
-            queue.get_or_insert_with(|| Sweep::new(options, Vec::new())).targets.push(report);
-        }
+        let Some(queue) = self.queues.get_mut(queue) else { return };
+        let sweep = queue.get_or_insert_with(|| Sweep::new(options, Vec::new()));
+
+        let end = sweep.targets.len();
+        let place = if self.proofs.is_first(&report) { end.min(sweep.at.saturating_add(1)) } else { end };
+        sweep.targets.insert(place, report);
     }
 
     /// Takes targets out of all queues, with their progress.
@@ -275,7 +278,7 @@ impl State {
         Some(report)
     }
 
-    /// Moves the current target of a queue, with its progress, to the end of another one.
+    /// Moves the current target of a queue, with its progress, to another one.
     pub(crate) fn pass_on(&mut self, slot: Slot, queue: usize) -> Option<()> {
         let cursor = core::mem::take(&mut self.slot(slot)?.cursor);
         let report = self.pop(slot)?;

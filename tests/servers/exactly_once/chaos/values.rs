@@ -33,8 +33,8 @@ pub(super) fn any_type(is_shard: bool, rng: &mut Rng) -> &'static str {
     rng.choice(if is_shard { SHARD_TYPES } else { TYPES }).unwrap()
 }
 
-/// A wider, a narrower or an unrelated type. Together these cover every outcome in Doris: no change, an ALTER, a refill
-/// and a rebuild.
+/// A wider, a narrower or an unrelated type. Together these cover every outcome in Doris: no change, an ALTER, a copy, a
+/// refill and a rebuild.
 pub(super) fn other_type(ty: &'static str, rng: &mut Rng) -> &'static str {
     let others: &[&str] = match ty {
         "SMALLINT" => &["INT", "BIGINT", "VARCHAR(20)"],
@@ -60,7 +60,8 @@ pub(super) fn other_type(ty: &'static str, rng: &mut Rng) -> &'static str {
 pub(super) fn default_clause(ty: &str, rng: &mut Rng) -> &'static str {
     match ty {
         _ if rng.bool() => "",
-        "DATETIME" => " DEFAULT CURRENT_TIMESTAMP",
+        "DATETIME" | "TIMESTAMP NULL" => " DEFAULT CURRENT_TIMESTAMP",
+        "JSON" => " DEFAULT ('{}')",
         "VARCHAR(20)" => " DEFAULT 'd'",
         _ if ty.contains("INT") => " DEFAULT 7",
         _ => "",

@@ -14,6 +14,11 @@ fn live() {
 }
 
 #[test]
+fn migrated_without_a_scan() {
+    run("live/add_expression,cast/plain,history,filter+mask,keep_deleted+partitioned,mirror,atomic");
+}
+
+#[test]
 fn scanned_in_bulk() {
     run("live/add_column,truncate,swap,resync_rebuild/keyless+bulk,mirror+bulk,myisam+bulk");
 }

@@ -17,11 +17,12 @@ use crate::support::script::{Run, Script};
 const POINTS: [Point; 4] = [Point::BeforeSchemaChange, Point::AfterSchemaChange, Point::BeforeStep, Point::AfterStep];
 
 /// The ALTER clauses to test. They swap column names, recreate a column, widen a column, change the key (which causes a
-/// rebuild), and truncate.
-const ALTERS: [&str; 4] = [
+/// rebuild), cast columns in a copy, and truncate.
+const ALTERS: [&str; 5] = [
     "RENAME COLUMN a TO b, RENAME COLUMN b TO a, DROP c, ADD c INT DEFAULT 3",
     "DROP c, ADD c INT, MODIFY a BIGINT",
     "DROP PRIMARY KEY, ADD PRIMARY KEY (id, a)",
+    "MODIFY id BIGINT, MODIFY b DECIMAL(20,2)",
     "ENGINE = InnoDB; TRUNCATE {table}",
 ];
 

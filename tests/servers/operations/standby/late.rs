@@ -62,7 +62,7 @@ fn delayed_truncate_or_rebuild_statement_removes_no_row() {
             machine.config = group.rig.config();
         }
         let late = killed_at(&group, &mut machine, "REPLACE WITH", |machine| match rebuilds {
-            true => drop(group.rig.source_sql("ALTER TABLE t MODIFY id BIGINT AUTO_INCREMENT")),
+            true => drop(group.rig.source_sql_with_scan("ALTER TABLE t MODIFY id BIGINT AUTO_INCREMENT")),
             false => drop(machine.says(&["resync", "--all", "--truncate"], 0, "emptied")),
         });
         let successor = if is_remote { group.machine() } else { machine };

@@ -126,7 +126,8 @@ fn a_dropped_partition_survives_a_wider_key_and_a_truncate() {
     both("ALTER TABLE {} DROP PARTITION a");
     rig.run_well();
     both(
-        "INSERT INTO {} (id) VALUES (3); ALTER TABLE {} MODIFY id BIGINT, MODIFY v DECIMAL(20,2); DELETE FROM {} WHERE id = 3",
+        "SET sql_mode = ''; INSERT INTO {} (id) VALUES (3); ALTER TABLE {} MODIFY id BIGINT, MODIFY v DECIMAL(20,2);
+         DELETE FROM {} WHERE id = 3",
     );
     assert_says(
         &rig.succeeds(&["run", "--until", "current", "--verify"]).stdout,
@@ -168,7 +169,7 @@ fn a_history_survives_changes_of_its_layout_columns_and_shows_truncates() {
     rig.sink = format!("{BY_MONTH}\ndistribute = ['id']\ntruncate_markers = true");
     rig.source_sql("ALTER TABLE t ADD d DATE NOT NULL DEFAULT '2026-01-01'");
     rig.run_well();
-    rig.source_sql(
+    rig.source_sql_with_scan(
         "ALTER TABLE t MODIFY d DATETIME(3) NOT NULL; DELETE FROM t WHERE id = 1; ALTER TABLE t RENAME COLUMN d TO e;
          ALTER TABLE t MODIFY id BIGINT; TRUNCATE t; INSERT INTO t (id, e) VALUES (5000000000, '2026-02-02 02:02:02.5')",
     );

@@ -1,6 +1,6 @@
 //! A merged table is planned and recovered as a whole.
 
-use millstream_tests::rig::{Rig, plain};
+use millstream_tests::rig::{Rig, assert_says, plain};
 
 use super::{fixture, predicted};
 
@@ -65,6 +65,24 @@ fn a_shard_is_refilled_before_its_sweep_even_without_snapshots() {
     );
     rig.run_well();
     assert_eq!(shards(&rig), "t_0 t_1 t_1");
+}
+
+#[test]
+fn decimals_that_no_type_holds_together_get_advice_that_works() {
+    let Some(mut rig) = loaded("") else { return };
+    rig.source_sql("ALTER TABLE t_0 MODIFY v DECIMAL(38,2); UPDATE t_0 SET v = 1e30");
+    rig.run_well();
+
+    rig.source_sql("ALTER TABLE t_1 MODIFY v DECIMAL(30,20)");
+    rig.run();
+    assert_says(&rig.command(&["status"]).stdout, &["does not fit the merged table", "cast or rename it"]);
+
+    rig.tail = "[[table]]\nmatch = '*.t_1'\nrename = { v = 'precise' }\n".to_owned();
+    rig.run();
+    rig.succeeds(&["resync", &format!("{}.t_1", rig.database)]);
+    rig.run_well();
+    let rows = rig.query("SELECT precise FROM up_$db.t WHERE _ms_shard = 't_1' AND id = 1");
+    assert_eq!(rows, ["10.00000000000000000000"]);
 }
 
 #[test]

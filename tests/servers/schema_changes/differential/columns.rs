@@ -19,7 +19,7 @@ const FAMILIES: &[Family] = &[
         types: "TINYINT|TINYINT UNSIGNED|BOOL|SMALLINT|MEDIUMINT UNSIGNED|INT|INT(5) ZEROFILL|INT UNSIGNED|BIGINT|BIGINT UNSIGNED",
         values: "0|1|-1|127|-128|255|32768|16777215|-2147483648|4294967295|9223372036854775807|18446744073709551615",
         plain_defaults: "0|7|'7'|TRUE|+5",
-        odd_defaults: "-3|1.5|'1.5'|007|1e2|0x41|b'11'|' 7'|-0|2.00|(1 + 1)",
+        odd_defaults: "-3|1.5|'1.5'|007|1e2|0x41|b'11'|' 7'|-0|2.00|(1 + 1)|(7)|(1.5)",
         has_charset: false,
         key_types: "SMALLINT|INT|BIGINT",
     },
@@ -45,13 +45,13 @@ const FAMILIES: &[Family] = &[
         // MySQL can cut a text at byte 255, even inside a character, and invalid text quarantines the target.
         values: "''|'a'|'A '|'ab      '|'café'|'男'|'🌱'|'1'|'what?'|CONCAT('x', REPEAT('é', 199))|REPEAT('x', 290)",
         plain_defaults: "",
-        odd_defaults: "''|'a'|'a  '|'é'|'Köln'|'男'|'🌱'|'it''s'|'a\\\\b'|'a' 'b'|1|1.50|1e1|0x41|_latin1'é'|N'x'|TRUE|'NULL'|'?'",
+        odd_defaults: "''|'a'|'a  '|'é'|'Köln'|'男'|'🌱'|'it''s'|'a\\\\b'|'a' 'b'|1|1.50|1e1|0x41|_latin1'é'|N'x'|TRUE|'NULL'|'?'|'null'|('a ')|('é')|(1.50)|(JSON_ARRAY())",
         has_charset: true,
         key_types: "VARCHAR(12)|VARCHAR(20)|CHAR(12)|VARCHAR(12) COLLATE utf8mb4_bin",
     },
     Family {
         types: "ENUM('a','b')|ENUM('a','b','c')|ENUM('b','a','c')|ENUM('A','b')|ENUM('A','a','b')|ENUM('0','1')|ENUM('2','1')|\
-                ENUM('2')|ENUM('','a')|ENUM('a ','é')|ENUM('é','e','a')|ENUM('👍','👎','a','?')|SET('a','b')|SET('a','b','c')|\
+                ENUM('2')|ENUM('b','c')|ENUM('','a')|ENUM('a ','é')|ENUM('é','e','a')|ENUM('👍','👎','a','?')|SET('a','b')|SET('a','b','c')|\
                 SET('b','a')|SET('a','x','b')|SET('1','2')|SET('🌱','a','é')",
         values: "1|2|3|'a'|'b'|''",
         plain_defaults: "",
@@ -72,7 +72,7 @@ const FAMILIES: &[Family] = &[
         values: "'1970-01-02'|'2024-02-29 23:59:59.999999'|'2038-01-18 03:14:07'|'1000-01-01 00:00:00.5'|'9999-12-31'|'0000-00-00'",
         plain_defaults: "",
         odd_defaults: "'2024-01-02'|'2024-01-02 03:04:05'|'2024-01-02 03:04:05.678'|'24-1-2'|20240102|0|'0000-00-00'|\
-                       CURRENT_TIMESTAMP|DATE'2024-01-02'",
+                       CURRENT_TIMESTAMP|NOW(3)|NOW(6)|(NOW(2))|(CURRENT_DATE)|('2024-01-02')|DATE'2024-01-02'",
         has_charset: false,
         key_types: "",
     },
@@ -95,6 +95,8 @@ const FAMILIES: &[Family] = &[
 ];
 
 const CHARSETS: &str = "||||| CHARSET latin1| CHARSET utf8mb4| CHARSET utf8| COLLATE utf8mb4_bin| CHARSET gbk| CHARSET utf16| CHARSET binary";
+/// Pairs of indexes into [`FAMILIES`], between which real migrations change a column.
+const RELATIVES: [(usize, usize); 3] = [(0, 1), (0, 3), (4, 3)];
 /// The defaults of most real migrations.
 const COMMON_TEXT: &str = "''|'a'|'a b'";
 
@@ -122,6 +124,12 @@ pub(super) struct Limits {
 }
 
 impl Column {
+    /// A family to which this column often changes, or else its own.
+    pub(super) fn relative(&self, rng: &mut Rng) -> &'static Family {
+        let others = RELATIVES.iter().filter(|(from, _)| FAMILIES[*from].types == self.family.types);
+        rng.choice(others.collect::<Vec<_>>()).map_or(self.family, |(_, to)| &FAMILIES[*to])
+    }
+
     pub(super) fn random(rng: &mut Rng, name: String, like: Option<&'static Family>, limits: Limits) -> Self {
         // Choose text, ENUM and SET types more often, because they have the most ways to go wrong.
         let family = like.unwrap_or_else(|| &FAMILIES[rng.choice([0, 0, 1, 2, 3, 3, 3, 4, 4, 5, 6, 7, 8]).unwrap()]);

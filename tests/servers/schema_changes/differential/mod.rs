@@ -16,7 +16,8 @@ use millstream_tests::rig::{PATIENCE, Rig};
 use millstream_tests::server::{self, Flavor, Server};
 use millstream_tests::source::TextRow;
 
-use source::{Contents, Source, Table, normalize};
+use source::{Contents, Source, Table};
+pub(super) use source::{expression, normalize};
 
 /// How many ALTERs a table gets in each round. More than one means that millstream is stopped meanwhile.
 const ROUNDS: [usize; 5] = [1, 1, 1, 3, 1];

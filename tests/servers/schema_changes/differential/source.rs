@@ -29,7 +29,7 @@ pub(super) struct Contents {
 }
 
 /// Normalizes a value that the source and Doris may print differently.
-pub(super) fn normalize(data_type: &str, text: String) -> String {
+pub(crate) fn normalize(data_type: &str, text: String) -> String {
     match data_type {
         "float" => text.parse::<f32>().map_or(text, |n| format!("{:e}", n + 0.0)),
         "double" => text.parse::<f64>().map_or(text, |n| format!("{:e}", n + 0.0)),
@@ -39,7 +39,7 @@ pub(super) fn normalize(data_type: &str, text: String) -> String {
 }
 
 /// The server's text for a column, in the form of docs/reference/types.md.
-fn expression(name: &str, data_type: &str) -> String {
+pub(crate) fn expression(name: &str, data_type: &str) -> String {
     match data_type {
         "tinyint" | "smallint" | "mediumint" | "int" | "bigint" | "decimal" | "year" => format!("{name} + 0"),
         "bit" => format!("CAST({name} AS UNSIGNED)"),
@@ -236,7 +236,8 @@ impl Source {
             10 => format!("MODIFY {} {}{position}", old.name, old.definition),
             n => {
                 let name = if n == 11 { fresh } else { old.name.clone() };
-                columns[at] = Column::random(rng, name, (n != 12).then_some(old.family), limits);
+                let family = if n >= 17 { old.relative(rng) } else { old.family };
+                columns[at] = Column::random(rng, name, (n != 12).then_some(family), limits);
                 format!("CHANGE {} {} {}{position}", old.name, columns[at].name, columns[at].definition)
             }
         }

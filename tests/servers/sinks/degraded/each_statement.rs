@@ -142,6 +142,11 @@ fn column_changes_survive_each_failure() {
 
 #[test]
 fn rebuild_survives_each_failure() {
+    change("SET sql_mode = ''; ALTER TABLE t MODIFY id BIGINT").survives_each_failure();
+}
+
+#[test]
+fn cast_survives_each_failure() {
     change("ALTER TABLE t MODIFY id BIGINT").survives_each_failure();
 }
 

@@ -33,7 +33,9 @@ fn table_changes_wait_for_a_dead_be_while_other_tables_continue() {
     rig.sink.clear();
     rig.source_sql(&plain(&["early"]));
     let mut engine = rig.start();
-    rig.source_sql("TRUNCATE emptied; ALTER TABLE rebuilt MODIFY id BIGINT; ALTER TABLE widened MODIFY v BIGINT");
+    rig.source_sql_with_scan(
+        "TRUNCATE emptied; ALTER TABLE rebuilt MODIFY id BIGINT; ALTER TABLE widened MODIFY v BIGINT",
+    );
     rig.source_sql(&format!("{} UPDATE widened SET v = 5000000000", plain(&["late"])));
     for table in ["emptied", "rebuilt", "early", "late"] {
         rig.await_delay(&mut engine, table, "available backend");

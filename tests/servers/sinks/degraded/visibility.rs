@@ -24,7 +24,7 @@ fn sweeps_and_rebuilds_keep_a_table_complete_with_async_group_commit() {
     let Some(rig) = grouped("async_sweep", "async", &["swept", "rebuilt"]) else { return };
     let mut engine = rig.start();
     rig.succeeds(&["resync", "--sweep", "async_sweep.swept"]);
-    rig.source_sql("ALTER TABLE rebuilt MODIFY id BIGINT");
+    rig.source_sql_with_scan("ALTER TABLE rebuilt MODIFY id BIGINT");
     engine.wait_for_log("both", millstream_tests::rig::PATIENCE, |log| {
         assert_eq!(["swept", "rebuilt"].map(|table| rig.row_count(&rig.up, table)), [2, 2]);
         log.contains("sweep done") && log.contains("rebuild done")

@@ -69,7 +69,7 @@ fn rollups_and_copies_without_a_row_policy_are_reported() {
     assert!(!report.contains(".t has rollups") && !report.contains(".other has a row policy"), "{report}");
     rig.source_sql("ALTER TABLE t DROP w");
     rig.run_well();
-    rig.source_sql("ALTER TABLE t MODIFY id BIGINT");
+    rig.source_sql_with_scan("ALTER TABLE t MODIFY id BIGINT");
     let log = rig.run_well().stderr;
     for copy in ["ms_new_", &rig.old_tables(&rig.up, "t")[0]] {
         assert!(log.lines().any(|line| line.contains("row policy") && line.contains(copy)), "{copy}: {log}");

@@ -148,7 +148,7 @@ fn place(
     recovered: &mut BTreeMap<TargetNo, TargetState>,
 ) -> Option<Result<TargetPlan, String>> {
     let (plan, sweep) = match target.plan? {
-        Ok(plan) => (Plan { steps: plan.steps, read: plan.read, done: "", fits: target.fits }, plan.sweep),
+        Ok(plan) => (Plan { fits: target.fits, ..Plan::new(plan.steps, plan.read) }, plan.sweep),
         Err(why) => return Some(Err(why)),
     };
 

@@ -1,7 +1,7 @@
 //! Predicts a table's schema after an ALTER TABLE from the statement's clauses, because the binlog does not contain the
 //! result. Later row events must match the prediction.
 
-use millstream_binlog::{Charset, Column, ColumnType, Position, TableSchema};
+use millstream_binlog::{Charset, Column, ColumnType, ColumnValue, Position, TableSchema};
 
 use crate::expr::Declared;
 use crate::schema::charset::can_store;
@@ -9,8 +9,9 @@ use crate::schema::ddl::alter::{AlterTable, Clause};
 use crate::schema::ddl::column::{Definition, Place};
 use crate::schema::ddl::facts::{Definition as Seen, Known};
 use crate::schema::ddl::literal::Literal;
+use crate::schema::ddl::old_rows::{OldValue, derive};
 use crate::schema::ddl::resolve::Resolver;
-use crate::schema::ddl::values::{Conversion, preserves_values, reads_the_same};
+use crate::schema::ddl::values::{Conversion, Kept, Proof, proof, reads_the_same};
 use crate::schema::default::{ColumnDefault, booleans};
 use crate::schema::exact::labels;
 use crate::schema::format::declared;
@@ -24,6 +25,14 @@ pub(crate) struct Evolution {
     /// Each column's new default, if it has changed.
     pub(crate) defaults: Vec<Option<ColumnDefault>>,
     pub(crate) rows: Rows,
+    /// Why the statement may have changed existing rows, if its prediction shows that.
+    pub(crate) doubt: Option<String>,
+    /// The ordinals of the columns that have another type, each with the rule by which it keeps its values.
+    pub(crate) proofs: Vec<(usize, Proof)>,
+    /// The ordinals of the new columns whose value in existing rows is not their stored default, each with that value.
+    pub(crate) old_values: Vec<(usize, OldValue)>,
+    /// The settings of the statement's session.
+    pub(crate) conversion: Conversion,
     /// Whether the key's columns or sort order changed. That invalidates the key ranges that the snapshot has
     /// completed.
     pub(crate) reordered: bool,
@@ -47,8 +56,11 @@ pub(crate) struct Evolution {
 /// How a statement affects existing rows without logging row events.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Rows {
-    /// Rows are unchanged, except that new columns get their constant defaults.
+    /// Rows are unchanged, except that each new column gets one value in all of them.
     Same,
+    /// The same, but some values have [another form](Kept::is_converted). A target that cannot compute them reads the rows
+    /// again.
+    Converted { of_key: bool },
     /// The keys are unchanged, but the values must be read again.
     Changed,
     /// A partition's rows were removed.
@@ -59,6 +71,17 @@ pub(crate) enum Rows {
     Emptied,
     /// The keys changed, or it is unknown which rows remain.
     Other,
+}
+
+impl Rows {
+    /// The effect for a target that does not convert its values.
+    pub(crate) const fn unconverted(self) -> Self {
+        match self {
+            Self::Converted { of_key: true } => Self::Other,
+            Self::Converted { of_key: false } => Self::Changed,
+            other => other,
+        }
+    }
 }
 
 /// Additional properties of a schema that was read from the catalog.
@@ -83,6 +106,10 @@ impl Evolution {
             was,
             defaults,
             rows,
+            doubt: None,
+            proofs: Vec::new(),
+            old_values: Vec::new(),
+            conversion: Conversion::WORST,
             reordered: false,
             catalog: None,
             collation: None,
@@ -122,6 +149,33 @@ impl Evolution {
         self.was.iter().zip(&self.schema.columns).filter_map(|(was, now)| Some((before.columns.get((*was)?)?, now)))
     }
 
+    /// How the column at `ordinal` keeps its values, if it has another type and a rule covers that.
+    pub(crate) fn kept(&self, ordinal: usize) -> Option<Kept> {
+        self.proofs.iter().find(|(at, _)| *at == ordinal).map(|(_, proof)| proof.kept)
+    }
+
+    /// The value of the column at `ordinal` in all existing rows, if the column is new and that value is known.
+    pub(crate) fn in_old_rows(&self, ordinal: usize) -> Option<ColumnValue<'_>> {
+        let column = self.schema.columns.get(ordinal).filter(|_| self.was.get(ordinal) == Some(&None))?;
+        match self.old_values.iter().find(|(at, _)| *at == ordinal) {
+            Some((_, derived)) => derived.value(column),
+            None => self.defaults.get(ordinal)?.as_ref()?.value(column),
+        }
+    }
+
+    /// Whether some values follow only from the statement's success in strict mode, or from its session.
+    pub(crate) fn is_derived(&self) -> bool {
+        !self.old_values.is_empty() || self.proofs.iter().any(|(_, proof)| proof.kept != Kept::Same)
+    }
+
+    /// Why the values of the changed and the derived columns are known, for the log.
+    pub(crate) fn reasons(&self) -> Vec<String> {
+        let changed = self.proofs.iter().map(|(at, proof)| (at, proof.why));
+        let added = self.old_values.iter().map(|(at, _)| (at, "has the same value in all existing rows"));
+        let of_column = |(at, why): (&usize, &str)| Some(format!("`{}` {why}", self.schema.columns.get(*at)?.name));
+        changed.chain(added).filter_map(of_column).collect()
+    }
+
     /// Whether an old column name now refers to a different column.
     pub(crate) fn reuses_a_name(&self, before: &TableSchema) -> bool {
         let had = |now: &Column| before.columns.iter().position(|c| same(&c.name, &now.name));
@@ -131,7 +185,7 @@ impl Evolution {
     /// Whether distinct values in a column may have become equal, and would then collide in a unique index.
     pub(crate) fn merges_values(&self, before: &TableSchema) -> bool {
         self.pairs(before)
-            .any(|(was, now)| was.collation != now.collation || !preserves_values(was, now, Conversion::LENIENT))
+            .any(|(was, now)| was.collation != now.collation || proof(was, now, Conversion::LENIENT).is_none())
     }
 
     fn with_key_compared(mut self, before: &TableSchema, conversion: Conversion) -> Self {
@@ -141,9 +195,26 @@ impl Evolution {
         let parts: Vec<_> = before.key.iter().zip(&self.schema.key).filter_map(pair).collect();
         self.reordered =
             !same_columns || parts.iter().any(|(was, now)| was.ty != now.ty || was.collation != now.collation);
-        if !same_columns || parts.iter().any(|(was, now)| !preserves_values(was, now, conversion)) {
+
+        let may_change = |(was, now): &(&Column, &Column)| match proof(was, now, conversion) {
+            Some(Proof { kept: Kept::Text, .. }) => was.collation != now.collation,
+            found => found.is_none(),
+        };
+        if !same_columns || parts.iter().any(may_change) {
             self.rows = Rows::Other;
+            self.doubt.get_or_insert_with(|| "the key has other columns, values or collations".to_owned());
         }
+        self
+    }
+
+    fn with_conversions(mut self) -> Self {
+        let converted = Vec::from_iter(self.proofs.iter().filter(|(_, proof)| proof.kept.is_converted()));
+        let of_key = converted.iter().any(|(at, _)| self.schema.key.contains(at));
+        self.rows = match self.rows {
+            Rows::Same if !converted.is_empty() => Rows::Converted { of_key },
+            Rows::Changed if of_key => Rows::Other,
+            rows => rows,
+        };
         self
     }
 }
@@ -159,15 +230,21 @@ fn name_after<'a>(name: &'a str, clauses: &'a [Clause]) -> Option<&'a str> {
     clauses.iter().find_map(of_clause).unwrap_or(Some(name))
 }
 
-/// Whether defining the column at `ordinal` as `now` preserves its values.
-pub(crate) fn keeps_values(known: &Known<'_>, ordinal: usize, d: &Definition, now: &Column, how: Conversion) -> bool {
-    let Some(was) = known.schema.columns.get(ordinal) else { return false };
+/// Shows how the column at `ordinal` keeps its values when it is defined as `now`.
+pub(crate) fn proof_of_definition(
+    known: &Known<'_>,
+    ordinal: usize,
+    d: &Definition,
+    now: &Column,
+    how: Conversion,
+) -> Option<Proof> {
+    let was = known.schema.columns.get(ordinal)?;
     let is_numbered = d.numbered && (was.nullable || known.defaults.get(ordinal) != Some(&ColumnDefault::Unknown));
     // The stored schema does not record UNSIGNED for these types, so it may be new. Negative values then become 0.
     let is_clamped = d.unsigned
         && !how.strict
         && matches!(now.ty, ColumnType::Decimal { .. } | ColumnType::Float | ColumnType::Double);
-    !(d.generated || d.rounds() || is_numbered || is_clamped) && preserves_values(was, now, how)
+    proof(was, now, how).filter(|_| !(d.generated || d.rounds() || is_numbered || is_clamped))
 }
 
 /// Whether the table's generated columns keep their values when `was` is redefined as `now`. Their expressions are not
@@ -187,6 +264,15 @@ struct Item {
     default: Option<ColumnDefault>,
     is_boolean: bool,
     format: Declared,
+    /// For a new column, its value in existing rows, unless `default` gives that.
+    old_value: Option<OldValue>,
+}
+
+impl Item {
+    fn defined(definition: &Definition, column: Column, was: Option<usize>, default: ColumnDefault) -> Self {
+        let is_boolean = definition.is_boolean();
+        Self { column, was, default: Some(default), is_boolean, format: definition.format(), old_value: None }
+    }
 }
 
 /// The working copy of a table definition to which the ALTER clauses are applied.
@@ -195,6 +281,9 @@ struct Table<'a> {
     resolver: Resolver<'a>,
     items: Vec<Item>,
     rows: Rows,
+    doubt: Option<String>,
+    /// By the columns' previous ordinals.
+    proofs: Vec<(usize, Proof)>,
 }
 
 fn same(a: &str, b: &str) -> bool {
@@ -203,7 +292,7 @@ fn same(a: &str, b: &str) -> bool {
 
 /// Predicts the table after `alter`; `None` if that is not possible.
 pub(crate) fn evolve(known: &Known<'_>, alter: &AlterTable, resolver: Resolver<'_>) -> Option<Evolution> {
-    let mut table = Table { known, resolver, items: Vec::new(), rows: Rows::Same };
+    let mut table = Table { known, resolver, items: Vec::new(), rows: Rows::Same, doubt: None, proofs: Vec::new() };
     // Like the server, first handle the columns that keep their position, then the added and moved ones.
     for (ordinal, column) in known.schema.columns.iter().enumerate() {
         if name_after(&column.name, &alter.clauses).is_some() {
@@ -218,25 +307,35 @@ pub(crate) fn evolve(known: &Known<'_>, alter: &AlterTable, resolver: Resolver<'
 
 impl Table<'_> {
     /// Records that a column's values may change. For a key column, this changes the rows' identity.
-    fn values_change(&mut self, was: Option<usize>) {
+    fn values_change(&mut self, was: Option<usize>, why: String) {
         let in_key = was.is_some_and(|ordinal| self.known.schema.key.contains(&ordinal));
         self.rows = if in_key || self.rows == Rows::Other { Rows::Other } else { Rows::Changed };
+
+        let mode = if self.resolver.conversion.strict { "" } else { " (the rows were not checked in strict mode)" };
+        self.doubt.get_or_insert(why + mode);
     }
 
-    /// Records how redefining the column at `ordinal` as `now` affects rows. `kept` means that the column's own values
-    /// are preserved, though generated columns may still change.
-    fn redefined(&mut self, ordinal: usize, before: &Column, now: &Column, kept: bool) {
-        if !kept {
-            self.values_change(Some(ordinal));
+    /// Records how redefining the column at `ordinal` as `now` affects rows. A `proof` covers the column's own values,
+    /// though generated columns may still change.
+    fn redefined(&mut self, ordinal: usize, before: &Column, now: &Column, proof: Option<Proof>) {
+        match proof {
+            None => self.values_change(Some(ordinal), format!("the server may have changed values of `{}`", now.name)),
+            Some(proof) if before.ty != now.ty => self.proofs.push((ordinal, proof)),
+            Some(_) => {}
         }
-        if !(kept && keeps_generated(self.known, before, now)) {
+        if proof.is_none_or(|proof| proof.kept.is_converted()) || !keeps_generated(self.known, before, now) {
             self.generated_values_change();
         }
     }
 
     fn generated_values_change(&mut self) {
-        let generated = self.known.defaults.iter().enumerate().filter(|(_, default)| default.is_generated());
-        generated.for_each(|(ordinal, _)| self.values_change(Some(ordinal)));
+        let known = self.known;
+        for (ordinal, (column, default)) in known.schema.columns.iter().zip(known.defaults).enumerate() {
+            if default.is_generated() {
+                let why = format!("the generated column `{}` may have other values", column.name);
+                self.values_change(Some(ordinal), why);
+            }
+        }
     }
 
     /// Copies a surviving column into the new definition. A column that changes its position is inserted later instead.
@@ -249,6 +348,7 @@ impl Table<'_> {
             default: None,
             is_boolean,
             format: declared(self.known.defaults, ordinal),
+            old_value: None,
         };
         let how = self.resolver.conversion;
         for clause in &alter.clauses {
@@ -256,19 +356,14 @@ impl Table<'_> {
                 Clause::Names { column, to, .. } if is(column) => item.column.name.clone_from(to),
                 Clause::Defines { column, definition, .. } if is(column) => {
                     let (now, default) = self.resolver.column(definition)?;
-                    self.redefined(ordinal, before, &now, keeps_values(self.known, ordinal, definition, &now, how));
+                    let proof = proof_of_definition(self.known, ordinal, definition, &now, how);
+                    self.redefined(ordinal, before, &now, proof);
                     // ZEROFILL changes a number's text, on which a numeric result such as LENGTH can depend too.
                     if definition.format() != item.format {
                         self.generated_values_change();
                     }
 
-                    let item = Item {
-                        column: now,
-                        was: Some(ordinal),
-                        default: Some(default),
-                        is_boolean: definition.is_boolean(),
-                        format: definition.format(),
-                    };
+                    let item = Item::defined(definition, now, Some(ordinal), default);
                     self.items.extend(definition.place.is_none().then_some(item));
                     return Some(());
                 }
@@ -277,7 +372,7 @@ impl Table<'_> {
         }
         if alter.converts().is_some() && before.charset != Charset::Binary {
             convert(&mut item.column, self.resolver.converted()?)?;
-            self.redefined(ordinal, before, &item.column, preserves_values(before, &item.column, how));
+            self.redefined(ordinal, before, &item.column, proof(before, &item.column, how));
             if matches!(self.known.defaults.get(ordinal), Some(ColumnDefault::Text(t)) if !can_store(item.column.charset, t))
             {
                 item.default = Some(ColumnDefault::Unknown);
@@ -306,16 +401,7 @@ impl Table<'_> {
             Clause::Defines { column, definition, .. } if definition.place.is_some() => {
                 let was = before(column);
                 let (column, default) = self.resolver.column(definition)?;
-                self.insert(
-                    Item {
-                        column,
-                        was,
-                        default: Some(default),
-                        is_boolean: definition.is_boolean(),
-                        format: definition.format(),
-                    },
-                    definition.place.as_ref(),
-                )
+                self.insert(Item::defined(definition, column, was, default), definition.place.as_ref())
             }
             Clause::Adds { columns, if_missing } => columns.iter().try_for_each(|column| self.add(column, *if_missing)),
             Clause::Default { column, default } => self.set_default(column, default),
@@ -334,19 +420,14 @@ impl Table<'_> {
             return if_missing.then_some(());
         }
         let (column, default) = self.resolver.column(definition)?;
+        let mut old_value = None;
         if default.value(&column).is_none() {
-            self.values_change(None);
+            old_value = derive(definition, &column, &self.resolver);
+            if old_value.is_none() {
+                self.values_change(None, format!("the values of `{}` in existing rows are not known", column.name));
+            }
         }
-        self.insert(
-            Item {
-                column,
-                was: None,
-                default: Some(default),
-                is_boolean: definition.is_boolean(),
-                format: definition.format(),
-            },
-            definition.place.as_ref(),
-        )
+        self.insert(Item { old_value, ..Item::defined(definition, column, None, default) }, definition.place.as_ref())
     }
 
     fn set_default(&mut self, name: &str, default: &Literal) -> Option<()> {
@@ -354,7 +435,8 @@ impl Table<'_> {
         item.default = Some(default.stored(&item.column, &self.resolver.session));
         if item.was.is_none() {
             // The statement gives the new column two defaults. Which one existing rows receive depends on the server.
-            self.values_change(None);
+            item.old_value = None;
+            self.values_change(None, format!("the statement gives `{name}` two defaults"));
         }
         Some(())
     }
@@ -431,18 +513,22 @@ impl Table<'_> {
             // A primary key's columns are never NULL, whatever their definitions say.
             column.nullable = false;
         }
-        let Self { items, rows, resolver, .. } = self;
+        let Self { items, rows, resolver, doubt, proofs, .. } = self;
         let mut evolution = Evolution::of_rows(&TableSchema { columns: Vec::new(), key, ..known.schema.clone() }, rows);
         evolution.booleans =
             Some(items.iter().enumerate().filter(|(_, item)| item.is_boolean).map(|(at, _)| at).collect());
-        for Item { column, was, default, format, .. } in items {
+        for (at, Item { column, was, default, format, old_value, .. }) in items.into_iter().enumerate() {
+            evolution.proofs.extend(proofs.iter().filter(|(of, _)| Some(*of) == was).map(|(_, proof)| (at, *proof)));
+            evolution.old_values.extend(old_value.map(|value| (at, value)));
             evolution.formats.push(format);
             evolution.schema.columns.push(column);
             evolution.was.push(was);
             evolution.defaults.push(default);
         }
         evolution.collation = resolver.new_collation(known);
-        Some(evolution.with_key_compared(known.schema, resolver.conversion))
+        evolution.doubt = doubt;
+        evolution.conversion = resolver.conversion;
+        Some(evolution.with_key_compared(known.schema, resolver.conversion).with_conversions())
     }
 }
 

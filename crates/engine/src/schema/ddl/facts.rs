@@ -35,8 +35,18 @@ pub(crate) struct Question {
     pub(crate) definitions: BTreeSet<QualifiedName>,
     /// The collations of changed keys, whose sort order is needed.
     pub(crate) key_collations: BTreeSet<u16>,
+    /// The moments whose UTC offsets are needed.
+    pub(crate) offsets: BTreeSet<Moment>,
     /// The binlog position from which row events must match the requested definitions.
     pub(crate) at: Option<Position>,
+}
+
+/// A moment in one of the server's time zones.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Moment {
+    pub(crate) zone: String,
+    /// Since 1970 UTC.
+    pub(crate) seconds: i64,
 }
 
 /// The catalog's reply to a [`Question`].
@@ -52,6 +62,8 @@ pub(crate) struct Facts {
     pub(crate) implicit_timestamps: bool,
     /// Whether the server's SYSTEM time zone is UTC.
     pub(crate) system_is_utc: bool,
+    /// The UTC offset of each moment in seconds; `None` if the server cannot tell.
+    pub(crate) offsets: BTreeMap<Moment, Option<i32>>,
     pub(crate) written: BTreeMap<QualifiedName, Object>,
     pub(crate) routines: BTreeMap<QualifiedName, Routine>,
     /// The current definition of each requested table. `None` if the table is missing or cannot be captured, or if its
@@ -78,6 +90,7 @@ impl Facts {
         self.key_collations.extend(more.key_collations);
         self.implicit_timestamps |= more.implicit_timestamps;
         self.system_is_utc |= more.system_is_utc;
+        self.offsets.extend(more.offsets);
         self.definitions.extend(more.definitions);
         self.written.extend(more.written);
         self.routines.extend(more.routines);

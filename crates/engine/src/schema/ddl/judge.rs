@@ -8,9 +8,10 @@ use crate::schema::ddl::alter::{AlterTable, Clause};
 use crate::schema::ddl::column::{Definition, Place};
 use crate::schema::ddl::cursor::is_primary;
 use crate::schema::ddl::dml::Writes;
-use crate::schema::ddl::evolve::{Evolution, Rows, evolve, keeps_generated, keeps_values};
+use crate::schema::ddl::evolve::{Evolution, Rows, evolve, keeps_generated, proof_of_definition};
 use crate::schema::ddl::facts::{Facts, Known, Question};
 use crate::schema::ddl::long_unique::may_add_hashes;
+use crate::schema::ddl::old_rows::unknown_offsets;
 use crate::schema::ddl::parse::Statement;
 use crate::schema::ddl::resolve::Resolver;
 use crate::schema::ddl::session::Session;
@@ -371,8 +372,12 @@ impl<'a> Judge<'a> {
         let needs_facts = |c: &Clause| {
             matches!(c, Clause::Adds { .. } | Clause::Defines { .. } | Clause::Converts(_) | Clause::Collates(_))
         };
-        if alter.clauses.iter().any(needs_facts) && !self.c.facts.tables.contains_key(&known.name()) {
+        let mut offsets = unknown_offsets(alter, &session);
+        offsets.retain(|moment| !self.c.facts.offsets.contains_key(moment));
+        let lacks_facts = !self.c.facts.tables.contains_key(&known.name()) || !offsets.is_empty();
+        if alter.clauses.iter().any(needs_facts) && lacks_facts {
             self.ask.tables.insert(known.name());
+            self.ask.offsets.extend(offsets);
             return Altered::Table(String::new(), Follow::Renew);
         }
         let resolver = Resolver::new(self.c.facts, session, &known, alter);
@@ -396,6 +401,7 @@ impl<'a> Judge<'a> {
             let skipped = alter.ignore && (alter.checks_rows() || evolution.merges_values(known.schema));
             if skipped || alter.clauses.contains(&Clause::Changes) {
                 evolution.rows = Rows::Other;
+                evolution.doubt = Some("the statement may have removed or changed rows".to_owned());
             }
         }
         Altered::Table(key.unwrap_or_else(|| of_captured("ALTER TABLE", known)), follow)
@@ -607,7 +613,7 @@ fn same_column(
         && !definition.primary
         && !was_generated;
     (is_same
-        && keeps_values(&known, ordinal, definition, &now, resolver.conversion)
+        && proof_of_definition(&known, ordinal, definition, &now, resolver.conversion).is_some()
         && keeps_generated(&known, was, &now))
     .then_some(default)
 }
@@ -618,6 +624,7 @@ fn mark_as_copied(evolution: &mut Evolution, known: Known<'_>) {
     let renames = evolution.pairs(known.schema).any(|(was, now)| was.name != now.name);
     if evolution.rows == Rows::Same && (renames || evolution.reuses_a_name(known.schema)) {
         evolution.rows = Rows::Changed;
+        evolution.doubt = Some("the migration tool may not have copied a renamed column".to_owned());
     }
     evolution.copied = true;
 }

@@ -23,8 +23,22 @@ pub(crate) enum Literal {
     Text(String),
     /// `b'101'`.
     Bits(u64),
-    /// An expression, or a constant in another form.
+    /// A function whose result is the same for all rows of a statement.
+    Function(Function),
+    /// A constant or such a function in brackets. The server treats it as an expression.
+    Bracketed(Box<Self>),
+    /// Another expression, or a constant in another form.
     Other,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Function {
+    /// `CURRENT_TIMESTAMP` or a synonym, with its fractional digits.
+    Now(u8),
+    /// `CURRENT_DATE` or its synonym.
+    Today,
+    /// `JSON_ARRAY()` or `JSON_OBJECT()`, with its result.
+    EmptyDocument(&'static str),
 }
 
 fn is_digits(bytes: &[u8]) -> bool {
@@ -33,9 +47,18 @@ fn is_digits(bytes: &[u8]) -> bool {
 
 /// Parses what follows DEFAULT.
 pub(crate) fn literal(c: &mut Cursor<'_>) -> Option<Literal> {
-    if c.is_symbol(b'(') {
-        return c.skip_brackets().map(|()| Literal::Other);
+    if !c.is_symbol(b'(') {
+        return bare(c);
     }
+
+    let mut inside = c.clone();
+    c.skip_brackets()?;
+    inside.take_symbol(b'(');
+    let only = bare(&mut inside).filter(|_| inside.is_symbol(b')'));
+    Some(only.map_or(Literal::Other, |only| Literal::Bracketed(Box::new(only))))
+}
+
+fn bare(c: &mut Cursor<'_>) -> Option<Literal> {
     let minus = c.take_symbol(b'-');
     if !minus {
         c.take_symbol(b'+');
@@ -89,7 +112,11 @@ fn text(c: &mut Cursor<'_>) -> Literal {
 /// Parses a keyword, a function call, or a string with a prefix such as `_utf8`.
 fn word(c: &mut Cursor<'_>) -> Option<Literal> {
     let word = c.name()?.to_ascii_lowercase();
-    c.skip_brackets()?;
+    let arguments = if c.is_symbol(b'(') { Some(c.brackets()?) } else { None };
+    if let Some(function) = function(&word, arguments.as_deref()) {
+        return Some(Literal::Function(function));
+    }
+
     let string = matches!(c.peek(), Some(Token::Text(_))).then(|| text(c));
     Some(match (word.as_str(), string) {
         ("null", None) => Literal::Null,
@@ -106,6 +133,20 @@ fn word(c: &mut Cursor<'_>) -> Option<Literal> {
     })
 }
 
+/// Without brackets, a name that is not reserved refers to a column.
+fn function(name: &str, arguments: Option<&[Token<'_>]>) -> Option<Function> {
+    Some(match (name, arguments) {
+        ("current_timestamp" | "localtimestamp", None | Some([])) | ("now", Some([])) => Function::Now(0),
+        ("current_timestamp" | "localtimestamp" | "now", Some([Token::Word(digits)])) => {
+            Function::Now(str::from_utf8(digits).ok()?.parse().ok()?)
+        }
+        ("current_date", None | Some([])) | ("curdate", Some([])) => Function::Today,
+        ("json_array", Some([])) => Function::EmptyDocument("[]"),
+        ("json_object", Some([])) => Function::EmptyDocument("{}"),
+        _ => return None,
+    })
+}
+
 impl Literal {
     /// The default that the server stores for `column`.
     pub(crate) fn stored(&self, column: &Column, session: &Session<'_>) -> ColumnDefault {
@@ -116,7 +157,8 @@ impl Literal {
             (Self::Bits(bits), T::Bit { .. }) => Some(format!("b'{bits:b}'")),
             (Self::Number(text), T::Bit { .. }) => text.parse::<u64>().ok().map(|bits| format!("b'{bits:b}'")),
             // A number selects a label by its position in some versions, and by its text in others.
-            (Self::Number(_), T::Enum { .. } | T::Set { .. }) | (Self::Bits(_) | Self::Other, _) => None,
+            (Self::Number(_), T::Enum { .. } | T::Set { .. })
+            | (Self::Bits(_) | Self::Function(_) | Self::Bracketed(_) | Self::Other, _) => None,
             (Self::Text(text), _) if text.is_empty() && session.empty_is_null() => None,
             (Self::Text(text) | Self::Number(text), _) => {
                 stored_text(text, column, session.is_strict()).filter(|_| session.preserves(text, column.charset))

@@ -21,6 +21,7 @@ pub mod fuzz;
 mod judge;
 mod literal;
 mod long_unique;
+mod old_rows;
 mod parse;
 mod partitions;
 mod resolve;
@@ -37,12 +38,13 @@ use millstream_binlog::event::Query;
 use crate::config::{NameCase, TablePatterns};
 use crate::schema::ident::QualifiedName;
 pub(crate) use evolve::{Evolution, Rows};
-pub(crate) use facts::{Definition, Facts, Known, Object, Question, Routine, View};
+pub(crate) use facts::{Definition, Facts, Known, Moment, Object, Question, Routine, View};
 pub(crate) use foreign_key::{Action, ForeignKey, foreign_keys, has_keyword};
 pub(crate) use judge::{Certainty, Context, Effect, Follow, Tables, Unseen, judge};
 pub(crate) use parse::{Statement, union_members};
 pub(crate) use partitions::PartitionChange;
 pub(crate) use session::{Session, Writer};
+pub(crate) use values::Kept;
 pub(crate) use volatile::Words;
 
 /// A table name as written in a statement.

@@ -10,7 +10,7 @@ use millstream_binlog::{Charset, Column, ColumnType};
 use crate::expr::Declared;
 use crate::schema::ddl::alter::AlterTable;
 use crate::schema::ddl::column::{Collating, Definition};
-use crate::schema::ddl::facts::{Facts, Known};
+use crate::schema::ddl::facts::{Facts, Known, Moment};
 use crate::schema::ddl::literal::Literal;
 use crate::schema::ddl::session::Session;
 use crate::schema::ddl::values::Conversion;
@@ -38,6 +38,7 @@ impl<'a> Resolver<'a> {
             strict: session.is_strict() && !alter.ignore,
             pads_char: session.pads_char(),
             fixed_zone: session.has_fixed_zone(facts.system_is_utc),
+            offset: session.fixed_offset(facts.system_is_utc),
         };
         let table_collation = table_collation(known.defaults);
         let converts = alter.converts();
@@ -51,6 +52,12 @@ impl<'a> Resolver<'a> {
     /// The table's default collation if the statement changes it; 0 if the new one is not known.
     pub(crate) fn new_collation(&self, known: &Known<'_>) -> Option<u16> {
         (self.table_collation != table_collation(known.defaults)).then(|| self.table_collation.unwrap_or(0))
+    }
+
+    /// The UTC offset of the session's zone at this many seconds since 1970.
+    pub(crate) fn offset_at(&self, seconds: i64) -> Option<i32> {
+        let asked = || *self.facts.offsets.get(&Moment { zone: self.session.zone()?.to_owned(), seconds })?;
+        self.conversion.offset.or_else(asked)
     }
 
     /// The collation that CONVERT TO gives to the existing columns.

@@ -1,7 +1,8 @@
 //! The settings of the session that ran a statement, as its binlog event records them.
 
-use millstream_binlog::Charset;
 use millstream_binlog::event::{Query, StatusVar, StatusVars};
+use millstream_binlog::{Charset, Timestamp};
+use millstream_doris_sink::Zone;
 
 use crate::schema::charset::can_store;
 
@@ -39,6 +40,8 @@ pub(crate) struct Session<'a> {
     pub(crate) mariadb: bool,
     /// Whether TIMESTAMP columns are NOT NULL by default; `None` if the event does not record this setting.
     pub(crate) implicit_timestamps: Option<bool>,
+    /// When the statement began, in seconds since 1970.
+    pub(crate) started: Option<i64>,
     /// The character set of the statement's text; `Binary` if the text could not be decoded.
     client: Charset,
     /// The character set to which the server converted literals.
@@ -50,11 +53,21 @@ impl<'a> Session<'a> {
     /// A UTF-8 session with the server's default settings.
     pub(crate) const fn with_mode(sql_mode: u64, mariadb: bool) -> Self {
         let utf8 = Charset::Utf8mb4;
-        Self { sql_mode, mariadb, implicit_timestamps: None, client: utf8, connection: utf8, status: None }
+        Self {
+            sql_mode,
+            mariadb,
+            implicit_timestamps: None,
+            started: None,
+            client: utf8,
+            connection: utf8,
+            status: None,
+        }
     }
 
-    pub(crate) fn of(query: &Query<'a>, writer: Writer) -> Self {
-        let mut session = Self { status: Some(query.status), ..Self::with_mode(0, writer.mariadb) };
+    /// `timestamp` is that of the event's header.
+    pub(crate) fn of(query: &Query<'a>, timestamp: u32, writer: Writer) -> Self {
+        let started = (timestamp > 0).then_some(timestamp.into());
+        let mut session = Self { started, status: Some(query.status), ..Self::with_mode(0, writer.mariadb) };
         let charset = |id| Charset::from_collation(id).unwrap_or(Charset::Binary);
         for var in session.variables() {
             match var {
@@ -124,11 +137,36 @@ impl<'a> Session<'a> {
         })
     }
 
-    /// Whether daylight saving time cannot affect the statement: it used UTC, a fixed offset or no time zone.
-    pub(crate) fn has_fixed_zone(&self, system_is_utc: bool) -> bool {
-        match self.status.and_then(|status| status.time_zone()) {
-            None | Some([b'+' | b'-', ..] | b"UTC") => true,
-            Some(name) => name == b"SYSTEM" && system_is_utc,
+    /// What `CURRENT_TIMESTAMP` with these fractional digits returns. The event has the fraction if the statement uses it.
+    pub(crate) fn start(&self, digits: u8) -> Option<Timestamp> {
+        let logged =
+            self.variables().find_map(|var| if let StatusVar::Microseconds(it) = var { Some(it) } else { None });
+        let micros = if digits == 0 { 0 } else { truncated(logged?, digits)? };
+        Some(Timestamp { seconds: u64::try_from(self.started?).ok()?, micros })
+    }
+
+    /// The session's time zone. The event names it if the statement uses it.
+    pub(crate) fn zone(&self) -> Option<&'a str> {
+        str::from_utf8(self.status?.time_zone()?).ok()
+    }
+
+    /// The zone's UTC offset in seconds, if it is UTC or given as an offset.
+    pub(crate) fn fixed_offset(&self, system_is_utc: bool) -> Option<i32> {
+        match self.zone()? {
+            "UTC" => Some(0),
+            "SYSTEM" => system_is_utc.then_some(0),
+            name => name.parse::<Zone>().ok().filter(|_| name.starts_with(['+', '-']))?.fixed_offset(),
         }
     }
+
+    /// Whether daylight saving time cannot affect the statement: it used UTC, a fixed offset or no time zone.
+    pub(crate) fn has_fixed_zone(&self, system_is_utc: bool) -> bool {
+        self.status.and_then(|status| status.time_zone()).is_none() || self.fixed_offset(system_is_utc).is_some()
+    }
+}
+
+/// Microseconds with only this many fractional digits.
+pub(super) fn truncated(micros: u32, digits: u8) -> Option<u32> {
+    let unit = 10_u32.pow(6_u32.checked_sub(digits.into())?);
+    micros.checked_sub(micros.checked_rem(unit)?)
 }

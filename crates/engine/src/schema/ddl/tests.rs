@@ -596,7 +596,12 @@ fn schema_after_an_alter_is_predicted() {
         ),
         ("CHANGE total amount DECIMAL(14,2) NULL", STRICT, "amount DECIMAL(14,2) was 1 = Null"),
         ("MODIFY total DECIMAL(12,3)", STRICT, "total DECIMAL(12,3) was 1 = Null; !"),
-        ("MODIFY name VARCHAR(10)", STRICT, "name VARCHAR of 40 bytes was 2 = Null; !"),
+        ("MODIFY name VARCHAR(10)", STRICT, "name VARCHAR of 40 bytes was 2 = Null"),
+        ("MODIFY note VARCHAR(10)", STRICT, "note VARCHAR of 40 bytes was 4 = Null; !"),
+        ("ADD j JSON NOT NULL, ADD t TEXT DEFAULT ('')", STRICT, "j JSON NOT NULL = Zero; t TEXT = Unknown"),
+        ("ADD j JSON NOT NULL", 0, "j JSON NOT NULL = Zero; !"),
+        ("ADD n INT DEFAULT (1 + 1)", STRICT, "n INT = Unknown; !"),
+        ("ADD n INT DEFAULT (1), ALTER n SET DEFAULT 2", STRICT, "n INT = Text(\"2\"); !"),
         ("MODIFY name VARCHAR(30)", 0, "name VARCHAR of 120 bytes was 2 = Null"),
         ("MODIFY name VARCHAR(10)", 0, "name VARCHAR of 40 bytes was 2 = Null; !"),
         (

@@ -1,14 +1,15 @@
-//! The list of column changes that preserve every value as Doris stores it.
+//! The rules for the column changes after which existing rows need not be read again.
 //!
-//! A change that is not listed here is assumed to alter values, and the table is read again. Add an entry only together
-//! with a run of the differential test (`.ci/long alters`).
+//! A change that no rule covers is assumed to alter values. Strict mode alone is no proof: servers cut, respell and
+//! replace some values without an error. Add a rule only together with its cases in
+//! `tests/servers/schema_changes/without_scan`, and a run of the differential test (`.ci/long alters`).
 
 use millstream_binlog::{Charset, Column, ColumnType};
 
 use crate::schema::ddl::literal::are_distinct;
 
 /// The session settings that decide how the server converts values.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Conversion {
     /// Whether a value that does not fit its column fails the statement.
     pub(crate) strict: bool,
@@ -16,31 +17,89 @@ pub(crate) struct Conversion {
     pub(crate) pads_char: bool,
     /// Whether the time zone has a fixed UTC offset, so that every TIMESTAMP survives a round trip through local time.
     pub(crate) fixed_zone: bool,
+    /// That offset in seconds, if the event names the zone.
+    pub(crate) offset: Option<i32>,
 }
 
 impl Conversion {
     /// The settings under which the fewest values are preserved.
-    pub(crate) const WORST: Self = Self { strict: false, pads_char: true, fixed_zone: false };
+    pub(crate) const WORST: Self = Self { strict: false, pads_char: true, fixed_zone: false, offset: None };
     /// The settings for a table copy that silently adjusts out-of-range values.
-    pub(crate) const LENIENT: Self = Self { strict: false, pads_char: false, fixed_zone: true };
+    pub(crate) const LENIENT: Self = Self { strict: false, pads_char: false, fixed_zone: true, offset: None };
 }
 
-/// Whether every value of `was` is certain to be the same in Doris after the column became `now`.
-pub(crate) fn preserves_values(was: &Column, now: &Column, how: Conversion) -> bool {
-    use ColumnType as T;
-    // NULL becomes the type's zero value, and in a TIMESTAMP the current time even in strict mode.
-    if was.nullable && !now.nullable && (!how.strict || matches!(now.ty, T::Timestamp { .. })) {
-        return false;
+/// How a column's values after a change relate to those before it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Kept {
+    /// They are the same values, in a type of the same kind.
+    Same,
+    /// They have the same text, which only holds for a statement that has succeeded in strict mode.
+    Text,
+    /// They are the same numbers, with more decimals.
+    Number,
+    /// Integers have become their digits.
+    Digits,
+    /// Dates have become their midnight.
+    Midnight,
+    /// They have the same local time in the zone of the statement's session.
+    LocalTime,
+}
+
+impl Kept {
+    /// Whether a target may have to store the values in another form.
+    pub(crate) const fn is_converted(self) -> bool {
+        !matches!(self, Self::Same | Self::Text)
     }
+}
+
+/// The outcome of a rule.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Proof {
+    pub(crate) kept: Kept,
+    /// What the log says of the column, after its name.
+    pub(crate) why: &'static str,
+}
+
+struct Rule {
+    proof: Proof,
+    covers: fn(&Column, &Column, Conversion) -> bool,
+}
+
+const fn rule(kept: Kept, why: &'static str, covers: fn(&Column, &Column, Conversion) -> bool) -> Rule {
+    Rule { proof: Proof { kept, why }, covers }
+}
+
+/// The first rule that covers a change applies. Only those with [`Kept::Same`] apply outside strict mode.
+const RULES: &[Rule] = &[
+    rule(Kept::Same, "keeps its values", holds_same_kind),
+    rule(Kept::Same, "keeps its labels", keeps_all_labels),
+    rule(Kept::Text, "had no longer value, or strict mode would have rejected it", is_checked_varchar),
+    rule(Kept::Text, "had no value with a removed label, or strict mode would have rejected it", is_checked_removal),
+    rule(Kept::Text, "has room for the text of its labels", holds_labels),
+    rule(Kept::Number, "keeps its numbers, with at least as many decimals", gains_decimals),
+    rule(Kept::Digits, "gets the digits of its integers", becomes_digits),
+    rule(Kept::Midnight, "gets the midnight of its dates", becomes_midnight),
+    rule(Kept::LocalTime, "keeps its local times", keeps_local_time),
+];
+
+/// Shows how the values of `was` are kept when the column becomes `now`. `None` if they may change.
+pub(crate) fn proof(was: &Column, now: &Column, how: Conversion) -> Option<Proof> {
+    // NULL becomes the type's zero value, and in a TIMESTAMP the current time even in strict mode.
+    if was.nullable && !now.nullable && (!how.strict || matches!(now.ty, ColumnType::Timestamp { .. })) {
+        return None;
+    }
+
+    let mut allowed = RULES.iter().filter(|rule| how.strict || rule.proof.kept == Kept::Same);
+    allowed.find(|rule| (rule.covers)(was, now, how)).map(|rule| rule.proof)
+}
+
+fn holds_same_kind(was: &Column, now: &Column, how: Conversion) -> bool {
+    use ColumnType as T;
     if let (Some(a), Some(b)) = (integer(&was.ty), integer(&now.ty)) {
         return how.strict || if a.unsigned == b.unsigned { b.bits >= a.bits } else { a.unsigned && b.bits > a.bits };
     }
     match (&was.ty, &now.ty) {
-        (T::Enum { labels: a, .. }, T::Enum { labels: b, .. }) => keeps_labels(was, a, now, b, how),
-        // The members of a SET are printed in the order of their definition.
-        (T::Set { labels: a, .. }, T::Set { labels: b, .. }) => {
-            keeps_labels(was, a, now, b, how) && b.iter().filter(|label| a.contains(label)).eq(a.iter())
-        }
+        (T::Enum { .. } | T::Set { .. }, _) => false,
         (a, b) if a == b && was.charset == now.charset => true,
         (T::Char { .. }, T::Char { .. }) | (T::VarChar { .. } | T::Text { .. }, T::VarChar { .. } | T::Text { .. }) => {
             holds_text(was, now)
@@ -54,6 +113,103 @@ pub(crate) fn preserves_values(was: &Column, now: &Column, how: Conversion) -> b
         (T::Timestamp { fsp: a }, T::Timestamp { fsp: b }) => b >= a && how.fixed_zone,
         _ => false,
     }
+}
+
+fn keeps_all_labels(was: &Column, now: &Column, how: Conversion) -> bool {
+    use ColumnType as T;
+    match (&was.ty, &now.ty) {
+        (T::Enum { labels: a, .. }, T::Enum { labels: b, .. }) => keeps_labels(was, a, now, b, how),
+        (T::Set { labels: a, .. }, T::Set { labels: b, .. }) => keeps_labels(was, a, now, b, how) && keeps_order(a, b),
+        _ => false,
+    }
+}
+
+/// The members of a SET are printed in the order of their definition.
+fn keeps_order(old: &[String], new: &[String]) -> bool {
+    new.iter().filter(|label| old.contains(label)).eq(old.iter().filter(|label| new.contains(label)))
+}
+
+/// Servers check the whole value only if they copy its bytes, which needs the same collation and the same size of the
+/// length prefix. Otherwise they cut trailing white space without an error.
+fn is_checked_varchar(was: &Column, now: &Column, _: Conversion) -> bool {
+    let (ColumnType::VarChar { max_bytes: a }, ColumnType::VarChar { max_bytes: b }) = (&was.ty, &now.ty) else {
+        return false;
+    };
+    was.collation == now.collation && (*a < 256) == (*b < 256)
+}
+
+/// A value whose label is removed takes any label that it equals in the collation, or else the one that its text numbers.
+fn is_checked_removal(was: &Column, now: &Column, _: Conversion) -> bool {
+    use ColumnType as T;
+    let (old, new) = match (&was.ty, &now.ty) {
+        (T::Enum { labels: a, .. }, T::Enum { labels: b, .. }) => (a, b),
+        (T::Set { labels: a, .. }, T::Set { labels: b, .. }) if keeps_order(a, b) => (a, b),
+        _ => return false,
+    };
+    let is_rejected = |label: &String| {
+        label.is_ascii()
+            && label.contains(|c: char| c.is_ascii_alphabetic())
+            && new.iter().all(|other| folded(other) != folded(label))
+    };
+
+    was.collation == now.collation
+        && are_distinct(new)
+        && !new.contains(&String::new())
+        && old.iter().all(|label| new.contains(label) || is_rejected(label))
+}
+
+/// An ASCII label without the differences that some collation ignores.
+fn folded(label: &str) -> String {
+    let fold = |c: char| match c.to_ascii_lowercase() {
+        'j' | 'y' => 'i',
+        'v' | 'w' => 'u',
+        other => other,
+    };
+    label.chars().filter(char::is_ascii_alphanumeric).map(fold).collect()
+}
+
+fn holds_labels(was: &Column, now: &Column, _: Conversion) -> bool {
+    let length = |label: &String| label.chars().count();
+    let longest = match &was.ty {
+        ColumnType::Enum { labels, .. } => labels.iter().map(length).max().unwrap_or(0),
+        ColumnType::Set { labels, .. } => length(&labels.join(",")),
+        _ => return false,
+    };
+    matches!(now.ty, ColumnType::VarChar { .. } | ColumnType::Text { .. })
+        && has_characters(was.charset, now.charset)
+        && has_room(now, longest)
+}
+
+fn gains_decimals(was: &Column, now: &Column, _: Conversion) -> bool {
+    let ColumnType::Decimal { scale: more, .. } = now.ty else { return false };
+    integer(&was.ty).is_some() || matches!(was.ty, ColumnType::Decimal { scale, .. } if scale < more)
+}
+
+/// An unsigned column may be ZEROFILL, which a state of an earlier release does not record. Its text keeps the zeros.
+fn becomes_digits(was: &Column, now: &Column, _: Conversion) -> bool {
+    integer(&was.ty).is_some_and(|it| !it.unsigned)
+        && matches!(now.ty, ColumnType::Char { .. } | ColumnType::VarChar { .. } | ColumnType::Text { .. })
+}
+
+fn becomes_midnight(was: &Column, now: &Column, _: Conversion) -> bool {
+    was.ty == ColumnType::Date && matches!(now.ty, ColumnType::DateTime { .. })
+}
+
+/// The rules of a named zone come from the server's own tables, which may differ from those of millstream.
+const fn keeps_local_time(was: &Column, now: &Column, how: Conversion) -> bool {
+    use ColumnType::{DateTime, Timestamp};
+    match (&was.ty, &now.ty) {
+        (Timestamp { fsp: a }, DateTime { fsp: b }) | (DateTime { fsp: a }, Timestamp { fsp: b }) => {
+            *b >= *a && how.offset.is_some()
+        }
+        _ => false,
+    }
+}
+
+/// Whether a text column holds any text of this many characters.
+pub(super) fn has_room(column: &Column, characters: usize) -> bool {
+    let room = bytes(column).checked_div(column.charset.max_char_bytes().into());
+    room >= u64::try_from(characters).ok()
 }
 
 /// Whether a generated column computes the same values from this column as before, given that its values are preserved.
@@ -154,39 +310,71 @@ mod tests {
             "time" => ColumnType::Time { fsp: size.parse().unwrap() },
             "datetime" => ColumnType::DateTime { fsp: size.parse().unwrap() },
             "timestamp" => ColumnType::Timestamp { fsp: size.parse().unwrap() },
+            "int" => ColumnType::Int { unsigned: size == "unsigned" },
+            "decimal" => ColumnType::Decimal { precision: 12, scale: size.parse().unwrap() },
+            "date" => ColumnType::Date,
             "enum" => ColumnType::Enum { labels: labels(), bytes: 1 },
             _ => ColumnType::Set { labels: labels(), bytes: 1 },
         };
-        Column { name: "c".to_owned(), ty, nullable: true, charset, collation: 0 }
+        Column { name: "c".to_owned(), ty, nullable: true, charset, collation: if charset.is_utf8() { 255 } else { 8 } }
     }
 
     #[test]
-    fn only_listed_changes_preserve_values() {
-        let best = Conversion { strict: true, ..Conversion::LENIENT };
-        // Whether values are preserved under the best settings, and under the worst.
-        for (was, now, expected) in [
-            ("varchar:40", "varchar:44", [true, true]),
-            ("varchar:40", "varchar:36", [false, false]),
-            ("varchar:10:latin1", "varchar:40", [true, true]),
-            ("varchar:40", "varchar:99:latin1", [false, false]),
-            ("varchar:40", "char:400", [false, false]),
-            ("char:40", "varchar:40", [true, false]),
-            ("varchar:256", "text:1", [false, false]),
-            ("text:2", "text:1", [false, false]),
-            ("text:1", "varchar:1016", [false, false]),
-            ("text:2:latin1", "text:2", [false, false]),
-            ("text:2:latin1", "text:3", [true, true]),
-            ("time:0", "time:3", [false, false]),
-            ("datetime:0", "datetime:3", [true, true]),
-            ("timestamp:0", "timestamp:3", [true, false]),
-            ("enum:a,b", "enum:b,c,a", [true, true]),
-            ("enum:a", "enum:A,a", [true, false]),
-            ("enum:5,1", "enum:5", [false, false]),
-            ("set:a,b", "set:a,c,b", [true, true]),
-            ("set:a,b", "set:b,a", [false, false]),
+    fn only_listed_changes_keep_values() {
+        use Kept::{Digits, LocalTime, Midnight, Number, Same, Text};
+        let best = Conversion { strict: true, offset: Some(0), ..Conversion::LENIENT };
+        let mut used = Vec::new();
+        // How values are kept under the best settings, and whether they are under the worst.
+        for (was, now, expected, is_always_kept) in [
+            ("varchar:40", "varchar:44", Some(Same), true),
+            ("varchar:40", "varchar:36", Some(Text), false),
+            ("varchar:1020", "varchar:256", Some(Text), false),
+            ("varchar:1020", "varchar:252", None, false),
+            ("varchar:10:latin1", "varchar:40", Some(Same), true),
+            ("varchar:40", "varchar:99:latin1", None, false),
+            ("varchar:40", "char:400", None, false),
+            ("char:40", "char:36", None, false),
+            ("char:40", "varchar:40", Some(Same), false),
+            ("varchar:256", "text:1", None, false),
+            ("text:2", "text:1", None, false),
+            ("text:1", "varchar:1016", None, false),
+            ("text:2:latin1", "text:2", None, false),
+            ("text:2:latin1", "text:3", Some(Same), true),
+            ("time:0", "time:3", None, false),
+            ("datetime:0", "datetime:3", Some(Same), true),
+            ("timestamp:0", "timestamp:3", Some(Same), false),
+            ("timestamp:0", "datetime:3", Some(LocalTime), false),
+            ("datetime:3", "timestamp:3", Some(LocalTime), false),
+            ("timestamp:3", "datetime:0", None, false),
+            ("date:", "datetime:0", Some(Midnight), false),
+            ("date:", "timestamp:0", None, false),
+            ("decimal:2", "decimal:4", Some(Number), false),
+            ("decimal:4", "decimal:2", None, false),
+            ("int:", "decimal:0", Some(Number), false),
+            ("int:", "varchar:40", Some(Digits), false),
+            ("int:unsigned", "varchar:40", None, false),
+            ("enum:a,b", "enum:b,c,a", Some(Same), true),
+            ("enum:a", "enum:A,a", Some(Same), false),
+            ("enum:a,b", "enum:b,c", Some(Text), false),
+            ("enum:5,1", "enum:5", None, false),
+            ("enum:new,old", "enum:NEW,old", None, false),
+            ("enum:iv,old", "enum:ju,old", None, false),
+            ("enum:é,e", "enum:e", None, false),
+            ("enum:ab,c", "varchar:8", Some(Text), false),
+            ("enum:abc,d", "varchar:8", None, false),
+            ("enum:a", "varchar:9:latin1", None, false),
+            ("enum:1,2", "int:", None, false),
+            ("set:a,b", "set:a,c,b", Some(Same), true),
+            ("set:a,b", "set:b,a", None, false),
+            ("set:a,b,c", "set:a,c", Some(Text), false),
+            ("set:a,b,c", "set:c,a", None, false),
+            ("set:a,b", "varchar:12", Some(Text), false),
+            ("set:a,b", "varchar:8", None, false),
         ] {
-            let found = [best, Conversion::WORST].map(|how| preserves_values(&column(was), &column(now), how));
-            assert_eq!(found, expected, "{was} to {now}");
+            let [found, worst] = [best, Conversion::WORST].map(|how| proof(&column(was), &column(now), how));
+            assert_eq!((found.map(|it| it.kept), worst.is_some()), (expected, is_always_kept), "{was} to {now}");
+            used.extend(found);
         }
+        assert!(RULES.iter().all(|rule| used.contains(&rule.proof)));
     }
 }

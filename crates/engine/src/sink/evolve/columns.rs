@@ -7,11 +7,12 @@ use millstream_binlog::{Column, ColumnValue, TableSchema};
 use millstream_doris_sink::table::{ROW_ID, Source, TargetColumn};
 use millstream_doris_sink::{DorisType, EncodeOptions, Format, Mode, Op, RowEncoder, RowMeta, TargetTable, ValueRules};
 
+use super::casts::{Stored, cast_type, has_new_values};
 use super::shaped;
-use crate::checkpoint::Step;
+use crate::checkpoint::{NewType, Step};
 use crate::config::Drops;
 use crate::delivery::ModeQuestions;
-use crate::schema::ddl::Evolution;
+use crate::schema::ddl::{Evolution, Kept};
 use crate::schema::hidden::has_column_name;
 use crate::sink::mapping::RowMapping;
 use crate::sink::mapping::values::is_timestamp;
@@ -54,6 +55,19 @@ pub(crate) struct ColumnChanges {
     pub(crate) needs_refill: bool,
     /// Whether the target must be rebuilt, because Doris cannot make one of the column changes in place.
     pub(crate) needs_rebuild: bool,
+    /// Why one of the two is needed.
+    pub(crate) doubt: Option<String>,
+}
+
+/// How a column that the target already has gets its new type.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Retyping {
+    /// By an ALTER, if it has to grow.
+    InPlace,
+    /// By a copy inside Doris.
+    Cast,
+    Refill,
+    Rebuild,
 }
 
 /// Whether both types represent values the same way, so that the wider one can hold both. Doris is never asked for other conversions.
@@ -83,6 +97,7 @@ pub(crate) fn changes(
     let mut carried = Vec::new();
     let mut renames = Vec::new();
     let mut last = Vec::new();
+    let mut casts = Vec::new();
 
     let copied = evolution.was.iter().enumerate().map(|(at, was)| (new.of(at), was.and_then(|i| old.of(i)), Some(at)));
     let computed = shaped::computed([old.mapping, new.mapping], &evolution.was);
@@ -92,32 +107,40 @@ pub(crate) fn changes(
         let name = now.name.clone();
         let ty = now.doris_type.to_string();
 
-        let converts = |before: &TargetColumn| {
-            before.doris_type != now.doris_type && !is_same_kind(before.doris_type, now.doris_type)
-                || old.values.conversion(&before.name) != new.values.conversion(&now.name)
-                || !new.values.zone.is_utc() && old.is_timestamp(before) != new.is_timestamp(now)
-        };
+        let converts = |before: &TargetColumn| converts([old, new], [before, now]);
         let keeps_partitions =
             |before: &TargetColumn| !before.nullable && !now.nullable && before.doris_type.fits_described(&ty);
 
         // If the values need a conversion, an append target keeps the old column and adds a new one.
         let Some(before) = before.filter(|before| upsert || !converts(before) || keeps_partitions(before)) else {
             let default = if upsert { in_old_rows(evolution, ordinal, new, now, options) } else { Some(None) };
-            all.needs_refill |= default.is_none();
+            if default.is_none() {
+                all.needs_refill = true;
+                all.doubt
+                    .get_or_insert_with(|| format!("no default in Doris gives existing rows the value of `{name}`"));
+            }
             last.push(Step::Add { name, ty, default: default.flatten() });
             continue;
         };
 
         carried.push(before);
-        let grows = !now.doris_type.fits_described(&before.doris_type.to_string());
-        // Doris cannot alter a distribution column.
-        all.needs_rebuild |=
-            converts(before) || grows && !new.table.is_merged() && old.table.keys().any(|key| key == before);
+        let kept = ordinal.filter(|_| upsert).and_then(|at| evolution.kept(at));
+        let retyping = retyping([old, new], [before, now], kept, evolution);
+        all.needs_refill |= retyping == Retyping::Refill;
+        all.needs_rebuild |= retyping == Retyping::Rebuild;
+        if matches!(retyping, Retyping::Refill | Retyping::Rebuild) {
+            all.doubt.get_or_insert_with(|| format!("Doris cannot compute the new values of `{name}`"));
+        }
 
         if before.name.to_lowercase() != name.to_lowercase() {
             renames.push((before.name.clone(), name.clone()));
         }
-        if grows || now.nullable && !before.nullable {
+        let becomes_nullable = now.nullable && !before.nullable;
+        if retyping == Retyping::Cast {
+            let present = before.doris_type.to_string();
+            last.extend(becomes_nullable.then(|| Step::Modify { name: name.clone(), ty: present, nullable: true }));
+            casts.push(NewType { name, ty });
+        } else if grows(before, now) || becomes_nullable {
             last.push(Step::Modify { name, ty, nullable: now.nullable });
         }
     }
@@ -135,10 +158,67 @@ pub(crate) fn changes(
     all.needs_rebuild |= old.mapping.has_row_id() != new.mapping.has_row_id();
     all.steps.extend(order_renames(renames));
     all.steps.extend(last);
+    all.steps.extend((!casts.is_empty()).then_some(Step::Cast(casts)));
     all
 }
 
+fn grows(before: &TargetColumn, now: &TargetColumn) -> bool {
+    !now.doris_type.fits_described(&before.doris_type.to_string())
+}
+
+/// Whether the column stores its values in another way after the change.
+fn converts([old, new]: [Shape<'_>; 2], [before, now]: [&TargetColumn; 2]) -> bool {
+    before.doris_type != now.doris_type && !is_same_kind(before.doris_type, now.doris_type)
+        || old.values.conversion(&before.name) != new.values.conversion(&now.name)
+        || !new.values.zone.is_utc() && old.is_timestamp(before) != new.is_timestamp(now)
+}
+
+/// `kept` says how the source has kept the column's values, if its type has changed.
+fn retyping(
+    shapes: [Shape<'_>; 2],
+    columns: [&TargetColumn; 2],
+    kept: Option<Kept>,
+    evolution: &Evolution,
+) -> Retyping {
+    let [old, new] = shapes;
+    let [before, now] = columns;
+    // Doris cannot alter a distribution column.
+    let needs_new_table = grows(before, now) && !new.table.is_merged() && old.table.keys().any(|key| key == before);
+    let otherwise = if needs_new_table || converts(shapes, columns) {
+        Retyping::Rebuild
+    } else if kept.is_some_and(Kept::is_converted) {
+        Retyping::Refill
+    } else {
+        return Retyping::InPlace;
+    };
+
+    let stored = [(old, before), (new, now)].map(|(shape, column)| Stored {
+        name: &column.name,
+        ty: column.doris_type,
+        values: shape.values,
+    });
+    if !kept.is_some_and(|kept| has_new_values(stored, kept, evolution.conversion.offset)) {
+        return otherwise;
+    }
+
+    let can_cast = cast_type(before.doris_type, now.doris_type).is_some();
+    if is_same_kind(before.doris_type, now.doris_type) && !needs_new_table {
+        Retyping::InPlace
+    } else if can_cast && !new.table.is_merged() {
+        Retyping::Cast
+    } else if can_cast && matches!(now.doris_type, DorisType::Decimal { .. }) {
+        // The merged table is copied if it lacks the decimals, and then still takes the numbers of its other shards.
+        Retyping::InPlace
+    } else {
+        otherwise
+    }
+}
+
 impl ColumnChanges {
+    pub(super) fn has_cast(&self) -> bool {
+        self.steps.iter().any(Step::is_cast)
+    }
+
     /// Handles a column that the source has dropped.
     fn column_dropped(&mut self, column: &TargetColumn, drop: bool) {
         let name = column.name.clone();
@@ -208,8 +288,7 @@ pub(super) fn in_old_rows(
 ) -> Option<Option<String>> {
     let value = match (ordinal, target.source) {
         (Some(ordinal), _) => {
-            let column = evolution.schema.columns.get(ordinal).filter(|_| evolution.was.get(ordinal) == Some(&None))?;
-            encoded(column, target, evolution.defaults.get(ordinal)?.as_ref()?.value(column)?, options, rules)
+            encoded(evolution.schema.columns.get(ordinal)?, target, evolution.in_old_rows(ordinal)?, options, rules)
         }
         (None, Source::Column(at)) => shaped::in_old_rows(mapping.shape()?, at, evolution, |value| {
             encoded(mapping.schema().columns.get(at)?, target, value, options, rules)
@@ -220,16 +299,16 @@ pub(super) fn in_old_rows(
     let text = match value? {
         serde_json::Value::Null => return Some(None),
         serde_json::Value::String(text) => text,
-        // Parsing the JSON number as `f64` may have lost digits.
-        serde_json::Value::Number(n) if n.is_f64() && n.to_string().len() > 15 => return None,
         other => other.to_string(),
     };
 
-    // Doris treats some defaults as keywords, and SHOW CREATE TABLE does not escape a default.
+    // Doris treats some defaults as keywords, and SHOW CREATE TABLE does not escape a default. A BE takes only the
+    // upper-case word for NULL, so JSON's `null` is safe.
     let word = text.to_ascii_uppercase();
     let is_plain = target.doris_type.takes_default(&text)
         && !word.starts_with("CURRENT_")
-        && word != "NULL"
+        && (word != "NULL" || text == "null")
+        && !matches!(target.doris_type, DorisType::Json | DorisType::Variant)
         && !text.contains(|c: char| c.is_control() || "\"'\\".contains(c));
     is_plain.then_some(Some(text))
 }
@@ -242,10 +321,14 @@ fn encoded(
     options: &EncodeOptions,
     rules: &ValueRules,
 ) -> Option<serde_json::Value> {
-    if let ColumnValue::DecimalText(text) = value
-        && rules.conversion(name).is_none()
-    {
-        return Some(String::from_utf8_lossy(text).into());
+    match value {
+        ColumnValue::DecimalText(text) if rules.conversion(name).is_none() => {
+            return Some(String::from_utf8_lossy(text).into());
+        }
+        // Doris reads a FLOAT default as a DOUBLE, and rejects it unless that is exactly a FLOAT.
+        ColumnValue::Float(number) => return number.is_finite().then(|| f64::from(number).to_string().into()),
+        ColumnValue::Double(number) => return number.is_finite().then(|| number.to_string().into()),
+        _ => {}
     }
 
     let column = Column { name: name.clone(), nullable: true, ..column.clone() };

@@ -4,11 +4,12 @@
 use millstream_doris_sink::table::{ExistingColumn, ExistingTable, Source, TargetColumn, quote_name};
 use millstream_doris_sink::{DorisType, TargetTable};
 
-use crate::checkpoint::{Step, TableNotes};
+use crate::checkpoint::{NewType, Step, TableNotes};
 use crate::config::naming::column_substitute;
 use crate::delivery::{ModeQuestions, TableMode};
 use crate::schema::hidden::has_column_name;
 use crate::schema::ident::QualifiedName;
+use crate::sink::evolve::casts::{MAX_DIGITS, cast_type};
 use crate::sink::evolve::columns::{SWAPPED, is_same_kind};
 
 fn find<'c>(columns: &'c mut [ExistingColumn], name: &str) -> Option<&'c mut ExistingColumn> {
@@ -115,9 +116,6 @@ pub(crate) fn unfit_rows(old: &ExistingTable, new: &ExistingTable, notes: &Table
     fits.then_some(unfit)
 }
 
-/// The largest precision of a DECIMAL.
-const MAX_DIGITS: u8 = 38;
-
 /// Returns a type that holds the values of both types. Two decimals may need more than the maximum precision, so the
 /// copied values must be checked.
 fn common_type(a: DorisType, b: DorisType) -> Option<DorisType> {
@@ -128,6 +126,21 @@ fn common_type(a: DorisType, b: DorisType) -> Option<DorisType> {
     let holds_both = |ty: &DorisType| [a, b].iter().all(|one| one.fits_described(&ty.to_string()));
     let decimal = || Some(DorisType::Decimal { precision: MAX_DIGITS, scale: scale(a)?.max(scale(b)?) });
     [a, b].into_iter().find(holds_both).or_else(decimal)
+}
+
+/// The type that a column of type `present` has after a cast. `None` if no cast is exact.
+fn type_after_cast(present: DorisType, wanted: &NewType) -> Option<DorisType> {
+    let wanted = DorisType::parse(&wanted.ty)?;
+    if wanted.fits_described(&present.to_string()) { Some(present) } else { cast_type(present, wanted) }
+}
+
+/// The first of the `wanted` types to which a table with these `columns` cannot be cast. A user may have chosen other types.
+pub(crate) fn inexact_cast<'w>(columns: &[ExistingColumn], wanted: &'w [NewType]) -> Option<&'w NewType> {
+    wanted.iter().find(|wanted| {
+        let column = columns.iter().find(|column| column.name.to_lowercase() == wanted.name.to_lowercase());
+        let present = column.and_then(|column| DorisType::parse(&column.type_text));
+        present.and_then(|present| type_after_cast(present, wanted)).is_none()
+    })
 }
 
 /// Returns the definition of a table with these `columns` after `change`, or `None` if it stays the same.
@@ -158,6 +171,10 @@ pub(crate) fn definition_after(
             Some(Step::Modify { name, ty, nullable }) if is_it(name) => {
                 new.doris_type = DorisType::parse(ty).unwrap_or(old.doris_type);
                 new.nullable = old.nullable || *nullable;
+            }
+            Some(Step::Cast(all)) => {
+                let wanted = all.iter().find(|it| it.name.to_lowercase() == old.name.to_lowercase());
+                new.doris_type = wanted.and_then(|it| type_after_cast(old.doris_type, it)).unwrap_or(old.doris_type);
             }
             Some(_) => {}
             None => {

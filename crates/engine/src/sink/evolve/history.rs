@@ -1,5 +1,7 @@
 //! Decides whether a DDL statement changes the source's rows in a way that a history does not show. Does no I/O.
 
+use millstream_binlog::ColumnValue;
+
 use super::columns::{Shape, changes, in_old_rows};
 use super::plan::Change;
 use crate::checkpoint::{FaultCause, Step};
@@ -18,10 +20,10 @@ impl Change<'_> {
 
         let has_marker = steps.iter().any(|step| matches!(step, Step::Mark(_)));
         let has_same_key = self.before.key == self.evolution.schema.key;
-        match self.evolution.rows {
+        match self.evolution.rows.unconverted() {
             Rows::Emptied if !has_marker => Some(FaultCause::MissingMarker),
             Rows::Dropped => Some(FaultCause::DroppedPartition),
-            Rows::Changed => Some(FaultCause::Statement),
+            Rows::Changed | Rows::Converted { .. } => Some(FaultCause::Statement),
             // A new key alone changes no row.
             Rows::Other if has_same_key => Some(FaultCause::Statement),
             // `history_lacks_rows` covers an exchanged partition.
@@ -41,7 +43,13 @@ impl Change<'_> {
             let is_converted = ordinal.and_then(|at| *self.evolution.was.get(at)?).is_some();
             let is_required =
                 ordinal.and_then(|at| self.evolution.schema.columns.get(at)).is_some_and(|it| !it.nullable);
-            let has_default = matches!(in_old_rows(self.evolution, ordinal, new, column, &self.options), Some(Some(_)));
+            let has_default = match ordinal {
+                Some(at) => {
+                    self.evolution.in_old_rows(at).is_some_and(|value| value != ColumnValue::Null)
+                        && in_old_rows(self.evolution, ordinal, new, column, &self.options) != Some(None)
+                }
+                None => matches!(in_old_rows(self.evolution, None, new, column, &self.options), Some(Some(_))),
+            };
             if is_converted || is_required || has_default {
                 return Some(name);
             }

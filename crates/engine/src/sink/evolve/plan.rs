@@ -1,7 +1,7 @@
 //! Decides what a DDL statement requires for one target: steps in Doris, a refill, a rebuild, or an action by the user.
 //! Does no I/O.
 
-use millstream_binlog::TableSchema;
+use millstream_binlog::{Charset, TableSchema};
 use millstream_doris_sink::EncodeOptions;
 
 use super::shaped;
@@ -63,11 +63,19 @@ pub(crate) struct Plan {
     pub(crate) done: &'static str,
     /// Whether the table in Doris can hold the new rows exactly as it is.
     pub(crate) fits: bool,
+    /// Why the rows are read again, or why they need not be, for the log.
+    pub(crate) why: Option<String>,
+    /// Whether the target's existing rows now rely on what was derived from the statement.
+    pub(crate) is_derived: bool,
 }
 
 impl Plan {
     pub(crate) fn rebuild() -> Self {
-        Self { steps: vec![Step::Create], read: Read::Rebuild, done: TableNotes::REBUILDING, fits: false }
+        Self { done: TableNotes::REBUILDING, ..Self::new(vec![Step::Create], Read::Rebuild) }
+    }
+
+    pub(crate) const fn new(steps: Vec<Step>, read: Read) -> Self {
+        Self { steps, read, done: "", fits: false, why: None, is_derived: false }
     }
 
     /// Whether there is nothing to do.
@@ -100,7 +108,16 @@ impl Change<'_> {
         }
 
         let upsert = target.mode.holds_current_rows();
-        let read = if upsert { self.read_of_upsert(target, &columns) } else { self.read_of_append(target) };
+        let is_derived = upsert && (self.evolution.is_derived() || columns.has_cast());
+        let obstacle = if is_derived { self.obstacle(target, &columns, notes) } else { None };
+        let read = if upsert {
+            self.read_of_upsert(target, &columns, obstacle.is_some())
+        } else {
+            self.read_of_append(target)
+        };
+        let why = self.reason(read, &columns, obstacle);
+        let is_derived = is_derived && read == Read::No;
+
         if upsert && self.evolution.rows == Rows::Emptied {
             columns.steps.push(Step::Empty);
         } else if !columns.steps.is_empty() && merged.is_none() {
@@ -119,7 +136,7 @@ impl Change<'_> {
         }
 
         let keeps_keys = !self.evolution.reordered
-            && self.evolution.rows != Rows::Other
+            && self.evolution.rows.unconverted() != Rows::Other
             && (read != Read::Rebuild
                 || self.whole
                 || self.evolution.rows == Rows::Dropped
@@ -127,27 +144,59 @@ impl Change<'_> {
         let fits =
             target.shapes.is_some() && columns.steps.is_empty() && !columns.needs_rebuild && (keeps_keys || !upsert);
 
-        match read {
-            Read::Rebuild if merged.is_some() => {
-                Ok(Plan { done: "gets the rows of this shard again", ..Plan::rebuild() })
-            }
-            Read::Rebuild => Ok(Plan { fits, ..Plan::rebuild() }),
-            _ if merged.is_some() && self.evolution.rows == Rows::Emptied && upsert => Ok(Plan {
+        let plan = match read {
+            Read::Rebuild if merged.is_some() => Plan { done: "gets the rows of this shard again", ..Plan::rebuild() },
+            Read::Rebuild => Plan { fits, ..Plan::rebuild() },
+            _ if merged.is_some() && self.evolution.rows == Rows::Emptied && upsert => Plan {
                 done: "loses the rows of this shard at this binlog position",
-                steps: columns.steps,
-                read,
                 fits,
-            }),
-            _ => Ok(Plan {
-                done: self.describe_outcome(target, read, &columns, notes),
-                steps: columns.steps,
-                read,
-                fits,
-            }),
+                ..Plan::new(columns.steps, read)
+            },
+            _ => {
+                let done = self.describe_outcome(target, read, &columns, notes);
+                Plan { done, fits, ..Plan::new(columns.steps, read) }
+            }
+        };
+        Ok(Plan { why, is_derived, ..plan })
+    }
+
+    /// Why an upsert target cannot rely on what is derived from the statement.
+    fn obstacle(&self, target: &TargetBefore<'_>, columns: &ColumnChanges, notes: &TableNotes) -> Option<&'static str> {
+        let of_target = notes.target(target.name);
+        let has_other_collation = self.evolution.schema.key.iter().zip(&self.before.key).any(|(now, was)| {
+            let columns = self.before.columns.get(*was).zip(self.evolution.schema.columns.get(*now));
+            columns.is_some_and(|(was, now)| was.charset != Charset::Binary && was.collation != now.collation)
+        });
+
+        if of_target.needs_sweep() || of_target.comparison.doubt.is_some() {
+            Some("the target has a gap, or differs from the source")
+        } else if target.shapes.is_none() && matches!(self.evolution.rows, Rows::Converted { .. }) {
+            Some("values in files cannot be converted")
+        } else if !self.evolution.conversion.strict {
+            Some("the statement ran outside strict mode, or in a migration tool")
+        } else if columns.has_cast() && (target.rebuilding || target.partly_read) {
+            Some("its snapshot is not complete")
+        } else if columns.has_cast() && has_other_collation {
+            Some("the key has another collation")
+        } else {
+            None
         }
     }
 
-    fn read_of_upsert(&self, target: &TargetBefore<'_>, columns: &ColumnChanges) -> Read {
+    fn reason(&self, read: Read, columns: &ColumnChanges, obstacle: Option<&str>) -> Option<String> {
+        if read == Read::No {
+            let is_known = matches!(self.evolution.rows, Rows::Same | Rows::Converted { .. });
+            return Some(self.evolution.reasons().join(", and ")).filter(|reasons| is_known && !reasons.is_empty());
+        }
+
+        let is_unpredicted = self.evolution.catalog.is_some() && self.evolution.rows != Rows::Same;
+        let unpredicted = is_unpredicted.then_some("the statement's effect on existing rows cannot be predicted");
+        let of_statement = unpredicted.or(self.evolution.doubt.as_deref());
+        of_statement.or(columns.doubt.as_deref()).or(obstacle).map(str::to_owned)
+    }
+
+    /// `is_doubted` says that the target cannot rely on what is derived from the statement.
+    fn read_of_upsert(&self, target: &TargetBefore<'_>, columns: &ColumnChanges, is_doubted: bool) -> Read {
         let rows = self.evolution.rows;
 
         // After a partition is dropped or exchanged, only a new snapshot shows which rows to remove or mark as deleted.
@@ -170,9 +219,12 @@ impl Change<'_> {
         let refill = values_change
             || mappings.is_some_and(|mappings| shaped::recomputes(mappings, self.before, self.evolution))
             || columns.needs_refill
+            || is_doubted
             || read_too_late
             || self.evolution.reordered && (target.partly_read || target.has_watermarks);
-        if rows == Rows::Other || drops_rows || columns.needs_rebuild || refill && self.whole {
+        // A copy inside Doris would be wasted on rows that are read again anyway.
+        let needs_empty_table = self.whole || columns.has_cast() || rows.unconverted() == Rows::Other;
+        if rows == Rows::Other || drops_rows || columns.needs_rebuild || refill && needs_empty_table {
             Read::Rebuild
         } else if refill {
             Read::Refill
@@ -249,6 +301,7 @@ impl Change<'_> {
              that includes them)"
             }
             (Append, Rows::Emptied | Rows::Dropped, _) => "keeps its history",
+            _ if columns.has_cast() => "gets the new types by a copy inside Doris",
             _ if !columns.kept.is_empty() => "keeps the old columns in addition to the current ones",
             _ if !columns.steps.is_empty() => "gets the same column changes",
             _ => "needs no change",

@@ -61,6 +61,8 @@ impl From<Outcome> for StepEnd {
 pub(crate) struct StepJob {
     /// Whether an optional copy is given up at its next error, because it has kept failing while changes wait for it.
     pub(crate) is_overdue: bool,
+    /// For how long the step has kept failing.
+    pub(crate) failing_for: Duration,
     /// Whether a requested rebuild makes the change unnecessary.
     pub(crate) is_superseded: bool,
     pub(crate) client: Arc<DorisClient>,
@@ -191,7 +193,9 @@ impl StepJob {
             Step::Replace => self.replace().await?,
             Step::Adopt => self.adopt().await?,
             Step::Empty | Step::Reset | Step::Clear | Step::Sweep => self.remove(step).await?,
+            Step::Rewrite { table, change: None, attempt } => self.widen_merged_table(table, *attempt).await?,
             Step::Rewrite { table, change, attempt } => self.rewrite(table, change.as_deref(), *attempt).await?,
+            Step::Cast(wanted) => self.compare_types(wanted).await?,
             Step::Layout => self.compare_layout().await?,
             Step::Mark(marker) => self.mark_truncation(marker.sequence).await?,
         }))

@@ -39,9 +39,7 @@ pub(super) fn in_old_rows<T>(
     read: impl FnOnce(ColumnValue<'_>) -> Option<T>,
 ) -> Option<T> {
     let Origin::Computed { formula, .. } = shape.origins.get(at)? else { return read(ColumnValue::Null) };
-    let columns = evolution.schema.columns.iter().zip(&evolution.was).zip(&evolution.defaults);
-    let row: Vec<_> =
-        columns.map(|((column, was), default)| default.as_ref().filter(|_| was.is_none())?.value(column)).collect();
+    let row = Vec::from_iter((0..evolution.was.len()).map(|ordinal| evolution.in_old_rows(ordinal)));
 
     let mut text = Vec::new();
     let mut context = Context { row: &row, change_time: now(), settings: &shape.settings, text: &mut text };

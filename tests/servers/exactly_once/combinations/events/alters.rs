@@ -12,11 +12,18 @@ pub(super) const EVENTS: &[Event] = &[
     source("convert_charset", |cell| alter(cell, "CONVERT TO CHARACTER SET utf8mb4")),
     source("add_column", |cell| add(cell, "added", "INT AFTER uid")),
     source("add_default", |cell| add(cell, "added", "INT NOT NULL DEFAULT 7")),
+    source("add_expression", |cell| add(cell, "added", "INT NOT NULL DEFAULT (7)")),
     source("add_generated", |cell| add(cell, "", "INT AS (a + 1) STORED")),
     source("shorten", |cell| alter(cell, "MODIFY code VARCHAR(5)")),
     source("widen", |cell| alter(cell, "MODIFY a BIGINT, MODIFY code VARCHAR(100)")),
     source("widen_inputs", |cell| alter(cell, "MODIFY flag BIGINT NOT NULL, MODIFY phone VARCHAR(100)")),
     source("widen_key", |cell| alter(cell, "MODIFY id BIGINT NOT NULL")),
+    source("cast", |cell| {
+        differs(cell, &["a"]);
+        alter(cell, "MODIFY a VARCHAR(20)")
+    })
+    // A merged table cannot hold text in a number column.
+    .only(|kind| !kind.has(Shard)),
     source("retype", |cell| {
         differs(cell, &["code"]);
         alter(cell, "MODIFY code INT")

@@ -15,7 +15,9 @@ pub(super) const EVENTS: &[Event] = &[
         follow_drops(cell);
     }),
     source("drop_partition_and_rebuild", |cell| {
-        format!("{}ALTER TABLE {} MODIFY id BIGINT UNSIGNED NOT NULL;\n", drop_partition(cell), cell.subject())
+        // Outside strict mode, the table is read again instead of copied.
+        let alter = "SET STATEMENT sql_mode = '' FOR ALTER TABLE";
+        format!("{}{alter} {} MODIFY id BIGINT UNSIGNED NOT NULL;\n", drop_partition(cell), cell.subject())
     })
     .only(|kind| can_have_partitions(kind) && !kind.is_append())
     .after(partition),

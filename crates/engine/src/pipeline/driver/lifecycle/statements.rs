@@ -123,6 +123,9 @@ impl Core<'_> {
         notes.since = is_placed.then(|| behind.passed.clone());
         notes.last = Some(summary(&self.dispatcher, &plans, &changed.statement));
 
+        let reason = reason(&plans);
+        self.verify_derived_first(&changed.name, &plans);
+
         let mut placed = Vec::new();
         for (no, plan) in plans {
             let target = self.target(no)?;
@@ -144,7 +147,7 @@ impl Core<'_> {
         let table = Box::new(table.stored());
         let statement = changed.statement.clone();
         self.apply(TableEvent::Changed { proof, table, notes: Box::new(notes.clone()), statement, plans: placed })?;
-        self.switch_schema(&changed.name, evolution, version, &notes)?;
+        self.switch_schema(&changed.name, evolution, version, &notes, reason.as_deref())?;
         Ok(())
     }
 
@@ -191,6 +194,8 @@ impl Core<'_> {
             return Ok(false);
         }
 
+        let reason = reason(&plans);
+        self.verify_derived_first(&changed.name, &plans);
         for (no, _) in plans {
             let index = self.index_of(no)?;
             let fresh = self.output(no, &table, TargetState::default())?;
@@ -199,8 +204,16 @@ impl Core<'_> {
 
         warn_of_omitted_columns(&before, &table);
         self.apply(TableEvent::ChangedInPlace { schema: table.schema, notes: Box::new(notes.clone()) })?;
-        self.switch_schema(&changed.name, evolution, version, &notes)?;
+        self.switch_schema(&changed.name, evolution, version, &notes, reason.as_deref())?;
         Ok(true)
+    }
+
+    fn verify_derived_first(&mut self, table: &QualifiedName, plans: &[(TargetNo, Result<Plan, String>)]) {
+        for (no, _) in plans.iter().filter(|(_, plan)| plan.as_ref().is_ok_and(|plan| plan.is_derived)) {
+            if let Some(target) = self.dispatcher.target_by_number(*no) {
+                self.verifier.put_first(&table.to_string(), target);
+            }
+        }
     }
 
     /// Sends the batched rows that were encoded with the old column order or names. Returns `false` if they must wait
@@ -343,9 +356,10 @@ impl Core<'_> {
         evolution: &Evolution,
         version: TableVersion,
         notes: &TableNotes,
+        reason: Option<&str>,
     ) -> Result<(), RunError> {
         self.dispatcher.report_mut().followed();
-        tracing::info!(table = %name, "{}", notes.last.as_deref().unwrap_or_default());
+        tracing::info!(table = %name, reason, "{}", notes.last.as_deref().unwrap_or_default());
 
         super::protection::copy_masks(
             &mut self.background.claims,
@@ -410,6 +424,12 @@ fn summary(dispatcher: &Dispatcher, plans: &[(TargetNo, Result<Plan, String>)], 
     let done: Vec<String> = targets.map(|(target, done)| format!("{} {done}", target.name())).collect();
     let done = if done.is_empty() { "not applied to any target".to_owned() } else { done.join(", and ") };
     format!("schema change {statement:?}: {done}")
+}
+
+/// Why the table is read again, or else why it need not be.
+fn reason(plans: &[(TargetNo, Result<Plan, String>)]) -> Option<String> {
+    let plans = plans.iter().filter_map(|(_, plan)| plan.as_ref().ok());
+    plans.max_by_key(|plan| (plan.read != Read::No, plan.why.is_some()))?.why.clone()
 }
 
 impl ChunkScheduler {

@@ -287,6 +287,7 @@ impl Core<'_> {
                 is_overdue: self.background.steps.last_failure(no).is_some()
                     && (notes.parked.is_some()
                         || self.dispatcher.statement_tables(CursorId::Main).any(|table| table == target.source)),
+                failing_for: self.background.steps.last_failure(no).map(|it| it.since.elapsed()).unwrap_or_default(),
                 is_superseded: topology.request(topology.source_of(no)?).rebuild
                     && topology.is_reproducible(no)
                     && destination.shard.is_none(),

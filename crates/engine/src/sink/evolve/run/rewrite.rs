@@ -2,18 +2,19 @@
 //! source. The pipeline sends the table no loads meanwhile.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use millstream_doris_sink::client::{Carried, Copied, RowSet, limiting_unknown_errors};
 use millstream_doris_sink::table::{ExistingColumn, quote_name};
 use millstream_doris_sink::{DorisType, SinkError, TargetTable};
 
 use super::StepJob;
-use crate::checkpoint::{Step, Trigger};
+use crate::checkpoint::{NewType, Step, Trigger};
 use crate::delivery::ModeQuestions;
 use crate::error::chain;
 use crate::sink::doris::empty::{OldTable, replace};
 use crate::sink::doris::versions;
-use crate::sink::evolve::fit::definition_after;
+use crate::sink::evolve::fit::{definition_after, inexact_cast};
 use crate::sink::removal::{Archive, Permit, Reason, grant};
 use crate::topology::Outcome;
 
@@ -21,6 +22,24 @@ use crate::topology::Outcome;
 const CREATED: i64 = i64::MIN;
 /// The limit on attempts to copy the table if the copy turns out incomplete.
 const ATTEMPTS: u32 = 3;
+
+/// How long a cast is repeated while Doris lacks the memory or the time for it.
+const PATIENCE: Duration = Duration::from_secs(600);
+
+/// Whether Doris lacks the disk space or the quota for a copy.
+fn lacks_room(error: &SinkError) -> bool {
+    let phrases = ["exceed limit usage", "exceed capacity limit", "[e-232]", "exceeds quota", "no space left"];
+    phrases.iter().any(|words| error.doris_says(words))
+}
+
+fn is_too_large(error: &SinkError) -> bool {
+    ["mem_limit_exceeded", "mem_alloc_failed", "query timeout", "workload group"].iter().any(|it| error.doris_says(it))
+}
+
+fn inexact(columns: &[ExistingColumn], wanted: &[NewType]) -> Option<Outcome> {
+    let NewType { name, ty } = inexact_cast(columns, wanted)?;
+    Some(Outcome::Refused(format!("its column `{name}` cannot be cast to {ty} exactly")))
+}
 
 /// Whether Doris has rejected a change because the column decides where rows are stored.
 pub(super) fn is_about_layout(error: &SinkError) -> bool {
@@ -46,9 +65,14 @@ impl StepJob {
         let old = self.columns_of(table.1).await?;
         let new = self.columns_of(into).await?;
 
-        let is_optional = self.change.trigger == Trigger::Layout;
-        let give_up =
-            |e: SinkError| if is_optional && self.is_overdue { Ok(Outcome::Refused(chain(&e))) } else { Err(e) };
+        // The table stays as it is without a new layout, and is rebuilt without a cast. A mere outage ends neither.
+        let is_layout = self.change.trigger == Trigger::Layout;
+        let is_cast = change.is_some_and(Step::is_cast);
+        let is_optional = is_layout || is_cast;
+        let give_up = |e: SinkError| {
+            let is_hopeless = is_cast && (lacks_room(&e) || is_too_large(&e) && self.failing_for >= PATIENCE);
+            if is_hopeless || is_layout && self.is_overdue { Ok(Outcome::Refused(chain(&e))) } else { Err(e) }
+        };
 
         let Some(copied) = self.change.carried else {
             return limiting_unknown_errors(is_optional, || self.create_rewritten(&old, into, change))
@@ -65,6 +89,13 @@ impl StepJob {
         if new.is_empty() && self.lacks_change(&old, change).await? {
             let why = "the copy was dropped in Doris";
             return Ok(if attempt < ATTEMPTS { Outcome::NeedsRewrite } else { Outcome::Refused(why.to_owned()) });
+        }
+
+        // A user's ALTER may have changed a column since the copy began.
+        if let Some(Step::Cast(wanted)) = change
+            && let Some(refusal) = inexact(&old, wanted).filter(|_| !old.is_empty())
+        {
+            return Ok(refusal);
         }
 
         // Copy rows while both tables exist. If one is missing, the swap has already begun.
@@ -120,6 +151,16 @@ impl StepJob {
             return Ok(Outcome::WentBack);
         }
         self.identify(&self.plan.table, into).await
+    }
+
+    pub(super) async fn compare_types(&self, wanted: &[NewType]) -> Result<Outcome, SinkError> {
+        let columns = self.columns_of(&self.plan.table).await?;
+        if let Some(refusal) = inexact(&columns, wanted) {
+            return Ok(refusal);
+        }
+
+        let differs = definition_after(&columns, &self.plan, self.change.step()).is_some();
+        Ok(if differs { Outcome::NeedsRewrite } else { Outcome::Done })
     }
 
     pub(super) async fn compare_layout(&self) -> Result<Outcome, SinkError> {

@@ -32,9 +32,11 @@ impl StepJob {
                 Outcome::Done => None,
                 outcome => Some(outcome),
             },
-            Step::Describe | Step::Drop { .. } | Step::Modify { .. } | Step::Create | Step::Replace => Some(
-                Outcome::Refused(format!("the state contains a step that a merged table does not allow: {step:?}")),
-            ),
+            Step::Describe | Step::Cast(_) | Step::Drop { .. } | Step::Modify { .. } | Step::Create | Step::Replace => {
+                Some(Outcome::Refused(format!(
+                    "the state contains a step that a merged table does not allow: {step:?}"
+                )))
+            }
             _ => None,
         })
     }
@@ -61,6 +63,17 @@ impl StepJob {
         let widened = definition_after(&self.columns_of(&self.plan.table).await?, &self.plan, None);
         let helps = widened.is_some_and(|table| self.plan.growth(&table.as_created()).is_ok());
         Ok(if helps { Outcome::NeedsRewrite } else { Outcome::Refused(does_not_fit(&self.plan, &differences)) })
+    }
+
+    /// Copies a merged table into wider types. If its values do not fit them, as in a DECIMAL that gains decimals at the cost of
+    /// other digits, a resync would only fail again.
+    pub(super) async fn widen_merged_table(&self, into: &str, attempt: u32) -> Result<Outcome, SinkError> {
+        let why = match self.rewrite(into, None, attempt).await {
+            Ok(Outcome::Refused(why)) => why,
+            Err(e) if !e.is_retryable() && !e.is_auth() => chain(&e),
+            other => return other,
+        };
+        Ok(Outcome::Refused(does_not_fit(&self.plan, &[why])))
     }
 
     /// Adds a column to a merged table. The shard's existing rows get the column's default, even if another shard added it.
