@@ -5,6 +5,7 @@ mod atomic;
 mod compression;
 mod delivery;
 mod layout;
+mod migrations;
 mod shards;
 mod tables;
 mod types;
@@ -20,6 +21,7 @@ pub(super) const GROUPS: &[&[Check]] = &[
     compression::CHECKS,
     upsert::CHECKS,
     alter::CHECKS,
+    migrations::CHECKS,
     tables::CHECKS,
     layout::CHECKS,
     shards::CHECKS,
