@@ -251,6 +251,19 @@ fn a_time_goal_outlasts_a_switchover_and_a_gtid_must_be_of_its_server_on_mariadb
     rig.expect(&format!("wait --until {goal}"), 0, "Complete");
 }
 
+#[test]
+fn each_run_with_nothing_to_load_advances_the_watermark() {
+    let Some(mut rig) = on_mysql() else { return };
+    rig.sink = PUBLISHED.to_owned();
+    rig.run_well();
+
+    for _ in 0..5 {
+        let before = now(rig.server.leased());
+        let run = rig.run_well();
+        assert!(watermark(&rig, "*") > before, "{}\n{}", watermark(&rig, "*"), run.stderr);
+    }
+}
+
 #[test(quick)]
 fn emptied_table_never_looks_complete() {
     for how in ["resync --truncate $db.a", "resync --all --truncate", "a new state"] {

@@ -120,6 +120,10 @@ impl Watermarks {
         (!self.unlogged.is_empty()).then(|| Gap::unlogged(&self.unlogged.to_string()))
     }
 
+    pub(crate) fn has_passed_any(&self) -> bool {
+        !self.passed.is_empty()
+    }
+
     /// The latest probe.
     pub(crate) fn last(&self) -> Option<&Probe> {
         self.waiting.back().or_else(|| Some(&self.passed.back()?.probe))

@@ -842,6 +842,7 @@ impl Driver<'_> {
         if !self.goal.is_passed(&self.core.dispatcher)
             || !self.core.dispatcher.is_live()
             || self.core.dispatcher.has_parked()
+            || self.core.sink.freshness().is_some() && self.watermarks.awaits_first(now)
         {
             return Ok(false);
         }

@@ -44,6 +44,8 @@ use progress::{Hold, Progress, Stages, View};
 const REFRESH: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(5));
 /// The interval between checks of the Doris tables, and between writes of `ms_freshness`.
 const INTERVAL: Duration = Duration::from_secs(10);
+/// How long the end of a run waits for a source that gives no watermark.
+const FIRST_TIMEOUT: Duration = Duration::from_secs(5);
 
 const NOT_READ: &str = "the binlog has not been read that far";
 const NOT_VISIBLE: &str = "its last changes are not visible yet";
@@ -59,6 +61,8 @@ pub(super) struct WatermarkTracker {
     pub(super) marks: Watermarks,
     targets: BTreeMap<TargetName, Progress>,
     refreshed: Option<Instant>,
+    /// When a bounded run began to wait for its first watermark.
+    awaited_since: Option<Instant>,
     checks: confirm::Checks,
     pub(super) versions: versions::VersionChecks,
     positions: wait::Positions,
@@ -76,6 +80,12 @@ impl WatermarkTracker {
         {
             self.marks.pass(position, merge.processed(), dispatcher.activity().origin_time, cascades.now());
         }
+    }
+
+    /// Whether a run that has reached its goal still waits for a watermark. With nothing to load, it would otherwise end
+    /// before its first probe, and leave `ms_freshness` as it was.
+    pub(super) fn awaits_first(&mut self, now: Instant) -> bool {
+        !self.marks.has_passed_any() && !is_due(Some(*self.awaited_since.get_or_insert(now)), FIRST_TIMEOUT, now)
     }
 
     /// Reads which unlogged transactions the user has accepted.
