@@ -35,7 +35,7 @@ pub(crate) fn run(input: impl Read, out: &mut impl Write) -> Result<(), Box<dyn 
 fn print(event: &Event<'_>, item: Item<'_>, out: &mut impl Write) -> Result<(), Box<dyn Error>> {
     write!(out, "\t{}", event.header.event_type.name())?;
     match (item, event.body) {
-        (_, EventBody::Query(query)) => writeln!(out, " {}", String::from_utf8_lossy(query.sql))?,
+        (_, EventBody::Query(query)) => writeln!(out, " {}", query.text())?,
         (Item::Begin { gtid: Some(gtid), .. }, _) => writeln!(out, " {gtid}")?,
         (Item::Table(table), _) => writeln!(out, " {table}")?,
         (Item::Incident { message, .. }, _) => writeln!(out, " lost changes: {}", String::from_utf8_lossy(message))?,

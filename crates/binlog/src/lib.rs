@@ -18,6 +18,7 @@ pub mod gtid;
 pub mod position;
 pub mod reader;
 pub mod row;
+pub mod sql;
 pub mod table;
 pub mod value;
 

@@ -1,6 +1,12 @@
+use std::borrow::Cow;
+
 use millstream_wire::codec::{ParseError, ParseErrorKind, Reader};
 
 use super::StatusVars;
+use crate::sql::secret::{Scope, without_secrets};
+use crate::sql::token::Tokens;
+use crate::sql::{self, TableChange};
+use crate::table::Charset;
 
 /// QUERY: a statement (`Query_event`).
 ///
@@ -19,6 +25,7 @@ pub struct Query<'a> {
     /// Default schema, UTF-8; may be empty.
     pub schema: &'a [u8],
     /// The statement, in the session's character set ([`StatusVars::client_charset`]), often but not always UTF-8.
+    /// **It can contain passwords.** To print or store it, use [`text`](Self::text).
     pub sql: &'a [u8],
     /// Session state, not parsed yet.
     pub status: StatusVars<'a>,
@@ -41,5 +48,48 @@ impl<'a> Query<'a> {
             return Err(r.error("schema terminator", ParseErrorKind::BadTag(nul)));
         }
         Ok(Self { thread_id, exec_time, error_code, schema, sql: r.rest(), status })
+    }
+
+    /// The statement for people and logs: decoded from its character set, with `'***'` for each password.
+    ///
+    /// This covers account and server statements, also in the body of a routine, the connection strings of remote
+    /// tables, and a string that is assigned to a name that ends in `password`. Other values stay. Bytes that cannot be
+    /// decoded become U+FFFD, so do not execute the result.
+    #[must_use]
+    pub fn text(&self) -> String {
+        let sql = self.utf8_sql();
+        let tokens = Tokens::new(&sql, self.sql_mode(), true);
+        String::from_utf8_lossy(&without_secrets(tokens.clone(), Scope::of(tokens))).into_owned()
+    }
+
+    /// The tables that the statement creates, alters, truncates, drops or renames, in the order of execution.
+    ///
+    /// The list is empty for other statements, such as DML, GRANT, CREATE VIEW and CREATE TEMPORARY TABLE. `None` means
+    /// that the statement is not understood, so it may have changed any table that it mentions.
+    #[must_use]
+    pub fn table_changes(&self) -> Option<Vec<TableChange>> {
+        let text = self.utf8_sql();
+        let database = str::from_utf8(self.schema).ok()?;
+        let changes = |is_mariadb| sql::table_changes(Tokens::new(&text, self.sql_mode(), is_mariadb), database);
+
+        // The event does not say whether the server has executed MariaDB's comments.
+        let on_mariadb = changes(true)?;
+        let is_certain = !text.windows(4).any(|part| part == b"/*M!") || changes(false)? == on_mariadb;
+        is_certain.then_some(on_mariadb)
+    }
+
+    /// The statement with its passwords, converted to UTF-8 if its character set is known.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn utf8_sql(&self) -> Cow<'a, [u8]> {
+        sql::text::utf8(self.sql, self.charset())
+    }
+
+    pub(crate) fn charset(&self) -> Option<Charset> {
+        self.status.client_charset().and_then(Charset::from_collation)
+    }
+
+    fn sql_mode(&self) -> u64 {
+        self.status.sql_mode().unwrap_or(0)
     }
 }

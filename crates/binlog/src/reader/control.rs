@@ -3,6 +3,7 @@
 use core::fmt;
 
 use crate::event::XaId;
+use crate::sql::token::from_hex;
 
 /// The id of an XA transaction. Unlike [`XaId`], it owns its bytes and can be the key of a map.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -99,10 +100,8 @@ fn unquote(name: &str) -> String {
 fn xid(text: &str) -> Option<Xid> {
     let (gtrid, rest) = text.strip_prefix("X'")?.split_once("',X'")?;
     let (bqual, format) = rest.split_once("',")?;
-    let byte = |pair: &[u8]| u8::from_str_radix(str::from_utf8(pair).ok()?, 16).ok();
-    let bytes = |hex: &str| hex.as_bytes().chunks(2).map(byte).collect::<Option<_>>();
     let format_id = i32::from_le_bytes(*format.parse::<i128>().ok()?.to_le_bytes().first_chunk()?);
-    Some(Xid { format_id, gtrid: bytes(gtrid)?, bqual: bytes(bqual)? })
+    Some(Xid { format_id, gtrid: from_hex(gtrid.as_bytes())?, bqual: from_hex(bqual.as_bytes())? })
 }
 
 #[cfg(test)]

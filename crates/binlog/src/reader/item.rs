@@ -22,6 +22,8 @@ pub enum Item<'a> {
     /// Changed rows. Whether they are committed is known only at the `End`.
     Rows(TableRows<'a>),
     /// DDL, including TRUNCATE. Unless `binlog_format` is ROW, also DML, whose rows are not in the binlog.
+    ///
+    /// Also account statements, which can contain passwords. Print [`Query::text`], which hides them.
     Statement(Query<'a>),
     /// SAVEPOINT, with its unquoted name. The server ignores case and accents in these names.
     Savepoint(String),

@@ -5,8 +5,11 @@
 #![allow(clippy::arithmetic_side_effects, reason = "an overflow in a test is a failure")]
 
 use fastrand::Rng;
+use millstream_binlog::sql::{TableChange, table_changes};
 
+use crate::schema::ddl::alter::Clause;
 use crate::schema::ddl::tests::STATEMENTS;
+use crate::schema::ddl::token::Tokens;
 use crate::schema::ddl::{Session, Statement, fuzz, read};
 
 const CLAUSES: &str = "ADD $c $t $a $a|ADD ($c $t $a, $c $t)|ADD COLUMN IF NOT EXISTS $c $t|MODIFY $c $t $a $a|CHANGE $c $c $t $a|DROP $c|\
@@ -33,8 +36,7 @@ fn pick(rng: &mut Rng, choices: &str) -> String {
 fn statement(rng: &mut Rng) -> Vec<u8> {
     let clauses: Vec<String> = (0..rng.usize(1..4)).map(|_| pick(rng, CLAUSES)).collect();
     let made = format!("ALTER {}TABLE orders {}", pick(rng, "|||IGNORE "), clauses.join(", "));
-    let sql = Vec::from(if rng.u8(..4) == 0 { rng.choice(STATEMENTS.iter()).unwrap().0 } else { &made });
-    corrupt(rng, sql)
+    Vec::from(if rng.u8(..4) == 0 { rng.choice(STATEMENTS.iter()).unwrap().0 } else { &made })
 }
 
 fn corrupt(rng: &mut Rng, mut sql: Vec<u8>) -> Vec<u8> {
@@ -73,10 +75,41 @@ fn corrupted_statements_never_panic_and_predictions_are_sound() {
     let (rounds, mut rng) = rounds_and_rng();
     let is_predicted = |_: &u32| {
         let sql = statement(&mut rng);
+        let sql = corrupt(&mut rng, sql);
         fuzz::check_statement(&sql, Session::with_mode(rng.u64(..), rng.bool()))
     };
     let predicted = u32::try_from((0..rounds).filter(is_predicted).count()).unwrap();
     assert!(predicted > rounds / 20, "{predicted}");
+}
+
+/// `millstream-binlog` finds the tables of an ALTER TABLE without parsing its clauses.
+#[test]
+fn the_binlog_reader_notices_every_change_that_the_parser_finds() {
+    let changes_column = |clause: &Clause| {
+        matches!(
+            clause,
+            Clause::Adds { .. } | Clause::Defines { .. } | Clause::DropsColumn { .. } | Clause::Names { .. }
+        ) || matches!(clause, Clause::AddsKey(_) | Clause::DropsPrimaryKey | Clause::Converts(_))
+    };
+
+    let (rounds, mut rng) = rounds_and_rng();
+    for _ in 0..rounds {
+        let sql = statement(&mut rng);
+        let parsed = read(&sql, 0, true);
+        if parsed == Statement::Unknown {
+            continue;
+        }
+
+        let text = String::from_utf8_lossy(&sql);
+        let changes = table_changes(Tokens::new(&sql, 0, true), "d").unwrap_or_else(|| panic!("{text}"));
+        let named = Vec::from_iter(changes.iter().flat_map(TableChange::tables).map(ToString::to_string));
+        for table in parsed.changed_tables() {
+            assert!(named.contains(&table.in_database("d").to_string()), "{text}");
+        }
+        if matches!(&parsed, Statement::Alter(alter) if alter.clauses.iter().any(changes_column)) {
+            assert!(matches!(changes[0], TableChange::Alter { keeps_columns: false, .. }), "{text}");
+        }
+    }
 }
 
 #[test]

@@ -31,8 +31,9 @@ mod values;
 use core::fmt;
 use std::borrow::Cow;
 
-use millstream_binlog::Charset;
 use millstream_binlog::event::Query;
+use millstream_binlog::sql::cursor::Name;
+use millstream_binlog::sql::secret::{Scope, without_secrets};
 
 use crate::config::{NameCase, TablePatterns};
 use crate::schema::ident::QualifiedName;
@@ -55,6 +56,10 @@ pub struct TableName {
 }
 
 impl TableName {
+    fn of(Name { database, table }: Name) -> Self {
+        Self { database, table }
+    }
+
     /// Returns (database, table), using the database `default` for an unqualified name.
     pub(crate) fn in_database(&self, default: &str) -> QualifiedName {
         QualifiedName::new(self.database.as_deref().unwrap_or(default), &self.table)
@@ -256,7 +261,7 @@ pub(crate) fn excerpt(statement: &Statement, c: &Context<'_>, values: bool) -> S
         _ if has_values && !values => tokens.without_literals(SHOWN * 4).into(),
         Statement::Dml { .. } => c.sql.into(),
         // An unknown statement may concern accounts, and table options may contain a connection string.
-        _ => crate::schema::secret::redacted(c.sql),
+        _ => without_secrets(tokens, Scope::Account),
     };
     String::from_utf8_lossy(&text).chars().take(SHOWN).collect()
 }
@@ -274,24 +279,7 @@ pub fn classify_query(query: &Query<'_>) -> Classified {
 /// Returns the statement of a QUERY event, converted to UTF-8 if its character set is known.
 #[must_use]
 pub fn statement_text<'a>(query: &Query<'a>) -> Cow<'a, [u8]> {
-    utf8(query.sql, query.status.client_charset().and_then(Charset::from_collation))
-}
-
-/// Decodes a statement in the client's character set, as the server did. The exception is the statements that the server
-/// generates itself (for CREATE TABLE … SELECT, and to empty a MEMORY table): they are in UTF-8, whatever the event says.
-fn utf8(sql: &[u8], charset: Option<Charset>) -> Cow<'_, [u8]> {
-    const GENERATED: [&[u8]; 3] = [b"CREATE TABLE `", b"CREATE OR REPLACE TABLE `", b"DELETE FROM `"];
-    let is_generated = || GENERATED.iter().any(|head| sql.starts_with(head)) && str::from_utf8(sql).is_ok();
-    if let Some(charset) = charset.filter(|charset| !charset.is_utf8())
-        && !sql.is_ascii()
-        && !is_generated()
-    {
-        let mut out = Vec::new();
-        if charset.decode(sql, &mut out).is_ok() {
-            return Cow::Owned(out);
-        }
-    }
-    Cow::Borrowed(sql)
+    query.utf8_sql()
 }
 
 /// Decides whether a classified statement affects a captured table.

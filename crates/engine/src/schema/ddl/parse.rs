@@ -1,6 +1,9 @@
 //! Parses a statement according to its first keywords. A result of `None` means that the statement cannot be
 //! classified.
 
+use millstream_binlog::sql::cursor::Name;
+use millstream_binlog::sql::head::{Head, Subject, head};
+
 use crate::schema::ddl::alter::{AlterTable, Clause, alter_table};
 use crate::schema::ddl::cursor::{Cursor, is_primary};
 use crate::schema::ddl::dml::{self, Writes};
@@ -117,58 +120,52 @@ pub(crate) fn statement(tokens: Tokens<'_>) -> Option<Statement> {
 }
 
 fn from(mut c: Cursor<'_>) -> Option<Statement> {
-    // Skip MariaDB's `SET STATEMENT … FOR` prefix.
-    while c.is("SET") && c.take_all(&["SET", "STATEMENT"]) {
-        while !c.take("FOR") {
-            c.step()?;
+    let name = TableName::of;
+    let names = |tables: Vec<Name>| Vec::from_iter(tables.into_iter().map(name));
+    Some(match head(&mut c)? {
+        Head::Transaction => Statement::Plain(transaction_control(&mut c)?),
+        Head::Other(subject) => Statement::Plain(Classified::Skip(skip_rule(subject))),
+        Head::Create { table, like, replace, .. } => {
+            Statement::Create { table: name(table), like: like.map(name), replace }
         }
+        Head::Temporary { tables, made } => Statement::Temporary { tables: names(tables), made },
+        Head::Alter { ignore } => Statement::Alter(alter_table(&mut c, ignore)?),
+        Head::Index { table, lost } => Statement::Index { table: name(table), lost },
+        Head::Drop(tables) => Statement::Drop(names(tables)),
+        Head::Truncate(table) => Statement::Truncate(name(table)),
+        Head::Rename(pairs) => Statement::Rename(pairs.into_iter().map(|(from, to)| (name(from), name(to))).collect()),
+        Head::DropDatabase(database) => Statement::DropDatabase(database),
+        Head::Dml(verb) => Statement::Dml { verb, writes: dml::writes(&mut c)? },
+    })
+}
+
+const fn skip_rule(subject: Subject) -> SkipRule {
+    match subject {
+        Subject::Account => SkipRule::Account,
+        Subject::Administration => SkipRule::Administration,
+        Subject::View => SkipRule::View,
+        Subject::Routine => SkipRule::Routine,
+        Subject::Database => SkipRule::Database,
+        Subject::OtherObject => SkipRule::OtherObject,
     }
-    let mut whole = c.clone();
-    let Token::Word(head) = c.next()? else { return None };
-    let head = core::str::from_utf8(head).ok()?.to_ascii_uppercase();
-    let plain = match head.as_str() {
-        "BEGIN" => {
-            c.take("WORK");
-            c.end()?;
-            Classified::Begin
-        }
-        "START" => {
-            c.all(&["TRANSACTION"])?;
-            Classified::Begin
-        }
-        "COMMIT" => Classified::Commit,
-        "ROLLBACK" => {
-            c.take("WORK");
-            if c.take("TO") { Classified::Savepoint } else { Classified::Rollback }
-        }
-        "SAVEPOINT" => Classified::Savepoint,
-        "RELEASE" => c.all(&["SAVEPOINT"]).map(|()| Classified::Savepoint)?,
-        "XA" => xa(&mut c)?,
-        "GRANT" | "REVOKE" => Classified::Skip(SkipRule::Account),
-        "SET" => {
-            let account = c.take("PASSWORD") || c.take("ROLE") || (c.take("DEFAULT") && c.take("ROLE"));
-            account.then_some(Classified::Skip(SkipRule::Account))?
-        }
-        "FLUSH" | "ANALYZE" | "OPTIMIZE" | "REPAIR" | "CHECK" | "CHECKSUM" | "INSTALL" | "UNINSTALL" | "RESET"
-        | "PURGE" | "KILL" | "LOCK" | "UNLOCK" => Classified::Skip(SkipRule::Administration),
-        "CREATE" => return create(&mut c),
-        "ALTER" => return alter(&mut c),
-        "DROP" => return drop_statement(&mut c),
-        "RENAME" => return rename(&mut c),
-        "TRUNCATE" => {
-            c.take("TABLE");
-            let table = c.table()?;
-            c.lock_wait();
-            c.end()?;
-            return Some(Statement::Truncate(table));
-        }
-        _ => {
-            const DML: [&str; 9] = ["INSERT", "UPDATE", "DELETE", "REPLACE", "LOAD", "WITH", "SELECT", "CALL", "DO"];
-            let verb = DML.iter().find(|verb| **verb == head)?;
-            return Some(Statement::Dml { verb, writes: dml::writes(&mut whole)? });
-        }
-    };
-    Some(Statement::Plain(plain))
+}
+
+fn transaction_control(c: &mut Cursor<'_>) -> Option<Classified> {
+    if c.take("BEGIN") {
+        c.take("WORK");
+        c.end().map(|()| Classified::Begin)
+    } else if c.take_all(&["START", "TRANSACTION"]) {
+        Some(Classified::Begin)
+    } else if c.take("COMMIT") {
+        Some(Classified::Commit)
+    } else if c.take("ROLLBACK") {
+        c.take("WORK");
+        Some(if c.take("TO") { Classified::Savepoint } else { Classified::Rollback })
+    } else if c.take("XA") {
+        xa(c)
+    } else {
+        (c.take("SAVEPOINT") || c.take_all(&["RELEASE", "SAVEPOINT"])).then_some(Classified::Savepoint)
+    }
 }
 
 /// `XA {START|BEGIN|END|COMMIT|ROLLBACK|PREPARE} gtrid[, bqual[, format]]`
@@ -208,170 +205,6 @@ fn xa(c: &mut Cursor<'_>) -> Option<Classified> {
     };
     c.end()?;
     Some(classified)
-}
-
-/// The skip rule for each kind of object other than tables and databases.
-const KINDS: [(&str, SkipRule); 18] = [
-    ("USER", SkipRule::Account),
-    ("ROLE", SkipRule::Account),
-    ("VIEW", SkipRule::View),
-    ("PROCEDURE", SkipRule::Routine),
-    ("FUNCTION", SkipRule::Routine),
-    ("TRIGGER", SkipRule::Routine),
-    ("EVENT", SkipRule::Routine),
-    ("LIBRARY", SkipRule::Routine),
-    ("PACKAGE", SkipRule::Routine),
-    ("SERVER", SkipRule::OtherObject),
-    ("TABLESPACE", SkipRule::OtherObject),
-    ("LOGFILE", SkipRule::OtherObject),
-    ("RESOURCE", SkipRule::OtherObject),
-    ("REFERENCE", SkipRule::OtherObject),
-    ("SEQUENCE", SkipRule::OtherObject),
-    ("CATALOG", SkipRule::OtherObject),
-    ("POLICY", SkipRule::OtherObject),
-    ("INSTANCE", SkipRule::Administration),
-];
-
-/// Parses DDL on an object that is not a table.
-///
-/// New servers add modifiers (`JSON RELATIONAL DUALITY VIEW`) and object kinds, so unknown words are accepted unless a
-/// keyword such as TABLE appears.
-fn other_object(c: &mut Cursor<'_>) -> Option<Statement> {
-    c.peek()?;
-    while let Some(Token::Word(_)) = c.peek() {
-        if c.is_any(&["TABLE", "TABLES", "DATABASE", "SCHEMA", "INDEX"]) {
-            return None;
-        }
-        if let Some((_, rule)) = KINDS.iter().find(|(name, _)| c.is(name)) {
-            return Some(skip(*rule));
-        }
-        c.next();
-    }
-    Some(skip(SkipRule::OtherObject))
-}
-
-const fn skip(rule: SkipRule) -> Statement {
-    Statement::Plain(Classified::Skip(rule))
-}
-
-/// Skips `DEFINER = user`, `ALGORITHM = word` and `SQL SECURITY word` before the kind of object.
-fn skip_attributes(c: &mut Cursor<'_>) -> Option<()> {
-    loop {
-        if c.take("DEFINER") {
-            c.take_symbol(b'=');
-            // 'user'@'host', user, or CURRENT_USER()
-            c.next()?;
-            if c.take_symbol(b'@') {
-                c.next()?;
-            } else if c.take_symbol(b'(') && !c.take_symbol(b')') {
-                return None;
-            }
-        } else if c.take("ALGORITHM") {
-            c.take_symbol(b'=');
-            c.next()?;
-        } else if c.take("SQL") {
-            c.all(&["SECURITY"])?;
-            c.next()?;
-        } else {
-            return Some(());
-        }
-    }
-}
-
-fn create(c: &mut Cursor<'_>) -> Option<Statement> {
-    let replace = c.take_all(&["OR", "REPLACE"]);
-    skip_attributes(c)?;
-    let temporary = c.take("TEMPORARY");
-    let mut table = c.clone();
-    // `CREATE EXTERNAL TABLE`
-    if table.take_any(&["TABLE", "TABLES"]) || table.next().is_some() && table.take("TABLE") {
-        *c = table;
-        c.if_exists()?;
-        let table = c.table()?;
-        let made = Statement::Temporary { tables: vec![table.clone()], made: true };
-        let mut rest = c.clone();
-        rest.take_symbol(b'(');
-        let like = rest.take("LIKE").then(|| rest.table()).flatten();
-        return Some(if temporary { made } else { Statement::Create { table, like, replace } });
-    }
-    if c.take_any(&["DATABASE", "SCHEMA"]) {
-        // MariaDB's OR REPLACE drops an existing database.
-        return if replace { database_name(c) } else { Some(skip(SkipRule::Database)) };
-    }
-    c.take_any(&["ONLINE", "OFFLINE"]);
-    let mut index = c.clone();
-    index.take_any(&["UNIQUE", "FULLTEXT", "SPATIAL"]);
-    if index.take("INDEX") {
-        *c = index;
-        c.if_exists()?;
-        let name = c.name()?;
-        while !c.take("ON") {
-            c.step()?;
-        }
-        return Some(Statement::Index { table: c.table()?, lost: replace.then_some(name) });
-    }
-    other_object(c)
-}
-
-fn database_name(c: &mut Cursor<'_>) -> Option<Statement> {
-    c.if_exists()?;
-    c.name().map(Statement::DropDatabase)
-}
-
-fn drop_statement(c: &mut Cursor<'_>) -> Option<Statement> {
-    let temporary = c.take("TEMPORARY");
-    if c.take_any(&["TABLE", "TABLES"]) {
-        c.if_exists()?;
-        let tables = c.tables()?;
-        c.take_any(&["RESTRICT", "CASCADE"]);
-        c.lock_wait();
-        c.end()?;
-        return Some(if temporary { Statement::Temporary { tables, made: false } } else { Statement::Drop(tables) });
-    }
-    if c.take_any(&["DATABASE", "SCHEMA"]) {
-        let dropped = database_name(c)?;
-        c.end()?;
-        return Some(dropped);
-    }
-    c.take_any(&["ONLINE", "OFFLINE"]);
-    if c.take("INDEX") {
-        c.if_exists()?;
-        let lost = Some(c.name()?);
-        c.all(&["ON"])?;
-        return Some(Statement::Index { table: c.table()?, lost });
-    }
-    other_object(c)
-}
-
-fn rename(c: &mut Cursor<'_>) -> Option<Statement> {
-    if !c.take_any(&["TABLE", "TABLES"]) {
-        return other_object(c);
-    }
-    c.if_exists()?;
-    let mut pairs = Vec::new();
-    loop {
-        let from = c.table()?;
-        c.lock_wait();
-        c.all(&["TO"])?;
-        pairs.push((from, c.table()?));
-        if !c.take_symbol(b',') {
-            c.end()?;
-            return Some(Statement::Rename(pairs));
-        }
-    }
-}
-
-fn alter(c: &mut Cursor<'_>) -> Option<Statement> {
-    skip_attributes(c)?;
-    let mut ignore = false;
-    while c.is_any(&["ONLINE", "OFFLINE", "IGNORE"]) {
-        ignore |= c.is("IGNORE");
-        c.next();
-    }
-    if c.take("TABLE") {
-        return alter_table(c, ignore).map(Statement::Alter);
-    }
-    if c.take_any(&["DATABASE", "SCHEMA"]) { Some(skip(SkipRule::Database)) } else { other_object(c) }
 }
 
 /// Every identifier before a dot, since each may be a database name.

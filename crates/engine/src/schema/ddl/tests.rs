@@ -1,4 +1,5 @@
-use millstream_binlog::Column;
+use millstream_binlog::sql::text::utf8;
+use millstream_binlog::{Charset, Column};
 use proptest::prelude::*;
 
 use crate::config::NameCase::Sensitive;
