@@ -9,10 +9,10 @@ use crate::table::Charset;
 /// The maximum uncompressed size of a COMPRESSED value. The server cannot send a larger value either.
 const MAX_UNCOMPRESSED: usize = 1 << 30;
 
-/// Formats the value like the `mysql` client. Text is converted to UTF-8, TIMESTAMP is shown in UTC, and NULL is
-/// `NULL`. Binary data, and values that are invalid for their type, are shown as `0x` followed by hex digits. ENUM and
-/// SET are shown as numbers, because their labels are part of the column type. For labels and the padding of
-/// BINARY, use [`Column::write_text`](crate::Column::write_text).
+/// Formats the value without its column. Text is converted to UTF-8, TIMESTAMP is shown in UTC, and NULL is `NULL`.
+/// Binary data, and values that are invalid for their type, are shown as `0x` followed by hex digits. ENUM and SET are
+/// numbers, and a fraction of a second has 0, 3 or 6 digits. For labels, the column's digits and the padding of BINARY,
+/// use [`Column::write_text`](crate::Column::write_text).
 impl fmt::Display for ColumnValue<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut out = Vec::new();
