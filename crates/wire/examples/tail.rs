@@ -24,8 +24,7 @@ pub(crate) async fn run(
     let start = connection.binlog_position().await?;
     writeln!(out, "from {start} of {}", connection.server_version())?;
 
-    // The server id and the UUID must be unique among the replicas of the server.
-    let mut dump = BinlogDump::new(start.into(), 4_294_000_001, "b9a6d0f2-5e0c-4c8e-9f57-3b7c1f3f9a10");
+    let mut dump = BinlogDump::with_random_id(start.into());
     dump.register = false;
     let mut stream = connection.dump(dump).await?;
     while let Some(event) = stream.next().await? {

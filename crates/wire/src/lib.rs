@@ -48,7 +48,7 @@ mod options;
 mod url;
 
 pub use compress::Compression;
-pub use dump::{BinlogDump, DumpChecksum, DumpStart};
+pub use dump::{BinlogDump, BinlogPosition, DumpChecksum, DumpStart};
 pub use error::{Error, ServerError};
 pub use password::Password;
 pub use response::{
@@ -61,8 +61,8 @@ pub use version::{Flavor, ServerVersion};
 pub use io::password_source::{PasswordSource, PendingPassword};
 #[cfg(feature = "client")]
 pub use io::{
-    BinlogPosition, BinlogStream, ByteStream, ClientCertificate, Connection, Cursor, Dial, Dialer, Dialing,
-    LargePackets, LoginGuard, Request, ResultSet, Rows, Statement, StreamMark,
+    BinlogStream, ByteStream, ClientCertificate, Connection, Cursor, Dial, Dialer, Dialing, LargePackets, LoginGuard,
+    Request, ResultSet, Rows, Statement, StreamMark,
 };
 #[doc(hidden)]
 #[cfg(feature = "client")]

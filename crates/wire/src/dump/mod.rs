@@ -19,7 +19,9 @@
 //! | duplicate server id | ends the older dump, unless both sent a UUID | ends the older dump |
 
 mod options;
+mod position;
 mod reader;
 
 pub use options::{BinlogDump, DumpChecksum, DumpStart};
+pub use position::BinlogPosition;
 pub use reader::{DumpEvent, DumpReader};
