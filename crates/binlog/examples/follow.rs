@@ -6,13 +6,14 @@
 //!
 //! STATE_FILE.tables describes the tables at that point. Delete it if you edit STATE_FILE.
 //!
-//! Set `binlog_row_metadata=FULL` if you can. Otherwise, a table that is altered before this program first sees it may
-//! give its older rows today's column names.
+//! Set `binlog_row_metadata=FULL` if you can. Otherwise, rows have no column names if their table is altered before
+//! this program first sees them.
 
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "an example prints")]
 
 use std::{error::Error, fs, io, time::Duration};
 
+use millstream_binlog::reader::{Lookahead, Table};
 use millstream_binlog::{BinlogReader, Item, Outcome, ResumePoint};
 use millstream_wire::{BinlogDump, ConnectOptions, Connection};
 
@@ -38,14 +39,14 @@ async fn follow(server: &ConnectOptions, state: &str, in_transaction: &mut bool)
     let tables = &format!("{state}.tables");
     if !fs::exists(state)? {
         store(tables, &"")?;
-        store(state, &sql.binlog_position().await?)?;
+        store(state, &ResumePoint::from(sql.binlog_position().await?))?;
     }
     let start: ResumePoint = fs::read_to_string(state)?.parse()?;
 
-    // The server id and the UUID must be unique among the server's replicas.
-    let dump = BinlogDump::new(start.clone().into(), 4711, "7e51f3a0-0b5c-4bd1-9f5e-0d8f6f0f3a11");
+    let dump = BinlogDump::with_random_id(start.clone().into());
     let mut events = Connection::connect(server).await?.dump(dump).await?;
     let mut reader = BinlogReader::new(start);
+    let mut lookahead = Lookahead::default();
     if fs::exists(tables)? {
         reader.restore_descriptions(&fs::read_to_string(tables)?)?;
     }
@@ -55,17 +56,14 @@ async fn follow(server: &ConnectOptions, state: &str, in_transaction: &mut bool)
         while let Some(item) = items.next()? {
             match item {
                 Item::Begin { .. } => *in_transaction = true,
-                Item::Table(table) if table.needs_catalog() => {
-                    let columns = sql.query_all(&table.catalog_query()).await?;
-                    table.set_catalog(columns.rows()).unwrap_or_else(|error| eprintln!("{error}"));
-                }
+                Item::Table(table) if table.needs_catalog() => look_up(table, server, &mut sql, &mut lookahead).await?,
                 Item::Rows(rows) => {
                     let mut changes = rows.changes()?;
                     while let Some(change) = changes.next()? {
                         println!("{change}");
                     }
                 }
-                Item::Statement(query) => println!("{}", String::from_utf8_lossy(query.sql)),
+                Item::Statement(query) => println!("{}", query.text()),
                 Item::Savepoint(name) => println!("SAVEPOINT {name}"),
                 Item::RollbackTo(name) => println!("ROLLBACK TO {name}"),
                 Item::End { outcome, resume, descriptions, .. } => {
@@ -82,6 +80,24 @@ async fn follow(server: &ConnectOptions, state: &str, in_transaction: &mut bool)
             }
         }
     }
+    Ok(())
+}
+
+/// Supplies the table's column names, unless the rest of the binlog shows that they have changed since.
+async fn look_up(
+    table: &mut Table,
+    server: &ConnectOptions,
+    sql: &mut Connection,
+    lookahead: &mut Lookahead,
+) -> Result<(), Box<dyn Error>> {
+    let columns = sql.query_all(&table.catalog_query()).await?;
+
+    let dump = BinlogDump { non_blocking: true, register: false, ..BinlogDump::with_random_id(lookahead.start(table)) };
+    let mut events = Connection::connect(server).await?.dump(dump).await?;
+    while let Some(event) = events.next().await? {
+        lookahead.read(&event)?;
+    }
+    lookahead.set_catalog(table, columns.rows()).unwrap_or_else(|error| eprintln!("{error}"));
     Ok(())
 }
 

@@ -5,7 +5,7 @@ use core::fmt;
 use core::str::FromStr;
 use std::sync::Arc;
 
-use millstream_wire::DumpStart;
+use millstream_wire::{BinlogPosition, DumpStart};
 
 use crate::error::Error;
 use crate::event::{Event, EventBody};
@@ -63,6 +63,12 @@ impl FromStr for Position {
         let position =
             text.trim().rsplit_once(':').and_then(|(file, offset)| Some(Self::new(file, offset.parse().ok()?)));
         position.ok_or_else(|| Error::other(format!("{text:?} is not a binlog position: expected FILE:OFFSET")))
+    }
+}
+
+impl From<BinlogPosition> for Position {
+    fn from(BinlogPosition { file, position, .. }: BinlogPosition) -> Self {
+        Self::new(file, position)
     }
 }
 

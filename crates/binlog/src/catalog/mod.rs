@@ -14,7 +14,8 @@
 //! reordered labels, and a changed signedness or character set.
 //!
 //! Set `binlog_row_metadata=FULL` if tables can be altered while your reader is stopped or behind. Without it,
-//! [stored descriptions](crate::reader#table-descriptions) protect the tables that the reader has already seen.
+//! [stored descriptions](crate::reader#table-descriptions) protect the tables that the reader has already seen. For the
+//! others, a [`Lookahead`](crate::reader::Lookahead) rejects a catalog that is ahead of the rows.
 //!
 //! The catalog also shows `?` for each 4-byte character of a label, so a label that may contain one is
 //! [`Missing`](crate::reader::Missing). It omits the columns on which the account has no privilege.

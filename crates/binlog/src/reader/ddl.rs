@@ -1,43 +1,66 @@
-//! Decides, without parsing SQL, which tables a statement can have changed. It may name too many, but not too few.
+//! Decides whose columns a statement can have changed. It may name too many tables, but not too few.
 
 use std::collections::BTreeSet;
 
 use crate::event::Query;
+use crate::sql::TableChange;
 
 /// A statement that may change the columns of a table.
 #[derive(Debug)]
-pub(super) struct Ddl {
-    /// The words of its text and of its default database.
-    words: BTreeSet<Vec<u8>>,
-    is_ascii: bool,
+pub(super) enum Ddl {
+    Understood {
+        changes: Vec<TableChange>,
+        /// Whether names may be decoded wrongly. The server writes some statements in UTF-8, whatever the event says.
+        has_uncertain_names: bool,
+    },
+    Unknown {
+        /// The words of its text and of its default database.
+        words: BTreeSet<Vec<u8>>,
+        is_ascii: bool,
+    },
 }
 
 impl Ddl {
-    /// Returns `None` for a statement that changes no columns, such as TRUNCATE or GRANT SELECT.
+    /// Returns `None` for a statement that changes no columns, such as TRUNCATE, CREATE INDEX or CREATE VIEW.
     pub(super) fn of(query: &Query<'_>) -> Option<Self> {
-        let is_verb = |word: &[u8]| {
-            ["ALTER", "CREATE", "DROP", "RENAME"].iter().any(|verb| word.eq_ignore_ascii_case(verb.as_bytes()))
+        let Some(mut changes) = query.table_changes() else {
+            return Some(Self::Unknown {
+                words: words(query.sql).chain(words(query.schema)).map(<[u8]>::to_ascii_lowercase).collect(),
+                is_ascii: query.sql.is_ascii() && query.schema.is_ascii(),
+            });
         };
-        if !words(query.sql).any(is_verb) {
-            return None;
-        }
 
-        Some(Self {
-            words: words(query.sql).chain(words(query.schema)).map(<[u8]>::to_ascii_lowercase).collect(),
-            is_ascii: query.sql.is_ascii() && query.schema.is_ascii(),
-        })
+        // IF NOT EXISTS leaves a table with rows as it is. If it has been dropped, that statement counts.
+        changes.retain(|change| {
+            use TableChange::{Alter, Create, Truncate};
+            !matches!(change, Truncate(_) | Alter { keeps_columns: true, .. } | Create { if_missing: true, .. })
+        });
+        let has_uncertain_names = !query.charset().is_some_and(|charset| charset.is_utf8());
+        (!changes.is_empty()).then_some(Self::Understood { changes, has_uncertain_names })
     }
 
     pub(super) fn may_change(&self, database: &str, table: &str) -> bool {
-        self.may_name(table) && self.may_name(database)
-    }
-
-    fn may_name(&self, name: &str) -> bool {
-        if !name.is_ascii() {
-            // Its bytes in the statement depend on the client's character set.
-            return !self.is_ascii;
+        match self {
+            Self::Understood { changes, has_uncertain_names } => {
+                // The server may ignore the case of names.
+                let is_same = |written: &str, name: &str| match written.is_ascii() || name.is_ascii() {
+                    true => written.eq_ignore_ascii_case(name),
+                    false => *has_uncertain_names || written.to_lowercase() == name.to_lowercase(),
+                };
+                changes.iter().any(|change| match change {
+                    TableChange::DropDatabase(dropped) => is_same(dropped, database),
+                    _ => change.tables().any(|it| is_same(&it.table, table) && is_same(&it.database, database)),
+                })
+            }
+            Self::Unknown { words: written, is_ascii } => {
+                let may_name = |name: &str| match name.is_ascii() {
+                    true => words(name.as_bytes()).all(|word| written.contains(&word.to_ascii_lowercase())),
+                    // Its bytes in the statement depend on the client's character set.
+                    false => !is_ascii,
+                };
+                may_name(database) && [table, "database", "schema"].into_iter().any(may_name)
+            }
         }
-        words(name.as_bytes()).all(|word| self.words.contains(&word.to_ascii_lowercase()))
     }
 }
 

@@ -3,12 +3,22 @@
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 
+use super::resume::ResumePoint;
 use crate::catalog;
 use crate::error::Error;
 use crate::table::TableSchema;
 
 /// NULL in the stored form. It is not valid Base64.
 const NULL: &str = "-";
+
+/// The last statement before the place from which a stored description holds.
+#[derive(Debug)]
+pub(super) enum After {
+    /// Its resume point was past the statement. The point that was stored may be an earlier one.
+    Passed(ResumePoint),
+    /// Its resume point was before the statement.
+    Ahead(ResumePoint),
+}
 
 #[derive(Debug)]
 pub(super) struct Description {
@@ -18,10 +28,10 @@ pub(super) struct Description {
     /// The stored form, if the schema was built from catalog rows:
     ///
     /// ```text
-    /// layout database table value,value,… value,value,… …
+    /// [<passed | >ahead] layout database table value,value,… value,value,… …
     /// ```
     ///
-    /// Each part is in Base64. Released forms must stay readable.
+    /// Each part is in Base64. This field lacks the first part, which is an [`After`]. Released forms must stay readable.
     pub(super) line: Option<String>,
 }
 
@@ -42,16 +52,32 @@ impl Description {
         Ok(Self { layout: layout.into(), schema, line: Some(parts.join(" ")) })
     }
 
-    /// Reads the stored form. Returns `None` if it is malformed.
-    pub(super) fn parse(line: &str) -> Option<Self> {
+    /// The stored form of a description that holds after this statement, if it can be stored.
+    pub(super) fn stored(&self, after: Option<After>) -> Option<String> {
+        let line = self.line.as_ref()?;
+        Some(match after {
+            None => line.clone(),
+            Some(After::Passed(statement)) => format!("<{} {line}", BASE64.encode(statement.to_string())),
+            Some(After::Ahead(statement)) => format!(">{} {line}", BASE64.encode(statement.to_string())),
+        })
+    }
+
+    /// Reads the stored form, and the statement after which it holds. Returns `None` if it is malformed.
+    pub(super) fn parse(line: &str) -> Option<(Self, Option<After>)> {
         let decode = |part: &str| BASE64.decode(part).ok();
         let value = |part: &str| if part == NULL { Some(None) } else { decode(part).map(Some) };
+        let statement = |part: &str| String::from_utf8(decode(part)?).ok()?.parse().ok();
 
-        let mut parts = line.split(' ');
+        let mut parts = line.split(' ').peekable();
+        let after = match parts.next_if(|part| part.starts_with(['<', '>'])).and_then(|part| part.split_at_checked(1)) {
+            Some(("<", part)) => Some(After::Passed(statement(part)?)),
+            Some((_, part)) => Some(After::Ahead(statement(part)?)),
+            None => None,
+        };
         let layout = decode(parts.next()?)?;
         let database = String::from_utf8(decode(parts.next()?)?).ok()?;
         let table = String::from_utf8(decode(parts.next()?)?).ok()?;
         let rows = parts.map(|row| row.split(',').map(value).collect()).collect::<Option<Vec<_>>>()?;
-        Self::from_catalog(&layout, &database, &table, &rows).ok()
+        Some((Self::from_catalog(&layout, &database, &table, &rows).ok()?, after))
     }
 }

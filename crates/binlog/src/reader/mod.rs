@@ -25,13 +25,16 @@
 //! # Table descriptions
 //!
 //! The reader keeps what you pass to [`Table::set_catalog`], also across binlog files, until the table's logged
-//! definition differs, or until it reads an ALTER, CREATE, DROP or RENAME statement that contains the table's name.
+//! definition differs, or until a statement creates, drops or renames the table, or may alter its columns
+//! ([`Query::table_changes`](crate::event::Query::table_changes)). A statement that is not understood counts as changing
+//! every table whose name it contains.
 //!
 //! To keep it across a restart, store the [`Descriptions`] that come with a resume point, and pass them to
 //! [`BinlogReader::restore_descriptions`]. A backlog then keeps its column names although its table has been altered
 //! since. Store both atomically if you can, and otherwise the descriptions first. Discard them if you resume elsewhere.
 //!
-//! * Only tables whose rows the reader has seen since their last change are described.
+//! * Only tables whose rows the reader has seen since their last change are described. The others must be looked up,
+//!   and the catalog may already be ahead of their rows. A [`Lookahead`] detects that.
 //! * A change with `sql_log_bin=0` goes unnoticed if the logged definition stays the same, as it does for a renamed
 //!   column. After one, start a new reader without the stored descriptions.
 //!
@@ -47,6 +50,7 @@ mod description;
 mod field;
 mod history;
 mod item;
+mod lookahead;
 mod progress;
 mod resume;
 mod state;
@@ -57,12 +61,11 @@ pub use control::{Outcome, Xid};
 pub use field::{Field, Image};
 pub use history::Descriptions;
 pub use item::{Entry, Item};
+pub use lookahead::Lookahead;
 pub use resume::ResumePoint;
 pub use table::Table;
 
 pub use crate::table::Missing;
-
-use std::sync::Arc;
 
 use bytes::Bytes;
 
@@ -131,8 +134,8 @@ impl BinlogReader {
             return Err(Error::other("the stored table descriptions are malformed; delete them".into()));
         };
 
-        for description in descriptions {
-            self.state.tables.history.insert(&Arc::new(description), self.state.progress.version());
+        for (description, after) in descriptions {
+            self.state.tables.history.restore(description, after, self.state.progress.resume_point());
         }
         Ok(())
     }

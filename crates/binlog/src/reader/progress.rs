@@ -20,9 +20,26 @@ struct Boundary {
     version: u64,
 }
 
+/// The end of an event, which may be inside a transaction.
+#[derive(Clone, Debug)]
+pub(super) struct Place {
+    pub(super) position: Position,
+    /// The last offset up to there at which a dump can start.
+    dump_offset: u64,
+}
+
+impl Place {
+    /// The start of a dump that has every later event.
+    pub(super) fn dump_start(&self) -> Position {
+        Position::new(self.position.file.clone(), self.dump_offset)
+    }
+}
+
 #[derive(Debug)]
 pub(super) struct Progress {
     tracker: PositionTracker,
+    /// See [`Place`].
+    dump_offset: u64,
     /// The last boundary between transactions.
     boundary: Boundary,
     /// The [version](super::history) of the tables at the current position.
@@ -40,6 +57,7 @@ impl Progress {
         let position =
             if let ResumePoint::Position(position) = &start { position.clone() } else { Position::new("", 4) };
         Self {
+            dump_offset: position.offset,
             tracker: PositionTracker::new(position),
             boundary: Boundary { point: start, version: 0 },
             version: 0,
@@ -90,6 +108,32 @@ impl Progress {
             _ => {}
         }
         self.tracker.follow(event);
+        if self.can_dump_from(self.position().offset) {
+            self.dump_offset = self.position().offset;
+        }
+    }
+
+    /// A dump cannot start at a computed position, or beyond 4 GiB. The next file follows right after such a transaction.
+    fn can_dump_from(&self, offset: u64) -> bool {
+        self.tracker.is_stated() && u32::try_from(offset).is_ok()
+    }
+
+    pub(super) fn place(&self) -> Place {
+        Place { position: self.position().clone(), dump_offset: self.dump_offset }
+    }
+
+    /// Identifies the statement that was just read, in a form that resume points can be compared with.
+    pub(super) fn statement_id(&self, gtid: Option<AnyGtid>) -> Option<ResumePoint> {
+        match self.boundary.point {
+            // A statement that was skipped before it may have changed a table.
+            _ if self.is_frozen => None,
+            ResumePoint::Position(_) => Some(self.position().clone().into()),
+            _ => gtid.map(ResumePoint::of_gtid),
+        }
+    }
+
+    pub(super) fn has_undecided_xa(&self) -> bool {
+        !self.prepared.is_empty()
     }
 
     pub(super) const fn freeze(&mut self) {
@@ -98,11 +142,10 @@ impl Progress {
 
     /// Records a boundary `back` bytes before the current position. Returns whether the resume point has changed.
     pub(super) fn mark_boundary(&mut self, back: u32) -> bool {
-        let ResumePoint::Position(boundary) = &mut self.boundary.point else { return false };
         let Position { file, offset } = self.tracker.position();
         let offset = offset.saturating_sub(back.into());
-        // A dump cannot start beyond 4 GiB. The next file follows right after such a transaction.
-        let is_usable = self.tracker.is_stated() && u32::try_from(offset).is_ok() && !self.is_frozen;
+        let is_usable = self.can_dump_from(offset) && !self.is_frozen;
+        let ResumePoint::Position(boundary) = &mut self.boundary.point else { return false };
         if !is_usable || (offset == boundary.offset && *file == boundary.file) {
             return false;
         }

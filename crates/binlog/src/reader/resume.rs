@@ -1,16 +1,17 @@
 use core::fmt;
 use core::str::FromStr;
 
-use millstream_wire::DumpStart;
+use millstream_wire::{BinlogPosition, DumpStart};
 
 use crate::error::Error;
-use crate::gtid::{GtidSet, MariaGtidPos};
+use crate::gtid::{AnyGtid, GtidSet, MariaGtidPos};
 use crate::position::Position;
 
 /// A place between two transactions, from which reading can continue. A reader reports the kind that it started with.
 ///
-/// To start at the server's current GTIDs, parse `gtid:` followed by MySQL's `@@global.gtid_executed`, or
-/// `mariadb-gtid:` followed by MariaDB's `@@gtid_binlog_pos`.
+/// To start at the end of the binlog, convert the result of `Connection::binlog_position` with `into`. To start at the
+/// server's current GTIDs, parse `gtid:` followed by MySQL's `@@global.gtid_executed`, or `mariadb-gtid:` followed by
+/// MariaDB's `@@gtid_binlog_pos`.
 ///
 /// Store it as text, and convert it into a [`DumpStart`] to connect again:
 ///
@@ -32,6 +33,33 @@ pub enum ResumePoint {
     Gtids(GtidSet),
     /// MariaDB: the last GTID of each domain. It stays valid after a failover.
     MariaGtids(MariaGtidPos),
+}
+
+impl ResumePoint {
+    /// The point that consists of only this GTID.
+    pub(super) fn of_gtid(gtid: AnyGtid) -> Self {
+        match gtid {
+            AnyGtid::MySql(gtid) => Self::Gtids([gtid].into_iter().collect()),
+            AnyGtid::Maria(gtid) => Self::MariaGtids([gtid].into_iter().collect()),
+        }
+    }
+
+    /// Whether this point is known to be at or after `other`.
+    pub(super) fn includes(&self, other: &Self) -> bool {
+        match (self, other) {
+            (Self::Position(own), Self::Position(other)) => own >= other,
+            (Self::Gtids(own), Self::Gtids(other)) => own.is_superset(other),
+            (Self::MariaGtids(own), Self::MariaGtids(other)) => own.is_superset(other),
+            _ => false,
+        }
+    }
+}
+
+/// Uses the file and the offset, not the GTIDs.
+impl From<BinlogPosition> for ResumePoint {
+    fn from(position: BinlogPosition) -> Self {
+        Self::Position(position.into())
+    }
 }
 
 impl From<Position> for ResumePoint {

@@ -68,7 +68,7 @@ impl State {
                     has_changes: false,
                 }))
             }
-            EventBody::TableMap(map) => self.tables.define(&map).map(Item::Table),
+            EventBody::TableMap(map) => self.tables.define(&map, self.progress.place()).map(Item::Table),
             EventBody::Rows(rows) => self.rows(rows.table_id, rows.is_statement_end(), Encoded::Plain(rows)),
             EventBody::CompressedRows(rows) => {
                 self.rows(rows.table_id(), rows.is_statement_end(), Encoded::Compressed(rows, inflater))
@@ -101,7 +101,7 @@ impl State {
 
     /// Call this where statements may be missing from what the reader sees.
     pub(super) fn outdate_descriptions(&mut self) {
-        self.tables.history.outdate(self.progress.next_version(), |_| true);
+        self.tables.history.outdate(self.progress.next_version(), None, |_| true);
     }
 
     fn begin<'a>(&mut self, transaction: Transaction) -> Item<'a> {
@@ -114,6 +114,9 @@ impl State {
         let gtid = self.open.take().and_then(|open| open.gtid);
         self.tables.end_transaction();
         self.progress.end(&outcome, gtid, is_empty)?;
+        if matches!(outcome, Outcome::XaCommit(_) | Outcome::XaRollback(_)) && !self.progress.has_undecided_xa() {
+            self.tables.history.discard_awaited();
+        }
         Ok(Item::End {
             outcome,
             gtid,
@@ -157,7 +160,8 @@ impl State {
 
                 if let Some(ddl) = Ddl::of(&query) {
                     let version = self.progress.next_version();
-                    self.tables.history.outdate(version, |schema| ddl.may_change(&schema.database, &schema.table));
+                    let id = self.progress.statement_id(open.and_then(|open| open.gtid));
+                    self.tables.history.outdate(version, id, |schema| ddl.may_change(&schema.database, &schema.table));
                 }
                 Item::Statement(query)
             }

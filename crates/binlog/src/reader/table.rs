@@ -6,11 +6,12 @@ use std::sync::{Arc, OnceLock};
 
 use super::description::Description;
 use super::history::History;
+use super::progress::Place;
 use crate::catalog;
 use crate::error::Error;
 use crate::event::{OwnedTableMap, TableMap};
-use crate::table::TableSchema;
 use crate::table::metadata::Described;
+use crate::table::{Missing, TableSchema};
 
 /// Beyond this many tables, or bytes of their TABLE_MAP events, only those of the current statement are kept.
 const CACHED_TABLES: usize = 10_000;
@@ -31,6 +32,8 @@ pub struct Table {
     map: OwnedTableMap,
     described: OnceLock<Described>,
     lookup: Lookup,
+    /// The end of its latest TABLE_MAP event.
+    pub(super) place: Place,
     /// The last statement that used it.
     statement: u64,
     /// The last transaction that used it.
@@ -50,12 +53,13 @@ enum Lookup {
 }
 
 impl Table {
-    fn new(map: &TableMap<'_>) -> Self {
+    fn new(map: &TableMap<'_>, place: Place) -> Self {
         Self {
             tag: None,
             map: OwnedTableMap::new(map),
             described: OnceLock::new(),
             lookup: Lookup::Untried,
+            place,
             statement: 0,
             transaction: 0,
         }
@@ -90,7 +94,8 @@ impl Table {
         catalog::query(self.database(), self.name())
     }
 
-    /// Adds the facts that the binlog lacks. See [what a catalog cannot know](catalog#what-a-catalog-cannot-know).
+    /// Adds the facts that the binlog lacks. It trusts that the table has not been altered since these rows were
+    /// written; [`Lookahead::set_catalog`](super::Lookahead::set_catalog) checks that.
     ///
     /// # Errors
     /// Fails if the table has since been dropped or visibly altered ([`Error::schema_mismatch`]), or has an unsupported
@@ -119,7 +124,9 @@ impl Table {
         Ok(())
     }
 
-    fn postpone_lookup(&mut self) {
+    /// Records a failed lookup, so that [`needs_catalog`](Self::needs_catalog) does not ask again at once. The methods
+    /// that supply a description do this when they fail.
+    pub fn postpone_lookup(&mut self) {
         let interval = match self.lookup {
             Lookup::Untried => 1,
             Lookup::Failed { interval, .. } => interval.saturating_mul(2).min(MAX_RETRY_INTERVAL),
@@ -134,6 +141,12 @@ impl Table {
     /// Fails if the TABLE_MAP event is malformed, or if the rows cannot be decoded without the catalog.
     pub fn schema(&self) -> Result<&TableSchema, Error> {
         Ok(&self.described()?.schema)
+    }
+
+    /// The fact that some values of a column need, and that neither the binlog nor the catalog has supplied.
+    #[must_use]
+    pub fn missing(&self, ordinal: usize) -> Option<Missing> {
+        *self.described().ok()?.missing.get(ordinal)?
     }
 
     pub(super) fn described(&self) -> Result<&Described, Error> {
@@ -189,7 +202,7 @@ impl Tables {
         self.bytes = self.by_id.values().map(|table| table.definition().len()).sum();
     }
 
-    pub(super) fn define(&mut self, map: &TableMap<'_>) -> Result<&mut Table, Error> {
+    pub(super) fn define(&mut self, map: &TableMap<'_>, place: Place) -> Result<&mut Table, Error> {
         if self.get(map.table_id).is_none_or(|known| known.definition() != map.definition()) {
             self.make_room(map)?;
         }
@@ -197,7 +210,7 @@ impl Tables {
             Entry::Occupied(known) => known.into_mut(),
             Entry::Vacant(slot) => {
                 self.bytes = self.bytes.saturating_add(map.definition().len());
-                let table = slot.insert(Table::new(map));
+                let table = slot.insert(Table::new(map, place.clone()));
                 if let Some(description) = self.history.get(map.layout()) {
                     // A restored description that does not fit leaves the table to be looked up.
                     table.describe(Arc::clone(description)).ok();
@@ -211,6 +224,7 @@ impl Tables {
         {
             *left = left.saturating_sub(1);
         }
+        table.place = place;
         table.statement = self.statement;
         table.transaction = self.transaction;
         self.lent = Some(map.table_id);

@@ -1,6 +1,7 @@
 //! When the reader asks for the catalog, and what it remembers.
 
-use millstream_binlog::{BinlogReader, Item};
+use millstream_binlog::reader::Lookahead;
+use millstream_binlog::{BinlogReader, Item, Position};
 
 use super::{ending_at, insert, prepare, primed, query, reader, table_map};
 use crate::fuzz::{event_of, format_description};
@@ -132,7 +133,7 @@ fn only_a_statement_that_can_change_the_table_outdates_its_description() {
     for (table, database, sql, expected) in [
         ("t", "d", &b"ALTER TABLE t RENAME COLUMN a TO b"[..], true),
         ("t", "", b"/* tool */ alter table `D`.`T` change a b tinyint", true),
-        ("t", "d", b"/*!50100ALTER TABLE*/ /*!50100t*/ FORCE", true),
+        ("t", "d", b"/*!50100ALTER TABLE*/ /*!50100t*/ DROP a", true),
         ("t", "d", b"RENAME TABLE x TO y, u TO t", true),
         ("t", "d", b"CREATE OR REPLACE TABLE t (b TINYINT)", true),
         ("t", "e", b"DROP TABLE d.t", true),
@@ -144,6 +145,22 @@ fn only_a_statement_that_can_change_the_table_outdates_its_description() {
         ("t", "e", b"ALTER TABLE t ADD b INT", false),
         ("t", "d", b"TRUNCATE TABLE t", false),
         ("t", "d", b"ANALYZE TABLE t", false),
+        ("t", "e", b"DROP DATABASE D", true),
+        ("t", "d", b"DROP DATABASE t", false),
+        ("t", "d", b"CREATE VIEW v AS SELECT a FROM t", false),
+        ("t", "d", b"CREATE TRIGGER g AFTER INSERT ON t FOR EACH ROW DO 1", false),
+        ("t", "d", b"CREATE TABLE u (t INT REFERENCES t (a))", false),
+        ("t", "d", b"CREATE TABLE IF NOT EXISTS t (b TINYINT)", false),
+        ("t", "d", b"ALTER TABLE t ADD INDEX (a)", false),
+        ("t", "d", b"ALTER TABLE e.t DROP d", false),
+        ("t", "d", b"ALTER TABLE u RENAME t", true),
+        // These are not understood.
+        ("t", "d", b"FUTURE STATEMENT ON t", true),
+        ("t", "d", b"FUTURE STATEMENT ON u", false),
+        ("t", "e", b"RENAME DATABASE d TO f", true),
+        ("t", "d", b"/*M! CREATE VIEW v AS */ DROP TABLE t", true),
+        // The server writes this in UTF-8, whatever the session's character set is.
+        ("zoë", "d", "DROP TABLE `zoÃ«`".as_bytes(), true),
     ] {
         assert_eq!(outdates(table, database, sql), expected, "{}", sql.escape_ascii());
     }
@@ -152,7 +169,7 @@ fn only_a_statement_that_can_change_the_table_outdates_its_description() {
 #[test]
 fn a_table_that_keeps_its_id_after_a_statement_keeps_its_description() {
     let mut follower = behind();
-    follower.read(&[query("CREATE TABLE d.copy LIKE d.t")]);
+    follower.read(&[query("FUTURE STATEMENT ON d.t")]);
     assert_eq!(follower.insert(1), "old=7");
     follower.read(&rotation());
     assert_eq!(follower.insert(2), "old=7");
@@ -199,9 +216,71 @@ fn the_stored_descriptions_stay_with_a_resume_point_that_xa_holds() {
 }
 
 #[test]
+fn descriptions_from_after_an_undecided_xa_transaction_survive_restarts() {
+    let xa = [query("XA START X'01',X'',1"), table_map(1), insert(1, 7), prepare(1)];
+    let alter = [query("ALTER TABLE d.t RENAME COLUMN old TO new")];
+    let mut first = behind();
+    let held_at = first.offset;
+    first.read(&xa);
+    first.read(&alter);
+    assert_eq!(first.insert(2), "new=7");
+
+    let replay = |stopped: &Follower| {
+        let mut follower = stopped.restarted("later");
+        follower.offset = held_at;
+        follower.read(&xa);
+        follower
+    };
+    // The second program stops before it has reached the ALTER again.
+    let mut third = replay(&replay(&first));
+    third.read(&alter);
+    third.insert(2);
+    assert_eq!((third.rows, third.lookups), (vec!["old=7".to_owned(), "new=7".to_owned()], 0));
+
+    // If the ALTER does not come, as after a failover, its description is not kept for long.
+    let mut elsewhere = replay(&first);
+    elsewhere.read(&[query("XA COMMIT X'01',X'',1")]);
+    assert_eq!(elsewhere.stored, behind().stored);
+}
+
+#[test]
+fn a_lookahead_rejects_the_catalog_unless_it_has_seen_that_nothing_has_changed() {
+    let verdict = |later: Option<Vec<u8>>| {
+        let mut reader = primed();
+        let map = ending_at(100, table_map(1));
+        let mut items = reader.read(&map).unwrap();
+        let Some(Item::Table(table)) = items.next().unwrap() else { panic!("no table") };
+
+        let mut lookahead = Lookahead::default();
+        if let Some(event) = later {
+            assert_eq!(lookahead.start(table), Position::new("b.1", 100).into());
+            lookahead.read(&format_description("8.4.0")).unwrap();
+            lookahead.read(&ending_at(200, event)).unwrap();
+            assert_eq!(lookahead.start(table), Position::new("b.1", 200).into());
+        }
+        let result = lookahead.set_catalog(table, &[catalog_row("a")]).map_err(|error| error.to_string());
+        assert!(!table.needs_catalog());
+        assert_eq!(table.schema().unwrap().columns[0].name, if result.is_ok() { "a" } else { "@1" });
+        result
+    };
+
+    assert_eq!(verdict(Some(query("ALTER TABLE d.u DROP a"))), Ok(()));
+    for change in [query("ALTER TABLE d.t RENAME COLUMN b TO a"), event_of(26, b"\x01\0\x04lost")] {
+        assert!(verdict(Some(change)).unwrap_err().contains("rows of d.t before b.1:200"));
+    }
+    assert!(verdict(None).unwrap_err().contains("has not read"));
+}
+
+#[test]
 fn the_stored_form_stays_readable_and_is_checked() {
     let stored = "AWQAAXQAAQEAAA== ZA== dA== b2xk,Tk8=,dGlueWludA==,dGlueWludA==,-,-,-,-,-,-,MA==,MA==\n";
     assert_eq!(behind().stored, stored);
+
+    for (start, prefix, expected) in [("b.1:9", '<', "old=7"), ("b.1:8", '<', "new=7"), ("b.1:9", '>', "new=7")] {
+        // The description holds after the statement that ends at b.1:9.
+        let stopped = Follower { reader: reader(start), stored: format!("{prefix}Yi4xOjk= {stored}"), ..behind() };
+        assert_eq!(stopped.restarted("new").insert(1), expected, "{start} {prefix}");
+    }
 
     for length in 1..stored.len() - 5 {
         let error = reader("b.1:4").restore_descriptions(&stored[..length]).unwrap_err();

@@ -67,8 +67,24 @@ fn survives_kills(server: &Server, by_gtid: bool) {
     process.kill().unwrap();
     // The backlog keeps its column names, although the catalog no longer has them.
     sql("DELETE FROM n WHERE a = 3; ALTER TABLE n RENAME COLUMN a TO b; UPDATE n SET b = 4");
-    let _process = start();
+    process = start();
     expect("delete $db.n: a=3|COMMIT|ALTER TABLE n RENAME COLUMN a TO b|COMMIT|update $db.n: b=2 -> b=4|COMMIT|");
+
+    // A copy does not make it forget them. Between two ALTERs, it cannot know them, and must not use today's.
+    await_stored();
+    process.kill().unwrap();
+    let backlog = [
+        ("CREATE TABLE copy LIKE n", ""),
+        ("INSERT INTO n VALUES (11)", "insert $db.n: b=11"),
+        ("ALTER TABLE n RENAME COLUMN b TO c", ""),
+        ("DELETE FROM n WHERE c = 11", "delete $db.n: @1=11"),
+        ("ALTER TABLE n RENAME COLUMN c TO b", ""),
+    ];
+    sql(&backlog.map(|(statement, _)| statement).join(";"));
+    let _process = start();
+    expect(
+        &backlog.map(|(statement, row)| format!("{}|COMMIT|", if row.is_empty() { statement } else { row })).concat(),
+    );
 
     if is_mariadb {
         sql("CREATE TABLE m (c INT) ENGINE = MyISAM; BEGIN; INSERT INTO n VALUES (5); SAVEPOINT `s 1`; INSERT INTO n VALUES (6);
@@ -85,8 +101,8 @@ fn survives_kills(server: &Server, by_gtid: bool) {
     assert!(fs::read_to_string(&err).unwrap().contains("reconnecting"));
 
     // The catalog connection is lost while it is idle, and is next needed inside a transaction.
-    sql("CREATE TABLE late (d INT)");
-    expect("CREATE TABLE late (d INT)|COMMIT|");
+    sql("CREATE TABLE late (d INT) CONNECTION 'mysql://u:secret@h'");
+    expect("CREATE TABLE late (d INT) CONNECTION '***'|COMMIT|");
     for row in server.sql("SELECT ID FROM information_schema.PROCESSLIST WHERE USER = 'repl' AND COMMAND = 'Sleep'") {
         // Only fails if the session has already ended.
         server.try_sql(&format!("KILL {}", row[0])).ok();

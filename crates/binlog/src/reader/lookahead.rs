@@ -1,0 +1,126 @@
+//! Finds out whether the catalog is ahead of the rows that are being read.
+
+use std::collections::VecDeque;
+
+use millstream_wire::DumpStart;
+
+use super::control::Control;
+use super::ddl::Ddl;
+use super::progress::Progress;
+use super::table::Table;
+use crate::decoder::{DecoderOptions, EventDecoder};
+use crate::error::Error;
+use crate::event::{EventBody, Inflater};
+use crate::position::Position;
+
+/// Beyond this many statements, the oldest ones count as changing every table.
+const MAX_STATEMENTS: usize = 100_000;
+
+/// Checks that the catalog still describes a table's rows, by reading the statements that follow them in the binlog.
+///
+/// The catalog describes today's table. If a reader is behind an ALTER, it would give older rows wrong names. With a
+/// lookahead, such rows get none. When a table [needs the catalog](Table::needs_catalog):
+///
+/// 1. Run its [query](Table::catalog_query).
+/// 2. After that, open a non-blocking dump at [`start`](Self::start), and [`read`](Self::read) all of its events.
+/// 3. Call [`set_catalog`](Self::set_catalog).
+///
+/// The example `follow` does this. Keep one lookahead for each reader and server: it reads each part of the binlog only
+/// once, however many tables are looked up. It cannot see a change that is made with `sql_log_bin=0`.
+#[derive(Debug)]
+pub struct Lookahead {
+    decoder: EventDecoder,
+    inflater: Inflater,
+    /// From where the binlog has been read. `None` before the first dump.
+    from: Option<Position>,
+    /// How far it has been read.
+    progress: Option<Progress>,
+    /// The statements that may change columns, with their end positions, in binlog order.
+    statements: VecDeque<(Position, Ddl)>,
+    /// Before this position, any table may have changed.
+    gap: Option<Position>,
+}
+
+impl Default for Lookahead {
+    fn default() -> Self {
+        let options = DecoderOptions::default();
+        Self {
+            decoder: EventDecoder::new(options),
+            inflater: Inflater::new(options.max_event),
+            from: None,
+            progress: None,
+            statements: VecDeque::new(),
+            gap: None,
+        }
+    }
+}
+
+impl Lookahead {
+    /// Prepares for a new dump, and returns where it must start: at the table's rows, or where the last dump ended.
+    pub fn start(&mut self, table: &Table) -> DumpStart {
+        let reached = self.progress.as_ref().filter(|_| self.covers(table)).map(Progress::place);
+        let start = reached.as_ref().unwrap_or(&table.place).dump_start();
+        self.statements.retain(|(end, _)| table.place.position < *end && *end <= start);
+        self.from = Some(table.place.position.clone());
+
+        self.decoder = EventDecoder::new(DecoderOptions::default());
+        self.progress = Some(Progress::new(start.clone().into()));
+        start.into()
+    }
+
+    /// Whether the part of the binlog that has been read includes the table's place.
+    fn covers(&self, table: &Table) -> bool {
+        let Some((from, progress)) = self.from.as_ref().zip(self.progress.as_ref()) else { return false };
+        *from <= table.place.position && table.place.dump_start() <= *progress.position()
+    }
+
+    /// Reads the next event of the dump. It decodes no rows.
+    ///
+    /// # Errors
+    /// Fails if the event is corrupt or unsupported, or if no dump has been started. Do not pass further events then.
+    pub fn read(&mut self, raw: &[u8]) -> Result<(), Error> {
+        let Some(progress) = &mut self.progress else {
+            return Err(Error::other("call `Lookahead::start` before you read the first event".into()));
+        };
+        // A compressed transaction stays closed: a statement that changes an existing table is never part of one.
+        let event = self.decoder.decode(raw)?;
+        let query = match event.body {
+            EventBody::Query(query) => Some(query),
+            EventBody::CompressedQuery(packed) => Some(packed.open(&mut self.inflater)?),
+            _ => None,
+        };
+        progress.follow(&event);
+
+        if matches!(event.body, EventBody::Incident { .. }) {
+            self.gap = Some(progress.position().clone()).max(self.gap.take());
+        }
+        if let Some(ddl) = query.filter(|query| Control::parse(query.sql).is_none()).as_ref().and_then(Ddl::of) {
+            self.statements.push_back((progress.position().clone(), ddl));
+        }
+        if self.statements.len() > MAX_STATEMENTS {
+            self.gap = self.statements.pop_front().map(|(end, _)| end).max(self.gap.take());
+        }
+        Ok(())
+    }
+
+    /// Like [`Table::set_catalog`], unless a later statement may have changed the table's columns.
+    ///
+    /// # Errors
+    /// Fails in that case too. You can continue: the facts stay missing until the reader has passed the statement.
+    pub fn set_catalog<V: AsRef<[u8]>>(&self, table: &mut Table, rows: &[Vec<Option<V>>]) -> Result<(), Error> {
+        if !self.covers(table) {
+            table.postpone_lookup();
+            return Err(Error::other(format!("the lookahead has not read the binlog after the rows of {table}")));
+        }
+
+        let statements = self.statements.iter().rev().take_while(|(end, _)| *end > table.place.position);
+        let mut changes = statements.filter(|(_, ddl)| ddl.may_change(table.database(), table.name()));
+        let gap = self.gap.as_ref().filter(|gap| **gap > table.place.position);
+        let Some(changed) = changes.next().map(|(end, _)| end).max(gap) else { return table.set_catalog(rows) };
+
+        table.postpone_lookup();
+        Err(Error::other(format!(
+            "the catalog does not describe the rows of {table} before {changed}, where the table may have changed"
+        )))
+    }
+}
