@@ -102,7 +102,8 @@ impl Installation {
             Flavor::Mysql84 => return Self::of_conda(flavor, &["mysql-server=8.4.2", "mysql-client=8.4.2"]),
             // The plugins are in the package with the service files, which is fetched without its dependencies.
             Flavor::Mariadb105 => ("bullseye", &["mariadb-server-core-10.5"], &["mariadb-server-10.5"]),
-            Flavor::Mariadb1011 => ("bookworm", &["mariadb-server-core"], &["mariadb-server"]),
+            // The client package has `mariadb-binlog`.
+            Flavor::Mariadb1011 => ("bookworm", &["mariadb-server-core"], &["mariadb-server", "mariadb-client"]),
             Flavor::Mariadb118 => ("trixie", &["mariadb-server-core"], &["mariadb-server"]),
         };
         Ok(Self::unpacked(flavor, packages::root(suite, packages, alone)?))

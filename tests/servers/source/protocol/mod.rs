@@ -6,3 +6,4 @@ mod dump;
 mod query;
 mod tls;
 mod tool;
+mod tool_filters;

@@ -54,17 +54,21 @@ fn shows_what_the_file_holds(flavor: Flavor) {
     let mut of_file = lines(&home.finish(None, &[&args, &filter[..]].concat(), LIMIT));
     // The live dump and the file must give the same filtered events.
     of_file.retain(|line| line["file"] == file.as_str());
-    assert_eq!(live, of_file);
+    // Without row metadata, only the live dump has names and text, from the catalog.
+    let comparable = |mut lines: Vec<Value>| {
+        for line in lines.iter_mut().filter(|_| !flavor.has_row_metadata()) {
+            line.as_object_mut().unwrap().retain(|key, _| !key.starts_with("before") && !key.starts_with("after"));
+        }
+        lines
+    };
+    assert_eq!(comparable(live.clone()), comparable(of_file));
     let ops: Vec<&str> = live.iter().filter_map(|line| line["op"].as_str()).collect();
     assert_eq!(ops, ["insert", "insert", "update", "delete"]);
     let gtids = live.iter().all(|line| line["gtid"].as_str().is_some());
     assert!(gtids, "{live:?}");
-    let names = if flavor.has_row_metadata() { ["id", "v"] } else { ["@1", "@2"] };
     let update = live.iter().find(|line| line["op"] == "update").unwrap();
-    assert_eq!(update["before"][names[0]], "2");
-    if flavor.has_row_metadata() {
-        assert_eq!((&update["before"]["v"], &update["after"]["v"]), (&"b".into(), &"ü".into()));
-    }
+    assert_eq!(update["before"]["id"], "2");
+    assert_eq!((&update["before"]["v"], &update["after"]["v"]), (&"b".into(), &"ü".into()));
 
     // Select the same transaction by its GTID.
     let last = live.last().unwrap()["gtid"].as_str().unwrap();
@@ -148,6 +152,42 @@ fn follow_prints_live_changes_and_exits_cleanly_on_interrupt() {
     let output = run.finish(LIMIT);
     assert_eq!((output.exit.code, output.stderr.as_str()), (0, ""), "{output:?}");
     assert!(output.stdout.contains("# table tool_follow.t: 1 inserts"), "{output:?}");
+}
+
+#[test]
+fn a_live_server_supplies_the_right_names_or_none() {
+    for flavor in [server::mysql(), Flavor::Mariadb1011, Flavor::Mariadb118] {
+        let Some(server) = server::lease_of(flavor) else { continue };
+        let db = server::database();
+        server.sql("SET GLOBAL binlog_row_metadata = DEFAULT");
+        let (file, position) = server.position();
+        server.sql(&format!(
+            "CREATE DATABASE {db}; USE {db};
+             CREATE TABLE t (id INT UNSIGNED, old INT, score INT); INSERT INTO t VALUES (1, 10, 20);
+             CREATE TABLE kept (mail TEXT CHARSET latin1, b BLOB, e ENUM('x', '🎈') CHARSET utf8mb4)
+                 SELECT 'zoë@example.com' AS mail, 'note' AS b, '🎈' AS e;
+             FLUSH LOCAL BINARY LOGS; ALTER TABLE kept ADD INDEX (e); CREATE VIEW v AS SELECT * FROM kept;
+             ALTER TABLE t DROP old, ADD fresh INT; INSERT INTO t VALUES (4000000000, 30, 40)"
+        ));
+        let args = ["binlog", &url(server), "--from", &format!("{file}:{position}"), "--type", "insert"];
+        let rows = |output: &Output| {
+            assert_eq!(output.exit.code, 0, "{output:?}");
+            Vec::from_iter(output.stdout.lines().filter_map(|line| line.strip_prefix("\t+ "))).join("; ")
+        };
+
+        let output = home().finish(None, &args, LIMIT);
+        // The catalog shows `?` for the label.
+        let expected =
+            "@1=1, @2=10, @3=20; mail='zoë@example.com', b=_binary'note', e=2; id=4000000000, score=30, fresh=40";
+        assert_eq!(rows(&output), expected, "{flavor}");
+        assert!(output.stderr.starts_with(&format!("note: rows of {db}.t are shown without")), "{output:?}");
+        assert_eq!(output.stderr.lines().count(), 1, "{output:?}");
+
+        server.sql("REVOKE SELECT ON *.* FROM repl");
+        let output = home().finish(None, &args, LIMIT);
+        assert!(rows(&output).ends_with(", @2=30, @3=40") && output.stderr.contains("SELECT privilege"), "{output:?}");
+        server.sql("GRANT SELECT ON *.* TO repl; SET GLOBAL binlog_row_metadata = FULL");
+    }
 }
 
 #[test]

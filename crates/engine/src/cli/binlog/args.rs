@@ -27,7 +27,8 @@ pub struct BinlogArgs {
     /// Show only these tables' rows and statements. Use db.table with * and ?, or !db.table to exclude
     #[arg(short, long = "table", value_name = "PATTERN", value_delimiter = ',', help_heading = "Filters")]
     pub tables: Vec<String>,
-    /// Show only these event types: insert, update, delete, or a name from the output (query, gtid, xid, ...)
+    /// Show only these event types: insert, update, delete, or a name from the output (query, gtid, xid, ...), each
+    /// with its variants
     #[arg(long = "type", value_name = "TYPE", value_delimiter = ',', help_heading = "Filters")]
     pub types: Vec<String>,
     /// Show only transactions committed at or after this time: 2026-11-30T12:00:00Z (UTC if it has no offset), or Unix

@@ -168,7 +168,7 @@ fn file<W: Write>(
             )));
         }
         let place = Place { file: name, offset, end, bytes, inner: false };
-        if walk.raw(&mut reader, raw.bytes, place, is_shown)? == Flow::Stop {
+        if walk.raw(&mut reader, raw.bytes, place, is_shown, &mut |_, _| Flow::Next)? == Flow::Stop {
             break;
         }
     }

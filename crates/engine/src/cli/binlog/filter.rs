@@ -123,12 +123,33 @@ impl TableFilter {
         }
         Ok(filter)
     }
+
+    /// Whether a name in a statement can be a selected table. The server may ignore its case.
+    pub(crate) fn names(&self, database: &str, table: &str) -> bool {
+        let matches = |pattern: &Pattern| pattern.matches(database, table, NameCase::Insensitive);
+        (self.include.is_empty() || self.include.iter().any(matches)) && !self.excludes(database, table)
+    }
+
+    /// Like [`Self::names`], but without the patterns that select every table of a database.
+    pub(crate) fn names_explicitly(&self, database: &str, table: &str) -> bool {
+        let mut patterns = self.include.iter().filter(|pattern| pattern.table() != "*");
+        patterns.any(|pattern| pattern.matches(database, table, NameCase::Insensitive))
+            && !self.excludes(database, table)
+    }
+
+    pub(crate) fn names_database(&self, database: &str) -> bool {
+        self.include.is_empty() || self.include.iter().any(|p| p.matches_database(database, NameCase::Insensitive))
+    }
+
+    fn excludes(&self, database: &str, table: &str) -> bool {
+        self.exclude.iter().any(|pattern| pattern.matches(database, table, NameCase::Sensitive))
+    }
 }
 
 impl Captured for TableFilter {
     fn table(&self, database: &str, table: &str) -> bool {
-        let any = |list: &[Pattern]| list.iter().any(|p| p.matches(database, table, NameCase::Sensitive));
-        (self.include.is_empty() || any(&self.include)) && !any(&self.exclude)
+        let matches = |pattern: &Pattern| pattern.matches(database, table, NameCase::Sensitive);
+        (self.include.is_empty() || self.include.iter().any(matches)) && !self.excludes(database, table)
     }
 
     fn database(&self, database: &str) -> bool {
@@ -141,8 +162,8 @@ impl Captured for TableFilter {
 pub struct TypeFilter([bool; 256]);
 
 impl TypeFilter {
-    /// Parses event type names as they appear in the output. Case is ignored, and `-` may replace `_`. `insert`,
-    /// `update` and `delete` match all versions of those row events.
+    /// Parses event type names as they appear in the output. Case is ignored, and `-` may replace `_`. A name also
+    /// matches the variants of its type. `insert`, `update` and `delete` stand for the row events.
     ///
     /// # Errors
     /// Describes the first unknown name.
@@ -150,22 +171,15 @@ impl TypeFilter {
         let mut types = [false; 256];
         for name in names {
             let upper = name.as_ref().trim().to_ascii_uppercase().replace('-', "_");
-            let prefix = match upper.as_str() {
-                "INSERT" => Some("WRITE_ROWS"),
-                "UPDATE" => Some("UPDATE_ROWS"),
-                "DELETE" => Some("DELETE_ROWS"),
-                _ => None,
+            let wanted = match upper.as_str() {
+                "INSERT" => "WRITE_ROWS",
+                "UPDATE" => "UPDATE_ROWS",
+                "DELETE" => "DELETE_ROWS",
+                other => other,
             };
             let mut known = false;
             for (slot, code) in types.iter_mut().zip(0u8..=u8::MAX) {
-                let ty = EventType(code);
-                let matches = match prefix {
-                    Some(prefix) => {
-                        ty.name().starts_with(prefix)
-                            || (prefix == "UPDATE_ROWS" && ty == EventType::PARTIAL_UPDATE_ROWS)
-                    }
-                    None => ty.name() == upper && upper != "UNKNOWN",
-                };
+                let matches = wanted != "UNKNOWN" && is_variant(EventType(code), wanted);
                 *slot |= matches;
                 known |= matches;
             }
@@ -183,6 +197,26 @@ impl TypeFilter {
     fn contains(&self, ty: EventType) -> bool {
         self.0.get(usize::from(ty.0)).copied().unwrap_or(false)
     }
+}
+
+/// Whether `ty` is the type `name`, or has the same purpose in another version, on another server or with compression.
+fn is_variant(ty: EventType, name: &str) -> bool {
+    const SUFFIXES: [&str; 6] = ["", "_V1", "_V2", "_TAGGED", "_COMPRESSED", "_COMPRESSED_V1"];
+    let other_name = match ty {
+        EventType::ANONYMOUS_GTID | EventType::MARIADB_GTID => Some(EventType::GTID),
+        EventType::EXECUTE_LOAD_QUERY => Some(EventType::QUERY),
+        EventType::PARTIAL_UPDATE_ROWS => Some(EventType::UPDATE_ROWS),
+        EventType::WRITE_ROWS_COMPRESSED_V1 => Some(EventType::WRITE_ROWS_V1),
+        EventType::UPDATE_ROWS_COMPRESSED_V1 => Some(EventType::UPDATE_ROWS_V1),
+        EventType::DELETE_ROWS_COMPRESSED_V1 => Some(EventType::DELETE_ROWS_V1),
+        EventType::ANNOTATE_ROWS => Some(EventType::ROWS_QUERY),
+        EventType::ROWS_QUERY => Some(EventType::ANNOTATE_ROWS),
+        EventType::GTID_LIST => Some(EventType::PREVIOUS_GTIDS),
+        EventType::PREVIOUS_GTIDS => Some(EventType::GTID_LIST),
+        _ => None,
+    };
+    ty.name().strip_prefix(name).is_some_and(|suffix| SUFFIXES.contains(&suffix))
+        || other_name.is_some_and(|other| other.name() == name)
 }
 
 /// Where to start or stop reading: an offset and, optionally, a file name.
@@ -233,7 +267,8 @@ mod tests {
             (EventType::WRITE_ROWS_COMPRESSED, true),
             (EventType::UPDATE_ROWS, false),
             (EventType::GTID, true),
-            (EventType::GTID_TAGGED, false),
+            (EventType::GTID_TAGGED, true),
+            (EventType::GTID_LIST, false),
             (EventType::XA_PREPARE, true),
         ] {
             assert_eq!(types.contains(ty), want, "{ty}");
@@ -241,6 +276,25 @@ mod tests {
         assert!(TypeFilter::parse(&["update"]).unwrap().contains(EventType::PARTIAL_UPDATE_ROWS));
         for bad in ["", "unknown", "rowz"] {
             assert!(TypeFilter::parse(&[bad]).is_err(), "{bad}");
+        }
+    }
+
+    #[test]
+    fn a_name_selects_all_its_variants_and_nothing_else() {
+        for (name, expected) in [
+            ("query", "QUERY EXECUTE_LOAD_QUERY QUERY_COMPRESSED"),
+            ("query_compressed", "QUERY_COMPRESSED"),
+            ("gtid", "GTID ANONYMOUS_GTID GTID_TAGGED MARIADB_GTID"),
+            ("heartbeat", "HEARTBEAT HEARTBEAT_V2"),
+            ("rows_query", "ROWS_QUERY ANNOTATE_ROWS"),
+            ("gtid_list", "PREVIOUS_GTIDS GTID_LIST"),
+            ("write_rows", "WRITE_ROWS_V1 WRITE_ROWS WRITE_ROWS_COMPRESSED_V1 WRITE_ROWS_COMPRESSED"),
+            ("delete_rows_v1", "DELETE_ROWS_V1 DELETE_ROWS_COMPRESSED_V1"),
+            ("update_rows_compressed", "UPDATE_ROWS_COMPRESSED_V1 UPDATE_ROWS_COMPRESSED"),
+        ] {
+            let filter = TypeFilter::parse(&[name]).unwrap();
+            let selected = (0..=u8::MAX).map(EventType).filter(|ty| filter.contains(*ty)).map(EventType::name);
+            assert_eq!(Vec::from_iter(selected).join(" "), expected);
         }
     }
 

@@ -4,10 +4,12 @@
 use std::fmt::Display;
 
 use millstream_binlog::event::{Event, EventBody};
+use millstream_binlog::reader::Table;
 use millstream_binlog::value::TextForm;
-use millstream_binlog::{ColumnValue, Row, RowChange, TableSchema};
+use millstream_binlog::{ColumnType, Row, RowChange, TableSchema};
 
 use crate::cli::binlog::Place;
+use crate::cli::binlog::readings::{Cell, Reading};
 
 /// Appends `text` quoted and escaped.
 fn string(text: &str, out: &mut Vec<u8>) {
@@ -135,8 +137,10 @@ pub(crate) fn event(event: &Event<'_>, place: Place<'_>, gtid: Option<&str>, out
         },
         EventBody::Query(query) | EventBody::ExecuteLoadQuery(query) => {
             o.text("db", query.schema);
-            o.text("sql", &crate::cli::binlog::sql_text(query));
+            o.text("sql", query.text().as_bytes());
             o.raw("error_code", query.error_code);
+            o.raw("thread_id", query.thread_id);
+            o.raw("exec_time", query.exec_time);
         }
         EventBody::RowsQuery(sql) => o.text("sql", sql),
         EventBody::Xid(xid) => o.text("xid", xid.to_string().as_bytes()),
@@ -206,7 +210,7 @@ impl RowLines {
     }
 
     /// Appends one row change. Returns the number of values that are invalid for their types.
-    pub(crate) fn change(&mut self, change: &RowChange<'_, '_>, out: &mut Vec<u8>) -> u64 {
+    pub(crate) fn change(&mut self, change: &RowChange<'_, '_>, table: &Table, out: &mut Vec<u8>) -> u64 {
         out.extend_from_slice(&self.head.0);
         let op: &[u8] = match change {
             RowChange::Insert(_) => b"insert",
@@ -219,19 +223,21 @@ impl RowLines {
         self.row = self.row.saturating_add(1);
         let mut invalid = 0;
         match change {
-            RowChange::Insert(row) => self.image(",\"after\":{", *row, &mut invalid, out),
-            RowChange::Delete(row) => self.image(",\"before\":{", *row, &mut invalid, out),
+            RowChange::Insert(row) => self.image("after", *row, table, &mut invalid, out),
+            RowChange::Delete(row) => self.image("before", *row, table, &mut invalid, out),
             RowChange::Update { before, after } => {
-                self.image(",\"before\":{", *before, &mut invalid, out);
-                self.image(",\"after\":{", *after, &mut invalid, out);
+                self.image("before", *before, table, &mut invalid, out);
+                self.image("after", *after, table, &mut invalid, out);
             }
         }
         out.extend_from_slice(b"}\n");
         invalid
     }
 
-    fn image(&mut self, open: &str, row: Row<'_, '_>, invalid: &mut u64, out: &mut Vec<u8>) {
-        out.extend_from_slice(open.as_bytes());
+    /// Appends the object `side`, and `side_alt` if some values have another reading.
+    fn image(&mut self, side: &str, row: Row<'_, '_>, table: &Table, invalid: &mut u64, out: &mut Vec<u8>) {
+        out.extend([",\"", side, "\":{"].iter().flat_map(|part| part.bytes()));
+        let mut readings: Option<Object> = None;
         let mut first = true;
         for (i, value) in row.values() {
             let Some(column) = row.schema().columns.get(i) else { continue };
@@ -241,21 +247,31 @@ impl RowLines {
             first = false;
             string(&column.name, out);
             out.push(b':');
-            self.value(column, value, invalid, out);
+            let cell = Cell { column, missing: table.missing(i), value };
+            self.value(cell, invalid, out);
+
+            let Some(reading) = cell.other_reading() else { continue };
+            let readings = readings.get_or_insert_with(Object::new);
+            match reading {
+                Reading::Unsigned(n) if matches!(column.ty, ColumnType::BigInt { .. }) => {
+                    readings.text(&column.name, n.to_string().as_bytes());
+                }
+                Reading::Unsigned(n) => readings.raw(&column.name, n),
+                Reading::Text(text) | Reading::Binary(text) => readings.text(&column.name, &text),
+            }
         }
         out.push(b'}');
+
+        if let Some(Object(readings)) = readings {
+            out.extend_from_slice(format!(",\"{side}_alt\":").as_bytes());
+            out.extend_from_slice(&readings);
+            out.push(b'}');
+        }
     }
 
     /// Appends a column value as JSON. A value that is invalid for its type becomes `{"invalid":reason,"bytes":hex}`.
-    fn value(
-        &mut self,
-        column: &millstream_binlog::Column,
-        value: ColumnValue<'_>,
-        invalid: &mut u64,
-        out: &mut Vec<u8>,
-    ) {
-        self.scratch.clear();
-        match column.write_text(value, &mut self.scratch) {
+    fn value(&mut self, cell: Cell<'_>, invalid: &mut u64, out: &mut Vec<u8>) {
+        match cell.write_text(&mut self.scratch) {
             TextForm::Null => out.extend_from_slice(b"null"),
             TextForm::Number => out.extend_from_slice(&self.scratch),
             TextForm::Invalid(reason) => {

@@ -3,15 +3,18 @@
 use std::io::Write;
 
 use millstream_binlog::event::{Checksum, Event, EventBody};
+use millstream_binlog::reader::Table;
 use millstream_binlog::{
     BinlogReader, DecoderOptions, EventDecoder, EventType, GtidSet, MariaGtidPos, Position, PositionTracker,
 };
 use millstream_wire::statements::{Ask, statement};
 use millstream_wire::{BinlogDump, BinlogStream, ConnectOptions, DumpStart};
-use tokio::signal::unix::{SignalKind, signal};
 
+use crate::cli::binlog::catalog::Catalog;
 use crate::cli::binlog::error::Error;
-use crate::cli::binlog::walk::{Flow, Walk};
+use crate::cli::binlog::stats::Summary;
+use crate::cli::binlog::waiter::Waiter;
+use crate::cli::binlog::walk::{Flow, LookUp, Walk};
 use crate::cli::binlog::{Options, Place};
 
 /// A server to read the binlog from.
@@ -69,41 +72,29 @@ impl core::str::FromStr for LiveStart {
 
 pub(crate) fn read<W: Write>(live: &Live, options: &Options, walk: &mut Walk<'_, W>) -> Result<(), Error> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    runtime.block_on(Box::pin(follow(live, options, walk)))
-}
-
-async fn follow<W: Write>(live: &Live, options: &Options, walk: &mut Walk<'_, W>) -> Result<(), Error> {
-    let failed = |doing: &'static str| move |source| Error::Server { at: live.at.clone(), doing, source };
-    let mut interrupt = signal(SignalKind::interrupt())?;
-    let mut terminate = signal(SignalKind::terminate())?;
+    let _context = runtime.enter();
+    let mut waiter = Waiter::new(&runtime)?;
     // Until the stream is open, a signal needs no cleanup.
-    let mut stream = tokio::select! {
-        biased;
-        _ = interrupt.recv() => return Ok(()),
-        _ = terminate.recv() => return Ok(()),
-        opened = open(live) => opened?,
-    };
+    let Some(mut stream) = waiter.wait(Box::pin(open(live))).transpose()? else { return Ok(()) };
+
     let mut reader = Reader::new(options, walk);
-    let reading = failed("error while reading the binlog");
+    let mut catalog = Catalog::new(&live.connect);
+    let failed = |source| Error::Server { at: live.at.clone(), doing: "error while reading the binlog", source };
     loop {
-        let raw = match stream.try_next().map_err(&reading)? {
-            Some(raw) => raw,
-            None => {
-                // Flush before blocking, so that the user sees all events so far.
-                walk.flush()?;
-                let next = tokio::select! {
-                    biased;
-                    _ = interrupt.recv() => return Ok(()),
-                    _ = terminate.recv() => return Ok(()),
-                    next = stream.next() => next.map_err(&reading)?,
-                };
-                match next {
-                    Some(raw) => raw,
-                    None => return Ok(()),
-                }
-            }
+        let mut next = stream.try_next().map_err(failed)?;
+        if next.is_none() {
+            // Flush before blocking, so that the user sees all events so far.
+            walk.flush()?;
+            next = waiter.wait(stream.next()).transpose().map_err(failed)?.flatten();
+        }
+        let Some(raw) = next else { return Ok(()) };
+
+        let mut look_up = |table: &mut Table, summary: &mut Summary| {
+            let is_interrupted =
+                table.needs_catalog() && waiter.wait(Box::pin(catalog.describe(table, summary))).is_none();
+            if is_interrupted { Flow::Stop } else { Flow::Next }
         };
-        if reader.event(&raw, walk)? == Flow::Stop {
+        if reader.event(&raw, walk, &mut look_up)? == Flow::Stop {
             return Ok(());
         }
     }
@@ -137,20 +128,12 @@ async fn open(live: &Live) -> Result<BinlogStream, Error> {
             }
         }
     };
-    let mut dump = BinlogDump::new(start, live.server_id, one_time_uuid());
+    let mut dump = BinlogDump::with_random_id(start);
+    dump.server_id = live.server_id;
     dump.non_blocking = !live.follow;
     dump.register = false;
     dump.annotate_rows = true;
     connection.dump(dump).await.map_err(failed("cannot read the binlog"))
-}
-
-/// A unique replica UUID, so that the server disconnects no other replica.
-fn one_time_uuid() -> String {
-    let mut hex = format!("{:032x}", fastrand::u128(..));
-    for at in [8, 13, 18, 23] {
-        hex.insert(at, '-');
-    }
-    hex
 }
 
 /// Tracks the stream's binlog position.
@@ -174,7 +157,7 @@ impl Reader {
         }
     }
 
-    fn event<W: Write>(&mut self, raw: &[u8], walk: &mut Walk<'_, W>) -> Result<Flow, Error> {
+    fn event<W: Write>(&mut self, raw: &[u8], walk: &mut Walk<'_, W>, look_up: LookUp<'_>) -> Result<Flow, Error> {
         let before = self.tracker.position().clone();
         let decoded = match raw.get(4).map(|code| EventType(*code)) {
             Some(EventType::FORMAT_DESCRIPTION) => self.decoder.decode(raw),
@@ -207,7 +190,7 @@ impl Reader {
         }
         let place =
             Place { file: &at.file, offset: at.offset, end: end.unwrap_or(at.offset), bytes: length, inner: false };
-        walk.raw(&mut self.events, raw, place, is_shown)
+        walk.raw(&mut self.events, raw, place, is_shown, look_up)
     }
 }
 
@@ -230,12 +213,5 @@ mod tests {
         for bad in ["", "binlog", "b.000001:0", "b.000001:x", ":4", "now"] {
             assert!(bad.parse::<LiveStart>().is_err(), "{bad}");
         }
-    }
-
-    #[test]
-    fn a_one_time_uuid_is_well_formed() {
-        let uuid = one_time_uuid();
-        assert_eq!(uuid.len(), 36);
-        assert_eq!(uuid.parse::<millstream_binlog::Uuid>().unwrap().to_string(), uuid);
     }
 }

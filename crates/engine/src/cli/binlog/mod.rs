@@ -6,23 +6,25 @@
 //! list, or reported as an error with its file and offset.
 
 mod args;
+mod catalog;
 mod error;
 mod files;
 mod filter;
 mod json;
 mod live;
+mod mentions;
+mod readings;
 mod role;
 mod stats;
 mod text;
+mod waiter;
 mod walk;
 mod when;
 
-use std::borrow::Cow;
 use std::io::Write;
 use std::time::Instant;
 
 use millstream_binlog::EventType;
-use millstream_binlog::event::Query;
 
 pub use args::{BinlogArgs, Tls};
 pub use error::Error;
@@ -32,7 +34,6 @@ pub use live::{Live, LiveStart};
 pub use stats::{Amount, Summary, TableCount};
 pub use when::When;
 
-use crate::schema::ddl::{self, Classified, SkipRule};
 use walk::Walk;
 
 /// The output format.
@@ -113,17 +114,6 @@ pub fn run(options: &Options, out: &mut impl Write) -> (Summary, Result<(), Erro
         result = result.and_then(|()| Ok(written?));
     }
     (summary, result)
-}
-
-/// A statement for printing: in UTF-8 as far as its character set is known, without passwords.
-fn sql_text<'a>(query: &Query<'a>) -> Cow<'a, [u8]> {
-    let text = ddl::statement_text(query);
-    match ddl::classify_query(query) {
-        Classified::Skip(SkipRule::Account | SkipRule::OtherObject) | Classified::Unclassifiable => {
-            Cow::Owned(crate::schema::secret::redacted(&text).into_owned())
-        }
-        _ => text,
-    }
 }
 
 #[cfg(test)]

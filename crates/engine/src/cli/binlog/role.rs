@@ -1,11 +1,12 @@
 //! Classifies events by how the filters treat them.
 
-use millstream_binlog::Item;
 use millstream_binlog::event::{Event, EventBody};
+use millstream_binlog::{Item, Outcome};
 
 use crate::cli::binlog::filter::TableFilter;
+use crate::cli::binlog::mentions::concerns;
 use crate::cli::binlog::when::When;
-use crate::schema::ddl::{self, Classified, SkipRule, Verdict};
+use crate::schema::ddl::{self, Classified};
 
 /// The role of an event in its transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,6 +38,8 @@ pub(crate) fn transaction_time(event: &Event<'_>) -> When {
 pub(crate) fn role(event: &Event<'_>, item: &Item<'_>, tables: Option<&TableFilter>, in_transaction: bool) -> Role {
     match (item, &event.body) {
         (Item::Begin { .. }, _) | (_, EventBody::TransactionPayload(_)) => Role::Head,
+        // Its rows may be in an earlier file, so it is unknown whether they were shown.
+        (Item::End { outcome: Outcome::XaCommit(_) | Outcome::XaRollback(_), .. }, _) => Role::Statement(true),
         (Item::End { .. }, _) => Role::Control,
         (Item::Rows(_), _) => Role::Rows,
         (Item::Table(_), _)
@@ -46,18 +49,10 @@ pub(crate) fn role(event: &Event<'_>, item: &Item<'_>, tables: Option<&TableFilt
         (_, EventBody::ExecuteLoadQuery(query) | EventBody::Query(query)) => match ddl::classify_query(query) {
             Classified::Begin | Classified::XaStart(_) => Role::Head,
             Classified::XaEnd(_) | Classified::Savepoint => Role::Control,
-            statement => Role::Statement(tables.is_none_or(|tables| concerns(&statement, query.schema, tables))),
+            statement => Role::Statement(tables.is_none_or(|tables| concerns(query, &statement, tables))),
         },
         // An ignored event inside a transaction counts as part of it.
         (_, EventBody::Ignored { .. }) if in_transaction && !event.header.is_artificial() => Role::Context,
         _ => Role::Log,
-    }
-}
-
-/// Whether a statement may affect a table that the filter selects.
-fn concerns(statement: &Classified, database: &[u8], tables: &TableFilter) -> bool {
-    match ddl::concerns(statement, &String::from_utf8_lossy(database), tables) {
-        Verdict::Stop(_) => true,
-        Verdict::Skip(rule) => rule == SkipRule::NewTable,
     }
 }

@@ -100,6 +100,80 @@ fn an_index_stands_for_its_files_and_the_files_of_one_log_are_ordered_by_number(
     assert!(Input::expand(&["-".into(), "-".into()]).unwrap_err().is_usage());
 }
 
+/// A binlog of MariaDB without checksums and metadata, from the types and bodies of its events.
+fn output_for(events: &[(u8, Vec<u8>)], filter: Filter, format: Format) -> String {
+    let description = (15, format!("\x04\0{:\0<54}\x13\0\0\0\0\0", "10.11.6-MariaDB").into_bytes());
+    let mut log = b"\xfebin".to_vec();
+    for (ty, body) in [&description].into_iter().chain(events) {
+        let length = u32::try_from(body.len().saturating_add(19)).unwrap().to_le_bytes();
+        log.extend([&[0, 0, 0, 0, *ty, 0, 0, 0, 0][..], &length, &[0; 6], body].concat());
+    }
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, log).unwrap();
+
+    let mut out = Vec::new();
+    run(&Options { filter, ..options(file.path().into(), format) }, &mut out).1.unwrap();
+    String::from_utf8(out).unwrap()
+}
+
+/// A statement of thread 77 in the database `s`.
+fn query(sql: &str) -> (u8, Vec<u8>) {
+    (2, [b"\x4d\0\0\0\0\0\0\0\x01\0\0\0\0s\0", sql.as_bytes()].concat())
+}
+
+#[test]
+fn values_without_metadata_show_both_readings() {
+    // TINYINT, MEDIUMINT, BIGINT, INT, CHAR(9), and three times VARCHAR(20).
+    let map = b"\x01\0\0\0\0\0\0\0\x01s\0\x01t\0\x08\x01\x09\x08\x03\xfe\x0f\x0f\x0f\x08\xfe\x09\x14\0\x14\0\x14\0\0";
+    let numbers = [&[0xfe][..], &[0xff; 3], &[0xff; 8], &[5, 0, 0, 0]].concat();
+    let strings = b"\x04it's\x04K\xf6ln\x03\0\xffa\0";
+    let row = [&b"\x01\0\0\0\0\0\x01\0\x08\xff\0"[..], &numbers, strings].concat();
+    let shown =
+        |format| output_for(&[query("BEGIN"), (19, map.to_vec()), (23, row.clone())], Filter::default(), format);
+
+    let text = shown(Format::Text);
+    let expected = "\t+ @1=-2 (254), @2=-1 (16777215), @3=-1 (18446744073709551615), @4=5, @5='it''s', @6='K\\xf6ln', \
+        @7=0x00ff61, @8=''\n";
+    assert!(text.ends_with(expected) && text.contains("\tthread 77, 0 s, [s] BEGIN\n"), "{text}");
+
+    let json = shown(Format::Json);
+    let line: serde_json::Value = serde_json::from_str(json.lines().last().unwrap()).unwrap();
+    let others = serde_json::json!({
+        "@1": 254, "@2": 16_777_215, "@3": "18446744073709551615", "@5": "it's", "@6": "K\u{fffd}ln", "@8": "",
+    });
+    assert_eq!(line["after_alt"], others);
+    assert_eq!((&line["after"]["@1"], &line["after"]["@6"]), (&(-2).into(), &"4bf66c6e".into()));
+    assert!(json.contains("\"thread_id\":77,"), "{json}");
+}
+
+#[test]
+fn a_table_filter_keeps_the_statements_that_name_its_tables() {
+    for (patterns, sql, is_shown) in [
+        ("s.t", "ALTER TABLE t DROP INDEX k", true),
+        ("s.t", "DROP INDEX k ON `S`.`T`", true),
+        ("s.t", "OPTIMIZE TABLE u, t", true),
+        ("s.t", "GRANT SELECT ON s.t TO u", true),
+        ("s.t", "CREATE VIEW v AS SELECT s.t.a FROM u", true),
+        ("s.t", "CREATE TEMPORARY TABLE t (a INT)", true),
+        ("s.t", "DROP DATABASE s", true),
+        ("s.t", "XA COMMIT X'61',X'',1", true),
+        ("s.t", "XA ROLLBACK X'61',X'',1", true),
+        ("e.t", "CREATE TABLE e.child (a INT REFERENCES t (a))", true),
+        ("e.*", "CREATE TABLE copy LIKE e.t", true),
+        ("s.*,!s.tmp", "CREATE TABLE tmp SELECT * FROM t", true),
+        ("s.t", "ALTER TABLE e.t DROP INDEX k", false),
+        ("s.t", "ALTER TABLE tt COMMENT 't' /* t */", false),
+        ("e.t", "OPTIMIZE TABLE t", false),
+        ("s.*", "CREATE TABLE e.t (a INT)", false),
+        ("s.*,!s.tmp", "ALTER TABLE tmp ADD a INT", false),
+        ("!s.tmp", "DROP TABLE tmp", false),
+    ] {
+        let tables = TableFilter::parse(&Vec::from_iter(patterns.split(','))).unwrap();
+        let text = output_for(&[query(sql)], Filter { tables: Some(tables), ..Filter::default() }, Format::Text);
+        assert_eq!(text.contains(sql), is_shown, "{patterns}: {sql}");
+    }
+}
+
 #[test]
 fn a_file_without_a_format_description_is_refused() {
     let mut log = std::fs::read(fixture("xa.bin")).unwrap();

@@ -4,10 +4,12 @@ use std::fmt;
 use std::io::Write;
 
 use millstream_binlog::event::{Checksum, Event, EventBody, MariaGtidEvent, TwoPhaseAlter};
+use millstream_binlog::reader::Table;
 use millstream_binlog::value::TextForm;
-use millstream_binlog::{Column, ColumnValue, Row, RowChange, TableSchema};
+use millstream_binlog::{Row, RowChange, TableSchema};
 
 use crate::cli::binlog::Place;
+use crate::cli::binlog::readings::{Cell, Reading};
 use crate::cli::binlog::when::When;
 
 /// Bytes as text on one line: invalid UTF-8 replaced, control characters escaped.
@@ -96,7 +98,8 @@ fn details(body: &EventBody<'_>, rows: Option<(&TableSchema, u64)>, out: &mut Ve
             }
         },
         EventBody::Query(query) | EventBody::ExecuteLoadQuery(query) => {
-            put!(out, "\t[{}] {}", Escaped(query.schema), Escaped(&crate::cli::binlog::sql_text(query)));
+            put!(out, "\tthread {}, {} s, ", query.thread_id, query.exec_time);
+            put!(out, "[{}] {}", Escaped(query.schema), Escaped(query.text().as_bytes()));
             if query.error_code != 0 {
                 put!(out, " (failed with error {})", query.error_code);
             }
@@ -218,21 +221,21 @@ pub(crate) struct RowLines {
 
 impl RowLines {
     /// Appends one row change. Returns the number of values that are invalid for their types.
-    pub(crate) fn change(&mut self, change: &RowChange<'_, '_>, inner: bool, out: &mut Vec<u8>) -> u64 {
+    pub(crate) fn change(&mut self, change: &RowChange<'_, '_>, table: &Table, inner: bool, out: &mut Vec<u8>) -> u64 {
         if inner {
             out.extend_from_slice(b"  ");
         }
         let mut invalid = 0;
         match change {
-            RowChange::Insert(row) => self.image(b"\t+ ", *row, &mut invalid, out),
-            RowChange::Delete(row) => self.image(b"\t- ", *row, &mut invalid, out),
-            RowChange::Update { before, after } => self.update(*before, *after, &mut invalid, out),
+            RowChange::Insert(row) => self.image(b"\t+ ", *row, table, &mut invalid, out),
+            RowChange::Delete(row) => self.image(b"\t- ", *row, table, &mut invalid, out),
+            RowChange::Update { before, after } => self.update(*before, *after, table, &mut invalid, out),
         }
         out.push(b'\n');
         invalid
     }
 
-    fn image(&mut self, sign: &[u8], row: Row<'_, '_>, invalid: &mut u64, out: &mut Vec<u8>) {
+    fn image(&mut self, sign: &[u8], row: Row<'_, '_>, table: &Table, invalid: &mut u64, out: &mut Vec<u8>) {
         out.extend_from_slice(sign);
         let mut between: &[u8] = b"";
         for (i, value) in row.values() {
@@ -241,13 +244,13 @@ impl RowLines {
             between = b", ";
             name(&column.name, out);
             out.push(b'=');
-            self.value(column, value, invalid, out);
+            self.value(Cell { column, missing: table.missing(i), value }, invalid, out);
         }
     }
 
     /// Appends an update. With `binlog_row_image=MINIMAL`, a column may be in only one row image. Only that value is
     /// then shown, with `?` for an unknown old value.
-    fn update(&mut self, before: Row<'_, '_>, after: Row<'_, '_>, invalid: &mut u64, out: &mut Vec<u8>) {
+    fn update(&mut self, before: Row<'_, '_>, after: Row<'_, '_>, table: &Table, invalid: &mut u64, out: &mut Vec<u8>) {
         out.extend_from_slice(b"\t~ ");
         let mut between: &[u8] = b"";
         let mut old = before.values().peekable();
@@ -266,11 +269,12 @@ impl RowLines {
             let mut new_text = std::mem::take(&mut self.new);
             old_text.clear();
             new_text.clear();
+            let missing = table.missing(i);
             if let Some(value) = was {
-                self.value(column, value, invalid, &mut old_text);
+                self.value(Cell { column, missing, value }, invalid, &mut old_text);
             }
             if let Some(value) = is {
-                self.value(column, value, invalid, &mut new_text);
+                self.value(Cell { column, missing, value }, invalid, &mut new_text);
             }
             out.extend_from_slice(&old_text);
             if is.is_some() && (was.is_none() || old_text != new_text) {
@@ -283,9 +287,22 @@ impl RowLines {
     }
 
     /// Appends a value as a one-line SQL literal, or as `invalid(reason, 0x…)` if it is invalid for its type.
-    fn value(&mut self, column: &Column, value: ColumnValue<'_>, invalid: &mut u64, out: &mut Vec<u8>) {
-        self.scratch.clear();
-        match column.write_text(value, &mut self.scratch) {
+    fn value(&mut self, cell: Cell<'_>, invalid: &mut u64, out: &mut Vec<u8>) {
+        match cell.other_reading() {
+            Some(Reading::Unsigned(unsigned)) => {
+                put!(out, "{} ({unsigned})", cell.value);
+            }
+            Some(Reading::Text(text)) => quoted(&text, out),
+            Some(Reading::Binary(text)) => {
+                out.extend_from_slice(b"_binary");
+                quoted(&text, out);
+            }
+            None => self.literal(cell, invalid, out),
+        }
+    }
+
+    fn literal(&mut self, cell: Cell<'_>, invalid: &mut u64, out: &mut Vec<u8>) {
+        match cell.write_text(&mut self.scratch) {
             TextForm::Null => out.extend_from_slice(b"NULL"),
             TextForm::Number | TextForm::WideNumber => out.extend_from_slice(&self.scratch),
             TextForm::Hex => {
@@ -311,7 +328,9 @@ fn quoted(text: &[u8], out: &mut Vec<u8>) {
             if i > 0 {
                 out.extend_from_slice(b"\\\\");
             }
-            put!(out, "{}", Escaped(part));
+            for chunk in part.utf8_chunks() {
+                put!(out, "{}{}", Escaped(chunk.valid().as_bytes()), chunk.invalid().escape_ascii());
+            }
         }
     }
     out.push(b'\'');

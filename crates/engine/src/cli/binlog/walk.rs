@@ -9,9 +9,7 @@ use std::io::Write;
 
 use millstream_binlog::event::{Checksum, Event, EventBody, RowsEvent};
 use millstream_binlog::reader::{Entry, ReaderOptions, Table, TableRows};
-use millstream_binlog::{
-    AnyGtid, BinlogReader, DecoderOptions, EventType, Item, Position, Row, RowChange, TableSchema,
-};
+use millstream_binlog::{AnyGtid, BinlogReader, DecoderOptions, EventType, Item, Position, Row, RowChange};
 
 use crate::cli::binlog::error::Error;
 use crate::cli::binlog::filter::Filter;
@@ -34,11 +32,16 @@ pub(crate) enum Flow {
     Stop,
 }
 
+/// Supplies the facts that the binlog lacks about a table whose rows will be shown.
+pub(crate) type LookUp<'l> = &'l mut dyn FnMut(&mut Table, &mut Summary) -> Flow;
+
 /// The transaction that is being read.
 struct Group {
     /// Its GTID as text.
     gtid: Option<String>,
     chosen: bool,
+    /// Whether the table filter has selected one of its events, which the type filter may still hide.
+    concerned: bool,
     shown: bool,
 }
 
@@ -119,6 +122,7 @@ impl<'o, W: Write> Walk<'o, W> {
         raw: &[u8],
         place: Place<'_>,
         is_shown: bool,
+        look_up: LookUp<'_>,
     ) -> Result<Flow, Error> {
         let ty = raw.get(4).map(|code| EventType(*code));
         self.summary.read.add(place.bytes);
@@ -145,8 +149,8 @@ impl<'o, W: Write> Walk<'o, W> {
             }
             add(&mut self.summary.read.events, u64::from(inner));
             add(&mut self.summary.checksums, u64::from(self.checksums && !inner));
-            let flow =
-                self.event(&event, item, Place { inner, bytes: event.header.length.into(), ..place }, is_shown)?;
+            let place = Place { inner, bytes: event.header.length.into(), ..place };
+            let flow = self.event(&event, item, place, is_shown, look_up)?;
             // A transaction is decompressed only if it is selected.
             let is_payload = matches!(event.body, EventBody::TransactionPayload(_));
             if flow == Flow::Stop || is_payload && !(is_shown && self.is_chosen(Role::Head, &event)) {
@@ -175,6 +179,7 @@ impl<'o, W: Write> Walk<'o, W> {
         mut item: Item<'_>,
         place: Place<'_>,
         is_shown: bool,
+        look_up: LookUp<'_>,
     ) -> Result<Flow, Error> {
         let role = role(event, &item, self.filter.tables.as_ref(), self.group.is_some());
         if let Item::Begin { gtid, .. } = item {
@@ -188,9 +193,11 @@ impl<'o, W: Write> Walk<'o, W> {
         let ends = matches!(item, Item::End { .. });
         if let Item::Table(table) = &mut item
             && is_chosen
-            && table.tag.is_none()
         {
-            table.tag = Some(self.tag(table));
+            table.tag = table.tag.or_else(|| Some(self.tag(table)));
+            if table.tag != Some(FILTERED) && look_up(table, &mut self.summary) == Flow::Stop {
+                return Ok(Flow::Stop);
+            }
         }
         if is_shown && is_chosen {
             self.show(role, event, item, place)?;
@@ -205,7 +212,7 @@ impl<'o, W: Write> Walk<'o, W> {
     fn open(&mut self, gtid: Option<AnyGtid>, time: When) {
         self.close();
         let chosen = self.filter.transaction(gtid, time);
-        self.group = Some(Group { gtid: gtid.map(|id| id.to_string()), chosen, shown: false });
+        self.group = Some(Group { gtid: gtid.map(|id| id.to_string()), chosen, concerned: false, shown: false });
     }
 
     fn close(&mut self) {
@@ -241,10 +248,22 @@ impl<'o, W: Write> Walk<'o, W> {
                 self.context.clear();
                 return Ok(());
             }
-            Role::Control if is_filtered && !self.group.as_ref().is_some_and(|g| g.shown) => return Ok(()),
+            Role::Control if is_filtered && !self.group.as_ref().is_some_and(|g| g.concerned) => return Ok(()),
+            Role::Statement(true) => {
+                self.select(place)?;
+                To::Out
+            }
             _ => To::Out,
         };
         if is_wanted { self.emit(event, place, to) } else { Ok(()) }
+    }
+
+    /// Records that the table filter has selected an event. The buffered events before it are shown even if it is not.
+    fn select(&mut self, place: Place<'_>) -> Result<(), Error> {
+        if let Some(group) = &mut self.group {
+            group.concerned = true;
+        }
+        if self.head.events.is_empty() && self.context.events.is_empty() { Ok(()) } else { self.flush_held(place) }
     }
 
     /// Writes an event without rows.
@@ -316,9 +335,12 @@ impl<'o, W: Write> Walk<'o, W> {
         let table = rows.table();
         let is_last = rows.is_statement_end();
         let number = table.tag.unwrap_or_else(|| self.tag(table));
+        if number != FILTERED {
+            self.select(place)?;
+        }
         if is_wanted && number != FILTERED {
-            let failed = |e| place.error(Some(event.header.event_type), e);
-            self.show_rows(event, &rows.into_event().map_err(failed)?, table.schema().map_err(failed)?, number, place)?;
+            let rows = rows.into_event().map_err(|e| place.error(Some(event.header.event_type), e))?;
+            self.show_rows(event, &rows, table, number, place)?;
         }
         if is_last {
             self.context.clear();
@@ -330,10 +352,11 @@ impl<'o, W: Write> Walk<'o, W> {
         &mut self,
         event: &Event<'_>,
         rows: &RowsEvent<'_>,
-        schema: &TableSchema,
+        table: &Table,
         number: usize,
         place: Place<'_>,
     ) -> Result<(), Error> {
+        let schema = table.schema().map_err(|e| place.error(Some(event.header.event_type), e))?;
         self.flush_held(place)?;
         self.summary.show(event.header.event_type, place.bytes, place.inner);
         let gtid = self.group.as_ref().and_then(|g| g.gtid.as_deref());
@@ -385,8 +408,8 @@ impl<'o, W: Write> Walk<'o, W> {
                 change => change,
             };
             let bad = match &mut json {
-                Some(json) => json.change(&change, &mut line),
-                None if self.format == Format::Text => self.row_lines.change(&change, place.inner, &mut line),
+                Some(json) => json.change(&change, table, &mut line),
+                None if self.format == Format::Text => self.row_lines.change(&change, table, place.inner, &mut line),
                 None => 0,
             };
             invalid = invalid.wrapping_add(bad);
