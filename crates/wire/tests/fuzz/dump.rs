@@ -2,8 +2,10 @@
 
 use millstream_wire::dump::DumpReader;
 
-/// Input: one packet.
+/// Input: one packet. The same bytes also choose the request for a dump.
 pub(crate) fn run(data: &[u8]) {
+    super::generated_commands::dump(data);
+
     let packet = bytes::Bytes::copy_from_slice(data);
     for (semi_sync, non_blocking) in [(false, true), (true, true), (true, false)] {
         let mut reader = DumpReader::new(semi_sync, non_blocking);

@@ -16,22 +16,30 @@ static STRING: [u8; 65_536] = {
 };
 
 /// A value with both of its encodings.
-struct Sample {
-    value: Value<'static>,
+pub(super) struct Sample {
+    pub(super) value: Value<'static>,
     text: Vec<u8>,
-    binary: Vec<u8>,
+    pub(super) binary: Vec<u8>,
 }
 
 /// Input: any bytes. They choose the columns and their values.
 pub(super) fn run(data: &[u8], format: RowFormat) {
     let c = &mut Choices(data);
-    let count = usize::from(c.byte() % 24) + 1;
+    let count = match c.byte() {
+        wide @ 250.. => [62, 63, 251, 254, 255, 257][usize::from(wide - 250)],
+        narrow => usize::from(narrow % 24) + 1,
+    };
+    // The columns of a wide row begin with the same choices again.
+    let choices = c.0;
     let mut columns = Vec::new();
     let mut expected = Vec::new();
     // The header and the null bitmap, whose first two bits are unused.
     let mut packet = if format == RowFormat::Binary { vec![0; 1 + (count + 2).div_ceil(8)] } else { Vec::new() };
 
     for index in 0..count {
+        if index % 25 == 24 {
+            c.0 = choices;
+        }
         let column_type =
             ColumnType(c.pick(&[1, 2, 3, 4, 5, 7, 8, 9, 10, 11, 12, 13, 16, 245, 246, 252, 253, 254, 255]));
         let is_unsigned = c.flag();
@@ -52,7 +60,7 @@ pub(super) fn run(data: &[u8], format: RowFormat) {
     assert_eq!(values, expected);
 }
 
-fn sample(c: &mut Choices<'_>, column_type: ColumnType, is_unsigned: bool) -> Sample {
+pub(super) fn sample(c: &mut Choices<'_>, column_type: ColumnType, is_unsigned: bool) -> Sample {
     match column_type {
         ColumnType::TINY => integer(c, 8, is_unsigned),
         ColumnType::SHORT => integer(c, 16, is_unsigned),
@@ -197,12 +205,16 @@ fn shortest(bytes: &[u8], lengths: &[usize]) -> Vec<u8> {
     counted(&bytes[..*length.unwrap()])
 }
 
-fn counted(bytes: &[u8]) -> Vec<u8> {
-    let [low, middle, high, ..] = bytes.len().to_le_bytes();
-    let prefix: &[u8] = match bytes.len() {
-        0..251 => &[low],
-        251..65_536 => &[0xfc, low, middle],
-        _ => &[0xfd, low, middle, high],
+pub(super) fn lenenc(n: u64) -> Vec<u8> {
+    let (first, width) = match n {
+        0..251 => (n as u8, 0),
+        251..0x1_0000 => (0xfc, 2),
+        0x1_0000..0x100_0000 => (0xfd, 3),
+        _ => (0xfe, 8),
     };
-    [prefix, bytes].concat()
+    [&[first], &n.to_le_bytes()[..width]].concat()
+}
+
+pub(super) fn counted(bytes: &[u8]) -> Vec<u8> {
+    [&lenenc(bytes.len() as u64), bytes].concat()
 }

@@ -2,8 +2,10 @@
 
 use millstream_wire::handshake::{HandshakeResponse41, HandshakeV10};
 
-/// Input: one packet, which is parsed as both types.
+/// Input: one packet, which is parsed as both types. The same bytes also choose a login packet.
 pub(crate) fn run(data: &[u8]) {
+    super::generated_commands::login(data);
+
     if let Ok(greeting) = HandshakeV10::parse(data) {
         let bytes = greeting.encode();
         let again = HandshakeV10::parse(&bytes).unwrap();

@@ -3,8 +3,10 @@
 use millstream_wire::flags::CapabilityFlags;
 use millstream_wire::prepare::PrepareReader;
 
-/// `u8 capabilities, packets`.
+/// `u8 capabilities, packets`. The same bytes also choose a statement's commands.
 pub(crate) fn run(data: &[u8]) {
+    super::generated_commands::statements(data);
+
     let Some((&bits, rest)) = data.split_first() else { return };
     let caps = super::capabilities(bits);
     let packets = super::packets(rest);

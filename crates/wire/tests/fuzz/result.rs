@@ -5,8 +5,10 @@ use std::sync::Arc;
 use millstream_wire::query::{QueryEvent, ResultReader};
 use millstream_wire::{ColumnDefinition, Row, RowFormat};
 
-/// `u8 capabilities, packets`.
+/// `u8 capabilities, packets`. The same bytes also choose a valid response.
 pub(crate) fn run(data: &[u8]) {
+    super::generated_results::run(data);
+
     let Some((&bits, rest)) = data.split_first() else { return };
     let packets = super::packets(rest);
     for format in [RowFormat::Text, RowFormat::Binary] {

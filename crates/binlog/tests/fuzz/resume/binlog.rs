@@ -1,6 +1,7 @@
 //! A server's binlog files, and what a reader must make of them.
 
-use super::events::{Event, Gtid};
+use super::events::Event;
+use super::gtid::Gtid;
 
 pub(super) const TABLES: usize = 2;
 
@@ -29,22 +30,37 @@ impl Server {
         matches!(self, Self::MariaDb | Self::MariaDb114)
     }
 
+    /// The servers that can continue its binlog.
+    pub(super) const fn successors(self) -> &'static [Self] {
+        match self {
+            Self::MySql56 => &[Self::MySql56, Self::MySqlWithoutGtids, Self::MariaDb],
+            Self::MySqlWithoutGtids => &[Self::MySqlWithoutGtids, Self::MySql],
+            Self::MySql => &[Self::MySql],
+            Self::MariaDb => &[Self::MariaDb, Self::MariaDb114],
+            Self::MariaDb114 => &[Self::MariaDb114],
+        }
+    }
+
     pub(super) const fn has_gtids(self) -> bool {
         !matches!(self, Self::MySqlWithoutGtids | Self::MySql56)
     }
 }
 
 pub(super) struct Binlog {
-    pub(super) server: Server,
     pub(super) files: Vec<File>,
     pub(super) groups: Vec<Group>,
     /// The committed changes in the order of their commits, as the reader displays them.
     pub(super) committed: Vec<String>,
     /// Whether every group ends at a stated position from which a dump can start.
     pub(super) has_exact_positions: bool,
+    /// Whether the numbers of a MariaDB domain always grow, as `gtid_strict_mode` demands.
+    pub(super) is_strict: bool,
+    /// How often each table has been altered in all.
+    pub(super) alters: [usize; TABLES],
 }
 
 pub(super) struct File {
+    pub(super) server: Server,
     pub(super) name: String,
     pub(super) has_checksums: bool,
     /// The first one is the format description.
@@ -62,7 +78,10 @@ pub(super) struct Logged {
 
 /// The events of one transaction, XA decision or DDL statement.
 pub(super) struct Group {
-    pub(super) gtid: Option<Gtid>,
+    /// In the text of its server.
+    pub(super) gtid: Option<(Gtid, String)>,
+    /// The number in the other fields of its GTID event, if it has any.
+    pub(super) detail: Option<u64>,
     pub(super) outcome: String,
     /// How often each table has been altered before it. The table's column is named after that number.
     pub(super) alters: [usize; TABLES],
@@ -78,7 +97,7 @@ impl Group {
 
 impl File {
     pub(super) fn new(server: Server, number: usize, follows_restart: bool, has_checksums: bool) -> Self {
-        let mut file = Self { name: Self::name(number), has_checksums, events: Vec::new(), end: 4 };
+        let mut file = Self { server, name: Self::name(number), has_checksums, events: Vec::new(), end: 4 };
         file.append(&Event::format_description(server.version(), follows_restart, has_checksums), None, true);
         file
     }
@@ -95,10 +114,12 @@ impl File {
         self.events.push(Logged { raw, start, group, heartbeat: None });
     }
 
-    pub(super) fn append_heartbeat(&mut self, server: Server) {
-        let (event, position) = match server {
+    pub(super) fn append_heartbeat(&mut self) {
+        let (event, position) = match self.server {
             Server::MySql => (Event::heartbeat_v2(&self.name, self.end), self.end),
-            _ if server.is_mariadb() && self.end > u32::MAX.into() => (Event::heartbeat(&self.name, Some(self.end)), 0),
+            _ if self.server.is_mariadb() && self.end > u32::MAX.into() => {
+                (Event::heartbeat(&self.name, Some(self.end)), 0)
+            }
             _ => (Event::heartbeat(&self.name, None), self.end),
         };
         self.events.last_mut().unwrap().heartbeat = Some(event.encode(position, 0, self.has_checksums));

@@ -1,9 +1,11 @@
 //! Sends a binlog from a resume point, as a server does. It reads the point's text without the parser.
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 
 use super::binlog::{Binlog, File};
-use super::events::{ARTIFICIAL, Event, Gtid};
+use super::events::{ARTIFICIAL, Event};
+use super::gtid::members_of_text;
 
 pub(super) struct Sent<'a> {
     pub(super) raw: Cow<'a, [u8]>,
@@ -26,13 +28,12 @@ pub(super) fn files(log: &Binlog) -> Vec<Sent<'_>> {
 /// Panics if a server would reject the point, or would start inside a transaction.
 pub(super) fn from<'a>(log: &'a Binlog, point: &str) -> Vec<Sent<'a>> {
     let (kind, rest) = point.split_once(':').unwrap();
-    let contains = match kind {
-        "gtid" => mysql_contains,
-        "mariadb-gtid" => mariadb_contains,
+    let is_needed = match kind {
+        "gtid" => needed_by_mysql(log, rest),
+        "mariadb-gtid" => needed_by_mariadb(log, rest),
         name => return from_position(log, name, rest.parse().unwrap()),
     };
 
-    let is_needed = Vec::from_iter(log.groups.iter().map(|group| !contains(rest, group.gtid.unwrap())));
     let has_needed = |file: &File| file.events.iter().any(|event| event.group.is_some_and(|group| is_needed[group]));
     let first = log.files.iter().position(has_needed).unwrap_or(log.files.len() - 1);
     stream(log, first, 4, &|group| is_needed[group])
@@ -51,6 +52,15 @@ fn from_position<'a>(log: &'a Binlog, name: &str, offset: u64) -> Vec<Sent<'a>> 
     stream(log, first, offset, &|_| true)
 }
 
+/// A dump that may start inside a transaction.
+pub(super) fn from_event<'a>(log: &'a Binlog, name: &str, offset: u64) -> Vec<Sent<'a>> {
+    let first = log.files.iter().position(|file| file.name == name).expect("the file exists");
+    let mut ends = log.files[first].events.iter().map(|event| event.start + event.raw.len() as u64);
+    let is_boundary = offset == 4 || ends.any(|end| end == offset);
+    assert!(is_boundary && offset <= u32::MAX.into(), "a dump cannot start at {name}:{offset}");
+    stream(log, first, offset, &|_| true)
+}
+
 fn stream<'a>(log: &'a Binlog, first: usize, mut offset: u64, is_needed: &dyn Fn(usize) -> bool) -> Vec<Sent<'a>> {
     let generated = |raw| Sent { raw, group: None, has_checksum: false };
     let mut sent = Vec::new();
@@ -60,7 +70,7 @@ fn stream<'a>(log: &'a Binlog, first: usize, mut offset: u64, is_needed: &dyn Fn
     for file in &log.files[first..] {
         sent.push(generated(Event::rotate(&file.name, offset).encode(0, ARTIFICIAL, had_checksums).into()));
         if offset > 4 {
-            let format = Event::format_description(log.server.version(), false, file.has_checksums);
+            let format = Event::format_description(file.server.version(), false, file.has_checksums);
             sent.push(generated(format.encode(0, 0, file.has_checksums).into()));
         }
         for event in file.events.iter().filter(|event| event.start >= offset) {
@@ -75,19 +85,22 @@ fn stream<'a>(log: &'a Binlog, first: usize, mut offset: u64, is_needed: &dyn Fn
     sent
 }
 
-/// The set is written as `UUID:1-3:5,UUID:7`.
-fn mysql_contains(set: &str, gtid: Gtid) -> bool {
-    let prefix = format!("{:02x}", gtid.source);
-    let of_source = set.split(',').filter(|part| part.trim().starts_with(&prefix));
-    of_source.flat_map(|part| part.split(':').skip(1)).any(|interval| {
-        let (first, last) = interval.split_once('-').unwrap_or((interval, interval));
-        (first.parse().unwrap()..=last.parse().unwrap()).contains(&gtid.number)
-    })
+/// For each group, whether the set lacks it. The set must have no other members.
+fn needed_by_mysql(log: &Binlog, set: &str) -> Vec<bool> {
+    let members = members_of_text(set);
+    let gtids = Vec::from_iter(log.groups.iter().map(|group| &group.gtid.as_ref().unwrap().1));
+    assert!(members.iter().all(|member| gtids.contains(&member)), "{set}");
+    gtids.into_iter().map(|gtid| !members.contains(gtid)).collect()
 }
 
-/// The position is written as `DOMAIN-SERVER-NUMBER,…`.
-fn mariadb_contains(position: &str, gtid: Gtid) -> bool {
-    let prefix = format!("{}-1-", gtid.source);
-    let last = position.split(',').find_map(|part| part.strip_prefix(&prefix));
-    last.is_some_and(|last| gtid.number <= last.parse().unwrap())
+/// For each group, whether it follows the position's GTID for its domain. That GTID must be in the binlog.
+fn needed_by_mariadb(log: &Binlog, position: &str) -> Vec<bool> {
+    let gtids = Vec::from_iter(log.groups.iter().map(|group| group.gtid.as_ref().unwrap()));
+    let mut last_of_domain = BTreeMap::new();
+    for part in position.split_terminator(',') {
+        let at = gtids.iter().rposition(|(_, text)| text == part).expect("the GTID exists");
+        assert_eq!(last_of_domain.insert(gtids[at].0.source.domain, at), None, "{position}");
+    }
+    let is_needed = |at: usize| last_of_domain.get(&gtids[at].0.source.domain).is_none_or(|last| at > *last);
+    (0..gtids.len()).map(is_needed).collect()
 }

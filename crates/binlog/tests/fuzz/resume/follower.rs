@@ -1,15 +1,16 @@
 //! A program that uses the reader as its documentation says, and records where it could have been killed.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
+use millstream_binlog::event::EventBody;
 use millstream_binlog::reader::{Descriptions, Table, Xid};
 use millstream_binlog::{BinlogReader, Item, Outcome, ResumePoint};
 
-use super::binlog::{Binlog, TABLES};
+use super::binlog::{Binlog, Group, TABLES};
 use super::dump::Sent;
 
-/// For each table, the number of ALTERs after which it was last looked up.
-pub(super) type Known = [Option<usize>; TABLES];
+/// The tables that have been looked up, each with the number of ALTERs before the lookup.
+pub(super) type Known = BTreeSet<(usize, usize)>;
 
 /// What a program has stored and delivered at some moment.
 pub(super) struct Checkpoint {
@@ -20,6 +21,7 @@ pub(super) struct Checkpoint {
     pub(super) delivered: usize,
     /// The number of groups that have ended.
     pub(super) ended: usize,
+    pub(super) known: Known,
 }
 
 /// What the program has seen.
@@ -28,8 +30,6 @@ pub(super) struct Follower {
     pub(super) committed: Vec<String>,
     pub(super) outcomes: Vec<String>,
     pub(super) checkpoints: Vec<Checkpoint>,
-    /// What it knew after each group.
-    pub(super) known_after: Vec<Known>,
     known: Known,
     open: Vec<String>,
     savepoint: usize,
@@ -38,7 +38,7 @@ pub(super) struct Follower {
 }
 
 impl Follower {
-    /// Reads all events. The tables in `known` must need no lookup until they are altered.
+    /// Reads all events. The tables in `known` must need no lookup.
     pub(super) fn run(log: &Binlog, events: &[Sent<'_>], start: &str, descriptions: &str, known: Known) -> Self {
         let mut reader = BinlogReader::new(start.parse::<ResumePoint>().unwrap());
         reader.restore_descriptions(descriptions).unwrap();
@@ -47,7 +47,13 @@ impl Follower {
         let mut last_point = reader.resume_point().clone();
         for event in events {
             let mut items = reader.read(&event.raw).unwrap();
-            while let Some(item) = items.next().unwrap() {
+            while let Some(entry) = items.next_entry().unwrap() {
+                let item = entry.item;
+                if let (Item::Begin { gtid, .. }, Some(first)) = (&item, entry.event) {
+                    let group = &log.groups[event.group.unwrap()];
+                    assert_eq!(gtid.map(|gtid| gtid.to_string()).as_ref(), group.gtid.as_ref().map(|(_, text)| text));
+                    check_details(&first.body, group);
+                }
                 if let Item::End { resume, .. } | Item::Progress { resume, .. } = item {
                     last_point = resume.clone();
                 }
@@ -82,19 +88,13 @@ impl Follower {
     }
 
     fn look_up(&mut self, table: &mut Table, alters: [usize; TABLES]) {
-        let index: usize = table.name()[1..].parse().unwrap();
-        assert_ne!(self.known[index], Some(alters[index]), "the reader has forgotten {table}");
-        self.known[index] = Some(alters[index]);
-
-        let name = format!("c{}", alters[index]);
-        let mut row = vec![Some(&*name), Some("NO"), Some("int"), Some("int")];
-        row.resize(12, None);
-        table.set_catalog(&[row]).unwrap();
+        let index = index_of(table);
+        assert!(self.known.insert((index, alters[index])), "the reader has forgotten {table}");
+        table.set_catalog(&catalog(alters[index])).unwrap();
     }
 
     fn end(&mut self, outcome: Outcome) {
         self.outcomes.push(outcome.to_string());
-        self.known_after.push(self.known);
 
         let changes = std::mem::take(&mut self.open);
         match outcome {
@@ -116,6 +116,34 @@ impl Follower {
     fn checkpoint(&mut self, point: &ResumePoint, descriptions: Option<String>) {
         let delivered = self.committed.len();
         let ended = self.outcomes.len();
-        self.checkpoints.push(Checkpoint { point: point.to_string(), descriptions, delivered, ended });
+        let known = self.known.clone();
+        self.checkpoints.push(Checkpoint { point: point.to_string(), descriptions, delivered, ended, known });
+    }
+}
+
+pub(super) fn index_of(table: &Table) -> usize {
+    table.name()[1..].parse().unwrap()
+}
+
+/// The catalog's rows for a table that has been altered this often.
+pub(super) fn catalog(alters: usize) -> [Vec<Option<String>>; 1] {
+    let mut row = [&format!("c{alters}"), "NO", "int", "int"].map(|text| Some(text.to_owned())).to_vec();
+    row.resize(12, None);
+    [row]
+}
+
+fn check_details(body: &EventBody<'_>, group: &Group) {
+    match body {
+        EventBody::Gtid(event) => {
+            let n = group.detail.unwrap_or(0);
+            assert_eq!([event.last_committed, event.sequence_number], [n.cast_signed(); 2]);
+            assert_eq!([event.immediate_commit_micros, event.transaction_length], [n; 2]);
+            assert_eq!(event.original_commit_micros, n / 2);
+        }
+        EventBody::MariaGtid(event) => {
+            assert_eq!((event.commit_id, event.thread_id), (group.detail, group.detail.map(|n| n as u32)));
+            assert!(event.xid.is_none_or(|xid| !group.is_complete() || group.outcome.ends_with(&xid.to_string())));
+        }
+        _ => {}
     }
 }

@@ -1,43 +1,83 @@
 //! Generates what happens on a server, and writes its binlog.
 
+use std::collections::BTreeMap;
+
 use super::binlog::{Binlog, File, Group, Server, TABLES};
-use super::events::{Event, Gtid, Kind, RowsFormat, Xid};
+use super::events::{Event, Kind, RowsFormat, Xid};
+use super::gtid::{Gtid, SERVER_IDS, SOURCES, Source};
 use crate::fuzz::choices::Choices;
 
 /// The reader restarts after each step, so the cost is quadratic.
 const MAX_STEPS: usize = 16;
 
-/// They differ from the first in one part each.
-const XIDS: [Xid; 4] = [
+/// They differ from the first in one part each, or have the maximum size.
+const XIDS: [Xid; 5] = [
     Xid { format: 1, gtrid: b"a", bqual: b"" },
     Xid { format: 1, gtrid: b"\xfe", bqual: b"" },
     Xid { format: 1, gtrid: b"a", bqual: b"b" },
     Xid { format: 7, gtrid: b"a", bqual: b"" },
+    Xid { format: i32::MAX as u32, gtrid: &[b'g'; 64], bqual: &[b'b'; 64] },
+];
+
+/// Statements that leave the columns of the table `#` as they are.
+const HARMLESS: [&str; 10] = [
+    "CREATE TABLE other LIKE #",
+    "ANALYZE TABLE #",
+    "ALTER TABLE e.# DROP c0",
+    "CREATE OR REPLACE VIEW v AS SELECT * FROM #",
+    "ALTER TABLE other ADD # INT, ADD FOREIGN KEY (a) REFERENCES # (c0)",
+    "ALTER TABLE # ADD INDEX (c0), COMMENT 'DROP c0'",
+    "CREATE INDEX k ON # (c0)",
+    "CREATE TABLE IF NOT EXISTS # (other INT)",
+    "GRANT ALTER ON d.# TO u",
+    "TRUNCATE #",
+];
+
+/// Statements after which the column of the table `#` has another name.
+const RENAMING: [&str; 7] = [
+    "ALTER TABLE # CHANGE old new INT NOT NULL",
+    "/*!50100 alter table */ `D`.`#` add key (old), rename column old to new",
+    "RENAME TABLE # TO old, other TO #",
+    "ALTER TABLE e.other RENAME d.#",
+    "CREATE OR REPLACE TABLE # (new INT NOT NULL)",
+    "DROP TABLE other, #",
+    "FUTURE STATEMENT ON #",
 ];
 
 pub(super) fn generate(c: &mut Choices<'_>) -> Binlog {
     let server =
         c.pick(&[Server::MySql, Server::MariaDb, Server::MariaDb114, Server::MySqlWithoutGtids, Server::MySql56]);
     let files = vec![File::new(server, 0, true, c.flag())];
-    let log = Binlog { server, files, groups: Vec::new(), committed: Vec::new(), has_exact_positions: true };
+    let log = Binlog {
+        files,
+        groups: Vec::new(),
+        committed: Vec::new(),
+        has_exact_positions: true,
+        is_strict: !c.once_in(8),
+        alters: [0; TABLES],
+    };
+    let first_number = c.pick(&[0, 0, 61, u64::from(u32::MAX) - 2, i64::MAX as u64 - 99]);
     let mut workload = Workload {
         c,
         log,
+        server,
         prepared: Vec::new(),
-        gtids: [0; 2],
+        origin: (SOURCES[0], 1),
+        first_number,
+        numbers: BTreeMap::new(),
+        detail: None,
         unused_gtid: None,
         table_ids: [1, 2],
-        alters: [0; TABLES],
         last_value: 0,
     };
 
     for _ in 0..MAX_STEPS {
-        if workload.c.0.is_empty() {
+        if workload.c.is_empty() {
             break;
         }
         workload.step();
     }
-    workload.file().append_heartbeat(server);
+    workload.file().append_heartbeat();
     workload.log
 }
 
@@ -59,27 +99,29 @@ struct Work {
 struct Workload<'c, 'a> {
     c: &'c mut Choices<'a>,
     log: Binlog,
+    server: Server,
     prepared: Vec<Prepared>,
-    /// The last number of each GTID source.
-    gtids: [u64; 2],
+    /// The source and the server id of the last transaction.
+    origin: (Source, u32),
+    first_number: u64,
+    /// The last number of each GTID source. Without strict mode, MariaDB's servers count separately.
+    numbers: BTreeMap<(Source, Option<u32>), u64>,
+    /// The `detail` of the group that is being generated.
+    detail: Option<u64>,
     /// The GTID of a transaction that a crash has interrupted.
     unused_gtid: Option<Gtid>,
     table_ids: [u64; TABLES],
-    alters: [usize; TABLES],
     /// Every image has another value.
     last_value: u32,
 }
 
 impl Workload<'_, '_> {
     fn step(&mut self) {
-        let has_xa = self.log.server != Server::MySql56;
+        let has_xa = self.server != Server::MySql56;
         match self.c.below(16) {
             1..=4 if has_xa => self.xa_step(),
             5 => self.alter(),
-            6 => {
-                let sql = self.c.pick(&["CREATE TABLE other (a INT)", "ANALYZE TABLE t0", "ALTER TABLE e.t2 FORCE"]);
-                self.standalone(sql, None, "COMMIT");
-            }
+            6 => _ = self.ddl(&HARMLESS),
             7 => self.reopen_table(),
             8 => self.rotate(),
             9 => {
@@ -132,7 +174,7 @@ impl Workload<'_, '_> {
 
     fn xa_transaction(&mut self, xid: Xid) {
         // MariaDB logs a one-phase commit as an ordinary transaction.
-        let is_one_phase = !self.log.server.is_mariadb() && self.c.below(4) == 3;
+        let is_one_phase = !self.server.is_mariadb() && self.c.below(4) == 3;
         let at_least = usize::from(self.c.below(4) < 3);
         let Work { mut events, changes } = self.statements(at_least);
         let has_rows = !events.is_empty();
@@ -153,17 +195,24 @@ impl Workload<'_, '_> {
 
     /// Renames a column. The table map does not show that.
     fn alter(&mut self) {
+        let table = self.ddl(&RENAMING);
+        self.log.alters[table] += 1;
+    }
+
+    /// Runs one of the statements on one of the tables, which the server then opens again. Returns that table.
+    fn ddl(&mut self, statements: &[&str]) -> usize {
         let table = self.c.below(TABLES);
-        let old = self.alters[table];
-        self.standalone(&format!("ALTER TABLE t{table} CHANGE c{old} c{} INT NOT NULL", old + 1), None, "COMMIT");
-        self.alters[table] += 1;
+        let sql = self.c.pick(statements).replace('#', &format!("t{table}"));
+        self.standalone(&sql, None, "COMMIT");
         self.renumber(table);
+        table
     }
 
     fn standalone(&mut self, sql: &str, xid: Option<Xid>, outcome: &str) {
         let gtid = self.next_gtid();
         let mut events = Vec::from_iter(self.gtid_event(gtid, true, xid));
-        events.push(Event::query(sql));
+        let is_compressed = self.server.is_mariadb() && self.c.once_in(4);
+        events.push(if is_compressed { Event::compressed_query(sql) } else { Event::query(sql) });
         self.write_group(gtid, &events, outcome);
     }
 
@@ -179,13 +228,14 @@ impl Workload<'_, '_> {
     fn rotate(&mut self) {
         let next = File::name(self.log.files.len());
         self.file().append(&Event::rotate(&next, 4), None, true);
-        self.log.files.push(File::new(self.log.server, self.log.files.len(), false, self.c.flag()));
+        self.log.files.push(File::new(self.server, self.log.files.len(), false, self.c.flag()));
     }
 
-    /// Begins a file without a rotation. The table ids start again, in any order.
+    /// Begins a file without a rotation. The table ids start again, in any order. The server may be upgraded.
     fn restart(&mut self) {
+        self.server = self.c.pick(self.server.successors());
         self.table_ids = self.c.pick(&[[1, 2], [2, 1]]);
-        self.log.files.push(File::new(self.log.server, self.log.files.len(), true, self.c.flag()));
+        self.log.files.push(File::new(self.server, self.log.files.len(), true, self.c.flag()));
     }
 
     /// The file may end inside a transaction, whose GTID the server then assigns again.
@@ -245,7 +295,7 @@ impl Workload<'_, '_> {
     fn change(&mut self, table: usize, kind: Kind) -> String {
         let mut image = || {
             self.last_value += 1;
-            format!("c{}={}", self.alters[table], self.last_value)
+            format!("c{}={}", self.log.alters[table], self.last_value)
         };
         match kind {
             Kind::Insert => format!("insert d.t{table}: {}", image()),
@@ -257,51 +307,70 @@ impl Workload<'_, '_> {
     fn rows_format(&mut self, kind: Kind) -> RowsFormat {
         let partition = if kind == Kind::Update { vec![1, 3, 0, 2, 0] } else { vec![1, 3, 0] };
         let ndb = [vec![0, 255, 0], vec![7; 253]].concat();
-        match (self.log.server.is_mariadb(), self.c.below(4)) {
+        match (self.server.is_mariadb(), self.c.below(4)) {
             (true, 3) => RowsFormat::MariaDbCompressed,
-            (true, _) => RowsFormat::MariaDb,
+            (true, _) | (false, 1) => RowsFormat::V1,
             (false, 2) => RowsFormat::MySql { extra: partition },
             (false, 3) => RowsFormat::MySql { extra: [ndb, partition].concat() },
             (false, _) => RowsFormat::MySql { extra: Vec::new() },
         }
     }
 
-    /// The numbers can have gaps.
+    /// The numbers can have gaps. The origin changes as it does after a failover, or on a replica of several servers.
     fn next_gtid(&mut self) -> Option<Gtid> {
+        self.detail =
+            (self.server != Server::MySql56 && self.c.flag()).then(|| self.c.up_to(1 << 54) >> self.c.below(54));
         if let Some(gtid) = self.unused_gtid.take() {
             return Some(gtid);
         }
-        let source = self.c.pick(&[0, 0, 0, 1]);
-        self.gtids[usize::from(source)] += self.c.pick(&[1, 1, 1, 2]);
-        self.log.server.has_gtids().then_some(Gtid { source: source + 1, number: self.gtids[usize::from(source)] })
+        match self.c.below(5) {
+            2 | 4 => self.origin.0 = self.c.pick(&SOURCES),
+            3 => self.origin.1 = self.c.pick(&SERVER_IDS),
+            _ => {}
+        }
+
+        let (source, server_id) = self.origin;
+        let counter = (self.server.is_mariadb() && !self.log.is_strict).then_some(server_id);
+        let number = self.numbers.entry((source, counter)).or_insert(self.first_number);
+        *number += self.c.pick(&[1, 1, 1, 2]);
+        self.server.has_gtids().then_some(Gtid { source, server_id, number: *number })
     }
 
     fn gtid_event(&self, gtid: Option<Gtid>, is_standalone: bool, xid: Option<Xid>) -> Option<Event> {
-        match self.log.server {
+        match self.server {
             Server::MySql56 => None,
-            Server::MySql | Server::MySqlWithoutGtids => Some(Event::mysql_gtid(gtid)),
-            Server::MariaDb | Server::MariaDb114 => Some(Event::mariadb_gtid(gtid.unwrap(), is_standalone, xid)),
+            Server::MySql | Server::MySqlWithoutGtids => Some(Event::mysql_gtid(gtid, self.detail)),
+            Server::MariaDb | Server::MariaDb114 => {
+                Some(Event::mariadb_gtid(gtid.unwrap(), is_standalone, xid, self.detail))
+            }
         }
     }
 
     /// Adds the events that begin a transaction, and may compress it.
     fn with_begin(&mut self, gtid: Option<Gtid>, xid: Option<Xid>, mut events: Vec<Event>) -> Vec<Event> {
-        if !self.log.server.is_mariadb() {
+        if !self.server.is_mariadb() {
             let begin = xid.map_or_else(|| "BEGIN".to_owned(), |xid| format!("XA START {}", xid.text()));
             events.insert(0, Event::query(&begin));
         }
-        if matches!(self.log.server, Server::MySql | Server::MySqlWithoutGtids) && self.c.below(4) == 3 {
+        if matches!(self.server, Server::MySql | Server::MySqlWithoutGtids) && self.c.below(4) == 3 {
             events = vec![Event::payload(&events)];
         }
         self.gtid_event(gtid, false, xid).into_iter().chain(events).collect()
     }
 
     fn write_group(&mut self, gtid: Option<Gtid>, events: &[Event], outcome: &str) {
-        let server = self.log.server;
+        let server = self.server;
         let group = self.log.groups.len();
         let oldest_undecided = self.prepared.iter().find(|prepared| prepared.has_rows);
         let resume_at = oldest_undecided.map_or(group + 1, |prepared| prepared.group);
-        self.log.groups.push(Group { gtid, outcome: outcome.to_owned(), alters: self.alters, resume_at });
+        let gtid = gtid.map(|gtid| (gtid, gtid.text(server.is_mariadb())));
+        self.log.groups.push(Group {
+            gtid,
+            detail: self.detail,
+            outcome: outcome.to_owned(),
+            alters: self.log.alters,
+            resume_at,
+        });
 
         // The positions skip the events that a dump omits, such as annotations. They can be huge.
         let omitted = match self.c.below(16) {
@@ -322,7 +391,7 @@ impl Workload<'_, '_> {
             }
             file.append(event, Some(group), has_position);
             if heartbeats >> (index % 8) & 1 == 1 {
-                file.append_heartbeat(server);
+                file.append_heartbeat();
             }
         }
     }

@@ -120,3 +120,22 @@ pub(super) fn timestamp(c: &mut Choices<'_>, fsp: usize, is_old: bool) -> Sample
     };
     (bytes, format!("{date} {}", clock.text))
 }
+
+/// An address with at most one run of zero groups.
+pub(super) fn inet6(c: &mut Choices<'_>) -> Sample {
+    let mut groups = [(); 8].map(|()| 1 + c.up_to(0xfffe));
+    let start = c.below(9);
+    let end = start + c.below(9 - start);
+    groups[start..end].fill(0);
+
+    let bytes = Vec::from_iter(groups.iter().flat_map(|group| big(*group, 2)));
+    let joined = |groups: &[u64]| Vec::from_iter(groups.iter().map(|group| format!("{group:x}"))).join(":");
+    let dotted = Vec::from_iter(bytes[12..].iter().map(u8::to_string)).join(".");
+    let text = match (start, end) {
+        _ if start == end => joined(&groups),
+        (0, 6) => format!("::{dotted}"),
+        (0, 5) if groups[5] == 0xffff => format!("::ffff:{dotted}"),
+        _ => format!("{}::{}", joined(&groups[..start]), joined(&groups[end..])),
+    };
+    (bytes, text)
+}

@@ -1,63 +1,168 @@
-//! Generates a valid binlog, and requires the parser to return its values. Only this file uses the parser: the
-//! submodules, which encode the values and compute their text, share no code with it.
+//! Generates a valid binlog, and requires the parser to return its values. Only this file and `low_level` use the
+//! parser: the other submodules, which encode the values and compute their text, share no code with it.
 
-mod binlog;
 mod column;
 mod encode;
 mod json;
+mod json_diff;
+mod low_level;
+mod other_events;
+mod rows;
+mod server;
+mod statement;
+mod table;
 
-use millstream_binlog::reader::{Field, Image};
-use millstream_binlog::{BinlogReader, ColumnPicker, ColumnValue, Item, Outcome, Position, Row, RowLayout};
+use millstream_binlog::event::{EventBody, Query, TableMap};
+use millstream_binlog::reader::{Field, Image, Missing};
+use millstream_binlog::sql::TableChange;
+use millstream_binlog::{BinlogReader, ColumnValue, Item, Outcome, Position, TableSchema};
 
 use super::choices::Choices;
-use binlog::{Binlog, Metadata, name};
+use super::event_of;
+use rows::Expected;
+use server::{Metadata, Server};
+use statement::Statement;
+use table::Table;
 
-/// Input: any bytes. They choose the server, its settings, the columns and the values.
+/// A statement and a transaction, and what the reader can know about them.
+struct Binlog {
+    server: Server,
+    table: Table,
+    statement: Statement,
+    images: Vec<rows::Image>,
+    events: Vec<Vec<u8>>,
+    other_event: (Vec<u8>, String),
+    has_catalog: bool,
+}
+
+impl Binlog {
+    fn new(c: &mut Choices<'_>) -> Self {
+        let wants_catalog = !c.once_in(4);
+        let server = Server::new(c);
+        if c.once_in(2) {
+            c.extend();
+        }
+        let table = Table::new(c, &server);
+
+        let mut images = Vec::new();
+        let begin = event_of(2, &[&[0; 14][..], b"BEGIN"].concat());
+        let mut transaction = vec![begin, table.table_map(c, &server), table.neighbor_map(c, &server)];
+        let has_two = c.once_in(4);
+        transaction.extend(has_two.then(|| rows::event(c, &server, &table, false, &mut images)));
+        transaction.push(rows::event(c, &server, &table, true, &mut images));
+        transaction.push(event_of(16, &[0; 8]));
+        let transaction = server.transaction(c, transaction);
+
+        let statement = Statement::new(c, &table.database, server.is_mariadb());
+        let events = [vec![server.format_description(), statement.event.clone()], transaction].concat();
+        let other_event = other_events::any(c);
+        // MariaDB's old time formats cannot be read without it.
+        let has_old_times = server.is_mariadb() && table.columns.iter().any(|it| matches!(it.code, 7 | 11 | 12));
+        Self { server, table, statement, images, events, other_event, has_catalog: wants_catalog || has_old_times }
+    }
+
+    fn has_names(&self) -> bool {
+        self.has_catalog || self.server.metadata == Metadata::Full
+    }
+}
+
+/// Input: any bytes. They choose the server, its settings, the format of its row events, the columns and the values.
 pub(crate) fn run(data: &[u8]) {
-    let c = &mut Choices(data);
-    let (wants_catalog, picked) = (c.below(4) < 3, c.byte());
+    let c = &mut Choices::new(data);
+    let picked = c.byte();
     let log = Binlog::new(c);
-    // MariaDB's old time formats cannot be read without it.
-    let has_catalog = wants_catalog || log.is_mariadb && log.columns.iter().any(|it| matches!(it.code, 7 | 11 | 12));
-    let (mut reader, mut expected, mut outcomes) =
-        (BinlogReader::new(Position::new("", 4)), log.images.iter(), Vec::new());
+
+    let mut reader = BinlogReader::new(Position::new("", 4));
+    let mut expected = log.images.iter();
+    let mut outcomes = Vec::new();
     for event in &log.events {
         let mut items = reader.read(event).unwrap();
-        while let Some(item) = items.next().unwrap() {
-            match item {
-                Item::Table(table) if has_catalog && table.needs_catalog() => {
-                    assert!(log.is_mariadb || log.metadata != Metadata::Full);
-                    let rows = log.columns.iter().enumerate().map(|(at, column)| column.catalog_row(&name(at)));
-                    table.set_catalog(&Vec::from_iter(rows)).unwrap();
+        while let Some(entry) = items.next_entry().unwrap() {
+            match (entry.item, entry.event.map(|event| event.body)) {
+                (Item::Statement(query), _) => check_statement(&query, &log.statement),
+                (Item::Table(table), Some(EventBody::TableMap(map))) if map.table_id == log.table.id => {
+                    if log.has_catalog && table.needs_catalog() {
+                        assert!(log.server.is_mariadb() || log.server.metadata != Metadata::Full);
+                        table.set_catalog(&log.table.catalog()).unwrap();
+                    }
+                    check_table(&log, table.schema().unwrap(), &map);
+                    low_level::check(&log, table.schema().unwrap());
                 }
-                Item::Rows(rows) => {
+                (Item::Rows(rows), _) => {
                     let mut changes = rows.changes().unwrap();
                     while let Some(change) = changes.next().unwrap() {
                         for (image, is_after) in [(change.before, false), (change.after, true)] {
                             let Some(image) = image else { continue };
                             let expected = expected.next().unwrap();
-                            assert_eq!((is_after, image.row().as_bytes()), (expected.is_after, &*expected.bytes));
-                            check_image(&log, has_catalog, image, &expected.values);
-                            check_fast_paths(image.row(), picked);
+                            assert_eq!(is_after, expected.is_after);
+                            check_image(&log, image, expected);
+                            low_level::check_fast_paths(image.row(), picked);
                         }
                     }
                 }
-                Item::End { outcome, .. } => outcomes.push(outcome),
+                (Item::End { outcome, .. }, _) => outcomes.push(outcome),
                 _ => {}
             }
         }
     }
-    assert_eq!((expected.len(), outcomes), (0, vec![Outcome::Commit]));
+    assert_eq!((expected.len(), outcomes), (0, vec![Outcome::Commit; 2]));
 }
 
-fn check_image(log: &Binlog, has_catalog: bool, image: Image<'_>, values: &[(usize, Option<String>)]) {
-    assert_eq!(image.fields().count(), values.len());
+fn check_statement(query: &Query<'_>, expected: &Statement) {
+    assert_eq!((query.thread_id, query.exec_time, query.error_code), (expected.thread_id, 1, 0));
+    assert!(query.status.iter().all(|variable| variable.is_ok()));
+    assert_eq!((query.status.ddl_xid(), query.status.time_zone()), (Some(expected.xid), Some(&*expected.time_zone)));
+    assert_eq!(query.text(), expected.text);
+
+    let changes = query.table_changes().unwrap();
+    let tables = Vec::from_iter(changes.iter().flat_map(TableChange::tables).map(ToString::to_string));
+    assert_eq!(tables.join(" "), expected.tables);
+}
+
+fn check_table(log: &Binlog, schema: &TableSchema, map: &TableMap<'_>) {
+    let Binlog { table, server, .. } = log;
+    assert_eq!((&schema.database, &schema.table), (&table.database, &table.name));
+    let has_key = if server.metadata == Metadata::Full { !table.has_key_prefix } else { log.has_catalog };
+    assert_eq!(schema.key, if has_key { &table.key[..] } else { &[] });
+
+    let hints = map.hints().unwrap();
+    let has_hints = server.metadata != Metadata::NoLog;
+    for (at, column) in table.columns.iter().enumerate() {
+        assert_eq!(schema.columns[at].nullable, column.is_nullable);
+        assert_eq!(hints[at].visible, (server.metadata == Metadata::Full).then(|| table.is_visible(at)));
+        assert_eq!(hints[at].geometry_type, (has_hints && column.code == 255).then_some(1));
+        assert_eq!(hints[at].dimensions, (has_hints && column.code == 242).then_some(at as u64));
+    }
+}
+
+fn check_image(log: &Binlog, image: Image<'_>, expected: &rows::Image) {
+    assert!(expected.bytes.as_ref().is_none_or(|bytes| bytes == image.row().as_bytes()));
+    // A hash column is recognized by its name.
+    let values = expected.values.iter().filter(|(at, _)| *at < log.table.declared || !log.has_names());
+    assert_eq!(image.fields().count(), values.clone().count());
+
     for (field, (at, expected)) in image.fields().zip(values) {
-        let name = (has_catalog || log.metadata == Metadata::Full).then(|| name(*at));
+        let name = log.has_names().then(|| log.table.column_name(*at));
         assert_eq!((field.ordinal(), field.name()), (*at, name.as_deref()));
-        // Without the catalog, a value may be unknown, but never wrong.
-        if has_catalog || !field.text().is_err_and(|error| error.missing().is_some()) {
-            check_value(&log.columns[*at].ty, field, expected.as_deref());
+
+        let ty = &log.table.columns[*at].ty;
+        match (expected, field.text().err().and_then(|error| error.missing())) {
+            (Expected::Diffs(diffs), missing) => {
+                assert_eq!(missing, Some(Missing::Document));
+                assert_eq!(image.row().value(*at).unwrap().to_string(), *diffs);
+            }
+            // Without the catalog, a value may be unknown, but never wrong.
+            (Expected::Text(_), Some(missing)) => {
+                assert!(!log.has_catalog && missing != Missing::Document);
+                let is_logged = match missing {
+                    Missing::Label => log.server.metadata == Metadata::Full,
+                    Missing::Type => !log.server.is_mariadb(),
+                    _ => log.server.metadata != Metadata::NoLog,
+                };
+                assert!(!is_logged, "{missing}");
+            }
+            (Expected::Text(text), None) => check_value(ty, field, Some(text)),
+            (Expected::Null, _) => check_value(ty, field, None),
         }
     }
 }
@@ -78,30 +183,19 @@ fn check_value(ty: &str, field: Field<'_>, expected: Option<&str>) {
         }
         _ => assert_eq!(value.to_string(), *text),
     }
+    // The client formats floats with other code.
+    match value {
+        ColumnValue::Float(n) => assert_eq!(millstream_wire::Value::Float(n).to_string().len(), text.len()),
+        ColumnValue::Double(n) => assert_eq!(millstream_wire::Value::Double(n).to_string().len(), text.len()),
+        _ => {}
+    }
     if let ColumnValue::Json(document) = value {
+        let mut pieces: Vec<u8> = Vec::new();
+        document.write_in_pieces(expected.len() / 3, &mut |piece| pieces.extend(piece)).unwrap();
+        assert!(pieces == expected.as_bytes());
+
         let mut nested = Vec::new();
         document.write_nested_to(&mut nested).unwrap();
         assert_eq!(String::from_utf8(nested).unwrap(), expected.replace('\\', "\\\\").replace('"', "\\\""));
-    }
-}
-
-/// Compares the code that skips values by their length with the code that decodes them.
-fn check_fast_paths(row: Row<'_, '_>, picked: u8) {
-    let (schema, image, values) = (row.schema(), row.as_bytes(), Vec::from_iter(row.values()));
-    row.values().enumerate().for_each(|(at, folded)| assert_eq!(folded, values[at]));
-    if !row.is_full() {
-        return;
-    }
-    if let Some(layout) = RowLayout::new(schema) {
-        assert_eq!(layout.split(&image.repeat(2)), Some((image, image)));
-        assert_eq!(layout.split(&image[..image.len() - 1]), None);
-    }
-    let (ordinals, expected): (Vec<_>, Vec<_>) =
-        values.into_iter().filter(|(at, _)| picked >> (at % 8) & 1 == 1).unzip();
-    if let Some(picker) = ColumnPicker::new(schema, &ordinals) {
-        let found = picker
-            .find(image)
-            .map(|(at, rest)| rest.map_or(ColumnValue::Null, |rest| schema.columns[at].read(rest).unwrap().0));
-        assert_eq!(Vec::from_iter(found), expected);
     }
 }
