@@ -157,7 +157,9 @@ impl SinkError {
     ///
     /// Unlike `is_retryable`, this excludes unrecognized SQL errors. Use it for statements that are expected to fail,
     /// which would otherwise be retried forever.
-    pub(crate) fn is_outage(&self) -> bool {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_outage(&self) -> bool {
         self.is_retryable() && self.sql_failure() != Some(SqlFailure::Unknown)
     }
 

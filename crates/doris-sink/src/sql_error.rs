@@ -47,6 +47,8 @@ const REJECTED: &[&str] = &[
     "name length exceeds", "unknown column", "unknown system variable", "can not found function", "no matching function",
     "can not cast", "cannot cast", "already exists", "is already used", "name conflicts",
     "same column name", "duplicate … column", "duplicated … column", "reduplicated",
+    // The FE's limits on the size of an expression.
+    "of an expression tree",
     // Unsupported features.
     "not support", "not supported", "doesn't support", "unsupported", "only support", "only supports", "only supported",
     "just support", "not implemented", "forbidden in", "disable to create", "has been deprecated",
@@ -152,6 +154,8 @@ mod tests {
             ("RpcException, msg: send fragments failed. io.grpc.StatusRuntimeException: UNAVAILABLE", Interrupted),
             ("Nereids cost too much time (39s > 30s)", Unknown),
             ("Cannot allocate memory", Unknown),
+            ("Exceeded the maximum children of an expression tree (10000).", Rejected),
+            ("Exceeded the maximum depth of an expression tree (3000).", Rejected),
             ("tablet 7 does not exist", Unknown),
             ("something failed for table `unsupported`", Unknown),
             ("Unknown properties: {compresion=zstd}", Rejected),

@@ -38,7 +38,8 @@ impl Choice {
     /// Matches deletes with earlier inserts of the same load, which Doris does not have yet.
     #[must_use]
     pub fn new(mut changes: Vec<Change>) -> Self {
-        let named = changes.extract_if(.., |change| change.has_row()).map(|change| change.id).collect();
+        let named = BTreeSet::from_iter(changes.extract_if(.., |change| change.has_row()).map(|change| change.id));
+        changes.retain(|change| !named.contains(&change.id));
         changes.sort_unstable_by_key(|change| (change.row, change.sequence));
 
         let mut cancelled = Vec::new();
@@ -95,9 +96,14 @@ impl Choice {
     /// The sequence number and the chosen ID of each delete, sorted. `None` if one has no row.
     #[must_use]
     pub fn into_ids(self) -> Option<Vec<(i64, i64)>> {
-        let mut ids = self.cancelled;
-        ids.extend(self.deletes.iter().map(|delete| (delete.sequence, delete.id)));
+        (self.missing == 0).then(|| self.ids())
+    }
+
+    /// The sequence number and the chosen ID of each delete that has a row, sorted.
+    pub(super) fn ids(&self) -> Vec<(i64, i64)> {
+        let found = self.deletes.iter().filter(|delete| delete.has_row()).map(|delete| (delete.sequence, delete.id));
+        let mut ids = Vec::from_iter(self.cancelled.iter().copied().chain(found));
         ids.sort_unstable();
-        (self.missing == 0).then_some(ids)
+        ids
     }
 }

@@ -18,7 +18,7 @@ use crate::verify::{plain_decimal, printed};
 pub struct ComparedColumn {
     pub(super) name: String,
     pub(super) doris_type: DorisType,
-    is_json: bool,
+    pub(super) is_json: bool,
 }
 
 impl ComparedColumn {
@@ -33,11 +33,6 @@ impl ComparedColumn {
     #[must_use]
     pub const fn new(name: String, doris_type: DorisType, is_json: bool) -> Self {
         Self { name, doris_type, is_json }
-    }
-
-    /// Whether a condition with the text in a load finds all equal values in Doris.
-    pub(super) const fn has_one_spelling(&self) -> bool {
-        !self.is_json && !matches!(self.doris_type, DorisType::Float | DorisType::Double | DorisType::Boolean)
     }
 
     /// Whether Doris returns the MD5 of the values, which can be long.

@@ -21,6 +21,8 @@ type Value<'l> = Option<Cow<'l, [u8]>>;
 
 /// One line of a load.
 pub(super) struct Line<'l> {
+    /// Its place in the load, from 1.
+    pub(super) number: usize,
     pub(super) is_delete: bool,
     pub(super) id: i64,
     pub(super) sequence: i64,
@@ -37,7 +39,7 @@ impl Line<'_> {
         value.as_deref()
     }
 
-    fn number(&self, name: &str) -> io::Result<i64> {
+    fn integer(&self, name: &str) -> io::Result<i64> {
         let text = self.value(name, &mut self.fields.len().saturating_sub(3)).ok_or_else(malformed)?;
         str::from_utf8(text).ok().and_then(|text| text.parse().ok()).ok_or_else(malformed)
     }
@@ -88,6 +90,8 @@ pub(super) struct LoadLines {
     format: Format,
     reader: Reader,
     line: Vec<u8>,
+    /// The place of the current line in the load, from 1.
+    pub(super) number: usize,
 }
 
 impl LoadLines {
@@ -95,7 +99,7 @@ impl LoadLines {
         let names = plain_names(header).ok_or_else(malformed)?;
         let mut reader = Reader { parts: body.parts(), part: Bytes::new() };
         let format = Format::of(reader.fill_buf()?);
-        Ok(Self { names, format, reader, line: Vec::new() })
+        Ok(Self { names, format, reader, line: Vec::new(), number: 0 })
     }
 
     pub(super) fn has_field(&self, name: &str) -> bool {
@@ -105,6 +109,7 @@ impl LoadLines {
     /// Moves to the next line. Returns `false` at the end.
     pub(super) fn advance(&mut self) -> io::Result<bool> {
         self.line.clear();
+        self.number = self.number.saturating_add(1);
         let end = if self.format == Format::Csv { LINE } else { b'\n' };
         Ok(self.reader.read_until(end, &mut self.line)? > 0)
     }
@@ -126,11 +131,11 @@ impl LoadLines {
             }
         }
 
-        let line = Line { is_delete: false, id: 0, sequence: 0, fields };
+        let line = Line { number: self.number, is_delete: false, id: 0, sequence: 0, fields };
         Ok(Line {
-            is_delete: line.number(DELETE_SIGN)? == 1,
-            id: line.number(ROW_ID)?,
-            sequence: line.number(APPEND_SEQ)?,
+            is_delete: line.integer(DELETE_SIGN)? == 1,
+            id: line.integer(ROW_ID)?,
+            sequence: line.integer(APPEND_SEQ)?,
             ..line
         })
     }

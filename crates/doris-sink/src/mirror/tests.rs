@@ -133,3 +133,97 @@ fn a_number_is_found_in_the_format_of_any_version_and_its_neighbor_is_not() {
         assert!(finds(DorisType::Double, "1.7976931348623157e308", printed), "{printed}");
     }
 }
+
+/// The WHERE clause of the first lookup for deletes of these rows. The columns are named `c0`, `c1` and so on.
+fn condition_for(types: &[DorisType], rows: impl IntoIterator<Item = Vec<String>>) -> String {
+    let names = Vec::from_iter((0..types.len()).map(|at| format!("c{at}")));
+    let header = format!("`__DORIS_DELETE_SIGN__`,`{}`,`_ms_id`,`_ms_seq`", names.join("`,`"));
+    let columns = names.into_iter().zip(types).map(|(name, ty)| ComparedColumn::new(name, *ty, false)).collect();
+    let body = String::from_iter((1..).zip(rows).map(|(n, row)| csv(&format!("1,{},{n},{n};", row.join(",")))));
+
+    let mut chooser = Chooser::of_load(&header, Bytes::from(body).into(), columns).unwrap();
+    let sql = chooser.next_lookup().unwrap().unwrap().sql("t", 0, 10);
+    sql.split_once(" WHERE ").unwrap().1.split_once(" ORDER BY ").unwrap().0.to_owned()
+}
+
+fn columns_in(condition: &str) -> Vec<&str> {
+    let mut names = Vec::from_iter(condition.split('`').skip(3).step_by(2));
+    names.dedup();
+    names
+}
+
+#[test]
+fn a_lookup_has_three_full_lists_and_prefers_dates_and_ascending_numbers() {
+    let mut types = vec![DorisType::String, DorisType::VarChar(40)];
+    types.extend([DorisType::Int; 996]);
+    types.extend([DorisType::BigInt, DorisType::DateTime { fsp: 0 }]);
+
+    let row = |n: usize| {
+        let mut row = vec![format!("é{n}"), format!("request {n}")];
+        row.extend((0..996).map(|_| (n * 7919 % 1009 + 10_000).to_string()));
+        row.extend([n.to_string(), format!("2026-01-01 00:00:{:02}", n / 20)]);
+        row
+    };
+    let condition = condition_for(&types, (0..1000).map(row));
+    assert_eq!(columns_in(&condition), ["c999", "c998", "c2", "c3"]);
+}
+
+#[test]
+fn the_numbers_of_a_wide_row_leave_room_for_its_text() {
+    let mut types = vec![DorisType::Int; 999];
+    types.push(DorisType::String);
+    let mut row = vec!["0".to_owned(); 998];
+    row.extend(["123456".to_owned(), "request".to_owned()]);
+
+    let condition = condition_for(&types, [row]);
+    let columns = columns_in(&condition);
+    assert_eq!((columns.len(), columns[0], columns[16]), (17, "c998", "c999"));
+}
+
+#[test]
+fn floats_get_a_few_ranges_that_include_them() {
+    let of = |ty, values: &[&str]| condition_for(&[ty], values.iter().map(|value| vec![(*value).to_owned()]));
+    assert_eq!(
+        of(DorisType::Double, &["1.7976931348623157e308", "-0", "\\N", "0", "-1.7976931348623157e308"]),
+        "`_ms_id` > 0 AND (`c0` <= '-1e308' OR `c0` >= '-1e-30' AND `c0` <= '1e-30' OR `c0` >= '1e308' OR `c0` IS NULL)"
+    );
+    assert_eq!(of(DorisType::Float, &["1e6"]), "`_ms_id` > 0 AND (`c0` >= '9.99999e5' AND `c0` <= '1.000001e6')");
+    assert_eq!(of(DorisType::Double, &["1", "NaN"]), "`_ms_id` > 0");
+
+    let squares = Vec::from_iter((1..=1000).map(|n| f64::from(n * n)));
+    let condition = condition_for(&[DorisType::Double], squares.iter().map(|n| vec![n.to_string()]));
+    let bounds = Vec::from_iter(condition.split('\'').skip(1).step_by(2).map(|bound| bound.parse::<f64>().unwrap()));
+    assert_eq!(bounds.len(), 16);
+    assert!(squares.iter().all(|n| bounds.chunks(2).any(|range| range[0] < *n && *n < range[1])));
+}
+
+#[test]
+fn a_narrowed_lookup_asks_only_for_the_missing_rows() {
+    let mut chooser = chooser(&csv("1,1,home,100,100;1,2,cart,101,101;1,2,cart,102,102;"));
+    let lookup = chooser.next_lookup().unwrap().unwrap();
+    chooser.offer(&[(1, stored("1", Some("home"))), (2, stored("2", Some("cart")))]);
+
+    let narrowed = chooser.narrowed(&lookup).unwrap();
+    assert!(narrowed.sql("t", 2, 10).contains("WHERE `_ms_id` > 2 AND (`n` IN (2)) AND (`note` IN ('cart')) ORDER"));
+    assert_eq!(chooser.missing(&narrowed), 1);
+}
+
+#[test]
+fn other_columns_choose_only_for_unmatched_deletes_and_use_no_row_twice() {
+    let lines = |ids: [i64; 4]| {
+        let [a, b, c, d] = ids;
+        csv(&format!("0,1,own,100,100;1,1,own,{a},101;1,1,old,{b},102;1,1,x,{c},103;1,1,y,{d},104;"))
+    };
+    let mut chooser = chooser(&lines([101, 102, 103, 104]));
+    chooser.offer(&[(1, stored("1", Some("old")))]);
+
+    let by_number = columns()[..1].to_vec();
+    let row = hash_of_row(&by_number, &[Some(b"1")]);
+    let mut chooser = chooser.by_other_columns(by_number).unwrap();
+    chooser.offer(&[(1, row), (2, row)]);
+    assert_eq!(chooser.unmatched(), 1);
+
+    let mut out = Vec::new();
+    chooser.write_with_unmatched(&mut out).unwrap();
+    assert_eq!(String::from_utf8(out).unwrap(), lines([100, 1, 2, 104]));
+}
