@@ -11,6 +11,7 @@ mod describe;
 mod errors;
 mod exec;
 mod expr;
+mod expression_limits;
 mod floats;
 mod functions;
 mod grant;

@@ -224,6 +224,7 @@ pub(super) fn select(
     (schema, data, rows): Source,
     counting: bool,
 ) -> Result<Selected, Fail> {
+    super::expression_limits::check(s)?;
     let hidden = session.show_hidden;
     let mut scope = Scope {
         shared,

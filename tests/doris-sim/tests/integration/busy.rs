@@ -70,3 +70,23 @@ async fn long_disjunctions_time_out_but_in_lists_do_not() {
         format!("SELECT k FROM d.a WHERE (RTRIM(v) IN ({list}) OR k > 9) AND k >= 1 ORDER BY k, v LIMIT 1 OFFSET 1");
     assert_eq!(rows(&mut c, &query).await, [[Some("3".to_owned())]]);
 }
+
+#[test]
+async fn an_expression_has_at_most_ten_thousand_leaves_in_all_its_lists() {
+    let sim = start().await;
+    tables(&sim);
+    let mut c = sql(&sim).await;
+    sim.sql("INSERT INTO d.a VALUES (1, 'a')").unwrap();
+
+    let lists = |texts| format!("k IN ({}) AND v IN ({})", vec!["1"; 4999].join(","), vec!["'a'"; texts].join(","));
+    assert_eq!(rows(&mut c, &format!("SELECT k FROM d.a WHERE {}", lists(4999))).await.len(), 1);
+
+    let wide = lists(5000);
+    for statement in [
+        format!("SELECT k FROM d.a WHERE {wide}"),
+        format!("SELECT {wide} FROM d.a"),
+        format!("DELETE FROM d.a WHERE {wide}"),
+    ] {
+        assert_contains(&refusal(&mut c, &statement).await, "maximum children of an expression tree (10000)");
+    }
+}
