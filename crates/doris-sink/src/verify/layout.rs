@@ -302,6 +302,12 @@ impl Layout {
         core::mem::take(&mut self.bad_values)
     }
 
+    /// The names of the fields in a row's text, in their order.
+    #[doc(hidden)]
+    pub fn compared_names(&self) -> impl Iterator<Item = &str> {
+        self.columns.iter().map(|column| column.name.as_str())
+    }
+
     /// Columns that are not compared.
     #[must_use]
     pub fn left_out(&self) -> &[LeftOut] {

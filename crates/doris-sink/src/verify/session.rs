@@ -93,6 +93,13 @@ impl Session {
         Self { client, connection: None, dialect: None, is_gentle: true, fills_caches: false }
     }
 
+    /// Whether it has a connection that was used recently enough to be used again.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_reusable(&self) -> bool {
+        self.connection.as_ref().is_some_and(|(_, used)| used.elapsed() < IDLE)
+    }
+
     /// Detects how the cluster prints values.
     ///
     /// # Errors
@@ -253,6 +260,24 @@ impl Session {
     ) -> Result<Vec<StoredRow<RowText>>, SinkError> {
         let which = format!("({condition}) ORDER BY {} LIMIT {limit}", layout.key_names());
         self.stored(layout, &layout.row_expression(), &which, |text| Some(RowText(text.to_vec()))).await
+    }
+
+    /// Passes the key and the text of every row that matches a [condition](Layout::has_values) to `take`, in any order.
+    #[doc(hidden)]
+    pub async fn each_matching_row(
+        &mut self,
+        layout: &Layout,
+        condition: &str,
+        mut take: impl FnMut(SinkKey, RowText),
+    ) -> Result<(), SinkError> {
+        let key = layout.key_expression();
+        let sql = format!("SELECT {key}, {} FROM {} WHERE {condition}", layout.row_expression(), layout.table);
+        let read = |row: &[Option<&[u8]>]| {
+            let [Some(key), Some(text)] = *row else { return None };
+            take(layout.read_key(key)?, RowText(text.to_vec()));
+            Some(())
+        };
+        self.select(&sql, read).await.map(drop)
     }
 
     /// Returns the rows with these keys. `keys` must not be empty.

@@ -96,6 +96,9 @@ pub(crate) struct Work {
     /// The columns that cascades update, each with whether they set it to NULL. Filled in when the round starts.
     #[serde(skip)]
     pub(crate) updated: BTreeMap<String, bool>,
+    /// Those of them that get the new values of their parent.
+    #[serde(skip)]
+    pub(crate) moved: BTreeSet<String>,
 }
 
 impl Work {
@@ -123,6 +126,11 @@ impl Work {
         if self.lacks_rows() {
             self.missing = Some(Missing::Any);
         }
+    }
+
+    /// Whether a cascade can set this column to NULL.
+    pub(crate) fn sets_null(&self, column: &str) -> bool {
+        self.updated.get(column) == Some(&true)
     }
 
     /// Whether the round must add rows that the targets lack.
@@ -286,6 +294,11 @@ impl Suspects {
 
     fn works(&self, table: &QualifiedName) -> impl Iterator<Item = &Work> {
         [self.pending.get(table), self.running.get(table), self.postponed.get(table)].into_iter().flatten()
+    }
+
+    /// Whether a target of the table may have rows as they were before a cascade.
+    pub(super) fn may_be_stale(&self, graph: &Graph, table: &QualifiedName) -> bool {
+        !self.is_empty() && graph.with_ancestors(table).into_iter().any(|table| self.works(table).next().is_some())
     }
 
     /// Whether a round has yet to supply updates of this table that were not sent.

@@ -362,6 +362,12 @@ impl Cascades {
         table.map_or_else(|| self.suspects.oldest(), |table| self.suspects.origins(&self.graph, table).oldest())
     }
 
+    /// Whether cascades may have changed rows of the table, and a round has yet to repair them in some target.
+    pub(crate) fn awaits_round(&self, table: &TableSchema) -> bool {
+        let name = self.name(table);
+        self.handles_cascades_of(&name) && self.suspects.may_be_stale(&self.graph, &name)
+    }
+
     /// The tables that wait for a repair round, oldest first, each with whether it must be compared as a whole.
     pub(crate) fn waiting(&self) -> Vec<(QualifiedName, bool)> {
         let known = self.suspects.waiting().into_iter().filter(|(table, _)| self.overdue_ancestor(table).is_none());
@@ -402,6 +408,7 @@ impl Cascades {
             for column in &key.columns {
                 *work.updated.entry(column.clone()).or_default() |=
                     [key.on_update, key.on_delete].contains(&Action::Set);
+                work.moved.extend((key.on_update == Action::Cascade).then(|| column.clone()));
             }
         }
         Some(work)

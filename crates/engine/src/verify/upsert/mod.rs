@@ -157,10 +157,10 @@ pub(crate) async fn repair_suspects(context: &mut Context, described: &Described
     live.wait_for_loads().await?;
     let mut left = Left::Nothing;
     for (columns, values) in &work.values {
-        let sets_null = columns.iter().any(|column| work.updated.get(column) == Some(&true));
         left = left.max(if described.subject.mapping.has_row_id() {
-            Box::pin(live.repair_mirror(columns, sets_null, values)).await?
+            Box::pin(live.repair_mirror(columns, work, values)).await?
         } else {
+            let sets_null = columns.iter().any(|column| work.sets_null(column));
             Box::pin(live.repair_values(columns, sets_null, values)).await?
         });
     }

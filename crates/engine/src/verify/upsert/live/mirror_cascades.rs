@@ -1,76 +1,67 @@
 //! Repairs the rows of a mirror without a key that foreign key cascades may have changed.
 //!
-//! It reads the rows with some foreign key values on both sides, deletes the surplus of Doris, and inserts that of the
-//! source. Equal rows are counted, so a row that the stream changes meanwhile is left to another attempt.
+//! It finds the [groups](family) of the rows with the suspect values, one piece at a time. It counts the copies of their
+//! rows on both sides, inserts the surplus of the source, and deletes that of Doris. A group that the stream changes
+//! meanwhile is left to another attempt.
 
-use std::collections::{BTreeSet, HashMap, HashSet};
+mod family;
+mod repair;
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
+use std::time::Duration;
 
-use millstream_doris_sink::Op;
-use millstream_doris_sink::table::quote_name;
+use millstream_binlog::{Column, ColumnType};
+use millstream_doris_sink::DorisType;
+use millstream_doris_sink::table::{ROW_ID, quote_name};
 use millstream_doris_sink::verify::{RowHash, RowText, SinkKey};
 use millstream_wire::Row;
 
-use crate::cascades::Value;
-use crate::dispatch::BufferedRow;
-use crate::dispatch::verify::{Lane, Tap, Tapped};
-use crate::error::RunError;
-use crate::key::KeyValue;
+use self::family::{Family, Piece};
+use self::repair::{Counts, PieceRepair};
+use crate::cascades::{Value, Work};
+use crate::dispatch::verify::Tapped;
 use crate::schema::ident::quoted;
-use crate::sink::mapping::SHAPED;
-use crate::verify::link::{Halt, Loads, Stream};
-use crate::verify::subject::Subject;
+use crate::verify::link::Halt;
+use crate::verify::report::count;
+use crate::verify::upsert::Left;
 use crate::verify::upsert::live::Live;
 use crate::verify::upsert::rows::Rows;
-use crate::verify::upsert::{Left, keys};
-use crate::verify::watch::HighWatermark;
+use crate::verify::watch::{HighWatermark, Watch};
 
-/// The most foreign key values in one statement. If their rows do not fit in memory, each half is tried.
+/// The most foreign key values in one statement. If their rows cannot be repaired, each half is tried.
 const MAX_VALUES: usize = 100;
+/// The most rows that each side adds to a piece.
+const MAX_PIECE_ROWS: usize = 1000;
+/// The source has no key to continue a read at, so each piece reads all its rows with the suspect values. Above this
+/// number, a rebuild is cheaper.
+const MAX_SOURCE_ROWS: usize = 100_000;
 /// The memory to expect for a row, until a wider one was seen.
 const MIN_ROW_BYTES: usize = 512;
+/// The attempts for a piece that may end without progress.
 const ATTEMPTS: usize = 5;
 
-/// The rows with some foreign key values. Each side's condition may return more, because it has its own collation.
-#[derive(Clone)]
-struct Family {
-    /// The names of the foreign key's columns in Doris.
-    columns: Vec<String>,
-    values: BTreeSet<Value>,
-    /// Whether it includes the rows that a cascade has set to NULL.
-    has_nulls: bool,
+/// The columns that are considered for narrowing a read, and the most of them and of their values that it uses.
+const CANDIDATE_COLUMNS: usize = 32;
+const NARROWING_COLUMNS: usize = 8;
+const NARROWING_VALUES: usize = 2 * MAX_PIECE_ROWS;
+
+/// How often the tap is emptied during a long read.
+const TAP_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Equivalent conditions for both sides. Each may match more, because it has its own collation.
+struct Conditions {
+    in_doris: String,
+    in_source: String,
 }
 
-impl Family {
-    /// A row's foreign key value as Doris prints it. `None` if a column is NULL.
-    fn value_of(&self, rows: &Rows, row: &RowText) -> Option<Value> {
-        self.columns.iter().map(|column| rows.layout.source_text(row, column)).collect()
-    }
-
-    fn has(&self, rows: &Rows, row: &RowText) -> bool {
-        self.value_of(rows, row).map_or(self.has_nulls, |value| self.values.contains(&value))
-    }
-
-    /// Adds the hashes of the tapped rows that belong to the family.
-    fn note_changed(&self, rows: &mut Rows, tapped: &Tapped, changed: &mut HashSet<RowHash>) {
-        for row in tapped.changes().flat_map(|(_, images)| images).flatten() {
-            changed.extend(rows.text(row).filter(|text| self.has(rows, text)).map(|text| text.hash()));
-        }
-    }
-}
-
-/// The rows that one pair of conditions has returned.
-struct Read {
-    in_doris: Vec<(SinkKey, RowText)>,
-    in_source: Vec<(Row, RowText)>,
-    hw: HighWatermark,
-}
-
-/// The copies of one row on both sides.
-#[derive(Default)]
-struct Copies {
-    ids: Vec<SinkKey>,
-    in_source: Vec<Row>,
+/// Where the next piece begins on each side. `None` after the last row.
+struct Cursor {
+    /// The last row ID.
+    in_doris: Option<i64>,
+    /// The last group, if any was read.
+    in_source: Option<Option<RowHash>>,
 }
 
 impl Live<'_> {
@@ -78,18 +69,18 @@ impl Live<'_> {
     pub(crate) async fn repair_mirror(
         &mut self,
         columns: &[String],
-        sets_null: bool,
+        work: &Work,
         values: &BTreeSet<Value>,
     ) -> Result<Left, Halt> {
-        let Some(names) = self.names_in_doris(columns).filter(|_| self.kept_up_to.is_none()) else {
+        let family = Family::of(&self.subject.mapping, &self.rows, columns, work);
+        let Some(family) = family.filter(|_| self.kept_up_to.is_none()).map(Arc::new) else {
             return Ok(Left::Anything);
         };
 
         let values = Vec::from_iter(values);
         let mut parts = Vec::from_iter(values.chunks(MAX_VALUES));
         while let Some(part) = parts.pop() {
-            let family = Family { columns: names.clone(), values: BTreeSet::new(), has_nulls: sets_null };
-            if !self.repair_family(columns, part, family).await? {
+            if !self.repair_family(&family, part).await? {
                 if part.len() < 2 {
                     return Ok(Left::Anything);
                 }
@@ -99,55 +90,215 @@ impl Live<'_> {
         Ok(Left::Nothing)
     }
 
-    fn names_in_doris(&self, columns: &[String]) -> Option<Vec<String>> {
-        let mapping = &self.subject.mapping;
-        let name = |column: &String| {
-            let at = self.rows.table.schema.columns.iter().position(|it| it.name.to_lowercase() == *column)?;
-            Some(mapping.schema().columns.get(mapping.ordinal(at)?)?.name.clone())
-        };
-        columns.iter().map(name).collect()
+    /// Returns `false` if the rows cannot be looked up, or change all the time.
+    async fn repair_family(&mut self, family: &Arc<Family>, suspects: &[&Value]) -> Result<bool, Halt> {
+        let Some(suspected) = self.among(&family.columns, suspects) else { return Ok(false) };
+
+        // The source may take other spellings for equal, so the values that exist on either side are added.
+        let mut values = BTreeSet::from_iter(suspects.iter().copied().cloned());
+        let mut cursor = Cursor { in_doris: Some(0), in_source: Some(None) };
+        let mut has_several_pieces = false;
+        while !cursor.is_at_end() {
+            self.mark().await?;
+            let Some(mut seeds) = self.source_seeds(family, &suspected, &mut cursor, &mut values).await? else {
+                return Ok(false);
+            };
+            seeds.extend(self.doris_seeds(&suspected, &mut cursor).await?);
+            values.extend(seeds.iter().filter_map(|row| family.value_of(&self.rows, row)));
+            self.mark().await?;
+
+            has_several_pieces |= !cursor.is_at_end();
+            let narrowing =
+                if has_several_pieces || family.sets_null { self.narrowing(family, &seeds) } else { Vec::new() };
+            let piece = Piece::new(Arc::clone(family), &self.rows, values.clone(), &seeds);
+            if !self.repair_piece(piece, &narrowing).await? {
+                return Ok(false);
+            }
+        }
+        Ok(true)
     }
 
-    /// Returns `false` if the rows cannot be looked up, or change all the time.
-    async fn repair_family(
-        &mut self,
-        columns: &[String],
-        suspects: &[&Value],
-        mut family: Family,
-    ) -> Result<bool, Halt> {
-        // The source may take other spellings for equal, so first find those that exist on either side.
-        self.mark().await?;
-        let Some(found) = self.read_family(columns, suspects, &family).await? else { return Ok(false) };
-        let texts = found.in_doris.iter().map(|(_, text)| text).chain(found.in_source.iter().map(|(_, text)| text));
-        family.values = texts.filter_map(|text| family.value_of(&self.rows, text)).collect();
-        self.hw = Some(found.hw);
-        if family.values.is_empty() && !family.has_nulls {
-            return self.mark().await.map(|()| true);
-        }
+    /// The conditions for the rows with these values in `columns`. `None` if Doris cannot be searched for them.
+    fn among(&mut self, columns: &[String], values: &[&Value]) -> Option<Conditions> {
+        let sets_null = false;
+        let (in_doris, in_source) = self.conditions(columns, sets_null, values)?;
+        Some(Conditions { in_doris: in_doris?, in_source })
+    }
 
-        let mut left = None;
-        for _ in 0..ATTEMPTS {
+    /// The most rows that each side adds to a piece.
+    fn piece_rows(&self) -> usize {
+        let widest = self.context.progress.with(|_, cursor| cursor.widest);
+        let rows = self.context.link.room().checked_div(widest.saturating_mul(3).max(MIN_ROW_BYTES));
+        rows.unwrap_or(1).clamp(1, MAX_PIECE_ROWS)
+    }
+
+    fn note_read(&mut self, rows: usize, widest: usize) {
+        self.context.looked_up = self.context.looked_up.saturating_add(count(rows));
+        self.context.progress.with(|_, cursor| cursor.widest = cursor.widest.max(widest));
+    }
+
+    /// The next rows with a suspect value in Doris.
+    async fn doris_seeds(&mut self, suspected: &Conditions, cursor: &mut Cursor) -> Result<Vec<RowText>, Halt> {
+        let Some(after) = cursor.in_doris else { return Ok(Vec::new()) };
+        let limit = self.piece_rows();
+        let condition = format!("({}) AND {} > {after}", suspected.in_doris, quote_name(ROW_ID));
+        let page = self.context.doris.matching_rows(&self.rows.layout, &condition, limit).await?;
+
+        cursor.in_doris = page.last().filter(|_| page.len() >= limit).and_then(|row| row_id(&row.key));
+        Ok(page.into_iter().map(|row| row.value).collect())
+    }
+
+    /// One row of each of the next groups with a suspect value in the source. Adds all spellings to `values`. `None` if
+    /// there are too many rows.
+    async fn source_seeds(
+        &mut self,
+        family: &Family,
+        suspected: &Conditions,
+        cursor: &mut Cursor,
+        values: &mut BTreeSet<Value>,
+    ) -> Result<Option<Vec<RowText>>, Halt> {
+        let Some(after) = cursor.in_source else { return Ok(Some(Vec::new())) };
+        let limit = self.piece_rows();
+
+        let mut seeds = BTreeMap::new();
+        let mut has_more = false;
+        let take = |rows: &Rows, _: Row, text: RowText| {
+            values.extend(family.value_of(rows, &text));
+            let group = family.group_of(rows, &text);
+            if Some(group) > after {
+                seeds.insert(group, text);
+            }
+            if seeds.len() > limit {
+                seeds.pop_last();
+                has_more = true;
+            }
+        };
+        let condition = format!("{} LIMIT {}", suspected.in_source, MAX_SOURCE_ROWS + 1);
+        let (read, hw) = self.each_source_row(&condition, take, |_| {}).await?;
+
+        // The round must not end before the stream has passed the changes that this read has seen.
+        self.hw = Some(hw);
+        cursor.in_source = has_more.then(|| seeds.keys().next_back().copied());
+        Ok((read <= MAX_SOURCE_ROWS).then(|| seeds.into_values().collect()))
+    }
+
+    /// Passes the matching rows of the source to `take`, and the changes of the stream meanwhile to `note`. Returns the
+    /// number of rows.
+    async fn each_source_row(
+        &mut self,
+        condition: &str,
+        mut take: impl FnMut(&Rows, Row, RowText),
+        note: impl FnMut(&Tapped),
+    ) -> Result<(usize, HighWatermark), Halt> {
+        let table = Arc::clone(&self.rows.table);
+        let processed = self.watch.processed.clone();
+        let rows = &mut self.rows;
+        let mut total = 0_usize;
+        let mut widest = 0;
+        let read = self.context.source.select_each(&table, condition, &processed, |batch| {
+            total = total.saturating_add(batch.len());
+            for row in batch {
+                widest = widest.max(row.packet().len());
+                if let Some(text) = rows.selected(core::slice::from_ref(&row), RowText::clone).pop() {
+                    take(rows, row, text.value);
+                }
+            }
+        });
+        let hw = while_tapping(&mut self.watch, note, Box::pin(read)).await?;
+
+        self.note_read(total, widest);
+        Ok((total, hw))
+    }
+
+    /// Conditions on columns that no cascade changes, which all rows in the groups of `seeds` fulfill. They keep the
+    /// servers from sending every row with a NULL.
+    fn narrowing(&mut self, family: &Family, seeds: &[RowText]) -> Vec<Conditions> {
+        let schema = Arc::clone(&self.rows.table.schema);
+        let layout = &self.rows.layout;
+        let is_exact = |name: &str| !matches!(layout.stored_type(name), Some(DorisType::Float | DorisType::Double));
+        let is_plain = |text: &String| text.bytes().all(|byte| matches!(byte, b' '..=b'~') && byte != b'?');
+
+        let mut lists = Vec::new();
+        let stable = family.stable_copies.iter().filter_map(|(at, name)| Some((schema.columns.get(*at)?, name)));
+        for (column, name) in stable.filter(|(column, name)| narrows(column) && is_exact(name)).take(CANDIDATE_COLUMNS)
+        {
+            // A NULL in Doris may stand for a bad value in the source.
+            let values = seeds.iter().map(|row| Some(vec![layout.source_text(row, name).filter(is_plain)?]));
+            if let Some(values) = values.collect::<Option<BTreeSet<Value>>>().filter(|values| !values.is_empty()) {
+                lists.push((column.name.to_lowercase(), values));
+            }
+        }
+        lists.sort_by_key(|(_, values)| Reverse((values.len(), values.iter().flatten().map(String::len).max())));
+
+        let mut narrowing = Vec::new();
+        let mut total = 0_usize;
+        for (column, values) in lists {
+            if narrowing.len() < NARROWING_COLUMNS
+                && total.saturating_add(values.len()) <= NARROWING_VALUES
+                && let Some(conditions) = self.among(&[column], &Vec::from_iter(&values))
+            {
+                total = total.saturating_add(values.len());
+                narrowing.push(conditions);
+            }
+        }
+        narrowing
+    }
+
+    async fn repair_piece(&mut self, mut piece: Piece, narrowing: &[Conditions]) -> Result<bool, Halt> {
+        let mut attempts = 0..ATTEMPTS;
+        while !piece.groups.is_empty() {
             self.mark().await?;
             let mut changed = HashSet::new();
-            self.wait_for_family(&family, &mut changed).await?;
+            self.wait_for_piece(&piece, &mut changed).await?;
 
-            let values = Vec::from_iter(family.values.iter().chain(suspects.iter().copied()));
-            let Some(read) = self.read_family(columns, &values, &family).await? else { return Ok(false) };
-            let changed = self.write_family(&family, read, changed, left.as_ref()).await?;
-            if changed.is_empty() {
-                return Ok(true);
+            let Some(conditions) = self.conditions_of(&piece, narrowing) else { return Ok(false) };
+            let Some((counts, hw)) = self.count_copies(&piece, &conditions, &mut changed).await? else {
+                return Ok(false);
+            };
+
+            let repair = PieceRepair {
+                subject: Arc::clone(&self.subject),
+                rows: self.rows.clone(),
+                lane: self.context.link.lane,
+                hw,
+                plans: counts.plan(&piece, self.piece_rows()),
+                piece,
+                changed,
+            };
+            let has_progressed;
+            (piece, has_progressed) = self.enter_repair(repair).await?;
+            if !has_progressed && attempts.next().is_none() {
+                return Ok(false);
             }
-            left = Some(changed);
         }
-        Ok(false)
+        Ok(true)
+    }
+
+    fn conditions_of(&mut self, piece: &Piece, narrowing: &[Conditions]) -> Option<Conditions> {
+        let family = &piece.family;
+        let Conditions { mut in_doris, mut in_source } = if piece.has_any_value {
+            Conditions { in_doris: "1 = 1".to_owned(), in_source: "1 = 1".to_owned() }
+        } else {
+            self.among(&family.columns, &Vec::from_iter(&piece.values))?
+        };
+        for (column, name) in family.columns.iter().zip(&family.names).filter(|_| family.sets_null) {
+            in_doris = format!("{in_doris} OR {} IS NULL", quote_name(name));
+            in_source = format!("{in_source} OR {} IS NULL", quoted(column));
+        }
+
+        for further in narrowing {
+            in_doris = format!("({in_doris}) AND ({})", further.in_doris);
+            in_source = format!("({in_source}) AND ({})", further.in_source);
+        }
+        Some(Conditions { in_doris, in_source })
     }
 
     /// Waits until the changes that the stream has processed are visible.
-    async fn wait_for_family(&mut self, family: &Family, changed: &mut HashSet<RowHash>) -> Result<(), Halt> {
+    async fn wait_for_piece(&mut self, piece: &Piece, changed: &mut HashSet<RowHash>) -> Result<(), Halt> {
         let mut wanted = None;
         loop {
             let (tapped, mark) = self.watch.next(None).await?;
-            family.note_changed(&mut self.rows, &tapped, changed);
+            piece.note_changed(&mut self.rows, &tapped, changed);
             wanted = wanted.or_else(|| mark.map(|mark| mark.complete));
 
             let visible = self.watch.visible().await?;
@@ -158,132 +309,87 @@ impl Live<'_> {
         }
     }
 
-    /// Reads both sides. `None` if Doris cannot be searched for these values, or the rows do not fit in memory.
-    async fn read_family(
+    /// Reads both sides. `None` if the different rows do not fit in memory.
+    async fn count_copies(
         &mut self,
-        columns: &[String],
-        values: &[&Value],
-        family: &Family,
-    ) -> Result<Option<Read>, Halt> {
-        let sets_null = false;
-        let Some((Some(mut in_doris), mut in_source)) = self.conditions(columns, sets_null, values) else {
-            return Ok(None);
+        piece: &Piece,
+        conditions: &Conditions,
+        changed: &mut HashSet<RowHash>,
+    ) -> Result<Option<(Counts, HighWatermark)>, Halt> {
+        let mut counts = Counts::new(self.context.link.room());
+        let mut tapped_rows = self.rows.clone();
+        let mut note = |tapped: &Tapped| piece.note_changed(&mut tapped_rows, tapped, changed);
+
+        let rows = &self.rows;
+        let stored = self.context.doris.each_matching_row(&rows.layout, &conditions.in_doris, |key, text| {
+            if let Some((place, id)) = piece.place_of(rows, &text).zip(row_id(&key)) {
+                counts.add_stored(place, id);
+            }
+        });
+        let stored = Box::pin(async { Ok(stored.await?) });
+        while_tapping(&mut self.watch, &mut note, stored).await?;
+
+        let take = |rows: &Rows, row: Row, text: RowText| {
+            if let Some(place) = piece.place_of(rows, &text) {
+                counts.add_in_source(place, row);
+            }
         };
-        for (column, name) in columns.iter().zip(&family.columns).filter(|_| family.has_nulls) {
-            in_source = format!("{in_source} OR {} IS NULL", quoted(column));
-            in_doris = format!("{in_doris} OR {} IS NULL", quote_name(name));
-        }
-
-        let widest = self.context.progress.with(|_, cursor| cursor.widest);
-        let limit =
-            self.context.link.room().checked_div(widest.saturating_mul(3).max(MIN_ROW_BYTES)).unwrap_or(1).max(2);
-        let stored = self.context.doris.matching_rows(&self.rows.layout, &in_doris, limit).await?;
-        let condition = format!("{in_source} LIMIT {limit}");
-        let (read, hw) = self.context.source.select(&self.rows.table, &condition, &self.watch.processed).await?;
-
-        let widest = read.iter().map(|row| row.packet().len()).max().unwrap_or(0);
-        self.context.progress.with(|_, cursor| cursor.widest = cursor.widest.max(widest));
-        self.context.looked_up = self.context.looked_up.saturating_add(stored.len() as u64);
-        if stored.len() >= limit || read.len() >= limit {
-            return Ok(None);
-        }
-
-        let mut in_source = Vec::new();
-        for row in read {
-            let text = self.rows.selected(core::slice::from_ref(&row), RowText::clone).pop();
-            in_source.extend(text.map(|text| (row, text.value)));
-        }
-        let in_doris = stored.into_iter().map(|row| (row.key, row.value)).collect();
-        Ok(Some(Read { in_doris, in_source, hw }))
+        let (_, hw) = self.each_source_row(&conditions.in_source, take, note).await?;
+        Ok(counts.is_complete().then_some((counts, hw)))
     }
 
-    /// Repairs the rows that have not `changed`, and returns the others. With `left`, all other rows are done already.
-    async fn write_family(
-        &mut self,
-        family: &Family,
-        read: Read,
-        changed: HashSet<RowHash>,
-        left: Option<&HashSet<RowHash>>,
-    ) -> Result<HashSet<RowHash>, Halt> {
-        let mut copies: HashMap<RowHash, Copies> = HashMap::new();
-        for (id, text) in read.in_doris.into_iter().filter(|(_, text)| family.has(&self.rows, text)) {
-            copies.entry(text.hash()).or_default().ids.push(id);
-        }
-        for (row, text) in read.in_source.into_iter().filter(|(_, text)| family.has(&self.rows, text)) {
-            copies.entry(text.hash()).or_default().in_source.push(row);
-        }
-        copies.retain(|hash, _| left.is_none_or(|left| left.contains(hash)));
-
-        let mut repair = FamilyRepair {
-            subject: Arc::clone(&self.subject),
-            rows: self.rows.clone(),
-            family: family.clone(),
-            lane: self.context.link.lane,
-            hw: read.hw,
-            copies,
-            changed,
-        };
-        let was_lost = core::mem::take(&mut self.watch.was_lost);
-        let written = if was_lost {
+    /// Returns what is left of the piece, and whether anything was achieved.
+    async fn enter_repair(&mut self, mut repair: PieceRepair) -> Result<(Piece, bool), Halt> {
+        let entered = if core::mem::take(&mut self.watch.was_lost) {
             None
         } else {
             self.context.link.call(move |stream, loads| repair.enter(stream, loads)).await
         };
-        let Some(mut changed) = written else {
+        let Some(entered) = entered else {
             self.watch.check().await?;
             return Err(Halt::Away("the rows may have changed since they were read".to_owned()));
         };
-
-        changed.retain(|hash| left.is_none_or(|left| left.contains(hash)));
-        Ok(changed)
+        Ok(entered)
     }
 }
 
-/// The part of a repair that runs in the main loop.
-struct FamilyRepair {
-    subject: Arc<Subject>,
-    rows: Rows,
-    family: Family,
-    lane: Lane,
-    hw: HighWatermark,
-    copies: HashMap<RowHash, Copies>,
-    changed: HashSet<RowHash>,
+impl Cursor {
+    const fn is_at_end(&self) -> bool {
+        self.in_doris.is_none() && self.in_source.is_none()
+    }
 }
 
-/// The rows that the stream has changed, or `None` if the tap may lack a change.
-type Changed = Option<HashSet<RowHash>>;
+fn row_id(key: &SinkKey) -> Option<i64> {
+    key.parts().next()?.text()?.parse().ok()
+}
 
-impl FamilyRepair {
-    /// Returns `None` while it must wait.
-    fn enter(&mut self, stream: &mut Stream<'_>, loads: &mut Loads) -> Result<Option<Changed>, RunError> {
-        let is_due = self.hw.is_passed(stream, &self.subject) && stream.has_room;
-        let is_whole = |tap: &&mut Tap| tap.broken.is_none() && !tap.was_lost;
-        let Some(tap) = stream.dispatcher.tap(self.lane).filter(is_whole) else { return Ok(Some(None)) };
-        if !is_due {
-            return Ok(None);
+/// Whether a column usually has many values, each of which has one literal on both sides.
+const fn narrows(column: &Column) -> bool {
+    use ColumnType::{BigInt, Char, Date, DateTime, Decimal, Int, MediumInt, SmallInt, VarChar};
+    matches!(
+        column.ty,
+        SmallInt { .. }
+            | MediumInt { .. }
+            | Int { .. }
+            | BigInt { .. }
+            | Decimal { .. }
+            | Date
+            | DateTime { .. }
+            | Char { .. }
+            | VarChar { .. }
+    )
+}
+
+/// Awaits a read, and meanwhile passes the stream's changes to `note`, so that the tap does not overflow.
+async fn while_tapping<T>(
+    watch: &mut Watch,
+    mut note: impl FnMut(&Tapped),
+    mut read: impl Future<Output = Result<T, Halt>> + Unpin,
+) -> Result<T, Halt> {
+    loop {
+        if let Ok(result) = tokio::time::timeout(TAP_INTERVAL, &mut read).await {
+            return result;
         }
-        self.family.note_changed(&mut self.rows, &tap.tapped, &mut self.changed);
-
-        let target = self.subject.index;
-        for (_, Copies { ids, in_source }) in self.copies.drain().filter(|(hash, _)| !self.changed.contains(hash)) {
-            let stored = ids.len();
-            loads.repaired = loads.repaired.saturating_add(stored.abs_diff(in_source.len()) as u64);
-
-            for id in ids.iter().skip(in_source.len()) {
-                let id = Vec::from_iter(id.parts().filter_map(|part| part.text()?.parse().ok()).map(KeyValue::Int));
-                let row = keys::tombstone(self.subject.mapping.schema(), &id);
-                let row = Vec::from_iter(row.into_iter().map(|(at, value)| (at.saturating_add(SHAPED), value)));
-                stream.dispatcher.emit_cascaded(target, Op::Delete, &row, 0)?;
-            }
-            for row in in_source.into_iter().skip(stored).map(BufferedRow::Select) {
-                let values = row.values(&self.rows.table.schema, &self.rows.defaults);
-                stream.dispatcher.emit_cascaded_insert(target, &values, row.len())?;
-            }
-        }
-
-        if stream.dispatcher.outputs().is_full(target) {
-            stream.dispatcher.seal_load(target)?;
-        }
-        Ok(Some(Some(core::mem::take(&mut self.changed))))
+        note(&watch.next(None).await?.0);
     }
 }
