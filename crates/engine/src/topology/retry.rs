@@ -173,6 +173,9 @@ impl Topology {
         if matches!(retry.phase, RetryPhase::Recovered { .. }) {
             return Ok(());
         }
-        self.set_retry(no, Some((retry.attempts, RetryPhase::Recovered { since: now })))
+
+        // A mirror can only be rebuilt after a delete has missed its row, and the next miss has a cause of its own.
+        let attempts = if self.kind(no)?.is_mirror() { 0 } else { retry.attempts };
+        self.set_retry(no, Some((attempts, RetryPhase::Recovered { since: now })))
     }
 }
