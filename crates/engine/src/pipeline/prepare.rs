@@ -170,7 +170,8 @@ pub(crate) async fn prepare_targets(
             .get(&QualifiedName::of(&spec.schema))
             .is_some_and(|notes| notes.target(sink).has_earlier_shard_rows)
         {
-            assume_unanswered(config, client, sink);
+            let is_mirror = false;
+            assume_unanswered(config, client, sink, is_mirror);
         }
     }
 
@@ -269,8 +270,9 @@ impl Preparation<'_> {
                 let notes = prepared.notes.get_or_insert_default();
                 notes.adopt_key(sink, further_keys);
                 notes.replace(&target.sink, columns);
-                if target.is_first_start && observed.table.as_ref().is_some_and(is_of_pipeline) {
-                    assume_unanswered(config, client, &target.sink);
+                if let Some(old) = observed.table.as_ref().filter(|old| target.is_first_start && is_of_pipeline(old)) {
+                    let is_mirror = old.table.keys == [millstream_doris_sink::table::ROW_ID];
+                    assume_unanswered(config, client, &target.sink, is_mirror);
                 }
                 tracing::info!(table = name, "filling a new table, which will replace the existing one");
             }

@@ -220,6 +220,10 @@ async fn check_cluster(
         found.lines.push("         \"label\" is the default in compute-storage decoupled mode".to_owned());
         found.warnings.extend(config.remote_state().map(|_| REMOTE_LABELS.to_owned()));
     }
+    let has_mirrors = targets.iter().any(|it| it.mode.has_unique_key() && it.schema.key.is_empty());
+    if has_mirrors && delivery == Delivery::ExactlyOnce {
+        found.warnings.extend(config.remote_state().map(|_| format!("mirrors always use labels, and {REMOTE_LABELS}")));
+    }
     found.warnings.extend(probe.warnings);
     if cluster.is_cloud() && found.is_check {
         found.warnings.extend(client.warnings_about_usage().await);

@@ -64,6 +64,8 @@ pub(crate) struct Bulk {
     burst_wait: u64,
     /// Whether a table's loads commit in order, however many of them upload at once.
     pub(super) is_ordered: bool,
+    /// Whether the loads of all targets go through the load log. Those of a mirror always do.
+    pub(super) saves_all: bool,
     now: u64,
     has_backlog: bool,
     /// The state of each Doris table, by lane (the target number that identifies the table).
@@ -86,13 +88,14 @@ impl Bulk {
             network_limit: None,
             burst_wait: BURST_WAIT,
             is_ordered: delivery != Delivery::AtLeastOnce,
+            saves_all: delivery == Delivery::Label,
             now: 0,
             has_backlog: false,
             tables: BTreeMap::new(),
             bulk_tables: 0,
             backlog: (0, 0),
             is_backlog_logged: false,
-            pending: PendingLoads::new(bytes.max(flush_bytes), delivery == Delivery::Label),
+            pending: PendingLoads::new(bytes.max(flush_bytes)),
             queued: 0,
             pressure: Pressure::default(),
         }
@@ -252,7 +255,15 @@ impl Bulk {
 
     /// Describes a load that is sealed now, for [`Self::sealed`]. It is an ordinary load in memory.
     pub(super) const fn load(&self, lane: TargetNo, bytes: usize) -> Load {
-        Load { lane, bytes, is_bulk: false, is_on_disk: false, stage: Stage::Uploading, sealed_at: self.now }
+        Load {
+            lane,
+            bytes,
+            is_bulk: false,
+            is_on_disk: false,
+            is_saved: self.saves_all,
+            stage: Stage::Uploading,
+            sealed_at: self.now,
+        }
     }
 
     pub(super) fn sealed(&mut self, id: LoadId, load: Load, has_snapshot_rows: bool) {

@@ -33,6 +33,8 @@ pub(crate) struct Load {
     pub(crate) bytes: usize,
     pub(crate) is_bulk: bool,
     pub(crate) is_on_disk: bool,
+    /// Whether it stays in the load log until its checkpoint is replaced.
+    pub(crate) is_saved: bool,
     pub(crate) stage: Stage,
     pub(crate) sealed_at: u64,
 }
@@ -56,8 +58,6 @@ pub(crate) struct Pressure {
 pub(crate) struct PendingLoads {
     /// The size of the largest loads.
     load_bytes: usize,
-    /// Whether loads stay in the load log until their checkpoint is replaced.
-    are_saved: bool,
     pub(crate) concurrency: usize,
     /// The disk space that loads and collected rows may use.
     allowance: usize,
@@ -73,10 +73,9 @@ pub(crate) fn wanted_bytes(load_bytes: usize, concurrency: usize) -> usize {
 }
 
 impl PendingLoads {
-    pub(super) const fn new(load_bytes: usize, are_saved: bool) -> Self {
+    pub(super) const fn new(load_bytes: usize) -> Self {
         Self {
             load_bytes,
-            are_saved,
             concurrency: MIN_DEFAULT,
             allowance: usize::MAX,
             collected: 0,
@@ -104,7 +103,7 @@ impl PendingLoads {
 
     /// Whether most unsent bytes wait to be copied into the load log.
     pub(crate) fn waits_for_load_log(&self) -> bool {
-        self.are_saved && self.bytes(|load| load.stage == Stage::Uploading) > self.unsent(None) / 2
+        self.bytes(|load| load.is_saved && load.stage == Stage::Uploading) > self.unsent(None) / 2
     }
 
     pub(super) fn on_disk(&self) -> usize {
@@ -131,11 +130,10 @@ impl PendingLoads {
         self.allowance < bytes.saturating_mul(self.concurrency)
     }
 
-    /// Whether an ordinary load should wait on disk: the loads in memory, which has `room` bytes for them, would keep
+    /// Whether an ordinary load that is not saved should wait on disk: the loads in memory, which has `room` bytes for them, would keep
     /// the stream from filling the free slots. `full` is the size of a full one.
     pub(super) fn should_spill(&self, bytes: usize, full: usize, room: usize) -> bool {
         self.is_doris_slow
-            && !self.are_saved
             && bytes >= MIN_BYTES
             && self.bytes(|load| load.awaits_doris() && !load.is_on_disk).saturating_add(bytes) > room / 2
             && self.bytes(|load| load.awaits_doris() && !load.is_bulk) < full.saturating_mul(self.concurrency)
@@ -147,7 +145,7 @@ impl PendingLoads {
             self.collected = self.collected.saturating_sub(load.bytes);
         }
         if load.is_bulk || load.bytes >= MIN_BYTES {
-            self.loads.insert(id, Load { is_on_disk: load.is_on_disk || self.are_saved, ..load });
+            self.loads.insert(id, Load { is_on_disk: load.is_on_disk || load.is_saved, ..load });
         }
     }
 
@@ -161,7 +159,7 @@ impl PendingLoads {
 
             let Some(stage) = stage else { return false };
             load.stage = stage;
-            load.is_on_disk &= stage != Stage::Accepted || self.are_saved;
+            load.is_on_disk &= stage != Stage::Accepted || load.is_saved;
             // The ordinary loads of a stuck table are limited by parking it, and must pause nothing when it recovers.
             load.is_bulk || load.awaits_doris() || load.is_on_disk && stage != Stage::Stuck
         });
@@ -192,9 +190,17 @@ mod tests {
     use super::*;
 
     fn with_load(bytes: usize, stage: Option<Stage>) -> PendingLoads {
-        let mut pending = PendingLoads::new(100, false);
+        let mut pending = PendingLoads::new(100);
         let lane = TargetNo(1);
-        let load = Load { lane, bytes, is_bulk: true, is_on_disk: true, stage: Stage::Uploading, sealed_at: 0 };
+        let load = Load {
+            lane,
+            bytes,
+            is_bulk: true,
+            is_on_disk: true,
+            is_saved: false,
+            stage: Stage::Uploading,
+            sealed_at: 0,
+        };
         pending.add(LoadId { epoch: 1, target: lane, part: 0 }, load);
         pending.update(|_| stage, 0);
         pending

@@ -32,9 +32,10 @@ pub(crate) async fn settle(client: &DorisClient, database: &str, table: &str) ->
 }
 
 /// Assumes that a table has an unanswered load, because the list of the pipeline that filled it is lost. That pipeline
-/// is assumed to have used the same delivery; a two-phase load never commits automatically.
-pub(crate) fn assume_unanswered(config: &Config, client: &DorisClient, table: &QualifiedName) {
-    if !matches!(&config.sink, Sink::Doris(doris) if doris.delivery != Delivery::ExactlyOnce) {
+/// is assumed to have used the same delivery; a two-phase load never commits automatically. A table that `is_mirror`
+/// had one-phase loads with any delivery.
+pub(crate) fn assume_unanswered(config: &Config, client: &DorisClient, table: &QualifiedName, is_mirror: bool) {
+    if !matches!(&config.sink, Sink::Doris(doris) if is_mirror || doris.delivery != Delivery::ExactlyOnce) {
         return;
     }
 

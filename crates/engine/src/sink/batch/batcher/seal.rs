@@ -120,6 +120,7 @@ impl Batcher {
         self.join_encoders()?;
         let is_bulk = self.is_bulk(target);
         let is_in_snapshot = done != [KeyRange::default()];
+        let is_mirror = self.target(target).is_some_and(|t| t.kind().is_mirror());
 
         if is_bulk {
             self.spill_batch(target)?;
@@ -217,9 +218,11 @@ impl Batcher {
             let lane = t.shared_lane.unwrap_or(t.no);
             let memory = body.body.memory();
             let bulk = &mut self.bulk;
+            let is_saved = bulk.saves_all || is_mirror;
             let spills = waiting > 0 && waiting.saturating_add(memory) > self.room
                 || t.throttle.is_behind() && !bulk.pressure.pauses_transaction
                 || bulk.is_ordered
+                    && !is_saved
                     && bulk.pending.should_spill(memory, self.flush_bytes, self.room)
                     && !self.spill_file.is_in_memory();
             let body_of = if spills { self.spill_file.spill(body.body).map_err(spill_error)? } else { body.body };
@@ -229,7 +232,7 @@ impl Batcher {
             let load = bulk.load(lane, usize::try_from(body_of.size()).unwrap_or(usize::MAX));
             bulk.sealed(
                 id,
-                Load { is_bulk, is_on_disk: body_of.memory() == 0, ..load },
+                Load { is_bulk, is_on_disk: body_of.memory() == 0, is_saved, ..load },
                 is_in_snapshot || t.has_just_finished_snapshot,
             );
             self.uploads_memory = waiting.saturating_add(body_of.memory());
