@@ -176,6 +176,8 @@ impl From<Status> for Tables {
             throttled: None,
             concurrency: None,
             bottleneck: None,
+            lookups: None,
+            looking_up: Vec::new(),
             warnings: Vec::new(),
             target_owners: Vec::new(),
             clear_text: Vec::new(),

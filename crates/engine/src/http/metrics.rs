@@ -204,6 +204,9 @@ fn counters(of: &Overview, out: &mut Writer<'_>) -> fmt::Result {
     out.counter("changes", "Row changes of captured tables read from the binlog.", counted.changes)?;
     out.counter("snapshot_rows", "Rows read by snapshots.", counted.snapshot_rows)?;
     out.counter("loads", "Stream Loads committed.", counted.loads)?;
+    out.counter("lookups", "Queries that looked up the deleted rows of mirrors.", of.detail.lookups.unwrap_or(0))?;
+    let looking_up = of.detail.looking_up.len() as f64;
+    out.gauge("mirrors_looking_up", "Mirrors that fall behind because their lookups take long.", Some(looking_up))?;
     out.counter("bad_values", "Bad values that were written as NULL.", of.detail.bad_values)?;
     out.counter("epochs", "Epochs committed, one per checkpoint.", counted.epochs)?;
     out.counter("restarts", "Times that this process went back to the last checkpoint to retry.", counted.restarts)

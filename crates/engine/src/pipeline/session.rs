@@ -56,6 +56,8 @@ pub(crate) struct RunContext {
     pub(crate) is_switching_to_gtids: bool,
     /// The counters for repairs of foreign key cascades.
     pub(crate) cascades: CascadeStatus,
+    /// The queries that have looked up the deleted rows of mirrors.
+    pub(crate) lookups: u64,
     /// The source host that the pipeline most recently read from.
     source: watch::Sender<Option<Arc<StatusConnection>>>,
     /// When a probe last found the source to be a writable primary.
@@ -103,6 +105,7 @@ impl RunContext {
             totals: TableTotals::default(),
             board,
             cascades: CascadeStatus::default(),
+            lookups: 0,
             source,
             primary_seen: None,
             snapshot_read: None,

@@ -119,10 +119,6 @@ impl Sink {
         }
     }
 
-    pub(crate) fn uses_two_phase_commit(&self) -> bool {
-        matches!(self, Self::Doris(doris) if doris.uses_two_phase_commit())
-    }
-
     /// Whether rows can be seen before an epoch's checkpoint is written.
     pub(crate) fn is_visible_before_checkpoint(&self) -> bool {
         matches!(self, Self::Doris(doris) if doris.is_visible_before_checkpoint())

@@ -243,6 +243,12 @@ pub(crate) struct Tables {
     /// Present while the pipeline is behind.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) bottleneck: Option<Bottleneck>,
+    /// The queries with which this process has looked up the deleted rows of mirrors, if there were any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) lookups: Option<u64>,
+    /// The mirrors that fall behind because their lookups take long.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) looking_up: Vec<String>,
     /// The total of [`Table::bad_values`].
     #[serde(default)]
     pub(crate) bad_values: u64,

@@ -212,9 +212,11 @@ impl Waiting {
     }
 }
 
-/// The active targets that make no progress: their table in Doris is being changed, or takes no loads.
+/// The active targets that make no progress: their table in Doris is being changed, takes no loads, or is being
+/// searched for deleted rows.
 fn blocked_targets<'r>(run: &'r Core<'_>) -> impl Iterator<Item = (TargetIndex, &'r AttachedTarget)> {
-    let stuck = BTreeSet::from_iter(run.commits.stuck.keys().map(|no| run.dispatcher.delivery().lane(*no)));
+    let stuck = run.commits.stuck.keys().chain(&run.commits.looking_up);
+    let stuck = BTreeSet::from_iter(stuck.map(|no| run.dispatcher.delivery().lane(*no)));
     let is_any = !stuck.is_empty() || run.dispatcher.topology().is_altering();
     let active = run.dispatcher.outputs().active().take_while(move |_| is_any);
     active

@@ -5,6 +5,7 @@ use tokio::time::Instant;
 use super::Driver;
 use crate::status::Time;
 use crate::status::bottleneck::{Bottleneck, Resource};
+use crate::text::some_of;
 
 /// A stream counts as behind if it lags by this many seconds more than two flush intervals.
 const BEHIND: f64 = 5.0;
@@ -99,7 +100,13 @@ fn doris_advice(driver: &Driver<'_>) -> Option<String> {
     let flights = &driver.core.sink.doris()?.flights;
     let concurrency = flights.concurrency();
     let outputs = driver.core.dispatcher.outputs();
-    Some(if concurrency.is_reduced() {
+    let mirrors = driver.core.mirrors_looking_up();
+    Some(if !mirrors.is_empty() {
+        format!(
+            "it is looking up the updated or deleted rows of {}; a key in the source avoids that",
+            some_of(&mirrors)
+        )
+    } else if concurrency.is_reduced() {
         format!(
             "it is overloaded; if that lasts, add BEs or lower sink.flush.concurrency (now {})",
             concurrency.normal()

@@ -13,12 +13,13 @@ use crate::dispatch::Dispatcher;
 use crate::error::RunError;
 use crate::failpoint::{Point, Subject};
 use crate::pipeline::driver::Driver;
-use crate::sink::batch::attached_target::Upload;
+use crate::sink::batch::attached_target::{AttachedTarget, Upload};
 use crate::sink::batch::schedule::{Schedule, millis};
 use crate::sink::batch::shared_load::Sharing;
 use crate::sink::batch::spill::spill_error;
 use crate::sink::batch::throttle::Close;
 use crate::sink::doris::atomic::{Group, Moved};
+use crate::sink::doris::choice::Matching;
 use crate::sink::doris::saved_load::LoadTargets;
 use crate::sink::event::Deadlock;
 use crate::sink::{Sink, SinkEvent};
@@ -42,6 +43,8 @@ pub(super) struct CommitState {
     pub(super) checkpoint_write: Option<Recording>,
     /// Targets with a load that Doris does not accept, each with Doris' error message.
     pub(super) stuck: BTreeMap<TargetNo, Option<String>>,
+    /// Mirrors that fall behind because their lookups take long.
+    pub(super) looking_up: BTreeSet<TargetNo>,
     /// Targets that were stuck, and have had no commit since.
     pub(super) refused: BTreeMap<TargetNo, Retrying>,
     /// Those of them for which the log has said that epochs close without them.
@@ -67,6 +70,7 @@ impl CommitState {
             is_checking_columns: false,
             checkpoint_write: None,
             stuck: BTreeMap::new(),
+            looking_up: BTreeSet::new(),
             refused: BTreeMap::new(),
             reported_late: BTreeSet::new(),
 
@@ -159,9 +163,15 @@ impl CommitState {
         }
     }
 
+    /// Whether a target's loads make little or no progress. Its waiting rows then pause no other table.
+    pub(super) fn is_held_up(&self, target: TargetNo) -> bool {
+        self.stuck.contains_key(&target) || self.looking_up.contains(&target)
+    }
+
     /// Drops the state of a detached target.
     pub(super) fn forget(&mut self, target: TargetNo) {
         self.stuck.remove(&target);
+        self.looking_up.remove(&target);
         self.refused.remove(&target);
         self.awaits_commits = false;
     }
@@ -240,6 +250,15 @@ fn postponed_loads(dispatcher: &Dispatcher, sink: &Sink) -> BTreeSet<(String, St
     let Sink::Doris(doris) = sink else { return BTreeSet::new() };
     let named = |(no, label): (_, &str)| Some((dispatcher.target_by_number(no)?.database.clone(), label.to_owned()));
     dispatcher.delivery().postponed_labels().filter_map(named).chain(doris.abandoned_labels()).collect()
+}
+
+/// A round ends only when the table's earlier loads are visible. So if a cascade explains a missing row, it is still
+/// pending when the load is committed.
+fn matching_of(dispatcher: &Dispatcher, mirror: &AttachedTarget) -> Matching {
+    let table = dispatcher.table(mirror.source);
+    let awaits_cascades = table.is_some_and(|table| dispatcher.cascades().awaits_round(&table.schema));
+    let defaults = table.and_then(|table| table.defaults.get(..table.schema.columns.len()));
+    Matching::of(mirror, defaults.unwrap_or_default(), awaits_cascades)
 }
 
 impl Driver<'_> {
@@ -486,8 +505,13 @@ impl Driver<'_> {
     /// Starts the commits that are not in flight yet. Returns whether there were any.
     fn start_commits(&mut self, loads: Vec<(LoadId, u64)>) -> Result<bool, RunError> {
         let Some(doris) = self.core.sink.doris_mut() else { return Ok(false) };
-        let delivery = self.core.dispatcher.delivery();
-        let targets = LoadTargets { delivery, target: &|no| self.core.dispatcher.target_by_number(no) };
+        let dispatcher = &self.core.dispatcher;
+        let delivery = dispatcher.delivery();
+        let targets = LoadTargets {
+            delivery,
+            target: &|no| dispatcher.target_by_number(no),
+            matching: &|mirror| matching_of(dispatcher, mirror),
+        };
 
         let mut has_started = false;
         for (id, txn) in loads {

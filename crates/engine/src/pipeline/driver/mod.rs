@@ -421,7 +421,7 @@ impl Driver<'_> {
             self.core.commits.send_uploads(&mut self.core.dispatcher, &mut self.core.sink, &mut self.core.verifier)?;
             self.deliver().await?;
             let drains = self.core.dispatcher.outputs().bulk.is_active() && self.core.wants_barrier();
-            self.core.dispatcher.update_bulk(|no| self.core.commits.stuck.contains_key(&no), drains);
+            self.core.dispatcher.update_bulk(|no| self.core.commits.is_held_up(no), drains);
             self.core.reporter.report_commits(&mut self.core.dispatcher, &mut self.core.session.totals.loaded);
 
             // 5. Apply a pending statement, and add or resync tables, if their earlier rows are committed.
@@ -734,7 +734,10 @@ impl Driver<'_> {
         self.handle_stuck_loads(now)?;
         self.store_unanswered()?;
 
-        if !self.shutdown.has_begun() {
+        slow::observe_lookups(&mut self.core);
+        if self.shutdown.is_requested() {
+            slow::postpone_slow_mirrors(&mut self.core);
+        } else if !self.shutdown.has_begun() {
             slow::postpone_slow_loads(&mut self.core);
         }
         deliver::follow_capacity(&mut self.core.dispatcher, &mut self.core.sink);

@@ -539,6 +539,8 @@ impl Driver<'_> {
 
         tables.throttled = self.throttle.reason();
         tables.concurrency = self.core.sink.doris().map(|doris| doris.flights.concurrency().bulk());
+        tables.lookups = Some(self.core.session.lookups).filter(|lookups| *lookups > 0);
+        tables.looking_up = self.core.mirrors_looking_up();
         tables.bottleneck = super::bottleneck::find(self);
         board.set_tables(tables);
         Ok(())

@@ -91,7 +91,7 @@ impl Driver<'_> {
         }
 
         let failed = |t: &&AttachedTarget| {
-            let is_late = !self.core.sink.uses_two_phase_commit() || t.shared_lane.is_some() || t.kind().is_mirror();
+            let is_late = !self.core.sink.doris().is_some_and(|doris| doris.precommits(t)) || t.shared_lane.is_some();
             Some((t.no, damage_after_loads(t, changed.now.as_ref(), is_late)?))
         };
         let failed: Vec<_> = targets.iter().filter_map(failed).collect();

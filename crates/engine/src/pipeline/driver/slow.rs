@@ -1,14 +1,18 @@
-//! Lets epochs continue without tables whose loads take longer than the flush interval.
+//! Lets epochs continue without tables whose loads take longer than the flush interval, and without mirrors whose
+//! lookups are slow.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Core;
 use crate::delivery::TargetNo;
 use crate::sink::batch::attached_target::AttachedTarget;
+use crate::sink::doris::DorisSink;
 
 /// The slow Doris tables that the next barrier does not change, so that it need not wait for them.
 pub(super) fn unaffected_by_barrier(run: &Core<'_>) -> BTreeSet<TargetNo> {
-    let mut slow = run.sink.doris().map(|doris| doris.flights.slow_lanes()).unwrap_or_default();
+    let Some(doris) = run.sink.doris() else { return BTreeSet::new() };
+    let mut slow = doris.flights.slow_lanes();
+    slow.extend(doris.slow_mirrors());
     if slow.is_empty() {
         return slow;
     }
@@ -29,11 +33,13 @@ pub(super) fn postpone_slow_loads(run: &mut Core<'_>) {
     let delivery = dispatcher.delivery();
     let topology = dispatcher.topology();
     let loads = doris.flights.slow_loads();
-    if loads.is_empty() || delivery.is_idle() {
+    let mirrors = doris.busy_slow_mirrors();
+    if loads.is_empty() && mirrors.is_empty() || delivery.is_idle() {
         return;
     }
 
-    let slow = doris.flights.slow_lanes();
+    let mut slow = doris.flights.slow_lanes();
+    slow.extend(&mirrors);
     let uncommitted = delivery.first_uncommitted();
     let is_delayed = |t: &AttachedTarget| {
         let has_rows = !t.account.balances(0) || uncommitted.contains_key(&t.no);
@@ -41,7 +47,9 @@ pub(super) fn postpone_slow_loads(run: &mut Core<'_>) {
     };
 
     let left_out = run.wants_barrier().then(|| unaffected_by_barrier(run));
-    if left_out.is_none() && !dispatcher.outputs().active().any(|(_, t)| is_delayed(t)) {
+    // Even an idle table gets no new watermark until the epoch ends, and a purge can take hours.
+    let is_behind_lookups = !mirrors.is_empty() && dispatcher.targets().any(|t| !slow.contains(&t.lane()));
+    if left_out.is_none() && !is_behind_lookups && !dispatcher.outputs().active().any(|(_, t)| is_delayed(t)) {
         return;
     }
 
@@ -50,11 +58,40 @@ pub(super) fn postpone_slow_loads(run: &mut Core<'_>) {
         t.filled_in.saturating_add(1) == delivery.filling()
             && (topology.is_feed(t.no) || topology.destination(t.no).is_ok_and(|it| it.feed().is_some()))
     };
-    let targets = loads.into_iter().filter_map(|load| dispatcher.target_of(load)).filter(|t| !ends_rebuild(t));
+    let mirrors = mirrors.into_iter().filter_map(|no| dispatcher.target_by_number(no));
+    let targets = loads.into_iter().filter_map(|load| dispatcher.target_of(load)).chain(mirrors);
+    let targets = targets.filter(|t| !ends_rebuild(t));
     let targets = targets.filter(|t| left_out.as_ref().is_none_or(|lanes| lanes.contains(&t.lane())));
-    for no in BTreeMap::from_iter(targets.map(|t| (t.lane(), t.no))).into_values() {
+    let one_of_each = BTreeMap::from_iter(targets.map(|t| (t.lane(), t.no)));
+    postpone(run, one_of_each.into_values());
+}
+
+/// Lets a stop end without the mirrors whose lookups are slow. A purge can take hours, and the next start continues it.
+pub(super) fn postpone_slow_mirrors(run: &mut Core<'_>) {
+    let mirrors = run.sink.doris().map(DorisSink::busy_slow_mirrors).unwrap_or_default();
+    postpone(run, mirrors);
+}
+
+fn postpone(run: &mut Core<'_>, targets: impl IntoIterator<Item = TargetNo>) {
+    for no in targets {
         if run.dispatcher.postpone_loads(no).is_some() {
             run.commits.awaits_commits = false;
         }
+    }
+}
+
+/// Counts the lookups, notes the mirrors that wait long for them, and closes idle connections. Runs at every tick.
+pub(super) fn observe_lookups(run: &mut Core<'_>) {
+    let Some(doris) = run.sink.doris() else { return };
+    run.session.lookups = run.session.lookups.saturating_add(doris.take_lookup_count());
+    run.commits.looking_up = doris.mirrors_behind_lookups();
+    doris.close_idle_lookups();
+}
+
+impl Core<'_> {
+    /// The names of the mirrors that fall behind because their lookups take long.
+    pub(super) fn mirrors_looking_up(&self) -> Vec<String> {
+        let mirrors = self.commits.looking_up.iter().filter_map(|no| self.dispatcher.target_by_number(*no));
+        mirrors.map(AttachedTarget::name).collect()
     }
 }

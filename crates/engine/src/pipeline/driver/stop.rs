@@ -13,6 +13,8 @@ use crate::tasks::Scope;
 /// How long a stop waits for a sink that rejects everything.
 const REJECTED_TIMEOUT: Duration = Duration::from_secs(10);
 
+const LOOKUPS: &str = "Doris to look up the deleted rows of a mirror";
+
 impl Driver<'_> {
     /// Starts a requested shutdown, logs what it is waiting for, and gives up when waiting cannot help.
     pub(super) fn handle_stop(&mut self, now: Instant) -> Result<(), RunError> {
@@ -31,6 +33,7 @@ impl Driver<'_> {
         let awaited = match self.core.sink.doris().and_then(|doris| doris.outage(reports_single_tables, now)) {
             Some((_, reason)) => format!("Doris ({reason})"),
             None if self.core.dispatcher.is_inside() => "the end of the source's open transaction".to_owned(),
+            None if !self.core.commits.looking_up.is_empty() => LOOKUPS.to_owned(),
             None if committing == 1 => "Doris to commit 1 load".to_owned(),
             None if committing > 1 => format!("Doris to commit {committing} loads"),
             None if !self.core.dispatcher.delivery().is_at_rest() => "Doris to accept the last loads".to_owned(),
@@ -66,6 +69,8 @@ impl Driver<'_> {
         let reads = !paused.is_any() && !dispatcher.is_live() && self.throttle.reason().is_none();
         let wait = if !self.core.commits.stuck.is_empty() {
             Wait::Long("Doris to accept the loads of a table")
+        } else if !self.core.commits.looking_up.is_empty() {
+            Wait::Long(LOOKUPS)
         } else if dispatcher.outputs().bulk.loads().next().is_some() {
             Wait::Long("Doris to finish a bulk load")
         } else if dispatcher.topology().is_altering() {

@@ -1,158 +1,191 @@
 //! Looks up the rows that a mirror's load deletes, and stores that choice in the load log.
 
 use std::io;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use millstream_binlog::ColumnType;
-use millstream_doris_sink::SinkError;
+use millstream_doris_sink::Label;
 use millstream_doris_sink::client::DorisClient;
 use millstream_doris_sink::mirror::{Chooser, ComparedColumn, Lookup};
 use millstream_doris_sink::retry::Backoff;
 use millstream_doris_sink::table::Source;
-use millstream_doris_sink::verify::Session;
-use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep};
 
-use super::flight::InFlightGuard;
+use super::flight::{Flights, InFlightGuard};
 use super::load_log::LoadLog;
+use super::lookups::{Lookups, Page};
+use super::txn::visible;
+use crate::delivery::LoadId;
 use crate::error::RunError;
-use crate::mutex::lock;
 use crate::reason::StopReason;
+use crate::schema::default::ColumnDefault;
 use crate::schema::ident::QualifiedName;
 use crate::sink::batch::attached_target::{AttachedTarget, Writer};
 use crate::sink::event::Failed;
 use crate::text::plural;
 
-/// The most lookups that run at once. A purge has one at a time, and queues again for each.
-const CONCURRENT_LOOKUPS: usize = 8;
 /// The rows that the first page of a lookup returns for each delete, and the most rows of any page.
 const ROWS_PER_DELETE: usize = 4;
 const MAX_PAGE_ROWS: usize = 20_000;
+/// Each page may have this many times the rows of the one before it.
+const PAGE_GROWTH: usize = 8;
 /// As long as a rejected load is retried.
 const GIVE_UP: Duration = Duration::from_secs(15 * 60);
 /// The attempts for a query that Doris rejects, as it may while a table is altered.
 const TABLE_TRIES: u32 = 5;
 
-/// The SQL sessions that all mirrors share.
-pub(super) struct LookupSessions {
-    client: Arc<DorisClient>,
-    permits: Semaphore,
-    idle: Mutex<Vec<Session>>,
+/// How the deletes of a mirror's load are matched with rows in Doris.
+#[derive(Default)]
+pub(crate) struct Matching {
+    /// The columns that a source row always gives the same value.
+    columns: Vec<ComparedColumn>,
+    /// For a delete that finds no row: the columns that depend on no generated one, if they determine the others. A
+    /// virtual column can have another value each time that it is read.
+    without_generated: Option<Vec<ComparedColumn>>,
+    /// Whether Doris may have rows as they were before a cascade. A round then deletes the rows that deletes miss.
+    awaits_cascades: bool,
 }
 
-impl LookupSessions {
-    pub(super) fn new(client: Arc<DorisClient>) -> Self {
-        Self { client, permits: Semaphore::new(CONCURRENT_LOOKUPS), idle: Mutex::default() }
-    }
+impl Matching {
+    /// `defaults` are those of the source table's columns.
+    pub(crate) fn of(target: &AttachedTarget, defaults: &[ColumnDefault], awaits_cascades: bool) -> Self {
+        let (Writer::Doris { plan, .. }, Some(shape)) = (&target.writer, target.mapping.shape()) else {
+            return Self::default();
+        };
+        let is_generated = |at: &usize| defaults.get(*at).is_some_and(ColumnDefault::is_generated);
 
-    fn take(&self) -> Session {
-        lock(&self.idle).pop().unwrap_or_else(|| Session::urgent(Arc::clone(&self.client)))
-    }
+        let mut columns = Vec::new();
+        let mut independent = Vec::new();
+        for planned in &plan.columns {
+            let Source::Column(at) = planned.source else { continue };
+            let Some(origin) = shape.origins.get(at).filter(|origin| !origin.is_volatile()) else { continue };
 
-    /// Returns the ID and the hash of each row.
-    async fn ask(&self, Page { lookup, table, after, limit }: Page<'_>) -> Result<Vec<(i64, u128)>, SinkError> {
-        let _permit = self.permits.acquire().await;
-        let mut session = self.take();
-        let rows = lookup.page(&mut session, &table.database, &table.table, after, limit).await?;
-        lock(&self.idle).push(session);
-        Ok(rows)
-    }
-}
-
-/// One query of a lookup.
-#[derive(Clone, Copy)]
-struct Page<'p> {
-    lookup: &'p Lookup,
-    table: &'p QualifiedName,
-    after: i64,
-    limit: usize,
-}
-
-/// The columns by which a target's deleted rows are recognized: those that a source row always gives the same value.
-pub(super) fn compared_columns(target: &AttachedTarget) -> Vec<ComparedColumn> {
-    let (Writer::Doris { plan, .. }, Some(shape)) = (&target.writer, target.mapping.shape()) else { return Vec::new() };
-
-    let mut columns = Vec::new();
-    for planned in &plan.columns {
-        let Source::Column(at) = planned.source else { continue };
-        if shape.origins.get(at).is_some_and(|origin| !origin.is_volatile()) {
             let is_json = shape.schema.columns.get(at).is_some_and(|column| column.ty == ColumnType::Json);
-            columns.push(ComparedColumn::new(planned.name.clone(), planned.doris_type, is_json));
+            let column = ComparedColumn::new(planned.name.clone(), planned.doris_type, is_json);
+            if !origin.inputs().iter().any(is_generated) {
+                independent.push(column.clone());
+            }
+            columns.push(column);
         }
+
+        // If an input is excluded or masked, a generated column may be all that distinguishes two rows.
+        let hides_input = defaults.iter().enumerate().any(|(at, default)| {
+            !default.is_generated() && *default != ColumnDefault::Omitted && target.mapping.ordinal(at).is_none()
+        });
+        let without_generated = (independent.len() < columns.len() && !hides_input).then_some(independent);
+        Self { columns, without_generated, awaits_cascades }
     }
-    columns
 }
 
 /// The work for the choice of one load.
-pub(super) struct ChoiceJob<'j> {
-    pub(super) table: &'j QualifiedName,
-    pub(super) label: &'j str,
-    pub(super) load_log: &'j LoadLog,
-    pub(super) sessions: &'j LookupSessions,
-    pub(super) flight: &'j InFlightGuard,
+pub(super) struct ChoiceJob {
+    pub(super) load: LoadId,
+    pub(super) table: QualifiedName,
+    pub(super) label: String,
+    /// The target's previous load, with its database.
+    pub(super) before: Option<(String, Label)>,
+    pub(super) matching: Matching,
+    pub(super) client: Arc<DorisClient>,
+    pub(super) load_log: LoadLog,
+    pub(super) lookups: Arc<Lookups>,
 }
 
-impl ChoiceJob<'_> {
-    /// Makes and stores the choice. All earlier loads of the table must be visible.
-    pub(super) async fn run(&self, columns: Vec<ComparedColumn>) -> Result<(), Failed> {
-        let (head, body) = self.load_log.body(self.label).map_err(|e| self.unreadable(e))?;
+impl ChoiceJob {
+    /// Makes and stores the choice. It needs none of the slots for loads, so other tables do not wait for it.
+    pub(super) async fn run(&self, flights: &Flights) -> Result<(), Failed> {
+        let _timer = self.lookups.time_choice(self.load);
+        if let Some((database, before)) = &self.before {
+            let _flight = flights.begin(self.load);
+            visible(&self.client, database, *before).await?;
+        }
+        let flight = flights.begin_lookups(self.load);
+
+        let (head, body) = self.load_log.body(&self.label).map_err(|e| self.unreadable(e))?;
         let header = head.columns.clone();
+        let columns = self.matching.columns.clone();
         let mut chooser = self.blocking(move || Chooser::of_load(&header, body, columns)).await?;
-        loop {
-            let lookup;
-            (lookup, chooser) = self.blocking(move || Ok((chooser.next_lookup()?, chooser))).await?;
-            let Some(lookup) = lookup else { break };
-            self.look_up(&lookup, &mut chooser).await?;
+        chooser = self.look_up_all(chooser, &flight).await?;
+
+        if let Some(columns) = self.matching.without_generated.clone().filter(|_| chooser.unmatched() > 0) {
+            chooser = self.blocking(move || chooser.by_other_columns(columns)).await?;
+            chooser = self.look_up_all(chooser, &flight).await?;
+        }
+
+        match chooser.unmatched() {
+            0 => {}
+            rows if self.matching.awaits_cascades => {
+                tracing::debug!(table = %self.table, rows, "deletes found no row; a cascade round will remove them");
+            }
+            rows => return Err(self.lacks_rows(rows)),
         }
 
         let load_log = self.load_log.clone();
-        let label = self.label.to_owned();
+        let label = self.label.clone();
         let stored = self.blocking(move || {
-            load_log.keep_choice(&label, &head, |out| chooser.write(out))?;
+            load_log.keep_choice(&label, &head, |out| chooser.write_with_unmatched(out))?;
             Ok(load_log.upload_choice(&label))
         });
         Ok(stored.await??)
     }
 
-    async fn look_up(&self, lookup: &Lookup, chooser: &mut Chooser) -> Result<(), Failed> {
-        let mut after = 0;
-        let mut limit = chooser.missing(lookup).saturating_mul(ROWS_PER_DELETE).min(MAX_PAGE_ROWS);
+    async fn look_up_all(&self, mut chooser: Chooser, flight: &InFlightGuard) -> Result<Chooser, Failed> {
         loop {
-            let rows = self.ask(Page { lookup, table: self.table, after, limit }).await?;
+            let lookup;
+            (lookup, chooser) = self.blocking(move || Ok((chooser.next_lookup()?, chooser))).await?;
+            let Some(lookup) = lookup else { return Ok(chooser) };
+            chooser = self.look_up(lookup, chooser, flight).await?;
+        }
+    }
+
+    async fn look_up(
+        &self,
+        mut lookup: Lookup,
+        mut chooser: Chooser,
+        flight: &InFlightGuard,
+    ) -> Result<Chooser, Failed> {
+        let mut after = 0;
+        let mut limit = chooser.missing(&lookup).saturating_mul(ROWS_PER_DELETE).min(MAX_PAGE_ROWS);
+        loop {
+            let wanted = chooser.missing(&lookup);
+            let rows = self.ask(Page { lookup: &lookup, table: &self.table, after, limit }, flight).await?;
             chooser.offer(&rows);
 
-            let missing = chooser.missing(lookup);
-            match rows.last() {
-                _ if missing == 0 => return Ok(()),
-                Some((last, _)) if rows.len() >= limit => after = *last,
-                _ => return Err(self.lacks_rows(missing)),
+            let missing = chooser.missing(&lookup);
+            let Some((last, _)) = rows.last().filter(|_| missing > 0 && rows.len() >= limit) else {
+                return Ok(chooser);
+            };
+            after = *last;
+            limit = limit.saturating_mul(PAGE_GROWTH).min(MAX_PAGE_ROWS);
+
+            if missing < wanted {
+                (lookup, chooser) = self.blocking(move || Ok((chooser.narrowed(&lookup)?, chooser))).await?;
             }
-            limit = MAX_PAGE_ROWS;
         }
     }
 
     /// Runs a query, with the retries that a load gets.
-    async fn ask(&self, query: Page<'_>) -> Result<Vec<(i64, u128)>, Failed> {
+    async fn ask(&self, page: Page<'_>, flight: &InFlightGuard) -> Result<Vec<(i64, u128)>, Failed> {
         let began = Instant::now();
         let mut backoff = Backoff::new(Duration::from_millis(200), Duration::from_secs(5));
         loop {
-            let error = match Box::pin(self.sessions.ask(query)).await {
+            let error = match Box::pin(self.lookups.ask(page, flight)).await {
                 Ok(answer) => {
-                    self.flight.advanced();
+                    flight.advanced();
                     return Ok(answer);
                 }
                 Err(error) => error,
             };
 
             let reason = format!("cannot look up the deleted rows: {error}");
-            if error.is_retryable() && began.elapsed() >= GIVE_UP {
-                return Err(self.flight.attribute(Failed::of(&self.table.to_string(), error)));
+            let is_final =
+                if error.is_retryable() { began.elapsed() >= GIVE_UP } else { backoff.tries() >= TABLE_TRIES };
+            match (error.is_outage(), is_final) {
+                (true, true) => return Err(flight.attribute(Failed::of(&self.table.to_string(), error))),
+                (false, true) => return Err(Failed::OfTable(format!("{}: {reason}", self.table))),
+                (true, false) => flight.refused(&reason),
+                (false, false) => flight.refused_for_table(&reason),
             }
-            if !error.is_retryable() && backoff.tries() >= TABLE_TRIES {
-                return Err(Failed::OfTable(format!("{}: {reason}", self.table)));
-            }
-            self.flight.refused(&reason);
             sleep(backoff.next(&mut fastrand::Rng::new())).await;
         }
     }

@@ -29,7 +29,7 @@ impl DorisSink {
         }
 
         // Loads into a staging table or a mirror leave no transaction open.
-        let waiting = waiting.filter(|(target, ..)| target.staging.is_none() && !target.kind().is_mirror());
+        let waiting = waiting.filter(|(target, ..)| target.staging.is_none() && self.precommits(target));
         let mut waiting =
             Vec::from_iter(waiting.map(|(t, load, txn)| (txn, load, t.database.clone(), t.table.clone())));
         waiting.sort_unstable();

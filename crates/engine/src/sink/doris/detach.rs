@@ -15,6 +15,7 @@ impl DorisSink {
         self.staged.remove(&target.no);
         self.names.remove(&TableRole::Target(target.no));
         self.tablets.forget(target.no);
+        self.lookups.forget(target.no);
         if !self.publishing.is_unseen(target.no) {
             self.last.remove(&target.no);
         }

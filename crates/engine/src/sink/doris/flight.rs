@@ -78,6 +78,10 @@ struct Flight {
     refused: Option<(Instant, String)>,
     /// Whether the latest rejection only means that an earlier attempt with its label is still open.
     waits_for_label: bool,
+    /// Whether it stands for the lookups of a mirror's load. Those may take long while Doris is healthy.
+    is_lookup: bool,
+    /// Whether the latest rejection concerns only its table.
+    is_refused_for_table: bool,
     /// What its current attempt has sent.
     progress: Progress,
     has_reported_overload: bool,
@@ -205,6 +209,13 @@ impl Flights {
         self.add(load, None, 0)
     }
 
+    /// Starts tracking the lookups for a mirror's load, which need no slot.
+    pub(super) fn begin_lookups(&self, load: LoadId) -> InFlightGuard {
+        let guard = self.begin(load);
+        guard.update(|flight| flight.is_lookup = true);
+        guard
+    }
+
     /// Queues a request of the Doris table `lane`. It must wait for [`InFlightGuard::slot`].
     pub(crate) fn enqueue(&self, load: LoadId, lane: TargetNo, kind: Kind, bytes: u64) -> InFlightGuard {
         self.add(load, Some((Queue::of(lane, kind), kind)), bytes)
@@ -223,6 +234,8 @@ impl Flights {
             allowance: Duration::from_secs(bytes >> 20),
             refused: None,
             waits_for_label: false,
+            is_lookup: false,
+            is_refused_for_table: false,
             progress: Progress::default(),
             has_reported_overload: false,
             has_reported_slowness: false,
@@ -280,7 +293,10 @@ impl Flights {
                     Some(_) => !flight.waits_for_label,
                     None => !flight.progress.is_complete || flight.silence(now) >= SILENT_BEHIND_HELD,
                 };
-                let reason = rejection.map(|(_, reason)| reason.clone());
+                let reason = match rejection {
+                    Some((_, reason)) => Some(reason.clone()),
+                    None => flight.is_lookup.then(|| "a lookup of deleted rows is still running".to_owned()),
+                };
                 stuck.push(Stuck {
                     load: flight.load,
                     may_wait_for_held,
@@ -336,6 +352,8 @@ impl Flights {
             let (since, limit, reason) = match flight.rejection() {
                 // A "too many versions" error affects only one table, and shows that Doris is up.
                 Some((_, reason)) if says(reason, "[e-235]") || says(reason, "err=-235") => continue,
+                Some(_) if flight.is_refused_for_table => continue,
+                None if flight.is_lookup => continue,
                 Some((since, reason)) => (*since, REFUSED.saturating_mul(2), reason.as_str()),
                 None => {
                     let Some(since) = flight.silent_since() else { continue };
@@ -447,6 +465,12 @@ impl InFlightGuard {
         }
     }
 
+    /// Like [`Self::refused`], for a rejection that is no sign of an outage.
+    pub(super) fn refused_for_table(&self, reason: &str) {
+        self.refused(reason);
+        self.update(|flight| flight.is_refused_for_table = true);
+    }
+
     /// Records that Doris rejected this request. Frees its slot, so that other loads are sent while it waits for its
     /// retry.
     pub(crate) fn refused(&self, reason: &str) {
@@ -457,6 +481,7 @@ impl InFlightGuard {
         if let Some(flight) = flights.get_mut(&self.ticket) {
             flight.refused = Some((flight.refused.as_ref().map_or(now, |(since, _)| *since), reason.to_owned()));
             flight.waits_for_label = false;
+            flight.is_refused_for_table = false;
             flight.progress = Progress::default();
 
             // Each load counts once, or a table that always gets this error would throttle all others.
@@ -601,6 +626,24 @@ mod tests {
         advance(Duration::from_secs(10)).await;
         first.succeeded();
         assert!(!is_outage(false, 19) && is_outage(false, 20));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_slow_or_invalid_lookup_is_stuck_but_no_outage() {
+        let flights = flights(1);
+        let began = Instant::now();
+        let lookup = flights.begin_lookups(LoadId { epoch: 1, target: TargetNo(1), part: 0 });
+        let seen = || {
+            let later = began + Duration::from_secs(60);
+            let has_one_table = true;
+            (flights.stuck(later).remove(0).reason.unwrap(), flights.outage(began, has_one_table, later).is_some())
+        };
+
+        assert_eq!(seen(), ("a lookup of deleted rows is still running".to_owned(), false));
+        lookup.refused_for_table("too large");
+        assert_eq!(seen(), ("too large".to_owned(), false));
+        lookup.refused("connection refused");
+        assert_eq!(seen(), ("connection refused".to_owned(), true));
     }
 
     #[tokio::test(start_paused = true)]

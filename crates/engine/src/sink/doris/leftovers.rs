@@ -24,7 +24,7 @@ const LATER_SWEEPS: Duration = Duration::from_secs(600);
 impl DorisSink {
     /// Aborts an upload that has ended without a transaction ID, and that will not be sent again.
     pub(super) fn give_up(&mut self, load: OpenLoad) {
-        if load.upload().is_none() || load.is_staged || !self.uses_two_phase_commit() {
+        if load.upload().is_none() || load.is_staged || load.is_of_mirror || !self.uses_two_phase_commit() {
             return;
         }
 

@@ -2,7 +2,7 @@
 
 pub(crate) mod atomic;
 pub(crate) mod checked;
-mod choice;
+pub(crate) mod choice;
 pub(crate) mod claims;
 pub(crate) mod concurrency;
 pub(crate) mod copy;
@@ -19,6 +19,7 @@ pub(crate) mod last_loads;
 mod leftovers;
 pub(crate) mod load;
 pub(crate) mod load_log;
+mod lookups;
 pub(crate) mod naming;
 pub(crate) mod observed;
 mod open_loads;
@@ -60,9 +61,9 @@ use crate::sink::batch::sequence::staged_range;
 use crate::sink::event::{Failed, SinkEvent};
 use crate::tasks::supervised;
 use atomic::Group;
-use choice::LookupSessions;
 use flight::{Flights, Stuck};
 use load_log::LoadLog;
+use lookups::Lookups;
 use open_loads::{Cancelled, OpenLoads, Stage};
 use publishing::Publishing;
 use saved_load::LoadTargets;
@@ -128,7 +129,7 @@ pub(crate) struct DorisSink {
     backends_counted: Option<Instant>,
     /// Lets one bulk load at a time be copied into the load log.
     saving: Arc<Semaphore>,
-    lookups: Arc<LookupSessions>,
+    lookups: Arc<Lookups>,
     loads: OpenLoads,
     /// What the state has of the client's unanswered loads.
     pub(crate) unanswered: StoredUnanswered,
@@ -191,7 +192,7 @@ impl DorisSink {
             aborts: 0,
             backends_counted: None,
             saving: Arc::new(Semaphore::new(1)),
-            lookups: Arc::new(LookupSessions::new(Arc::clone(marks.client()))),
+            lookups: Arc::new(Lookups::new(Arc::clone(marks.client()))),
             loads: OpenLoads::default(),
             unanswered: StoredUnanswered::default(),
             reduced_overlap: BTreeMap::new(),
@@ -486,12 +487,18 @@ impl DorisSink {
         }
     }
 
-    pub(crate) const fn uses_two_phase_commit(&self) -> bool {
+    /// Whether any target can use two-phase commit. For one target, see [`Self::precommits`].
+    const fn uses_two_phase_commit(&self) -> bool {
         matches!(self.strategy, CommitStrategy::TwoPhases(_))
     }
 
     const fn saves_loads(&self) -> bool {
         self.strategy.load_log().is_some()
+    }
+
+    /// Whether the loads of a target are pre-committed before their checkpoint.
+    pub(crate) fn precommits(&self, target: &AttachedTarget) -> bool {
+        self.uses_two_phase_commit() && self.strategy.load_log_of(target).is_none()
     }
 
     /// Whether rows can be seen before an epoch's checkpoint is written.

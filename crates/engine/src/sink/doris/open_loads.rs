@@ -37,6 +37,7 @@ pub(super) struct OpenLoad {
     pub(super) bytes: u64,
     pub(super) is_partial: bool,
     pub(super) is_staged: bool,
+    pub(super) is_of_mirror: bool,
     /// Whether it has deletes whose rows must be looked up. This is known once it is saved.
     pub(super) needs_choice: bool,
     /// Whether its task still runs although no target needs its rows any more.
@@ -56,6 +57,7 @@ impl OpenLoad {
             bytes: upload.body.size(),
             is_partial: upload.columns.is_some(),
             is_staged: target.staging.is_some(),
+            is_of_mirror: target.kind().is_mirror(),
             needs_choice: false,
             is_abandoned: false,
             aborted: None,
@@ -214,6 +216,7 @@ mod tests {
             bytes: 0,
             is_partial: false,
             is_staged: false,
+            is_of_mirror: false,
             needs_choice: false,
             is_abandoned: false,
             aborted: None,

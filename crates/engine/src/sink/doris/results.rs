@@ -31,6 +31,9 @@ impl DorisSink {
             SinkEvent::Committed { id, result } => {
                 let load = self.loads.finish(*id, task)?;
                 if result.is_ok() {
+                    if load.is_of_mirror && !load.needs_choice {
+                        self.lookups.forget(load.lane);
+                    }
                     self.raise_overlap(load.lane);
                     self.last_commit = Instant::now();
                     self.flights.committed(self.last_commit);

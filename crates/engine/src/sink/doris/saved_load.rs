@@ -13,7 +13,7 @@ use tokio::task::AbortHandle;
 use tokio::time::timeout;
 
 use super::DorisSink;
-use super::choice::{ChoiceJob, compared_columns};
+use super::choice::{ChoiceJob, Matching};
 use super::flight::InFlightGuard;
 use super::load::load_with_retries;
 use super::load_log::LoadLog;
@@ -35,6 +35,7 @@ const ABORT_TIMEOUT: Duration = Duration::from_secs(10);
 pub(crate) struct LoadTargets<'d> {
     pub(crate) delivery: &'d Delivery,
     pub(crate) target: &'d dyn Fn(TargetNo) -> Option<&'d AttachedTarget>,
+    pub(crate) matching: &'d dyn Fn(&AttachedTarget) -> Matching,
 }
 
 impl LoadTargets<'_> {
@@ -86,7 +87,7 @@ impl DorisSink {
                 turn.give();
                 Some(task.clone())
             }
-            _ => self.spawn_saved(target, id, targets.loaded_rows(id), None),
+            _ => self.spawn_saved(target, id, targets, None),
         };
         if let Some(task) = task {
             self.loads.set_stage(id, Stage::Committing(task));
@@ -107,7 +108,7 @@ impl DorisSink {
                 continue;
             }
             let turn = Turn::default();
-            if let Some(task) = self.spawn_saved(target, id, targets.loaded_rows(id), Some(turn.clone())) {
+            if let Some(task) = self.spawn_saved(target, id, targets, Some(turn.clone())) {
                 self.loads.set_stage(id, Stage::Early(task, turn));
             }
         }
@@ -170,13 +171,11 @@ impl DorisSink {
         &mut self,
         target: &AttachedTarget,
         id: LoadId,
-        rows: Option<LoadedRows>,
+        targets: &LoadTargets<'_>,
         turn: Option<Turn>,
     ) -> Option<AbortHandle> {
         let load_log = self.strategy.load_log()?.clone();
         let &OpenLoad { kind, bytes, label, needs_choice, ref aborted, .. } = self.loads.get(id)?;
-        let compared = needs_choice.then(|| compared_columns(target));
-        let sessions = Arc::clone(&self.lookups);
         let aborted = aborted.clone();
         let client = Arc::clone(&self.client);
         let hooks = self.hooks.clone();
@@ -185,14 +184,37 @@ impl DorisSink {
         let saved =
             SavedLoad { database: target.database.clone(), table: target.table.clone(), label: label.to_string() };
 
-        // Queue it here instead of in the task, so that no load takes the slot that an earlier one needs.
-        let pacing =
-            InTurn { flight: self.flights.enqueue(id, target.lane(), kind, bytes), may_commit: Turn::default() };
-        pacing.flight.set_held(turn.is_some());
-        let tracked = self.client.track_load(&target.database, &target.table, label, rows);
+        let choice = needs_choice.then(|| ChoiceJob {
+            load: id,
+            table: QualifiedName::new(&saved.database, &saved.table),
+            label: saved.label.clone(),
+            before: before.clone(),
+            matching: (targets.matching)(target),
+            client: Arc::clone(&client),
+            load_log: load_log.clone(),
+            lookups: Arc::clone(&self.lookups),
+        });
+
+        // Queue it here instead of in the task, so that no load takes the slot that an earlier one needs. No load uploads
+        // behind one that needs a choice, so that one queues when it has it.
+        let flights = self.flights.clone();
+        let lane = target.lane();
+        let queued = choice.is_none().then(|| flights.enqueue(id, lane, kind, bytes));
+        if let Some(flight) = &queued {
+            flight.set_held(turn.is_some());
+        }
+        let tracked = self.client.track_load(&target.database, &target.table, label, targets.loaded_rows(id));
 
         Some(self.tasks.spawn(supervised(async move {
             let _tracked = tracked;
+            if let Some(choice) = choice
+                && let Err(failed) = Box::pin(choice.run(&flights)).await
+            {
+                return SinkEvent::Committed { id, result: Err(failed) };
+            }
+
+            let flight = queued.unwrap_or_else(|| flights.enqueue(id, lane, kind, bytes));
+            let pacing = InTurn { flight, may_commit: Turn::default() };
             let InTurn { flight, may_commit } = &pacing;
             flight.slot().await;
             if let Some(aborted) = aborted {
@@ -204,15 +226,6 @@ impl DorisSink {
                 if let Some(turn) = &turn {
                     turn.wait().await;
                     flight.set_held(false);
-                }
-                if let Some(columns) = compared {
-                    if let Some((database, before)) = &before {
-                        visible(&client, database, *before).await?;
-                    }
-                    let table = &QualifiedName::new(&saved.database, &saved.table);
-                    let job =
-                        ChoiceJob { table, label: &saved.label, load_log: &load_log, sessions: &sessions, flight };
-                    Box::pin(job.run(columns)).await?;
                 }
 
                 // Ownership is confirmed after the choice is stored: a successor that finds none reads the rows again.

@@ -123,12 +123,16 @@ impl Tracking<'_> {
             return Some(failure.clone());
         }
         let is_reading = progress.activity() != Activity::Streaming;
+        let visible = progress.current.visible.as_ref().map(|mark| mark.probe.began);
         let reason = match progress.hold.filter(|hold| hold.is_frozen) {
             Some(hold) => {
                 let activity = topology.source(source).ok().and_then(|source| topology.activity(source, |_| None));
                 let throttle = self.throttle.reason().filter(|_| is_reading && !target.gate.holds_loads());
                 let throttle = throttle.map(|why| format!("; table reads are throttled: {why}")).unwrap_or_default();
                 format!("{}{throttle}", activity.as_deref().unwrap_or(hold.why))
+            }
+            None if self.commits.looking_up.contains(&no) && is_old(visible, now) => {
+                "Doris is looking up its updated or deleted rows".to_owned()
             }
             None if self.watermarks.marks.gap().is_some() => "the source has unlogged transactions".to_owned(),
             None if self.session.board.source_gap().is_some() => "another source host has the changes".to_owned(),

@@ -1,0 +1,150 @@
+//! Runs the lookups of all mirrors over a few shared SQL connections, and tracks which mirrors wait for them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use millstream_doris_sink::SinkError;
+use millstream_doris_sink::client::DorisClient;
+use millstream_doris_sink::mirror::Lookup;
+use millstream_doris_sink::verify::Session;
+use tokio::sync::Semaphore;
+use tokio::time::Instant;
+
+use super::DorisSink;
+use super::flight::InFlightGuard;
+use crate::delivery::{LoadId, TargetNo};
+use crate::mutex::lock;
+use crate::schema::ident::QualifiedName;
+
+/// The most lookups that run at once. A purge has one at a time, and queues again for each.
+const CONCURRENT_LOOKUPS: usize = 8;
+/// Other tables do not wait for a mirror whose latest choice has taken this long.
+const SLOW: Duration = Duration::from_millis(200);
+/// If it has taken this long, the mirror's waiting rows are limited like those of a table that Doris rejects.
+const VERY_SLOW: Duration = Duration::from_secs(2);
+
+/// One query of a lookup.
+#[derive(Clone, Copy)]
+pub(super) struct Page<'p> {
+    pub(super) lookup: &'p Lookup,
+    pub(super) table: &'p QualifiedName,
+    pub(super) after: i64,
+    pub(super) limit: usize,
+}
+
+/// How long the choices of each mirror take.
+#[derive(Debug, Default)]
+struct ChoiceTimes {
+    began: BTreeMap<LoadId, Instant>,
+    /// The duration of each mirror's latest choice, if that was slow.
+    latest: BTreeMap<TargetNo, Duration>,
+}
+
+impl ChoiceTimes {
+    /// The mirrors whose running or latest choice has taken at least `time`.
+    fn slower_than(&self, time: Duration) -> BTreeSet<TargetNo> {
+        let running = self.began.iter().map(|(load, began)| (load.target, began.elapsed()));
+        let all = running.chain(self.latest.iter().map(|(mirror, taken)| (*mirror, *taken)));
+        all.filter(|(_, taken)| *taken >= time).map(|(mirror, _)| mirror).collect()
+    }
+}
+
+pub(super) struct Lookups {
+    client: Arc<DorisClient>,
+    permits: Semaphore,
+    idle: Mutex<Vec<Session>>,
+    times: Mutex<ChoiceTimes>,
+    /// The queries that Doris has answered since the main loop last collected this count.
+    answered: AtomicU64,
+}
+
+impl Lookups {
+    pub(super) fn new(client: Arc<DorisClient>) -> Self {
+        Self {
+            client,
+            permits: Semaphore::new(CONCURRENT_LOOKUPS),
+            idle: Mutex::default(),
+            times: Mutex::default(),
+            answered: AtomicU64::new(0),
+        }
+    }
+
+    /// Returns the ID and the hash of each row.
+    pub(super) async fn ask(&self, page: Page<'_>, flight: &InFlightGuard) -> Result<Vec<(i64, u128)>, SinkError> {
+        // The wait for other mirrors is no silence of Doris.
+        flight.set_held(true);
+        let _permit = self.permits.acquire().await;
+        flight.set_held(false);
+
+        let Page { lookup, table, after, limit } = page;
+        let mut session = lock(&self.idle).pop().unwrap_or_else(|| Session::urgent(Arc::clone(&self.client)));
+        let rows = lookup.page(&mut session, &table.database, &table.table, after, limit).await?;
+
+        lock(&self.idle).push(session);
+        self.answered.fetch_add(1, Ordering::Relaxed);
+        Ok(rows)
+    }
+
+    /// Measures a load's choice until the timer is dropped.
+    pub(super) fn time_choice(&self, load: LoadId) -> ChoiceTimer<'_> {
+        lock(&self.times).began.insert(load, Instant::now());
+        ChoiceTimer { lookups: self, load }
+    }
+
+    /// Stops counting a mirror as slow.
+    pub(super) fn forget(&self, mirror: TargetNo) {
+        lock(&self.times).latest.remove(&mirror);
+    }
+}
+
+pub(super) struct ChoiceTimer<'l> {
+    lookups: &'l Lookups,
+    load: LoadId,
+}
+
+impl Drop for ChoiceTimer<'_> {
+    fn drop(&mut self) {
+        let mut times = lock(&self.lookups.times);
+        match times.began.remove(&self.load).map(|began| began.elapsed()).filter(|taken| *taken >= SLOW) {
+            Some(taken) => times.latest.insert(self.load.target, taken),
+            None => times.latest.remove(&self.load.target),
+        };
+    }
+}
+
+impl DorisSink {
+    /// The mirrors whose latest choice was slow, even if they are idle now.
+    pub(crate) fn slow_mirrors(&self) -> BTreeSet<TargetNo> {
+        lock(&self.lookups.times).slower_than(SLOW)
+    }
+
+    /// The slow mirrors with a load that is being looked up or sent.
+    pub(crate) fn busy_slow_mirrors(&self) -> BTreeSet<TargetNo> {
+        self.busy_among(&self.slow_mirrors())
+    }
+
+    /// The mirrors that fall behind because of their lookups.
+    pub(crate) fn mirrors_behind_lookups(&self) -> BTreeSet<TargetNo> {
+        let mirrors = lock(&self.lookups.times).slower_than(VERY_SLOW);
+        self.busy_among(&mirrors)
+    }
+
+    fn busy_among(&self, mirrors: &BTreeSet<TargetNo>) -> BTreeSet<TargetNo> {
+        if mirrors.is_empty() {
+            return BTreeSet::new();
+        }
+        self.committing().map(|load| load.target).filter(|target| mirrors.contains(target)).collect()
+    }
+
+    /// The number of queries that Doris has answered since the last call.
+    pub(crate) fn take_lookup_count(&self) -> u64 {
+        self.lookups.answered.swap(0, Ordering::Relaxed)
+    }
+
+    /// Closes the connections that no lookup has used recently. Call it at every tick.
+    pub(crate) fn close_idle_lookups(&self) {
+        lock(&self.lookups.idle).retain(Session::is_reusable);
+    }
+}
