@@ -15,8 +15,8 @@ type Value = (V<'static>, &'static str);
 /// A column and its values.
 #[derive(Clone, Debug)]
 pub(super) struct Sample {
-    column: Column,
-    values: Vec<Value>,
+    pub(super) column: Column,
+    pub(super) values: Vec<Value>,
 }
 
 fn sample(name: &str, ty: T, values: &[Value]) -> Sample {

@@ -5,6 +5,7 @@ mod atomic;
 mod compression;
 mod delivery;
 mod layout;
+mod mirror;
 mod shards;
 mod tables;
 mod types;
@@ -22,6 +23,7 @@ pub(super) const GROUPS: &[&[Check]] = &[
     alter::CHECKS,
     tables::CHECKS,
     layout::CHECKS,
+    mirror::CHECKS,
     shards::CHECKS,
     atomic::CHECKS,
     verify::CHECKS,
