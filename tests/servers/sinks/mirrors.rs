@@ -1,5 +1,8 @@
 //! `keyless = "mirror"`: a plain SELECT has each row of a table without a key as often as the source.
 
+mod cascades;
+mod lookups;
+
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -13,12 +16,24 @@ const BAG: &str = "CREATE TABLE bag (n INT, t VARCHAR(20)); INSERT INTO bag VALU
 
 /// A pipeline whose Doris discards delete markers at once.
 fn rig_on(server: &Server, profile: Profile, database: &str, tables: &str) -> Option<Rig> {
-    let limits = Limits { forgets_deletes: true, ..Limits::default() };
-    let mut rig = Rig::create_with(server, database, tables, SimOptions { limits, ..SimOptions::profile(profile) })?;
+    Rig::create_with(server, database, tables, options(profile)).map(with_mirrors)
+}
+
+/// Like [`rig`], for a test that also runs on a real Doris.
+fn rig_on_any_cluster(server: &Server, database: &str, tables: &str) -> Rig {
+    server.sql(&format!("CREATE DATABASE {database} CHARACTER SET utf8mb4; USE {database}; {tables}"));
+    with_mirrors(Rig::with(server, &[&format!("{database}.*")], options(Profile::V4_0)))
+}
+
+fn options(profile: Profile) -> SimOptions {
+    SimOptions { limits: Limits { forgets_deletes: true, ..Limits::default() }, ..SimOptions::profile(profile) }
+}
+
+fn with_mirrors(mut rig: Rig) -> Rig {
     rig.source_sql("GRANT LOCK TABLES ON $db.* TO repl");
     rig.appends = false;
     rig.sink = "keyless = \"mirror\"\nretry_quarantined = \"1s\"\n".to_owned();
-    Some(rig)
+    rig
 }
 
 fn rig(database: &str, tables: &str) -> Option<Rig> {
@@ -36,9 +51,11 @@ fn assert_equal(rig: &Rig, tables: &[&str]) {
     }
 }
 
-/// The IDs of a mirror's rows, which a rebuild changes.
+/// The sorted IDs of a mirror's rows, which a rebuild changes.
 fn ids(rig: &Rig, table: &str) -> Vec<String> {
-    rig.query(&format!("SELECT _ms_id FROM up_$db.{table}"))
+    let mut ids = Vec::from_iter(rig.rows(&rig.up, table).into_iter().map(|mut row| row.swap_remove(0).unwrap()));
+    ids.sort();
+    ids
 }
 
 fn slow_lookup() -> Knob {
@@ -76,7 +93,7 @@ fn a_deleted_row_is_found_by_values_of_every_type() {
         }
 
         let tables = format!("CREATE TABLE all_types ({}); {inserts} {inserts}", columns.join(", "));
-        let Some(mut rig) = rig_on(server, Profile::V4_0, "mirror_types", &tables) else { return };
+        let mut rig = rig_on_any_cluster(server, "mirror_types", &tables);
         rig.sink += &format!("format = \"{format}\"\non_bad_value = \"null\"\ntime_zone = \"+08:00\"");
         rig.go_live();
         rig.source_sql(&inserts);

@@ -92,7 +92,7 @@ pub(super) fn run(plan: &Plan) -> Result<(), Failure> {
     source.run(&format!("CREATE TABLE {ASIDE}.throttle (busy_until DATETIME(3))"));
     source.run(&format!("INSERT INTO {ASIDE}.throttle VALUES (NOW())"));
     workload::create_missing(&mut tables, &mut source, &mut rng);
-    cascades::create(&mut source);
+    cascades::create(&mut source, &settings);
     let mut run = Run::new(&hosts, rig, (&settings, seed), &tables, &trace);
     hosts.prepare_standby();
     let result = rest::wait_for_start(&mut run).and_then(|()| {

@@ -14,6 +14,11 @@ fn live() {
 }
 
 #[test]
+fn mirror_with_cascades() {
+    run("live,rebuilding,quarantined/add_column,truncate,resync_rebuild/cascade+mirror");
+}
+
+#[test]
 fn scanned_in_bulk() {
     run("live/add_column,truncate,swap,resync_rebuild/keyless+bulk,mirror+bulk,myisam+bulk");
 }
