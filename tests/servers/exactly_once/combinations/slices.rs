@@ -19,6 +19,11 @@ fn migrated_without_a_scan() {
 }
 
 #[test]
+fn mirror_with_cascades() {
+    run("live,rebuilding,quarantined/add_column,truncate,resync_rebuild/cascade+mirror");
+}
+
+#[test]
 fn scanned_in_bulk() {
     run("live/add_column,truncate,swap,resync_rebuild/keyless+bulk,mirror+bulk,myisam+bulk");
 }

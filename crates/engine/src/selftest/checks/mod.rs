@@ -6,6 +6,7 @@ mod compression;
 mod delivery;
 mod layout;
 mod migrations;
+mod mirror;
 mod shards;
 mod tables;
 mod types;
@@ -24,6 +25,7 @@ pub(super) const GROUPS: &[&[Check]] = &[
     migrations::CHECKS,
     tables::CHECKS,
     layout::CHECKS,
+    mirror::CHECKS,
     shards::CHECKS,
     atomic::CHECKS,
     verify::CHECKS,
