@@ -68,7 +68,8 @@ pub(crate) enum Step {
         #[serde(default)]
         nullable: bool,
     },
-    /// Rewrites the table if one of these columns needs its new type. Doris computes the values during that copy.
+    /// Rewrites the table if one of these columns needs its new type. Doris computes the values during that copy. A
+    /// shard only checks the types, and leaves the copy to its [`Adopt`](Self::Adopt).
     Cast(Vec<NewType>),
     /// Replaces the table with an empty one.
     Empty,

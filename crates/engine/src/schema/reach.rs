@@ -53,7 +53,8 @@ async fn offset(connection: &mut Connection, Moment { zone, seconds }: &Moment) 
 async fn server_defaults(connection: &mut Connection, facts: &mut Facts) -> Result<(), Error> {
     let sets = "SELECT CHARACTER_SET_NAME AS c, DEFAULT_COLLATE_NAME AS n FROM information_schema.CHARACTER_SETS";
     let sets = connection.query_all(sets).await?;
-    let server = "SELECT @@GLOBAL.system_time_zone AS z, @@GLOBAL.explicit_defaults_for_timestamp + 0 AS t";
+    let server = "SELECT @@GLOBAL.system_time_zone AS z, @@GLOBAL.explicit_defaults_for_timestamp + 0 AS t, \
+                  UNIX_TIMESTAMP() AS now";
     let server = connection.query_all(server).await?;
     let of_sets = (0..sets.len()).filter_map(|row| Some((sets.text(row, "c")?, sets.text(row, "n")?)));
     for (name, collation) in of_sets {
@@ -63,6 +64,13 @@ async fn server_defaults(connection: &mut Connection, facts: &mut Facts) -> Resu
     }
     facts.implicit_timestamps = server.text(0, "t") == Some("0");
     facts.system_is_utc = server.text(0, "z") == Some("UTC");
+
+    let uptime = match connection.query_all("SHOW GLOBAL STATUS LIKE 'Uptime'").await {
+        Ok(found) => found.text(0, "Value").and_then(|seconds| seconds.parse::<i64>().ok()),
+        Err(error) if error.is_connection_usable() => None,
+        Err(error) => return Err(error),
+    };
+    facts.started = server.text(0, "now").and_then(|now| now.parse::<i64>().ok()?.checked_sub(uptime?));
     Ok(())
 }
 

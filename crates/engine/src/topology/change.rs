@@ -529,6 +529,12 @@ impl Topology {
             "Doris rejected a schema change"
         };
         tracing::warn!(%table, reason = why, "{what}; rebuilding the target in a new table");
+
+        let statement = change.trigger.as_str();
+        if change.step().is_some_and(Step::is_cast) {
+            let last = format!("schema change {statement:?}: {what}, so {table} {}", TableNotes::REBUILDING);
+            self.source_mut(&name)?.notes.last = Some(last);
+        }
         self.rebuild_now(no, change.trigger.clone(), context)
     }
 

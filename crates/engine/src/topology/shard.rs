@@ -85,8 +85,8 @@ impl Topology {
         Ok(())
     }
 
-    /// Refills a shard whose rows in Doris have the wrong value in a newly added column, because the merged table has a
-    /// different default.
+    /// Refills a shard whose rows in Doris have wrong values in a new or changed column, because the merged table has a
+    /// different default or type.
     pub(super) fn needs_refill(
         &mut self,
         no: TargetNo,
@@ -100,7 +100,7 @@ impl Topology {
             return self.recover_if_unserved(&name, context);
         }
 
-        tracing::info!(table = %name, statement, "reading this shard again: the merged table has another default for its new column");
+        tracing::info!(table = %name, statement, "reading this shard again: the merged table has another default or type for its column");
         self.rebuild_now(no, trigger, context)
     }
 }

@@ -56,6 +56,7 @@ fn a_copy_that_fails_or_lacks_room_becomes_a_rebuild() {
         fail_copies(&rig, message);
         rig.source_sql(&format!("{MIGRATION}; DELETE FROM t WHERE id = 1; INSERT INTO t (id) VALUES (1 << 40)"));
         assert_says(&rig.ends_equal(&["t"]).stderr, &["the copy inside Doris has failed", "rebuild done"]);
+        assert_says(&rig.succeeds(&["status"]).stdout, &["the copy inside Doris has failed"]);
         rig.source_sql("DROP DATABASE $db");
     }
 }
@@ -112,6 +113,19 @@ fn a_shard_gets_more_decimals_without_a_scan() {
         assert_no_scan(&rig.run_well());
         let rows = rig.query("SELECT _ms_shard, id, v FROM up_$db.t");
         assert_eq!(rows, ["t_1 1 0.25", "t_1 2 20.00", "t_2 1 3.00", "t_2 2 3.00"]);
+    }
+}
+
+#[test]
+fn a_shard_whose_numbers_are_text_in_its_merged_table_is_read_again() {
+    for mut rig in rigs(server::database(), &(plain(&["t_1", "t_2"]) + "ALTER TABLE t_1 MODIFY v VARCHAR(20)")) {
+        rig.appends = false;
+        rig.shard = "{table}".to_owned();
+        rig.run_well();
+
+        rig.source_sql("ALTER TABLE t_2 MODIFY v DECIMAL(12,2)");
+        rig.run_well();
+        assert_eq!(rig.query("SELECT _ms_shard, v FROM up_$db.t WHERE id = 1"), ["t_1 10", "t_2 10.00"]);
     }
 }
 

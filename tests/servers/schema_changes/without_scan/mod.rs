@@ -28,9 +28,9 @@ fn differences(rig: &Rig, table: &str, zone: &str) -> Vec<String> {
 
     let names = Vec::from_iter(columns.iter().map(|column| &*column[0])).join(", ");
     let rows = match rig.sim().sql(&format!("SELECT {names} FROM {}.{table}", rig.up)) {
-        Ok(rows) => {
-            rows.into_iter().map(|row| Vec::from_iter(row.into_iter().map(|it| it.unwrap_or("NULL".to_owned()))))
-        }
+        Ok(rows) => rows
+            .into_iter()
+            .map(|row| Vec::from_iter(row.into_iter().map(|it| it.unwrap_or_else(|| "NULL".to_owned())))),
         Err(error) => return vec![error],
     };
     let target = lines(rows.collect());

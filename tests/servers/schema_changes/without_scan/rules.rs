@@ -48,6 +48,10 @@ const fn add_expression(clauses: &'static str, way: Way) -> Case {
     Case { on: |flavor| flavor.is_mariadb() || flavor.is_mysql_since((8, 0)), ..add(clauses, way) }
 }
 
+const fn on_mysql(case: Case) -> Case {
+    Case { on: Flavor::is_mysql, ..case }
+}
+
 const fn lenient(case: Case) -> Case {
     Case { mode: "", ..case }
 }
@@ -64,6 +68,8 @@ const CASES: &[Case] = &[
     add("ADD d DATETIME(3) NOT NULL DEFAULT CURRENT_TIMESTAMP(3), ADD e DATETIME DEFAULT LOCALTIMESTAMP", InPlace),
     add("ADD d TIMESTAMP(2) NULL DEFAULT '1970-01-01 08:00:01.5', ADD e TIMESTAMP NULL DEFAULT '2038-01-19'", InPlace),
     add("ADD d FLOAT DEFAULT 0.1, ADD e FLOAT DEFAULT -16777217, ADD f DOUBLE DEFAULT 0.30000000000000004", InPlace),
+    add("ADD d DOUBLE PRECISION DEFAULT 0.1e0 NOT NULL, ADD e FLOAT DEFAULT -2e0", InPlace),
+    add("ADD d DOUBLE(5,1) DEFAULT 0.15e0", Scan),
     add("ADD d JSON NOT NULL", InPlace),
     add_expression("ADD d DATETIME(6) DEFAULT (CURRENT_TIMESTAMP(6)), ADD e TIMESTAMP NULL DEFAULT (NOW())", InPlace),
     add_expression("ADD d DATE DEFAULT (CURRENT_DATE)", InPlace),
@@ -85,9 +91,10 @@ const CASES: &[Case] = &[
     lenient(add("ADD d DATETIME DEFAULT CURRENT_TIMESTAMP", Scan)),
 
     // Shorter text.
-    change("VARCHAR(255)", "CONCAT(REPEAT('🌱', 98), '  ')|''|NULL", "MODIFY c VARCHAR(100)", InPlace),
+    on_mysql(change("VARCHAR(255)", "CONCAT(REPEAT('🌱', 98), '  ')|''|NULL", "MODIFY c VARCHAR(100)", InPlace)),
     change("VARCHAR(255)", "CONCAT(REPEAT('a', 100), ' ')", "MODIFY c VARCHAR(100)", Rejected),
-    change("VARCHAR(50)", "'ab   '|NULL", "MODIFY c VARCHAR(5)", InPlace),
+    on_mysql(change("VARCHAR(50)", "'ab   '|NULL", "MODIFY c VARCHAR(5)", InPlace)),
+    Case { on: Flavor::is_mariadb, ..change("VARCHAR(50) COMPRESSED", "'abcde   '", "MODIFY c VARCHAR(5)", Scan) },
     change("VARCHAR(50)", "'abcde\\t'", "MODIFY c VARCHAR(5)", Rejected),
     change("VARCHAR(50) CHARSET latin1", "'abcde '", "MODIFY c VARCHAR(5) CHARSET latin1", Rejected),
     change("VARCHAR(255)", "'abc        '", "MODIFY c VARCHAR(5)", Scan),
@@ -100,6 +107,7 @@ const CASES: &[Case] = &[
     change(LABELS, "'paid'|'old'|'unknown'|NULL", "MODIFY c ENUM('old','sent','paid')", InPlace),
     change(LABELS, "'new'", "MODIFY c ENUM('sent','paid','old')", Rejected),
     change(LABELS, "'new'", "MODIFY c ENUM('NEW','old')", Scan),
+    change("ENUM('ch','x') COLLATE utf8mb4_lithuanian_ci", "'ch'", "MODIFY c ENUM('c','x') COLLATE utf8mb4_lithuanian_ci", Scan),
     change("ENUM('1','2','3')", "'1'", "MODIFY c ENUM('2','3')", Scan),
     lenient(change(LABELS, "'new'", "MODIFY c ENUM('paid','old')", Scan)),
     change("SET('a','b','c')", "'a,c'|''|NULL", "MODIFY c SET('a','x','c')", InPlace),

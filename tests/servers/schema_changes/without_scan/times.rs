@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use millstream_tests::rig::{Rig, assert_says, plain, report, rigs};
-use millstream_tests::server::{self, Flavor};
+use millstream_tests::server::{self, Flavor, Server, ServerOptions};
 
 use super::{assert_no_scan, differences};
 
@@ -111,4 +111,40 @@ fn an_online_migration_gives_each_row_its_own_time() {
         );
         assert_ne!(report(&rig.ends_equal(&["t"]))["chunks"], 0);
     }
+}
+
+#[test]
+fn a_timestamp_with_an_implicit_default_gets_the_time_in_spite_of_default_null() {
+    let Some(server) = server::lease_of(Flavor::Mariadb1011) else { return };
+    let Some(rig) = Rig::create(server, server::database(), &plain(&["bare", "bracketed"])) else { return };
+    rig.run_well();
+    rig.source_sql(
+        "SET explicit_defaults_for_timestamp = 0;
+         ALTER TABLE bare ADD d TIMESTAMP DEFAULT NULL; ALTER TABLE bracketed ADD d TIMESTAMP DEFAULT (NULL)",
+    );
+    rig.ends_equal(&["bare", "bracketed"]);
+    assert_eq!(rig.query("SELECT id FROM up_$db.bare WHERE d IS NOT NULL"), ["1", "2"]);
+}
+
+#[test]
+fn the_system_zone_counts_only_since_the_start_of_the_server() {
+    let Some(server) = server::or_skip(Server::start(ServerOptions::new().flavor(Flavor::Mariadb1011))) else {
+        return;
+    };
+    let Some(mut rig) = Rig::create(&server, "restarted", &plain(&["earlier", "later"])) else { return };
+    rig.appends = false;
+    rig.run_well();
+
+    let alter = |table| {
+        format!("SET time_zone = SYSTEM, timestamp = 1700000000; ALTER TABLE {table} ADD d DATETIME DEFAULT NOW()")
+    };
+    rig.source_sql(&alter("later"));
+    assert_no_scan(&rig.ends_equal(&["later"]));
+
+    rig.source_sql(&alter("earlier"));
+    // The time of a start is known only to a second.
+    let altered: u64 = rig.server.value("SELECT UNIX_TIMESTAMP()").parse().unwrap();
+    rig.until("a later second", || rig.server.value("SELECT UNIX_TIMESTAMP()").parse::<u64>().unwrap() > altered + 2);
+    server.restart().unwrap();
+    assert_says(&rig.ends_equal(&["earlier"]).stderr, &["the values of `d` in existing rows are not known"]);
 }

@@ -71,7 +71,7 @@ fn check_rows(rows: &RowsEvent<'_>, schema: &TableSchema, expected: &mut std::sl
         };
         let mut is_full = true;
         for (image, expected) in images.into_iter().zip(&mut *expected) {
-            assert!(expected.bytes.as_ref().map_or(image.is_partial(), |bytes| bytes == image.as_bytes()));
+            assert!(expected.bytes.as_ref().map_or_else(|| image.is_partial(), |bytes| bytes == image.as_bytes()));
             is_full &= expected.values.len() == schema.columns.len();
         }
         assert_eq!(rows.is_full_image(), is_full);

@@ -62,6 +62,8 @@ pub(crate) struct Facts {
     pub(crate) implicit_timestamps: bool,
     /// Whether the server's SYSTEM time zone is UTC.
     pub(crate) system_is_utc: bool,
+    /// When the server was started, in seconds since 1970.
+    pub(crate) started: Option<i64>,
     /// The UTC offset of each moment in seconds; `None` if the server cannot tell.
     pub(crate) offsets: BTreeMap<Moment, Option<i32>>,
     pub(crate) written: BTreeMap<QualifiedName, Object>,
@@ -90,6 +92,7 @@ impl Facts {
         self.key_collations.extend(more.key_collations);
         self.implicit_timestamps |= more.implicit_timestamps;
         self.system_is_utc |= more.system_is_utc;
+        self.started = more.started.or(self.started);
         self.offsets.extend(more.offsets);
         self.definitions.extend(more.definitions);
         self.written.extend(more.written);

@@ -19,6 +19,8 @@ pub(crate) enum Literal {
     Null,
     /// Digits with an optional minus sign and fraction, as the server would print them.
     Number(String),
+    /// Such digits with the exponent 0, as some drivers write a float.
+    Real(String),
     /// A quoted string.
     Text(String),
     /// `b'101'`.
@@ -84,17 +86,27 @@ fn number(c: &mut Cursor<'_>, minus: bool) -> Literal {
         }
         _ => String::new(),
     };
-    let whole = part(c);
-    let fraction = c.take_symbol(b'.').then(|| part(c));
+    let mut whole = part(c);
+    let mut fraction = c.take_symbol(b'.').then(|| part(c));
     if fraction.as_ref().unwrap_or(&whole).ends_with(['e', 'E']) && (c.take_symbol(b'-') || c.take_symbol(b'+')) {
         part(c);
     }
+
+    let last = fraction.as_mut().unwrap_or(&mut whole);
+    let is_real = last.ends_with("e0");
+    last.truncate(last.len().saturating_sub(if is_real { "e0".len() } else { 0 }));
+
     let digits = fraction.as_ref().map_or_else(|| whole.clone(), |fraction| format!("{whole}.{fraction}"));
     let is_plain = is_digits(whole.as_bytes())
         && (whole == "0" || !whole.starts_with('0'))
         && fraction.is_none_or(|fraction| is_digits(fraction.as_bytes()))
         && !(minus && digits.bytes().all(|b| matches!(b, b'0' | b'.')));
-    if is_plain { Literal::Number(format!("{}{digits}", if minus { "-" } else { "" })) } else { Literal::Other }
+    let text = format!("{}{digits}", if minus { "-" } else { "" });
+    match (is_plain, is_real) {
+        (true, false) => Literal::Number(text),
+        (true, true) => Literal::Real(text),
+        (false, _) => Literal::Other,
+    }
 }
 
 /// Parses adjacent string literals, which the server concatenates.
@@ -153,12 +165,15 @@ impl Literal {
         use ColumnType as T;
         let text = match (self, &column.ty) {
             (Self::Missing, _) if !column.nullable => return ColumnDefault::Zero,
+            // MariaDB can make such a TIMESTAMP NOT NULL, with the current time as its default.
+            (Self::Null, _) if !column.nullable => None,
+            (Self::Real(text), T::Float | T::Double) => Some(text.clone()),
             (Self::Missing | Self::Null, _) => return ColumnDefault::Null,
             (Self::Bits(bits), T::Bit { .. }) => Some(format!("b'{bits:b}'")),
             (Self::Number(text), T::Bit { .. }) => text.parse::<u64>().ok().map(|bits| format!("b'{bits:b}'")),
             // A number selects a label by its position in some versions, and by its text in others.
             (Self::Number(_), T::Enum { .. } | T::Set { .. })
-            | (Self::Bits(_) | Self::Function(_) | Self::Bracketed(_) | Self::Other, _) => None,
+            | (Self::Bits(_) | Self::Real(_) | Self::Function(_) | Self::Bracketed(_) | Self::Other, _) => None,
             (Self::Text(text), _) if text.is_empty() && session.empty_is_null() => None,
             (Self::Text(text) | Self::Number(text), _) => {
                 stored_text(text, column, session.is_strict()).filter(|_| session.preserves(text, column.charset))

@@ -38,7 +38,8 @@ impl<'a> Resolver<'a> {
             strict: session.is_strict() && !alter.ignore,
             pads_char: session.pads_char(),
             fixed_zone: session.has_fixed_zone(facts.system_is_utc),
-            offset: session.fixed_offset(facts.system_is_utc),
+            offset: session.fixed_offset(facts.system_is_utc).filter(|_| session.has_present_zone(facts.started)),
+            mariadb: session.mariadb,
         };
         let table_collation = table_collation(known.defaults);
         let converts = alter.converts();
@@ -57,7 +58,7 @@ impl<'a> Resolver<'a> {
     /// The UTC offset of the session's zone at this many seconds since 1970.
     pub(crate) fn offset_at(&self, seconds: i64) -> Option<i32> {
         let asked = || *self.facts.offsets.get(&Moment { zone: self.session.zone()?.to_owned(), seconds })?;
-        self.conversion.offset.or_else(asked)
+        self.conversion.offset.or_else(asked).filter(|_| self.session.has_present_zone(self.facts.started))
     }
 
     /// The collation that CONVERT TO gives to the existing columns.
@@ -101,7 +102,7 @@ impl<'a> Resolver<'a> {
         if labels(&column.ty).is_some_and(|labels| !labels.iter().all(is_exact)) {
             return None;
         }
-        let is_rounded = matches!(&d.default, Literal::Number(n) | Literal::Text(n) if d.rounds() && has_fraction(n));
+        let is_rounded = matches!(&d.default, Literal::Number(n) | Literal::Real(n) | Literal::Text(n) if d.rounds() && has_fraction(n));
         let default = match d.default {
             _ if d.generated => ColumnDefault::Generated { logged: !self.session.mariadb },
             _ if d.numbered || is_rounded => ColumnDefault::Unknown,

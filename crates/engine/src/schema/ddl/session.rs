@@ -42,6 +42,8 @@ pub(crate) struct Session<'a> {
     pub(crate) implicit_timestamps: Option<bool>,
     /// When the statement began, in seconds since 1970.
     pub(crate) started: Option<i64>,
+    /// When the server logged it. Unlike `started`, this does not depend on `SET timestamp` or on replication.
+    logged: u32,
     /// The character set of the statement's text; `Binary` if the text could not be decoded.
     client: Charset,
     /// The character set to which the server converted literals.
@@ -58,6 +60,7 @@ impl<'a> Session<'a> {
             mariadb,
             implicit_timestamps: None,
             started: None,
+            logged: 0,
             client: utf8,
             connection: utf8,
             status: None,
@@ -67,7 +70,8 @@ impl<'a> Session<'a> {
     /// `timestamp` is that of the event's header.
     pub(crate) fn of(query: &Query<'a>, timestamp: u32, writer: Writer) -> Self {
         let started = (timestamp > 0).then_some(timestamp.into());
-        let mut session = Self { started, status: Some(query.status), ..Self::with_mode(0, writer.mariadb) };
+        let logged = timestamp.wrapping_add(query.exec_time);
+        let mut session = Self { started, logged, status: Some(query.status), ..Self::with_mode(0, writer.mariadb) };
         let charset = |id| Charset::from_collation(id).unwrap_or(Charset::Binary);
         for var in session.variables() {
             match var {
@@ -148,6 +152,12 @@ impl<'a> Session<'a> {
     /// The session's time zone. The event names it if the statement uses it.
     pub(crate) fn zone(&self) -> Option<&'a str> {
         str::from_utf8(self.status?.time_zone()?).ok()
+    }
+
+    /// Whether the zone is still what it was for the statement. A server can have another `SYSTEM` zone since its `start`.
+    pub(crate) fn has_present_zone(&self, start: Option<i64>) -> bool {
+        // The start is known only to a second.
+        self.zone() != Some("SYSTEM") || start.is_some_and(|start| start <= i64::from(self.logged).saturating_add(1))
     }
 
     /// The zone's UTC offset in seconds, if it is UTC or given as an offset.

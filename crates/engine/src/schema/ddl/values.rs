@@ -17,15 +17,17 @@ pub(crate) struct Conversion {
     pub(crate) pads_char: bool,
     /// Whether the time zone has a fixed UTC offset, so that every TIMESTAMP survives a round trip through local time.
     pub(crate) fixed_zone: bool,
-    /// That offset in seconds, if the event names the zone.
+    /// That offset in seconds, if it is known.
     pub(crate) offset: Option<i32>,
+    pub(crate) mariadb: bool,
 }
 
 impl Conversion {
     /// The settings under which the fewest values are preserved.
-    pub(crate) const WORST: Self = Self { strict: false, pads_char: true, fixed_zone: false, offset: None };
+    pub(crate) const WORST: Self =
+        Self { strict: false, pads_char: true, fixed_zone: false, offset: None, mariadb: true };
     /// The settings for a table copy that silently adjusts out-of-range values.
-    pub(crate) const LENIENT: Self = Self { strict: false, pads_char: false, fixed_zone: true, offset: None };
+    pub(crate) const LENIENT: Self = Self { strict: false, pads_char: false, fixed_zone: true, ..Self::WORST };
 }
 
 /// How a column's values after a change relate to those before it.
@@ -68,6 +70,11 @@ struct Rule {
 const fn rule(kept: Kept, why: &'static str, covers: fn(&Column, &Column, Conversion) -> bool) -> Rule {
     Rule { proof: Proof { kept, why }, covers }
 }
+
+/// The common collations in which ASCII texts are equal only if they differ at most in case. In a Lithuanian one, for
+/// example, `ch` equals `c`.
+const PLAIN_COLLATIONS: [u16; 20] =
+    [8, 11, 28, 33, 45, 46, 47, 65, 83, 87, 192, 214, 224, 246, 255, 278, 305, 309, 2048, 2304];
 
 /// The first rule that covers a change applies. Only those with [`Kept::Same`] apply outside strict mode.
 const RULES: &[Rule] = &[
@@ -130,12 +137,13 @@ fn keeps_order(old: &[String], new: &[String]) -> bool {
 }
 
 /// Servers check the whole value only if they copy its bytes, which needs the same collation and the same size of the
-/// length prefix. Otherwise they cut trailing white space without an error.
-fn is_checked_varchar(was: &Column, now: &Column, _: Conversion) -> bool {
+/// length prefix. Otherwise they cut trailing white space without an error. So does MariaDB in a COMPRESSED column, which
+/// the stored schema does not tell from others.
+fn is_checked_varchar(was: &Column, now: &Column, how: Conversion) -> bool {
     let (ColumnType::VarChar { max_bytes: a }, ColumnType::VarChar { max_bytes: b }) = (&was.ty, &now.ty) else {
         return false;
     };
-    was.collation == now.collation && (*a < 256) == (*b < 256)
+    !how.mariadb && was.collation == now.collation && (*a < 256) == (*b < 256)
 }
 
 /// A value whose label is removed takes any label that it equals in the collation, or else the one that its text numbers.
@@ -146,26 +154,13 @@ fn is_checked_removal(was: &Column, now: &Column, _: Conversion) -> bool {
         (T::Set { labels: a, .. }, T::Set { labels: b, .. }) if keeps_order(a, b) => (a, b),
         _ => return false,
     };
-    let is_rejected = |label: &String| {
-        label.is_ascii()
-            && label.contains(|c: char| c.is_ascii_alphabetic())
-            && new.iter().all(|other| folded(other) != folded(label))
-    };
+    let removed = Vec::from_iter(old.iter().filter(|label| !new.contains(label)).cloned());
 
     was.collation == now.collation
-        && are_distinct(new)
+        && PLAIN_COLLATIONS.contains(&now.collation)
+        && are_distinct(&[&removed[..], new].concat())
         && !new.contains(&String::new())
-        && old.iter().all(|label| new.contains(label) || is_rejected(label))
-}
-
-/// An ASCII label without the differences that some collation ignores.
-fn folded(label: &str) -> String {
-    let fold = |c: char| match c.to_ascii_lowercase() {
-        'j' | 'y' => 'i',
-        'v' | 'w' => 'u',
-        other => other,
-    };
-    label.chars().filter(char::is_ascii_alphanumeric).map(fold).collect()
+        && removed.iter().all(|label| label.contains(|c: char| c.is_ascii_alphabetic()))
 }
 
 fn holds_labels(was: &Column, now: &Column, _: Conversion) -> bool {
@@ -316,13 +311,19 @@ mod tests {
             "enum" => ColumnType::Enum { labels: labels(), bytes: 1 },
             _ => ColumnType::Set { labels: labels(), bytes: 1 },
         };
-        Column { name: "c".to_owned(), ty, nullable: true, charset, collation: if charset.is_utf8() { 255 } else { 8 } }
+        Column {
+            name: "c".to_owned(),
+            ty,
+            nullable: true,
+            charset,
+            collation: if charset.is_utf8() { 255 } else { 29 },
+        }
     }
 
     #[test]
     fn only_listed_changes_keep_values() {
         use Kept::{Digits, LocalTime, Midnight, Number, Same, Text};
-        let best = Conversion { strict: true, offset: Some(0), ..Conversion::LENIENT };
+        let best = Conversion { strict: true, offset: Some(0), mariadb: false, ..Conversion::LENIENT };
         let mut used = Vec::new();
         // How values are kept under the best settings, and whether they are under the worst.
         for (was, now, expected, is_always_kept) in [
@@ -358,7 +359,7 @@ mod tests {
             ("enum:a,b", "enum:b,c", Some(Text), false),
             ("enum:5,1", "enum:5", None, false),
             ("enum:new,old", "enum:NEW,old", None, false),
-            ("enum:iv,old", "enum:ju,old", None, false),
+            ("enum:ch,x:cp1257", "enum:c,x:cp1257", None, false),
             ("enum:é,e", "enum:e", None, false),
             ("enum:ab,c", "varchar:8", Some(Text), false),
             ("enum:abc,d", "varchar:8", None, false),

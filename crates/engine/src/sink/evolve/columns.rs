@@ -204,11 +204,9 @@ fn retyping(
     let can_cast = cast_type(before.doris_type, now.doris_type).is_some();
     if is_same_kind(before.doris_type, now.doris_type) && !needs_new_table {
         Retyping::InPlace
-    } else if can_cast && !new.table.is_merged() {
+    } else if can_cast && (!new.table.is_merged() || matches!(now.doris_type, DorisType::Decimal { .. })) {
+        // Only with more decimals does a merged table still take the values of its other shards.
         Retyping::Cast
-    } else if can_cast && matches!(now.doris_type, DorisType::Decimal { .. }) {
-        // The merged table is copied if it lacks the decimals, and then still takes the numbers of its other shards.
-        Retyping::InPlace
     } else {
         otherwise
     }
@@ -253,7 +251,7 @@ impl ColumnChanges {
 
         self.kept.retain(|name| !new.columns.iter().any(|column| column.name.eq_ignore_ascii_case(name)));
         let grows = !self.steps.is_empty();
-        self.steps.retain(|step| upsert && matches!(step, Step::Add { .. }));
+        self.steps.retain(|step| upsert && matches!(step, Step::Add { .. } | Step::Cast(_)));
         if grows {
             self.steps.push(Step::Adopt);
         }

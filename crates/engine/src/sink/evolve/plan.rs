@@ -115,7 +115,7 @@ impl Change<'_> {
         } else {
             self.read_of_append(target)
         };
-        let why = self.reason(read, &columns, obstacle);
+        let why = self.reason(target, read, &columns, obstacle);
         let is_derived = is_derived && read == Read::No;
 
         if upsert && self.evolution.rows == Rows::Emptied {
@@ -183,7 +183,13 @@ impl Change<'_> {
         }
     }
 
-    fn reason(&self, read: Read, columns: &ColumnChanges, obstacle: Option<&str>) -> Option<String> {
+    fn reason(
+        &self,
+        target: &TargetBefore<'_>,
+        read: Read,
+        columns: &ColumnChanges,
+        obstacle: Option<&str>,
+    ) -> Option<String> {
         if read == Read::No {
             let is_known = matches!(self.evolution.rows, Rows::Same | Rows::Converted { .. });
             return Some(self.evolution.reasons().join(", and ")).filter(|reasons| is_known && !reasons.is_empty());
@@ -192,7 +198,20 @@ impl Change<'_> {
         let is_unpredicted = self.evolution.catalog.is_some() && self.evolution.rows != Rows::Same;
         let unpredicted = is_unpredicted.then_some("the statement's effect on existing rows cannot be predicted");
         let of_statement = unpredicted.or(self.evolution.doubt.as_deref());
-        of_statement.or(columns.doubt.as_deref()).or(obstacle).map(str::to_owned)
+        let mappings = target.shapes.map(|shapes| shapes.map(|shape| shape.mapping));
+        let is_shaped = mappings.is_some_and(|mappings| {
+            shaped::recomputes(mappings, self.before, self.evolution)
+                || shaped::moves_rows(mappings, self.before, self.evolution, false)
+        });
+
+        let otherwise = match self.evolution.rows {
+            _ if is_shaped => "a mask, an expression, the filter or the partitioning reads a changed column",
+            Rows::Dropped | Rows::Exchanged => "the rows of a partition are gone or replaced",
+            _ if columns.needs_rebuild => "the target needs another key",
+            _ if columns.needs_refill => "the merged table has the column under its old name, or with old values",
+            _ => "a snapshot was running at the time of the statement",
+        };
+        Some(of_statement.or(columns.doubt.as_deref()).or(obstacle).unwrap_or(otherwise).to_owned())
     }
 
     /// `is_doubted` says that the target cannot rely on what is derived from the statement.

@@ -107,7 +107,9 @@ pub(super) async fn forbidden(
     source: &QualifiedName,
     work: &StepJob,
 ) -> Result<Option<Outcome>, String> {
-    let only_adds = |step: &Step| matches!(step, Step::Describe | Step::Add { .. } | Step::Modify { .. } | Step::Adopt);
+    let only_adds = |step: &Step| {
+        matches!(step, Step::Describe | Step::Add { .. } | Step::Modify { .. } | Step::Cast(_) | Step::Adopt)
+    };
     let table = &work.destination.name;
     let is_shared = || preparer.claims.as_ref().is_some_and(|ledger| ledger.is_shared(table));
     if work.change.step().is_none_or(only_adds) && !(work.destination.awaits_refill() && is_shared()) {

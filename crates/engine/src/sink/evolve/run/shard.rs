@@ -4,10 +4,10 @@ use millstream_doris_sink::SinkError;
 
 use super::rewrite::is_about_layout;
 use super::{JOB_WAIT, StepJob};
-use crate::checkpoint::Step;
+use crate::checkpoint::{NewType, Step};
 use crate::error::chain;
 
-use crate::sink::evolve::fit::definition_after;
+use crate::sink::evolve::fit::{definition_after, inexact_cast};
 use crate::sink::shards::does_not_fit;
 use crate::topology::Outcome;
 
@@ -27,16 +27,15 @@ impl StepJob {
 
         Ok(match step {
             Step::Add { .. } => Some(self.add_column(step).await?),
+            Step::Cast(wanted) => Some(self.check_numbers(wanted).await?),
             Step::Adopt => Some(self.grow_merged_table().await?),
             Step::Reset => match self.grow_merged_table().await? {
                 Outcome::Done => None,
                 outcome => Some(outcome),
             },
-            Step::Describe | Step::Cast(_) | Step::Drop { .. } | Step::Modify { .. } | Step::Create | Step::Replace => {
-                Some(Outcome::Refused(format!(
-                    "the state contains a step that a merged table does not allow: {step:?}"
-                )))
-            }
+            Step::Describe | Step::Drop { .. } | Step::Modify { .. } | Step::Create | Step::Replace => Some(
+                Outcome::Refused(format!("the state contains a step that a merged table does not allow: {step:?}")),
+            ),
             _ => None,
         })
     }
@@ -74,6 +73,12 @@ impl StepJob {
             other => return other,
         };
         Ok(Outcome::Refused(does_not_fit(&self.plan, &[why])))
+    }
+
+    /// Number columns get their decimals when the merged table grows. In a text column, old rows would keep their digits.
+    async fn check_numbers(&self, wanted: &[NewType]) -> Result<Outcome, SinkError> {
+        let columns = self.columns_of(&self.plan.table).await?;
+        Ok(if inexact_cast(&columns, wanted).is_some() { Outcome::NeedsRefill } else { Outcome::Done })
     }
 
     /// Adds a column to a merged table. The shard's existing rows get the column's default, even if another shard added it.
