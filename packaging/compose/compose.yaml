@@ -3,6 +3,16 @@
 # Not for production: the root users have no password, and `docker compose down` deletes all data.
 name: millstream
 
+x-doris-environment: &doris-environment
+  FE_SERVERS: fe1:172.16.80.2:9010
+  # The images' JDK fails at startup if /proc/cgroups does not list `memory`, as on recent kernels.
+  JAVA_TOOL_OPTIONS: -XX:-UseContainerSupport
+  # Doris does not start with a proxy, and Compose passes on those of Docker's own configuration.
+  http_proxy: ""
+  https_proxy: ""
+  HTTP_PROXY: ""
+  HTTPS_PROXY: ""
+
 services:
   mysql:
     image: mysql:8.4
@@ -22,11 +32,9 @@ services:
     image: apache/doris:fe-${DORIS_VERSION:-4.0.8}
     hostname: fe
     environment:
-      FE_SERVERS: fe1:172.20.80.2:9010
+      <<: *doris-environment
       FE_ID: "1"
-      # The images' JDK fails at startup if /proc/cgroups does not list `memory`, as on recent kernels.
-      JAVA_TOOL_OPTIONS: &java-options -XX:-UseContainerSupport
-    restart: on-failure
+    restart: unless-stopped
     healthcheck:
       # The FE opens its SQL port when it is ready.
       test: [CMD, bash, -c, "exec 3<>/dev/tcp/127.0.0.1/9030"]
@@ -37,23 +45,22 @@ services:
       - 127.0.0.1:9030:9030
     networks:
       default:
-        ipv4_address: 172.20.80.2
+        ipv4_address: 172.16.80.2
 
   be:
     image: apache/doris:be-${DORIS_VERSION:-4.0.8}
     hostname: be
     environment:
-      FE_SERVERS: fe1:172.20.80.2:9010
-      BE_ADDR: 172.20.80.3:9050
-      JAVA_TOOL_OPTIONS: *java-options
-    # The image exits unless the BE has joined the cluster within a minute.
-    restart: on-failure
+      <<: *doris-environment
+      BE_ADDR: 172.16.80.3:9050
+    # The image exits unless the BE has joined the cluster within a minute. If the BE dies, it exits with 0.
+    restart: unless-stopped
     depends_on:
       fe:
         condition: service_healthy
     networks:
       default:
-        ipv4_address: 172.20.80.3
+        ipv4_address: 172.16.80.3
 
   # Waits until Doris can store a table, creates the user, and exits. The MySQL image provides the client.
   doris-setup:
@@ -85,7 +92,8 @@ networks:
   default:
     ipam:
       config:
+        # Docker gives its other networks addresses from 172.17.0.0 upward, so none of them overlaps this one.
         # The other containers get addresses from the upper half, so they cannot take the fixed ones.
-        - subnet: 172.20.80.0/24
-          ip_range: 172.20.80.128/25
-          gateway: 172.20.80.1
+        - subnet: 172.16.80.0/24
+          ip_range: 172.16.80.128/25
+          gateway: 172.16.80.1
