@@ -13,7 +13,7 @@ const ER_LOCK_WAIT_TIMEOUT: u16 = 1205;
 /// How long the first pipelined commands may take. A proxy that drops one of them never answers it.
 const PIPELINE_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Connects, reads the server's own version, limits lock waits, and ensures that results are never cut short.
+/// Connects, reads the server's own version, limits lock waits, and ensures that results are never cut short or stale.
 ///
 /// # Errors
 /// As [`Connection::connect`].
@@ -64,7 +64,9 @@ fn limits(version: ServerVersion) -> String {
     // After a lock timeout, `information_schema` omits the table with only a warning, which others must not displace.
     // MySQL 8.0 omits no table, and may demand a privilege for this setting.
     let warnings = if version.is_at_least(Flavor::MySql, (8, 0, 0)) { "" } else { ", max_error_count = 65535" };
-    format!("SET SESSION sql_select_limit = {}, lock_wait_timeout = {LOCK_WAIT}{warnings}", u64::MAX)
+
+    // Without autocommit, the first query would open a read view, and MySQL's catalog would never change after it.
+    format!("SET SESSION sql_select_limit = {}, autocommit = 1, lock_wait_timeout = {LOCK_WAIT}{warnings}", u64::MAX)
 }
 
 /// Whether only the user can fix an error: a denied login, a missing privilege, wrong TLS settings, or purged binlogs.

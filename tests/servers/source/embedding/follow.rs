@@ -121,8 +121,10 @@ fn the_example_resumes_after_kills_by_position_and_by_gtid() {
             ));
         };
         set("DEFAULT", "ON");
+        server.sql("SET GLOBAL init_connect = 'SET autocommit = 0'");
         survives_kills(server, false);
         survives_kills(server, true);
         set("FULL", "OFF");
+        server.sql("SET GLOBAL init_connect = ''");
     }
 }
