@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::event::Query;
 use crate::sql::TableChange;
+use crate::sql::text::folded_name;
 
 /// A statement that may change the columns of a table.
 #[derive(Debug)]
@@ -43,9 +44,9 @@ impl Ddl {
         match self {
             Self::Understood { changes, has_uncertain_names } => {
                 // The server may ignore the case of names.
-                let is_same = |written: &str, name: &str| match written.is_ascii() || name.is_ascii() {
-                    true => written.eq_ignore_ascii_case(name),
-                    false => *has_uncertain_names || written.to_lowercase() == name.to_lowercase(),
+                let is_same = |written: &str, name: &str| {
+                    folded_name(written) == folded_name(name)
+                        || *has_uncertain_names && !written.is_ascii() && !name.is_ascii()
                 };
                 changes.iter().any(|change| match change {
                     TableChange::DropDatabase(dropped) => is_same(dropped, database),
@@ -68,4 +69,22 @@ impl Ddl {
 fn words(text: &[u8]) -> impl Iterator<Item = &[u8]> {
     let words = text.split(|byte| !byte.is_ascii_alphanumeric() && !b"_$".contains(byte));
     words.filter_map(|word| word.get(word.iter().position(|byte| !byte.is_ascii_digit())?..))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::sql::TableName;
+
+    #[test]
+    fn a_name_matches_as_the_server_stores_it_in_lower_case() {
+        for (written, stored) in
+            [("USERS", "users"), ("İSLEM", "islem"), ("MÜŞTERİ", "müşteri"), ("ΠΕΛΑΤΕΣ", "πελατεσ")]
+        {
+            let dropped = TableChange::Drop(TableName { database: "D".to_owned(), table: written.to_owned() });
+            let ddl = Ddl::Understood { changes: vec![dropped], has_uncertain_names: false };
+            assert!(ddl.may_change("d", stored), "{written}");
+            assert!(!ddl.may_change("d", "ärzte"), "{written}");
+        }
+    }
 }

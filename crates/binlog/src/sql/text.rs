@@ -20,3 +20,10 @@ pub fn utf8(sql: &[u8], charset: Option<Charset>) -> Cow<'_, [u8]> {
     }
     Cow::Borrowed(sql)
 }
+
+/// The name in lower case, as a server with `lower_case_table_names` stores it. Unlike [`str::to_lowercase`], the server
+/// maps each character to one character, whatever its neighbours: `İ` to `i`, and a final `Σ` to `σ`.
+#[must_use]
+pub fn folded_name(name: &str) -> String {
+    name.chars().filter_map(|letter| letter.to_lowercase().next()).collect()
+}

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use millstream_binlog::TableSchema;
+use millstream_binlog::sql::text::folded_name;
 use millstream_wire::{Connection, Error, Flavor, Request};
 
 use crate::config::NameCase;
@@ -76,7 +77,7 @@ pub(crate) async fn read(
         }
         for key in &mut table.keys {
             if case != NameCase::Sensitive {
-                key.parent = QualifiedName::new(&key.parent.database.to_lowercase(), &key.parent.table.to_lowercase());
+                key.parent = QualifiedName::new(&folded_name(&key.parent.database), &folded_name(&key.parent.table));
             }
             open.extend(Some(key.parent.clone()).filter(|parent| !known.contains(parent)));
         }

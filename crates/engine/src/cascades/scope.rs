@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use millstream_binlog::sql::text::folded_name;
+
 use crate::cascades::catalog::Definition;
 use crate::cascades::graph::Graph;
 use crate::config::{Config, NameCase, Sink, TableMode};
@@ -50,7 +52,7 @@ impl Scope {
     pub(crate) fn name(&self, database: &str, table: &str) -> QualifiedName {
         match self.case {
             NameCase::Sensitive => QualifiedName::new(database, table),
-            NameCase::Insensitive => QualifiedName::new(&database.to_lowercase(), &table.to_lowercase()),
+            NameCase::Insensitive => QualifiedName::new(&folded_name(database), &folded_name(table)),
         }
     }
 

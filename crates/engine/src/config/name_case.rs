@@ -1,5 +1,7 @@
 //! Case sensitivity of database and table names.
 
+use millstream_binlog::sql::text::folded_name;
+
 /// How the server compares names (`lower_case_table_names`).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[allow(clippy::exhaustive_enums, reason = "the server knows exactly these two ways")]
@@ -23,7 +25,20 @@ impl NameCase {
     pub fn same(self, a: &str, b: &str) -> bool {
         match self {
             Self::Sensitive => a == b,
-            Self::Insensitive => a == b || a.to_lowercase() == b.to_lowercase(),
+            Self::Insensitive => a == b || folded_name(a) == folded_name(b),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_name_equals_the_form_in_which_the_server_stores_it() {
+        for (written, stored) in [("Shop", "shop"), ("MÜŞTERİ", "müşteri"), ("ΠΕΛΑΤΕΣ", "πελατεσ")] {
+            assert!(NameCase::Insensitive.same(written, stored), "{written}");
+            assert!(!NameCase::Sensitive.same(written, stored), "{written}");
         }
     }
 }

@@ -2,6 +2,8 @@
 
 use core::fmt;
 
+use millstream_binlog::sql::text::folded_name;
+
 use super::name_case::NameCase;
 use super::table_regex::TableRegex;
 use crate::config::regex;
@@ -260,7 +262,7 @@ fn has_wildcard(text: &str) -> bool {
 /// Matches `*` and `?`. One backtracking point is enough, so the worst-case time is the product of the lengths.
 fn glob(pattern: &str, text: &str, case: NameCase) -> bool {
     if case == NameCase::Insensitive {
-        return glob(&pattern.to_lowercase(), &text.to_lowercase(), NameCase::Sensitive);
+        return glob(&folded_name(pattern), &folded_name(text), NameCase::Sensitive);
     }
     let mut p = pattern.chars();
     let mut t = text.chars();

@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use millstream_binlog::TableSchema;
+use millstream_binlog::sql::text::folded_name;
 use serde::{Deserialize, Serialize};
 
 use crate::config::{Config, NameCase, Origins};
@@ -66,7 +67,7 @@ pub(crate) struct Lineage(BTreeMap<String, Ancestry>);
 
 fn key((database, table): (&str, &str), case: NameCase) -> String {
     let key = format!("{database}\0{table}");
-    if case == NameCase::Sensitive { key } else { key.to_lowercase() }
+    if case == NameCase::Sensitive { key } else { folded_name(&key) }
 }
 
 impl Lineage {

@@ -1,5 +1,7 @@
 //! Evaluates a replica's replication filters the way the server does for row events.
 
+use millstream_binlog::sql::text::folded_name;
+
 use crate::config::NameCase;
 
 /// The names of the filters as server variables. SHOW REPLICA STATUS has columns with the same names.
@@ -33,7 +35,7 @@ impl Filters {
         let name = format!("{database}.{table}");
         let lists = |list: &str, name: &str| list.split(',').any(|item| case.same(item, name));
         let fold = |text: &str| -> Vec<char> {
-            if case == NameCase::Sensitive { text.chars().collect() } else { text.to_lowercase().chars().collect() }
+            if case == NameCase::Sensitive { text.chars().collect() } else { folded_name(text).chars().collect() }
         };
         let matches = |list: &str| list.split(',').any(|pattern| like(&fold(pattern), &fold(&name)));
         // MySQL prints "(from,to),(from,to)", and MariaDB "from->to,from->to".

@@ -2,6 +2,7 @@
 //! request, and the caller calls it again with the result.
 
 use millstream_binlog::TableSchema;
+use millstream_binlog::sql::text::folded_name;
 
 use crate::config::NameCase;
 use crate::schema::ddl::alter::{AlterTable, Clause};
@@ -646,7 +647,7 @@ fn is_named(c: &Context<'_>, case: NameCase, known: Known<'_>) -> bool {
         if token == Token::Bad {
             // After an unclosed quote or comment, strings and identifiers cannot be distinguished, so search the raw
             // text.
-            return String::from_utf8_lossy(c.sql).to_lowercase().contains(&table.to_lowercase());
+            return folded_name(&String::from_utf8_lossy(c.sql)).contains(&folded_name(table));
         }
         let name = text(&token);
         if tokens.next_if(|t| t.is_symbol(b'.')).is_some() {
