@@ -36,6 +36,7 @@ pub(crate) async fn main() -> Result<(), Box<dyn Error>> {
 
 async fn follow(server: &ConnectOptions, state: &str, in_transaction: &mut bool) -> Result<(), Box<dyn Error>> {
     let mut sql = Connection::connect(server).await?;
+    sql.execute("SET autocommit = 1").await?; // A transaction would keep seeing an old catalog.
     let tables = &format!("{state}.tables");
     if !fs::exists(state)? {
         store(tables, &"")?;
@@ -92,10 +93,17 @@ async fn look_up(
 ) -> Result<(), Box<dyn Error>> {
     let columns = sql.query_all(&table.catalog_query()).await?;
 
-    let dump = BinlogDump { non_blocking: true, register: false, ..BinlogDump::with_random_id(lookahead.start(table)) };
-    let mut events = Connection::connect(server).await?.dump(dump).await?;
-    while let Some(event) = events.next().await? {
-        lookahead.read(&event)?;
+    lookahead.begin(table, sql.binlog_position().await?);
+    while let Some(start) = lookahead.next_dump() {
+        let dump = BinlogDump { non_blocking: true, register: false, ..BinlogDump::with_random_id(start) };
+        let mut events = Connection::connect(server).await?.dump(dump).await?;
+        while let Some(event) = events.next().await? {
+            if let Err(error) = lookahead.read(&event) {
+                eprintln!("{error}"); // The rows before an unreadable event can still be printed.
+                table.postpone_lookup();
+                return Ok(());
+            }
+        }
     }
     lookahead.set_catalog(table, columns.rows()).unwrap_or_else(|error| eprintln!("{error}"));
     Ok(())

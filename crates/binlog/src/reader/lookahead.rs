@@ -15,6 +15,8 @@ use crate::position::Position;
 
 /// Beyond this many statements, the oldest ones count as changing every table.
 const MAX_STATEMENTS: usize = 100_000;
+/// The limit on dumps for one lookup. A dump ends early if it is killed, or if the last commit is not yet durable.
+const MAX_DUMPS: u8 = 10;
 
 /// Checks that the catalog still describes a table's rows, by reading the statements that follow them in the binlog.
 ///
@@ -22,11 +24,12 @@ const MAX_STATEMENTS: usize = 100_000;
 /// lookahead, such rows get none. When a table [needs the catalog](Table::needs_catalog):
 ///
 /// 1. Run its [query](Table::catalog_query).
-/// 2. After that, open a non-blocking dump at [`start`](Self::start), and [`read`](Self::read) all of its events.
-/// 3. Call [`set_catalog`](Self::set_catalog).
+/// 2. After that, ask the server for the end of its binlog, and pass it to [`begin`](Self::begin).
+/// 3. While there is a [`next_dump`](Self::next_dump), open it as non-blocking, and [`read`](Self::read) its events.
+/// 4. Call [`set_catalog`](Self::set_catalog).
 ///
 /// The example `follow` does this. Keep one lookahead for each reader and server: it reads each part of the binlog only
-/// once, however many tables are looked up. It cannot see a change that is made with `sql_log_bin=0`.
+/// once, however many tables are looked up. It cannot see a statement that the server does not log.
 #[derive(Debug)]
 pub struct Lookahead {
     decoder: EventDecoder,
@@ -35,6 +38,9 @@ pub struct Lookahead {
     from: Option<Position>,
     /// How far it has been read.
     progress: Option<Progress>,
+    /// How far it must be read for the current lookup.
+    end: Option<Position>,
+    dumps_left: u8,
     /// The statements that may change columns, with their end positions, in binlog order.
     statements: VecDeque<(Position, Ddl)>,
     /// Before this position, any table may have changed.
@@ -49,6 +55,8 @@ impl Default for Lookahead {
             inflater: Inflater::new(options.max_event),
             from: None,
             progress: None,
+            end: None,
+            dumps_left: 0,
             statements: VecDeque::new(),
             gap: None,
         }
@@ -56,16 +64,34 @@ impl Default for Lookahead {
 }
 
 impl Lookahead {
-    /// Prepares for a new dump, and returns where it must start: at the table's rows, or where the last dump ended.
-    pub fn start(&mut self, table: &Table) -> DumpStart {
-        let reached = self.progress.as_ref().filter(|_| self.covers(table)).map(Progress::place);
-        let start = reached.as_ref().unwrap_or(&table.place).dump_start();
-        self.statements.retain(|(end, _)| table.place.position < *end && *end <= start);
+    /// Begins a lookup. `end` is the end of the binlog after the catalog was read.
+    pub fn begin(&mut self, table: &Table, end: impl Into<Position>) {
+        if !self.covers(table) {
+            self.statements.clear();
+            self.progress = Some(Progress::new(table.place.dump_start().into()));
+        }
+        self.statements.retain(|(end, _)| table.place.position < *end);
         self.from = Some(table.place.position.clone());
+        self.end = Some(end.into());
+        self.dumps_left = MAX_DUMPS;
+    }
 
+    /// Prepares for a new dump, and returns where it must start. `None` if the end has been reached, or cannot be.
+    pub fn next_dump(&mut self) -> Option<DumpStart> {
+        if self.has_reached_end() {
+            return None;
+        }
+        self.dumps_left = self.dumps_left.checked_sub(1)?;
+
+        let start = self.progress.as_ref()?.place().dump_start();
+        self.statements.retain(|(end, _)| *end <= start);
         self.decoder = EventDecoder::new(DecoderOptions::default());
         self.progress = Some(Progress::new(start.clone().into()));
-        start.into()
+        Some(start.into())
+    }
+
+    fn has_reached_end(&self) -> bool {
+        self.end.as_ref().zip(self.progress.as_ref()).is_some_and(|(end, progress)| end <= progress.position())
     }
 
     /// Whether the part of the binlog that has been read includes the table's place.
@@ -77,10 +103,10 @@ impl Lookahead {
     /// Reads the next event of the dump. It decodes no rows.
     ///
     /// # Errors
-    /// Fails if the event is corrupt or unsupported, or if no dump has been started. Do not pass further events then.
+    /// Fails if the event is corrupt or unsupported, or if no lookup has begun. Do not pass further events then.
     pub fn read(&mut self, raw: &[u8]) -> Result<(), Error> {
         let Some(progress) = &mut self.progress else {
-            return Err(Error::other("call `Lookahead::start` before you read the first event".into()));
+            return Err(Error::other("call `Lookahead::begin` before you read the first event".into()));
         };
         // A compressed transaction stays closed: a statement that changes an existing table is never part of one.
         let event = self.decoder.decode(raw)?;
@@ -108,7 +134,7 @@ impl Lookahead {
     /// # Errors
     /// Fails in that case too. You can continue: the facts stay missing until the reader has passed the statement.
     pub fn set_catalog<V: AsRef<[u8]>>(&self, table: &mut Table, rows: &[Vec<Option<V>>]) -> Result<(), Error> {
-        if !self.covers(table) {
+        if !self.covers(table) || !self.has_reached_end() {
             table.postpone_lookup();
             return Err(Error::other(format!("the lookahead has not read the binlog after the rows of {table}")));
         }

@@ -88,7 +88,8 @@ impl Table {
             && !self.described().is_ok_and(is_complete)
     }
 
-    /// The query whose result [`set_catalog`](Self::set_catalog) takes. Run it on a second connection.
+    /// The query whose result [`set_catalog`](Self::set_catalog) takes. Run it on a second connection, with
+    /// `autocommit = 1`: inside a transaction, MySQL shows the catalog as it was at the first query.
     #[must_use]
     pub fn catalog_query(&self) -> String {
         catalog::query(self.database(), self.name())

@@ -252,12 +252,19 @@ fn a_lookahead_rejects_the_catalog_unless_it_has_seen_that_nothing_has_changed()
         let Some(Item::Table(table)) = items.next().unwrap() else { panic!("no table") };
 
         let mut lookahead = Lookahead::default();
+        lookahead.begin(table, Position::new("b.1", 200));
+        assert_eq!(lookahead.next_dump(), Some(Position::new("b.1", 100).into()));
+        lookahead.read(&format_description("8.4.0")).unwrap();
+        lookahead.read(&ending_at(150, query("TRUNCATE d.t"))).unwrap();
+
+        // The first dump was cut short.
+        assert_eq!(lookahead.next_dump(), Some(Position::new("b.1", 150).into()));
         if let Some(event) = later {
-            assert_eq!(lookahead.start(table), Position::new("b.1", 100).into());
             lookahead.read(&format_description("8.4.0")).unwrap();
             lookahead.read(&ending_at(200, event)).unwrap();
-            assert_eq!(lookahead.start(table), Position::new("b.1", 200).into());
+            assert_eq!(lookahead.next_dump(), None);
         }
+        assert!((0..100).any(|_| lookahead.next_dump().is_none()));
         let result = lookahead.set_catalog(table, &[catalog_row("a")]).map_err(|error| error.to_string());
         assert!(!table.needs_catalog());
         assert_eq!(table.schema().unwrap().columns[0].name, if result.is_ok() { "a" } else { "@1" });
@@ -265,7 +272,7 @@ fn a_lookahead_rejects_the_catalog_unless_it_has_seen_that_nothing_has_changed()
     };
 
     assert_eq!(verdict(Some(query("ALTER TABLE d.u DROP a"))), Ok(()));
-    for change in [query("ALTER TABLE d.t RENAME COLUMN b TO a"), event_of(26, b"\x01\0\x04lost")] {
+    for change in [query("ALTER TABLE d.T RENAME COLUMN b TO a"), event_of(26, b"\x01\0\x04lost")] {
         assert!(verdict(Some(change)).unwrap_err().contains("rows of d.t before b.1:200"));
     }
     assert!(verdict(None).unwrap_err().contains("has not read"));

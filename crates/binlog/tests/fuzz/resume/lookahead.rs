@@ -1,7 +1,7 @@
 //! A program that is behind the server, so that the catalog can be ahead of its rows.
 
 use millstream_binlog::reader::Lookahead;
-use millstream_binlog::{BinlogReader, Item, ResumePoint};
+use millstream_binlog::{BinlogReader, Item, Position, ResumePoint};
 use millstream_wire::DumpStart;
 
 use super::binlog::Binlog;
@@ -22,10 +22,17 @@ pub(super) fn check(log: &Binlog, events: &[Sent<'_>], start: &str, lead: usize)
 
             let group = event.group.unwrap();
             let unwritten = group + lead + 1;
-            let DumpStart::Position { file, position } = lookahead.start(table) else { panic!("no position") };
-            let later = dump::from_event(log, &file, position);
-            for event in later.iter().take_while(|event| event.group.is_none_or(|group| group < unwritten)) {
-                lookahead.read(&event.raw).unwrap();
+            lookahead.begin(table, end_before(log, unwritten));
+            // The first dump is killed.
+            let mut limit = lead;
+            while let Some(start) = lookahead.next_dump() {
+                let DumpStart::Position { file, position } = start else { panic!("no position") };
+                let later = dump::from_event(log, &file, position);
+                let written = later.iter().take_while(|event| event.group.is_none_or(|group| group < unwritten));
+                for event in written.take(limit) {
+                    lookahead.read(&event.raw).unwrap();
+                }
+                limit = usize::MAX;
             }
 
             let then = log.groups[group].alters[index_of(table)];
@@ -37,4 +44,12 @@ pub(super) fn check(log: &Binlog, events: &[Sent<'_>], start: &str, lead: usize)
             );
         }
     }
+}
+
+/// The end of the last group before `unwritten`.
+fn end_before(log: &Binlog, unwritten: usize) -> Position {
+    let events = log.files.iter().flat_map(|file| file.events.iter().map(move |event| (file, event)));
+    let mut written = events.filter(|(_, event)| event.group.is_some_and(|group| group < unwritten));
+    let (file, last) = written.next_back().unwrap();
+    Position::new(file.name.as_str(), last.start + last.raw.len() as u64)
 }

@@ -50,33 +50,36 @@ impl<'o> Catalog<'o> {
     }
 
     async fn look_up(&mut self, table: &Table, limit: u64) -> Result<ResultSet, Failure> {
-        let columns = self.query(&table.catalog_query()).await?;
-        let start = self.lookahead.start(table);
-        // `set_catalog` reports a table that is missing.
+        let (columns, connection) = self.query(&table.catalog_query()).await?;
         if columns.is_empty() {
-            return Ok(columns);
+            return Err("the table does not exist, or the account lacks the SELECT privilege for it".into());
         }
 
-        let dump = BinlogDump { non_blocking: true, register: false, ..BinlogDump::with_random_id(start) };
-        let mut events = connect(self.options).await?.dump(dump).await?;
-        while let Some(event) = events.next().await? {
-            self.lookahead.read(&event)?;
-            add(&mut self.read_ahead, event.len() as u64);
-            if self.read_ahead > limit {
-                return Err("they are too far from the end of the binlog to rule out a later ALTER TABLE".into());
+        let end = connection.binlog_position().await?;
+        self.lookahead.begin(table, end);
+        while let Some(start) = self.lookahead.next_dump() {
+            let dump = BinlogDump { non_blocking: true, register: false, ..BinlogDump::with_random_id(start) };
+            let mut events = connect(self.options).await?.dump(dump).await?;
+            while let Some(event) = events.next().await? {
+                self.lookahead.read(&event)?;
+                add(&mut self.read_ahead, event.len() as u64);
+                if self.read_ahead > limit {
+                    return Err("they are too far from the end of the binlog to rule out a later ALTER TABLE".into());
+                }
             }
         }
         Ok(columns)
     }
 
-    async fn query(&mut self, sql: &str) -> Result<ResultSet, millstream_wire::Error> {
+    async fn query(&mut self, sql: &str) -> Result<(ResultSet, &mut Connection), millstream_wire::Error> {
         // The server may have closed an idle connection.
-        if let Some(connection) = &mut self.connection
+        if let Some(mut connection) = self.connection.take()
             && let Ok(columns) = connection.query_all(sql).await
         {
-            return Ok(columns);
+            return Ok((columns, self.connection.insert(connection)));
         }
-        self.connection = None;
-        self.connection.insert(connect(self.options).await?).query_all(sql).await
+
+        let connection = self.connection.insert(connect(self.options).await?);
+        Ok((connection.query_all(sql).await?, connection))
     }
 }
