@@ -20,7 +20,8 @@ pub enum Scope {
 
 impl Scope {
     /// The scope that a statement needs. One that is not understood may concern accounts.
-    pub(crate) fn of(tokens: Tokens<'_>) -> Self {
+    #[must_use]
+    pub fn of(tokens: Tokens<'_>) -> Self {
         match head(&mut Cursor::new(tokens)) {
             None | Some(Head::Other(Subject::Account | Subject::OtherObject)) => Self::Account,
             Some(Head::Dml(_) | Head::Transaction) => Self::Rows,
@@ -45,6 +46,13 @@ pub fn without_secrets(mut tokens: Tokens<'_>, whole: Scope) -> Cow<'_, [u8]> {
             let is_unclosed = token == Token::Bad && scope == Scope::Account;
             let is_secret = is_secret_next || is_unclosed || scope >= Scope::Definition && has_credentials(text);
             out.extend_from_slice(if is_secret { b"'***'" } else { text });
+        } else if scope == Scope::Account
+            && blanks.is_empty()
+            && matches!((&previous, &token), (Token::Text(_), Token::Word(_)))
+        {
+            // Servers log the name `o'brien` without escaping it, so nothing after it can be told from a string.
+            out.extend_from_slice(b" /* *** */");
+            return Cow::Owned(out);
         } else {
             out.extend_from_slice(text);
             if token.is_symbol(b';') {
@@ -52,7 +60,8 @@ pub fn without_secrets(mut tokens: Tokens<'_>, whole: Scope) -> Cow<'_, [u8]> {
             } else if scope == Scope::Definition && begins_credentials(&previous, &token) {
                 scope = Scope::Account;
             }
-            is_secret_next = precedes_secret(&token, scope) || is_secret_next && is_transparent(&token);
+            let is_call = unread.starts_with(b"(") && (previous.is_symbol(b'=') || previous.is_symbol(b'('));
+            is_secret_next = precedes_secret(&token, scope) || is_secret_next && (is_call || is_transparent(&token));
         }
         previous = token;
     }
@@ -78,12 +87,12 @@ fn precedes_secret(token: &Token<'_>, scope: Scope) -> bool {
     };
     let is_password = word.last_chunk::<8>().is_some_and(|end| end.eq_ignore_ascii_case(b"PASSWORD"));
     let is_keyword = token.is_symbol(b'=') || ["BY", "AS", "USING", "REPLACE"].iter().any(|word| token.is_word(word));
-    is_password || is_keyword && scope == Scope::Account
+    is_password || word.eq_ignore_ascii_case(b"authentication_string") || is_keyword && scope == Scope::Account
 }
 
 /// Whether the token can stand between a keyword and its string, as the name of a character set does.
 const fn is_transparent(token: &Token<'_>) -> bool {
-    matches!(token, Token::Symbol(b'(' | b'=') | Token::Word([b'_', ..] | [b'n' | b'N']))
+    matches!(token, Token::Symbol(b'(' | b':' | b'=') | Token::Word([b'_', ..] | [b'n' | b'N']))
 }
 
 /// Whether a string or a comment contains a password: in a URL, in the options of a remote table, or in more SQL.
@@ -92,7 +101,7 @@ fn has_credentials(text: &[u8]) -> bool {
         "password=",
         "password\"",
         "password('",
-        "password''",
+        "password'",
         "passwordfor'",
         "pwd=",
         "identifiedby",
@@ -100,6 +109,8 @@ fn has_credentials(text: &[u8]) -> bool {
         "identifiedvia",
     ];
     let text = String::from_utf8_lossy(text).to_ascii_lowercase().replace([' ', '\t', '\n', '\r', '\\'], "");
+    // The closing quote of `'mysql_native_password'` opens no value.
+    let text = text.strip_suffix(['\'', '"']).unwrap_or(&text);
     let login = text.split_once("://").and_then(|(_, rest)| rest.split_once('@'));
     login.is_some_and(|(login, _)| login.contains(':')) || MARKS.iter().any(|mark| text.contains(mark))
 }
@@ -144,6 +155,10 @@ mod tests {
             "CREATE TABLE t (a INT) ENGINE = SPIDER COMMENT «'user \"u\", password \"pw\"'» REMOTE_PASSWORD = «'pw'»",
             "CREATE TABLE t (password CHAR(9) DEFAULT 'none' COMMENT 'the password hash')",
             "UPDATE users SET `password` = «'pw'», name = 'kept' ORDER BY 'kept'",
+            "UPDATE users SET password = UPPER(SHA2(«'pw'», 256)), name = LOWER('kept')",
+            "UPDATE mysql.user SET authentication_string = «'*94BDC'» WHERE user = 'kept'",
+            "CREATE TABLE t (password ENUM('kept')) COMMENT «\"user 'u', password 'pw'\"»",
+            "CREATE PROCEDURE p() SET @password := «'pw'»",
             "",
         ] {
             let parts = marked.split(['«', '»']).enumerate();
@@ -156,6 +171,11 @@ mod tests {
     fn the_sql_mode_decides_where_a_secret_ends() {
         let sql = "CREATE USER a IDENTIFIED BY 'x\\', b IDENTIFIED BY 'pw'";
         assert_eq!(redacted(sql, 1 << 20), "CREATE USER a IDENTIFIED BY '***', b IDENTIFIED BY '***'");
+    }
+
+    #[test]
+    fn nothing_is_shown_after_a_quote_that_the_server_has_not_escaped() {
+        assert_eq!(redacted("SET PASSWORD FOR 'o'brien'@'%'='*94BDC'", 0), "SET PASSWORD FOR 'o' /* *** */");
     }
 
     #[test]

@@ -10,3 +10,10 @@ use millstream_binlog::sql::token::Tokens;
 pub(crate) fn redacted(sql: &[u8]) -> Cow<'_, [u8]> {
     without_secrets(Tokens::new(sql, 0, true), Scope::Account)
 }
+
+/// Hides what [`Query::text`](millstream_binlog::event::Query::text) hides, in a statement that is logged without its
+/// character set and SQL mode.
+pub(crate) fn without_passwords(sql: &[u8]) -> Cow<'_, [u8]> {
+    let tokens = Tokens::new(sql, 0, true);
+    without_secrets(tokens.clone(), Scope::of(tokens))
+}

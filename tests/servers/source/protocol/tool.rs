@@ -134,6 +134,7 @@ fn a_dump_by_gtid_begins_after_the_set() {
 fn follow_prints_live_changes_and_exits_cleanly_on_interrupt() {
     let Some(server) = server::lease() else { return };
     server.sql("CREATE DATABASE tool_follow; CREATE TABLE tool_follow.t (id INT PRIMARY KEY)");
+    server.sql("SET GLOBAL binlog_row_metadata = DEFAULT, GLOBAL init_connect = 'SET autocommit = 0'");
     let home = home();
     let mut run = home.spawn(None, &["binlog", &url(server), "--follow", "--stats"]).unwrap();
     let wait = |run: &millstream_tests::engine::Engine, text: &str| {
@@ -147,6 +148,16 @@ fn follow_prints_live_changes_and_exits_cleanly_on_interrupt() {
     wait(&run, "FORMAT_DESCRIPTION");
     server.sql("INSERT INTO tool_follow.t VALUES (4711)");
     wait(&run, "\t+ id=4711\n");
+
+    // The second lookup sees today's catalog, although the server turns autocommit off.
+    server.sql(
+        "USE tool_follow; ALTER TABLE t RENAME COLUMN id TO number; CREATE TABLE users (password TEXT);
+         SET binlog_rows_query_log_events = ON; UPDATE t SET number = 4712; INSERT INTO users SET password = SHA2('secret', 256)",
+    );
+    wait(&run, "\t~ number=4711 -> 4712\n");
+    wait(&run, "\t+ password=");
+    assert!(run.stdout().contains("\tINSERT INTO users SET password = SHA2('***', 256)"), "{}", run.stdout());
+    server.sql("SET GLOBAL binlog_row_metadata = FULL, GLOBAL init_connect = ''");
     assert!(!run.stdout().contains("HEARTBEAT"), "{}", run.stdout());
     run.signal("INT").unwrap();
     let output = run.finish(LIMIT);

@@ -11,6 +11,7 @@ use millstream_binlog::{Row, RowChange, TableSchema};
 use crate::cli::binlog::Place;
 use crate::cli::binlog::readings::{Cell, Reading};
 use crate::cli::binlog::when::When;
+use crate::schema::secret::without_passwords;
 
 /// Bytes as text on one line: invalid UTF-8 replaced, control characters escaped.
 pub(crate) struct Escaped<'a>(pub(crate) &'a [u8]);
@@ -105,7 +106,7 @@ fn details(body: &EventBody<'_>, rows: Option<(&TableSchema, u64)>, out: &mut Ve
             }
         }
         EventBody::RowsQuery(sql) => {
-            put!(out, "\t{}", Escaped(sql));
+            put!(out, "\t{}", Escaped(&without_passwords(sql)));
         }
         EventBody::Xid(xid) => {
             put!(out, "\t{xid}");
