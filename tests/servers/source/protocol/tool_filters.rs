@@ -14,7 +14,7 @@ const TABLES: [&str; 3] = ["alpha", "beta", "gamma"];
 /// `$t` is a table, `$u` another one, and `$n` a new number.
 const STEPS: [&str; 16] = [
     "INSERT INTO $t VALUES ($n, 'user$n@example.com'), (4000000000 + $n, REPEAT('long $n ', 40))",
-    "BEGIN; INSERT INTO $t VALUES ($n, 'Zoë $n'); INSERT INTO $u VALUES ($n, ''); COMMIT",
+    "BEGIN; INSERT INTO $t VALUES ($n, 'Zoë $n'); SAVEPOINT p; INSERT INTO $u VALUES ($n, ''); COMMIT",
     "INSERT INTO $t VALUES ($n, 'old'); UPDATE $t SET mail = 'new $n' ORDER BY id DESC LIMIT 2",
     "INSERT INTO $t VALUES ($n, 'gone'); DELETE FROM $t ORDER BY id LIMIT 1",
     "XA START 'x$n'; INSERT INTO $t VALUES ($n, 'xa'); XA END 'x$n'; XA PREPARE 'x$n'; XA ROLLBACK 'x$n'",
@@ -142,7 +142,12 @@ fn check_table(tool: &Tool<'_>, listing: &Listing, db: &str, table: &str) {
             || event.header.starts_with("Query") && event.body.contains(table)
             || has_line(event, &["XA COMMIT", "XA ROLLBACK"])
     };
-    let expected = ends(listing, is_concerned);
+    let gtids = ends(listing, |event| event.header.starts_with("GTID"));
+    let gtid_of = |end: &u64| *gtids.range(..end).next_back().unwrap();
+    let mut expected = ends(listing, is_concerned);
+    let transactions = BTreeSet::from_iter(expected.iter().map(gtid_of));
+    let savepoints = ends(listing, |event| has_line(event, &["SAVEPOINT"]));
+    expected.extend(savepoints.iter().filter(|end| transactions.contains(&gtid_of(end))));
     let pattern = format!("{db}.{table}");
 
     let mut shown = tool.ends(&["--table", &pattern]);
@@ -151,9 +156,7 @@ fn check_table(tool: &Tool<'_>, listing: &Listing, db: &str, table: &str) {
     assert_eq!(shown, expected, "--table {pattern}");
 
     // The type filter may hide the events through which the table filter has selected a transaction.
-    let gtids = ends(listing, |event| event.header.starts_with("GTID"));
-    let expected = BTreeSet::from_iter(expected.iter().map(|end| *gtids.range(..end).next_back().unwrap()));
-    assert_eq!(tool.ends(&["--table", &pattern, "--type", "gtid"]), expected, "--table {pattern} --type gtid");
+    assert_eq!(tool.ends(&["--table", &pattern, "--type", "gtid"]), transactions, "--table {pattern} --type gtid");
 }
 
 fn check_values(tool: &Tool<'_>, listing: &Listing) {

@@ -248,7 +248,9 @@ impl<'o, W: Write> Walk<'o, W> {
                 self.context.clear();
                 return Ok(());
             }
-            Role::Control if is_filtered && !self.group.as_ref().is_some_and(|g| g.concerned) => return Ok(()),
+            // A ROLLBACK TO that is shown can refer to a savepoint before the first selected event.
+            Role::Control if is_filtered && self.group.as_ref().is_some_and(|g| !g.concerned) => To::Head,
+            Role::Control if is_filtered && self.group.is_none() => return Ok(()),
             Role::Statement(true) => {
                 self.select(place)?;
                 To::Out
