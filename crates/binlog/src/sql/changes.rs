@@ -140,9 +140,10 @@ fn alter_table(c: &mut Cursor<'_>, database: &str) -> Option<Vec<TableChange>> {
 fn is_known_to_keep_columns(mut clause: Cursor<'_>) -> bool {
     const PARTS: [&str; 9] =
         ["INDEX", "KEY", "UNIQUE", "FULLTEXT", "SPATIAL", "FOREIGN", "CHECK", "CONSTRAINT", "PARTITION"];
-    const CLAUSES: [&str; 12] = [
+    const CLAUSES: [&str; 14] = [
         "ALGORITHM",
         "ALTER",
+        "ANALYZE",
         "AUTO_INCREMENT",
         "COMMENT",
         "DISABLE",
@@ -150,6 +151,7 @@ fn is_known_to_keep_columns(mut clause: Cursor<'_>) -> bool {
         "ENGINE",
         "FORCE",
         "LOCK",
+        "OPTIMIZE",
         "REORGANIZE",
         "ROW_FORMAT",
         "TRUNCATE",
@@ -222,6 +224,7 @@ mod tests {
             ("COMMENT 'DROP a, RENAME TO u' ENGINE = InnoDB", true),
             ("RENAME INDEX k TO l, ALTER a SET DEFAULT 1", true),
             ("DROP PARTITION p", true),
+            ("OPTIMIZE PARTITION p", true),
             ("ADD INDEX k (a), RENAME COLUMN a TO b", false),
             ("FORCE, CHANGE a b INT", false),
             ("MODIFY a INT UNSIGNED", false),
