@@ -116,12 +116,12 @@ impl Values {
         let ranges = terms.len();
         if !self.literals.is_empty() {
             let is_boolean = column.doris_type == DorisType::Boolean;
-            let value = if is_boolean { format!("CAST({name} AS INT)") } else { name.clone() };
+            let value = if is_boolean { &format!("CAST({name} AS INT)") } else { &name };
             terms.push(format!("{value} IN ({})", list(&self.literals)));
         }
         if !self.digests.is_empty() {
             // Versions of MySQL disagree on whether they print `1.0` or `1`.
-            let value = if column.is_json { format!("REPLACE({name},'.0','')") } else { name.clone() };
+            let value = if column.is_json { &format!("REPLACE({name},'.0','')") } else { &name };
             terms.push(format!("MD5({value}) IN ({})", list(&self.digests)));
         }
         if self.has_null {

@@ -62,7 +62,7 @@ pub(super) struct CatchUp {
 
 pub(super) enum Input {
     Binlogs(Box<Result<SourceFacts, String>>),
-    Pass(PassInput),
+    Pass(Box<PassInput>),
 }
 
 fn later(time: Instant, by: Duration) -> Instant {
@@ -96,7 +96,7 @@ impl CatchUp {
         tokio::select! {
             biased;
             listed = self.listing.next() => Input::Binlogs(Box::new(listed)),
-            input = Pass::next(self.pass.as_deref_mut(), wants_batch) => Input::Pass(input),
+            input = Pass::next(self.pass.as_deref_mut(), wants_batch) => Input::Pass(Box::new(input)),
         }
     }
 
@@ -180,7 +180,7 @@ impl CatchUp {
 
     pub(super) fn on_input(&mut self, run: &mut Core<'_>, input: Input) -> Result<(), RunError> {
         match input {
-            Input::Pass(input) => return self.on_pass_input(run, input),
+            Input::Pass(input) => return self.on_pass_input(run, *input),
             Input::Binlogs(listed) => match *listed {
                 Ok(facts) => {
                     self.binlogs = Some((Instant::now(), facts));
