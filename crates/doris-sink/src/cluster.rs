@@ -187,8 +187,8 @@ impl Cluster {
                 .then_some("before Doris 4.0, it must start with a letter and contain only letters, digits, - and _")
         } else if matches!(name, "." | "..") {
             Some("Stream Load does not support the names . and ..")
-        } else if name.contains(['/', '%', '$']) {
-            Some("Stream Load does not support names that contain /, % or $")
+        } else if name.contains(['/', '\\', '%', '$']) {
+            Some("Stream Load does not support names that contain /, \\, % or $")
         } else if name.ends_with(char::is_whitespace) || name.contains("_#TEMP#_") {
             Some("it must not end with whitespace or contain _#TEMP#_")
         } else {

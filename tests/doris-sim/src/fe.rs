@@ -116,7 +116,7 @@ fn refused_unread(head: &Head, release: Release) -> Option<Answer> {
         return Some(page("431 Request Header Fields Too Large", "431", "Request Header Fields Too Large"));
     }
     let path = head.path.to_ascii_lowercase();
-    if release >= Release::V4_0 && ["%2f", "%25"].iter().any(|code| path.contains(code)) {
+    if release >= Release::V4_0 && ["%2f", "%25", "%5c"].iter().any(|code| path.contains(code)) {
         return Some(page("400 Bad Request", "400", "Ambiguous URI"));
     }
     None
@@ -160,6 +160,7 @@ mod tests {
             (new, "/api/a%20b/t", "100-continue", ""),
             (new, "/api/a%2Fb/t", "100-continue", "400 Bad Request: "),
             (new, "/api/a%25b/t", "100-continue", "400 Bad Request: "),
+            (new, "/api/d/a%5Cb", "100-continue", "400 Bad Request: "),
             (new, "/api/a/t", "x", "417 Expectation Failed: "),
             (old, "/", "x", "417 Expectation Failed: <h1>Bad Message 417</h1><pre>reason: Expectation Failed</pre>"),
         ] {

@@ -137,6 +137,7 @@ mod tests {
             ("_CategoryToPost", "t_CategoryToPost", "_CategoryToPost"),
             ("2026_log", "t_2026_log", "2026_log"),
             ("a$b", "a_b", "a_b"),
+            ("a\\b", "a_b", "a_b"),
             ("..", "t__", "t__"),
         ] {
             assert_eq!(["3.1.0", "4.0.1"].map(|version| naming(version).table(name.to_owned())), [old, new]);
