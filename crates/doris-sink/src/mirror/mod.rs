@@ -62,9 +62,8 @@ impl Chooser {
     }
 
     /// Keeps the chosen rows, and starts again for the other deletes, which are now compared by `columns`.
-    pub fn by_other_columns(self, columns: Vec<ComparedColumn>) -> io::Result<Self> {
-        let earlier = self.ids();
-        Self::after(&self.header, self.body, columns, earlier)
+    pub fn by_other_columns(&self, columns: Vec<ComparedColumn>) -> io::Result<Self> {
+        Self::after(&self.header, self.body.clone(), columns, self.ids())
     }
 
     fn after(

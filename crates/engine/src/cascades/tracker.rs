@@ -362,10 +362,16 @@ impl Cascades {
         table.map_or_else(|| self.suspects.oldest(), |table| self.suspects.origins(&self.graph, table).oldest())
     }
 
-    /// Whether cascades may have changed rows of the table, and a round has yet to repair them in some target.
-    pub(crate) fn awaits_round(&self, table: &TableSchema) -> bool {
+    /// The ordinals of the columns that cascades may have changed, while a round has yet to repair them in some target.
+    pub(crate) fn outdated_columns(&self, table: &TableSchema) -> Vec<usize> {
         let name = self.name(table);
-        self.handles_cascades_of(&name) && self.suspects.may_be_stale(&self.graph, &name)
+        if !self.handles_cascades_of(&name) || !self.suspects.may_be_stale(&self.graph, &name) {
+            return Vec::new();
+        }
+
+        let keys = self.graph.keys_of(&name).iter().filter(|key| key.updates_rows());
+        let ordinal = |name: &String| table.columns.iter().position(|column| column.name.to_lowercase() == *name);
+        keys.flat_map(|key| &key.columns).filter_map(ordinal).collect()
     }
 
     /// The tables that wait for a repair round, oldest first, each with whether it must be compared as a whole.

@@ -7,7 +7,7 @@ use millstream_tests::doris::{Fault, Knob};
 use millstream_tests::rig::Rig;
 use millstream_tests::server::{self, Flavor};
 
-use super::{assert_equal, ids, rig, rig_on_any_cluster};
+use super::{assert_equal, differences, ids, rig, rig_on_any_cluster};
 
 const USERS: &str = "CREATE TABLE users (id INT PRIMARY KEY); INSERT INTO users SELECT seq FROM seq_1_to_100;";
 
@@ -80,6 +80,26 @@ fn children_may_be_changed_right_after_a_cascade_also_across_a_kill() {
     rig.until("the lookup", || rig.sim().knobs_fired() > fired);
     rig.launch();
     assert_repaired(&rig, "visits", &before);
+}
+
+#[test]
+fn a_pending_cascade_hides_no_other_difference() {
+    let tables = format!(
+        "{USERS} CREATE TABLE removed (n INT, user INT, FOREIGN KEY (user) REFERENCES users (id) ON DELETE CASCADE);
+         CREATE TABLE nulled (n INT, user INT, FOREIGN KEY (user) REFERENCES users (id) ON DELETE SET NULL);
+         INSERT INTO removed VALUES (1, 1); INSERT INTO nulled VALUES (1, 1)"
+    );
+    let Some(rig) = rig("mirror_drift", &tables) else { return };
+    rig.go_live();
+
+    rig.source_sql(
+        "SET sql_log_bin = 0; UPDATE removed SET n = 2; UPDATE nulled SET n = 2; SET sql_log_bin = 1;
+         BEGIN; DELETE FROM users WHERE id = 2; UPDATE removed SET n = 3; UPDATE nulled SET n = 3; COMMIT",
+    );
+    for table in ["removed", "nulled"] {
+        rig.until("the alarm", || rig.engine_log().contains(&format!("{table} differs from its source")));
+        rig.until("the rebuild", || differences(&rig, table).is_empty());
+    }
 }
 
 #[test]

@@ -142,6 +142,25 @@ fn a_purge_is_named_by_status_and_continues_after_a_stop() {
 }
 
 #[test]
+fn an_outage_is_over_once_lookups_are_answered_again() {
+    let tables = format!("{BAG}; INSERT INTO bag SELECT seq, 'old' FROM seq_1_to_40000");
+    let Some(rig) = rig("mirror_outage", &tables) else { return };
+    rig.go_live();
+
+    rig.sim().set(Knob::always(Fault::QueryQueueFull).table("up_mirror_outage.bag"));
+    rig.source_sql("DELETE FROM bag WHERE t = 'old'");
+    rig.until("the outage", || rig.status_text().contains("does not take loads"));
+
+    rig.sim().clear_faults();
+    rig.sim().set(Knob::always(Fault::SlowSelect { before_ms: 3000, after_ms: 0 }).label(LOOKUP));
+    rig.until("the end of the outage", || {
+        let status = rig.status_text();
+        status.contains("looking up the updated or deleted rows") && !status.contains("does not take loads")
+    });
+    assert_eq!(rig.query("SELECT COUNT(*) FROM up_$db.bag WHERE t = 'old'"), ["40000"]);
+}
+
+#[test]
 fn idle_lookup_connections_close() {
     let tables = String::from_iter((0..8).map(|n| format!("CREATE TABLE t{n} SELECT 0 AS v;")));
     let Some(rig) = rig("mirror_idle", &tables) else { return };

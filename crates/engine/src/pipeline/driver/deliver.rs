@@ -256,9 +256,9 @@ fn postponed_loads(dispatcher: &Dispatcher, sink: &Sink) -> BTreeSet<(String, St
 /// pending when the load is committed.
 fn matching_of(dispatcher: &Dispatcher, mirror: &AttachedTarget) -> Matching {
     let table = dispatcher.table(mirror.source);
-    let awaits_cascades = table.is_some_and(|table| dispatcher.cascades().awaits_round(&table.schema));
+    let cascaded = table.map(|table| dispatcher.cascades().outdated_columns(&table.schema)).unwrap_or_default();
     let defaults = table.and_then(|table| table.defaults.get(..table.schema.columns.len()));
-    Matching::of(mirror, defaults.unwrap_or_default(), awaits_cascades)
+    Matching::of(mirror, defaults.unwrap_or_default(), &cascaded)
 }
 
 impl Driver<'_> {

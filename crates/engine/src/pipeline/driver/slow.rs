@@ -83,7 +83,11 @@ fn postpone(run: &mut Core<'_>, targets: impl IntoIterator<Item = TargetNo>) {
 /// Counts the lookups, notes the mirrors that wait long for them, and closes idle connections. Runs at every tick.
 pub(super) fn observe_lookups(run: &mut Core<'_>) {
     let Some(doris) = run.sink.doris() else { return };
-    run.session.lookups = run.session.lookups.saturating_add(doris.take_lookup_count());
+    for mirror in doris.take_answered_lookups() {
+        run.session.lookups = run.session.lookups.saturating_add(1);
+        // An earlier outage is over, although the load may need many more lookups before it commits.
+        run.commits.refused.remove(&mirror);
+    }
     run.commits.looking_up = doris.mirrors_behind_lookups();
     doris.close_idle_lookups();
 }

@@ -43,20 +43,24 @@ pub(crate) struct Matching {
     /// For a delete that finds no row: the columns that depend on no generated one, if they determine the others. A
     /// virtual column can have another value each time that it is read.
     without_generated: Option<Vec<ComparedColumn>>,
-    /// Whether Doris may have rows as they were before a cascade. A round then deletes the rows that deletes miss.
-    awaits_cascades: bool,
+    /// Set if Doris may have rows as they were before a cascade, which a round then deletes: the columns that no cascade
+    /// changes. It is empty if they cannot show whether Doris has such a row.
+    without_cascaded: Option<Vec<ComparedColumn>>,
 }
 
 impl Matching {
-    /// `defaults` are those of the source table's columns.
-    pub(crate) fn of(target: &AttachedTarget, defaults: &[ColumnDefault], awaits_cascades: bool) -> Self {
+    /// `defaults` are those of the source table's columns. `cascaded` has the ordinals of the columns that may have
+    /// changed in the source, and await a cascade round.
+    pub(crate) fn of(target: &AttachedTarget, defaults: &[ColumnDefault], cascaded: &[usize]) -> Self {
         let (Writer::Doris { plan, .. }, Some(shape)) = (&target.writer, target.mapping.shape()) else {
             return Self::default();
         };
         let is_generated = |at: &usize| defaults.get(*at).is_some_and(ColumnDefault::is_generated);
+        let may_cascade = |at: &usize| is_generated(at) || cascaded.contains(at);
 
         let mut columns = Vec::new();
         let mut independent = Vec::new();
+        let mut stable = Vec::new();
         for planned in &plan.columns {
             let Source::Column(at) = planned.source else { continue };
             let Some(origin) = shape.origins.get(at).filter(|origin| !origin.is_volatile()) else { continue };
@@ -66,7 +70,15 @@ impl Matching {
             if !origin.inputs().iter().any(is_generated) {
                 independent.push(column.clone());
             }
+            if !origin.inputs().iter().any(may_cascade) {
+                stable.push(column.clone());
+            }
             columns.push(column);
+        }
+
+        // A cascade can bring a row into the filter, and Doris then has no older form of it.
+        if shape.placing_inputs().any(|at| may_cascade(&at)) {
+            stable.clear();
         }
 
         // If an input is excluded or masked, a generated column may be all that distinguishes two rows.
@@ -74,7 +86,7 @@ impl Matching {
             !default.is_generated() && *default != ColumnDefault::Omitted && target.mapping.ordinal(at).is_none()
         });
         let without_generated = (independent.len() < columns.len() && !hides_input).then_some(independent);
-        Self { columns, without_generated, awaits_cascades }
+        Self { columns, without_generated, without_cascaded: (!cascaded.is_empty()).then_some(stable) }
     }
 }
 
@@ -112,12 +124,10 @@ impl ChoiceJob {
             chooser = self.look_up_all(chooser, &flight).await?;
         }
 
-        match chooser.unmatched() {
-            0 => {}
-            rows if self.matching.awaits_cascades => {
-                tracing::debug!(table = %self.table, rows, "deletes found no row; a cascade round will remove them");
-            }
-            rows => return Err(self.lacks_rows(rows)),
+        let unexplained;
+        (unexplained, chooser) = self.count_unexplained(chooser, &flight).await?;
+        if unexplained > 0 {
+            return Err(self.lacks_rows(unexplained));
         }
 
         let load_log = self.load_log.clone();
@@ -127,6 +137,22 @@ impl ChoiceJob {
             Ok(load_log.upload_choice(&label))
         });
         Ok(stored.await??)
+    }
+
+    /// Counts the deletes that have no row, not even in the form that it had before a pending cascade.
+    async fn count_unexplained(&self, chooser: Chooser, flight: &InFlightGuard) -> Result<(usize, Chooser), Failed> {
+        let rows = chooser.unmatched();
+        let Some(stable) = self.matching.without_cascaded.clone().filter(|_| rows > 0) else {
+            return Ok((rows, chooser));
+        };
+        tracing::debug!(table = %self.table, rows, "deletes found no row while a cascade round is pending");
+        if stable.is_empty() {
+            return Ok((0, chooser));
+        }
+
+        // The rows that this finds are not deleted, because no cascade may have touched them.
+        let (older, chooser) = self.blocking(move || Ok((chooser.by_other_columns(stable)?, chooser))).await?;
+        Ok((self.look_up_all(older, flight).await?.unmatched(), chooser))
     }
 
     async fn look_up_all(&self, mut chooser: Chooser, flight: &InFlightGuard) -> Result<Chooser, Failed> {
@@ -148,7 +174,9 @@ impl ChoiceJob {
         let mut limit = chooser.missing(&lookup).saturating_mul(ROWS_PER_DELETE).min(MAX_PAGE_ROWS);
         loop {
             let wanted = chooser.missing(&lookup);
-            let rows = self.ask(Page { lookup: &lookup, table: &self.table, after, limit }, flight).await?;
+            let rows = self
+                .ask(Page { lookup: &lookup, mirror: self.load.target, table: &self.table, after, limit }, flight)
+                .await?;
             chooser.offer(&rows);
 
             let missing = chooser.missing(&lookup);

@@ -1,7 +1,6 @@
 //! Runs the lookups of all mirrors over a few shared SQL connections, and tracks which mirrors wait for them.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -29,6 +28,7 @@ const VERY_SLOW: Duration = Duration::from_secs(2);
 #[derive(Clone, Copy)]
 pub(super) struct Page<'p> {
     pub(super) lookup: &'p Lookup,
+    pub(super) mirror: TargetNo,
     pub(super) table: &'p QualifiedName,
     pub(super) after: i64,
     pub(super) limit: usize,
@@ -56,8 +56,8 @@ pub(super) struct Lookups {
     permits: Semaphore,
     idle: Mutex<Vec<Session>>,
     times: Mutex<ChoiceTimes>,
-    /// The queries that Doris has answered since the main loop last collected this count.
-    answered: AtomicU64,
+    /// The mirror of each query that Doris has answered since the main loop last collected them.
+    answered: Mutex<Vec<TargetNo>>,
 }
 
 impl Lookups {
@@ -67,7 +67,7 @@ impl Lookups {
             permits: Semaphore::new(CONCURRENT_LOOKUPS),
             idle: Mutex::default(),
             times: Mutex::default(),
-            answered: AtomicU64::new(0),
+            answered: Mutex::default(),
         }
     }
 
@@ -78,12 +78,12 @@ impl Lookups {
         let _permit = self.permits.acquire().await;
         flight.set_held(false);
 
-        let Page { lookup, table, after, limit } = page;
+        let Page { lookup, mirror, table, after, limit } = page;
         let mut session = lock(&self.idle).pop().unwrap_or_else(|| Session::urgent(Arc::clone(&self.client)));
         let rows = lookup.page(&mut session, &table.database, &table.table, after, limit).await?;
 
         lock(&self.idle).push(session);
-        self.answered.fetch_add(1, Ordering::Relaxed);
+        lock(&self.answered).push(mirror);
         Ok(rows)
     }
 
@@ -138,9 +138,9 @@ impl DorisSink {
         self.committing().map(|load| load.target).filter(|target| mirrors.contains(target)).collect()
     }
 
-    /// The number of queries that Doris has answered since the last call.
-    pub(crate) fn take_lookup_count(&self) -> u64 {
-        self.lookups.answered.swap(0, Ordering::Relaxed)
+    /// The mirror of each query that Doris has answered since the last call.
+    pub(crate) fn take_answered_lookups(&self) -> Vec<TargetNo> {
+        core::mem::take(&mut lock(&self.lookups.answered))
     }
 
     /// Closes the connections that no lookup has used recently. Call it at every tick.
