@@ -41,6 +41,8 @@ pub struct Lookahead {
     /// How far it must be read for the current lookup.
     end: Option<Position>,
     dumps_left: u8,
+    /// Where the previous dump of the current lookup ended.
+    previous_end: Option<Position>,
     /// The statements that may change columns, with their end positions, in binlog order.
     statements: VecDeque<(Position, Ddl)>,
     /// Before this position, any table may have changed.
@@ -57,6 +59,7 @@ impl Default for Lookahead {
             progress: None,
             end: None,
             dumps_left: 0,
+            previous_end: None,
             statements: VecDeque::new(),
             gap: None,
         }
@@ -74,16 +77,25 @@ impl Lookahead {
         self.from = Some(table.place.position.clone());
         self.end = Some(end.into());
         self.dumps_left = MAX_DUMPS;
+        self.previous_end = None;
     }
 
     /// Prepares for a new dump, and returns where it must start. `None` if the end has been reached, or cannot be.
     pub fn next_dump(&mut self) -> Option<DumpStart> {
+        let reached = self.progress.as_ref()?.place();
+        let start = reached.dump_start();
+        if self.dumps_left < MAX_DUMPS {
+            // A computed position can be too low, so it counts as the end if two dumps stop there.
+            let previous = self.previous_end.replace(reached.position.clone());
+            if start != reached.position && previous == self.previous_end {
+                self.end = previous;
+            }
+        }
         if self.has_reached_end() {
             return None;
         }
-        self.dumps_left = self.dumps_left.checked_sub(1)?;
 
-        let start = self.progress.as_ref()?.place().dump_start();
+        self.dumps_left = self.dumps_left.checked_sub(1)?;
         self.statements.retain(|(end, _)| *end <= start);
         self.decoder = EventDecoder::new(DecoderOptions::default());
         self.progress = Some(Progress::new(start.clone().into()));
