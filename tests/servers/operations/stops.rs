@@ -62,7 +62,9 @@ fn resync_recreates_a_dropped_target_whether_or_not_it_is_quarantined() {
     rig.insert(2);
     let status = rig.status_when(&engine, |s| s["tables"][0]["state"] == "quarantined");
     let why = &status["tables"][0]["quarantine"][0];
-    assert!(why["code"] == "E0204" && why["way_out"].as_str().unwrap().contains("ops_dropped.a"), "{why:#}");
+    let first_command = why["way_out"].as_str().unwrap().split('`').nth(1).unwrap();
+    assert_eq!(why["code"], "E0204");
+    assert!(first_command.starts_with("millstream resync") && first_command.ends_with("ops_dropped.a"), "{why:#}");
     assert_ended(&rig.command(&["resync", "ops_dropped.a"]), 0, "");
     rig.wait_for_rows(&mut engine, "up_ops_dropped", "a", 2);
 }

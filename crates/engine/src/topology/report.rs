@@ -1,6 +1,8 @@
 //! Reports which targets receive no rows, and the command that makes each one match its source again. `status`, the
 //! metrics and `verify` use it, whether or not the pipeline is running.
 
+use millstream_doris_sink::classify::FatalCause;
+
 use super::Topology;
 use super::names::utc;
 use super::state::SourceTable;
@@ -114,6 +116,13 @@ impl Topology {
     fn resume_advice(&self, no: TargetNo, name: &QualifiedName, reason: &str) -> String {
         let name = argument(name);
 
+        if reason.contains(&FatalCause::UnknownTable.to_string()) {
+            return format!(
+                "Run `millstream resync -c FILE {name}`, which creates the table and reads it again. If you can \
+                 restore it in Doris instead, `millstream retry -c FILE {name}` then resumes it from the binlog."
+            );
+        }
+
         let reread = format!(
             "Correcting a row in the source does not correct the binlog: after that, run \
              `millstream resync -c FILE {name}`, which reads the table again."
@@ -142,8 +151,7 @@ impl Topology {
             )
         });
         format!(
-            "Fix what Doris reports. Then run `millstream retry -c FILE {name}`, which resumes the target from the binlog.{} {reread} \
-             Also use that command if the Doris table was dropped.",
+            "Fix what Doris reports. Then run `millstream retry -c FILE {name}`, which resumes the target from the binlog.{} {reread}",
             automatic.unwrap_or_default()
         )
     }
