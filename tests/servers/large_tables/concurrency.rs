@@ -333,7 +333,7 @@ fn status_names_the_bottleneck_while_the_pipeline_is_behind() {
     rig.source_sql(&insert("big", 0..ROWS));
     rig.snapshot = "chunk_rows = 20\nrows_per_second = 5".to_owned();
     let mut engine = rig.spawn();
-    rig.wait_for_status(&mut engine, "limited by the source: raise snapshot.rows_per_second");
+    rig.wait_for_status(&mut engine, "limited by your rate limit: raise snapshot.rows_per_second");
     rig.sim().set(Knob::always(Fault::LoadCost { load_ms: 2000, tablet_ms: 0, mib_ms: 0 }));
     rig.succeeds(&["set", "rows_per_second=0"]);
     rig.wait_for_status(&mut engine, "limited by Doris: raise sink.flush.concurrency (now 1)");

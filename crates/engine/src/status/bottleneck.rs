@@ -28,9 +28,15 @@ pub(crate) struct Bottleneck {
     pub(crate) advice: String,
 }
 
+impl Bottleneck {
+    /// The advice if the source waits for the user's own limit.
+    pub(crate) const RATE_LIMIT: &str = "raise snapshot.rows_per_second";
+}
+
 impl fmt::Display for Bottleneck {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let resource = match self.resource {
+            Resource::Source if self.advice == Self::RATE_LIMIT => "your rate limit",
             Resource::Source => "the source",
             Resource::Cpu => "the CPU",
             Resource::Disk => "the disk",

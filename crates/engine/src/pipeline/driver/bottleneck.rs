@@ -82,7 +82,7 @@ pub(super) fn find(driver: &Driver<'_>) -> Option<Bottleneck> {
         Resource::Source if driver.throttle.reason().is_some() => "table reads are throttled",
         Resource::Source => match driver.read_obstacle(Instant::now()) {
             Some(obstacle) => obstacle,
-            None if driver.core.session.rate.rows_per_second() > 0 => "raise snapshot.rows_per_second",
+            None if driver.core.session.rate.rows_per_second() > 0 => Bottleneck::RATE_LIMIT,
             None if unread_tables(driver) <= driver.core.chunks.full_scans.count() => {
                 "a full table scan has only one reader"
             }

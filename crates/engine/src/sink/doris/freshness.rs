@@ -163,7 +163,10 @@ impl FreshnessTable {
         }
 
         let rejected = |why: &str| {
-            let text = format!("cannot write {}.ms_freshness, so no table can be emptied: {why}", self.database);
+            let text = format!(
+                "cannot write {}.ms_freshness, so a TRUNCATE or a resync that empties a table has to wait: {why}",
+                self.database
+            );
             if self.begin().rejection.replace(text.clone()).is_none() {
                 tracing::warn!("{text}; retrying");
             }
