@@ -66,6 +66,7 @@ pub(super) fn find(driver: &Driver<'_>) -> Option<Bottleneck> {
     let bulk = &driver.core.dispatcher.outputs().bulk;
     let is_behind = !dispatcher.is_live()
         || bulk.is_active()
+        || !driver.core.commits.looking_up.is_empty()
         || is_old(driver, driver.read_as_of()) && !dispatcher.activity().is_at_end()
         || dispatcher
             .delivery()
