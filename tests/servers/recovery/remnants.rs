@@ -40,7 +40,7 @@ fn without_the_drop_privilege_one_work_table_remains_and_is_named() {
     for (table, ty) in
         [("a", "BIGINT"), ("a", "DECIMAL(30, 0)"), ("b", "BIGINT"), ("b", "DECIMAL(30, 0)"), ("a", "INT")]
     {
-        rig.source_sql(&format!("ALTER TABLE {table} MODIFY id {ty}"));
+        rig.source_sql_with_scan(&format!("ALTER TABLE {table} MODIFY id {ty}"));
         let is_new = |table: &String| !seen.contains(table) && !table.ends_with("_abandoned");
         rig.until("a rebuild", || work_tables(&rig, &rig.up).iter().any(is_new));
         seen.extend(work_tables(&rig, &rig.up));

@@ -109,7 +109,7 @@ fn partial_row_images_use_the_new_defaults_and_column_order() {
 }
 
 #[test]
-fn a_rebuild_keeps_the_order_of_the_columns() {
+fn a_copy_and_a_rebuild_keep_the_order_of_the_columns() {
     let tables =
         "CREATE TABLE t (id INT PRIMARY KEY, net INT, tax INT, code INT); INSERT INTO t VALUES (1, 100, 19, 7)";
     for rig in rigs(server::database(), tables) {
@@ -121,10 +121,15 @@ fn a_rebuild_keeps_the_order_of_the_columns() {
         rig.source_sql("ALTER TABLE t CHANGE code label VARCHAR(10) FIRST, ADD added INT DEFAULT 3 AFTER id");
         rig.run_well();
         assert_eq!(rig.columns("t"), "id net tax label discount added");
-        assert_eq!(rig.query("SELECT * FROM up_$db.t"), ["1 100 NULL 7 5 3"]);
+        assert_eq!(rig.query("SELECT * FROM up_$db.t"), ["1 100 19 7 5 3"]);
 
         rig.expect("resync --rebuild $db.t", 0, "");
         rig.run_well();
         assert_eq!(rig.columns("t"), "id net tax label discount added");
+
+        rig.source_sql_with_scan("ALTER TABLE t MODIFY net VARCHAR(12) FIRST");
+        rig.run_well();
+        assert_eq!(rig.columns("t"), "id net tax label discount added");
+        assert_eq!(rig.query("SELECT * FROM up_$db.t"), ["1 100 NULL 7 5 3"]);
     }
 }
