@@ -301,6 +301,31 @@ fn huge_rows_and_their_deletes_arrive_during_a_scan() {
     rig.assert_exact(&server.endpoint(), "keyless_huge", &["pages"]);
 }
 
+#[test]
+fn keys_in_a_padded_collation_with_several_levels_use_a_full_scan() {
+    let Some(server) = server::lease_of(Flavor::Mariadb1011) else { return };
+    let tables = ["uca1400_as_cs", "thai_520_w2", "uca1400_ai_ci"];
+    server.sql("CREATE DATABASE keyless_levels");
+    for table in tables {
+        server.sql(&format!(
+            "USE keyless_levels; CREATE TABLE {table} (k VARCHAR(9) COLLATE utf8mb4_{table} PRIMARY KEY, v INT);
+             INSERT IGNORE INTO {table} VALUES ('A', 1), ('À', 2), ('A b', 3), ('Åb', 4)"
+        ));
+    }
+    let rig = rig(server, "keyless_levels", &[]);
+    let log = rig.run_well().stderr;
+    let scans = Vec::from_iter(log.lines().filter(|line| line.contains("starting a full table scan")));
+    assert_eq!(tables.map(|table| scans.iter().any(|line| line.contains(table))), [true, true, false], "{log}");
+
+    for table in tables {
+        server.sql(&format!(
+            "USE keyless_levels; UPDATE {table} SET k = 'Ü' WHERE v = 1; DELETE FROM {table} WHERE v = 3"
+        ));
+    }
+    rig.run_well();
+    rig.assert_exact(&server.endpoint(), "keyless_levels", &tables);
+}
+
 /// Prefix keys and keys with an unsupported order cannot be chunked. They still identify rows, unless they are
 /// floating-point.
 #[test]

@@ -64,6 +64,9 @@ pub struct Collation {
     pub name: String,
     /// The weight of a space, if spaces at the end do not count (PAD SPACE).
     space: Option<SpaceWeight>,
+    /// Whether weights have several levels, which the server pads one by one. They do not show where a level ends, so
+    /// they give the order of only some texts. Tables that an earlier release has captured are still read by them.
+    pads_levels: bool,
 }
 
 impl Collation {
@@ -76,7 +79,7 @@ impl Collation {
             Some(weight) => Some(SpaceWeight::new(weight)?),
             None => None,
         };
-        Some(Self { name: name.to_owned(), space })
+        Some(Self { name: name.to_owned(), space, pads_levels: false })
     }
 
     pub(crate) const fn space(&self) -> Option<SpaceWeight> {
@@ -123,6 +126,11 @@ impl Collations {
         Ok(collations)
     }
 
+    /// Whether weights can misorder the keys of a table.
+    pub(crate) fn may_misorder(&self, table: &TableSchema) -> bool {
+        Self::needed([table]).iter().any(|id| self.get(*id).is_some_and(|collation| collation.pads_levels))
+    }
+
     /// Copies the collations of `others`.
     pub(crate) fn learn(&mut self, others: &Self) {
         self.0.extend(others.0.iter().map(|(id, collation)| (*id, collation.clone())));
@@ -144,12 +152,17 @@ impl Collations {
             return Ok(());
         }
         let text = |text: &str| format!("CONVERT('{text}' USING {charset}) COLLATE {name}");
+        let [short, padded, space, spaces] = ["a", "a ", " ", "  "].map(text);
         let facts = connection
-            .query_all(&format!("SELECT {} = {} AS pads, WEIGHT_STRING({}) AS space", text("a"), text("a "), text(" ")))
+            .query_all(&format!(
+                "SELECT {short} = {padded} AS pads, WEIGHT_STRING({space}) AS space, WEIGHT_STRING({spaces}) AS spaces"
+            ))
             .await?;
         let space = facts.value(0, "space").filter(|_| facts.text(0, "pads") == Some("1"));
+        let spaces = facts.value(0, "spaces").unwrap_or_default();
+        let pads_levels = space.is_some_and(|space| spaces.len() > space.len() && spaces != space.repeat(2));
         if let Some(collation) = Collation::new(name, space) {
-            self.insert(id, collation);
+            self.insert(id, Collation { pads_levels, ..collation });
         }
         Ok(())
     }

@@ -91,7 +91,7 @@ impl Catalog {
     /// each row, or if `may_lack_key` returns true because the table's targets keep every change.
     pub fn read_whole(&mut self, may_lack_key: impl Fn(&str, &str) -> bool) {
         for table in &mut self.tables {
-            if table.key_codec(&self.collations).is_ok() {
+            if table.key_codec(&self.collations).is_ok() && !self.collations.may_misorder(&table.schema) {
                 continue;
             }
             if table.has_identity() {
