@@ -8,16 +8,19 @@ use super::query::Select;
 /// The most leaves in a whole expression, although the setting speaks of children.
 const MAX_LEAVES: usize = 10_000;
 const MAX_DEPTH: usize = 3_000;
+/// The leaves that the planner adds to a `WHERE` before it checks the size, among them those of the delete sign.
+const ADDED_TO_FILTER: usize = 4;
 
 /// Checks each expression of a query.
 pub(super) fn check(select: &Select) -> Result<(), Fail> {
     let items = select.items.iter().map(|item| &item.expr);
     let order = select.order.iter().map(|(by, _)| by);
-    items.chain(&select.filter).chain(&select.group).chain(order).try_for_each(check_expression)
+    items.chain(&select.group).chain(order).try_for_each(|expr| check_expression(expr, 0))?;
+    select.filter.iter().try_for_each(|filter| check_expression(filter, ADDED_TO_FILTER))
 }
 
-fn check_expression(whole: &Expr) -> Result<(), Fail> {
-    let mut leaves = 0;
+fn check_expression(whole: &Expr, added_leaves: usize) -> Result<(), Fail> {
+    let mut leaves = added_leaves;
     let mut pending = vec![(whole, 1)];
     while let Some((expr, depth)) = pending.pop() {
         if depth > MAX_DEPTH {

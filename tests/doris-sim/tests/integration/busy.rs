@@ -78,10 +78,12 @@ async fn an_expression_has_at_most_ten_thousand_leaves_in_all_its_lists() {
     let mut c = sql(&sim).await;
     sim.sql("INSERT INTO d.a VALUES (1, 'a')").unwrap();
 
-    let lists = |texts| format!("k IN ({}) AND v IN ({})", vec!["1"; 4999].join(","), vec!["'a'"; texts].join(","));
-    assert_eq!(rows(&mut c, &format!("SELECT k FROM d.a WHERE {}", lists(4999))).await.len(), 1);
+    // A real FE takes one list of 9,995 values, and rejects one more.
+    let select = |values| format!("SELECT k FROM d.a WHERE k IN ({})", vec!["1"; values].join(","));
+    assert_eq!(rows(&mut c, &select(9995)).await.len(), 1);
+    assert_contains(&refusal(&mut c, &select(9996)).await, "maximum children of an expression tree (10000)");
 
-    let wide = lists(5000);
+    let wide = format!("k IN ({}) AND v IN ({})", vec!["1"; 4999].join(","), vec!["'a'"; 5000].join(","));
     for statement in [
         format!("SELECT k FROM d.a WHERE {wide}"),
         format!("SELECT {wide} FROM d.a"),
