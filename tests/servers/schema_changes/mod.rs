@@ -2,7 +2,7 @@
 //! source.
 //!
 //! `MILLSTREAM_LONG` (`.ci/long schema`) adds servers, statements and tables. Crashes and races at failpoints are in
-//! `hooks/schema.rs`; docs/internals/schema-changes.md explains the rules.
+//! `exactly_once/failpoints/schema.rs`; docs/internals/schema-changes.md explains the rules.
 
 mod columns;
 mod damaged_text;
