@@ -4,7 +4,7 @@ use md5::{Digest as _, Md5};
 
 /// The MD5 of a row's text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct RowHash([u8; 16]);
+pub struct RowHash(pub(super) [u8; 16]);
 
 impl RowHash {
     pub(super) fn of(text: &[u8]) -> Self {

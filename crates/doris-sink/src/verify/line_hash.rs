@@ -154,7 +154,7 @@ fn hash_in_parallel<S: Simd>(simd: S, lines: &[&[u8]; 8]) -> ([u32; 8], usize) {
 
 /// Transposes block `at` of four lines: vector `i` holds word `i` of each line.
 #[inline(always)]
-fn transpose<S: Simd>(simd: S, [a, b, c, d]: [&[u8]; 4], at: usize) -> [u32x4<S>; 4] {
+pub(super) fn transpose<S: Simd>(simd: S, [a, b, c, d]: [&[u8]; 4], at: usize) -> [u32x4<S>; 4] {
     #[inline(always)]
     fn block<S: Simd>(simd: S, line: &[u8], at: usize) -> u32x4<S> {
         u8x16::load_array_ref(simd, line.as_chunks().0.get(at).unwrap_or(&[0; 16])).bitcast()

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use millstream_binlog::{Charset, Column, ColumnValue, TableSchema};
-use millstream_doris_sink::verify::{Layout, RowText, SinkKey};
+use millstream_doris_sink::verify::{Layout, RowHash, RowHasher, RowText, SinkKey};
 use millstream_wire::{Row, Value};
 
 use super::kept_range::KeptRange;
@@ -78,7 +78,10 @@ fn has_unconverted(value: ColumnValue<'_>, converted: &[u8]) -> bool {
 
 /// The values of a selected row, with the server's text for the `converted` columns.
 fn values<'r>(schema: &'r TableSchema, row: &'r Row, converted: &[usize], trailing: usize) -> Vec<ColumnValue<'r>> {
-    let mut values: Vec<_> = select_values(schema, row).map(|value| value.unwrap_or(ColumnValue::Null)).collect();
+    let mut values = Vec::with_capacity(schema.columns.len());
+    for value in select_values(schema, row) {
+        values.push(value.unwrap_or(ColumnValue::Null));
+    }
     if !converted.is_empty() {
         let first = row.values().count().saturating_sub(trailing).saturating_sub(converted.len());
         for (ordinal, text) in converted.iter().zip(row.values().skip(first)) {
@@ -125,7 +128,7 @@ impl Rows {
     }
 
     /// Returns the rows that pass the target's filter, with their text mapped by `keep`.
-    pub(super) fn selected<V>(&mut self, rows: &[Row], keep: fn(&RowText) -> V) -> Vec<SourceRow<V>> {
+    pub(super) fn selected<V>(&mut self, rows: &[Row], mut keep: impl FnMut(&RowText) -> V) -> Vec<SourceRow<V>> {
         let mut text = RowText::default();
         let now = now();
         let one = |row: &Row| {
@@ -153,6 +156,15 @@ impl Rows {
             })
         };
         rows.iter().filter_map(one).collect()
+    }
+
+    /// Like [`selected`](Self::selected), with the hash of each row.
+    pub(super) fn hashed(&mut self, rows: &[Row]) -> Vec<SourceRow<RowHash>> {
+        let mut hasher = RowHasher::default();
+        let selected = self.selected(rows, |text| hasher.add(text));
+
+        let with_hash = |(SourceRow { key, optional, value: () }, value)| SourceRow { key, value, optional };
+        selected.into_iter().zip(hasher.finish()).map(with_hash).collect()
     }
 
     /// Returns the text of a row from the stream, or `None` if the row does not match the target's filter.

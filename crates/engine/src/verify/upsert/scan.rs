@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use millstream_doris_sink::verify::{RowText, SinkKey, SinkRange};
+use millstream_doris_sink::verify::{SinkKey, SinkRange};
 use millstream_wire::Row;
 use tokio::sync::mpsc;
 
@@ -92,7 +92,7 @@ impl Scan {
         let number = count(read.len());
         let widest = read.iter().map(|row| row.packet().len()).max();
         rows.layout.take_bad_values();
-        let selected = rows.selected(&read, RowText::hash);
+        let selected = rows.hashed(&read);
         let bad_values = rows.layout.take_bad_values();
         let rows = selected;
         let last = reach.is_none();

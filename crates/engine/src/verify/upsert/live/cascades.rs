@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use millstream_binlog::Column;
 use millstream_doris_sink::InvalidDate;
-use millstream_doris_sink::verify::{RowHash, RowText, SinkKey};
+use millstream_doris_sink::verify::{RowHash, SinkKey};
 
 use crate::cascades::Value;
 use crate::cascades::lookup::Lookup;
@@ -176,7 +176,7 @@ impl Live<'_> {
             self.context
                 .progress
                 .with(|_, cursor| (cursor.widest, cursor.read) = (cursor.widest.max(widest), cursor.read.max(1)));
-            let mut rows = self.rows.selected(&read, RowText::hash);
+            let mut rows = self.rows.hashed(&read);
             // If the target has extra key columns, Doris may hold a stale row in addition to the equal one. Do not skip
             // such a key.
             rows.retain(|row| old.iter().filter(|old| old.key == row.key).count() < 2);
