@@ -41,6 +41,8 @@ pub struct Connect {
     /// The server certificate from the TLS handshake, or `None` without TLS.
     certificate: Option<Certificate>,
     capabilities: CapabilityFlags,
+    /// Whether a query may have several statements.
+    pub(crate) multi_statements: bool,
 }
 
 impl Connect {
@@ -59,7 +61,13 @@ impl Connect {
         if attributes.fold(0, usize::saturating_add) > 32 * 1024 {
             return Err(Error::usage("connection attributes exceed 32 KiB"));
         }
-        Ok(Self { login, state: State::Greeting, certificate: None, capabilities: CapabilityFlags::empty() })
+        Ok(Self {
+            login,
+            state: State::Greeting,
+            certificate: None,
+            capabilities: CapabilityFlags::empty(),
+            multi_statements: false,
+        })
     }
 
     fn context(&self) -> Context<'_> {
@@ -121,6 +129,8 @@ impl Connect {
         if self.login.database.is_some() {
             self.capabilities |= CapabilityFlags::CONNECT_WITH_DB;
         }
+        // Apache Doris supports this without offering it.
+        self.capabilities.set(CapabilityFlags::MULTI_STATEMENTS, self.multi_statements);
         if self.login.session_track {
             self.capabilities |= CapabilityFlags::SESSION_TRACK & offered;
         }

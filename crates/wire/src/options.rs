@@ -60,6 +60,7 @@ pub struct ConnectOptions {
     pub(crate) compression: Compression,
     pub(crate) session_tracking: bool,
     pub(crate) allow_extra_values: bool,
+    pub(crate) multi_statements: bool,
     pub(crate) attributes: Vec<(String, String)>,
 }
 
@@ -88,6 +89,7 @@ impl ConnectOptions {
             compression: Compression::None,
             session_tracking: false,
             allow_extra_values: false,
+            multi_statements: false,
             attributes: vec![
                 ("_client_name".into(), "millstream".into()),
                 ("_client_version".into(), env!("CARGO_PKG_VERSION").into()),
@@ -244,6 +246,14 @@ impl ConnectOptions {
     #[must_use]
     pub fn allow_extra_values(mut self, allow: bool) -> Self {
         self.allow_extra_values = allow;
+        self
+    }
+
+    /// Allows several statements in one query, separated by semicolons. Each has its own result.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn multi_statements(mut self, allow: bool) -> Self {
+        self.multi_statements = allow;
         self
     }
 

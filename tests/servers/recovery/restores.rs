@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use millstream_doris_sink::{ClientOptions, DorisClient};
 use millstream_tests::doris::{Fault, Knob};
 use millstream_tests::rig::Rig;
 
@@ -182,6 +183,45 @@ fn dropped_marker_and_claims_are_written_again() {
         .for_each(|name| drop(rig.query(&format!("DROP TABLE up_$db.{name}"))));
     rig.assert_resumed();
     assert_eq!((rig.sim().tables(&rig.up), rig.row_count(&rig.up, "ms_claims")), (tables, claims));
+}
+
+#[test]
+fn truncation_is_found_when_one_request_asks_about_many_tables() {
+    let Some(mut rig) = on_mariadb() else { return };
+    rig.appends = false;
+    let names = Vec::from_iter((10..50).map(|n| format!("t{n}")));
+    rig.create_tables(&Vec::from_iter(names.iter().map(String::as_str)));
+    rig.go_live();
+    rig.catch_up(&[]);
+
+    rig.query("TRUNCATE TABLE up_$db.t30");
+    // This asks about all tables, so it cannot succeed before it has found the gap.
+    rig.assert_blocked("", "t30");
+    close_gap(&rig, "t30", "--sweep");
+    rig.assert_tables_equal(&["t30"]);
+}
+
+#[test]
+fn one_request_lists_the_partitions_of_the_tables_before_a_missing_one() {
+    let Some(mut rig) = on_mariadb() else { return };
+    rig.appends = false;
+    rig.run_well();
+    let cluster = &rig.cluster;
+    let options =
+        ClientOptions::new(vec![cluster.fe_url.clone()], &*cluster.sql_addr, &*cluster.user, &*cluster.password);
+    let client = DorisClient::new(options).unwrap();
+
+    rig.runtime.block_on(async {
+        let a = client.partition_versions(&rig.up, "a").await.unwrap().unwrap();
+        let b = client.partition_versions(&rig.up, "b").await.unwrap().unwrap();
+        assert_ne!(a, b);
+
+        let mut lister = client.partition_lister(rig.timeout).await.unwrap();
+        let tables = |names: [&'static str; 3]| names.map(|name| (&*rig.up, name));
+        assert_eq!(lister.list(&tables(["b", "miss;ing", "a"])).await, [&b[..]]);
+        assert_eq!(lister.list(&tables(["missing", "a", "b"])).await.len(), 0);
+        assert_eq!(lister.list(&tables(["a", "b", "a"])).await, [&a[..], &b, &a]);
+    });
 }
 
 /// Longer than any test. [`answer_listings`] ends it.

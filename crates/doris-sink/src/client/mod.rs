@@ -78,7 +78,7 @@ pub use optional::limiting_unknown_errors;
 pub use options::ClientOptions;
 #[doc(hidden)]
 pub use pacing::{Pacing, Wait};
-pub use partitions::PartitionVersion;
+pub use partitions::{PartitionLister, PartitionVersion};
 pub(crate) use pool::IDLE;
 pub use probe::Probe;
 #[doc(hidden)]

@@ -120,9 +120,17 @@ impl SqlPort {
 
     /// Like `connect`, with a custom read timeout.
     async fn connect_for(&self, read_timeout: Duration) -> Result<Connection, Error> {
+        self.connect_with(|options| options.read_timeout(Some(read_timeout))).await
+    }
+
+    /// Like `connect`, with changed options.
+    pub(super) async fn connect_with(
+        &self,
+        change: impl Fn(ConnectOptions) -> ConnectOptions,
+    ) -> Result<Connection, Error> {
         let mut left = self.others.len();
         loop {
-            let options = self.server().1.clone().read_timeout(Some(read_timeout));
+            let options = change(self.server().1.clone());
             match Box::pin(Connection::connect(&options)).await {
                 Err(error) if left > 0 && error.is_retryable() => {
                     self.current.fetch_add(1, Ordering::Relaxed);

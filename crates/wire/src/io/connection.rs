@@ -26,9 +26,6 @@ use crate::query::{QueryEvent, ResultReader};
 use crate::response::{OkPacket, RowFormat};
 use crate::version::ServerVersion;
 
-/// Cap on [`Connection::query_all`], in bytes of packets.
-const QUERY_ALL_LIMIT: usize = 64 * 1024 * 1024;
-
 /// A session with a MySQL server.
 ///
 /// One command runs at a time. If a result is not read to the end, the next command reads and discards the rest. To
@@ -171,6 +168,7 @@ impl Connection {
         };
 
         let mut connect = Connect::new(login)?;
+        connect.multi_statements = options.multi_statements;
         let mut channel = Channel::new(Box::new(stream));
         let mut action = Action::Wait;
         let session = loop {
@@ -378,15 +376,7 @@ impl Connection {
     /// Returns a query's first result, and whether it came with warnings.
     async fn query_buffered(&mut self, sql: &str) -> Result<(ResultSet, bool), Error> {
         let mut rows = self.query(sql).await?;
-        let mut result = ResultSet::new(rows.columns().iter().map(|c| c.name.clone()).collect());
-        let mut size = 0usize;
-        while let Some(row) = rows.next().await? {
-            size = size.saturating_add(row.packet().len());
-            if size > QUERY_ALL_LIMIT {
-                return Err(Error::new(Kind::Limit { what: "a buffered result set", limit: QUERY_ALL_LIMIT }));
-            }
-            result.push(&row)?;
-        }
+        let result = rows.buffered().await?;
         let has_warnings = rows.end().is_some_and(|end| end.warnings > 0);
         while rows.next_result().await? {}
         Ok((result, has_warnings))

@@ -4,10 +4,14 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::connection::{Answer, Connection};
-use crate::error::Error;
+use super::result_set::ResultSet;
+use crate::error::{Error, Kind};
 use crate::packet::HEADER_LEN;
 use crate::query::QueryEvent;
 use crate::response::{ColumnDefinition, OkPacket, Row, RowFormat};
+
+/// Cap on [`Connection::query_all`], in bytes of packets.
+const QUERY_ALL_LIMIT: usize = 64 * 1024 * 1024;
 
 /// The rows of a statement, read from the connection on demand.
 ///
@@ -70,6 +74,24 @@ impl<'c> Rows<'c> {
             }
         }
         Ok(None)
+    }
+
+    /// Reads the remaining rows of the current result into memory. They must be in the text protocol.
+    ///
+    /// # Errors
+    /// Same as [`Connection::query_all`].
+    #[doc(hidden)]
+    pub async fn buffered(&mut self) -> Result<ResultSet, Error> {
+        let mut result = ResultSet::new(self.columns.iter().map(|column| column.name.clone()).collect());
+        let mut size = 0usize;
+        while let Some(row) = self.next().await? {
+            size = size.saturating_add(row.packet().len());
+            if size > QUERY_ALL_LIMIT {
+                return Err(Error::new(Kind::Limit { what: "a buffered result set", limit: QUERY_ALL_LIMIT }));
+            }
+            result.push(&row)?;
+        }
+        Ok(result)
     }
 
     /// Passes the rows that have already arrived to `each`, which costs much less than calls of [`next`](Self::next). If it

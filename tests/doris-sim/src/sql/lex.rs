@@ -38,6 +38,16 @@ pub(crate) fn tokens(sql: &str) -> Result<Vec<Token>, String> {
     placed(sql).map(|(tokens, _)| tokens)
 }
 
+/// Splits a query at its semicolons. One that cannot be split stays whole, and fails later.
+pub(super) fn statements(sql: &str) -> Vec<&str> {
+    let Ok((tokens, places)) = placed(sql) else { return vec![sql] };
+    let placed = Vec::from_iter(tokens.into_iter().zip(places));
+
+    let text = |part: &[(Token, Place)]| sql.get(part.first()?.1.start..part.last()?.1.end);
+    let all = Vec::from_iter(placed.split(|(token, _)| *token == Token::Symbol(";")).filter_map(text));
+    if all.is_empty() { vec![sql] } else { all }
+}
+
 /// Like [`tokens`], but also returns their positions.
 pub(super) fn placed(sql: &str) -> Result<(Vec<Token>, Vec<Place>), String> {
     let (mut out, mut places) = (Vec::new(), Vec::new());

@@ -48,6 +48,7 @@ use proto::{ColumnDef, Wire};
 use select::Scan;
 use std::collections::HashMap;
 use std::io;
+use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 pub(crate) use variables::Globals;
@@ -174,23 +175,11 @@ async fn commands(wire: &mut Wire, shared: &Arc<Shared>, session: &mut Session) 
                 Ok(()) => wire.ok(0).await?,
                 Err(e) => wire.err(e.code, e.state, &e.text).await?,
             },
-            3 => match received(shared, session, &text).await {
-                Ok(Outcome::Lost) => return Ok(()),
-                Ok(Outcome::Later(ms, truncate)) => {
-                    let done = truncate.late(shared.clone(), ms).await.map(|()| Outcome::Ok(0));
-                    connections::answered(shared, session, &done);
-                    match done {
-                        Ok(outcome) => answer(wire, outcome, false).await?,
-                        Err(e) => wire.err(e.code, e.state, &e.text).await?,
-                    }
+            3 => {
+                if query(wire, shared, session, &text).await?.is_break() {
+                    return Ok(());
                 }
-                Ok(Outcome::Committed(affected, txn)) => match transaction::visible(shared, &txn).await {
-                    Some(remark) => wire.ok_with(affected, &remark).await?,
-                    None => return Ok(()),
-                },
-                Ok(outcome) => answer(wire, outcome, false).await?,
-                Err(e) => wire.err(e.code, e.state, &e.text).await?,
-            },
+            }
             4 => {
                 let table = text.split('\0').next().unwrap_or("").to_owned();
                 match exec::field_list(shared, session, &table) {
@@ -226,6 +215,40 @@ async fn commands(wire: &mut Wire, shared: &Arc<Shared>, session: &mut Session) 
         }
     }
     Ok(())
+}
+
+/// Answers the statements of a COM_QUERY, up to the first error. Breaks if the connection must close.
+async fn query(
+    wire: &mut Wire,
+    shared: &Arc<Shared>,
+    session: &mut Session,
+    text: &str,
+) -> io::Result<ControlFlow<()>> {
+    let statements = if wire.multi_statements { lex::statements(text) } else { vec![text] };
+
+    for (number, statement) in (1..).zip(&statements) {
+        wire.has_more_results = number < statements.len();
+        let mut outcome = received(shared, session, statement).await;
+        if let Ok(Outcome::Later(ms, truncate)) = outcome {
+            outcome = truncate.late(shared.clone(), ms).await.map(|()| Outcome::Ok(0));
+            connections::answered(shared, session, &outcome);
+        }
+
+        match outcome {
+            Ok(Outcome::Lost) => return Ok(ControlFlow::Break(())),
+            Ok(Outcome::Committed(affected, txn)) => match transaction::visible(shared, &txn).await {
+                Some(remark) => wire.ok_with(affected, &remark).await?,
+                None => return Ok(ControlFlow::Break(())),
+            },
+            Ok(outcome) => answer(wire, outcome, false).await?,
+            Err(e) => {
+                wire.has_more_results = false;
+                wire.err(e.code, e.state, &e.text).await?;
+                break;
+            }
+        }
+    }
+    Ok(ControlFlow::Continue(()))
 }
 
 /// Records a statement from the SQL port, and runs it unless `NthStatementFails` prevents that.

@@ -26,10 +26,14 @@ const LOCAL_FILES: u32 = 0x80;
 const PROTOCOL_41: u32 = 0x200;
 const SSL: u32 = 0x800;
 const SECURE_CONNECTION: u32 = 0x8000;
+const MULTI_STATEMENTS: u32 = 0x1_0000;
 const PLUGIN_AUTH: u32 = 0x8_0000;
 const CONNECT_ATTRS: u32 = 0x10_0000;
 const PLUGIN_AUTH_LENENC: u32 = 0x20_0000;
 const DEPRECATE_EOF: u32 = 0x100_0000;
+
+/// The status flag that announces another result.
+const MORE_RESULTS: u8 = 0x8;
 
 /// The capabilities of the newest FEs, without TLS.
 const CAPABILITIES: u32 = LONG_FLAG
@@ -59,6 +63,10 @@ pub(super) struct Wire {
     stream: BufReader<Socket>,
     seq: u8,
     deprecate_eof: bool,
+    /// Whether the client has asked for a result of each statement in a query. The FE does not offer that, but does it.
+    pub(super) multi_statements: bool,
+    /// Whether another result follows the current one.
+    pub(super) has_more_results: bool,
     out: Vec<u8>,
 }
 
@@ -78,7 +86,7 @@ impl Wire {
     pub(super) fn new(stream: Socket) -> Self {
         // Keep the buffer small, so that it cannot consume the TLS handshake.
         let stream = BufReader::with_capacity(HEAD + SSL_REQUEST, stream);
-        Self { stream, seq: 0, deprecate_eof: false, out: Vec::new() }
+        Self { stream, seq: 0, deprecate_eof: false, multi_statements: false, has_more_results: false, out: Vec::new() }
     }
 
     pub(super) fn peer(&self) -> String {
@@ -176,6 +184,7 @@ impl Wire {
         }
         let (mut login, flags, plugin) = parse_login(&message, salt).map_err(|e| bad(&e.to_string()))?;
         self.deprecate_eof = flags & DEPRECATE_EOF != 0;
+        self.multi_statements = flags & MULTI_STATEMENTS != 0;
         if plugin.as_deref().is_some_and(|p| p != NATIVE) {
             let mut w = Writer::new();
             w.u8(0xfe).nul_bytes(NATIVE).bytes(&salt).u8(0);
@@ -187,6 +196,10 @@ impl Wire {
         Ok(Some((self, login)))
     }
 
+    const fn more_results(&self) -> u8 {
+        if self.has_more_results { MORE_RESULTS } else { 0 }
+    }
+
     pub(super) async fn ok(&mut self, affected: u64) -> io::Result<()> {
         self.ok_with(affected, "").await
     }
@@ -194,7 +207,7 @@ impl Wire {
     /// Sends OK with an info string, which the FE prefixes with its length.
     pub(super) async fn ok_with(&mut self, affected: u64, remark: &str) -> io::Result<()> {
         let mut w = Writer::new();
-        w.u8(0).lenenc(affected).lenenc(0).u16_le(0).u16_le(0);
+        w.u8(0).lenenc(affected).lenenc(0).u16_le(self.more_results().into()).u16_le(0);
         if !remark.is_empty() {
             w.lenenc_bytes(remark.as_bytes());
         }
@@ -265,10 +278,11 @@ impl Wire {
 
     /// The end of a result set.
     pub(super) async fn end_rows(&mut self) -> io::Result<()> {
+        let status = 2 | self.more_results();
         if self.deprecate_eof {
-            self.put(&[0xfe, 0, 0, 2, 0, 0, 0]);
+            self.put(&[0xfe, 0, 0, status, 0, 0, 0]);
         } else {
-            self.put(&[0xfe, 0, 0, 2, 0]);
+            self.put(&[0xfe, 0, 0, status, 0]);
         }
         self.flush().await
     }

@@ -28,6 +28,9 @@ pub(crate) const BRIEFLY: (usize, Duration) = (200, Duration::from_secs(1));
 /// A health check waits this long for one table. In decoupled mode, the time grows with the number of partitions.
 pub(crate) const SLOW: Duration = Duration::from_secs(1);
 
+/// How many tables one request asks about, in a check of more than that.
+const AT_ONCE: usize = 16;
+
 pub(crate) struct Question {
     pub(crate) table: QualifiedName,
     is_history: bool,
@@ -216,14 +219,48 @@ pub(crate) async fn check_patiently(client: &DorisClient, question: &Question) -
 /// Answers the first `questions`, until `limit` has passed. The session must have caught up with the master FE.
 pub(crate) async fn check(client: &DorisClient, questions: &[Question], limit: Duration) -> Vec<Answer> {
     let began = Instant::now();
+    let has_baseline = |question: &&Question| question.before.is_some();
+    let mut lister = None;
+    if questions.iter().filter(has_baseline).count() > AT_ONCE {
+        lister = timeout(SLOW, Box::pin(client.partition_lister(SLOW))).await.ok().and_then(Result::ok);
+    }
+
     let mut answers = Vec::new();
-    for question in questions {
-        answers.push(ask_in_time(client, question).await);
+    for group in questions.chunks(AT_ONCE) {
+        let tables = Vec::from_iter(group.iter().filter(has_baseline).map(|question| question.table.parts()));
+        let mut lists = match &mut lister {
+            Some(lister) => Box::pin(lister.list(&tables)).await.into_iter(),
+            None => Vec::new().into_iter(),
+        };
+
+        for question in group {
+            let answer = match question.before.as_ref().and_then(|before| if_intact(question, before, lists.next()?)) {
+                Some(answer) => answer,
+                None if began.elapsed() >= limit && !answers.is_empty() => return answers,
+                None => ask_in_time(client, question).await,
+            };
+            answers.push(answer);
+        }
         if began.elapsed() >= limit {
             break;
         }
     }
+
+    if let Some(lister) = lister {
+        lister.close().await;
+    }
     answers
+}
+
+/// The answer for a table that still has a remembered partition, and no difference. Any other needs [`ask`].
+fn if_intact(question: &Question, before: &Versions, now: Vec<PartitionVersion>) -> Option<Answer> {
+    let is_same_table = before.partitions.iter().any(|(_, id, _)| now.iter().any(|it| it.id == *id));
+    if !is_same_table || compare(before, &now) != Difference::None {
+        return None;
+    }
+
+    let versions = Versions { partitions: remembered(now), last: question.last };
+    Some(Answer::Found(Found { versions, verdict: Verdict::Intact, definition: None }))
 }
 
 /// The check of a start or a stop.
