@@ -3,7 +3,6 @@
 //! The main loop supplies the evidence, but [`Proofs::verdict`] uses the time at which it is asked. So a loop that is
 //! stuck, or a wait that nobody reports, ends in a delay like any other.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use tokio::time::Instant;
@@ -95,7 +94,8 @@ impl Verdict {
 /// The evidence for all targets. It survives restarts within the process.
 #[derive(Debug, Default)]
 pub(crate) struct Proofs {
-    targets: BTreeMap<TargetName, Proof>,
+    /// Sorted by name.
+    targets: Vec<(TargetName, Proof)>,
     /// When the main loop last supplied evidence.
     reported: Option<Instant>,
     reads_wait: Option<ReadsWait>,
@@ -104,13 +104,15 @@ pub(crate) struct Proofs {
 }
 
 impl Proofs {
-    /// Replaces the evidence for all targets.
-    pub(crate) fn report(&mut self, all: Vec<(TargetName, Evidence)>, reads_wait: Option<ReadsWait>, now: Instant) {
-        let mut before = core::mem::take(&mut self.targets);
+    /// Replaces the evidence for all targets. They must be sorted by name.
+    pub(crate) fn report(&mut self, all: Vec<(&TargetName, Evidence)>, reads_wait: Option<ReadsWait>, now: Instant) {
+        let mut before = core::mem::replace(&mut self.targets, Vec::with_capacity(all.len())).into_iter().peekable();
         let is_running = self.reported.replace(now).is_some();
         let later = |time: Instant, by| time.checked_add(by).unwrap_or(time);
         for (name, mut evidence) in all {
-            let old = before.remove(&name);
+            while before.next_if(|(old, _)| old < name).is_some() {}
+            let (known, old) = before.next_if(|(old, _)| old == name).unzip();
+            let name = known.unwrap_or_else(|| name.clone());
             let old = old.as_ref();
             evidence.proven = evidence.proven.max(old.and_then(|old| old.evidence.proven));
             if let Some((cause, earlier)) = evidence.cause.as_mut().zip(old.and_then(|old| old.evidence.cause.as_ref()))
@@ -137,7 +139,7 @@ impl Proofs {
             };
             let continued = old.filter(|old| old.evidence.activity == evidence.activity && !may_rest);
             let reading_since = continued.map_or(now, |old| old.reading_since);
-            self.targets.insert(name, Proof { evidence, appeared, deadline, reading_since });
+            self.targets.push((name, Proof { evidence, appeared, deadline, reading_since }));
         }
         self.reads_wait = reads_wait;
     }
@@ -236,7 +238,7 @@ mod tests {
             let mut moment = Moment { second, start, evidence, wait: None, is_stuck: false, proofs: &mut proofs };
             change(&mut moment);
             if !moment.is_stuck {
-                moment.proofs.report(vec![((table(), table()), moment.evidence)], moment.wait, now);
+                moment.proofs.report(vec![(&(table(), table()), moment.evidence)], moment.wait, now);
             }
             Some((second, proofs.verdicts(now).next()?.1.delay?.reason))
         })
@@ -288,7 +290,7 @@ mod tests {
             let activity = Activity::Streaming;
             let interval = Duration::ZERO;
             let evidence = Evidence { activity, proven, checkpoint: None, interval, cause, awaits: "x" };
-            proofs.report(vec![((table(), table()), evidence)], None, now);
+            proofs.report(vec![(&(table(), table()), evidence)], None, now);
             assert_eq!(proofs.verdicts(now).next().unwrap().1.delay.is_some(), is_delayed);
         }
     }

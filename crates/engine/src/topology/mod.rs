@@ -164,6 +164,8 @@ impl Default for Policy {
 pub(crate) struct Topology {
     policy: Policy,
     pipeline: u64,
+    /// The number of events that were applied.
+    revision: u64,
     sources: BTreeMap<QualifiedName, SourceTable>,
     targets: BTreeMap<TargetNo, Target>,
     destinations: BTreeMap<DestinationId, Destination>,
@@ -236,12 +238,18 @@ impl Topology {
         self.policy.tables.schema(&name.database, &name.table, self.policy.case)
     }
 
+    /// A number that changes whenever the topology may have changed.
+    pub(crate) const fn revision(&self) -> u64 {
+        self.revision
+    }
+
     /// Applies an event, and returns what has to be done about it, in order.
     ///
     /// # Errors
     /// The run must stop: a target failed that may not be quarantined, or the event is impossible in this state.
     pub(crate) fn apply(&mut self, event: TableEvent, context: &Context<'_>) -> Result<Vec<TableAction>, RunError> {
         self.actions.clear();
+        self.revision = self.revision.wrapping_add(1);
         self.now = context.now;
         self.sequence = context.sequence;
 

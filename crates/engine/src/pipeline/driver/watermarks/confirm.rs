@@ -49,6 +49,10 @@ pub(super) struct Checks {
 }
 
 impl Checks {
+    pub(super) fn has_damage(&self) -> bool {
+        !self.damaged.is_empty()
+    }
+
     pub(super) fn hold(&self, no: TargetNo) -> Option<Hold> {
         let why = "its table or one of its columns was dropped in Doris";
         let hold = Hold { why, is_incomplete: true, is_frozen: true, activity: Activity::Streaming };

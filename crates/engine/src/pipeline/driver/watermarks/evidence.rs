@@ -51,7 +51,7 @@ impl Tracking<'_> {
                     None => NOT_CHECKED,
                 },
             };
-            (name.clone(), evidence)
+            (name, evidence)
         }));
         let fed = self.watermarks.targets.values().filter(|progress| progress.fed(self.dispatcher).is_some());
         let newest = fed.map(|progress| Some(progress.current.proven.as_ref()?.probe.began)).max();

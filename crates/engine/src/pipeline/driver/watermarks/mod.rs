@@ -61,6 +61,8 @@ pub(super) struct WatermarkTracker {
     pub(super) marks: Watermarks,
     targets: BTreeMap<TargetName, Progress>,
     refreshed: Option<Instant>,
+    /// The topology's revision, if the pipeline was idle at the last refresh and no target was held.
+    idle_revision: Option<u64>,
     /// When a bounded run began to wait for its first watermark.
     awaited_since: Option<Instant>,
     checks: confirm::Checks,
@@ -165,14 +167,37 @@ impl<'d> Tracking<'d> {
     }
 
     fn refresh_watermarks(&mut self, now: Instant) {
+        let tracker = &mut self.watermarks;
+        // A table may have been emptied unnoticed, if the last refresh was long ago.
+        if is_due(tracker.refreshed.replace(now), INTERVAL, now) {
+            tracker.targets.values_mut().for_each(|progress| progress.complete = Stages::default());
+        }
+
+        // In an idle pipeline, only a table event or damage in Doris can add or hold a target.
+        let dispatcher = self.dispatcher;
+        let is_idle = dispatcher.is_live() && dispatcher.delivery().is_at_rest() && !dispatcher.outputs().has_emitted();
+        let revision = Some(dispatcher.topology().revision()).filter(|_| is_idle && !tracker.checks.has_damage());
+        if revision.is_none() || revision != tracker.idle_revision {
+            self.list_targets();
+        }
+
+        let tracker = &mut self.watermarks;
+        let view = View { dispatcher, sink: self.sink, committed: &self.reporter.freshness };
+        let now = Instant::now();
+        tracker.idle_revision = revision;
+        for progress in tracker.targets.values_mut() {
+            progress.advance(view, &tracker.marks, now);
+            tracker.idle_revision.take_if(|_| progress.hold.is_some());
+        }
+    }
+
+    /// Finds the present targets, and what holds each of them.
+    fn list_targets(&mut self) {
         let Self { watermarks: tracker, dispatcher, sink, reporter, preparer, .. } = self;
         let view = View { dispatcher, sink, committed: &reporter.freshness };
         let topology = dispatcher.topology();
         let mut before = core::mem::take(&mut tracker.targets);
-        // A table may have been emptied unnoticed, if the last refresh was long ago.
-        if is_due(tracker.refreshed.replace(now), INTERVAL, now) {
-            before.values_mut().for_each(|progress| progress.complete = Stages::default());
-        }
+
         for (name, source) in topology.sources() {
             let captured = topology.targets_of(source).map(|(no, to)| {
                 (
@@ -199,8 +224,7 @@ impl<'d> Tracking<'d> {
             for (no, table, hold) in captured.chain(planned) {
                 let key = (table, name.clone());
                 let feed = no.and_then(|no| topology.destination(no).ok()?.feed());
-                let mut progress = Progress { no, feed, hold, ..before.remove(&key).unwrap_or_default() };
-                progress.advance(view, &tracker.marks, Instant::now());
+                let progress = Progress { no, feed, hold, ..before.remove(&key).unwrap_or_default() };
                 tracker.targets.insert(key, progress);
             }
         }
