@@ -5,8 +5,14 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
+use futures_util::FutureExt as _;
 use millstream_binlog::EventType;
 use millstream_wire::{BinlogDump, BinlogStream, Connection, DumpStart, Error};
+use tokio::task::coop::{consume_budget, unconstrained};
+use tokio::time::Instant;
+
+use crate::source::pacer::backlog_sleep;
+use crate::source::precise_timer::PreciseTimer;
 
 /// The offsets of the fields in an event's header, and the size of that header.
 const TYPE: usize = 4;
@@ -21,6 +27,10 @@ pub(super) struct Dump {
     /// The events that precede those of `stream`.
     pub(super) first: VecDeque<Bytes>,
     pub(super) stream: BinlogStream,
+    /// `None` if the reader must not sleep during a backlog. The buffer of a Unix socket is too small for that.
+    timer: Option<PreciseTimer>,
+    /// When the socket was last empty, and how many bytes had arrived then.
+    last_empty: (Instant, u64),
 }
 
 impl Dump {
@@ -43,14 +53,45 @@ impl Dump {
                 return Ok(None);
             }
         }
-        Ok((skip.offset == skip.goal).then_some(Self { first: skip.first, stream }))
+
+        let timer = stream.is_tcp().then(PreciseTimer::new).and_then(Result::ok);
+        let last_empty = (Instant::now(), stream.received_bytes());
+        Ok((skip.offset == skip.goal).then_some(Self { first: skip.first, stream, timer, last_empty }))
     }
 
     pub(super) async fn next(&mut self) -> Result<Option<Bytes>, Error> {
-        match self.first.pop_front() {
-            None => self.stream.next().await,
-            first => Ok(first),
+        self.next_skipping(|_| false).await
+    }
+
+    /// Like [`BinlogStream::next_skipping`]. If the reader is faster than a backlog arrives, this lets a batch accumulate in the
+    /// socket.
+    pub(super) async fn next_skipping(
+        &mut self,
+        is_unwanted: impl Fn(&[u8]) -> bool + Sync,
+    ) -> Result<Option<Bytes>, Error> {
+        if let Some(event) = self.first.pop_front() {
+            return Ok(Some(event));
         }
+        if let Some(event) = self.stream.try_next()? {
+            return Ok(Some(event));
+        }
+
+        if let Some(timer) = &mut self.timer {
+            // A task that has used up its time slice must yield, but must not take the socket for empty.
+            consume_budget().await;
+            if let Some(event) = unconstrained(self.stream.next_skipping(&is_unwanted)).now_or_never() {
+                return event;
+            }
+
+            let now = (Instant::now(), self.stream.received_bytes());
+            let before = core::mem::replace(&mut self.last_empty, now);
+            if let Some(sleep) = backlog_sleep(now.0.duration_since(before.0), now.1.saturating_sub(before.1)) {
+                self.stream.suspend()?;
+                timer.sleep(sleep).await.ok();
+            }
+        }
+
+        self.stream.next_skipping(is_unwanted).await
     }
 }
 

@@ -17,6 +17,7 @@ mod past_start;
 mod payload;
 pub(crate) mod peer;
 pub(crate) mod position_check;
+mod precise_timer;
 mod probe;
 mod reader;
 mod scan;

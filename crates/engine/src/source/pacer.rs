@@ -1,8 +1,8 @@
-//! Decides how long the reader sleeps once it has caught up with the source. Does no I/O.
+//! Decides how long a reader sleeps once it has read all that the source has sent. Does no I/O.
 //!
 //! A wake-up costs far more CPU time than a small transaction does. Under steady traffic, the reader therefore lets
 //! transactions accumulate in the socket. The sleep gets shorter as the traffic grows, so the socket's buffer does not
-//! fill up and the source is not slowed down.
+//! fill up and the source is not slowed down. The same goes for a backlog, which a source sends in pieces of 16 KiB.
 
 use std::time::Duration;
 
@@ -10,7 +10,9 @@ use tokio::time::Instant;
 
 /// The bytes that should accumulate during one sleep. The buffers of a TCP connection hold more.
 const TARGET_BYTES: u32 = 256 * 1024;
-/// The minimum sleep. Shorter ones are skipped, because timers are not precise enough.
+/// Fewer bytes say nothing about the rate of a backlog.
+const BACKLOG_BYTES: u32 = 4 * 1024;
+/// The minimum sleep after catching up. The runtime's timers are not precise enough for shorter ones.
 const SHORTEST: Duration = Duration::from_millis(2);
 const LONGEST: Duration = Duration::from_millis(400);
 /// The longest sleep while `flush.interval = "auto"` can close epochs early.
@@ -19,6 +21,13 @@ pub(crate) const BEFORE_EARLY_CLOSE: Duration = Duration::from_millis(50);
 /// The longest sleep for a pipeline with this flush interval.
 pub(crate) fn max_delay(flush_interval: Duration) -> Duration {
     flush_interval.checked_div(5).unwrap_or_default().min(LONGEST)
+}
+
+/// How long to sleep at an empty socket, if `bytes` have arrived in the time since it was last empty. `None` unless that is the
+/// rate of a backlog. The sleep is too short to matter for the lag.
+pub(super) fn backlog_sleep(elapsed: Duration, bytes: u64) -> Option<Duration> {
+    let bytes = Some(u32::try_from(bytes).unwrap_or(u32::MAX)).filter(|bytes| *bytes >= BACKLOG_BYTES)?;
+    elapsed.saturating_mul(TARGET_BYTES).checked_div(bytes).filter(|sleep| *sleep < SHORTEST)
 }
 
 /// Measures the traffic since the reader last caught up.
@@ -92,6 +101,16 @@ mod tests {
         assert_eq!(follow(2, 100 * MS).1, Duration::ZERO);
         assert_eq!(follow(400_000, 100 * MS).1, Duration::ZERO);
         assert_eq!(follow(1000, Duration::ZERO), (10_000, Duration::ZERO));
+    }
+
+    #[test]
+    fn a_backlog_is_read_in_batches_and_slower_traffic_at_once() {
+        let sleep = |bytes, micros| backlog_sleep(Duration::from_micros(micros), bytes).map(|sleep| sleep.as_micros());
+
+        assert_eq!(sleep(16 << 10, 20), Some(320));
+        assert_eq!(sleep(512 << 10, 1000), Some(500));
+        assert_eq!(sleep(16 << 10, 200), None, "80 MB/s");
+        assert_eq!(sleep(400, 1), None, "two transactions that arrive together");
     }
 
     #[test]

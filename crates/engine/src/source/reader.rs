@@ -226,22 +226,21 @@ impl BatchSender {
         if let Some(pipeline) = pipeline {
             crate::source::liveness::announce(&mut connection, pipeline).await.map_err(StreamEnd::Wire)?;
         }
-        let mut dump = BinlogDump::new(dump_start(&processed), plan.server_id, plan.replica_uuid.as_str());
+        let mut request = BinlogDump::new(dump_start(&processed), plan.server_id, plan.replica_uuid.as_str());
         // Positions that MariaDB omits are computed from event lengths, so every event must be sent.
-        dump.annotate_rows = true;
+        request.annotate_rows = true;
         if plan.server_id == 0 {
-            dump.non_blocking = true;
-            dump.register = false;
+            request.non_blocking = true;
+            request.register = false;
         }
-        let Some(Dump { first, mut stream }) = Box::pin(Dump::open(connection, dump)).await.map_err(StreamEnd::Wire)?
-        else {
+        let Some(mut dump) = Box::pin(Dump::open(connection, request)).await.map_err(StreamEnd::Wire)? else {
             return Err(StreamEnd::BinlogChanged(format!("no event of the source's binlog ends at {processed}")));
         };
         let _streaming = (plan.server_id != 0).then(|| plan.connect.mark_stream());
         let mut decompressor = PayloadDecompressor::new();
-        if !first.is_empty() {
+        if !dump.first.is_empty() {
             let mut gathered = PendingBatch::default();
-            first.into_iter().for_each(|event| gathered.push(event, &mut decompressor));
+            dump.first.drain(..).for_each(|event| gathered.push(event, &mut decompressor));
             unwanted.iter_mut().for_each(|unwanted| unwanted.follow(&gathered.events));
             if self.ready(gathered.events).await.is_err() {
                 return Ok(());
@@ -251,18 +250,18 @@ impl BatchSender {
         let mut expected = 0;
         let mut pacer = Pacer::new(Instant::now());
         loop {
-            let next = stream.next_skipping(|head| unwanted.as_ref().is_some_and(|unwanted| unwanted.is(head)));
+            let next = dump.next_skipping(|head| unwanted.as_ref().is_some_and(|unwanted| unwanted.is(head)));
             let Some(first) = next.await.map_err(StreamEnd::Wire)? else { return Ok(()) };
             let mut gathered = PendingBatch { events: Events::with_capacity(expected), ..PendingBatch::default() };
             let before = decompressor.clone();
             gathered.push(first, &mut decompressor);
             // Deliver the events before an error first, since they may explain it.
-            let end = gathered.fill(&mut stream, &mut decompressor).map_err(StreamEnd::Wire);
+            let end = gathered.fill(&mut dump.stream, &mut decompressor).map_err(StreamEnd::Wire);
             expected = gathered.events.len();
             pacer.received(gathered.bytes);
             // Never sleep after a heartbeat. The lag calculation assumes that the source is idle if no event follows
             // one.
-            let may_sleep = stream.is_drained() && !gathered.is_full() && !gathered.ends_with_heartbeat();
+            let may_sleep = dump.stream.is_drained() && !gathered.is_full() && !gathered.ends_with_heartbeat();
             if let Some(unwanted) = &mut unwanted {
                 unwanted.follow(&gathered.events);
             }
@@ -272,7 +271,7 @@ impl BatchSender {
             end?;
             let limit = *max_delay.borrow_and_update();
             if may_sleep && let Some(sleep) = pacer.caught_up(Instant::now(), limit) {
-                stream.suspend().map_err(StreamEnd::Wire)?;
+                dump.stream.suspend().map_err(StreamEnd::Wire)?;
                 timeout(sleep, max_delay.changed()).await.ok();
             }
         }

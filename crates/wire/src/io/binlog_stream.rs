@@ -164,6 +164,20 @@ impl BinlogStream {
         self.channel.is_drained()
     }
 
+    /// How many bytes the connection has read.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn received_bytes(&self) -> u64 {
+        self.channel.received
+    }
+
+    /// Whether the stream has a TCP socket that it can [suspend](Self::suspend).
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_tcp(&self) -> bool {
+        self.channel.is_tcp()
+    }
+
     /// Keeps arriving data from waking up the runtime until the next read. Call it before a sleep, to read many small
     /// transactions with one wake-up. It has no effect on a stream from a custom [`Dial`](crate::Dial).
     ///

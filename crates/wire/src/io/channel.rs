@@ -37,6 +37,8 @@ pub(super) struct Channel {
     permit: Option<Permit>,
     /// A write was begun and not finished, or an error left the stream in an unknown state.
     broken: bool,
+    /// The bytes that were read from the stream.
+    pub(super) received: u64,
 }
 
 #[derive(Clone, Copy)]
@@ -84,6 +86,7 @@ impl Channel {
             large: None,
             permit: None,
             broken: false,
+            received: 0,
         }
     }
 
@@ -125,6 +128,10 @@ impl Channel {
         self.input.is_empty()
             && self.codec.gathered().is_empty()
             && self.compressed.as_ref().is_none_or(|compressed| compressed.input.is_empty())
+    }
+
+    pub(super) fn is_tcp(&self) -> bool {
+        self.socket.as_ref().is_some_and(Socket::is_tcp)
     }
 
     /// See [`Socket::suspend`].
@@ -379,7 +386,10 @@ impl Channel {
         self.deadline = None;
 
         let source = match read {
-            Ok(Ok(n)) if n > 0 => return Ok(()),
+            Ok(Ok(n)) if n > 0 => {
+                self.received = self.received.wrapping_add(n as u64);
+                return Ok(());
+            }
             Ok(Ok(_)) => closed(),
             // rustls reports a missing close_notify as an error, but MySQL servers usually close without one.
             Ok(Err(source)) if source.kind() == io::ErrorKind::UnexpectedEof => closed(),

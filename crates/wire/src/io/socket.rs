@@ -39,6 +39,10 @@ impl Socket {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    pub(super) fn is_tcp(&self) -> bool {
+        matches!(*self.state(), State::Tcp(_) | State::SuspendedTcp(_))
+    }
+
     /// Deregisters the socket until it is used again.
     pub(super) fn suspend(&self) -> io::Result<()> {
         let mut state = self.state();
