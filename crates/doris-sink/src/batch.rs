@@ -398,7 +398,8 @@ impl Batch {
         self.append_lines(rows, is_distinct || !self.mode.replaces_by_key());
     }
 
-    fn append_lines(&mut self, rows: Lines, is_distinct: bool) {
+    fn append_lines(&mut self, mut rows: Lines, is_distinct: bool) {
+        rows.read_keys();
         self.creates |= rows.creates;
         self.sums = self.sums.plus(rows.encoded.sums.finish());
         self.to_json = self.to_json.take().or(rows.encoded.to_json);

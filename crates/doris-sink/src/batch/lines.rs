@@ -13,8 +13,9 @@ pub struct Lines {
     pub(super) encoded: Encoded,
     pub(super) lines: Vec<Line>,
     pub(super) creates: bool,
-    /// Whether the keys are not known to ascend. They are compared while they are still in the CPU cache.
+    /// Whether the keys do not ascend, as far as they were [read](Self::read_keys).
     pub(super) is_unordered: bool,
+    read_keys: usize,
 }
 
 impl Lines {
@@ -39,6 +40,21 @@ impl Lines {
         }
     }
 
+    /// Loads the reserved memory into the cache of the CPU that is about to encode. That waits for many cache misses at once,
+    /// instead of for a few in each row.
+    #[doc(hidden)]
+    pub fn prefetch(&mut self) {
+        const CACHE_LINE: usize = 64;
+        const MAX_BYTES: usize = 512 << 10;
+
+        // The last part is a margin, whose pages may never be needed.
+        let reserved = self.encoded.text.spare_capacity_mut();
+        let expected = reserved.len().saturating_sub(reserved.len() / 8).min(MAX_BYTES);
+        for byte in reserved.iter_mut().take(expected).step_by(CACHE_LINE) {
+            byte.write(0);
+        }
+    }
+
     /// The total size of the lines in bytes.
     #[must_use]
     pub const fn bytes(&self) -> usize {
@@ -59,7 +75,6 @@ impl Lines {
         let key = encoder
             .buffered(&mut self.encoded.to_json, |encoder| encoder.encode(values, meta, &mut self.encoded.text))?;
         self.creates |= matches!(meta.op, Op::Create | Op::Read);
-        self.is_unordered = true;
         self.lines.push(line(&self.encoded.text, meta, start, key));
         Ok(())
     }
@@ -77,7 +92,6 @@ impl Lines {
     ) -> Result<(), EncodeError> {
         encoder.encode(images.into_iter(), *first, &mut self.encoded, |buf, meta, start, key| {
             self.creates |= matches!(meta.op, Op::Create | Op::Read);
-            self.is_unordered = self.is_unordered || !is_after_last_key(&self.lines, buf, key);
             self.lines.push(line(buf, meta, start, key));
         })
     }
@@ -97,17 +111,25 @@ impl Lines {
         let start = self.encoded.text.len();
         let key = encoder.encode_computed(image, computed, meta, &mut self.encoded)?;
         self.creates |= matches!(meta.op, Op::Create | Op::Read);
-        self.is_unordered = self.is_unordered || !is_after_last_key(&self.lines, &self.encoded.text, key);
         self.lines.push(line(&self.encoded.text, meta, start, key));
         Ok(())
     }
-}
 
-/// Whether `key` is greater than that of the last line.
-#[inline]
-fn is_after_last_key(lines: &[Line], buf: &[u8], key: KeySpan) -> bool {
-    let text = |range| buf.get(range).unwrap_or_default();
-    lines.last().is_none_or(|last| ascends(text(last.key_start..last.key_end), text(key.range())))
+    /// Hashes and compares the keys of the new lines. A batch would do that later, when they have left the CPU cache. Doing it
+    /// after each line would wait until the CPU has stored that line.
+    #[doc(hidden)]
+    pub fn read_keys(&mut self) {
+        let key_of = |line: &Line| self.encoded.text.get(line.key_start..line.key_end).unwrap_or_default();
+        let (read, new) = self.lines.split_at_mut_checked(self.read_keys).unwrap_or_default();
+
+        let mut last = read.last().map(key_of);
+        for line in new.iter_mut().filter(|line| line.key_start < line.key_end) {
+            let key = key_of(line);
+            line.hash = hash(key);
+            self.is_unordered = self.is_unordered || last.replace(key).is_some_and(|last| !ascends(last, key));
+        }
+        self.read_keys = self.lines.len();
+    }
 }
 
 /// Builds the index entry for the last line of `buf`.
@@ -121,7 +143,7 @@ fn line(buf: &[u8], meta: &RowMeta<'_>, start: usize, key: KeySpan) -> Line {
         seq: meta.seq,
         page: 0,
         shape: 0,
-        hash: buf.get(key.range()).filter(|key| !key.is_empty()).map_or(0, hash),
+        hash: 0,
         live: true,
         deleted: meta.op == Op::Delete,
     }

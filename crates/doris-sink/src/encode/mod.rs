@@ -1,7 +1,7 @@
 //! Encodes rows as CSV or JSON lines, directly from borrowed values into the batch's buffer.
 //!
 //! The same encoder handles binlog rows and `SELECT` rows, so a value produces the same bytes from either source. The
-//! `image` module is a fast path with identical output for common binlog rows.
+//! `image` module is a fast path with identical output for common rows of both kinds.
 
 pub(crate) mod auto;
 #[doc(hidden)]
@@ -18,6 +18,8 @@ mod label;
 mod pieces;
 mod reference;
 mod rules;
+#[doc(hidden)]
+pub mod selected;
 mod sizer;
 mod temporal;
 mod value;

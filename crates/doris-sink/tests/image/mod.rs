@@ -1,7 +1,8 @@
 //! Compares the fast path and the chunked encoder with the general encoder. Bytes, keys and errors must match for valid
-//! and corrupt row images. The tests are seeded, and `MILLSTREAM_LONG` runs twenty times as many cases.
+//! and corrupt row images and result rows. The tests are seeded, and `MILLSTREAM_LONG` runs twenty times as many cases.
 
 mod random;
+mod result;
 
 use std::sync::Arc;
 
@@ -12,15 +13,19 @@ use millstream_doris_sink::client::Stored;
 use millstream_doris_sink::verify::{is_hashed, line_hash};
 use millstream_doris_sink::{
     Batch, Binary, Body, EncodeOptions, EventEncoder, Format, ImageEncoder, InvalidDate, Lines, Mode, Op, RowEncoder,
-    RowMeta, TargetTable,
+    RowMeta, TargetTable, ValueRules,
 };
+use millstream_wire::response::ColumnDefinition;
 
 const META: RowMeta<'_> = RowMeta { seq: 1, op: Op::Create, gtid: None, file: "b.1", pos: 4, row: 0, ts_micros: None };
 
 struct Table {
     logged: Arc<TableSchema>,
+    /// The columns of the result, if the images are result rows.
+    result: Option<Vec<ColumnDefinition>>,
     ordinals: Vec<Option<usize>>,
-    key: Vec<usize>,
+    /// The columns that the target has.
+    shown: TableSchema,
     target: TargetTable,
     encoder: RowEncoder,
     csv: RowEncoder,
@@ -68,7 +73,7 @@ impl Table {
         };
         let encoder = if rng.bool() { RowEncoder::auto } else { RowEncoder::new }(&shown, &target, &options);
         let csv = RowEncoder::auto(&shown, &target, &options);
-        Some(Self { logged: Arc::new(schema(logged, Vec::new())), ordinals, key: shown.key, target, encoder, csv })
+        Some(Self { logged: Arc::new(schema(logged, Vec::new())), result: None, ordinals, shown, target, encoder, csv })
     }
 
     fn of(types: Vec<ColumnType>) -> Self {
@@ -79,7 +84,8 @@ impl Table {
         let encoder = RowEncoder::auto(&logged, &target, &EncodeOptions::default());
         Self {
             ordinals: (0..logged.columns.len()).map(Some).collect(),
-            key: Vec::new(),
+            shown: TableSchema::clone(&logged),
+            result: None,
             logged,
             target,
             csv: encoder.clone(),
@@ -87,8 +93,20 @@ impl Table {
         }
     }
 
+    fn in_zone(self, zone: &str) -> Self {
+        let mut rules = ValueRules::default();
+        rules.zone = zone.parse().unwrap();
+        let auto = true;
+        let encoder = RowEncoder::with_rules(&self.shown, &self.target, &EncodeOptions::default(), rules, auto);
+        Self { csv: encoder.clone(), encoder, ..self }
+    }
+
     fn values<'a>(&'a self, image: &'a [u8]) -> impl Iterator<Item = (usize, ColumnValue<'a>)> + Clone {
-        Row::of_image(image, &self.logged).values().filter_map(|(at, value)| Some((self.ordinals[at]?, value)))
+        let values = match &self.result {
+            Some(columns) => result::values(&self.logged, columns, image),
+            None => Row::of_image(image, &self.logged).values().collect(),
+        };
+        values.into_iter().filter_map(|(at, value)| Some((self.ordinals[at]?, value)))
     }
 
     fn batch(&self, lines: Lines) -> Batch {
@@ -163,9 +181,9 @@ impl Table {
     fn compare_references(&self, images: &[(Op, Vec<u8>)], first: &RowMeta<'_>) -> usize {
         let (mut whole, mut batch) = (Batch::new(Mode::Upsert), Batch::new(Mode::Upsert));
         let (mut encoder, mut long) = (self.encoder.clone(), Long(Vec::new()));
-        let key: Vec<_> = self.values(&images[0].1).filter(|(at, _)| self.key.contains(at)).collect();
+        let key: Vec<_> = self.values(&images[0].1).filter(|(at, _)| self.shown.key.contains(at)).collect();
         for (seq, (_, image)) in (0..).zip(images) {
-            let has = |at: &usize| !self.key.contains(at) && at % 3 != image.len() % 4;
+            let has = |at: &usize| !self.shown.key.contains(at) && at % 3 != image.len() % 4;
             let mut values: Vec<_> = self.values(image).filter(|(at, _)| has(at)).chain(key.iter().copied()).collect();
             values.sort_by_key(|(at, _)| *at);
             let (meta, mut written) = (RowMeta { op: Op::Update, seq, ..*first }, Vec::new());
@@ -227,8 +245,11 @@ impl Table {
 
     /// Compares both encoders. Returns the number of hashed rows, which are those that took the fast path.
     fn compare(&self, images: &[(Op, Vec<u8>)], first: &RowMeta<'_>) -> u64 {
-        let (mut lines, mut encoder) =
-            (Lines::default(), ImageEncoder::new(&self.encoder, &self.logged, Some(&self.ordinals)));
+        let mut lines = Lines::default();
+        let mut encoder = match &self.result {
+            Some(columns) => ImageEncoder::for_result(&self.encoder, &self.logged, columns, Some(&self.ordinals)),
+            None => ImageEncoder::new(&self.encoder, &self.logged, Some(&self.ordinals)),
+        };
         let result = lines.push_images(&mut encoder, images.iter().map(|(op, image)| (*op, &**image)), first);
         let (short, (general, refusal)) = (self.batch(lines), self.general(&self.encoder, images, first));
         assert_eq!(result.err().map(|e| e.to_string()), refusal, "{:?} {images:?}", self.logged);
@@ -237,9 +258,11 @@ impl Table {
         for (a, b) in short.live().unwrap().zip(general.live().unwrap()) {
             assert!(a == b, "{:?}\n{}\n{}", self.logged, a.line.escape_ascii(), b.line.escape_ascii());
         }
-        self.compare_computed(&images[0], first);
-        self.compare_pieces(&images[0], first);
-        self.compare_event(&images[0], first);
+        if self.result.is_none() {
+            self.compare_computed(&images[0], first);
+            self.compare_pieces(&images[0], first);
+            self.compare_event(&images[0], first);
+        }
         let Some(sums) = short.sums().filter(|sums| sums.rows > 0) else { return 0 };
         assert_eq!(sums.hashes, self.hashes(&images[..short.rows()], first));
         sums.rows
@@ -247,17 +270,24 @@ impl Table {
 }
 
 /// The body of the fuzz target `doris_image`. Input: `u32 seed of a table and two rows, (u16 offset, u8 byte)…`. Each
-/// pair overwrites a byte of the first row.
+/// pair overwrites a byte of the first row, both of its image and of its result row.
 pub(crate) fn fuzz(data: &[u8]) {
     let Some((seed, edits)) = data.split_first_chunk() else { return };
     let mut rng = Rng::with_seed(u32::from_le_bytes(*seed).into());
     let Some(table) = Table::random(&mut rng) else { return };
-    let mut images = [Op::Create, Op::Delete].map(|op| (op, random::image(&mut rng, &table.logged)));
-    for &[low, high, byte] in edits.as_chunks().0 {
-        let at = usize::from(u16::from_le_bytes([low, high])) % images[0].1.len();
-        images[0].1[at] = byte;
-    }
-    table.compare(&images, &META);
+    let edited = |mut images: [(Op, Vec<u8>); 2]| {
+        for &[low, high, byte] in edits.as_chunks().0 {
+            let at = usize::from(u16::from_le_bytes([low, high])) % images[0].1.len();
+            images[0].1[at] = byte;
+        }
+        images
+    };
+
+    table.compare(&edited([Op::Create, Op::Delete].map(|op| (op, random::image(&mut rng, &table.logged)))), &META);
+
+    let columns = result::columns(&mut rng, &table.logged);
+    let rows = [Op::Read; 2].map(|op| (op, result::row(&mut rng, &table.logged, &columns)));
+    Table { result: Some(columns), ..table }.compare(&edited(rows), &META);
 }
 
 #[test]
@@ -289,6 +319,39 @@ fn fast_and_general_encoders_give_the_same_output_and_errors() {
         }
     }
     assert!(hashed > 8 * tables(), "only {hashed} rows went the short way");
+}
+
+#[test]
+fn fast_and_general_encoders_give_the_same_output_and_errors_for_result_rows() {
+    let mut rng = Rng::with_seed(25);
+    let mut hashed = 0;
+    for _ in 0..tables() {
+        let Some(mut table) = Table::random(&mut rng) else { continue };
+        let columns = result::columns(&mut rng, &table.logged);
+        table.result = Some(columns.clone());
+        if rng.u8(..4) == 0 {
+            table = table.in_zone("Europe/Berlin");
+        }
+
+        for chunk in 0..16 {
+            let mut rows = [Op::Read; 3].map(|op| (op, result::row(&mut rng, &table.logged, &columns)));
+            if chunk % 2 == 1 {
+                random::damage(&mut rng, &mut rows[0].1);
+            }
+            hashed += table.compare(&rows, &META);
+        }
+    }
+    assert!(hashed > 4 * tables(), "only {hashed} rows took the fast path");
+}
+
+#[test]
+fn a_result_row_with_a_negative_zero_is_not_hashed_with_its_sign() {
+    let mut table = Table::of(vec![ColumnType::Decimal { precision: 5, scale: 2 }]);
+    table.result = Some(vec![ColumnDefinition::text("c0")]);
+
+    let hashed =
+        |text: &str| table.compare(&[(Op::Read, [&[0, 0, text.len() as u8], text.as_bytes()].concat())], &META);
+    assert_eq!(["-0.00", "0.00", "-0.01", "-1.50", "001.50"].map(hashed), [0, 1, 1, 1, 1]);
 }
 
 #[test]

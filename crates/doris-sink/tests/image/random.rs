@@ -15,7 +15,7 @@ pub(crate) fn number(rng: &mut Rng) -> u64 {
 }
 
 /// A number from `first` to `last`. It is often one of the bounds, and occasionally `last + 1`.
-fn part(rng: &mut Rng, first: u64, last: u64) -> u64 {
+pub(crate) fn part(rng: &mut Rng, first: u64, last: u64) -> u64 {
     match rng.u8(..200) {
         0 => last + 1,
         1 => 0,
@@ -25,12 +25,12 @@ fn part(rng: &mut Rng, first: u64, last: u64) -> u64 {
     }
 }
 
-fn double(rng: &mut Rng) -> f64 {
+pub(crate) fn double(rng: &mut Rng) -> f64 {
     let short = number(rng).cast_signed() as f64 / 10_f64.powi(rng.i32(0..7));
     [short, short, -short, short.next_up(), short.next_down(), f64::from_bits(rng.u64(..))][rng.usize(..6)]
 }
 
-fn text(rng: &mut Rng, longest: usize) -> String {
+pub(crate) fn text(rng: &mut Rng, longest: usize) -> String {
     let rare = ["\\N", "\0", "\u{1}", "\u{2}", "\u{3}", "\t", "\u{1f}", "\u{7f}"];
     let common = ["é", "€", "🎈", "\"", "\\", "\n", " "];
     let length = if rng.u8(..) == 0 { rng.usize(..20_000) } else { rng.usize(..160) >> rng.u32(..6) };

@@ -14,7 +14,7 @@ use crate::schema::default::ColumnDefault;
 use crate::sink::batch::attached_target::AttachedTarget;
 use crate::sink::batch::batcher::SnapshotRows;
 use crate::sink::index::{TableIndex, TargetIndex};
-use crate::snapshot::values::select_values;
+use crate::snapshot::values::{Mismatch, select_values};
 
 /// A chunk with its held changes applied.
 struct Chunk {
@@ -29,13 +29,30 @@ impl SnapshotRows for Chunk {
         &self.sizes
     }
 
-    fn decode<'r>(&'r self, row: usize, values: &mut Vec<(usize, ColumnValue<'r>)>) {
+    fn schema(&self) -> &Arc<TableSchema> {
+        &self.schema
+    }
+
+    #[inline]
+    fn selected(&self, row: usize) -> Option<&millstream_wire::Row> {
+        if let (_, BufferedRow::Select(row)) = self.rows.get(row)? { Some(row) } else { None }
+    }
+
+    fn decode<'r>(&'r self, row: usize, values: &mut Vec<(usize, ColumnValue<'r>)>) -> Result<(), Mismatch> {
         match self.rows.get(row).map(|(_, row)| row) {
-            Some(BufferedRow::Select(row)) => selected(&self.schema, row).for_each(|value| values.push(value)),
+            Some(BufferedRow::Select(row)) => {
+                for (ordinal, value) in select_values(&self.schema, row).enumerate() {
+                    values.push((ordinal, value?));
+                }
+            }
             Some(BufferedRow::Stream(row)) => values.extend(row.row().values()),
-            Some(row) => *values = row.values(&self.schema, &self.defaults),
+            Some(row) => {
+                row.check_selected(&self.schema)?;
+                *values = row.values(&self.schema, &self.defaults);
+            }
             None => {}
         }
+        Ok(())
     }
 }
 
@@ -282,7 +299,7 @@ impl Dispatcher {
     }
 }
 
-/// The values of a row that [`crate::snapshot::reader`] has checked.
+/// The values of a row that were [checked](crate::snapshot::row_key::Checked::Values). Malformed ones would be left out.
 pub(crate) fn selected<'r>(
     schema: &'r TableSchema,
     row: &'r millstream_wire::Row,

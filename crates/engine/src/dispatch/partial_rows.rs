@@ -20,6 +20,7 @@ use crate::schema::ident::QualifiedName;
 use crate::schema::versioned;
 use crate::sink::batch::attached_target::AttachedTarget;
 use crate::sink::index::TableIndex;
+use crate::snapshot::values::{Mismatch, select_values};
 use crate::text::advice::argument;
 use crate::topology::{FailureScope, TargetFailure};
 
@@ -57,6 +58,15 @@ impl BufferedRow {
                 let by = by.values(schema, of);
                 merge_values(by.into_iter(), base.values(schema, of).into_iter())
             }
+        }
+    }
+
+    /// Checks the values that come from a SELECT.
+    pub(crate) fn check_selected(&self, schema: &TableSchema) -> Result<(), Mismatch> {
+        match self {
+            Self::Select(row) => select_values(schema, row).try_for_each(|value| value.map(drop)),
+            Self::Patched { base, .. } => base.check_selected(schema),
+            Self::Stream(_) | Self::Inserted(_) | Self::Updated { .. } => Ok(()),
         }
     }
 

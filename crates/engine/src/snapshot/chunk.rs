@@ -10,8 +10,9 @@ use crate::merge::{Covered, Key};
 use crate::schema::ident::text_literal;
 use crate::snapshot::ReadError;
 use crate::snapshot::dialect::ChunkReadMode;
+use crate::snapshot::row_key::{Checked, KeyEncoder, bound};
 use crate::snapshot::sql::{Bounds, TableSql};
-use crate::snapshot::values::{Mismatch, convert, select_values};
+use crate::snapshot::values::convert;
 
 /// The rows of a chunk.
 #[derive(Debug)]
@@ -76,9 +77,7 @@ impl ChunkTable<'_> {
 
     /// A row's key as a range bound.
     fn bound(&self, (key, row): &(Key, Row)) -> Key {
-        let mut parts = KeyParts::new(self.schema, row);
-        let parts = parts.read().ok().map(|()| parts);
-        self.codec.bound(key, |ordinal| parts.as_ref().and_then(|p| p.get(ordinal)))
+        bound(self.schema, self.codec, key, row)
     }
 }
 
@@ -124,7 +123,7 @@ pub async fn read_chunk(
     limit_bytes: usize,
 ) -> Result<ChunkRows, ReadError> {
     let chunk = PreparedChunk::in_known_order(connection, table, (low, high), limit_rows, &[]).await?;
-    chunk.read(connection, limit_bytes, &[]).await
+    chunk.read(connection, limit_bytes, Checked::Values, &[]).await
 }
 
 /// The prepared SELECT of a chunk. Preparing and reading take one round trip each, and each can carry the commands of a
@@ -198,6 +197,7 @@ impl<'t> PreparedChunk<'t> {
         self,
         connection: &mut Connection,
         limit_bytes: usize,
+        checked: Checked,
         next: &[Request<'_>],
     ) -> Result<ChunkRows, ReadError> {
         let Self { table: table @ ChunkTable { sql, dialect, .. }, range, end, limit_rows, statement } = self;
@@ -207,7 +207,7 @@ impl<'t> PreparedChunk<'t> {
             connection.pipeline(&[&[Request::Execute(&statement, &[])], next].concat()).await.map_err(wire)?;
         }
         connection.set_buffer_reuse(limit_bytes);
-        let mut read = match fetch(connection, table, statement, limit_rows, limit_bytes).await {
+        let mut read = match fetch(connection, table, statement, limit_rows, limit_bytes, checked).await {
             Err(e) if e.is_locked() && dialect.has_nowait(connection.version()) => {
                 Box::pin(wait_for_first_row(connection, table, bounds)).await?.ok_or(e)?
             }
@@ -240,7 +240,7 @@ fn divide<'k>(sql: &TableSql, (low, high): Bounds<'k>, end: Option<&'k Key>) -> 
 /// Runs a SELECT of at most one row.
 async fn select_one(connection: &mut Connection, table: ChunkTable<'_>, text: &str) -> Result<ChunkRows, ReadError> {
     let statement = connection.prepare(text).await.map_err(wire)?;
-    fetch(connection, table, statement, 1, usize::MAX).await
+    fetch(connection, table, statement, 1, usize::MAX, Checked::Values).await
 }
 
 /// Runs a chunk's SELECT. The rows and the covered range are in index order.
@@ -250,22 +250,23 @@ pub(crate) async fn fetch(
     statement: Statement,
     limit_rows: u64,
     limit_bytes: usize,
+    checked: Checked,
 ) -> Result<ChunkRows, ReadError> {
     let mut rows = Vec::<(Key, Row)>::new();
     let mut bytes = 0_usize;
     let fetch = async {
         let mut result = connection.execute_statement(&statement, &[]).await.map_err(wire)?;
-        let mut key = Vec::new();
+        let mut encoder = KeyEncoder::new(table.schema, table.codec, result.columns(), checked);
         // Breaks at an error, or at the byte limit.
         let mut add = |row: Row| {
-            key.clear();
-            if let Err(e) = encode_key(table.schema, table.codec, &row, &mut key) {
-                return ControlFlow::Break(Err(e));
-            }
+            let key = match encoder.encode(&row) {
+                Ok(key) => key,
+                Err(e) => return ControlFlow::Break(Err(e)),
+            };
             bytes = bytes.saturating_add(row.packet().len()).saturating_add(key.len()).saturating_add(ROW_OVERHEAD);
             rows.push((Key::default(), row));
             if let Some((last, _)) = rows.last_mut() {
-                last.assign(&key);
+                last.assign(key);
             }
             if rows.len() == FEW_ROWS {
                 let fitting = limit_bytes.checked_div(bytes / FEW_ROWS).unwrap_or(0).min(1 << 16);
@@ -414,72 +415,6 @@ async fn greatest_in_run(
     let mut text = table.sql.greatest(prefix, floor.as_ref(), below);
     text.push_str(table.dialect.suffix(connection.version()));
     Ok(read_key(connection, table, &text).await?.or(visible))
-}
-
-/// The number of key values that are kept while a row is checked. Further ones are decoded again.
-const KEPT_KEY_VALUES: usize = 8;
-
-/// Encodes the key of a row, and checks every value against the catalog: after this, [`select_values`] of the row gives no
-/// error.
-fn encode_key(schema: &TableSchema, codec: &KeyCodec, row: &Row, key: &mut Vec<u8>) -> Result<(), ReadError> {
-    let name = || format!("{}.{}", schema.database, schema.table);
-    let mut parts = KeyParts::new(schema, row);
-    parts.read().map_err(|Mismatch { ordinal, what }| {
-        ReadError::value(name(), schema.columns.get(ordinal).map_or("", |c| c.name.as_str()), what)
-    })?;
-    // Parse collation weights lazily, because most keys have none.
-    let mut weights = None;
-    let weight = |_, _: &[u8]| match weights.get_or_insert_with(|| row.values().skip(schema.columns.len())).next() {
-        Some(Ok(Value::Bytes(weight))) => Some(weight),
-        _ => None,
-    };
-    codec.encode(|ordinal| parts.get(ordinal), weight, key).map_err(|e| ReadError::key(name(), e))
-}
-
-/// The values of a row's key columns.
-struct KeyParts<'r> {
-    schema: &'r TableSchema,
-    row: &'r Row,
-    values: [Option<ColumnValue<'r>>; KEPT_KEY_VALUES],
-}
-
-impl<'r> KeyParts<'r> {
-    const fn new(schema: &'r TableSchema, row: &'r Row) -> Self {
-        Self { schema, row, values: [None; KEPT_KEY_VALUES] }
-    }
-
-    /// Checks all values of a row and keeps those of the key. It works in place, because `Self` is large.
-    #[inline]
-    fn read(&mut self) -> Result<(), Mismatch> {
-        let mut values = select_values(self.schema, self.row);
-        for ordinal in 0..self.schema.columns.len() {
-            let part = self.schema.key.iter().position(|part| *part == ordinal);
-            // With a call of its own, the second branch only checks the value, and does not build it.
-            if let Some(slot) = part.and_then(|part| self.values.get_mut(part)) {
-                match values.next() {
-                    Some(Ok(value)) => *slot = Some(value),
-                    Some(Err(mismatch)) => return Err(mismatch),
-                    None => {}
-                }
-            } else if let Some(Err(mismatch)) = values.next() {
-                return Err(mismatch);
-            }
-        }
-        Ok(())
-    }
-
-    #[inline(always)]
-    fn get(&self, ordinal: usize) -> Option<ColumnValue<'r>> {
-        match self.schema.key.iter().position(|part| *part == ordinal).and_then(|part| self.values.get(part)) {
-            Some(kept @ Some(_)) => *kept,
-            _ => self.decode(ordinal),
-        }
-    }
-
-    #[cold]
-    fn decode(&self, ordinal: usize) -> Option<ColumnValue<'r>> {
-        select_values(self.schema, self.row).nth(ordinal)?.ok()
-    }
 }
 
 /// Runs a statement from [`TableSql::first`], [`TableSql::last`] or `TableSql::dives`, and returns the selected key as

@@ -11,6 +11,7 @@ pub(crate) mod pool;
 pub(crate) mod rate_limit;
 pub mod reader;
 pub(crate) mod row_file;
+pub(crate) mod row_key;
 pub(crate) mod sessions;
 mod split;
 mod split_keys;

@@ -20,6 +20,7 @@ use crate::snapshot::chunk::{PreparedChunk, learn_order, read_tail};
 use crate::snapshot::dialect::ChunkReadMode;
 pub(crate) use crate::snapshot::failure::JobError;
 use crate::snapshot::reader::{self, ChunkRows, ChunkTable};
+use crate::snapshot::row_key::Checked;
 use crate::snapshot::sessions::Sessions;
 use crate::snapshot::split_keys::split_keys;
 use crate::snapshot::sql::TableSql;
@@ -307,7 +308,7 @@ impl Reader {
                             };
                             hooks.at(Point::BeforeSelect, here(0, 0)).await?;
                             let read = match prepared {
-                                Some(prepared) => prepared.read(&mut connection, bytes, &after).await,
+                                Some(prepared) => prepared.read(&mut connection, bytes, Checked::Types, &after).await,
                                 None => read_tail(&mut connection, table, low).await,
                             };
                             read.map(|read| (lw, early, read))

@@ -19,6 +19,7 @@ use crate::snapshot::chunk::{PreparedChunk, fetch, learn_order};
 use crate::snapshot::dialect::ChunkReadMode;
 use crate::snapshot::pool::TableReader;
 use crate::snapshot::reader::{self, ChunkRows, ChunkTable};
+use crate::snapshot::row_key::Checked;
 use crate::snapshot::spool::Spool;
 use crate::snapshot::{ReadError, table_lock};
 use crate::tasks::supervised;
@@ -181,7 +182,9 @@ impl Source {
         let low = fence.low_requests(version, &processed.decided);
         let prepared = PreparedChunk::new(&mut connection, table, (lo.as_ref(), hi.as_ref()), limit, &low).await?;
         fence.low(&mut connection, &processed.offset, &processed.decided).await?;
-        let mut read = prepared.read(&mut connection, self.chunk_bytes(), &fence.binlog_end_requests(version)).await?;
+        let mut read = prepared
+            .read(&mut connection, self.chunk_bytes(), Checked::Values, &fence.binlog_end_requests(version))
+            .await?;
         let next = if count(read.rows.len()) > rows { read.pop(table) } else { None };
         if read.abandon_connection {
             drop(connection);
@@ -203,7 +206,7 @@ impl Source {
         let statement = self.prepare(&mut connection, &text, processed).await?;
         let leave = self.setup.fence.leave_requests();
         connection.pipeline(&[&[Request::Execute(&statement, &[])], &*leave].concat()).await.map_err(wire)?;
-        let row = fetch(&mut connection, table, statement, 1, usize::MAX).await?.rows.pop();
+        let row = fetch(&mut connection, table, statement, 1, usize::MAX, Checked::Values).await?.rows.pop();
         self.setup.fence.leave(&mut connection).await?;
         self.setup.sessions.put(connection).await;
         Ok(row)

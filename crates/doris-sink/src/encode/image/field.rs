@@ -7,11 +7,12 @@ use millstream_binlog::{Charset, Column, ColumnType};
 
 use super::json;
 use super::number::{self, DecimalShape};
+use super::result::ResultField;
 use super::temporal::{self, Fraction};
 use super::text::{self, ShortLabel};
 use super::window::Window;
 use crate::encode::Zone;
-use crate::encode::value::{Kind, Member, ValuePlan};
+use crate::encode::value::{Kind, ValuePlan};
 
 /// The layout of a length-prefixed value.
 #[derive(Clone, Copy, Debug)]
@@ -21,6 +22,8 @@ pub(super) struct Counted {
     mask: u32,
     /// The maximum length that both source and target allow.
     longest: u32,
+    /// The same for the three-byte prefix of a result row's longer values; 0 in a row image.
+    longest_extended: u16,
 }
 
 impl Counted {
@@ -34,21 +37,38 @@ impl Counted {
             ColumnType::Json => (4, limit),
             _ => return None,
         };
-        Some(Self { length_bytes, mask: u32::MAX >> (32 - 8 * length_bytes), longest: longest.min(MAX_IMAGE as u32) })
+        let mask = u32::MAX >> (32 - 8 * length_bytes);
+        Some(Self { length_bytes, mask, longest: longest.min(MAX_IMAGE as u32), longest_extended: 0 })
+    }
+
+    /// The layout of a string in a result row.
+    pub(super) fn length_encoded(limit: u32) -> Self {
+        Self {
+            length_bytes: 1,
+            mask: 0xff,
+            longest: limit.min(250),
+            longest_extended: limit.min(MAX_IMAGE as u32) as u16,
+        }
     }
 
     #[inline(always)]
     fn read(&self, image: &Window, from: usize) -> Option<Range<usize>> {
         let start = from + usize::from(self.length_bytes);
         let length = u32::from_le_bytes(image.get(from)) & self.mask;
-        (length <= self.longest).then(|| start..start + length as usize)
+        if length <= self.longest {
+            return Some(start..start + length as usize);
+        }
+
+        let [0xfc, low, high] = image.get(from) else { return None };
+        let length = u16::from_le_bytes([low, high]);
+        (1..=self.longest_extended).contains(&length).then(|| from + 3..from + 3 + usize::from(length))
     }
 }
 
 /// The maximum size of a row image on the fast path, in bytes.
 pub(super) const MAX_IMAGE: usize = 16 << 10;
 
-/// How a column's value is converted from the row image to CSV.
+/// How a column's value is converted from a row image or a result row to CSV.
 #[derive(Clone, Debug)]
 #[repr(u8)]
 pub(super) enum Field {
@@ -91,6 +111,8 @@ pub(super) enum Field {
         bytes: u8,
         labels: Box<[ShortLabel]>,
     },
+    /// A result row's value that has another encoding than in a row image.
+    Result(ResultField),
     /// No fast path. The general encoder handles the value if the target needs it.
     Other,
 }
@@ -100,7 +122,6 @@ impl Field {
     pub(super) fn new(column: &Column, plan: &ValuePlan) -> Option<Self> {
         use ColumnType as T;
         let int = |unsigned: bool, bytes| if unsigned { Self::Unsigned { bytes } } else { Self::Signed { bytes } };
-        let short = |labels: &[Member]| labels.iter().map(|label| ShortLabel::new(&label.text)).collect::<Option<_>>();
         let limit = plan.limit;
         let charset = column.charset;
         Some(match (&column.ty, &plan.kind) {
@@ -140,10 +161,10 @@ impl Field {
                 Self::Json { counted: Counted::of(&column.ty, u32::MAX)?, limit }
             }
             (T::Enum { bytes: bytes @ 1..=2, .. }, Kind::Enum { labels }) => {
-                Self::Enum { bytes: *bytes, labels: short(labels)? }
+                Self::Enum { bytes: *bytes, labels: ShortLabel::all(labels)? }
             }
             (T::Set { bytes: bytes @ 1..=8, .. }, Kind::Set { labels }) => {
-                Self::Set { bytes: *bytes, labels: short(labels)? }
+                Self::Set { bytes: *bytes, labels: ShortLabel::all(labels)? }
             }
             _ => return None,
         })
@@ -235,6 +256,7 @@ impl Field {
                 }
                 (behind(*bytes), end)
             }
+            Self::Result(field) => field.write(simd, image, from, out, at)?,
             Self::Other => return None,
         })
     }

@@ -1,4 +1,4 @@
-//! Converts one row image to one CSV line.
+//! Converts one row to one CSV line.
 
 use core::ops::Range;
 use std::sync::Arc;
@@ -7,6 +7,7 @@ use fearless_simd::Simd;
 use millstream_binlog::{ColumnValue, TableSchema};
 
 use super::field::{Field, MAX_IMAGE};
+use super::input::Input;
 use super::window::{SIZE, Window};
 use super::{number, temporal};
 use crate::encode::csv::{self, COLUMN, LINE};
@@ -94,8 +95,13 @@ struct Step {
 #[derive(Debug)]
 pub(super) struct LinePlan {
     schema: Arc<TableSchema>,
+    input: Arc<Input>,
     rows: Arc<RowPlan>,
     steps: Vec<Step>,
+    /// The offset of a row's first value.
+    first_value: usize,
+    /// Whether a row has further values after those of the table's columns.
+    has_more_values: bool,
     /// The target's columns in output order, each as (ordinal, index into `Buffers::starts`).
     columns: Vec<(usize, usize)>,
     sent: Sent,
@@ -114,19 +120,20 @@ impl LinePlan {
     /// `shown` maps each column of `schema` to its ordinal in the target. Returns `None` unless these are ascending.
     pub(super) fn new(
         schema: &Arc<TableSchema>,
+        input: &Arc<Input>,
         rows: &Arc<RowPlan>,
         shown: impl Fn(usize) -> Option<usize>,
     ) -> Option<Self> {
         let mut steps = Vec::new();
         let mut part_of = vec![0; rows.columns.len()];
         let mut last = None;
-        for (ordinal, column) in (0..u16::try_from(schema.columns.len()).ok()?).zip(&schema.columns) {
-            let null_byte = ordinal / 8;
-            let null_bit = 1 << (ordinal % 8);
+        for ordinal in 0..u16::try_from(schema.columns.len()).ok()? {
+            let null_byte = (input.null_bit(ordinal.into()) / 8) as u16;
+            let null_bit = 1 << (input.null_bit(ordinal.into()) % 8);
             let mut step = Step { field: Field::Other, null_byte, null_bit, takes_null: false, ordinal, shown: None };
             if let Some(shown) = shown(ordinal.into()) {
                 let plan = &rows.columns.get(shown).filter(|_| last.replace(shown) < Some(shown))?.value;
-                step.field = Field::new(column, plan).unwrap_or(Field::Other);
+                step.field = input.field(schema, ordinal.into(), plan).unwrap_or(Field::Other);
                 step.takes_null = plan.nullable;
                 step.shown = Some(shown as u16);
                 *part_of.get_mut(shown)? = usize::from(ordinal) + 1;
@@ -155,9 +162,20 @@ impl LinePlan {
         } else {
             Sent::AroundKey([sent.get(..key.start)?, sent.get(key.clone())?, sent.get(key.end..)?].map(runs))
         };
-        let schema = Arc::clone(schema);
-        let rows = Arc::clone(rows);
-        Some(Self { schema, rows, steps, columns, sent, hashed: runs(&hashed), computed })
+
+        let values = Some(input.values(schema)).filter(|values| *values >= steps.len())?;
+        Some(Self {
+            schema: Arc::clone(schema),
+            input: Arc::clone(input),
+            rows: Arc::clone(rows),
+            first_value: input.null_bit(values).div_ceil(8),
+            has_more_values: values > steps.len(),
+            steps,
+            columns,
+            sent,
+            hashed: runs(&hashed),
+            computed,
+        })
     }
 
     /// Writes the prefix that all lines of an event share, after the operation byte. Returns its end offset.
@@ -214,7 +232,7 @@ impl LinePlan {
             at = number::unsigned(out, at, meta.row.into());
         }
         let [_, columns @ .., sequence, end] = starts.as_mut_slice() else { return None };
-        let mut from = self.steps.len().div_ceil(8);
+        let mut from = self.first_value;
         let mut unchecked = usize::MAX;
         for (step, start) in self.steps.iter().zip(columns) {
             *start = at;
@@ -235,9 +253,10 @@ impl LinePlan {
         *end = number::signed(out, at, meta.seq);
         // Separators and quotes are ASCII, so the line is UTF-8 if and only if each of its texts is.
         let is_text = unchecked == usize::MAX || simdutf8::basic::from_utf8(out.slice(unchecked..at)?).is_ok();
+        let is_read = from == bytes.len() || self.has_more_values && from < bytes.len();
         // Buffer offsets wrap around at `SIZE`. If the line ends in the first half, even a partly written and then
         // discarded value cannot have wrapped around.
-        (is_text && from == bytes.len() && *end < SIZE / 2).then_some(())
+        (is_text && is_read && *end < SIZE / 2).then_some(())
     }
 
     /// Adds the computed columns to the parts that [`write`](Self::write) wrote.
@@ -263,7 +282,7 @@ impl LinePlan {
         text: &mut Vec<u8>,
         scratch: &mut Vec<u8>,
     ) -> Option<usize> {
-        let (value, rest) = self.schema.columns.get(usize::from(step.ordinal))?.read(image.get(from..)?)?;
+        let (value, rest) = self.input.read(&self.schema, step.ordinal.into(), image.get(from..)?)?;
         match step.shown {
             Some(shown) => self.write_value(shown.into(), value, text, scratch)?,
             None => text.clear(),

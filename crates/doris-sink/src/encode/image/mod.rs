@@ -1,5 +1,5 @@
-//! The fast path that converts a full binlog row image directly to a CSV line, without intermediate values. A JSON line
-//! is built from the fields of that CSV line.
+//! The fast path that converts a full binlog row image or a result row directly to a CSV line, without intermediate
+//! values. A JSON line is built from the fields of that CSV line.
 //!
 //! The general encoder defines the correct output and errors. A function here returns `None` for rare, large or invalid
 //! input, and the general encoder then handles that value or row. `tests/image` checks that both paths agree.
@@ -11,9 +11,11 @@
 )]
 
 mod field;
+mod input;
 mod json;
 mod line;
 mod number;
+mod result;
 mod temporal;
 mod text;
 mod window;
@@ -23,9 +25,11 @@ use std::sync::Arc;
 
 use fearless_simd::{Level, dispatch};
 use millstream_binlog::{ColumnValue, Row, TableSchema};
+use millstream_wire::response::ColumnDefinition;
 
 use super::{EncodeError, Fault, KeySpan, Op, RowEncoder, RowMeta, ToJson};
 use crate::verify::LineSums;
+use input::Input;
 use line::{Buffers, LinePlan};
 
 thread_local! {
@@ -45,6 +49,7 @@ pub struct ImageEncoder {
 #[derive(Debug)]
 struct Table {
     schema: Arc<TableSchema>,
+    input: Arc<Input>,
     /// The target's ordinal of each column.
     shown: Vec<Option<usize>>,
     line: Option<LinePlan>,
@@ -64,9 +69,33 @@ impl ImageEncoder {
     /// maps each column of `schema` to its ordinal in that subset.
     #[must_use]
     pub fn new(rows: &RowEncoder, schema: &Arc<TableSchema>, ordinals: Option<&[Option<usize>]>) -> Self {
+        Self::of(rows, schema, Input::Image, ordinals)
+    }
+
+    /// Like [`new`](Self::new), but its images are the packets of a binary result with these `columns`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn for_result(
+        rows: &RowEncoder,
+        schema: &Arc<TableSchema>,
+        columns: &[ColumnDefinition],
+        ordinals: Option<&[Option<usize>]>,
+    ) -> Self {
+        Self::of(rows, schema, Input::Result(columns.into()), ordinals)
+    }
+
+    /// Whether this encoder was created [for a result](Self::for_result) with these columns.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn reads_result(&self, columns: &[ColumnDefinition]) -> bool {
+        matches!(&*self.table.input, Input::Result(own) if **own == *columns)
+    }
+
+    fn of(rows: &RowEncoder, schema: &Arc<TableSchema>, input: Input, ordinals: Option<&[Option<usize>]>) -> Self {
+        let input = Arc::new(input);
         let shown = ordinals.map_or_else(|| (0..schema.columns.len()).map(Some).collect(), <[_]>::to_vec);
-        let line = LinePlan::new(schema, &rows.plan, |ordinal| *shown.get(ordinal)?);
-        let table = Arc::new(Table { schema: Arc::clone(schema), shown, line });
+        let line = LinePlan::new(schema, &input, &rows.plan, |ordinal| *shown.get(ordinal)?);
+        let table = Arc::new(Table { schema: Arc::clone(schema), input, shown, line });
         Self { rows: rows.clone(), table, schema_at: Arc::as_ptr(schema).addr() }
     }
 
@@ -132,6 +161,7 @@ impl ImageEncoder {
     }
 
     /// Tries the fast path for one image. `prefix_len` is the length of the event's shared prefix in the line buffer.
+    #[inline(always)]
     fn fast_path(
         &mut self,
         buffers: &mut Buffers,
@@ -176,7 +206,22 @@ impl Table {
         meta: &RowMeta<'_>,
         out: &mut Vec<u8>,
     ) -> Result<KeySpan, EncodeError> {
-        let values = Row::of_image(image, &self.schema).values();
+        match &*self.input {
+            Input::Image => self.encode(rows, Row::of_image(image, &self.schema).values(), computed, meta, out),
+            Input::Result(columns) => {
+                self.encode(rows, input::result_values(&self.schema, columns, image), computed, meta, out)
+            }
+        }
+    }
+
+    fn encode<'r>(
+        &self,
+        rows: &mut RowEncoder,
+        values: impl Iterator<Item = (usize, ColumnValue<'r>)> + Clone,
+        computed: &[(usize, ColumnValue<'r>)],
+        meta: &RowMeta<'_>,
+        out: &mut Vec<u8>,
+    ) -> Result<KeySpan, EncodeError> {
         let shown = values.filter_map(|(ordinal, value)| Some(((*self.shown.get(ordinal)?)?, value)));
         let encoded = if computed.is_empty() {
             rows.encode(shown, meta, out)

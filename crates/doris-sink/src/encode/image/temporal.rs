@@ -25,7 +25,14 @@ impl Fraction {
         if self.digits == 0 {
             return Some(at);
         }
-        let micros = image.big(from, self.bytes) as u32 * u32::from(self.unit);
+        self.write_micros(image.big(from, self.bytes) as u32 * u32::from(self.unit), out, at)
+    }
+
+    #[inline(always)]
+    pub(super) fn write_micros(self, micros: u32, out: &mut Window, at: usize) -> Option<usize> {
+        if self.digits == 0 {
+            return (micros < 1_000_000).then_some(at);
+        }
         let at = out.put(at, *b".");
         six(out, at, micros);
         (micros < 1_000_000).then_some(at + usize::from(self.digits))
@@ -47,7 +54,7 @@ fn any_day(out: &mut Window, at: usize, [year, month, day]: [u32; 3]) -> usize {
 
 /// Writes a date. Returns `None` for February 29 and for invalid dates.
 #[inline(always)]
-fn day(out: &mut Window, at: usize, date @ [year, month, day]: [u32; 3]) -> Option<usize> {
+pub(super) fn day(out: &mut Window, at: usize, date @ [year, month, day]: [u32; 3]) -> Option<usize> {
     const DAYS: [u8; 16] = [0, 31, 28, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31, 0, 0, 0];
     (year <= 9999 && day.wrapping_sub(1) < u32::from(*DAYS.get(month as usize)?)).then(|| any_day(out, at, date))
 }
@@ -55,7 +62,13 @@ fn day(out: &mut Window, at: usize, date @ [year, month, day]: [u32; 3]) -> Opti
 /// Writes a time that is packed as hours, 6 bits of minutes and 6 bits of seconds.
 #[inline(always)]
 fn clock(out: &mut Window, at: usize, packed: u32, hours: u32) -> Option<usize> {
-    let parts @ [hour, minute, second] = [packed >> 12, packed >> 6 & 63, packed & 63];
+    time_of_day(out, at, [packed >> 12, packed >> 6 & 63, packed & 63], hours)
+}
+
+/// Writes a time of fewer than `hours` hours.
+#[inline(always)]
+pub(super) fn time_of_day(out: &mut Window, at: usize, parts: [u32; 3], hours: u32) -> Option<usize> {
+    let [hour, minute, second] = parts;
     (hour < hours && minute < 60 && second < 60).then(|| out.put(at, triple(parts, b':')))
 }
 

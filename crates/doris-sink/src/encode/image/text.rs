@@ -9,6 +9,7 @@ use millstream_binlog::Charset;
 
 use super::window::Window;
 use crate::encode::csv;
+use crate::encode::value::Member;
 
 /// Copies text and returns whether it is ASCII. Returns `None` if it may contain a CSV separator.
 #[inline(always)]
@@ -124,7 +125,11 @@ pub(super) fn hex<S: Simd>(simd: S, image: &Window, bytes: Range<usize>, out: &m
 pub(super) struct ShortLabel([u8; 32]);
 
 impl ShortLabel {
-    pub(super) fn new(text: &[u8]) -> Option<Self> {
+    pub(super) fn all(labels: &[Member]) -> Option<Box<[Self]>> {
+        labels.iter().map(|label| Self::new(&label.text)).collect()
+    }
+
+    fn new(text: &[u8]) -> Option<Self> {
         let mut block = [b','; 32];
         block[..30].get_mut(..text.len())?.copy_from_slice(text);
         block[31] = text.len() as u8;

@@ -1,6 +1,7 @@
 //! Checks that every row passes through its target's column mapping, on every code path.
 
 use millstream_doris_sink::client::LoadBody;
+use millstream_wire::response::{ColumnDefinition, RowFormat};
 
 use super::accounting_tests::{DELETE, INSERT, Kind, capturing, close, write};
 use super::*;
@@ -29,17 +30,23 @@ fn chunk(dispatcher: &mut Dispatcher) {
     let schema = Arc::clone(&dispatcher.table(0.into()).unwrap().schema);
     let row =
         BufferedRow::Stream(millstream_binlog::Row::of_image(&image, &schema).share(&Bytes::new(), &schema).into());
-    dispatcher
-        .emit_chunk(
-            Entry {
-                table: GroupId(0),
-                chunk: crate::merge::ChunkId(0),
-                range: KeyRange::default(),
-                rows: vec![(vec![1].into(), row)],
-            },
-            &[0.into()],
-        )
-        .unwrap();
+    emit_chunk(dispatcher, vec![row]);
+}
+
+fn emit_chunk(dispatcher: &mut Dispatcher, rows: Vec<BufferedRow>) {
+    let rows = (1..).zip(rows).map(|(key, row)| (vec![key].into(), row)).collect();
+    let entry = Entry { table: GroupId(0), chunk: crate::merge::ChunkId(0), range: KeyRange::default(), rows };
+    dispatcher.emit_chunk(entry, &[0.into()]).unwrap();
+}
+
+/// A result row whose value claims to have 30 bytes, and has `bytes`.
+fn selected(id: u8, bytes: usize) -> BufferedRow {
+    let columns = [
+        ColumnDefinition { column_type: millstream_wire::response::ColumnType::LONG, ..ColumnDefinition::text("id") },
+        ColumnDefinition::text("v"),
+    ];
+    let packet = [&[0, 0, id, 0, 0, 0, 30][..], &vec![b'x'; bytes]].concat();
+    BufferedRow::Select(millstream_wire::Row::new(packet.into(), columns.into(), RowFormat::Binary))
 }
 
 /// Inserts a row that is deferred until a full table scan ends. This requires a target in an atomic database: other
@@ -55,7 +62,8 @@ fn deferred_insert(dispatcher: &mut Dispatcher, bytes: usize) {
 #[test]
 fn a_replaced_column_is_in_no_load() {
     type Path = (&'static str, Kind, fn(&mut Dispatcher));
-    let paths: [Path; 8] = [
+    let paths: [Path; 9] = [
+        ("selected row", Kind::Live, |dispatcher| emit_chunk(dispatcher, vec![selected(1, 30)])),
         ("chunk", Kind::Live, chunk),
         ("encoder pool", Kind::Live, |dispatcher| write(dispatcher, INSERT, &[1], 30)),
         ("large event", Kind::Live, |dispatcher| write(dispatcher, INSERT, &[1], 200 << 10)),
@@ -82,5 +90,24 @@ fn a_replaced_column_is_in_no_load() {
         };
         assert!(shows_value(false), "{name}");
         assert!(!shows_value(true), "{name}");
+    }
+}
+
+#[test]
+fn a_malformed_selected_row_fails_its_target() {
+    for (kind, is_shaped) in [(Kind::Live, false), (Kind::Live, true), (Kind::JsonLines, false)] {
+        let dir = tempfile::tempdir().unwrap();
+        let mut dispatcher = capturing(kind, dir.path());
+        if is_shaped {
+            let target = dispatcher.target_mut(0.into()).unwrap();
+            target.mapping = RowMapping::shaped(shape_of(target.mapping.schema(), "filter = \"id > 0\""));
+        }
+
+        emit_chunk(&mut dispatcher, vec![selected(1, 30), selected(2, 29), selected(3, 30)]);
+
+        let (_, failure, _) = dispatcher.outputs.next_failed().unwrap();
+        assert_eq!(failure.why, crate::reason::StopReason::ValueRefused);
+        assert!(failure.text.contains("`v`"), "{}", failure.text);
+        assert!(dispatcher.outputs.next_failed().is_none());
     }
 }

@@ -104,6 +104,7 @@ pub(crate) struct Batcher {
     /// The rows in the encoder pool.
     encoding: Encoding,
     snapshot_jobs: JobQueue<snapshot::Job>,
+    result_encoders: snapshot::ResultEncoders,
     /// Targets that received rows from the encoder pool since it was last drained.
     appended: BTreeSet<TargetIndex>,
     /// Holds the rows that do not fit in memory.
@@ -166,6 +167,7 @@ impl Batcher {
             batches: 0,
             encoding: Encoding::reusing(spill_file.spare.clone()),
             snapshot_jobs: JobQueue::new(),
+            result_encoders: snapshot::ResultEncoders::default(),
             spill_file,
             room: usize::MAX,
             loads: 0,

@@ -406,6 +406,11 @@ impl Job {
             // Group the tasks by target, so that each encoder enters the CPU cache once. The stable sort keeps the row
             // order.
             self.tasks.sort_by_key(|task| task.written);
+        } else {
+            self.written
+                .iter_mut()
+                .filter(|written| written.expected.is_some())
+                .for_each(|written| written.lines.prefetch());
         }
 
         let data_of = |task: &Task| {
@@ -449,6 +454,7 @@ impl Job {
             }
         }
 
+        self.written.iter_mut().for_each(|written| written.lines.read_keys());
         self.buffers.clear();
         u64::try_from(self.kept).unwrap_or(u64::MAX)
     }

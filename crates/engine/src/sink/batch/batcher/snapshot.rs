@@ -3,15 +3,19 @@
 //! The chunk is complete in its batch when the call returns, so positions and memory are accounted as for single rows.
 
 use core::ops::Range;
+use std::collections::VecDeque;
 use std::sync::Arc;
 
-use millstream_binlog::{ColumnValue, Position};
-use millstream_doris_sink::{EncodeError, Lines, Op, RowEncoder, RowMeta};
+use millstream_binlog::{ColumnValue, Position, TableSchema};
+use millstream_doris_sink::{EncodeError, ImageEncoder, Lines, Op, RowEncoder, RowMeta};
+use millstream_wire::Row;
+use millstream_wire::response::RowFormat;
 
 use super::large::LARGE_ROW;
 use super::{Batcher, describe_origin, encoder_exited};
 use crate::counter::decrease;
 use crate::error::RunError;
+use crate::reason::StopReason;
 use crate::sink::batch::account::count;
 use crate::sink::batch::attached_target::{AttachedTarget, Writer};
 use crate::sink::batch::job_queue::Thread;
@@ -19,17 +23,47 @@ use crate::sink::batch::job_queue::Work;
 use crate::sink::index::TargetIndex;
 use crate::sink::mapping::RowMapping;
 use crate::sink::mapping::shaper::{ShapeError, Shaper, SourceChange};
+use crate::snapshot::values::Mismatch;
+use crate::topology::{FailureScope, TargetFailure};
 
 /// The size of the source rows in a job. The first job is smaller: it runs at once, and shows how much memory the others
 /// need.
 const JOB_BYTES: usize = 128 << 10;
 const FIRST_JOB_BYTES: usize = 8 << 10;
+/// The number of targets whose encoders are kept for their next chunks.
+const KEPT_ENCODERS: usize = 64;
 
-/// The full rows of a chunk, each with another key.
+/// The full rows of a chunk, each with another key. The selected ones come from one result.
 pub(crate) trait SnapshotRows: Send + Sync {
     /// The size of each row in bytes.
     fn sizes(&self) -> &[usize];
-    fn decode<'r>(&'r self, row: usize, values: &mut Vec<(usize, ColumnValue<'r>)>);
+    fn schema(&self) -> &Arc<TableSchema>;
+    /// The row as the chunk's SELECT has returned it, unless the binlog has changed it.
+    fn selected(&self, row: usize) -> Option<&Row>;
+    fn decode<'r>(&'r self, row: usize, values: &mut Vec<(usize, ColumnValue<'r>)>) -> Result<(), Mismatch>;
+}
+
+/// The fast encoders of the targets that have had the latest chunks, newest last.
+#[derive(Default)]
+pub(super) struct ResultEncoders(VecDeque<ImageEncoder>);
+
+impl ResultEncoders {
+    /// The encoder for the selected rows of a chunk, unless they must be decoded for the target's shape.
+    fn of(&mut self, rows: &dyn SnapshotRows, encoder: &RowEncoder, mapping: &RowMapping) -> Option<&ImageEncoder> {
+        let first = (0..rows.sizes().len()).find_map(|row| rows.selected(row))?;
+        if mapping.for_shaper().is_some() || first.format() != RowFormat::Binary {
+            return None;
+        }
+
+        let fits = |known: &ImageEncoder| known.is_of(encoder, rows.schema()) && known.reads_result(first.columns());
+        let known = self.0.iter().rposition(fits).and_then(|at| self.0.remove(at));
+        let new = || ImageEncoder::for_result(encoder, rows.schema(), first.columns(), mapping.ordinals());
+        if self.0.len() >= KEPT_ENCODERS {
+            self.0.pop_front();
+        }
+        self.0.push_back(known.unwrap_or_else(new));
+        self.0.back()
+    }
 }
 
 /// The metadata of a row in a chunk that is emitted `at` this position, from this sequence number on.
@@ -54,6 +88,7 @@ struct Input {
 }
 
 enum Failed {
+    Decode(Mismatch),
     Shape(Box<ShapeError>),
     Encode(EncodeError),
 }
@@ -63,6 +98,8 @@ pub(super) struct Job {
     input: Option<Arc<Input>>,
     rows: Range<usize>,
     encoder: RowEncoder,
+    /// The encoder for the rows that come from the SELECT.
+    result_encoder: Option<ImageEncoder>,
     lines: Lines,
     /// The number of rows that the filter has rejected.
     result: Result<u64, Failed>,
@@ -75,10 +112,21 @@ impl Job {
         let mut shaper = Shaper::default();
         let mut filtered = 0_u64;
 
-        for row in self.rows.clone() {
+        while let Some(row) = self.rows.next() {
             let meta = meta(at, *first_seq, row);
+
+            if let (Some(encoder), Some(first)) = (&mut self.result_encoder, rows.selected(row)) {
+                let following = core::iter::from_fn(|| {
+                    let next = rows.selected(self.rows.start)?;
+                    self.rows.next().map(|_| next)
+                });
+                let packets = core::iter::once(first).chain(following).map(|row| (Op::Read, &**row.packet()));
+                self.lines.push_images(encoder, packets, &meta).map_err(Failed::Encode)?;
+                continue;
+            }
+
             values.clear();
-            rows.decode(row, &mut values);
+            rows.decode(row, &mut values).map_err(Failed::Decode)?;
 
             let mut push = |op, values: &[(usize, ColumnValue<'_>)]| {
                 self.lines.push(&mut self.encoder, mapping.apply(values.iter().copied()), &RowMeta { op, ..meta })
@@ -106,7 +154,9 @@ impl Job {
 impl Work for Job {
     fn work(&mut self, _: Thread) {
         if let Some(input) = self.input.take() {
+            self.lines.prefetch();
             self.result = self.encode(&input);
+            self.lines.read_keys();
         }
     }
 }
@@ -149,17 +199,29 @@ impl Batcher {
             let mut values = Vec::new();
             for (row, size) in rows.sizes().iter().enumerate() {
                 values.clear();
-                rows.decode(row, &mut values);
+                if let Err(mismatch) = rows.decode(row, &mut values) {
+                    self.fail_for_mismatch(target, rows.schema(), mismatch);
+                    break;
+                }
                 self.emit_sized(target, &meta(at, first_seq, row), *size, || None, || Some(values.iter().copied()))?;
             }
             return Ok(());
         };
 
         let parts = split(rows.sizes());
+        let schema = Arc::clone(rows.schema());
+        let result_encoder = self.result_encoders.of(&*rows, encoder, mapping);
         let mut first = None::<(Job, usize)>;
         let input = Arc::new(Input { rows, mapping: mapping.clone(), at: at.clone(), first_seq });
         for (input, (rows, bytes)) in core::iter::repeat_n(Some(input), parts.len()).zip(parts) {
-            let mut job = Job { input, rows, encoder: encoder.clone(), lines: Lines::default(), result: Ok(0) };
+            let mut job = Job {
+                input,
+                rows,
+                encoder: encoder.clone(),
+                result_encoder: result_encoder.cloned(),
+                lines: Lines::default(),
+                result: Ok(0),
+            };
             let Some((sample, sampled)) = &first else {
                 job.work(Thread::Main);
                 first = Some((job, bytes));
@@ -175,6 +237,7 @@ impl Batcher {
         while let Some(job) = first.take().map(|(job, _)| job).or_else(|| self.snapshot_jobs.take()) {
             match job.result {
                 Ok(filtered) => self.append_snapshot_rows(target, job.lines, filtered),
+                Err(Failed::Decode(mismatch)) => self.fail_for_mismatch(target, &schema, mismatch),
                 Err(Failed::Shape(e)) => {
                     self.fail_for_shape_error(target, &e, &describe_origin(&meta(at, first_seq, 0)), None)
                 }
@@ -184,6 +247,12 @@ impl Batcher {
             }
         }
         if self.snapshot_jobs.pending() == 0 { Ok(()) } else { Err(encoder_exited()) }
+    }
+
+    fn fail_for_mismatch(&mut self, target: TargetIndex, schema: &TableSchema, Mismatch { ordinal, what }: Mismatch) {
+        let column = schema.columns.get(ordinal).map_or("", |column| column.name.as_str());
+        let text = format!("column `{column}` of a selected row of {}.{}: {what}", schema.database, schema.table);
+        self.fail(target, TargetFailure { why: StopReason::ValueRefused, text, cause: FailureScope::Source }, None);
     }
 
     fn append_snapshot_rows(&mut self, target: TargetIndex, lines: Lines, filtered: u64) {
