@@ -28,6 +28,9 @@ assert.match(await figure("Source host").innerText(), /^127\.0\.0\.1:\d+$/);
 assert.equal(await figure("Last change of host").count(), 0);
 assert.match(await page.locator("#snapshot").innerText(), /Snapshot \d+ %.*of about [\d,]+ rows/s);
 assert.match(await page.locator("#tables").innerText(), /z<img src=x onerror=alert\(1\)>/);
+const events = await page.locator("#events").innerText();
+assert.match(events, /\d{4}-\d\d-\d\d \d\d:\d\d:\d\d UTC\s+error\s+ops_http\.a: up_ops_http\.a was quarantined.*E0204/);
+assert.match(events, /z<img src=x onerror=alert\(1\)>: it was quarantined/);
 assert.equal(await page.locator("img").count(), 0);
 await page.locator("figcaption", { hasText: /Snapshot rows\s*[1-9]/ }).waitFor();
 assert.match(await page.locator("polyline").nth(2).getAttribute("points"), /^[\d., ]+$/);
@@ -96,6 +99,17 @@ real.source_host = { ...real.source_host, address: "db2:3306", last_change: { at
 await show("moved", () => ({}));
 assert.equal(await figure("Source host").innerText(), "db2:3306");
 assert.match(await figure("Last change of host").innerText(), /^\d+ min.* ago, from db1:3306$/);
+
+// The newest events come first, and the others on request.
+real.events = Array.from({ length: 12 }, (_, i) => ({ at, kind: "schema_change", table: null, text: `number ${i}` }));
+await show("events", () => ({}));
+const texts = () => page.locator("#events p").allInnerTexts();
+assert.deepEqual(await texts(), ["number 11", "number 10", "number 9", "number 8", "number 7"]);
+await page.getByRole("button", { name: "show all 12" }).click();
+assert.equal((await texts()).at(-1), "number 0");
+real.events = [];
+await show("quiet", () => ({}));
+assert.ok(await page.locator("#recent").isHidden());
 
 assert.deepEqual(faults, []);
 await browser.close();

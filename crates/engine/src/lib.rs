@@ -49,6 +49,7 @@ pub mod merge;
 pub(crate) mod metrics;
 pub(crate) mod mutants;
 mod mutex;
+mod notice;
 pub mod offset;
 pub mod pipeline;
 mod planner;

@@ -2,6 +2,7 @@
 
 mod commands;
 mod counters;
+mod events;
 mod health;
 mod http;
 mod load_frequency;

@@ -247,8 +247,8 @@ fn resync_ends_a_quarantine() {
     done(&rig, &["resync", "--truncate", "any6.a"]);
     engine.logs("released from quarantine");
     engine.wait_until("live tables", || {
-        let output = rig.control(&["status"]);
-        output.exit.success() && output.stdout.contains("any6.a  live") && !output.stdout.contains("quarantined")
+        let status = rig.status_text();
+        status.contains("any6.a  live") && !status.contains("quarantined")
     });
     engine.stop();
     rig.run_well();

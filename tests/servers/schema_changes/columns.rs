@@ -2,7 +2,7 @@
 
 use millstream_tests::server;
 
-use millstream_tests::rig::{assert_says, plain, report, rigs};
+use millstream_tests::rig::{plain, report, rigs};
 
 #[test]
 fn columns_are_added_under_load() {
@@ -15,7 +15,7 @@ fn columns_are_added_under_load() {
         });
         let report = report(&output);
         assert!(report["snapshot_rows"] == 0 && report["skipped"]["schema_change_followed"] == 4, "{report}");
-        assert_says(&rig.status_text(), &["ADD d INT DEFAULT 4", "up_sc_add.t gets the same column changes"]);
+        rig.await_event("ADD d INT DEFAULT ?, ALGORITHM = COPY; up_sc_add.t gets the same column changes");
     }
 }
 

@@ -26,7 +26,7 @@ fn a_rebuild_that_has_ended_or_never_began_is_not_reported_as_running() {
         for table in ["kept", "own"] {
             assert!(!reason(&rig, table).contains("being rebuilt"), "{}", rig.status_text());
         }
-        assert_says(&reason(&rig, "kept"), &["MODIFY id BIGINT"]);
+        rig.await_event("schema_change $db.kept: ALTER TABLE kept MODIFY id BIGINT");
         rig.follow_advice("own");
         rig.ends_equal(&["kept", "own"]);
     }

@@ -73,7 +73,7 @@ fn shards_with_the_same_ids_are_exact_through_kills_and_share_one_load() {
     rig.top = format!("http.listen = \"{at}\"");
     let mut engine = rig.start();
     engine.logs("status page");
-    let status = rig.succeeds(&["status"]).stdout;
+    let status = rig.status_text();
     let live = if is_long() { "shards: 1,000 live" } else { "shards: 40 live" };
     assert!(!status.contains("many.t_") && status.contains(live), "{status}");
     rig.source_sql("UPDATE t_0 SET v = 10 WHERE id = 9; UPDATE t_1 SET v = 10 WHERE id = 9");

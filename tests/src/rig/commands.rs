@@ -86,9 +86,27 @@ impl Rig {
         status
     }
 
-    /// The output of `status`.
+    /// What `status` says about the present: its output without the recent events.
     pub fn status_text(&self) -> String {
-        self.command(&["status"]).stdout
+        let text = self.command(&["status"]).stdout;
+        text.split("\nTIME  ").next().unwrap_or_default().to_owned()
+    }
+
+    /// The recent events, from the oldest to the newest, each as `KIND TABLE: TEXT`.
+    pub fn events(&self) -> Vec<String> {
+        let describe = |event: &Value| {
+            let [kind, table, text] = ["kind", "table", "text"].map(|member| event[member].as_str().unwrap_or("-"));
+            format!("{kind} {table}: {text}")
+        };
+        self.status()["events"].as_array().into_iter().flatten().map(describe).collect()
+    }
+
+    /// Waits for a recent event that contains `text`.
+    #[track_caller]
+    pub fn await_event(&self, text: &str) {
+        let text = self.expand(text);
+        let is_listed = wait::within(PATIENCE, || self.events().iter().any(|event| event.contains(&text)));
+        assert!(is_listed, "{text:?} is not in {:#?}", self.events());
     }
 
     /// The entry in [`Self::status`] for a table of the source database, or null.

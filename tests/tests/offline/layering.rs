@@ -30,6 +30,7 @@ const ENGINE_LAYERS: &[&str] = &[
     "tasks",
     "failpoint",
     "metrics",
+    "notice",
     "random",
     "error",
     "reason",

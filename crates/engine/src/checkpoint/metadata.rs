@@ -13,6 +13,8 @@ pub(crate) enum MetadataKey {
     LastStop,
     /// When the last run stopped cleanly. It is null from the start of a run until then.
     CleanStop,
+    /// The recent events, for `status`.
+    Events,
     /// The targets whose first snapshot may be unfinished. With at-least-once delivery, their stored positions look like
     /// those of a resync.
     FirstSnapshots,
@@ -107,6 +109,7 @@ impl MetadataKey {
             Self::LastStop
             | Self::FirstSnapshots
             | Self::CleanStop
+            | Self::Events
             | Self::SnapshotRows
             | Self::CheckedTargets
             | Self::Worker
@@ -177,6 +180,7 @@ impl MetadataKey {
             Self::ProtectedTables => "remark/protected_tables",
             Self::LastStop => "remark/last_stop",
             Self::FirstSnapshots => "remark/first_snapshots",
+            Self::Events => "remark/events",
             Self::CleanStop => "remark/clean_stop",
             Self::CheckedTargets => "remark/checked_targets",
             Self::PostponedChecks => "remark/postponed_checks",

@@ -80,8 +80,8 @@ pub(crate) struct TableNotes {
     pub(crate) since: Option<SourceOffset>,
     /// Set if the schema was read from the catalog. The schema may already reflect statements up to this position.
     pub(crate) from_catalog: Option<LogPlace>,
-    /// The last DDL statement that was applied, and the action taken.
-    pub(crate) last: Option<String>,
+    /// Whether a DDL statement or a change of the settings was applied.
+    pub(crate) was_altered: bool,
     /// The source's column names at the time of a quarantine. The quarantined Doris tables still have these columns.
     pub(crate) frozen_columns: Vec<String>,
     /// The old Doris tables that were kept after rebuilds, as (database, table).
@@ -125,9 +125,6 @@ fn add_names(to: &mut Vec<String>, names: impl IntoIterator<Item = String>) {
 
 impl TableNotes {
     pub(crate) const SCHEMA_CHANGED: &str = "the table's schema or settings have changed for its other targets";
-    /// The text that follows a target's name in `last` when the target's rebuild begins.
-    pub(crate) const REBUILDING: &str =
-        "is being rebuilt in a new table (the old table keeps its last consistent rows until the rebuild finishes)";
 
     pub(crate) fn target(&self, sink: &QualifiedName) -> &TargetNotes {
         self.targets.get(sink)
@@ -241,7 +238,7 @@ impl TableNotes {
         self.history_end = None;
         self.keeps_rows = false;
         self.rebuild_refused = false;
-        self.last = None;
+        self.was_altered = false;
     }
 
     /// Records that upsert targets keep rows that are missing from the source, with sequence numbers up to `up_to`.

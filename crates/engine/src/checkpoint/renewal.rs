@@ -189,19 +189,7 @@ impl DetachedTable {
 
     /// Returns the `TableNotes` to use when the table is captured again.
     pub(crate) fn next_notes(&self) -> TableNotes {
-        // For an altered table, the trigger's text may include advice to the user that is obsolete by now.
-        let cause = if self.trigger == Trigger::Resync {
-            "after a resync or retry".to_owned()
-        } else if self.altered {
-            "its schema was reloaded".to_owned()
-        } else {
-            format!("schema change {:?}", self.trigger.as_str())
-        };
-        TableNotes {
-            last: Some(format!("{cause}: the table needed a new snapshot")),
-            renamed_to: None,
-            ..self.notes.clone()
-        }
+        TableNotes { was_altered: true, renamed_to: None, ..self.notes.clone() }
     }
 
     /// Whether the table was never captured, and only has the rows of the shard that was renamed to it.

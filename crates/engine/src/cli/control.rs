@@ -195,6 +195,7 @@ fn stored_overview(pipeline: &Locator, store: &Store<impl Backend>, ownership: O
         clean_stop: clean_stop.flatten().filter(|_| stop.is_none()),
         stop,
         source_host: store.metadata(MetadataKey::SourceHost).unwrap_or_default(),
+        events: store.metadata(MetadataKey::Events).unwrap_or_default().unwrap_or_default(),
         disk: Disk::of(&pipeline.state_dir),
         ownership,
         detail,

@@ -34,6 +34,11 @@ impl Dispatcher {
         Some((self.events.pop_front()?, None))
     }
 
+    /// Takes what the transitions have reported as recent events.
+    pub(crate) fn take_notices(&mut self) -> impl Iterator<Item = crate::notice::Notice> + use<> {
+        self.topology.take_notices().into_iter()
+    }
+
     /// Applies an event at `now`, in seconds of Unix time. The actions must be carried out before anything else happens.
     pub(crate) fn transition(
         &mut self,

@@ -13,7 +13,8 @@
  *   source_host: ?SourceHost, host: ?string, version: ?string, config_file: ?string, store: ?Link, owner: ?string, standbys: ?string[],
  *   lag_seconds: ?number, backlog_bytes: ?number, last_commit: ?string, log_retention_seconds: ?number, snapshot: ?Snapshot,
  *   disk: ?{free_bytes: number, size_bytes: number}, position: ?string, durable: string, health: string, findings: Finding[],
- *   verification?: {targets: number, equal: number}, tables: Table[]}} Status
+ *   verification?: {targets: number, equal: number}, tables: Table[], events: RecentEvent[]}} Status
+ * @typedef {{at: string, kind: string, table: ?string, text: string}} RecentEvent
  * @typedef {{kind: string, label: string, text: string, fix: ?string, count: number}} Finding
  * @typedef {{title: string, reason: string, fix: ?string, tone?: string}} Card
  * @typedef {{time: number, lag_seconds: ?number, changes: number, snapshot_rows: number, loads: number}} Sample
@@ -21,6 +22,9 @@
 
 const REFRESH_MS = 2000;
 const MOST_TABLES = 200;
+const LATEST_EVENTS = 5;
+/** @type {Record<string, string>} */
+const EVENT_TONES = { error: "bad", difference: "bad", host: "warn", recovery: "good" };
 /** The kinds of findings that the list of tables also shows. Each gets at most `MOST_CARDS` cards. */
 const TABLE_KINDS = ["quarantined", "differs", "delayed", "refused"];
 const MOST_CARDS = 3;
@@ -53,6 +57,9 @@ const TONES = {
 
 /** @type {Table[]} */
 let tables = [];
+/** @type {RecentEvent[]} From the newest to the oldest. */
+let events = [];
+let showsAllEvents = false;
 /** The engine's clock at the last answer, in milliseconds: the browser's may be wrong. */
 let now = Date.now();
 /** @type {Sample[]} */
@@ -318,6 +325,21 @@ function drawTables() {
   fill("tables", shown.map(({ table }) => row(table)));
 }
 
+/** @param {RecentEvent} event */
+function eventRow({ at, kind, table, text }) {
+  const time = element("time", "dim", at.replace("T", " ").replace("Z", " UTC"));
+  const badge = element("span", `badge ${EVENT_TONES[kind] ?? "busy"}`, kind.replace("_", " "));
+  const subject = table === null ? [] : [element("strong", "", table), ": "];
+  return element("li", "", time, badge, element("p", "", ...subject, ...withCommands(text)));
+}
+
+function drawEvents() {
+  byId("recent").hidden = !events.length;
+  byId("all-events").hidden = events.length <= LATEST_EVENTS;
+  byId("all-events").textContent = showsAllEvents ? "show fewer" : `show all ${events.length}`;
+  fill("events", (showsAllEvents ? events : events.slice(0, LATEST_EVENTS)).map(eventRow));
+}
+
 /**
  * @param {string} text
  * @param {string} color
@@ -334,6 +356,7 @@ function drawState(text, color) {
  */
 function draw(status, history) {
   [tables, samples, configFile] = [status.tables, history, shellWord(status.config_file ?? "FILE")];
+  events = [...status.events].reverse();
   byId("pipeline").textContent = status.pipeline;
   byId("doing").textContent = visible(status.doing ?? "");
   byId("process").textContent = visible([status.host, status.version && `version ${status.version}`].filter(Boolean).join(" · "));
@@ -343,6 +366,7 @@ function draw(status, history) {
   fill("figures", figures(status));
   fill("snapshot", status.snapshot ? snapshot(status.snapshot) : []);
   drawPlots();
+  drawEvents();
   drawTables();
 }
 
@@ -367,6 +391,10 @@ async function refresh() {
 }
 
 filter.addEventListener("input", drawTables);
+byId("all-events").addEventListener("click", () => {
+  showsAllEvents = !showsAllEvents;
+  drawEvents();
+});
 document.addEventListener("click", ({ target }) => {
   const tag = target instanceof HTMLElement && target.dataset.tag;
   if (!tag) return;

@@ -1,8 +1,10 @@
 //! Decides which errors end a pipeline that has run before, and stores how a run has ended.
 //! docs/reference/commands.md has the same list.
 
+use super::events;
 use crate::checkpoint::{DynStore, MetadataKey, StoreError};
 use crate::error::RunError;
+use crate::notice::Notice;
 use crate::reason::StopReason;
 use crate::status::gaps::Gap;
 use crate::status::{Board, Problem, Time};
@@ -13,7 +15,8 @@ pub(super) fn has_run(store: &DynStore<'_>) -> bool {
 }
 
 /// Makes `status` report an unknown end, unless the run stores another one.
-pub(super) fn remember_start(store: &mut DynStore<'_>) -> Result<(), StoreError> {
+pub(super) fn remember_start(store: &mut DynStore<'_>, board: &Board) -> Result<(), StoreError> {
+    events::restore(store, board);
     store.clear_metadata(MetadataKey::LastStop)?;
     match store.metadata::<Option<Time>>(MetadataKey::CleanStop)? {
         Some(None) => Ok(()),
@@ -21,16 +24,19 @@ pub(super) fn remember_start(store: &mut DynStore<'_>) -> Result<(), StoreError>
     }
 }
 
-pub(super) fn remember_clean_stop(store: &mut DynStore<'_>) {
-    if let Err(reason) = store.set_metadata(MetadataKey::CleanStop, &Time::now()) {
+pub(super) fn remember_clean_stop(store: &mut DynStore<'_>, board: &Board) {
+    let stored = events::save(store, board).and_then(|()| store.set_metadata(MetadataKey::CleanStop, &Time::now()));
+    if let Err(reason) = stored {
         tracing::warn!(%reason, "cannot record the clean stop; `millstream status` will report an unknown end");
     }
 }
 
 /// Stores why a run ended, for `status`. If that write fails, only the returned error reports it.
-pub(super) fn remember_stop(store: &mut DynStore<'_>, e: &RunError) {
+pub(super) fn remember_stop(store: &mut DynStore<'_>, board: &Board, e: &RunError) {
     if e.reason() != Some(StopReason::OtherPipeline) && matches!(store.read(), Ok(Some(_))) {
         store.set_metadata(MetadataKey::LastStop, &Problem::stop(e)).ok();
+        board.record(Notice::error("the pipeline has stopped", e.reason(), e.problem()));
+        events::save(store, board).ok();
     }
 }
 

@@ -12,6 +12,7 @@ mod clear_text;
 mod clock;
 mod driver;
 mod ending;
+mod events;
 mod gone;
 mod masks;
 mod memory_tables;
@@ -45,6 +46,7 @@ pub use crate::{control, failpoint as hooks};
 
 use crate::error::{Fix, chain};
 use crate::failpoint::Hooks;
+use crate::notice::Notice;
 use crate::status::{Board, Phase, Side};
 use crate::tasks::supervise;
 use session::RunContext;
@@ -193,6 +195,7 @@ pub(crate) async fn check_and_run(
         attempts(config, options, &mut store, &mut session, stop).await
     };
     let ended = with_progress_and_stop(config, Box::pin(work), observer, request, sender, terminal).await;
+    let board = session.board.clone();
     let ended = ended.map(|report| session.finish(report));
 
     match &ended {
@@ -203,7 +206,7 @@ pub(crate) async fn check_and_run(
                 std::fs::remove_dir(dir).ok();
             }
         }
-        Err(e) => ending::remember_stop(&mut store, e),
+        Err(e) => ending::remember_stop(&mut store, &board, e),
         Ok(_) => {}
     }
     ended
@@ -298,6 +301,8 @@ fn report_retry(board: &Board, error: &RunError, pause: Duration) {
         }
         let cause = error.source().filter(|_| side == Side::Doris).unwrap_or(error);
         board.outage(side, Duration::ZERO, &chain(cause), Fix::of(error));
+    } else if error.better_host().is_none() {
+        board.record(Notice::error("the pipeline restarts", error.reason(), error.problem()));
     }
 
     board.enter(Phase::Waiting, Some(format!("preparing to restart from the last checkpoint ({error})")));
@@ -341,7 +346,7 @@ async fn attempts(
             // Whatever the result, nothing after that transaction can be delivered.
             (_, Some((_, stopped))) => return Err(stopped),
             (Ok(()), None) => {
-                ending::remember_clean_stop(store);
+                ending::remember_clean_stop(store, &session.board);
                 return Ok(carried.total);
             }
             (Err(e), None) => {
@@ -378,6 +383,8 @@ async fn attempts(
         let pause = backoff.next(&mut fastrand::Rng::new());
         session.board.interrupted((&carried.total).into());
         report_retry(&session.board, &error, pause);
+        // The next attempt reports a state that cannot be written.
+        events::save(store, &session.board).ok();
 
         let mut stop = stop.clone();
         tokio::select! {

@@ -30,7 +30,7 @@ pub(super) async fn wait(
     let mut pauses = Backoff::new(Duration::from_secs(1), Duration::from_secs(30));
     if matches!(store.read(), Ok(Some(state)) if state.name == config.name) {
         // The preflight reports a state that cannot be written.
-        super::ending::remember_start(store).ok();
+        super::ending::remember_start(store, board).ok();
     }
 
     loop {

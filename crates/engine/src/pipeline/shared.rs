@@ -17,6 +17,7 @@ use crate::pipeline::{RunOptions, attempts, ending, ready, with_progress_and_sto
 use crate::reason::StopReason;
 use crate::standby::{DirectoryLock, Member, blocking};
 use crate::status::Side;
+use crate::status::events::Events;
 use crate::verify::files;
 
 /// How long a shutdown that has timed out still tries to release the lease, so that a standby need not wait for it to
@@ -94,6 +95,8 @@ impl Run<'_> {
     async fn work(&mut self, lease: &Lease) -> Option<Result<Report, RunError>> {
         let Self { config, options, session, member, stop, .. } = self;
         let mut store = Store::new(lease.clone());
+        // The previous active process has stored the pipeline's events. Those of a standby concern only itself.
+        session.board.events(|events| *events = Events::default());
         let moved_in = take_over_verify_files(member.seat(), &mut store);
 
         let work = async {
@@ -107,7 +110,7 @@ impl Run<'_> {
             () = member.own(lease) => return None,
             ended = Box::pin(work) => ended,
         };
-        Some(ended.inspect_err(|e| ending::remember_stop(&mut store, e)))
+        Some(ended.inspect_err(|e| ending::remember_stop(&mut store, &session.board, e)))
     }
 }
 

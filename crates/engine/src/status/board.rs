@@ -13,7 +13,9 @@ use tokio::time::Instant;
 use crate::config::{Config, Sink};
 use crate::error::Fix;
 use crate::mutex::lock;
+use crate::notice::{Notice, NoticeKind};
 use crate::status::backlog::Backlog;
+use crate::status::events::Events;
 use crate::status::failures::Task;
 use crate::status::freshness::Reached;
 use crate::status::gaps::Gap;
@@ -26,7 +28,7 @@ use crate::status::source_host::SourceHost;
 use crate::status::time::Time;
 use crate::status::verdict::Proofs;
 use crate::status::watchdog::{Wait, Watchdog};
-use crate::text::rounded;
+use crate::text::{rounded, span};
 
 /// The interval between samples for the status page's plots, which cover one hour.
 const SAMPLE_SECONDS: f64 = 5.0;
@@ -131,6 +133,7 @@ struct Notes {
     snapshots: Snapshots,
     proofs: Proofs,
     history: VecDeque<Sample>,
+    events: Events,
     turned: Instant,
     /// When the main loop last reported its status.
     pulsed: Instant,
@@ -249,6 +252,7 @@ impl Board {
             snapshots: Snapshots::default(),
             proofs: Proofs::default(),
             history: VecDeque::new(),
+            events: Events::default(),
             turned: Instant::now(),
             pulsed: Instant::now(),
             watchdog: Watchdog::default(),
@@ -315,6 +319,13 @@ impl Board {
     /// The same for an error whose kind is known.
     pub(crate) fn outage(&self, side: Side, lasted: Duration, reason: &str, fix: Fix) {
         let now = Time::now();
+        let is_new = self.notes().link(side).is_some_and(|link| link.state != LinkState::Away);
+        if is_new {
+            let what = format!("{} is unavailable", side.name());
+            let cause = reason.strip_prefix(&format!("{what}: ")).unwrap_or(reason);
+            self.record(Notice::new(NoticeKind::Error, what).because(cause));
+        }
+
         if let Some(link) = self.notes().link(side) {
             link.report_outage(Time(now.0 - lasted.as_secs_f64()), reason, fix);
         }
@@ -373,6 +384,8 @@ impl Board {
         let outage = self.notes().link(side).and_then(|link| link.connected(Time::now()));
         if let Some(seconds) = outage {
             tracing::info!(away_seconds = rounded(seconds), "{} is available again", side.name());
+            let text = format!("{} is available again after {}", side.name(), span(seconds));
+            self.record(Notice::new(NoticeKind::Recovery, text));
         }
     }
 
@@ -509,6 +522,17 @@ impl Board {
         act(&mut self.notes().proofs)
     }
 
+    /// Adds a recent event that happens now.
+    pub(crate) fn record(&self, notice: Notice) {
+        let mut notes = self.notes();
+        let logs_values = notes.logs_values;
+        notes.events.add(notice, logs_values, Time::now());
+    }
+
+    pub(crate) fn events<T>(&self, act: impl FnOnce(&mut Events) -> T) -> T {
+        act(&mut self.notes().events)
+    }
+
     /// Records the result of a background task's attempt, for the log and for `status`.
     pub(crate) fn note(&self, task: Task, result: Result<(), impl ToString>) {
         self.notes().proofs.failures.note(task, result.err().map(|e| e.to_string()), Instant::now());
@@ -613,7 +637,8 @@ impl Board {
         let disk = Disk::of(&dir);
         // During an outage, no setting helps.
         detail.bottleneck.take_if(|_| summary.state != Phase::Running || !summary.outages().is_empty());
-        Overview { detail, disk, unproven, ..summary }
+        let events = self.notes().events.list().to_vec();
+        Overview { detail, disk, unproven, events, ..summary }
     }
 }
 

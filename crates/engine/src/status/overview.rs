@@ -9,6 +9,7 @@ use crate::reason::StopReason;
 use crate::status::backlog::Backlog;
 use crate::status::bottleneck::Bottleneck;
 use crate::status::delay::Delay;
+use crate::status::events::Event;
 use crate::status::gaps::Gap;
 use crate::status::link::{Link, LinkState};
 use crate::status::ownership::Ownership;
@@ -505,6 +506,8 @@ pub(crate) struct Overview {
     /// When the last run ended by request or at its end position.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) clean_stop: Option<Time>,
+    /// From the oldest to the newest.
+    pub(crate) events: Vec<Event>,
     #[serde(flatten)]
     pub(crate) detail: Tables,
 }

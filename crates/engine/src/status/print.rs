@@ -1,7 +1,9 @@
-//! Formats the status of a pipeline as plain text: a summary, the problems, details, and a line for each table.
+//! Formats the status of a pipeline as plain text: a summary, the problems, details, a line for each table, and the
+//! recent events.
 
 use crate::config::NameCase;
 use crate::config::selection::{Selected, select};
+use crate::status::events::Event;
 use crate::status::health::Finding;
 use crate::status::link::{Link, LinkState};
 use crate::status::overview::{Overview, Phase, Table, TargetOwners};
@@ -19,6 +21,9 @@ const BUSY_SHARDS: usize = 20;
 
 /// With more tables than the first number, only the second are listed, so that the problems stay in view.
 const MANY_TABLES: (usize, usize) = (40, 10);
+
+/// The number of events that are listed unless tables are named.
+const LATEST_EVENTS: usize = 5;
 
 /// The terminal size for `status --watch`.
 #[derive(Clone, Copy, Debug)]
@@ -77,6 +82,7 @@ impl Overview {
             lines.extend(details);
         }
         lines.extend(table_list(&tables, now, view, left(&lines)));
+        lines.extend(event_list(&self.events, view, left(&lines)));
         lines.iter().take(rows).map(|line| width::cut(&one_line(line), columns) + "\n").collect()
     }
 
@@ -262,6 +268,39 @@ fn table_list(tables: &[&Table], now: Time, view: View<'_>, rows: usize) -> Vec<
     lines
 }
 
+/// A header and as many of the newest events as fit into `rows` lines. Those of the whole pipeline concern every table.
+fn event_list(events: &[Event], view: View<'_>, rows: usize) -> Vec<String> {
+    let names = Vec::from_iter(events.iter().map(|event| [event.table.as_deref().unwrap_or_default()]));
+    let (selected, _) = select(view.tables, &names, NameCase::Insensitive);
+    let mut wanted = Vec::new();
+    for (event, how) in events.iter().zip(selected) {
+        if view.tables.is_empty() || event.table.is_none() || how != Selected::No {
+            wanted.push(event);
+        }
+    }
+
+    let most = if view.tables.is_empty() { LATEST_EVENTS } else { usize::MAX };
+    let fits = wanted.len().min(most).min(rows.saturating_sub(3));
+    if fits == 0 {
+        return Vec::new();
+    }
+
+    let row =
+        |time: &str, kind: &str, details: &str| format!("{time:20}  {kind:13}  {}", with_file(details, view.file));
+    let earlier = wanted.len().saturating_sub(fits);
+    let mut lines = vec![String::new(), row("TIME", "EVENT", "DETAILS")];
+    if earlier > 0 {
+        let all = with_file("`millstream status -c FILE '*.*'` lists all", view.file);
+        lines.push(format!("... {}; {all}", plural(earlier as u64, "earlier event")));
+    }
+
+    for Event { at, kind, table, text } in wanted.into_iter().skip(earlier) {
+        let details = table.as_ref().map_or_else(|| text.clone(), |table| format!("{table}: {text}"));
+        lines.push(row(&at.to_string(), kind.label(), &details));
+    }
+    lines
+}
+
 fn table_details(table: &Table, now: Time) -> String {
     let [done, reading, unread] = table.ranges;
     let parts = [
@@ -359,6 +398,31 @@ d.a       live        -> ods.t
         );
         let only = overview.text(NOW, View { tables: &["d.?".to_owned(), "!d.b".to_owned()], ..View::default() });
         assert!(only.contains("2 problems") && only.ends_with("DETAILS\nd.a    live      -> ods.t\n"), "{only}");
+    }
+
+    #[test]
+    fn the_latest_events_come_last_and_a_table_has_all_of_its_own() {
+        let event = |n: u32, table: Option<&str>| Event {
+            at: Time(n.into()),
+            kind: crate::notice::NoticeKind::SchemaChange,
+            table: table.map(str::to_owned),
+            text: format!("number {n}"),
+        };
+        let mut overview = running(vec![table("d.a", "live"), table("d.b", "live")]);
+        overview.events = vec![event(0, None), event(1, Some("d.a"))];
+        overview.events.extend((2..7).map(|n| event(n, Some("d.b"))));
+
+        let text = overview.text(NOW, View { file: Some("a.toml"), ..View::default() });
+        let start = "\n\nTIME                  EVENT          DETAILS
+... 2 earlier events; `millstream status -c a.toml '*.*'` lists all
+1970-01-01T00:00:02Z  schema change  d.b: number 2\n";
+        assert!(text.contains(start) && text.ends_with("d.b: number 6\n"), "{text}");
+
+        let text = overview.text(NOW, View { tables: &["d.a".to_owned()], ..View::default() });
+        let end = "DETAILS
+1970-01-01T00:00:00Z  schema change  number 0
+1970-01-01T00:00:01Z  schema change  d.a: number 1\n";
+        assert!(text.ends_with(end), "{text}");
     }
 
     #[test]

@@ -20,6 +20,7 @@ use crate::delivery::{TableMode, TargetNo, TargetState};
 use crate::error::RunError;
 use crate::key::KeyRange;
 use crate::mutants::Broken;
+use crate::notice::{Notice, NoticeKind};
 use crate::schema::account::Object;
 use crate::schema::ident::QualifiedName;
 
@@ -125,7 +126,8 @@ impl Topology {
             "table stopped: it matches source.tables but cannot be captured, so its rows are skipped. It is retried \
              after a DDL statement changes it, and at the next start"
         );
-        if source.refusal.replace(reason.clone()) != Some(reason) {
+        if source.refusal.replace(reason.clone()).as_ref() != Some(&reason) {
+            self.add_notice(Notice::new(NoticeKind::Error, "it was quarantined").because(&reason).of_table(name));
             self.persist_refusals();
         }
         self.actions.push(TableAction::CountRefusal);
@@ -391,7 +393,7 @@ impl Topology {
                     }
                     Resumption::Rebuild { requested } => {
                         let cause = RebuildCause { requested, trigger: renewal.trigger.clone() };
-                        let rebuild = self.begin_rebuild(&mut destination, since, cause);
+                        let rebuild = self.begin_rebuild(name, &mut destination, since, cause);
                         rebuild.last_own = detached.filter(|_| renewal.gone).and_then(|target| target.last);
                     }
                     Resumption::Continue => {
@@ -456,7 +458,7 @@ impl Topology {
             let is_loaded_as_it_is =
                 destination.rebuild.is_none() && !destination.is_reset() && !destination.is_quarantined();
             if is_loaded_as_it_is && notes.target(&destination.name).awaits_replacement {
-                self.begin_replacement(&mut destination);
+                self.begin_replacement(name, &mut destination);
             } else if old.is_none() && notes.target(&destination.name).has_earlier_shard_rows {
                 destination.take_shard_over(table.whole, barrier.sequence.change);
                 lasts.push((no, Some(barrier.sequence.change.saturating_sub(1))));
@@ -515,6 +517,7 @@ impl Topology {
             Some(_) => "table added again; starting a new snapshot",
         };
         tracing::info!(table = %name, live, "{done}");
+        self.announce(if request.is_any() { NoticeKind::Rebuild } else { NoticeKind::SchemaChange }, name, done);
         self.attach_targets(name, targets);
         Ok(())
     }

@@ -18,6 +18,7 @@ use crate::config::Reread;
 use crate::delivery::{TableMode, TargetNo, TargetOffset, TargetState};
 use crate::error::RunError;
 use crate::mutants::Broken;
+use crate::notice::NoticeKind;
 use crate::reason::StopReason;
 use crate::schema::hidden::has_column_name;
 use crate::schema::ident::QualifiedName;
@@ -42,10 +43,13 @@ impl Topology {
     /// Redirects a target's loads to a new Doris table. An earlier rebuild must have been abandoned.
     pub(super) fn begin_rebuild<'d>(
         &mut self,
+        source: &QualifiedName,
         destination: &'d mut Destination,
         since: TargetOffset,
         RebuildCause { requested, trigger }: RebuildCause,
     ) -> &'d mut Rebuild {
+        self.announce(NoticeKind::Rebuild, source, format!("the rebuild of {} has begun", destination.name));
+
         let table = rebuild_name(self.pipeline, &destination.name.table, &mut self.rng);
         destination.interrupted = false;
         destination.alter(vec![Step::Create], trigger);
@@ -60,8 +64,9 @@ impl Topology {
     }
 
     /// Starts a rebuild that replaces a pre-existing Doris table (`sink.on_existing`).
-    pub(super) fn begin_replacement(&mut self, destination: &mut Destination) {
+    pub(super) fn begin_replacement(&mut self, source: &QualifiedName, destination: &mut Destination) {
         self.begin_rebuild(
+            source,
             destination,
             TargetOffset::default(),
             RebuildCause::automatic(Trigger::other("sink.on_existing = replace")),
@@ -76,7 +81,8 @@ impl Topology {
         feeding: Option<Feeding>,
         context: &Context<'_>,
     ) -> Result<Vec<Leftover>, RunError> {
-        let source = self.source(self.source_of(no)?)?;
+        let name = self.source_of(no)?.clone();
+        let source = self.source(&name)?;
         let mut destination = self.destination(no)?.clone();
         let whole = source.is_scanned();
         let keeps_rows = source.notes.keeps_rows;
@@ -102,7 +108,7 @@ impl Topology {
                 (None, None) => None,
             };
 
-            let rebuild = self.begin_rebuild(&mut destination, since, RebuildCause { requested, ..cause });
+            let rebuild = self.begin_rebuild(&name, &mut destination, since, RebuildCause { requested, ..cause });
             // The new table of a target with kept rows gets every delete, also for keys that are not read yet.
             rebuild.has_gap = feed.is_none() && !(is_open && earlier.is_none() && keeps_rows);
             (rebuild.feed, rebuild.fed_from) = (feed, feed.map(|_| context.sequence));
@@ -454,6 +460,7 @@ impl Topology {
         let table = destination.name.clone();
         let mode = destination.mode;
         tracing::info!(%table, "rebuild done: the new table has replaced the old one");
+        self.announce(NoticeKind::Rebuild, &name, format!("the rebuild of {table} is complete"));
 
         if mode.is_history()
             && let (Some(dated), Some(from)) = (&old, rebuild.fed_from)
@@ -529,12 +536,9 @@ impl Topology {
             "Doris rejected a schema change"
         };
         tracing::warn!(%table, reason = why, "{what}; rebuilding the target in a new table");
+        // Doris may quote the statement with its defaults, so the event omits `why`.
+        self.announce(NoticeKind::Error, &name, format!("{what}, so {table} needs a rebuild"));
 
-        let statement = change.trigger.as_str();
-        if change.step().is_some_and(Step::is_cast) {
-            let last = format!("schema change {statement:?}: {what}, so {table} {}", TableNotes::REBUILDING);
-            self.source_mut(&name)?.notes.last = Some(last);
-        }
         self.rebuild_now(no, change.trigger.clone(), context)
     }
 

@@ -11,6 +11,7 @@ use crate::checkpoint::{TableUpdate, Trigger};
 use crate::config::Reread;
 use crate::delivery::{TargetKind, TargetNo, TargetState};
 use crate::error::RunError;
+use crate::notice::NoticeKind;
 use crate::schema::ident::QualifiedName;
 
 const CAUSE: &str = "an online migration";
@@ -59,6 +60,12 @@ impl Topology {
 
         if self.source(name)?.notes.suspected_target(id).is_some() {
             return self.confirm_gap(name, id);
+        }
+
+        if matches!(result, CheckResult::Equal) {
+            self.announce(NoticeKind::Verification, name, "equal after an automatic comparison");
+        } else {
+            self.announce(NoticeKind::Difference, name, "an automatic comparison could not prove it equal");
         }
 
         let notes = &mut self.source_mut(name)?.notes;

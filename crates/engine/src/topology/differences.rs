@@ -13,6 +13,7 @@ use super::{Destination, Topology};
 use crate::checkpoint::{Acceptance, Comparison, Difference, Doubt, Found, TableWrite};
 use crate::delivery::TargetNo;
 use crate::error::RunError;
+use crate::notice::NoticeKind;
 use crate::schema::ident::QualifiedName;
 
 /// Records what a comparison has found. Returns whether the user has to learn of it.
@@ -48,7 +49,7 @@ impl Topology {
         let table = destination.name.clone();
         let is_history = destination.mode.is_history();
         let name = self.source_of(no)?.clone();
-        let before = &self.target_notes(no)?.comparison;
+        let before = self.target_notes(no)?.comparison.clone();
 
         let mut after = before.clone();
         let ends_doubt = !is_history && before.doubt.is_some_and(|doubt| Some(doubt.id) == compared.doubt);
@@ -58,12 +59,14 @@ impl Topology {
             ComparedAs::Equal | ComparedAs::Repaired => {
                 if after.difference.take_if(|it| Some(it.id) == compared.difference).is_some() {
                     tracing::info!(%table, source = %name, "this target no longer differs from the source");
+                    self.announce(NoticeKind::Verification, &name, format!("{table} equals the source again"));
                 }
                 after.doubt.take_if(|_| ends_doubt);
             }
             ComparedAs::DiffersSoFar(found) | ComparedAs::Differs(found) => {
                 if record(&mut after, found, is_final, context.sequence) {
                     tracing::error!(%table, source = %name, "verification found a difference. `millstream status` shows the fix");
+                    self.announce(NoticeKind::Difference, &name, format!("verification found a difference in {table}"));
                 }
                 after.doubt.take_if(|_| ends_doubt && is_final);
             }
@@ -71,7 +74,7 @@ impl Topology {
                 after.doubt = after.doubt.map(|doubt| Doubt { has_failed: doubt.has_failed || ends_doubt, ..doubt });
             }
         }
-        if after == *before {
+        if after == before {
             return Ok(());
         }
 

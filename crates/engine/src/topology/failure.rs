@@ -11,6 +11,7 @@ use crate::config::Drops;
 use crate::delivery::{TableMode, TargetNo, TargetOffset};
 use crate::error::RunError;
 use crate::metrics::Quarantined;
+use crate::notice::{Notice, NoticeKind};
 use crate::reason::StopReason;
 use crate::schema::ident::QualifiedName;
 use crate::text::advice::argument;
@@ -167,6 +168,9 @@ impl Topology {
             self.abandon_parking(&name)?;
         }
 
+        let what = format!("{} was quarantined", target.target);
+        self.add_notice(Notice::error(&what, Some(failure.why), &failure.text).of_table(&name));
+
         let advice = self.recovery_advice(no, &name, self.source(&name)?, &target.reason);
         let resumable = self.resumable(no).map(|_| no);
         QuarantinedTarget { advice, target, as_of: None, resumable }.log();
@@ -285,6 +289,7 @@ impl Topology {
         }
 
         tracing::warn!(table = %name, reason = what, "reloading the table's schema and rebuilding its targets");
+        self.announce(NoticeKind::SchemaChange, name, "its new schema must be read from the source's catalog");
         self.release_table(name, Trigger::other(what), context, |renewal| renewal.altered = true)
     }
 

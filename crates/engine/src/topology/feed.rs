@@ -18,6 +18,7 @@ use crate::checkpoint::{Feed, Leftover, Overlap, TableWrite};
 use crate::delivery::{TargetNo, TargetState};
 use crate::error::RunError;
 use crate::key::KeyRange;
+use crate::notice::NoticeKind;
 use crate::offset::TargetOffset;
 use crate::reason::StopReason;
 use crate::schema::ident::QualifiedName;
@@ -206,8 +207,9 @@ impl Topology {
             return Ok(false);
         };
 
-        let text = format!("{} continues its history, because its rebuild failed: {why}", destination.name);
-        tracing::error!("{text}");
+        let text = format!("{} continues its history, because its rebuild failed", destination.name);
+        tracing::error!(reason = why, "{text}");
+        self.announce(NoticeKind::Error, &name, text);
 
         let is_copy = true;
         let leftovers = self.abandon_rebuild(no, is_copy)?;
@@ -228,7 +230,7 @@ impl Topology {
             self.actions.push(TableAction::Advance(feed));
         }
         self.drop_leftovers(leftovers);
-        self.change_notes(&name, |notes| notes.last = Some(text))?;
+        self.store_update(self.build_update(&name, [])?);
         Ok(true)
     }
 

@@ -11,6 +11,7 @@ use super::{Destination, SourceTable, Topology};
 use crate::checkpoint::{Difference, Doubt, FaultCause, GapCause, Severity, TableNotes};
 use crate::delivery::TargetNo;
 use crate::error::RunError;
+use crate::notice::NoticeKind;
 use crate::reason::StopReason;
 use crate::schema::ident::QualifiedName;
 
@@ -95,15 +96,17 @@ impl SourceTable {
     }
 }
 
-fn log_gap(table: &QualifiedName, source: &QualifiedName) {
-    tracing::error!(
-        %table,
-        %source,
-        "this target was restored, replaced or truncated in Doris, and lacks changes. `millstream status` shows how to repair it"
-    );
-}
-
 impl Topology {
+    fn announce_gap(&mut self, table: &QualifiedName, source: &QualifiedName) {
+        tracing::error!(
+            %table,
+            %source,
+            "this target was restored, replaced or truncated in Doris, and lacks changes. `millstream status` shows how to \
+             repair it"
+        );
+        self.announce(NoticeKind::Difference, source, format!("{table} was restored, replaced or truncated in Doris"));
+    }
+
     pub(super) fn went_back(&mut self, no: TargetNo, context: &Context<'_>) -> Result<(), RunError> {
         let Ok(destination) = self.destination(no) else { return Ok(()) };
         let name = self.source_of(no)?.clone();
@@ -115,7 +118,7 @@ impl Topology {
             return self.failed(no, &failure, context);
         }
 
-        log_gap(&table, &name);
+        self.announce_gap(&table, &name);
         self.change_notes(&name, |notes| notes.target_mut(&table).add_gap(GapCause::WentBack, context.sequence))
     }
 
@@ -148,16 +151,22 @@ impl Topology {
 
     /// Turns a suspected gap into a gap, because its comparison has ended without closing it.
     pub(super) fn confirm_gap(&mut self, name: &QualifiedName, id: u64) -> Result<(), RunError> {
+        let mut confirmed = Vec::new();
         self.change_notes(name, |notes| {
             for (sink, target) in notes.targets.iter_mut() {
                 if let Some(gap) = &mut target.gap
                     && gap.id == id
                 {
                     gap.is_suspected = false;
-                    log_gap(sink, name);
+                    confirmed.push(sink.clone());
                 }
             }
-        })
+        })?;
+
+        for sink in &confirmed {
+            self.announce_gap(sink, name);
+        }
+        Ok(())
     }
 
     /// Closes the gap that a target had when its complete and equal comparison began, if that proves anything.
@@ -178,6 +187,7 @@ impl Topology {
         }
 
         tracing::info!(%table, source = %name, "the comparison has found this target complete, so it has no gap");
+        self.announce(NoticeKind::Verification, &name, format!("{table} was found complete"));
         self.change_notes(&name, |notes| notes.target_mut(&table).gap = None)
     }
 

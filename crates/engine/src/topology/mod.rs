@@ -53,6 +53,7 @@ mod model_tests;
 pub(crate) mod names;
 #[cfg(test)]
 mod notes_tests;
+mod notices;
 mod parking;
 mod removal;
 mod report;
@@ -72,7 +73,7 @@ mod sweep;
 #[cfg(test)]
 pub(crate) mod tests;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 pub(crate) use cause::MUST_ASK;
 pub(crate) use event::{
@@ -93,6 +94,7 @@ use crate::config::{Config, NameCase, OnPoison, Routes, Sink, SnapshotMode, Tabl
 use crate::delivery::{TargetNo, TargetState};
 use crate::error::RunError;
 use crate::mutants::Rules;
+use crate::notice::Notice;
 use crate::reason::StopReason;
 use crate::schema::account::Account;
 use crate::schema::ident::QualifiedName;
@@ -221,6 +223,7 @@ pub(crate) struct Topology {
     /// The actions of the event that is being applied.
     actions: Vec<TableAction>,
     touched: BTreeSet<QualifiedName>,
+    notices: VecDeque<Notice>,
 }
 
 /// The internal error for an unreachable state.

@@ -201,7 +201,7 @@ impl Topology {
         )
     }
 
-    /// Describes a table's last statement, and how its targets differ from the source.
+    /// Describes how a table's targets differ from the source.
     pub(crate) fn summary(
         &self,
         name: &QualifiedName,

@@ -124,7 +124,7 @@ impl Topology {
             notes.emptied();
             self.outdated.insert(no);
         } else if notes.must_replace(target) && !pending.altering.contains_key(&no) {
-            self.begin_replacement(&mut destination);
+            self.begin_replacement(&name, &mut destination);
             self.outdated.insert(no);
         } else {
             destination.sweep = pending.sweeps.get(&no).copied().filter(|_| visible.is_none());

@@ -7,6 +7,7 @@ use crate::checkpoint::resume::{ResumePoint, Resuming, Stop};
 use crate::checkpoint::{Step, TableUpdate};
 use crate::delivery::{TargetNo, TargetState};
 use crate::error::RunError;
+use crate::notice::NoticeKind;
 use crate::reason::StopReason;
 use crate::schema::ident::QualifiedName;
 
@@ -217,6 +218,9 @@ impl Topology {
         self.destination_mut(no)?.state = DestinationState::Open;
 
         let name = self.source_of(no)?.clone();
+        let text = format!("{} resumes from the binlog", self.destination(no)?.name);
+        self.announce(NoticeKind::Recovery, &name, text);
+
         let is_last = !self.targets_of(self.source(&name)?).any(|(_, destination)| destination.is_quarantined());
         if self.request(&name).is_any() {
             self.target_notes_mut(no)?.resumed_for_resync = Some(no);

@@ -27,6 +27,7 @@ use crate::checkpoint::{Sweep, TableUpdate};
 use crate::config::Drops;
 use crate::delivery::{TargetNo, TargetState};
 use crate::error::RunError;
+use crate::notice::NoticeKind;
 use crate::reason::StopReason;
 use crate::schema::ident::QualifiedName;
 
@@ -292,6 +293,7 @@ impl Topology {
         }
 
         tracing::info!(table = %name, "resync started");
+        self.announce(NoticeKind::Rebuild, name, "resync started");
         let restarted =
             rescanned.iter().chain(&refilled).chain(&recovered).map(|(no, state)| (*no, Some(state.clone())));
         let unmoved = copied.iter().map(|no| (*no, None));

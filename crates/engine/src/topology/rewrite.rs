@@ -9,6 +9,7 @@ use crate::checkpoint::{Altering, Step, TableUpdate, TableWrite};
 use crate::checkpoint::{Leftover, Trigger};
 use crate::delivery::TargetNo;
 use crate::error::RunError;
+use crate::notice::{Notice, NoticeKind};
 use crate::schema::ident::QualifiedName;
 
 const RENAME: &str = "the rename of a key column in all shards";
@@ -108,9 +109,9 @@ impl Topology {
         let leftovers = Vec::from_iter(destination.rewritten_table().map(Leftover::expendable));
         destination.state = DestinationState::Open;
 
-        let text = format!("{} keeps its layout, because `resync --layout` failed: {why}", destination.name);
-        tracing::error!("{text}");
-        self.source_mut(&name)?.notes.last = Some(text);
+        let text = format!("{} keeps its layout, because `resync --layout` failed", destination.name);
+        tracing::error!(reason = why, "{text}");
+        self.add_notice(Notice::new(NoticeKind::Error, text).because(why).of_table(&name));
 
         let update = self.build_update(&name, [(no, None)])?;
         self.store_update(TableUpdate { leftovers, ..update });

@@ -170,12 +170,15 @@ impl Topology {
             Origin::Resynced => destination.alter(vec![Step::Reset], Trigger::Truncate),
             Origin::OtherMode => {
                 self.begin_rebuild(
+                    name,
                     &mut destination,
                     TargetOffset::default(),
                     RebuildCause::requested(Trigger::other("a change of its mode")),
                 );
             }
-            Origin::New if notes.target(&target.name).awaits_replacement => self.begin_replacement(&mut destination),
+            Origin::New if notes.target(&target.name).awaits_replacement => {
+                self.begin_replacement(name, &mut destination)
+            }
             Origin::New if notes.target(&target.name).has_earlier_shard_rows => {
                 let whole = self.source(name)?.is_scanned();
                 destination.take_shard_over(whole, self.sequence);

@@ -17,6 +17,7 @@ use super::{CaptureState, Destination, DestinationState, TableAction, TargetPlan
 use crate::checkpoint::{Step, Sweep, Trigger};
 use crate::delivery::{TargetNo, TargetState};
 use crate::error::RunError;
+use crate::notice::NoticeKind;
 
 const STATEMENT: &str = "the removal of its stale rows";
 
@@ -85,6 +86,10 @@ impl Topology {
         let destination = self.destination_mut(no)?;
         destination.state = DestinationState::Open;
         destination.sweep = None;
+
+        let text = format!("the resync of {} is complete", destination.name);
+        let name = self.source_of(no)?.clone();
+        self.announce(NoticeKind::Rebuild, &name, text);
         self.store_and_advance(no)
     }
 }

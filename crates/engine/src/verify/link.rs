@@ -23,11 +23,13 @@ use crate::snapshot::pool::JobError;
 use crate::snapshot::sessions::Sessions;
 use crate::snapshot::watermark::WatermarkReader;
 use crate::source::throttle::ReadThrottle;
+use crate::status::Board;
 use crate::topology::TableEvent;
 
 /// Settings and clients that stay the same until the run ends or retries after an error.
 pub(crate) struct Setup {
     pub(crate) throttle: ReadThrottle,
+    pub(crate) board: Board,
     pub(crate) config: Config,
     pub(crate) client: Arc<DorisClient>,
     pub(crate) claims: Option<Arc<Ledger>>,

@@ -8,7 +8,10 @@ use millstream_doris_sink::retry::Backoff;
 
 use crate::delivery::TableMode;
 use crate::dispatch::verify::Lane;
+use crate::notice::{Notice, NoticeKind};
 use crate::schema::storage;
+use crate::status::Board;
+use crate::text::plural;
 use crate::verify::append::{self, JournalReader};
 use crate::verify::context::Context;
 use crate::verify::link::{Halt, Link};
@@ -66,7 +69,7 @@ async fn sweep(link: &Link, progress: &Progress) {
 
             // A repair that is running makes this result obsolete, and ends this task.
             context.yield_to_foreground().await;
-            log(progress, &report, &stage);
+            announce(progress, &report, &stage, &link.setup.board);
             gaps::settle(&context, &stage).await;
         }
 
@@ -116,7 +119,8 @@ async fn stopped_at_end(link: &Link, progress: &Progress) -> Vec<TargetReport> {
     all.await.into_iter().filter(subject::is_stopped).collect()
 }
 
-fn log(progress: &Progress, report: &TargetReport, stage: &Stage) {
+/// Logs the result for a target. All but a routine success in the background is also a recent event.
+fn announce(progress: &Progress, report: &TargetReport, stage: &Stage, board: &Board) {
     let table: &str = &report.target;
     let result = if report.mode.is_history() { "history intact; not compared with the source" } else { "equal" };
     let (rows, differs) =
@@ -124,17 +128,26 @@ fn log(progress: &Progress, report: &TargetReport, stage: &Stage) {
     let skipped = progress.with(|outcome, _| outcome.skipped.clone());
     let known = progress.state(|state| state.proofs.problem(report).map(str::to_owned));
 
+    let record = |text: String| board.record(Notice::new(NoticeKind::Verification, text).of_table(&report.table));
     match (stage, skipped) {
         // The main loop logs a new difference, and the result of an automatic comparison.
         _ if differs || progress.slot == Slot::Check => {}
         (_, Some(reason)) if known.as_ref() != Some(&reason) => {
-            tracing::warn!(table, reason, "this target is not verified")
+            tracing::warn!(table, reason, "this target is not verified");
+            record(format!("{table} could not be compared"));
         }
         (_, Some(_)) => {}
-        (Stage::Done, None) if progress.slot == Slot::Once => tracing::info!(table, rows, "verified: {result}"),
+        (Stage::Done, None) if progress.slot == Slot::Once => {
+            tracing::info!(table, rows, "verified: {result}");
+            let target = if table == report.table { String::new() } else { format!(" in {table}") };
+            record(format!("{}{target}: {result}", plural(rows, "row")));
+        }
         (Stage::Done, None) => tracing::debug!(table, rows, "verified: {result}"),
         _ if progress.slot.is_background() && known.is_some() => {}
-        _ => tracing::warn!(table, rows, "verification did not finish; run `millstream verify` for the reason"),
+        _ => {
+            tracing::warn!(table, rows, "verification did not finish; run `millstream verify` for the reason");
+            record(format!("the comparison of {table} did not finish"));
+        }
     }
 }
 

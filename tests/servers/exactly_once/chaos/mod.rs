@@ -40,6 +40,7 @@ mod named;
 mod neighbor;
 mod oracle;
 pub(crate) mod passwords;
+mod recent_events;
 mod reordering;
 mod rest;
 mod run;

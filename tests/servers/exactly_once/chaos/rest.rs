@@ -45,6 +45,7 @@ pub(super) fn check(run: &mut Run<'_>, tables: &mut [Table], rng: &mut Rng) -> R
     assert!(run.passwords.set_on_servers(run.hosts.primary(), &run.rig), "the passwords cannot be set");
     settle(run, tables)?;
     wait_succeeds(run)?;
+    run.recent_events.check(&run.engines.status()?)?;
     verify::check(run, tables, rng)?;
     tables.iter_mut().for_each(|table| table.round = Round::default());
     Ok(())

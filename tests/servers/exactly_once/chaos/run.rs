@@ -16,6 +16,7 @@ use super::heartbeat::{self, Heartbeat};
 use super::hosts::Hosts;
 use super::neighbor::Neighbor;
 use super::passwords::Passwords;
+use super::recent_events::RecentEvents;
 use super::schema_changes::ASIDE;
 use super::settings::Settings;
 use super::source::Source;
@@ -35,6 +36,7 @@ pub(super) struct Run<'r> {
     pub(super) neighbor: Neighbor<'r>,
     pub(super) heartbeat: Heartbeat,
     pub(super) passwords: Passwords,
+    pub(super) recent_events: RecentEvents,
     pub(super) settings: &'r Settings,
     pub(super) rig: Rig,
     pub(super) hosts: &'r Hosts,
@@ -175,6 +177,7 @@ impl<'r> Run<'r> {
             health: (Instant::now(), None),
             commands,
             resynced,
+            recent_events: RecentEvents::default(),
             verifications,
         }
     }

@@ -45,6 +45,8 @@ fn a_standby_takes_over_after_each_failure_and_the_old_owner_becomes_standby() {
         owner.becomes("waiting", "standby");
         (owner, standby) = (standby, owner);
     }
+    // A takeover discards the events of the standby, and continues those in the state.
+    owner.says(&["status", "*.*"], 0, "the source is unavailable");
     owner.says(&["verify"], 0, "equal");
     standby.stop();
     owner.stop();

@@ -56,7 +56,7 @@ fn a_copy_that_fails_or_lacks_room_becomes_a_rebuild() {
         fail_copies(&rig, message);
         rig.source_sql(&format!("{MIGRATION}; DELETE FROM t WHERE id = 1; INSERT INTO t (id) VALUES (1 << 40)"));
         assert_says(&rig.ends_equal(&["t"]).stderr, &["the copy inside Doris has failed", "rebuild done"]);
-        assert_says(&rig.succeeds(&["status"]).stdout, &["the copy inside Doris has failed"]);
+        rig.await_event("error $db.t: the copy inside Doris has failed");
         rig.source_sql("DROP DATABASE $db");
     }
 }

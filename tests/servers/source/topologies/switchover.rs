@@ -43,6 +43,7 @@ fn assert_moved(rig: &Rig, from: &Server, to: &Server) {
     );
     let host = &rig.status()["source_host"];
     assert_eq!([&host["last_change"]["from"], &host["address"]], [&address(from), &address(to)]);
+    rig.await_event(&format!("host -: the source is {} now, instead of {}", address(to), address(from)));
 }
 
 #[test]

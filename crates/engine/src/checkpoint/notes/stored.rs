@@ -68,6 +68,7 @@ pub(crate) struct StoredNotes {
     superseded: Vec<String>,
     since: Option<SourceOffset>,
     from_catalog: Option<LogPlace>,
+    /// Present if the table was altered. Earlier versions stored the statement here, and show the text in `status`.
     last: Option<String>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     frozen_columns: Vec<String>,
@@ -200,7 +201,7 @@ impl StoredNotes {
             superseded: self.superseded,
             since: self.since,
             from_catalog: self.from_catalog,
-            last: self.last,
+            was_altered: self.last.is_some(),
             frozen_columns: self.frozen_columns,
             old_tables: self.old_tables,
             reload_tables: self.reload_tables,
@@ -362,7 +363,7 @@ impl From<TableNotes> for StoredNotes {
             superseded: notes.superseded,
             since: notes.since,
             from_catalog: notes.from_catalog,
-            last: notes.last,
+            last: notes.was_altered.then(|| "it was altered".to_owned()),
             frozen_columns: notes.frozen_columns,
             old_tables: notes.old_tables,
             reload_tables: notes.reload_tables,

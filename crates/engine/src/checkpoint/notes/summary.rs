@@ -8,8 +8,8 @@ use crate::schema::migration::{Migrations, belongs_to};
 use crate::text::advice::argument;
 
 impl TableNotes {
-    /// Describes the last statement and how the targets differ from the source, for `status`. It is not shown during a
-    /// rebuild. `targets` are the table's present targets.
+    /// Describes how the targets differ from the source, for `status`. It is not shown during a rebuild.
+    /// `targets` are the table's present targets.
     pub(crate) fn summary(
         &self,
         name: &QualifiedName,
@@ -24,7 +24,6 @@ impl TableNotes {
         let kept = BTreeSet::from_iter(targets.iter().flat_map(|sink| self.target(sink).kept.all()));
 
         let parts = [
-            self.last.as_ref().map(|last| last.replace(Self::REBUILDING, "needed a rebuild")),
             self.unchecked.map(|_| "its upsert targets are being compared with the source".to_owned()),
             listed("its targets keep columns that were dropped in the source or replaced", &Vec::from_iter(kept)),
             listed("old tables kept after a rebuild, which you can drop unless you need what only they have", &old),

@@ -274,7 +274,7 @@ impl<'r> Driver<'r> {
             schedule.allow_early_closes();
         }
 
-        let verifier = verify::verifier(&parts.preparer, &workers, throttle.clone(), era);
+        let verifier = verify::verifier(&parts.preparer, &workers, throttle.clone(), session.board.clone(), era);
         let reporter = Reporter::new(dispatcher.closed_at().passed.clone(), now);
 
         let core = Core {
@@ -445,7 +445,8 @@ impl Driver<'_> {
 
     /// Publishes the first status, and requests the quarantined targets that resume.
     fn prepare_loop(&mut self) -> Result<(), RunError> {
-        super::ending::remember_start(self.core.store)?;
+        super::ending::remember_start(self.core.store, &self.core.session.board)?;
+        self.core.record_notices();
         super::ending::remember_source_gap(self.core.store, &self.core.session.board)?;
         // Most runs with an end position finish before the first regular probe, and need none.
         if matches!(self.goal, StopCondition::None) || self.core.sink.freshness().is_some() {
@@ -733,6 +734,7 @@ impl Driver<'_> {
         self.handle_stop(now)?;
         self.handle_stuck_loads(now)?;
         self.store_unanswered()?;
+        super::events::save_if_due(self.core.store, &self.core.session.board, now)?;
 
         slow::observe_lookups(&mut self.core);
         if self.shutdown.is_requested() {

@@ -13,6 +13,7 @@ use crate::schema::ident::QualifiedName;
 use crate::sink::index::TargetIndex;
 use crate::snapshot::pool::Workers;
 use crate::source::throttle::ReadThrottle;
+use crate::status::Board;
 use crate::status::gaps::Gap;
 use crate::topology::TableEvent;
 use crate::verify::Verifier;
@@ -22,7 +23,13 @@ use crate::verify::protocol::{Reply, Request};
 /// The minimum interval in milliseconds between early loads of a target that `verify` waits for.
 const EARLY: u64 = 1000;
 
-pub(super) fn verifier(preparer: &TablePreparer, workers: &Workers, throttle: ReadThrottle, era: u32) -> Verifier {
+pub(super) fn verifier(
+    preparer: &TablePreparer,
+    workers: &Workers,
+    throttle: ReadThrottle,
+    board: Board,
+    era: u32,
+) -> Verifier {
     let TablePreparer { config, client, case, .. } = preparer;
     let setup = client.clone().map(|client| Setup {
         config: config.clone(),
@@ -33,6 +40,7 @@ pub(super) fn verifier(preparer: &TablePreparer, workers: &Workers, throttle: Re
         fence: workers.fence(),
         case: *case,
         throttle,
+        board,
         era,
     });
     Verifier::new(&config.state_dir, setup)

@@ -10,6 +10,7 @@ use crate::delivery::Progress;
 use crate::delivery::{TargetNo, TargetOffset, TargetState};
 use crate::error::RunError;
 use crate::mutants::Rules;
+use crate::notice::Notice;
 use crate::offset::XaCheckpoint;
 use crate::pipeline::clock::unix_seconds;
 use crate::reason::StopReason;
@@ -103,6 +104,11 @@ impl Executor {
 
     pub(crate) const fn topology(&self) -> &Topology {
         &self.topology
+    }
+
+    /// Passes a recent event on to the main loop, so that a start which fails reports none.
+    pub(crate) fn add_notice(&mut self, notice: Notice) {
+        self.topology.add_notice(notice);
     }
 
     pub(crate) fn into_topology(self) -> Topology {

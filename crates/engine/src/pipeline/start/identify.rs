@@ -15,6 +15,7 @@ use crate::checkpoint::{DynStore, MetadataKey, StoredState};
 use crate::config::naming::Naming;
 use crate::config::{self, Config};
 use crate::error::RunError;
+use crate::notice::{Notice, NoticeKind};
 use crate::planner::StartMode;
 use crate::planner::name;
 use crate::preflight;
@@ -136,7 +137,16 @@ pub(super) fn publish_host(
         listed: known.config.source.addresses().count(),
         last_change: None,
     };
-    let host = host.after(board.source_host().or_else(|| stored.clone()), Time::now());
+    let before = board.source_host().or_else(|| stored.clone());
+    if let Some(before) = before.as_ref().filter(|before| before.server != host.server) {
+        let text = if before.address == host.address {
+            format!("{} leads to another server now", host.address)
+        } else {
+            format!("the source is {} now, instead of {}", host.address, before.address)
+        };
+        board.record(Notice::new(NoticeKind::Host, text));
+    }
+    let host = host.after(before, Time::now());
 
     if (host.is_notable() || stored.is_some()) && stored.as_ref() != Some(&host) {
         store.set_metadata(MetadataKey::SourceHost, &host)?;

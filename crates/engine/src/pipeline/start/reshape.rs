@@ -10,6 +10,7 @@ use crate::config::{Config, NameCase};
 use crate::delivery::{TableMode, TargetNo, TargetState};
 use crate::error::RunError;
 use crate::key::KeyRange;
+use crate::notice::{Notice, NoticeKind};
 use crate::offset::XaCheckpoint;
 use crate::pipeline::clock::unix_seconds;
 use crate::planner::TableSpec;
@@ -48,7 +49,7 @@ pub(super) fn apply(
         let restored = Vec::from_iter(changed.iter().filter(|target| target.is_undo).map(|target| target.no));
 
         let mut notes = executor.topology().source(&QualifiedName::of(&table.schema))?.notes.clone();
-        note(&mut notes, &changed);
+        let affected = note(&mut notes, &changed);
         let plans =
             changed.into_iter().filter_map(|target| Some((target.no, place(target, era, recovered)?))).collect();
 
@@ -57,6 +58,10 @@ pub(super) fn apply(
         let notes = Box::new(notes);
         let statement = CAUSE.to_owned();
         executor.apply(TableEvent::Changed { proof, table, notes, statement, plans })?;
+        if !affected.is_empty() {
+            let text = format!("{CAUSE} affected {}", affected.join(", and "));
+            executor.add_notice(Notice::new(NoticeKind::SchemaChange, text).of_table(&name));
+        }
         for no in restored {
             executor.apply(TableEvent::SettingsRestored(no))?;
         }
@@ -97,7 +102,8 @@ pub(super) fn restart_layout_copies(
     Ok(())
 }
 
-fn note(notes: &mut TableNotes, changed: &[Reshaped]) {
+/// Records the changes in `notes`. Returns the affected targets, each with what has changed.
+fn note(notes: &mut TableNotes, changed: &[Reshaped]) -> Vec<String> {
     let mut done = Vec::new();
     for target in changed {
         if target.is_undo {
@@ -127,7 +133,6 @@ fn note(notes: &mut TableNotes, changed: &[Reshaped]) {
             let is_in_new_table = false;
             notes.target_mut(&target.name).history_faults.add(FaultCause::Settings, is_in_new_table);
         }
-        // `status` keeps showing this text after the change has been applied.
         done.push(format!("{} ({})", target.name, plan.changed));
     }
 
@@ -136,9 +141,8 @@ fn note(notes: &mut TableNotes, changed: &[Reshaped]) {
     notes.kept_computed.sort_unstable();
     notes.kept_computed.dedup();
 
-    if !done.is_empty() {
-        notes.last = Some(format!("{CAUSE} affected {}", done.join(", and ")));
-    }
+    notes.was_altered |= !done.is_empty();
+    done
 }
 
 /// Returns a target's plan, and updates its position in `recovered`. `None` if the target needs no work.

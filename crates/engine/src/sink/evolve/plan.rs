@@ -71,7 +71,7 @@ pub(crate) struct Plan {
 
 impl Plan {
     pub(crate) fn rebuild() -> Self {
-        Self { done: TableNotes::REBUILDING, ..Self::new(vec![Step::Create], Read::Rebuild) }
+        Self { done: "is being rebuilt in a new table", ..Self::new(vec![Step::Create], Read::Rebuild) }
     }
 
     pub(crate) const fn new(steps: Vec<Step>, read: Read) -> Self {

@@ -6,6 +6,7 @@ use super::Core;
 use crate::checkpoint::parking::Departed;
 use crate::checkpoint::{DetachedTable, GapCause, TableNotes, Trigger};
 use crate::error::RunError;
+use crate::notice::{Notice, NoticeKind};
 use crate::pipeline::add_table::TablePreparer;
 use crate::pipeline::gone::{Departure, Fate};
 use crate::schema::ident::QualifiedName;
@@ -77,6 +78,7 @@ impl Core<'_> {
              snapshot if the table returns"
         };
         tracing::warn!(table = %name, statement, "{done}");
+        self.session.board.record(Notice::new(NoticeKind::SchemaChange, done).of_table(name));
         self.dispatcher.report_mut().followed();
 
         if let Some(new) = departed.name {

@@ -87,7 +87,15 @@ impl Core<'_> {
         for action in actions {
             self.perform(action)?;
         }
+        self.record_notices();
         Ok(())
+    }
+
+    /// Adds what the topology has reported to the recent events. The first call gets those of the start.
+    pub(super) fn record_notices(&mut self) {
+        for notice in self.dispatcher.take_notices() {
+            self.session.board.record(notice);
+        }
     }
 
     fn perform(&mut self, action: TableAction) -> Result<(), RunError> {

@@ -19,6 +19,7 @@ use crate::dispatch::{ChangedTable, PendingStatement, TableVersion};
 use crate::error::RunError;
 use crate::merge::GroupId;
 use crate::mutants::Broken;
+use crate::notice::{Notice, NoticeKind};
 use crate::pipeline::add_table::TablePreparer;
 use crate::pipeline::driver::chunks::ChunkScheduler;
 use crate::pipeline::targets::encode_options;
@@ -28,6 +29,7 @@ use crate::planner::{protection, unlogged};
 use crate::reason::StopReason;
 use crate::schema::ddl::{Evolution, Follow, Rows};
 use crate::schema::ident::QualifiedName;
+use crate::schema::secret::without_values;
 use crate::sink::batch::attached_target::{AttachedTarget, Writer};
 use crate::sink::evolve::columns::Shape;
 use crate::sink::evolve::plan::{Change, Plan, Read, TargetBefore};
@@ -121,9 +123,9 @@ impl Core<'_> {
         self.interrupt_scans(&self.chunks.full_scans_of(&self.dispatcher, index), "the table was altered")?;
         let is_placed = self.rules.hold(Broken::SchemaPlace);
         notes.since = is_placed.then(|| behind.passed.clone());
-        notes.last = Some(summary(&self.dispatcher, &plans, &changed.statement));
+        notes.was_altered = true;
 
-        let reason = reason(&plans);
+        let summary = Summary::of(&self.dispatcher, &plans);
         self.verify_derived_first(&changed.name, &plans);
 
         let mut placed = Vec::new();
@@ -146,8 +148,10 @@ impl Core<'_> {
         warn_of_omitted_columns(&before, &table);
         let table = Box::new(table.stored());
         let statement = changed.statement.clone();
+        self.session.board.record(summary.notice(changed));
         self.apply(TableEvent::Changed { proof, table, notes: Box::new(notes.clone()), statement, plans: placed })?;
-        self.switch_schema(&changed.name, evolution, version, &notes, reason.as_deref())?;
+        summary.log(changed);
+        self.switch_schema(&changed.name, evolution, version, &notes)?;
         Ok(())
     }
 
@@ -188,13 +192,13 @@ impl Core<'_> {
             return Ok(false);
         }
 
-        notes.last = Some(summary(&self.dispatcher, &plans, &changed.statement));
+        notes.was_altered = true;
         notes.forbid_resuming(TableNotes::SCHEMA_CHANGED);
         if !self.store.evolve_at(self.era, &before, &table.stored(), &notes, &txn)? {
             return Ok(false);
         }
 
-        let reason = reason(&plans);
+        let summary = Summary::of(&self.dispatcher, &plans);
         self.verify_derived_first(&changed.name, &plans);
         for (no, _) in plans {
             let index = self.index_of(no)?;
@@ -203,8 +207,10 @@ impl Core<'_> {
         }
 
         warn_of_omitted_columns(&before, &table);
+        self.session.board.record(summary.notice(changed));
         self.apply(TableEvent::ChangedInPlace { schema: table.schema, notes: Box::new(notes.clone()) })?;
-        self.switch_schema(&changed.name, evolution, version, &notes, reason.as_deref())?;
+        summary.log(changed);
+        self.switch_schema(&changed.name, evolution, version, &notes)?;
         Ok(true)
     }
 
@@ -356,10 +362,8 @@ impl Core<'_> {
         evolution: &Evolution,
         version: TableVersion,
         notes: &TableNotes,
-        reason: Option<&str>,
     ) -> Result<(), RunError> {
         self.dispatcher.report_mut().followed();
-        tracing::info!(table = %name, reason, "{}", notes.last.as_deref().unwrap_or_default());
 
         super::protection::copy_masks(
             &mut self.background.claims,
@@ -415,21 +419,34 @@ fn warn_of_omitted_columns(before: &StoredTable, now: &TableSpec) {
     }
 }
 
-/// Summarizes the plans for a statement in one line.
-fn summary(dispatcher: &Dispatcher, plans: &[(TargetNo, Result<Plan, String>)], statement: &str) -> String {
-    let targets = plans
-        .iter()
-        .filter(|(no, _)| !dispatcher.topology().is_feed(*no))
-        .filter_map(|(no, plan)| Some((dispatcher.target_by_number(*no)?, plan.as_ref().ok()?.done)));
-    let done: Vec<String> = targets.map(|(target, done)| format!("{} {done}", target.name())).collect();
-    let done = if done.is_empty() { "not applied to any target".to_owned() } else { done.join(", and ") };
-    format!("schema change {statement:?}: {done}")
+/// What a statement does to the targets of a table.
+struct Summary {
+    done: String,
+    /// Why the table is read again, or else why it need not be.
+    reason: Option<String>,
 }
 
-/// Why the table is read again, or else why it need not be.
-fn reason(plans: &[(TargetNo, Result<Plan, String>)]) -> Option<String> {
-    let plans = plans.iter().filter_map(|(_, plan)| plan.as_ref().ok());
-    plans.max_by_key(|plan| (plan.read != Read::No, plan.why.is_some()))?.why.clone()
+impl Summary {
+    fn of(dispatcher: &Dispatcher, plans: &[(TargetNo, Result<Plan, String>)]) -> Self {
+        let targets = plans
+            .iter()
+            .filter(|(no, _)| !dispatcher.topology().is_feed(*no))
+            .filter_map(|(no, plan)| Some((dispatcher.target_by_number(*no)?, plan.as_ref().ok()?.done)));
+        let done: Vec<String> = targets.map(|(target, done)| format!("{} {done}", target.name())).collect();
+        let done = if done.is_empty() { "not applied to any target".to_owned() } else { done.join(", and ") };
+
+        let accepted = plans.iter().filter_map(|(_, plan)| plan.as_ref().ok());
+        let decisive = accepted.max_by_key(|plan| (plan.read != Read::No, plan.why.is_some()));
+        Self { done, reason: decisive.and_then(|plan| plan.why.clone()) }
+    }
+
+    fn log(&self, ChangedTable { name, statement, .. }: &ChangedTable) {
+        tracing::info!(table = %name, reason = self.reason.as_deref(), "schema change {statement:?}: {}", self.done);
+    }
+
+    fn notice(&self, ChangedTable { name, statement, .. }: &ChangedTable) -> Notice {
+        Notice::new(NoticeKind::SchemaChange, format!("{}; {}", without_values(statement), self.done)).of_table(name)
+    }
 }
 
 impl ChunkScheduler {
