@@ -20,7 +20,7 @@ page.on("request", (request) => request.url().startsWith(url) || faults.push(req
 await page.goto(url);
 
 assert.match(await page.locator(".problem", { hasText: "quarantined up_ops_http.a" }).innerText(), /E0204.*resync -c millstream\.toml ops_http\.a/s);
-assert.match(await page.locator(".problem", { hasText: "is not replicated" }).innerText(), /z<img src=x/);
+assert.match(await page.locator(".problem", { hasText: "A table is quarantined" }).innerText(), /z<img src=x/);
 assert.equal(await page.locator("#state").getAttribute("class"), "badge bad");
 assert.match(await page.locator("#process").innerText(), /. · version \d/);
 const figure = (name) => page.locator(".card", { hasText: name }).locator("dd");
@@ -32,6 +32,8 @@ const events = await page.locator("#events").innerText();
 assert.match(events, /\d{4}-\d\d-\d\d \d\d:\d\d:\d\d UTC\s+error\s+ops_http\.a: up_ops_http\.a was quarantined.*E0204/);
 assert.match(events, /z<img src=x onerror=alert\(1\)>: it was quarantined/);
 assert.equal(await page.locator("img").count(), 0);
+assert.match(await page.locator("#tables").innerText(), /up_ops_http\.b \(upsert\), log_ops_http\.b \(history\)/);
+assert.doesNotMatch(await page.locator("#counts").innerText(), /refused/);
 await page.locator("figcaption", { hasText: /Snapshot rows\s*[1-9]/ }).waitFor();
 assert.match(await page.locator("polyline").nth(2).getAttribute("points"), /^[\d., ]+$/);
 
@@ -46,7 +48,7 @@ for (const [colorScheme, width] of [["light", 1200], ["dark", 360]]) {
 assert.equal(backgrounds.size, 2);
 
 await page.getByLabel("Filter tables").fill("quarantined");
-assert.equal(await page.locator("#shown").innerText(), "1 of 3");
+assert.equal(await page.locator("#shown").innerText(), "2 of 3");
 
 await page.route("**/status", (route) => route.abort());
 await page.getByText("millstream is not responding").waitFor();
@@ -81,6 +83,8 @@ for (const [kind, change] of Object.entries({ differs, refused, delayed, quarant
   assert.match(await page.locator("#problems").innerText(), new RegExp(`t_9400 ${kind}.*verify -c 'my shop.toml' shop.t_9400`, "s"));
   assert.match(await page.locator("#tables tr").first().innerText(), /t_9400/);
 }
+await show("behind", (i) => (i === 9400 ? { parked: true, mirrored: true } : {}));
+assert.match(await page.locator("#tables tr").first().innerText(), /t_9400 \(mirror\)\s+delayed/);
 // Every finding is shown, also one of a kind that the page does not know.
 assert.equal(await show("warnings", () => ({}), [finding("throttled", "waiting"), finding("bad_values", "warning"), finding("new", "warning")]), "badge good");
 assert.match(await page.locator("#problems").innerText(), /t_9400 throttled.*t_9400 bad_values.*t_9400 new/s);

@@ -605,7 +605,7 @@ fn full_quota_and_dropped_target_are_reported() {
     rig.sim().sql("DROP TABLE up_bi_quota.t").unwrap();
     server.sql("INSERT INTO bi_quota.t VALUES (4, 40)");
     let output = rig.run();
-    assert_error(&output, RETRYABLE, &["quarantined", "up_bi_quota.t", "millstream resync"]);
+    assert_error(&output, RETRYABLE, &["quarantined", "up_bi_quota.t", "millstream status"]);
     assert!(output.stderr.contains("up_bi_quota.t no longer exists in Doris"), "{}", output.stderr);
     assert!(rig.sim().schema("up_bi_quota", "t").is_none());
     assert_eq!(rig.sim().row_count("log_bi_quota", "t"), 4, "the other goes on");

@@ -112,7 +112,7 @@ fn manual_shows_real_output() {
 fn only_numbers_and_marked_omissions_may_differ() {
     let printed = ["lag 2 s, backlog 0 B", "other", "tables 2 live"];
     assert!(matches(&["lag 30 ms, ...", "...", "tables  3 live"], &printed));
-    for shown in [&["lag ...", "tables 2 live"][..], &["...", "tables 2 parked"], &["lag 2 s", "..."], &["lag ..."]] {
+    for shown in [&["lag ...", "tables 2 live"][..], &["...", "tables 2 delayed"], &["lag 2 s", "..."], &["lag ..."]] {
         assert!(!matches(shown, &printed), "{shown:?}");
     }
 }

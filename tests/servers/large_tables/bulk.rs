@@ -360,7 +360,7 @@ fn a_slow_bulk_load_pauses_its_snapshot_but_not_other_tables() {
             rig.assert_small_table_flows(&mut engine);
         }
         // A stuck ordinary load would delay the other tables and then log this message. A bulk load must not.
-        assert!(!engine.stderr().contains("closing the epoch without"), "{}", engine.stderr());
+        assert!(!engine.stderr().contains("committing without"), "{}", engine.stderr());
         let waiting = rig.snapshot_rows() - rig.sim().row_count(&rig.up, "big");
         assert!(waiting << 10 < 12 * BULK_BYTES, "{delivery}: {waiting} rows wait on disk");
         rig.release();

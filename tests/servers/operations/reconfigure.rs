@@ -202,14 +202,14 @@ fn tables_are_added_and_removed_without_restarting_the_stream() {
     server.sql("ALTER TABLE any4.nokey ADD PRIMARY KEY (v); INSERT INTO any4.nokey VALUES (1); INSERT INTO any4.moved VALUES ('A2')");
     engine.wait_until("the mended table", || states(&rig).get("any4.nokey").is_some_and(|state| state == "live"));
     let text = done(&rig, &["status"]);
-    assert!(text.contains("any4.floats") && text.contains("refused"), "{text}");
+    assert!(text.contains("problem  quarantined any4.floats: "), "{text}");
     let log = engine.stop().stderr;
     assert!(!log.contains("any4.gone refused") && log.contains("any4.floats"), "{log}");
 
     // At a restart new tables are added too, and one that cannot be captured does not keep the others from running.
     server.sql("CREATE TABLE any4.while_down (id INT PRIMARY KEY); INSERT INTO any4.while_down VALUES (7)");
     let output = rig.run();
-    assert!(output.exit.code == 1 && output.stderr.contains("1 skipped table: any4.floats"), "{}", output.stderr);
+    assert!(output.exit.code == 1 && output.stderr.contains("1 quarantined table: any4.floats"), "{}", output.stderr);
     rig.tables.push("!any4.floats".to_owned());
     let all = ["t", "plain", "likened", "selected", "moved", "nokey", "while_down"];
     rig.assert_exact(&endpoint, "any4", &all);

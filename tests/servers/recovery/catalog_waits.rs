@@ -34,7 +34,7 @@ fn table_is_parked_while_its_statement_lacks_an_answer() {
         rig.write(&["victim"]);
         assert_b_continues(&rig);
         assert!(proxy.was_hit());
-        assert_says(&rig.table_status("victim")["reason"].to_string(), &["it is parked", "catalog"]);
+        assert_says(&rig.table_status("victim")["reason"].to_string(), &["it has to catch up", "catalog"]);
         proxy.watch("", None);
         rig.assert_exact_after_wait(&["victim"]);
         assert_eq!(rig.query("SELECT id FROM log_$db.victim WHERE _ms_op = 'r'"), ["1", "2"]);
@@ -52,7 +52,7 @@ fn other_tables_do_not_wait_for_the_collation_of_a_new_key() {
     rig.until("the wait", || {
         rig.table_status("victim")["waiting_for"]["reason"] == "the source to answer a catalog query"
     });
-    assert_says(&rig.status_text(), &["2 live, 1 parked"]);
+    assert_says(&rig.status_text(), &["2 live, 1 delayed"]);
     proxy.watch("", None);
     rig.catch_up(&[]);
     rig.assert_tables_equal(&["victim"]);
@@ -71,7 +71,7 @@ fn tables_that_are_parked_at_once_abandon_no_login() {
     let alter = "ALTER TABLE $t ADD w VARCHAR(9) CHARACTER SET latin1;";
     rig.source_sql(&(alter.replace("$t", "victim") + &each(alter)));
     assert_b_continues(&rig);
-    assert!(rig.engine_log().matches("table parked").count() > 1, "{}", rig.engine_log());
+    assert!(rig.engine_log().matches("table delayed").count() > 1, "{}", rig.engine_log());
     // A login may be under way when a wait or a catch-up ends.
     assert!(proxy.abandoned_logins() <= 2, "{}", proxy.abandoned_logins());
     proxy.watch("", None);

@@ -44,7 +44,7 @@ pub(super) fn stall_in_a_replay(rig: &mut Rig) {
 fn state_with_a_parked_table_opens_and_continues() {
     let Some(mut rig) = on_mysql() else { return };
     stall_in_a_replay(&mut rig);
-    rig.assert_blocked("$db.a", "it is parked");
+    rig.assert_blocked("$db.a", "it has to catch up");
     rig.kill();
     assert_eq!(stored_format(&rig), "5");
     assert!(rig.table_status("a").is_object());

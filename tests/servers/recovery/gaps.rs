@@ -116,7 +116,7 @@ fn gap_in_a_target_with_kept_rows_needs_the_advised_resync() {
     // A comparison cannot tell whether the kept rows are complete.
     rig.assert_blocked("$db.a", "it has a gap");
     rig.expect("verify $db.a", 3, "it still has a gap");
-    close_gap(&rig, "a", "moves its kept rows to a dated table");
+    close_gap(&rig, "a", "moves the rows that it keeps on purpose to a dated table");
     rig.assert_tables_equal(&["a"]);
 }
 
@@ -198,7 +198,7 @@ fn last_line_counts_only_committed_rows() {
     rig.expect("wait", 0, "");
     rig.fault("$db.a", TOO_MANY_VERSIONS);
     rig.source_sql("UPDATE a SET n = 1");
-    engine.logs("closing the epoch without this table");
+    engine.logs("committing without this table");
     engine.signal("TERM").unwrap();
     engine.finish(PATIENCE).expect(0, &["Ended with at least 0 snapshot rows and 2 changes loaded"]);
 }

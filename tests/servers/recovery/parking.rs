@@ -51,7 +51,7 @@ fn second_alter_parks_its_table() {
         rig.go_live();
         alter_twice(&rig, "a");
         let reason = rig.table_status("a")["reason"].to_string();
-        assert_says(&reason, &["it is parked", "MODIFY n BIGINT", "old", "binlogs"]);
+        assert_says(&reason, &["it has to catch up", "MODIFY n BIGINT", "old", "binlogs"]);
         rig.assert_blocked("$db.a", "its table is being changed");
         rig.server.leased().prepare_xa(
             &rig.expand("XA START 'x'; INSERT INTO $db.a (id, w) VALUES (7, 7); XA END 'x'; XA PREPARE 'x'"),
@@ -106,7 +106,7 @@ fn partial_rows_that_fill_the_memory_are_read_again_with_their_schema() {
     (0..8).for_each(|part| drop(rig.source_sql(&format!("UPDATE a SET v = REPEAT('x', 50000) WHERE id % 8 = {part}"))));
     rig.source_sql("INSERT INTO b VALUES (3, 0, '')");
     rig.catch_up(&["b"]);
-    rig.logs("table parked");
+    rig.logs("table delayed");
     end_jobs(&rig);
     rig.catch_up(&[]);
     rig.assert_tables_equal(&["a", "b"]);
@@ -122,7 +122,7 @@ fn wait_includes_a_row_whose_key_changed_while_its_table_was_parked() {
     rig.source_sql("ALTER TABLE a MODIFY n BIGINT; INSERT INTO a (id) VALUES (7); ALTER TABLE a ADD w INT");
     rig.source_sql("SET SESSION binlog_row_image = MINIMAL; UPDATE a SET id = 900 WHERE id = 1");
     let mut waiting = rig.spawn_command("wait --timeout 100s $db.a");
-    rig.logs("table parked");
+    rig.logs("table delayed");
     rig.assert_blocked("$db.a", "its table is being changed");
 
     // The row must be read from the source, which the lock prevents.
@@ -173,7 +173,7 @@ fn purge_behind_a_parked_table_stops_only_that_one() {
     super::purged::purge_older_files(rig.server.leased());
     assert_says(
         &rig.command(&["check"]).stdout,
-        &["2 rejected", "It will start without the 2 rejected targets above."],
+        &["2 quarantined", "It will start without the 2 quarantined targets above."],
     );
     rig.until("the status", || rig.table_status("a")["reason"].to_string().contains("the source has purged"));
     end_jobs(&rig);
@@ -293,7 +293,7 @@ fn stop_does_not_wait_for_a_parked_table() {
     rig.catch_up(&[]);
     alter_twice(&rig, "a");
     engine.stop();
-    assert_says(&rig.table_status("a")["reason"].to_string(), &["it is parked", "next start"]);
+    assert_says(&rig.table_status("a")["reason"].to_string(), &["it has to catch up", "next start"]);
     rig.expect("check", 0, "catches up from the binlog");
     end_jobs(&rig);
     rig.launch();

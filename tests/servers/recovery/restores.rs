@@ -54,7 +54,7 @@ fn truncation_is_found_right_after_a_sweep() {
     rig.go_live();
     rig.catch_up(&[]);
     rig.expect("resync --sweep $db.a", 0, "");
-    rig.logs("sweep done");
+    rig.logs("resync done");
 
     rig.query("TRUNCATE TABLE up_$db.a");
     rig.logs("lacks changes");
@@ -84,7 +84,7 @@ fn a_sweep_does_not_close_the_gap_of_a_table_that_is_truncated_again_after_a_kil
     rig.query("TRUNCATE TABLE up_$db.a");
 
     rig.launch();
-    rig.logs("sweep done");
+    rig.logs("resync done");
     close_gap(&rig, "a", "--sweep");
     rig.assert_tables_equal(&["a"]);
 }

@@ -87,7 +87,7 @@ fn postponed_check_finds_a_dropped_column() {
     rig.sql(&rig.expand("ALTER TABLE log_$db.victim DROP COLUMN v")).unwrap();
     doris.watch("victim", Some(("desc".to_owned(), false)));
     restart_with_changes(&rig);
-    assert_says(&rig.table_status("victim")["reason"].to_string(), &["it is parked", "could not be checked"]);
+    assert_says(&rig.table_status("victim")["reason"].to_string(), &["it has to catch up", "could not be checked"]);
     doris.watch("", None);
     assert_says(&rig.quarantined("victim", 1).to_string(), &["was changed in Doris"]);
     rig.until("the upsert target", || rig.differences("victim").is_empty());

@@ -250,7 +250,7 @@ fn parked_table_waits_until_unlogged_transactions_are_accepted() {
     alter_twice(&rig, "a");
     rig.source_sql(&format!("SET GLOBAL gtid_purged = '+{GTIDS}'"));
     end_jobs(&rig);
-    rig.logs("parked tables cannot read the binlog");
+    rig.logs("delayed tables cannot read the binlog");
     rig.expect(&format!("accept {GTIDS}"), 0, "");
     rig.assert_resumed();
 }

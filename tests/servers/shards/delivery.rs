@@ -55,7 +55,7 @@ fn shards_with_the_same_ids_are_exact_through_kills_and_share_one_load() {
     let Some(mut rig) = sharded("many", shards) else { return };
     assert_says(
         &rig.succeeds(&["check"]).stdout,
-        &["shards, many.t_0 to", "-> up_many.t (Upsert, merged, will be created)"],
+        &["shards, many.t_0 to", "-> up_many.t (upsert, merged, will be created)"],
     );
     under_writes(&rig, shards, || kills(&rig, times));
     rig.ends_exact();
@@ -141,7 +141,7 @@ fn a_merged_table_that_takes_no_loads_delays_no_other_table_and_loses_nothing() 
         rig.source_sql(&format!(
             "UPDATE t_0 SET v = v + 1; UPDATE t_1 SET v = v + 1; INSERT INTO other VALUES ({round}1, 0, '')"
         ));
-        engine.logs("closing the epoch without this table");
+        engine.logs("committing without this table");
         // These shards have no rows in the load that is stuck.
         rig.source_sql(&format!(
             "UPDATE t_3 SET v = v + 1; UPDATE t_1 SET v = v + 1; INSERT INTO other VALUES ({round}2, 0, '')"

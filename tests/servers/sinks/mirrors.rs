@@ -413,6 +413,7 @@ fn a_history_in_place_of_a_mirror_has_its_own_name_and_the_masks_of_its_route() 
     assert_eq!(doris_tables(&rig), "bag_ms_history keyed later_ms_history masked_ms_history");
     assert_eq!(rig.query("SELECT t FROM up_$db.masked_ms_history"), ["***"; 6]);
     rig.expect("status --exit-code", 0, "have no key and no mirror");
+    rig.expect("status", 0, "up_$db.bag_ms_history (history)");
     rig.expect("verify", 0, "");
 
     // A dump adds the key after the rows.
@@ -429,7 +430,9 @@ fn a_history_in_place_of_a_mirror_has_its_own_name_and_the_masks_of_its_route() 
 #[test]
 fn an_edit_that_rules_out_a_mirror_can_be_undone() {
     let Some(mut rig) = rig("mirror_undo", BAG) else { return };
+    rig.expect("check", 0, "up_$db.bag (mirror, will be created)");
     rig.run_well();
+    assert_says(&rig.status_text(), &["up_mirror_undo.bag (mirror)", "up_mirror_undo.keyed (upsert)"]);
 
     for _ in 0..2 {
         rig.tail = "[[table]]\nmatch = '*.bag'\nwhere = 'n > 0'\n".to_owned();
@@ -509,7 +512,7 @@ fn a_reserved_column_name_whose_substitute_is_taken_stops_only_its_table_also_af
         rig.source_sql(&format!("ALTER TABLE {table} ADD {column} INT, ADD c{column} INT"));
         rig.until("the quarantine", || rig.status_text().contains("1 quarantined"));
         rig.expect(&format!("resync $db.{table}"), 0, "");
-        rig.until("the refusal", || rig.status_text().contains("1 refused"));
+        rig.until("the refusal", || rig.table_status(table)["state"] == "refused");
 
         let other = if table == "bag" { "keyed" } else { "bag" };
         rig.launch();

@@ -85,7 +85,7 @@ fn other_table_continues(rig: &Rig, fault: Fault, killed: bool) {
         engine = start_streaming(rig);
         write(rig);
         wait_for(rig, &mut engine, "fast");
-        engine.logs("closing the epoch without this table");
+        engine.logs("committing without this table");
     }
     // Shutdown does not wait for the failing table.
     let output = engine.stop();

@@ -247,7 +247,7 @@ fn rows_of_a_new_table_are_counted_as_skipped_until_it_is_added() {
          UPDATE su_new.born SET id = id + 10; INSERT INTO su_new.t VALUES (3, 30)",
     );
     rig.wait_for_rows(&mut engine, "log_su_new", "t", 3);
-    engine.logs("cannot be captured");
+    engine.logs("cannot be replicated and is quarantined");
     server.sql("ALTER TABLE su_new.born DROP PRIMARY KEY, ADD PRIMARY KEY (id)");
     rig.wait_for_rows(&mut engine, "log_su_new", "born", 2);
     let output = engine.stop();

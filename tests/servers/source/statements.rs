@@ -230,7 +230,7 @@ fn matching_tables_that_are_not_replicated_are_reported() {
     assert!(reason_of("st_seen.kept").is_some() && not_followed.len() == 2, "{not_followed:?}");
     // `status` and the next run report it too.
     let status = rig.command(&["status"]);
-    assert!(status.stdout.contains("st_seen.hidden  refused"), "{}", status.stdout);
+    assert!(status.stdout.contains("st_seen.hidden  quarantined"), "{}", status.stdout);
     assert!(rig.run().stderr.contains("GRANT SELECT ON `st_seen`.`hidden`"));
     server.sql("GRANT SELECT ON st_seen.hidden TO st_seen@'%'");
     let output = rig.run();

@@ -45,7 +45,7 @@ pub(super) fn check(args: &CheckArgs, Options { ddl, json, on_existing }: Option
             };
             let rejected = match checked.predictions.rejected() {
                 0 => String::new(),
-                n => format!(" It will start without {}.", above(n, "rejected target")),
+                n => format!(" It will start without {}.", above(n, "quarantined target")),
             };
             let verdict = format!("OK: the pipeline can run with this configuration{warnings}.{rejected}");
             print(&[report(&checked.to_string()), script(&checked.ddl), report(&verdict)].concat())

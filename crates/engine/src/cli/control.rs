@@ -347,9 +347,9 @@ mod tests {
             "pipeline shop: running",
             "readers  4, rows per second: no limit",
             "prepared XA transaction 1:a:",
-            "shop.orders  resync    -> ods.t (upsert); ranges: 1 done, 2 being read, 3 to read; 7 rows read",
-            "shop.t       refused   -> ods.t (upsert); 7 rows read",
-            "problem  shop.t is not replicated: it has no key",
+            "shop.orders  resync      -> ods.t (upsert); ranges: 1 done, 2 being read, 3 to read; 7 rows read",
+            "shop.t       quarantined -> ods.t (upsert); 7 rows read",
+            "problem  quarantined shop.t: it has no key",
         ] {
             assert!(text.contains(want), "{want}\n{text}");
         }

@@ -106,7 +106,7 @@ pub(super) fn run(args: &RunArgs, verifies: bool, on_existing: Option<ExistingRo
     let is_counted = |table: &&str| args.until.is_some() && report.quarantined.iter().all(|q| q.source != *table);
     let refused: Vec<&str> =
         ended.not_followed.iter().map(|skipped| skipped.table.as_str()).filter(is_counted).collect();
-    let kinds = [("quarantined target", quarantined), ("skipped table", refused)];
+    let kinds = [("quarantined target", quarantined), ("quarantined table", refused)];
     let missing = kinds.iter().filter(|(_, names)| !names.is_empty());
     let missing: Vec<String> = missing
         .map(|(kind, names)| format!("{}: {}", plural(names.len() as u64, kind), one_line(&names.join(", "))))
@@ -115,8 +115,7 @@ pub(super) fn run(args: &RunArgs, verifies: bool, on_existing: Option<ExistingRo
         return if args.until.is_some() { without_gaps(&gaps) } else { Ok(()) };
     }
     let message = format!(
-        "the run ended with {}. Run `millstream status -c FILE` to see why. For a quarantined target, it also shows the \
-         `millstream resync` command",
+        "the run ended with {}. `millstream status -c FILE` shows the cause and the fix",
         missing.join(", and ")
     );
     Err(Failure { code: FAILED, message, causes: Vec::new() })

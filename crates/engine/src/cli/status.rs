@@ -49,7 +49,7 @@ pub(super) fn show(args: &StatusArgs, options: &Options) -> Result<(), Failure> 
         }
         Health::NeedsAction if options.exit_code => (
             NEEDS_A_PERSON,
-            "a table is quarantined, refused or different from the source, or has a gap or clear text, or the writes \
+            "a table is quarantined or different from the source, or has a gap or clear text, or the writes \
              go to a source host that millstream cannot move to",
         ),
         _ => return Ok(()),

@@ -27,6 +27,15 @@ impl TargetKind {
         }
     }
 
+    /// The word for it in texts.
+    pub(crate) const fn name(self) -> &'static str {
+        match self {
+            Self::Upsert => "upsert",
+            Self::Mirror => "mirror",
+            Self::History => "history",
+        }
+    }
+
     pub(crate) const fn is_mirror(self) -> bool {
         matches!(self, Self::Mirror)
     }

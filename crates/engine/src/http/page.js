@@ -4,7 +4,7 @@
  * @typedef {{state: string, since: ?string, reason: ?string}} Link
  * @typedef {{address: string, last_change: ?{at: string, from: string}}} SourceHost
  * @typedef {{code: ?string, reason: string, way_out: string, target?: string}} Problem
- * @typedef {{table: string, state: string, parked?: boolean, targets: string[], snapshot_rows?: number, snapshot_percent?: number, changes?: number,
+ * @typedef {{table: string, state: string, parked?: boolean, mirrored?: boolean, targets: string[], snapshot_rows?: number, snapshot_percent?: number, changes?: number,
  *   last_change?: string, lag_seconds?: number, reason?: string, quarantine?: Problem[], delayed?: {seconds: number, reason: string},
  *   verified?: {proved_since: ?string, differing: number}}} Table
  * @typedef {{tables_left: number, rows: number, bytes: number, estimated_rows: number, estimated_bytes: number, percent: ?number,
@@ -36,7 +36,7 @@ const TITLES = {
   unproven: "Catching up",
   delayed: "A table is delayed",
   quarantined: "A target is quarantined",
-  refused: "A table is not replicated",
+  refused: "A table is quarantined",
   differs: "A table differs from the source",
   clear_text: "Doris has clear text of a hidden column",
   gap: "Changes are missing",
@@ -49,8 +49,8 @@ const TITLES = {
 };
 /** From the most urgent to the least. */
 const TONES = {
-  bad: ["unavailable", "waiting", "quarantined", "refused", "differs", "unreachable"],
-  warn: ["parked", "delayed", "paused", "stopping", "unknown", "none"],
+  bad: ["unavailable", "waiting", "quarantined", "differs", "unreachable"],
+  warn: ["delayed", "paused", "stopping", "unknown", "none"],
   busy: ["starting", "standby", "snapshot", "resync", "requested", "adding"],
   good: ["running", "connected", "live"],
 };
@@ -86,12 +86,18 @@ const age = (time) => span(Math.max(0, now - Date.parse(time)) / 1000);
 const keysDiffer = (n) => (n === 1 ? "1 key differs" : `${count(n)} keys differ`);
 
 /**
+ * The word for a state or a kind of finding. The user responds to a refused table as to a quarantined one.
+ * @param {string} name
+ */
+const term = (name) => (name === "refused" ? "quarantined" : name);
+
+/**
  * A table's state, and the problems that the state does not show.
  * @param {Table} table
  */
 function tags({ state, parked, quarantine, verified, delayed }) {
   const problems = Object.entries({ quarantined: quarantine?.length, differs: verified?.differing, delayed });
-  return [...new Set([parked && state === "live" ? "parked" : state, ...problems.flatMap(([tag, has]) => (has ? [tag] : []))])];
+  return [...new Set([parked && state === "live" ? "delayed" : term(state), ...problems.flatMap(([tag, has]) => (has ? [tag] : []))])];
 }
 
 /** @param {number} seconds */
@@ -194,7 +200,7 @@ function drawProblems({ state, health, findings }) {
     const all = findings.filter((finding) => finding.kind === kind);
     const shown = TABLE_KINDS.includes(kind) ? all.slice(0, MOST_CARDS) : all;
     const more = total(all) - total(shown);
-    const rest = more > 0 ? [element("p", "more", filterButton(kind, `${kind}: show ${count(more)} more`))] : [];
+    const rest = more > 0 ? [element("p", "more", filterButton(term(kind), `${term(kind)}: show ${count(more)} more`))] : [];
     return [...shown.map((it) => problem({ title: TITLES[kind] ?? it.label, reason: it.text, fix: it.fix, tone: color(it) })), ...rest];
   });
   fill("problems", cards);
@@ -285,7 +291,8 @@ function row(table) {
   const { proved_since: since, differing } = table.verified ?? {};
   const proved = since && !differing ? `verified ${age(since)} ago` : "";
   const quarantines = (table.quarantine ?? []).map(({ reason, way_out }) => `${reason}. ${way_out}`);
-  const texts = [table.targets.join(", "), behind, proved, table.reason ?? table.delayed?.reason, ...quarantines];
+  const kinds = table.targets.map((it) => it.replace(/\(append\)$/, "(history)").replace(/\(upsert\)$/, table.mirrored ? "(mirror)" : "$&"));
+  const texts = [kinds.join(", "), behind, proved, table.reason ?? table.delayed?.reason, ...quarantines];
   const notes = texts.flatMap((note) => (note ? [element("p", "dim", ...withCommands(note))] : []));
   const state = table.snapshot_percent === undefined ? table.state : `${table.state} ${table.snapshot_percent} %`;
   const cells = Object.entries({

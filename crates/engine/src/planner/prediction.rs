@@ -33,8 +33,8 @@ impl Action {
             Self::Created => "created",
             Self::Altered => "altered",
             Self::ReadAgain => "read again",
-            Self::Released => "released",
-            Self::Rejected => "rejected",
+            Self::Released => "no longer replicated",
+            Self::Rejected => "quarantined",
             Self::Retried => "retried",
         }
     }
@@ -167,7 +167,7 @@ impl Predictions {
 
     pub(crate) fn reject(&mut self, names: (QualifiedName, QualifiedName), why: &str) {
         self.rejections.insert((names.1.clone(), names.0.clone()), why.to_owned());
-        self.set(names, Action::Rejected, Some(format!("is rejected: {why}")));
+        self.set(names, Action::Rejected, Some(format!("is quarantined: {why}")));
     }
 
     /// Adds the targets that were in the state. `topology` is the result of the dry run.
@@ -216,7 +216,7 @@ impl Trace {
         let source = topology.source(name).ok();
         if let Some(source) = source.filter(|source| !source.is_captured()) {
             return match &source.refusal {
-                Some(why) => fate(Action::Rejected, format!("stays stopped unless this is fixed: {why}")),
+                Some(why) => fate(Action::Rejected, format!("stays quarantined unless this is fixed: {why}")),
                 None => fate(Action::ReadAgain, format!("is read again, once {name} can be added")),
             };
         }
@@ -238,12 +238,12 @@ impl Trace {
             });
             return fate(
                 Action::Released,
-                format!("is released: it keeps its rows, and gets no more from {name}{advice}"),
+                format!("is no longer replicated: it keeps its rows, and gets no more from {name}{advice}"),
             );
         };
         let Some(why) = destination.quarantine() else {
             let (action, phrase) = self.served(plan, name, no, destination);
-            let parked = topology.parking(name).map(|_| "is parked, and catches up from the binlog".to_owned());
+            let parked = topology.parking(name).map(|_| "is delayed, and catches up from the binlog".to_owned());
             return (action, parked.into_iter().chain(phrase).reduce(|a, b| format!("{a}; it {b}")));
         };
         let (action, until) = match topology.resumable(no) {

@@ -33,7 +33,7 @@ pub(crate) fn awaits_resync(
 ) -> Option<String> {
     let policy = config.table_rules.schema(&spec.schema.database, &spec.schema.table, spec.case);
     (policy.reread == Reread::Ask && !request.is_any()).then(|| {
-        format!("{sink} has missed changes since it was released. It needs a new snapshot, and schema.reread = \"ask\"")
+        format!("{sink} has missed changes while it had no route. It needs a new snapshot, and schema.reread = \"ask\"")
     })
 }
 

@@ -315,7 +315,7 @@ fn plan_target(
     let new = match new {
         // A parked table may need hours to reach the statement that adds a column.
         Err(e) if tables.is_early && notes.parked.is_some() => {
-            let why = format!("it is parked before the columns that its new settings need: {e}");
+            let why = format!("it is delayed at a position before the columns that its new settings need: {e}");
             return Ok(Some(Reshaped { plan: Some(Err(why)), ..reshaped }));
         }
         new => new?,

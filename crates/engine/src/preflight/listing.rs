@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use super::planned::Planned;
 use super::target::RESUMED;
+use crate::delivery::TargetKind;
 use crate::schema::ident::QualifiedName;
 use crate::text::plural;
 
@@ -19,13 +20,14 @@ pub(super) struct Listing {
 }
 
 impl Listing {
-    pub(super) fn add(&mut self, Planned { schema, target, .. }: &Planned<'_>, fate: &str) {
+    pub(super) fn add(&mut self, Planned { schema, target, mode, .. }: &Planned<'_>, fate: &str) {
         if fate == RESUMED {
             self.resumed = self.resumed.saturating_add(1);
             return;
         }
 
-        let kind = format!("{:?}, {fate}", target.mode);
+        let has_key = !schema.key.is_empty();
+        let kind = format!("{}, {fate}", TargetKind::of(*mode, has_key).name());
         let count = self.counts.entry(kind.clone()).or_default();
         *count = count.saturating_add(1);
         if *count <= NAMED {

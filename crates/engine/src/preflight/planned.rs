@@ -68,7 +68,7 @@ impl<'c> Planned<'c> {
             found.predictions.set((source, sink), Action::Rejected, Some(format!("stops until you resync it: {why}")));
             return false;
         }
-        let phrase = "was released, and is read again; its old rows are kept in a dated table";
+        let phrase = "is replicated and read again; its old rows are kept in a dated table";
         found.predictions.set((source, sink), Action::ReadAgain, Some(phrase.to_owned()));
         true
     }

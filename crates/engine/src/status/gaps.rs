@@ -64,7 +64,7 @@ impl Gap {
             Lack::Suspected => own("was replaced in Doris, and has not been compared yet"),
             Lack::Changes(GapCause::WentBack) => own("was restored, replaced or truncated in Doris, and lacks changes"),
             Lack::Changes(GapCause::Unread) => {
-                own("lacks the single changes between a DROP or RENAME of a parked table and its catch-up")
+                own("lacks the single changes between a DROP or RENAME of a delayed table and its catch-up")
             }
             Lack::Equality(difference) => {
                 let is_blind = difference.is_accepted && difference.found.hides_others();
@@ -102,7 +102,8 @@ impl Gap {
                 let remedy = difference.found.remedy;
                 let moves_kept_rows =
                     source.notes.keeps_rows && difference.found.has_extra_rows && remedy == Remedy::Sweep;
-                let kept = if moves_kept_rows { " Its kept rows move to a dated table." } else { "" };
+                let kept =
+                    if moves_kept_rows { " The rows that it keeps on purpose move to a dated table." } else { "" };
                 format!("{}{kept}", remedy_advice(remedy, &name.to_string(), &target.name.to_string()))
             }
             (Lack::Doubted(_), _) => {
@@ -208,7 +209,7 @@ fn reread_advice(topology: &Topology, name: &QualifiedName, source: &SourceTable
         true => "",
         false => "--sweep ",
     };
-    let kept = if keeps_rows { ", and moves its kept rows to a dated table" } else { "" };
+    let kept = if keeps_rows { ", and moves the rows that it keeps on purpose to a dated table" } else { "" };
     let history = if has_history && flag == "--rebuild " { " It also starts a new history." } else { "" };
     format!("`millstream resync -c FILE {flag}{name}` reads the table again{kept}.{history}")
 }

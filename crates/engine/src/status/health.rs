@@ -260,17 +260,23 @@ fn unavailable(server: &str, reason: &str) -> String {
     format!("{start}{}", reason.strip_prefix(&start).unwrap_or(reason))
 }
 
+/// A table's name and a reason, which may start with that name too.
+fn about(name: &str, reason: &str) -> String {
+    match reason.strip_prefix(name) {
+        Some(rest) if rest.starts_with(' ') => format!("{name}: it{rest}"),
+        Some(rest) if rest.starts_with(": ") => reason.to_owned(),
+        _ => format!("{name}: {reason}"),
+    }
+}
+
 fn quarantines(table: &Table) -> impl Iterator<Item = Finding> {
     table.quarantine.iter().map(|why| {
         let name = &table.table;
         let target = why.target.as_deref().unwrap_or(&table.table);
         let fix = if table.state == "requested" { "Wait: a resync is already requested." } else { &why.way_out };
         let age = table.lag_seconds.map(|age| format!(". Its data is {} old", span(age))).unwrap_or_default();
-        let text = match why.reason.strip_prefix(&format!("{name} ")) {
-            _ if target != name => format!("{target} (from {name}): {}", why.reason),
-            Some(rest) => format!("{name}: it {rest}"),
-            None => format!("{name}: {}", why.reason),
-        };
+        let text =
+            if target == name { about(name, &why.reason) } else { format!("{target} (from {name}): {}", why.reason) };
         finding(Kind::QUARANTINED, format!("quarantined {text}{age}"), fix)
     })
 }
@@ -290,12 +296,8 @@ fn earlier_difference(table: &Table) -> Option<Finding> {
 /// The problem to report for a refused table. `None` if the table has quarantined targets, which are reported instead.
 fn refusal(table: &Table) -> Option<Finding> {
     let name = (table.state == "refused" && table.quarantine.is_empty()).then_some(&table.table)?;
-    // A target can have the name of another source table.
-    let is_about_target = |reason: &str| reason.starts_with("its ") || reason.starts_with("the Doris table ");
-    let text = match table.reason.as_deref().unwrap_or("see the log") {
-        reason if reason.contains(name) && !is_about_target(reason) => format!("not replicated: {reason}"),
-        reason => format!("{name} is not replicated: {reason}"),
-    };
+    let reason = table.reason.as_deref().unwrap_or("see the log");
+    let text = format!("quarantined {}", about(name, reason));
     let fix = format!(
         "Fix the cause and run `millstream resync -c FILE {}`, or exclude the table. After a GRANT, it is added automatically.",
         argument(name)

@@ -31,9 +31,8 @@ fn verified(shards: &[&Table]) -> Option<Verified> {
 }
 
 fn summed(name: &str, shards: &[&Table]) -> Table {
-    let counts = Table::STATES
+    let counts = Table::SHOWN_STATES
         .into_iter()
-        .chain(["parked"])
         .map(|state| (shards.iter().filter(|shard| shard.shown_state() == state).count(), state));
     let counts = counts.filter(|(n, _)| *n > 0).map(|(n, state)| format!("{} {state}", count(n as u64)));
     let quarantine =

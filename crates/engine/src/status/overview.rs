@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::checkpoint::exposure::Exposure;
-use crate::delivery::TargetNo;
+use crate::delivery::{TargetKind, TargetNo};
 use crate::metrics::Report;
 use crate::reason::StopReason;
 use crate::status::backlog::Backlog;
@@ -115,6 +115,9 @@ pub(crate) struct Table {
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub(crate) parked: bool,
     pub(crate) targets: Vec<String>,
+    /// Whether it has no key, so that the `targets` with the mode `upsert` are mirrors.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub(crate) mirrored: bool,
     /// The source table's shard name in each merged table that it is replicated to.
     #[serde(default, skip_serializing_if = "std::collections::BTreeMap::is_empty")]
     pub(crate) shards: std::collections::BTreeMap<String, String>,
@@ -159,9 +162,30 @@ impl Table {
     pub(crate) const STATES: [&str; 7] =
         ["live", "snapshot", "resync", "requested", "adding", "refused", "quarantined"];
 
-    /// The state in texts. JSON and the metrics keep the released values.
+    /// The values of [`Self::shown_state`].
+    pub(super) const SHOWN_STATES: [&str; 7] =
+        ["live", "snapshot", "resync", "requested", "adding", "delayed", "quarantined"];
+
+    /// The state in texts, which differs only where the user's response does. JSON and the metrics keep the released
+    /// values.
     pub(crate) fn shown_state(&self) -> &str {
-        if self.parked && self.state == "live" { "parked" } else { &self.state }
+        match self.state.as_str() {
+            "refused" | "quarantined" => "quarantined",
+            "merged" => "merged",
+            "live" if self.parked => "delayed",
+            _ if self.delayed.is_some() => "delayed",
+            state => state,
+        }
+    }
+
+    /// The targets in texts, each with its kind instead of its mode.
+    pub(super) fn shown_targets(&self) -> String {
+        let shown = |target: &String| match target.rsplit_once(' ') {
+            Some((name, "(append)")) => format!("{name} (history)"),
+            Some((name, "(upsert)")) if self.mirrored => format!("{name} (mirror)"),
+            _ => target.clone(),
+        };
+        Vec::from_iter(self.targets.iter().map(shown)).join(", ")
     }
 
     /// The number of keys that differ from the source and are not repaired.
@@ -301,6 +325,13 @@ impl Tables {
     pub(crate) fn note_states(&mut self, topology: &Topology, first_snapshots: &[TargetNo]) {
         for (name, _) in topology.parked() {
             self.find(&name.to_string()).into_iter().for_each(|table| table.parked = true);
+        }
+        for (name, source) in topology.sources() {
+            let has_mirror =
+                topology.targets_of(source).any(|(no, _)| topology.kind(no).is_ok_and(TargetKind::is_mirror));
+            if has_mirror && let Some(table) = self.find(&name.to_string()) {
+                table.mirrored = true;
+            }
         }
         for name in first_snapshots.iter().filter_map(|no| topology.source_of(*no).ok()) {
             if let Some(table) = self.find(&name.to_string()).filter(|table| table.state == "resync") {

@@ -120,15 +120,7 @@ impl Overview {
         let tables = &self.detail.tables;
         let in_state = |state| (tables.iter().filter(|table| table.shown_state() == state).count(), state);
         let differing = (tables.iter().filter(|table| table.differing() > 0).count(), "with differences");
-        let is_delayed =
-            |table: &&Table| table.delayed.is_some() && !table.needs_action() && table.shown_state() != "parked";
-        let delayed = (tables.iter().filter(is_delayed).count(), "with delays");
-        let counts = Table::STATES
-            .into_iter()
-            .chain(["parked"])
-            .map(in_state)
-            .chain([delayed, differing])
-            .filter(|(n, _)| *n > 0);
+        let counts = Table::SHOWN_STATES.into_iter().map(in_state).chain([differing]).filter(|(n, _)| *n > 0);
         counts.map(|(n, what)| format!("{} {what}", count(n as u64))).collect()
     }
 
@@ -255,7 +247,7 @@ fn table_list(tables: &[&Table], now: Time, view: View<'_>, rows: usize) -> Vec<
     let Some(names) = shown().map(|table| width::of(&one_line(&table.table))).max() else { return Vec::new() };
     // A long name must not push the state off the screen.
     let names = names.min(view.screen.map_or(usize::MAX, |screen| screen.columns / 2)).max("TABLE".len());
-    let states = shown().map(|table| table.state.len()).fold("requested".len(), usize::max);
+    let states = shown().map(|table| table.shown_state().len()).fold("requested".len(), usize::max);
     let row = |name: &str, state: &str, details: &str| {
         let name = width::padded(&width::cut(&one_line(name), names), names);
         format!("{name}  {state:states$} {}", with_file(details, view.file)).trim_end().to_owned()
@@ -304,7 +296,7 @@ fn event_list(events: &[Event], view: View<'_>, rows: usize) -> Vec<String> {
 fn table_details(table: &Table, now: Time) -> String {
     let [done, reading, unread] = table.ranges;
     let parts = [
-        (!table.targets.is_empty()).then(|| format!("-> {}", table.targets.join(", "))),
+        (!table.targets.is_empty()).then(|| format!("-> {}", table.shown_targets())),
         table.snapshot_percent.map(|percent| format!("{percent} %")),
         (reading > 0 || unread > 0).then(|| format!("ranges: {done} done, {reading} being read, {unread} to read")),
         table.snapshot_rows.filter(|n| *n > 0).map(|n| format!("{} read", plural(n, "row"))),
@@ -398,6 +390,34 @@ d.a       live        -> ods.t
         );
         let only = overview.text(NOW, View { tables: &["d.?".to_owned(), "!d.b".to_owned()], ..View::default() });
         assert!(only.contains("2 problems") && only.ends_with("DETAILS\nd.a    live      -> ods.t\n"), "{only}");
+    }
+
+    #[test]
+    fn the_text_has_fewer_terms_than_the_json() {
+        let targets = |modes: &[&str]| Vec::from_iter(modes.iter().map(|mode| format!("o.t ({mode})")));
+        let delayed = Some(crate::status::delay::Delay { seconds: 30, reason: "slow".to_owned() });
+        let overview = running(vec![
+            Table { parked: true, targets: targets(&["upsert", "append"]), ..table("d.a", "live") },
+            Table { mirrored: true, targets: targets(&["upsert"]), ..table("d.b", "live") },
+            Table { targets: Vec::new(), reason: Some("d.c has no key".to_owned()), ..table("d.c", "refused") },
+            Table { delayed, ..table("d.d", "snapshot") },
+        ]);
+
+        let text = overview.text(NOW, View::default());
+        for want in [
+            "tables   1 live, 2 delayed, 1 quarantined\n",
+            "problem  quarantined d.c: it has no key\n",
+            "d.a    delayed     -> o.t (upsert), o.t (history)\n",
+            "d.b    live        -> o.t (mirror)\n",
+            "d.c    quarantined\n",
+        ] {
+            assert!(text.contains(want), "{want}\n{text}");
+        }
+
+        let json = overview.json().unwrap();
+        for want in [r#""state":"refused""#, r#""kind":"refused""#, r#""parked":true"#, "o.t (append)"] {
+            assert!(json.contains(want), "{want}\n{json}");
+        }
     }
 
     #[test]

@@ -27,7 +27,7 @@ pub(crate) fn stale(store: &DynStore<'_>, topology: &Topology) -> Result<Vec<Rel
 pub(crate) fn notice(ReleasedTarget { source, sink, shard, .. }: &ReleasedTarget) -> String {
     let what = shard.as_ref().map_or_else(|| sink.to_string(), |shard| format!("the shard {shard:?} of {sink}"));
     format!(
-        "{what} is stale: it was released, and gets no more rows from {source}. Undo that edit and restart to \
+        "{what} is stale: since an edit, it gets no rows from {source}. Undo that edit and restart to \
          rebuild it, or run `millstream dismiss -c FILE {}`",
         argument(sink)
     )
@@ -37,7 +37,7 @@ pub(crate) fn notice(ReleasedTarget { source, sink, shard, .. }: &ReleasedTarget
 pub(crate) fn refusal(target: &ReleasedTarget) -> Option<Gap> {
     let why = target.refusal.as_ref()?;
     Some(Gap {
-        reason: format!("{} is refused, and gets no rows from {}", target.sink, target.source),
+        reason: format!("{} is quarantined, and gets no rows from {}", target.sink, target.source),
         way_out: format!("{why}. Then restart this pipeline."),
         ..Gap::default()
     })

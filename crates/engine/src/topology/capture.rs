@@ -123,8 +123,8 @@ impl Topology {
         tracing::warn!(
             table = %name,
             reason,
-            "table stopped: it matches source.tables but cannot be captured, so its rows are skipped. It is retried \
-             after a DDL statement changes it, and at the next start"
+            "this table cannot be replicated and is quarantined, so its rows are skipped. It is retried after a DDL \
+             statement changes it, and at the next start"
         );
         if source.refusal.replace(reason.clone()).as_ref() != Some(&reason) {
             self.add_notice(Notice::new(NoticeKind::Error, "it was quarantined").because(&reason).of_table(name));

@@ -145,7 +145,7 @@ impl Topology {
     pub(super) fn old_table_went_back(&mut self, no: TargetNo, context: &Context<'_>) -> Result<(), RunError> {
         let name = self.source_of(no)?.clone();
         let table = self.destination(no)?.name.clone();
-        tracing::warn!(%table, "this target was restored or replaced in Doris, so its kept rows stay in a dated table");
+        tracing::warn!(%table, "this target was restored or replaced in Doris, so the rows that it keeps on purpose stay in a dated table");
         self.change_notes(&name, |notes| notes.target_mut(&table).add_gap(GapCause::WentBack, context.sequence))
     }
 

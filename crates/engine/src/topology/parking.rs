@@ -28,7 +28,7 @@ impl Topology {
     pub(crate) fn describe_parking(&self, name: &QualifiedName) -> Option<String> {
         let Parking { cause, as_of, .. } = self.parking(name)?;
         Some(format!(
-            "it is parked, because {cause}. It catches up after the next start, and needs the binlogs since {}",
+            "it has to catch up, because {cause}. It does so after the next start, and needs the binlogs since {}",
             super::names::utc(*as_of)
         ))
     }

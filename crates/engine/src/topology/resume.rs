@@ -78,7 +78,7 @@ impl Topology {
         let is_scanned = self.source(self.source_of(no)?)?.is_scanned();
 
         Ok(match point {
-            _ if destination.is_changing() => Some("it stopped during a rebuild, a sweep or a schema change"),
+            _ if destination.is_changing() => Some("it stopped during a rebuild, a resync or a schema change"),
             Some(point) if is_scanned && point.progress.state.done.is_empty() => {
                 Some("it stopped during a full table scan")
             }

@@ -139,7 +139,7 @@ impl Run<'_> {
         let unless = |is_reached: bool| (!is_reached).then(|| format!("{} is {state}", cell.tables[0]));
         let reason = table_in(status, &cell.tables[0].to_string())["reason"].as_str().unwrap_or_default();
         match (goal, named.first()) {
-            (Goal::Parked, _) => return unless(reason.contains("it is parked")),
+            (Goal::Parked, _) => return unless(reason.contains("it has to catch up")),
             (Goal::Quarantined, _) => return unless(state == "quarantined"),
             (Goal::EqualOrNamed, _) | (_, None) => {}
             (_, Some(advice)) => return Some(format!("`status` names {}: {}", advice.table, advice.text)),

@@ -19,7 +19,7 @@ fn keyless_tables_get_append_targets() {
         expect(&rig, &["check"], 2, &["app_append.bag has no primary key", "sink.keyless"]);
         rig.sink = "keyless = \"append\"".to_owned();
         rig.tail = "[[table]]\nmatch = '*.bag'\nreread = 'ask'".to_owned();
-        expect(&rig, &["check"], 0, &["become histories", "up_app_append.bag (Append", "up_app_append.t (Upsert"]);
+        expect(&rig, &["check"], 0, &["become histories", "up_app_append.bag (history", "up_app_append.t (upsert"]);
         rig.ends_equal(&["t"]);
         rig.source_sql(
             "DELETE FROM bag WHERE id = 1 LIMIT 1; CREATE TABLE late (id INT); INSERT INTO late VALUES (5), (5);

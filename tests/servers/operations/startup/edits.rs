@@ -25,7 +25,7 @@ fn a_released_target_is_stale_until_it_is_dismissed_or_rebuilt() {
 
     rig.upserts = false;
     let check = rig.succeeds(&["check"]).stdout;
-    assert!(check.starts_with(&rig.expand("restart  up_$db.t is released")), "{check}");
+    assert!(check.starts_with(&rig.expand("restart  up_$db.t is no longer replicated")), "{check}");
     assert_says(&check, &[&rig.expand("match = \"$db.t\", to = \"up_$db.t\"")]);
     rig.source_sql("DELETE FROM t WHERE id = 1");
     rig.go_live();
@@ -94,7 +94,7 @@ fn a_full_resync_rebuilds_a_returning_target_and_another_tools_table_is_left_alo
     rig.sql(&rig.expand(&format!("CREATE TABLE up_$db.t (id INT, v INT, w INT) {layout}"))).unwrap();
     rig.sql(&rig.expand("INSERT INTO up_$db.t VALUES (7, 7, 7)")).unwrap();
     rig.upserts = true;
-    assert_says(&rig.expect("check", 0, "on_existing"), &["It will start without the rejected target above"]);
+    assert_says(&rig.expect("check", 0, "on_existing"), &["It will start without the quarantined target above"]);
     rig.expect("run --until current", 1, "1 quarantined target: up_$db.t");
     assert_eq!(rig.query("SELECT id FROM up_$db.t"), ["7"]);
 }
@@ -109,7 +109,7 @@ fn check_starts_with_the_columns_that_an_edit_drops_or_exposes() {
     rig.appends = false;
     let general = section("*.*", "exclude = ['w']");
     rig.tail.clone_from(&general);
-    rig.expect("check", 0, "2 more targets (Upsert, will be created)");
+    rig.expect("check", 0, "2 more targets (upsert, will be created)");
     rig.run_well();
 
     rig.tail = section("*.t0", "exclude = ['v', 'w']") + &general;

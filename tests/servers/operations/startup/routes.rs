@@ -10,7 +10,7 @@ fn a_removed_target_is_released_and_the_others_are_not_read_again() {
     rig.run_well();
     rig.source_sql("UPDATE t SET v = 0; UPDATE u SET v = 0");
     rig.appends = false;
-    assert_says(&rig.succeeds(&["check"]).stdout, &[&format!("restart  {}.t is released", rig.log)]);
+    assert_says(&rig.succeeds(&["check"]).stdout, &[&format!("restart  {}.t is no longer replicated", rig.log)]);
     assert_eq!(report(&rig.ends_equal(&["t", "u"]))["snapshot_rows"], 0);
     assert_eq!(rig.history("t"), "r1 r2");
 
@@ -46,8 +46,8 @@ fn check_predicts_the_same_while_the_pipeline_runs() {
     rig.run_well();
     let config = rig.config();
     let edits = [
-        (config.replace("log_{db}.{table}", "log_{db}.other"), true, format!("{}.t is released", rig.log)),
-        (config.replace("log_{db}.{table}", "log_{db}.other"), true, "other (Append, will be created)".to_owned()),
+        (config.replace("log_{db}.{table}", "log_{db}.other"), true, format!("{}.t is no longer replicated", rig.log)),
+        (config.replace("log_{db}.{table}", "log_{db}.other"), true, "other (history, will be created)".to_owned()),
         (config.replace("mode = \"append\"", "mode = \"upsert\""), true, "(changed: the mode)".to_owned()),
     ];
     let check_all = || {

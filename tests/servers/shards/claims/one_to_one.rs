@@ -214,11 +214,13 @@ fn a_returning_route_is_refused_alone_while_another_pipeline_owns_its_table() {
     second.try_run(&second.with("[sink]", "on_existing = 'truncate'")).expect(0, &[]);
 
     first.config = original;
-    first.command(&["check"]).expect(0, &["ods.t is rejected", "ods.u is rejected", "belongs to pipeline \"back_b\""]);
+    first
+        .command(&["check"])
+        .expect(0, &["ods.t is quarantined", "ods.u is quarantined", "belongs to pipeline \"back_b\""]);
     rig.server.sql("DELETE FROM back_a.t WHERE id = 1; DELETE FROM back_a.u WHERE id = 1");
-    first.try_run(&first.config).expect(1, &["skipped table: back_a.u"]);
+    first.try_run(&first.config).expect(1, &["quarantined table: back_a.u"]);
     assert_eq!(rig.ods_rows("copy"), ["2 back_a"]);
-    first.command(&["status", "--exit-code"]).expect(3, &["ods.t is refused", "ods.u belongs to pipeline"]);
+    first.command(&["status", "--exit-code"]).expect(3, &["ods.t is quarantined", "ods.u belongs to pipeline"]);
 
     // Reading the table again does not bring the route back, nor stop its other target.
     first.command(&["resync", "--rebuild", "back_a.t"]).expect(0, &[]);
@@ -226,7 +228,7 @@ fn a_returning_route_is_refused_alone_while_another_pipeline_owns_its_table() {
     let mut engine = first.spawn();
     engine.logs("rebuild done");
     first.command(&["wait", "ods.copy"]).expect(0, &[]);
-    first.command(&["wait", "--timeout", "1s", "ods.t"]).expect(1, &["ods.t is refused"]);
+    first.command(&["wait", "--timeout", "1s", "ods.t"]).expect(1, &["ods.t is quarantined"]);
     engine.kill9().unwrap();
     assert_eq!(rig.ods_rows("copy"), ["2 back_a", "3 new"]);
     for table in ["t", "u"] {

@@ -22,7 +22,7 @@ fn a_full_queue_and_too_many_versions_are_problems_until_they_end() {
     assert!(!log.contains("accepts loads"), "{log}");
 
     sim.clear_knobs();
-    engine.wait_for_log("the recovery", PATIENCE, |log| log.contains("accepts loads") && log.contains("sweep done"));
+    engine.wait_for_log("the recovery", PATIENCE, |log| log.contains("accepts loads") && log.contains("resync done"));
     // A delay ends with the watermark, which follows the first accepted load.
     rig.succeeds(&["wait"]);
     rig.succeeds(&["status", "--exit-code"]);

@@ -27,7 +27,7 @@ fn sweeps_and_rebuilds_keep_a_table_complete_with_async_group_commit() {
     rig.source_sql_with_scan("ALTER TABLE rebuilt MODIFY id BIGINT");
     engine.wait_for_log("both", millstream_tests::rig::PATIENCE, |log| {
         assert_eq!(["swept", "rebuilt"].map(|table| rig.row_count(&rig.up, table)), [2, 2]);
-        log.contains("sweep done") && log.contains("rebuild done")
+        log.contains("resync done") && log.contains("rebuild done")
     });
     rig.succeeds(&["verify"]);
     assert!(rig.sim().requests().iter().any(|request| request.header("group_commit") == Some("async_mode")));

@@ -71,7 +71,7 @@ fn with_withheld_load(request_lifetime: &str) -> Option<Rig> {
 
     rig.sim().set(Knob::once(Fault::LateBegin { ms: 300_000 }).table(&format!("{}.t", rig.up)));
     rig.source_sql("UPDATE t_1 SET v = 7");
-    rig.logs("closing the epoch without this table");
+    rig.logs("committing without this table");
     Some(rig)
 }
 

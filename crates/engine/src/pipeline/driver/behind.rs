@@ -199,7 +199,7 @@ impl Driver<'_> {
             if !self.core.dispatcher.outputs().is_bulk(index) && self.core.commits.reported_late.insert(no) {
                 tracing::info!(
                     table = target.name(),
-                    "closing the epoch without this table; its rows are delayed until Doris accepts them"
+                    "committing without this table; its rows are delayed until Doris accepts them"
                 );
             }
         }

@@ -123,7 +123,7 @@ impl CatchUp {
     fn failed(&mut self, why: &str, now: Instant) {
         let reason = format!("its second binlog connection has failed: {why}");
         if self.last_failure().is_none_or(|earlier| earlier.reason != reason) {
-            tracing::warn!(reason = why, "parked tables cannot read the binlog; retrying");
+            tracing::warn!(reason = why, "delayed tables cannot read the binlog; retrying");
         }
 
         let retrying = Retrying::after(self.last_failure(), reason, now);
@@ -172,7 +172,7 @@ impl CatchUp {
         };
 
         Some(format!(
-            "it is parked, because {}; {state}. Its data is {} old, and {kept}",
+            "it has to catch up, because {}; {state}. Its data is {} old, and {kept}",
             parking.cause,
             span(age as f64)
         ))
@@ -273,7 +273,7 @@ impl Driver<'_> {
                 unlogged.subtract(&set);
             }
             if unlogged.is_empty() {
-                return Err(RunError::retryable("parked tables need the accepted transactions in their positions"));
+                return Err(RunError::retryable("delayed tables need the accepted transactions in their positions"));
             }
             self.catch_up.failed(&format!("the source has transactions that are not in its binlog ({unlogged})"), now);
             return Ok(());

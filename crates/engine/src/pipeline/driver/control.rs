@@ -49,7 +49,7 @@ impl Driver<'_> {
                 if let Ok(text) = &mut answer
                     && self.core.dispatcher.has_parked()
                 {
-                    text.push_str(" Parked tables catch up automatically.");
+                    text.push_str(" Delayed tables catch up automatically.");
                 }
 
                 reply.send(answer).ok();
@@ -131,7 +131,7 @@ impl Driver<'_> {
             tracing::info!(%table, truncate = request.truncate || request.discard, "resync requested");
         }
         if requests.iter().any(|(table, _)| self.core.dispatcher.topology().parking(table).is_some()) {
-            answer.push_str(" A parked table may have to wait; `millstream status` shows why.");
+            answer.push_str(" A delayed table may have to wait; `millstream status` shows why.");
         }
 
         self.core.apply(TableEvent::ResyncRequested(requests))?;

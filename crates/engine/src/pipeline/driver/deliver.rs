@@ -204,7 +204,7 @@ impl CommitState {
             }
             PrecommitAge::Old { .. } => {}
             PrecommitAge::TooOld => {
-                let text = "an epoch stayed pre-committed for too long, so its loads will be sent again";
+                let text = "loads stayed pre-committed for too long, so they will be sent again";
                 return Err(RunError::retryable(if dispatcher.is_inside() {
                     format!(
                         "{text}. One source transaction takes more than 30 minutes to load. If this repeats, set \

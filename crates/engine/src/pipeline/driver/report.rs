@@ -335,7 +335,7 @@ impl Driver<'_> {
         let refused = topology.sources().filter(|(_, source)| source.is_refused()).count();
         match topology.quarantined().len() {
             0 if refused > 0 => {
-                tracing::info!(rows, seconds, refused, "every table is live, except for refused tables")
+                tracing::info!(rows, seconds, refused, "every table is live, except for quarantined tables")
             }
             0 => tracing::info!(rows, seconds, "every table is live"),
             quarantined => {

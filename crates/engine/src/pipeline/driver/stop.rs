@@ -20,7 +20,7 @@ impl Driver<'_> {
     pub(super) fn handle_stop(&mut self, now: Instant) -> Result<(), RunError> {
         let timeout = self.core.preparer.config.operation().shutdown_timeout;
         if *self.shutdown.request.borrow() && !self.shutdown.is_requested() {
-            tracing::info!(within = %humantime::format_duration(timeout), "stopping: committing the last epoch");
+            tracing::info!(within = %humantime::format_duration(timeout), "stopping: committing the last loads");
             self.shutdown.requested_at = Some(now);
             self.store_verification_progress()?;
         }
@@ -76,13 +76,13 @@ impl Driver<'_> {
         } else if dispatcher.topology().is_altering() {
             Wait::Long("a schema change in Doris")
         } else if !dispatcher.delivery().is_at_rest() {
-            Wait::Short("Doris to commit the loads of an epoch")
+            Wait::Short("Doris to commit the last loads")
         } else if dispatcher.awaits_source_query() || dispatcher.cascades().is_waiting() {
             Wait::Long("the source to answer a catalog query")
         } else if self.shutdown.has_begun() {
             Wait::Short("the last loads of the run")
         } else if !paused.stream && dispatcher.has_parked() {
-            Wait::Long("a parked table to catch up")
+            Wait::Long("a delayed table to catch up")
         } else if !paused.stream && !self.may_read() {
             Wait::Short("pending rows to be loaded, before more of the binlog is read")
         } else if reads && dispatcher.xa_tracker().undecided().next().is_some() {

@@ -314,7 +314,7 @@ fn log_removal(Survey { plan, pending, .. }: &Survey) {
     for target in plan.routing.ended(pending).filter(|target| !forgotten.contains(&target.source_name())) {
         tracing::warn!(
             table = %pending.visible(target),
-            "target released, because no route leads to it any more. Its table stays in Doris, and gets no more rows"
+            "no route leads to this target any more. Its table stays in Doris, and gets no more rows"
         );
     }
 }

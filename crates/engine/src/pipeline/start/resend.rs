@@ -343,8 +343,7 @@ impl Resender<'_> {
 
         let before = record.loads.iter().rfind(|it| it.id.target == load.id.target && it.id < load.id);
         let before = before.and_then(|it| Some((database.clone(), it.label.parse().ok()?)));
-        let log =
-            retry_logger(format!("{database}.{table}: Doris has not accepted a load of the last epoch; retrying"));
+        let log = retry_logger(format!("{database}.{table}: Doris has not accepted a load of the last run; retrying"));
         let progressed = Arc::new(Notify::new());
         let signals =
             Signals { turn: turn.clone(), refused: refused.clone(), progressed: Arc::clone(&progressed), log };

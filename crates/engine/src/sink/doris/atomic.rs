@@ -208,7 +208,7 @@ impl Group {
                     table = format!("{}.{}", self.database, rows.staging),
                     rows = moved,
                     expected = rows.rows,
-                    "a staging table was modified outside this pipeline; reading the epoch from the source again"
+                    "a staging table was modified outside this pipeline; reading its rows from the source again"
                 );
                 return Ok(next_move(None, shown, Waiting::Wrong));
             }

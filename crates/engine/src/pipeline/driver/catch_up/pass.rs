@@ -85,7 +85,7 @@ impl Pass {
 impl Driver<'_> {
     pub(super) fn begin_pass(&mut self, tables: &[TableIndex], now: Instant) {
         let from = self.core.dispatcher.begin_catch_up(tables, stream_decoder(), Weights::new(self.limits.weights));
-        tracing::info!(tables = tables.len(), %from, "parked tables are catching up");
+        tracing::info!(tables = tables.len(), %from, "delayed tables are catching up");
         self.catch_up.pass = Some(Box::new(Pass {
             source: None,
             reopen: Some((from, now)),

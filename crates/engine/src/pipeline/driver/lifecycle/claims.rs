@@ -82,7 +82,7 @@ async fn refresh(
 
     let Some(client) = &preparer.client else { return Ok(Vec::new()) };
     let blocked = obstacles(client, &waiting, |_| false).await.inspect_err(|reason| {
-        tracing::warn!(%reason, "cannot check whether another pipeline has released a target; retrying");
+        tracing::warn!(%reason, "cannot check whether another pipeline has given up a target; retrying");
     });
     let Ok(blocked) = blocked else { return Ok(Vec::new()) };
 

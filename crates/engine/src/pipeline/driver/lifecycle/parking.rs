@@ -28,7 +28,7 @@ impl Core<'_> {
             let name = self.dispatcher.qualified_name(table)?;
             let stored = self.dispatcher.topology().parking(&name);
             let mut parking = stored.cloned().unwrap_or_else(|| {
-                tracing::info!(table = %name, reason = cause, "table parked: it will catch up from the binlog, and the others continue");
+                tracing::info!(table = %name, reason = cause, "table delayed: it will catch up from the binlog, and the others continue");
                 let as_of = self.dispatcher.numbers_of(table).into_iter().filter_map(|no| self.reporter.as_of(no)).min();
                 Parking { xa: self.dispatcher.restart_point(table), as_of: as_of.unwrap_or_else(unix_seconds), ..Parking::default() }
             });
@@ -53,7 +53,7 @@ impl Core<'_> {
 
         for table in tables {
             if self.dispatcher.follows_main(table) {
-                self.interrupt_scans(&self.chunks.full_scans_of(&self.dispatcher, table), "the table was parked")?;
+                self.interrupt_scans(&self.chunks.full_scans_of(&self.dispatcher, table), "the table has to catch up")?;
             }
             for group in self.dispatcher.groups_of(table) {
                 for chunk in self.chunks.abandon_all(group) {

@@ -334,7 +334,7 @@ impl Core<'_> {
         };
         let result = match result {
             Ok(Outcome::Refused(why) | Outcome::Shared(why)) if is_in_epoch => Err(why.into()),
-            Ok(Outcome::NeedsRefill) if is_in_epoch => Err("an epoch is being committed".to_owned().into()),
+            Ok(Outcome::NeedsRefill) if is_in_epoch => Err("its loads are being committed".to_owned().into()),
             Ok(Outcome::NeedsRestart) => {
                 let table = self.dispatcher.topology().source_of(no)?;
                 return Err(RunError::retryable(format!(

@@ -17,7 +17,7 @@ use crate::status::watermark::{Watermark, Watermarks};
 use crate::status::{Freshness, Time};
 use crate::topology::{Destination, Lack, SourceTable};
 
-pub(super) const PARKED: &str = "it is parked, and has not caught up yet";
+pub(super) const PARKED: &str = "it has to catch up from the binlog";
 
 /// The parts of the main loop from which watermarks are computed.
 #[derive(Clone, Copy)]

@@ -89,7 +89,7 @@ impl StepJob {
             _ => {
                 let shard = rows.shard;
                 let rows = sweep(&self.client, rows, permit).await?;
-                tracing::info!(table = %self.destination.name, shard, rows, "sweep done: the stale rows are removed");
+                tracing::info!(table = %self.destination.name, shard, rows, "resync done: the stale rows are removed");
             }
         }
         Ok(Outcome::Done)

@@ -183,7 +183,10 @@ impl StepJob {
                     Ok(Some(progress)) => return Ok(Some(progress)),
                     Ok(None) => archive = Archive::NONE,
                     Err(e) if e.is_retryable() => return Err(e),
-                    Err(e) => tracing::warn!(reason = chain(&e), "cannot copy the kept rows into the rebuilt table"),
+                    Err(e) => tracing::warn!(
+                        reason = chain(&e),
+                        "cannot copy the rows that only Doris has into the rebuilt table"
+                    ),
                 }
             }
 
