@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use crate::guard::{DirGuard, Exit, Guarded};
 use crate::paths::{self, FileLock};
-use crate::wait;
+use crate::{log_lines, wait};
 
 /// The path of the `millstream` binary, built with the same cargo profile as the running program.
 ///
@@ -174,11 +174,12 @@ impl Home {
         let process = Guarded::spawn(&command, &stdout, &stderr)?;
         let memory = Arc::new(Memory::default());
         let pid = process.pid();
+        let is_of_checkout = self.program.is_none();
         let sampler = std::thread::spawn({
             let memory = Arc::clone(&memory);
             move || memory.sample(pid)
         });
-        Ok(Engine { process, stdout, stderr, memory, sampler: Some(sampler), exit: None })
+        Ok(Engine { process, stdout, stderr, memory, sampler: Some(sampler), exit: None, is_of_checkout })
     }
 
     /// Runs a command to completion and returns its output. Panics after `limit`.
@@ -237,7 +238,7 @@ impl Output {
     }
 }
 
-/// A running engine. Dropping it kills it.
+/// A running engine. Dropping it kills it, and fails the test if a line of its log is too long.
 #[derive(Debug)]
 pub struct Engine {
     process: Guarded,
@@ -246,6 +247,8 @@ pub struct Engine {
     memory: Arc<Memory>,
     sampler: Option<std::thread::JoinHandle<()>>,
     exit: Option<Exit>,
+    /// False for another binary, whose log is not checked.
+    is_of_checkout: bool,
 }
 
 impl Engine {
@@ -374,6 +377,13 @@ impl Drop for Engine {
     fn drop(&mut self) {
         // Dropping `Guarded` kills the process.
         self.memory.stop.store(true, Ordering::Relaxed);
+
+        if self.is_of_checkout
+            && !std::thread::panicking()
+            && let Some(line) = log_lines::too_long(&self.stderr())
+        {
+            panic!("shorten this message to about 200 characters, and leave the rest to `status`:\n{line}");
+        }
     }
 }
 

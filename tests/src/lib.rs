@@ -13,6 +13,7 @@ pub mod engine;
 pub mod guard;
 pub mod http;
 pub mod lab;
+mod log_lines;
 pub mod object_store;
 pub mod oracle;
 pub mod paths;

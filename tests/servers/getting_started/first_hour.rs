@@ -170,7 +170,7 @@ fn commands_need_no_passwords_name_the_real_file_and_accept_patterns() {
     server.sql("SET sql_mode = ''; INSERT INTO fh_status.orders VALUES (2, '2024-00-00'); DELETE FROM fh_status.orders WHERE id = 2");
     until_status(3);
     let advice = "`millstream resync -c 'my shop.toml' fh_status.orders`";
-    engine.logs(advice);
+    engine.logs("see `millstream status -c 'my shop.toml'`");
     let text = expect(&bare(&["status", "-c", "my shop.toml"]), 0, &["\ntables   1 live, 1 quarantined\n", advice]);
     assert!(text.find(advice) < text.find("TABLE"), "{text}");
     expect(&bare(&["status", "--json"]), 0, &["`millstream resync -c FILE fh_status.orders`"]);

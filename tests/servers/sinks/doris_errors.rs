@@ -117,7 +117,7 @@ fn quarantine_is_retried_automatically_only_for_upsert_targets() {
 
     rig.sink = "retry_quarantined = \"1s\"\n[schema]\nreread = \"ask\"".to_owned();
     let output = rig.run();
-    assert!(output.exit.code == 1 && !output.stderr.contains("this target automatically"), "{}", output.stderr);
+    assert!(output.exit.code == 1 && !output.stderr.contains("retrying a quarantined target"), "{}", output.stderr);
 
     // Make the first automatic rebuild fail too. The second one must follow without a restart.
     rig.sink = "retry_quarantined = \"1s\"".to_owned();

@@ -277,7 +277,8 @@ fn a_mirror_with_a_gap_waits_for_a_command_after_a_missed_delete() {
 
     rig.source_sql("DELETE FROM bag LIMIT 1");
     rig.logs("Doris lacks at least 1 row");
-    assert!(!rig.engine_log().contains("rebuilds this target automatically"), "{}", rig.engine_log());
+    rig.until("the quarantine", || rig.table_status("bag")["state"] == "quarantined");
+    assert!(!rig.status_text().contains("rebuilds this target automatically"), "{}", rig.status_text());
     rig.expect("resync --rebuild $db.bag", 0, "");
     rig.until("the rebuild", || differences(&rig, "bag").is_empty());
 }

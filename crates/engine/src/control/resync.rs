@@ -256,16 +256,17 @@ impl Asking<'_> {
                 }
                 _ if k.waits => "Existing upsert targets are rebuilt.",
                 Request { sweep: true, .. } if k.has_gap && k.keeps_rows => {
-                    "Rows that exist only in Doris are removed at the end. Rows that were kept on purpose move to a dated table if stale rows \
-                     may be among them. Histories are not changed, unless they are quarantined."
+                    "Rows that exist only in Doris are removed at the end. Rows that were kept on purpose move to a \
+                     dated table if stale rows may be among them. Histories are not changed, unless they are \
+                     quarantined."
                 }
                 Request { sweep: true, .. } => {
                     "The upsert targets stay complete, and rows that exist only in Doris are removed at the end. \
                      Histories are not changed, unless they are quarantined."
                 }
                 _ if k.has_gap => {
-                    "Rows that exist only in Doris are removed at the end. Rows that were kept on purpose move to a dated table if stale rows \
-                     may be among them."
+                    "Rows that exist only in Doris are removed at the end. Rows that were kept on purpose move to a \
+                     dated table if stale rows may be among them."
                 }
                 _ if k.keeps_rows => "Rows that exist only in Doris stay.",
                 _ => {

@@ -407,9 +407,8 @@ impl Dispatcher {
         if self.statements.warned.insert(of.clone()) {
             tracing::warn!(
                 statement = text,
-                "a change was logged as a statement, and the source user cannot see the triggers or view definition \
-                 of {database}.{table}. Any changes they make to captured tables are not replicated (possibly \
-                 affected: {}). To let millstream check this: {}",
+                "a change was logged as a statement, and the source user cannot see the triggers or view definition of \
+                 {database}.{table}. Their changes are not replicated (possibly affected: {}). Run: {}",
                 abbreviated_list(may.iter().map(ToString::to_string)),
                 self.topology().account().grant("TRIGGER, SHOW VIEW", Object::Database(database))
             );

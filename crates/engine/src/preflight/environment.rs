@@ -54,9 +54,9 @@ pub(crate) async fn statements(connection: &mut Connection) -> Result<Vec<String
             n => format!(" and {n} more"),
         };
         told.push(format!(
-            "these accounts can set binlog_format for their sessions: {}{others}. If a change to a captured table is \
-             logged as a statement, it cannot be replicated and the table is quarantined. Do not grant SUPER, BINLOG \
-             ADMIN or SESSION_VARIABLES_ADMIN to applications",
+            "these accounts can set binlog_format for their sessions: {}{others}. A change that is logged as a \
+             statement quarantines its table. Do not grant SUPER, BINLOG ADMIN or SESSION_VARIABLES_ADMIN to \
+             applications",
             accounts.iter().take(NAMED).copied().collect::<Vec<_>>().join(", ")
         ));
     }
@@ -148,9 +148,8 @@ fn changes(marks: &[Mark], captured: impl Fn(&str, &str) -> bool) -> Vec<String>
         told.push((
             format!("{database}.{of}"),
             format!(
-                "{tool} seems to be changing {database}.{of} ({name}), or did not clean up. A pipeline that starts \
-                 during the migration must resync the table after the final RENAME. Start after the migration has \
-                 finished and its tables and triggers are dropped{exclude}"
+                "{tool} seems to be changing {database}.{of} ({name}), or did not clean up. Start after its tables and \
+                 triggers are dropped, or the table needs a resync after the final RENAME{exclude}"
             ),
         ));
     }

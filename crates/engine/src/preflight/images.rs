@@ -48,9 +48,8 @@ pub(super) fn check(config: &Config, catalog: &Catalog, plans: &[Plan], found: &
     }
     let Some(table) = plans.iter().find(whole).and_then(|plan| catalog.tables.get(plan.table)) else {
         found.warnings.push(format!(
-            "binlog_row_image = '{image}' on the source: updates are sent as partial updates, and snapshots use \
-             small loads. After an update that changes a key, the row is missing in Doris until it has been read \
-             again from the source. To log full row images: {change}"
+            "binlog_row_image = '{image}' on the source: updates are sent as partial updates, snapshots use small \
+             loads, and a row whose key changes is briefly missing. To log full row images: {change}"
         ));
         return;
     };

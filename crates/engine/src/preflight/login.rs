@@ -20,9 +20,9 @@ pub(super) fn source_is_doris(address: &Address) -> String {
 
 pub(super) fn cache_warning(connection: &Connection) -> Option<String> {
     connection.depends_on_login_cache().then(|| {
-        "the login works only because the source has cached this account, and will fail after a restart of the source \
-         or a password change. Use TLS (source.ssl_mode), set source.server_public_key to the server's RSA key, or set \
-         source.allow_public_key_retrieval = true if you trust the network"
+        "the login works only while the source has cached this account, and fails after its restart or a password \
+         change. Set source.ssl_mode for TLS or source.server_public_key, or on a trusted network \
+         source.allow_public_key_retrieval = true"
             .to_owned()
     })
 }

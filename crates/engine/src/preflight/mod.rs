@@ -127,9 +127,8 @@ async fn inspect(config: &Config, mut found: Findings) -> Result<Checked, Refuse
     }
     if config.skips_backfill() {
         found.warnings.push(format!(
-            "snapshot.backfill = \"skip\" delivers {}, not exactly once. During a table's snapshot, and until the \
-             binlog reader has caught up with it, a change can be sent twice and a row can briefly return to an \
-             older value. Upsert targets are correct afterwards",
+            "snapshot.backfill = \"skip\" delivers {}, not exactly once. Until a table's snapshot has caught up, a \
+             change can be sent twice and a row can return to an older value. Upsert targets are correct afterwards",
             config.guarantee()
         ));
     }

@@ -170,8 +170,7 @@ fn describe(facts: &Facts, kept: Retention, account: &Account, snapshot: Option<
     match (kept, snapshot) {
         (Retention::For(seconds, name), Some(snapshot)) if seconds < snapshot.seconds => told.push(format!(
             "the source keeps binlogs for only {seconds} s ({name}), but the snapshot may take longer ({snapshot}). \
-             If binlogs are purged before they are read, the run stops with an error. Increase the retention, at \
-             least until the snapshot is complete"
+             Increase the retention until the snapshot is complete, or a purge may stop the run"
         )),
         (Retention::For(seconds, name), _) if seconds < DAY => told.push(format!(
             "the source keeps binlogs for only {seconds} s ({name}): after a longer pause, this pipeline needs a new \

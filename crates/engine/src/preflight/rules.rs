@@ -88,8 +88,8 @@ fn report_overridden(
     };
     list.push(format!(
         "table[{i}].exclude: column \"{column}\" of {}.{} {verb} replicated, because only the first matching section \
-         with \"exclude\" applies to a table: table[{first}], for \"{}\". Add the column to that section, or put a \
-         section for this table first that lists the columns of both",
+         with \"exclude\" applies: table[{first}], for \"{}\". Add the column there, or put a section with the columns \
+         of both first",
         schema.database, schema.table, rule.pattern
     ));
 }

@@ -366,8 +366,7 @@ async fn rights(
     }
     load.map_err(failed)?;
     Ok(Some(format!(
-        "the Doris user (sink.user) lacks privileges to create or alter tables in database {database}, so new \
-         tables, schema changes and rebuilds fail, and millstream may not detect that an old copy of the state \
-         directory was restored. Run: {grant}"
+        "the Doris user (sink.user) lacks privileges to create or alter tables in database {database}, so new tables, \
+         schema changes and rebuilds fail, and an old copy of the state may go unnoticed. Run: {grant}"
     )))
 }

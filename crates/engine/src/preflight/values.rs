@@ -65,9 +65,8 @@ pub(super) fn variant_warning<'t>(targets: impl Iterator<Item = &'t TargetTable>
     }
     (!names.is_empty()).then(|| {
         format!(
-            "VARIANT normalizes the documents in {}: true and false may read as 1 and 0, nulls and empty arrays and \
-             objects are dropped, and a name with a dot becomes a nested object. `verify` does not compare these \
-             columns. To keep documents as they are, remove json from \"types\"",
+            "VARIANT normalizes the documents in {}: booleans may become numbers, nulls and empty values are dropped, \
+             and names with a dot are nested. `verify` skips these columns. To avoid that, remove json from \"types\"",
             some_of(&Vec::from_iter(names))
         )
     })

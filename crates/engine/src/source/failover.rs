@@ -233,7 +233,7 @@ impl Hosts {
             Some(host) if several && why.kind() != RunErrorKind::Away => {
                 let text = format!("cannot replicate from {}: {why}", host.address);
                 if host.refused.is_none() {
-                    tracing::warn!("{text}");
+                    tracing::warn!(reason = %why, "cannot replicate from {}", host.address);
                 }
                 host.refused = Some(why.reason().unwrap_or(StopReason::OtherSource).stopped(text.clone()));
                 self.next();

@@ -347,7 +347,7 @@ impl Board {
     pub(crate) fn set_source_notices(&self, warning: Option<String>, gap: Option<Gap>) {
         let known = self.source_gap();
         if let Some(gap) = gap.as_ref().filter(|_| known.is_none()) {
-            tracing::warn!("{}. {}", gap.reason, gap.way_out);
+            tracing::warn!(reason = gap.reason, "changes are missing; `millstream status -c FILE` shows the fix");
         }
 
         let mut notes = self.notes();

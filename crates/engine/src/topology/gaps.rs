@@ -101,8 +101,8 @@ impl Topology {
         tracing::error!(
             %table,
             %source,
-            "this target was restored, replaced or truncated in Doris, and lacks changes. `millstream status` shows how to \
-             repair it"
+            "this target was restored, replaced or truncated in Doris, and lacks changes. `millstream status` shows \
+             how to repair it"
         );
         self.announce(NoticeKind::Difference, source, format!("{table} was restored, replaced or truncated in Doris"));
     }
@@ -145,7 +145,10 @@ impl Topology {
     pub(super) fn old_table_went_back(&mut self, no: TargetNo, context: &Context<'_>) -> Result<(), RunError> {
         let name = self.source_of(no)?.clone();
         let table = self.destination(no)?.name.clone();
-        tracing::warn!(%table, "this target was restored or replaced in Doris, so the rows that it keeps on purpose stay in a dated table");
+        tracing::warn!(
+            %table,
+            "this target was restored or replaced in Doris, so the rows that it keeps on purpose stay in a dated table"
+        );
         self.change_notes(&name, |notes| notes.target_mut(&table).add_gap(GapCause::WentBack, context.sequence))
     }
 

@@ -29,14 +29,13 @@ pub(crate) struct QuarantinedTarget {
 impl QuarantinedTarget {
     pub(crate) fn log(&self) {
         let Quarantined { source, target, at, reason } = &self.target;
-        tracing::error!(
-            source,
-            target,
-            at,
-            reason,
-            fix = self.advice,
-            "quarantined: this target receives no more rows until it is recovered"
-        );
+        // A target that can resume has several fixes, of which the cause selects one.
+        let command = self.advice.split('`').find(|part| part.starts_with("millstream "));
+        let fix = match command.filter(|_| self.resumable.is_none()) {
+            Some(command) => format!("see `millstream status -c FILE`, fix the cause, and run `{command}`"),
+            None => "see `millstream status -c FILE`".to_owned(),
+        };
+        tracing::error!(source, target, at, reason, fix, "quarantined: this target gets no rows");
     }
 }
 

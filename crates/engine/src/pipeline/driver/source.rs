@@ -200,8 +200,8 @@ impl Driver<'_> {
         purged.subtract(passed);
         if !purged.is_empty() && self.stream.lost_at.is_none() && self.stream.unlogged != purged {
             tracing::warn!(
-                "transactions were added to the source's gtid_purged without being in its binlog, for example by \
-             loading a dump. If they changed no captured table, {}. Otherwise the next start stops with E0103",
+                "the source's gtid_purged has new transactions that are not in its binlog, as from a dump. First {}, \
+                 which compares the tables. Otherwise the next start stops with E0103",
                 accept_hint(&purged)
             );
             self.stream.unlogged = purged;

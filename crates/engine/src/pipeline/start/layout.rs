@@ -396,9 +396,8 @@ impl Layout {
         if !unmarked.is_empty() && !core::mem::replace(has_warned_of_markers, true) {
             tracing::warn!(
                 databases = unmarked.iter().cloned().collect::<Vec<_>>().join(", "),
-                "the Doris user cannot create or alter tables in these databases, so millstream cannot record which \
-                 process runs the pipeline. A second process that uses a copy of the state directory is detected only \
-                 at the next start, not while both run"
+                "the Doris user cannot create or alter tables here, so millstream cannot record which process runs the \
+                 pipeline. A process with a copy of the state is detected only at the next start"
             );
         }
         Ok(())

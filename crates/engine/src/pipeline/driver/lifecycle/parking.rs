@@ -28,9 +28,18 @@ impl Core<'_> {
             let name = self.dispatcher.qualified_name(table)?;
             let stored = self.dispatcher.topology().parking(&name);
             let mut parking = stored.cloned().unwrap_or_else(|| {
-                tracing::info!(table = %name, reason = cause, "table delayed: it will catch up from the binlog, and the others continue");
-                let as_of = self.dispatcher.numbers_of(table).into_iter().filter_map(|no| self.reporter.as_of(no)).min();
-                Parking { xa: self.dispatcher.restart_point(table), as_of: as_of.unwrap_or_else(unix_seconds), ..Parking::default() }
+                tracing::info!(
+                    table = %name,
+                    reason = cause,
+                    "table delayed: it will catch up from the binlog, and the others continue"
+                );
+                let as_of =
+                    self.dispatcher.numbers_of(table).into_iter().filter_map(|no| self.reporter.as_of(no)).min();
+                Parking {
+                    xa: self.dispatcher.restart_point(table),
+                    as_of: as_of.unwrap_or_else(unix_seconds),
+                    ..Parking::default()
+                }
             });
             if let Some(cause) = cause {
                 cause.clone_into(&mut parking.cause);

@@ -32,9 +32,9 @@ impl TableOwners {
         } else {
             let other = view.sharer(claim)?;
             Some(format!(
-                "pipeline {:?} also writes to {sink}, so rows with equal keys overwrite each other. The table is never \
-                 emptied or rebuilt, and its columns are never renamed or dropped. Merge the tables into a new one with \
-                 `shard`. If that pipeline no longer exists, run `millstream retire -c FILE {:016x}`",
+                "pipeline {:?} also writes to {sink}, so rows with equal keys overwrite each other, and it is never \
+                 emptied or rebuilt, nor a column renamed or dropped. Use `shard` and a new table. If that pipeline no \
+                 longer exists, run `millstream retire -c FILE {:016x}`",
                 other.name, other.pipeline
             ))
         };
