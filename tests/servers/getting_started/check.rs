@@ -244,7 +244,9 @@ async fn check_validates_existing_targets() {
     );
     let output = tokio::task::spawn_blocking(move || check(&good)).await.unwrap();
     assert_eq!(output.exit.code, 0, "{output:?}");
-    for want in ["check_doris.a -> ods.a_log (history, will be created)", "check_doris.a -> dw.a (upsert", "dw, ods"] {
+    for want in
+        ["check_doris.a -> ods.a_log (history, will be created)", "check_doris.a -> dw.a (upsert", "2 Doris databases"]
+    {
         assert!(output.stdout.contains(want), "{want} in {output:?}");
     }
     let clash = doris(

@@ -46,3 +46,10 @@ fn rows_and_keys_are_quoted_only_where_log_values_says_so() {
         }
     }
 }
+
+#[test]
+fn a_second_target_database_is_no_warning() {
+    let Some(rig) = behind_proxies(server::database()) else { return };
+    let report = rig.expect("check", 0, "commits  each of the 2 Doris databases commits separately");
+    assert!(!report.lines().any(|line| line.starts_with("warning") && line.contains("separately")), "{report}");
+}

@@ -57,11 +57,9 @@ pub(crate) async fn doris(
     }
     let databases: BTreeSet<&str> = targets.iter().map(|t| t.target.database.as_str()).collect();
     if databases.len() > 1 && found.is_check {
-        let databases: Vec<&str> = databases.into_iter().collect();
-        found.warnings.push(format!(
-            "the targets are in several databases ({}). Doris commits each database separately, so a source \
-             transaction that spans them can be visible in one before another",
-            databases.join(", ")
+        found.lines.push(format!(
+            "commits  each of the {} Doris databases commits separately, so one can show a transaction before another",
+            databases.len()
         ));
     }
     found.warnings.extend(super::values::variant_warning(targets.iter().map(|t| &t.target)));
