@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use millstream_tests::doris::{Fault, Knob, Op};
-use millstream_tests::rig::Rig;
+use millstream_tests::rig::{Rig, assert_says};
+use serde_json::Value;
 
 use super::two_tables::{Recovery as _, on_mariadb};
 use crate::support::known_failure::known_failure;
@@ -145,6 +146,28 @@ fn a_replacement_waits_for_a_load_of_a_lost_state_also_after_a_kill() {
         rig.launch();
         rig.assert_exact_after_wait(&["a", "b"]);
     }
+}
+
+#[test]
+fn the_wait_after_a_lost_state_is_one_problem_whose_lag_survives_a_restart() {
+    let Some(mut rig) = pipeline("label") else { return };
+    rig.kill();
+    std::fs::remove_dir_all(rig.home.path().join("state")).unwrap();
+    rig.sink += "\non_existing = 'replace'";
+    rig.launch();
+
+    let mut status = Value::Null;
+    rig.until("both delays", || {
+        status = rig.status();
+        (0..2).all(|table| status["tables"][table]["delayed"].is_object())
+    });
+    let lag = status["lag_seconds"].as_f64().unwrap();
+    assert!(lag >= 20.0, "{status}");
+    assert_says(&rig.status_text(), &["; 1 problem\n", "tables   2 delayed\n", "\nproblem  2 tables delayed for "]);
+
+    rig.launch();
+    let status = rig.status_when(&rig.detach(), |status| status["state"] == "running");
+    assert!(status["lag_seconds"].as_f64() >= Some(lag - 1.0), "{status}");
 }
 
 #[test]

@@ -10,6 +10,9 @@ use crate::tasks::Retrying;
 /// How long retries must last to be reported as a problem. Shorter delays are normal, for example while a BE restarts.
 const PROBLEM_AFTER: Duration = Duration::from_secs(20);
 
+/// How the reason begins while a table waits after a lost state. All such delays are one problem.
+pub(crate) const LOST_STATE: &str = "the state was lost, so millstream waits for late loads of the previous pipeline";
+
 /// The duration and cause of retries that have lasted long enough to be reported.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Delay {

@@ -3,6 +3,7 @@
 
 use serde::Serialize;
 
+use crate::status::delay::{Delay, LOST_STATE};
 use crate::status::gaps::Gap;
 use crate::status::link::LinkState;
 use crate::status::overview::{Overview, Phase, Table};
@@ -130,17 +131,28 @@ impl Overview {
         all
     }
 
-    fn delays(&self) -> impl Iterator<Item = Finding> {
+    fn delayed_tables(&self) -> impl Iterator<Item = (&Table, &Delay)> {
         // Do not list delayed tables during an outage: it delays all of them, and is reported separately.
-        self.detail.tables.iter().filter(|_| self.state == Phase::Running).filter_map(|table| {
-            let delay = table.delayed.as_ref()?;
+        let tables = self.detail.tables.iter().filter(|_| self.state == Phase::Running);
+        tables.filter_map(|table| Some((table, table.delayed.as_ref()?)))
+    }
+
+    fn delays(&self) -> impl Iterator<Item = Finding> {
+        self.delayed_tables().filter(|(_, delay)| !delay.reason.starts_with(LOST_STATE)).map(|(table, delay)| {
             let text = format!("{} is delayed for {}: {}", table.table, span(delay.seconds as f64), delay.reason);
-            Some(finding(
-                Kind::DELAYED,
-                text,
-                "Fix the reported cause, or wait. The table then continues automatically.",
-            ))
+            finding(Kind::DELAYED, text, "Fix the reported cause, or wait. The table then continues automatically.")
         })
+    }
+
+    /// The one problem of all tables that wait after a lost state.
+    fn lost_state(&self) -> Option<Finding> {
+        let delays = self.delayed_tables().map(|(_, delay)| delay);
+        let delays = Vec::from_iter(delays.filter(|delay| delay.reason.starts_with(LOST_STATE)));
+        let longest = delays.iter().max_by_key(|delay| delay.seconds)?;
+
+        let tables = plural(delays.len() as u64, "table");
+        let text = format!("{tables} delayed for {}: {}", span(longest.seconds as f64), longest.reason);
+        Some(finding(Kind::DELAYED, text, "Wait. A restart or a resync does not end this sooner."))
     }
 
     fn stall(&self) -> Option<&str> {
@@ -185,6 +197,7 @@ impl Overview {
             all.extend(tables.iter().filter_map(earlier_difference));
         }
         all.extend(tables.iter().filter_map(refusal));
+        all.extend(self.lost_state());
         add_some(&mut all, &mut self.delays(), "table", "delayed");
         if self.unproven && self.state == Phase::Running {
             all.push(finding(

@@ -160,8 +160,10 @@ impl Proofs {
         let causes = [evidence.cause.as_ref(), failing, probing.filter(|_| evidence.activity != Activity::Filling)];
         let causes = || causes.into_iter().flatten();
 
+        // A cause can be older than the process.
+        let began = evidence.cause.as_ref().map_or(proof.appeared.0, |cause| cause.since.min(proof.appeared.0));
         let too_old = (now > proof.deadline).then(|| Delay {
-            seconds: since(evidence.proven.unwrap_or(proof.appeared.0)).as_secs(),
+            seconds: since(evidence.proven.unwrap_or(began)).as_secs(),
             reason: match (causes().chain(probing).next(), self.reported.map(since)) {
                 (_, Some(silence)) if silence >= TRANSITION => {
                     format!("the main loop has not reported for {} s", silence.as_secs())
@@ -293,6 +295,25 @@ mod tests {
             proofs.report(vec![(&(table(), table()), evidence)], None, now);
             assert_eq!(proofs.verdicts(now).next().unwrap().1.delay.is_some(), is_delayed);
         }
+    }
+
+    #[test]
+    fn a_wait_that_is_older_than_the_process_counts_as_lag() {
+        let began = Instant::now();
+        let start = began + Duration::from_secs(300);
+        let evidence = Evidence {
+            activity: Activity::Streaming,
+            proven: None,
+            checkpoint: None,
+            interval: Duration::ZERO,
+            cause: Some(Retrying::after(None, "lost".to_owned(), began)),
+            awaits: "x",
+        };
+        let mut proofs = Proofs::default();
+        proofs.report(vec![((table(), table()), evidence)], None, start);
+
+        let lag = |seconds| proofs.verdicts(start + Duration::from_secs(seconds)).next().unwrap().1.lag();
+        assert_eq!([0, 100].map(lag), [Some(300.0), Some(400.0)]);
     }
 
     #[test]

@@ -4,6 +4,7 @@
 //! either in this stored list or in a checkpoint that is not marked as committed. The list is therefore stored before
 //! a checkpoint is replaced or marked.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use millstream_doris_sink::client::UnansweredLoad;
@@ -40,8 +41,27 @@ pub(crate) fn assume_unanswered(config: &Config, client: &DorisClient, table: &Q
     }
 
     let (database, table) = table.parts();
-    let label = Label::placeholder(name_hash(&format!("{database}\0{table}")));
+    let label = placeholder(database, table);
     client.add_unanswered(&UnansweredLoad::new(database.to_owned(), table.to_owned(), label, None));
+}
+
+fn placeholder(database: &str, table: &str) -> Label {
+    Label::placeholder(name_hash(&format!("{database}\0{table}")))
+}
+
+/// The tables of [`assume_unanswered`] that still wait at the time `now`, each with the start of its wait. Both are in
+/// Unix seconds.
+pub(crate) fn assumed_waits(client: &DorisClient, now: u64) -> BTreeMap<QualifiedName, u64> {
+    let mut waits = BTreeMap::new();
+    for load in client.unanswered_loads(request_lifetime()) {
+        if let Some(since) = load.since
+            && now < since.saturating_add(request_lifetime().as_secs())
+            && load.label == placeholder(&load.database, &load.table)
+        {
+            waits.insert(QualifiedName::new(&load.database, &load.table), since);
+        }
+    }
+    waits
 }
 
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]

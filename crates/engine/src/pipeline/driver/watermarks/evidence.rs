@@ -8,8 +8,12 @@ use tokio::time::Instant;
 use super::progress::{PARKED, Progress};
 use super::{INTERVAL, NOT_CHECKED, NOT_READ, NOT_VISIBLE, Tracking, is_due};
 use crate::delivery::TargetNo;
+use crate::pipeline::clock::unix_seconds;
+use crate::schema::ident::QualifiedName;
 use crate::sink::batch::attached_target::AttachedTarget;
+use crate::sink::doris::unanswered::{assumed_waits, request_lifetime};
 use crate::status::Time;
+use crate::status::delay::LOST_STATE;
 use crate::status::verdict::{Activity, Evidence, ReadsWait, TargetName};
 use crate::tasks::{Registry, Retrying, Scope};
 
@@ -28,18 +32,23 @@ impl Tracking<'_> {
         let checkpoint = self.reporter.freshness.start_time().zip(read).and_then(|(time, read)| {
             Some(now.checked_sub(Duration::try_from_secs_f64(Time::now().since(time)).ok()?)?.min(read))
         });
+        let lost_state = self.lost_state_waits(now);
         let all = Vec::from_iter(self.watermarks.targets.iter().map(|(name, progress)| {
             let target = progress.fed(self.dispatcher);
             let activity = progress.activity();
             let interval = target.map_or(Duration::ZERO, |target| self.planned_interval(target));
             let [visible, proven] =
                 [&progress.current.visible, &progress.current.proven].map(|mark| Some(mark.as_ref()?.probe.began));
+            let cause = match lost_state.get(&name.0).filter(|_| self.only_waits(progress)) {
+                Some(wait) => Some(wait.clone()),
+                None => self.known_cause(name, progress, &unpublished, now),
+            };
             let evidence = Evidence {
                 activity,
                 proven,
                 checkpoint: checkpoint.filter(|_| interval >= INTERVAL),
                 interval,
-                cause: self.known_cause(name, progress, &unpublished, now).map(|cause| {
+                cause: cause.map(|cause| {
                     let detail = Some(&*cause.reason).filter(|reason| *reason != PARKED);
                     let parked = self.catch_up.describe(self.dispatcher, &self.session.board, &name.1, detail);
                     Retrying { reason: parked.unwrap_or(cause.reason), ..cause }
@@ -66,6 +75,28 @@ impl Tracking<'_> {
             proofs.reads.compared(compared, now);
             proofs.report(all, reads_wait, now);
         });
+    }
+
+    /// The Doris tables that wait for the loads of a lost state. Their waits began at the first start.
+    fn lost_state_waits(&self, now: Instant) -> BTreeMap<QualifiedName, Retrying> {
+        let Some(client) = &self.preparer.client else { return BTreeMap::new() };
+        let time = unix_seconds();
+        let waits = assumed_waits(client, time);
+        let Some(latest) = waits.values().max() else { return BTreeMap::new() };
+
+        let end = Time(latest.saturating_add(request_lifetime().as_secs()) as f64);
+        let reason = format!("{LOST_STATE} until {end}");
+        let wait = |began: u64| {
+            let since = now.checked_sub(Duration::from_secs(time.saturating_sub(began))).unwrap_or(now);
+            Retrying { since, reason: reason.clone() }
+        };
+        waits.into_iter().map(|(table, began)| (table, wait(began))).collect()
+    }
+
+    /// Whether a target waits for a rebuild or a step, while Doris accepts its loads.
+    fn only_waits(&self, progress: &Progress) -> bool {
+        let Some(no) = progress.no.filter(|no| !self.commits.refused.contains_key(no)) else { return false };
+        progress.hold.is_some_and(|hold| hold.is_frozen) || self.background.steps.last_failure(no).is_some()
     }
 
     fn planned_interval(&self, target: &AttachedTarget) -> Duration {
