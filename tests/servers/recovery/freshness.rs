@@ -334,6 +334,20 @@ fn watermark_is_never_ahead_during_random_faults() {
     }
 }
 
+#[test]
+fn a_rejected_write_of_ms_freshness_says_what_has_to_wait() {
+    let Some(mut rig) = on_mariadb() else { return };
+    rig.sink = PUBLISHED.to_owned();
+    rig.go_live();
+    rig.fault("$db.ms_freshness", Fault::NotMaster { op: Op::Load, text: None });
+
+    let warning =
+        rig.expand("cannot write up_$db.ms_freshness, so a TRUNCATE or a resync that empties a table has to wait");
+    rig.until("the warning", || rig.status_text().contains(&warning));
+    rig.clear_faults();
+    rig.until("the end of the warning", || !rig.status_text().contains("ms_freshness"));
+}
+
 /// Repeats `run --until current` until the `ms_freshness` row for all tables (`*`) shows a time.
 fn publish_a_watermark(rig: &Rig) {
     rig.until("a watermark", || {

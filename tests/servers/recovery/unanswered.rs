@@ -33,6 +33,7 @@ fn withhold_load(rig: &Rig) {
 /// Expects that only `a` waits for the withheld load, and lets that arrive.
 fn deliver_load(rig: &Rig) {
     rig.logs(WAITING);
+    rig.until("the wait in the status", || rig.status_text().contains(WAITING));
     end_faults(rig);
 }
 
@@ -111,6 +112,7 @@ fn a_target_that_was_dropped_in_doris_does_not_wait_for_a_load_that_has_failed()
     rig.expect("resync --rebuild $db.a", 0, "");
     let waits = || rig.engine_log().contains(WAITING);
     rig.until("the rebuild or its wait", || waits() || rig.differences("a").is_empty());
+    assert_eq!(rig.status_text().contains(WAITING), waits(), "{}", rig.status_text());
     known_failure(waits(), "the rebuild of a dropped target waits ten minutes for an unanswered load");
 
     rig.home.set_env("MILLSTREAM_REQUEST_LIFETIME", "5");

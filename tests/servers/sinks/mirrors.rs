@@ -429,6 +429,34 @@ fn a_history_in_place_of_a_mirror_has_its_own_name_and_the_masks_of_its_route() 
 }
 
 #[test]
+fn a_route_to_the_name_of_a_fallback_history_stays_apart_or_is_rejected() {
+    let Some(mut rig) = rig("mirror_twice", BAG) else { return };
+    rig.routes =
+        "[[route]]\nmatch = '*.bag'\nto = 'up_$db.bag_ms_history'\nmode = 'append'\ncolumns.t = \"'***'\"\n".to_owned();
+
+    // With `where`, the other route needs a history of that name too.
+    rig.tail = "[[table]]\nmatch = '*.bag'\nwhere = 'n > 0'\n".to_owned();
+    rig.expect("check", 2, "up_$db.bag_ms_history");
+    rig.expect("run --until current", 2, "up_$db.bag_ms_history");
+
+    rig.tail.clear();
+    rig.go_live();
+    for page in ["before", "after"] {
+        rig.source_sql(&format!("INSERT INTO bag (n, t) VALUES (77, '{page}')"));
+        rig.launch();
+        rig.catch_up(&[]);
+    }
+    assert_equal(&rig, &["bag"]);
+    assert_eq!(rig.query("SELECT t, _ms_op FROM up_$db.bag_ms_history WHERE n = 77"), ["*** c"; 2]);
+    rig.expect("status --exit-code", 0, "up_$db.bag_ms_history (history)");
+
+    // An edit must not make the history the target of both routes.
+    rig.kill();
+    rig.tail = "[[table]]\nmatch = '*.bag'\nwhere = 'n > 0'\n".to_owned();
+    rig.expect("check", 2, "up_$db.bag_ms_history");
+}
+
+#[test]
 fn an_edit_that_rules_out_a_mirror_can_be_undone() {
     let Some(mut rig) = rig("mirror_undo", BAG) else { return };
     rig.expect("check", 0, "up_$db.bag (mirror, will be created)");
