@@ -44,17 +44,13 @@ impl fmt::Display for UnsupportedKey {
         let (table, column, reason) = &*self.0;
         match column {
             Some(column) => write!(f, "{table}: key column {column} {reason}; give the table a different primary key")?,
-            None => write!(
-                f,
-                "{table} {reason}; add one (with sql_generate_invisible_primary_key = ON, MySQL 8.0.30 and later add \
-                 an invisible primary key to new tables that have none)"
-            )?,
+            None => write!(f, "{table} {reason}; add one")?,
         }
-        f.write_str(
-            ", or keep it as a history ([[table]] with mode = \"append\", or sink.keyless = \"append\" for all such tables), or set sink.keyless = \"mirror\" for its current rows, or exclude it with \
-             \"!",
-        )?;
-        write!(f, "{table}\" in source.tables")
+        write!(
+            f,
+            ", or set sink.keyless = \"mirror\", or keep it as a history ([[table]] with mode = \"append\"), or \
+             exclude it with \"!{table}\" in source.tables"
+        )
     }
 }
 

@@ -365,7 +365,7 @@ impl Findings {
             self.problems.push(problem);
         } else {
             self.rejected.entry(QualifiedName::new(database, table)).or_insert_with(|| problem.clone());
-            self.warnings.push(format!("{problem} (this table is new, and is not replicated until this is fixed)"));
+            self.warnings.push(format!("{problem} (until then, this new table is quarantined)"));
         }
     }
 

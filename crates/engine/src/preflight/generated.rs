@@ -90,9 +90,8 @@ fn needed_warning(
     let schema = &table.schema;
     let name = QualifiedName::of(schema);
     Some(format!(
-        "{name} has replicated generated columns that the server omits from the binlog for an UPDATE or DELETE. {}. To \
-         avoid that, remove them from keys, filters and expressions, and exclude them: [[table]] match = \"{name}\", \
-         exclude = [{names}]",
+        "{name} has generated columns that the binlog omits for an UPDATE or DELETE. {}. Remove them from keys and \
+         expressions, and exclude them: [[table]] match = \"{name}\", exclude = [{names}]",
         consequence(config, table, &found.targets_of(config, schema, case))
     ))
 }
@@ -145,8 +144,5 @@ fn consequence(config: &Config, table: &CatalogTable, targets: &[Target]) -> Str
     if stopped.is_empty() {
         return "Each updated row is therefore read again from the source".to_owned();
     }
-    format!(
-        "Such a change quarantines {} (or stops the run, if quarantine is disabled or no other target is left)",
-        stopped.join(", ")
-    )
+    format!("Such a change quarantines {}, or stops the run", stopped.join(", "))
 }

@@ -18,7 +18,7 @@ pub(super) fn plans(config: &Config, catalog: &Catalog, found: &mut Findings) ->
     };
     let targets = Vec::from_iter(catalog.tables.iter().map(targets_of));
     for (table, why) in colliding {
-        found.warnings.push(format!("{why} (this table is not replicated until this is fixed)"));
+        found.warnings.push(format!("{why} (until then, this table is quarantined)"));
         found.rejected.insert(table, why);
     }
 

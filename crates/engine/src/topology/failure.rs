@@ -173,7 +173,7 @@ impl Topology {
 
         let advice = self.recovery_advice(no, &name, self.source(&name)?, &target.reason);
         let resumable = self.resumable(no).map(|_| no);
-        QuarantinedTarget { advice, target, as_of: None, resumable }.log();
+        QuarantinedTarget { advice, target, as_of: None, resumable, retry: self.next_retry(no) }.log();
 
         // The quarantine must be durable before any checkpoint that omits the target.
         let update = self.build_update(&name, [(no, Some((context.committed)(no)))])?;

@@ -24,6 +24,8 @@ pub(crate) struct QuarantinedTarget {
     pub(crate) resumable: Option<TargetNo>,
     /// What to do, with the exact command.
     pub(crate) advice: String,
+    /// When the next automatic retry is due, and the number of earlier ones.
+    pub(super) retry: Option<(u64, u32)>,
 }
 
 impl QuarantinedTarget {
@@ -31,10 +33,14 @@ impl QuarantinedTarget {
         let Quarantined { source, target, at, reason } = &self.target;
         // A target that can resume has several fixes, of which the cause selects one.
         let command = self.advice.split('`').find(|part| part.starts_with("millstream "));
-        let fix = match command.filter(|_| self.resumable.is_none()) {
+        let mut fix = match command.filter(|_| self.resumable.is_none()) {
             Some(command) => format!("see `millstream status -c FILE`, fix the cause, and run `{command}`"),
             None => "see `millstream status -c FILE`".to_owned(),
         };
+        if let Some((due, attempts)) = self.retry {
+            fix = format!("{fix}, or wait for the retry at {} (attempt {})", utc(due), attempts.saturating_add(1));
+        }
+
         tracing::error!(source, target, at, reason, fix, "quarantined: this target gets no rows");
     }
 }
@@ -44,17 +50,19 @@ impl Topology {
     pub(crate) fn quarantined(&self) -> Vec<QuarantinedTarget> {
         let mut all = Vec::new();
         for (name, source) in &self.sources {
-            let mut add = |target: &QualifiedName, at: &TargetOffset, reason: &str, advice, as_of, resumable| {
-                let target = Quarantined::new(name.to_string(), target.to_string(), at, reason.to_owned());
-                all.push(QuarantinedTarget { target, as_of, resumable, advice });
-            };
+            let mut add =
+                |target: &QualifiedName, at: &TargetOffset, reason: &str, advice, as_of, no: Option<TargetNo>| {
+                    let target = Quarantined::new(name.to_string(), target.to_string(), at, reason.to_owned());
+                    let resumable = no.filter(|no| self.resumable(*no).is_some());
+                    let retry = no.and_then(|no| self.next_retry(no));
+                    all.push(QuarantinedTarget { target, as_of, resumable, advice, retry });
+                };
 
             for (no, destination) in self.targets_of(source) {
                 let Some(why) = destination.quarantine() else { continue };
                 let as_of = self.stop_of(no).and_then(|stop| stop.point.as_of).unwrap_or(why.since);
                 let advice = self.recovery_advice(no, name, source, &why.reason);
-                let resumable = self.resumable(no).map(|_| no);
-                add(&destination.name, &why.at, &why.reason, advice, Some(as_of), resumable);
+                add(&destination.name, &why.at, &why.reason, advice, Some(as_of), Some(no));
             }
 
             if source.is_refused()
@@ -70,8 +78,7 @@ impl Topology {
                 for target in &renewal.targets {
                     let at = renewal.detached(target).map(|detached| detached.at.clone()).unwrap_or_default();
                     let since = renewal.detached(target).and_then(|detached| Some(detached.quarantine.as_ref()?.since));
-                    let resumable = None;
-                    add(target, &at, &StopReason::Statement.marked(reason), advice.clone(), since, resumable);
+                    add(target, &at, &StopReason::Statement.marked(reason), advice.clone(), since, None);
                 }
             }
         }

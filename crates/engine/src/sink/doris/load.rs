@@ -318,8 +318,10 @@ pub(super) async fn load_with_retries(
             // Such a load is already visible, so a retry would report success.
             Err(e) if e.is_row_count() && load.two_phase == TwoPhase::No => return Err(Failed::of(&name, e)),
             Err(e) if may_be_transient(&e) && backoff.tries().saturating_add(1) < TABLE_TRIES => {
-                tracing::warn!(table = name, label = %load.label, reason = %e, "Doris rejected a load; retrying");
-                pacing.refused(&e.to_string());
+                let error = e.to_string();
+                let reason = error.strip_prefix(&format!("load {} into {name} failed: ", load.label)).unwrap_or(&error);
+                tracing::warn!(table = name, label = %load.label, %reason, "Doris rejected a load; retrying");
+                pacing.refused(&error);
                 tokio::time::sleep(backoff.next(&mut fastrand::Rng::new())).await;
             }
             Err(e) => return Err(Failed::of(&name, e)),
