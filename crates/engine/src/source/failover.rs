@@ -245,13 +245,29 @@ impl Hosts {
 
     /// Moves on from a host that lags behind the processed position. It will be tried again. The only host is waited for
     /// if it `is_replica`: it may catch up, or a proxy may lead to the primary again.
+    ///
+    /// If another host was rejected only for purged binlogs, that is the problem to report. This one is then probably the
+    /// old primary, and the advice in `why` would return the targets to its stale rows.
     pub(crate) fn wait_for(&mut self, why: RunError, is_replica: bool) -> RunError {
         if !self.are_several() {
             let text = format!("waiting for a replica that is behind. If it cannot catch up: {why}");
             return if is_replica && self.is_patient { RunError::retryable(text).source_lost() } else { why };
         }
+
+        let mut refusals = self.hosts.iter().filter_map(|host| host.refused.as_ref());
+        let text = match refusals.find(|refusal| refusal.reason() == Some(StopReason::LogPurged)) {
+            None => why.to_string(),
+            Some(purge) if is_replica => format!("waiting for {self}, which is behind. If it cannot catch up: {purge}"),
+            Some(purge) => {
+                let text = purge.to_string();
+                if let Some(host) = self.hosts.get_mut(self.at) {
+                    host.refused = Some(RunError::retryable(format!("{} is behind", host.address)));
+                }
+                text
+            }
+        };
         self.leave(&why);
-        RunError::retryable(why.to_string())
+        RunError::retryable(text)
     }
 
     /// Whether `server_uuid` is the first server that this run used. Binlog positions that the user supplied are valid
@@ -311,6 +327,20 @@ mod tests {
         assert_eq!(two.connect().await.err().unwrap().kind(), RunErrorKind::Away);
         two.accept();
         assert_eq!(two.to_string(), "h2");
+    }
+
+    #[tokio::test]
+    async fn a_purge_is_reported_instead_of_another_host_that_is_behind() {
+        let mut two = hosts(2);
+        let _: RunError = two.refuse(StopReason::LogPurged.stopped("it has purged x:2"));
+        let behind = || StopReason::OtherSource.stopped("accept x:1");
+
+        let waiting = two.wait_for(behind(), true).to_string();
+        assert!(waiting.starts_with("waiting for h2") && waiting.contains("purged x:2"), "{waiting}");
+
+        two.next();
+        assert!(!two.wait_for(behind(), false).to_string().contains("accept"));
+        assert_eq!(two.connect().await.err().unwrap().reason(), Some(StopReason::LogPurged));
     }
 
     #[test]

@@ -219,6 +219,26 @@ fn the_advice_recovers_from_a_new_primary_that_has_purged_unread_changes() {
 }
 
 #[test]
+fn a_purge_after_a_switchover_is_not_blamed_on_the_old_primary() {
+    let Some((old, new, rig)) = pair(server::mysql()) else { return };
+    rig.run_well();
+    switch_over(&old, &new);
+    new.sql("INSERT INTO d.t VALUES (2, 2)");
+    rig.run_well();
+
+    new.sql("INSERT INTO d.t VALUES (3, 3); FLUSH BINARY LOGS");
+    new.sql(&format!("PURGE BINARY LOGS TO '{}'", new.position().0));
+    assert_ne!(rig.command(&["check"]).exit.code, 0);
+    stops_with(&rig.run(), 3, &["has purged binlogs", "--all --rebuild"]);
+    let status = rig.status_text();
+    assert!(status.contains("purged") && !status.contains("lacks transactions"), "{status}");
+
+    rig.expect("resync --all --rebuild", 0, "");
+    rig.run_well();
+    rig.assert_upsert_equal(&new.endpoint(), "d", &["t"]);
+}
+
+#[test]
 fn a_migration_ends_while_a_standby_is_down() {
     let Some((primary, standby, mut rig)) = pair(Flavor::Mariadb1011) else { return };
     primary.sql("INSERT INTO d.t SELECT seq, 0 FROM d.seq_2_to_40; SET GLOBAL read_only = ON");

@@ -242,10 +242,13 @@ impl DryRun<'_> {
                 return Ok(true);
             }
             Ok(_) => return Ok(true),
-            // With several hosts, a run selects a suitable one.
-            Err(_) if hosts.are_several() && !Box::pin(is_purged_everywhere(config, hosts, &stored)).await => {
-                return Ok(true);
-            }
+            Err(unfit) if hosts.are_several() => match Box::pin(purge_without_way_around(config, hosts, &stored)).await
+            {
+                // A run selects a suitable host.
+                None => return Ok(true),
+                Some(purge) if matches!(unfit, Unfit::Behind(_)) => return Err(purge),
+                Some(purge) => purge,
+            },
             Err(Unfit::Other(e)) if e.reason() == Some(StopReason::LogPurged) => e,
             Err(Unfit::Behind(e) | Unfit::Other(e)) => return Err(e),
         };
@@ -340,22 +343,24 @@ impl DryRun<'_> {
     }
 }
 
-async fn is_purged_everywhere(config: &Config, hosts: &mut Hosts, stored: &Stored) -> bool {
+/// The error of a host that has purged needed binlogs, if each other host has done so too, or is behind and no replica.
+async fn purge_without_way_around(config: &Config, hosts: &mut Hosts, stored: &Stored) -> Option<RunError> {
+    let mut purge = None;
     for _ in config.source.addresses() {
         hosts.next();
-        let checked = async {
-            let (mut control, connect) = hosts.connect().await?;
-            let facts =
-                &mut identity::source_facts(&mut control, |_| Some(stored.positions.stream.passed.kind())).await?;
-            let checked =
-                continuity::check(&mut Candidate { control: &mut control, connect: &connect, facts, config }, stored)
-                    .await;
-            control.close().await;
-            checked
-        };
-        if !matches!(checked.await, Ok(Err(Unfit::Other(e))) if e.reason() == Some(StopReason::LogPurged)) {
-            return false;
+        let (mut control, connect) = hosts.connect().await.ok()?;
+        let kind = stored.positions.stream.passed.kind();
+        let facts = &mut identity::source_facts(&mut control, |_| Some(kind)).await.ok()?;
+        let candidate = &mut Candidate { control: &mut control, connect: &connect, facts, config };
+        let checked = continuity::check(candidate, stored).await;
+        let upstream = Upstream::read(&mut control).await;
+        control.close().await;
+
+        match checked.ok()? {
+            Err(Unfit::Other(e)) if e.reason() == Some(StopReason::LogPurged) => purge = Some(e),
+            Err(Unfit::Behind(_)) if upstream.ok()?.standalone_channels() == Some(0) => {}
+            _ => return None,
         }
     }
-    true
+    purge
 }
