@@ -113,6 +113,7 @@ fn quarantine_is_retried_automatically_only_for_upsert_targets() {
     let count = |text: &str| rig.status()["tables"].to_string().matches(text).count();
     engine.wait_for_log("both quarantines", PATIENCE, |log| log.contains("begins_at") && count("cannot resume") == 2);
     assert_eq!(count("rebuilds this target automatically"), 1, "{}", status(&rig));
+    assert_eq!(engine.stderr().matches("fix the cause, and run `millstream resync").count(), 2, "{}", engine.stderr());
     engine.kill9().unwrap();
 
     rig.sink = "retry_quarantined = \"1s\"\n[schema]\nreread = \"ask\"".to_owned();

@@ -32,7 +32,7 @@ impl QuarantinedTarget {
     pub(crate) fn log(&self) {
         let Quarantined { source, target, at, reason } = &self.target;
         // A target that can resume has several fixes, of which the cause selects one.
-        let command = self.advice.split('`').find(|part| part.starts_with("millstream "));
+        let command = self.advice.split('`').skip(1).step_by(2).find(|part| part.starts_with("millstream "));
         let mut fix = match command.filter(|_| self.resumable.is_none()) {
             Some(command) => format!("see `millstream status -c FILE`, fix the cause, and run `{command}`"),
             None => "see `millstream status -c FILE`".to_owned(),
