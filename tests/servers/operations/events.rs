@@ -96,6 +96,21 @@ fn events_have_no_values_even_if_the_log_has_them() {
 }
 
 #[test]
+fn the_default_of_a_hidden_column_is_not_logged() {
+    let Some(mut rig) = behind_proxies(server::database()) else { return };
+    rig.tail = rig.expand("[[table]]\nmatch = \"$db.a\"\nexclude = [\"phone\"]\n");
+    rig.source_sql("ALTER TABLE a ADD phone VARCHAR(20)");
+    rig.run_well();
+
+    rig.source_sql(
+        "ALTER TABLE a ALTER phone SET DEFAULT 'private-default', ADD n INT; ALTER TABLE b ADD c INT DEFAULT 77",
+    );
+    let log = rig.run().stderr;
+    assert_says(&log, &["SET DEFAULT ?", "DEFAULT 77"]);
+    assert!(!log.contains("private-default"), "{log}");
+}
+
+#[test]
 fn an_error_that_has_ended_a_run_stays_listed_after_the_next_start() {
     let Some(mut rig) = behind_proxies(server::database()) else { return };
     rig.top = "schema.changes = 'stop'".to_owned();

@@ -115,6 +115,11 @@ impl<'c> Protection<'c> {
         self.sections().into_iter().flat_map(ShapeSection::hidden_columns).chain(self.excluded()).collect()
     }
 
+    /// Whether the settings may keep a column's values out of a target.
+    pub(crate) fn hides_any(&self) -> bool {
+        !self.hidden().is_empty() || self.sections().iter().any(|section| section.include.is_some())
+    }
+
     /// Like [`Self::hidden`], for the target `sink` alone.
     pub(crate) fn hidden_in(&self, sink: (&str, &str)) -> Vec<String> {
         self.of_target(sink).into_iter().flat_map(ShapeSection::hidden_columns).chain(self.excluded()).collect()

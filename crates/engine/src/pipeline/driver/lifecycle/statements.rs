@@ -150,7 +150,7 @@ impl Core<'_> {
         let statement = changed.statement.clone();
         self.session.board.record(summary.notice(changed));
         self.apply(TableEvent::Changed { proof, table, notes: Box::new(notes.clone()), statement, plans: placed })?;
-        summary.log(changed);
+        summary.log(changed, &self.preparer, &notes);
         self.switch_schema(&changed.name, evolution, version, &notes)?;
         Ok(())
     }
@@ -209,7 +209,7 @@ impl Core<'_> {
         warn_of_omitted_columns(&before, &table);
         self.session.board.record(summary.notice(changed));
         self.apply(TableEvent::ChangedInPlace { schema: table.schema, notes: Box::new(notes.clone()) })?;
-        summary.log(changed);
+        summary.log(changed, &self.preparer, &notes);
         self.switch_schema(&changed.name, evolution, version, &notes)?;
         Ok(true)
     }
@@ -432,21 +432,46 @@ impl Summary {
             .iter()
             .filter(|(no, _)| !dispatcher.topology().is_feed(*no))
             .filter_map(|(no, plan)| Some((dispatcher.target_by_number(*no)?, plan.as_ref().ok()?.done)));
-        let done: Vec<String> = targets.map(|(target, done)| format!("{} {done}", target.name())).collect();
-        let done = if done.is_empty() { "not applied to any target".to_owned() } else { done.join(", and ") };
+        let done = describe_effects(&Vec::from_iter(targets.map(|(target, done)| (target.name(), done))));
 
         let accepted = plans.iter().filter_map(|(_, plan)| plan.as_ref().ok());
         let decisive = accepted.max_by_key(|plan| (plan.read != Read::No, plan.why.is_some()));
         Self { done, reason: decisive.and_then(|plan| plan.why.clone()) }
     }
 
-    fn log(&self, ChangedTable { name, statement, .. }: &ChangedTable) {
+    fn log(&self, ChangedTable { name, statement, .. }: &ChangedTable, preparer: &TablePreparer, notes: &TableNotes) {
+        // A default is the value of all existing rows.
+        let protection = preparer.config.protection(name.parts(), &notes.shaped.origins, preparer.case);
+        let may_reveal = protection.hides_any() && statement.to_ascii_uppercase().contains("DEFAULT");
+        let statement = if may_reveal { &without_values(statement) } else { statement };
+
         tracing::info!(table = %name, reason = self.reason.as_deref(), "schema change {statement:?}: {}", self.done);
     }
 
     fn notice(&self, ChangedTable { name, statement, .. }: &ChangedTable) -> Notice {
         Notice::new(NoticeKind::SchemaChange, format!("{}; {}", without_values(statement), self.done)).of_table(name)
     }
+}
+
+/// Joins what a statement does to each of the named targets. Of more than two, those with the same effect are listed together.
+fn describe_effects(targets: &[(String, &str)]) -> String {
+    if targets.is_empty() {
+        return "not applied to any target".to_owned();
+    }
+
+    let mut groups = Vec::<(&str, &str, Vec<&str>)>::new();
+    for (name, effect) in targets {
+        match groups.iter_mut().find(|(_, known, _)| known == effect && targets.len() > 2) {
+            Some((.., others)) => others.push(name),
+            None => groups.push((name, effect, Vec::new())),
+        }
+    }
+
+    let describe = |(first, effect, others): &(&str, &str, Vec<&str>)| match others.as_slice() {
+        [] => format!("{first} {effect}"),
+        others => format!("{first} {effect} (also {})", others.join(", ")),
+    };
+    Vec::from_iter(groups.iter().map(describe)).join(", and ")
 }
 
 impl ChunkScheduler {
@@ -552,4 +577,18 @@ fn ends_reload(change: &Change<'_>, fault: &FaultCause, history: &QualifiedName,
         && notes.shard(history.parts()).is_none()
         && notes.is_being_reloaded(change.marker.time / 1_000_000)
         && notes.is_replaceable(history, change.policy)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn many_targets_with_the_same_effect_are_listed_together() {
+        let targets = [("a", "stays"), ("b", "stays"), ("c", "goes"), ("d", "stays")];
+        let targets = targets.map(|(name, effect)| (name.to_owned(), effect));
+
+        assert_eq!(describe_effects(&targets[..2]), "a stays, and b stays");
+        assert_eq!(describe_effects(&targets), "a stays (also b, d), and c goes");
+    }
 }
