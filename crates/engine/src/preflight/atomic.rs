@@ -36,7 +36,7 @@ pub(crate) async fn atomic(
     if let Some(image) = found.row_image.as_deref().filter(|image| !matches!(*image, "" | "FULL" | "FULL_NODUP")) {
         let text = format!(
             "the database {database} cannot be atomic: it requires full row images, but the source has \
-             binlog_row_image = '{image}'. To fix this: {}, then reconnect the clients that write",
+             binlog_row_image = '{image}'. To fix this: {}, then reconnect the writers",
             found.full_images
         );
         found.problems.push(text);

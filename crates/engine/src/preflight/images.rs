@@ -14,10 +14,8 @@ pub(super) fn check(config: &Config, catalog: &Catalog, plans: &[Plan], found: &
         None | Some("" | "FULL" | "FULL_NODUP") => return,
         Some(image) => image.to_owned(),
     };
-    let change = format!(
-        "{}, then reconnect the clients that write, because their sessions keep the old value",
-        found.full_images
-    );
+    // Their sessions keep the old value.
+    let change = format!("{}, then reconnect the writers", found.full_images);
     let is_full_scan = |plan: &&Plan| catalog.tables.get(plan.table).is_some_and(|t| t.whole);
     let whole = |plan: &&Plan| {
         matches!(config.sink, Sink::Jsonl(_)) || !plan.target.mode.has_unique_key() || is_full_scan(plan)
@@ -39,17 +37,18 @@ pub(super) fn check(config: &Config, catalog: &Catalog, plans: &[Plan], found: &
         if found.is_check { found.partial_problem(problem) } else { found.warnings.push(problem) }
     }
     for (database, table) in catalog.tables.iter().map(|t| name(&t.schema)) {
+        // An update of an omitted row would quarantine the target.
         if config.table_rules.filter(database, table, catalog.case).is_some() {
             found.partial_problem(format!(
-                "binlog_row_image = '{image}' on the source, but \"where\" ({database}.{table}) requires full row images: an \
-                 update of an omitted row quarantines the target. Remove \"where\" and resync the table, or: {change}"
+                "binlog_row_image = '{image}' on the source, but \"where\" ({database}.{table}) requires full row images. \
+                 Remove \"where\" and resync the table, or: {change}"
             ));
         }
     }
     let Some(table) = plans.iter().find(whole).and_then(|plan| catalog.tables.get(plan.table)) else {
         found.warnings.push(format!(
             "binlog_row_image = '{image}' on the source: updates are sent as partial updates, snapshots use small \
-             loads, and a row whose key changes is briefly missing. To log full row images: {change}"
+             loads, and a row whose key changes is briefly missing. To avoid this: {change}"
         ));
         return;
     };

@@ -126,7 +126,7 @@ pub(super) fn images(mapping: &RowMapping, found: &mut Findings) {
     if let Some((column, image)) = column.zip(image) {
         let problem = format!(
             "{}.{}: \"{}\" is a key or partition column only in Doris, which requires full row images, but the source \
-             has binlog_row_image = '{image}'. To fix this: {}, then reconnect the clients that write",
+             has binlog_row_image = '{image}'. To fix this: {}, then reconnect the writers",
             schema.database, schema.table, column.name, found.full_images
         );
         found.table_problem(&schema.database, &schema.table, problem);

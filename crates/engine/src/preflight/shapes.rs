@@ -75,7 +75,7 @@ pub(super) fn check(config: &Config, catalog: &Catalog, plans: &[Plan], found: &
         if let Some((setting, image)) = shape.needs_full_images().zip(image) {
             let problem = format!(
                 "{database}.{name}: {setting} requires full row images, but the source has binlog_row_image = \
-                 '{image}'. To fix this: {}, then reconnect the clients that write",
+                 '{image}'. To fix this: {}, then reconnect the writers",
                 found.full_images
             );
             found.table_problem(database, name, problem);
