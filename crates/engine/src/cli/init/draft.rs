@@ -165,7 +165,7 @@ impl fmt::Display for Draft {
             f,
             "on_bad_value = \"null\"  # a value that Doris cannot store becomes NULL, and is listed in ms_errors"
         )?;
-        writeln!(f, "types = {TYPES}  # numbers instead of text, and shapes that ST_GeomFromText reads")?;
+        writeln!(f, "types = {TYPES}  # numbers instead of text, and shapes as well-known text")?;
         writeln!(f, "# on_existing = \"replace\"  # take over Doris tables that another tool has filled")?;
         writeln!(f, "\n[schema]\ntruncate_markers = true  # a history gets a row with _ms_op = 't' at a TRUNCATE")?;
         writeln!(f, "reloads = \"replace\"  # a table that is dropped and created again leaves no dated table")?;
