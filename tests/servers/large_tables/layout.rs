@@ -175,7 +175,7 @@ fn a_rejected_statement_keeps_the_layout_and_the_table_continues() {
         rig.source_sql(CHANGES);
         rig.wait_until_equal(&mut engine, "big");
         assert_eq!((rig.snapshot_rows(), rig.buckets(&rig.up)), (0, Some(3)));
-        rig.wait_for_status(&mut engine, "Unsupported by policy");
+        engine.wait_until("the event", || rig.events().iter().any(|event| event.contains("Unsupported by policy")));
         engine.wait_until("the removal of the copy", || copies(&rig, &rig.up).is_empty());
     }
 }

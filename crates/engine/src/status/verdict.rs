@@ -310,7 +310,7 @@ mod tests {
             awaits: "x",
         };
         let mut proofs = Proofs::default();
-        proofs.report(vec![((table(), table()), evidence)], None, start);
+        proofs.report(vec![(&(table(), table()), evidence)], None, start);
 
         let lag = |seconds| proofs.verdicts(start + Duration::from_secs(seconds)).next().unwrap().1.lag();
         assert_eq!([0, 100].map(lag), [Some(300.0), Some(400.0)]);

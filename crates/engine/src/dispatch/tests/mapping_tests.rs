@@ -106,7 +106,7 @@ fn a_malformed_selected_row_fails_its_target() {
         emit_chunk(&mut dispatcher, vec![selected(1, 30), selected(2, 29), selected(3, 30)]);
 
         let (_, failure, _) = dispatcher.outputs.next_failed().unwrap();
-        assert_eq!(failure.why, crate::reason::StopReason::ValueRefused);
+        assert_eq!(failure.why, StopReason::ValueRefused);
         assert!(failure.text.contains("`v`"), "{}", failure.text);
         assert!(dispatcher.outputs.next_failed().is_none());
     }
