@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use millstream_doris_sink::client::Shard;
 use millstream_doris_sink::merged::{SHARD, shard_name_problem};
-use millstream_doris_sink::{DorisClient, SinkError};
+use millstream_doris_sink::{DorisClient, Mode, SinkError};
 
 use super::Findings;
 use super::planned::Planned;
@@ -42,7 +42,8 @@ pub(super) async fn check(
             ),
             _ => format!("1 shard, {}", source(first)),
         };
-        found.lines.push(format!("         {sources} -> {database}.{table} ({:?}, merged, {fate})", first.target.mode));
+        let kind = if first.target.mode == Mode::Append { "history" } else { "upsert" };
+        found.lines.push(format!("         {sources} -> {database}.{table} ({kind}, merged, {fate})"));
         if doris.is_atomic(database) {
             found.warnings.push(format!(
                 "{database}.{table} is atomic only for the shards of this pipeline, and each shard needs its own load"

@@ -378,10 +378,12 @@ impl Ledger {
 
         let refused: BTreeSet<_> = acquired.refused.iter().map(|(wanted, _)| &wanted.source).collect();
         let mut book = self.book();
-        book.warn_once(format!(
-            "cannot claim the targets in database {database}, so nothing keeps another pipeline from writing to them: {}",
-            chain(e)
-        ));
+        let warning =
+            format!("cannot claim the targets in database {database}, so another pipeline could write to them");
+        let reason = chain(e);
+        if book.warnings.insert(format!("{warning}: {reason}")) {
+            tracing::warn!(reason, "{warning}");
+        }
         book.unclaimed.insert(database.to_owned());
         book.live.retain(|(of, ..), _| of != database);
         book.won.extend(wanted.iter().filter(|w| !refused.contains(&w.source)).map(|w| (w.slot(), (*w).clone())));

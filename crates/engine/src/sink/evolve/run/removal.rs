@@ -133,7 +133,7 @@ impl StepJob {
             TargetTable { table: rebuild_name(self.pipeline, table, &mut fastrand::Rng::new()), ..self.plan.clone() };
         self.create_replacement(&found.table, &replacement, &ExtraColumns { own, ..ExtraColumns::default() }).await?;
         replace(client, (database, table), &replacement.table, OldTable::Dropped(full)).await?;
-        tracing::info!(table = %self.destination.name, "emptied and recreated the table: {}", differences.join("; "));
+        tracing::info!(table = %self.destination.name, reason = differences.first(), "emptied and recreated the table");
         Ok(Outcome::Done)
     }
 
