@@ -87,7 +87,7 @@ fn harmless_gtids_are_accepted_without_a_new_snapshot() {
 
     primary
         .sql("SET GLOBAL gtid_purged = '+11111111-1111-1111-1111-111111111111:1-500'; INSERT INTO d.t VALUES (3, 3)");
-    engine.logs("added to the source's gtid_purged");
+    engine.logs("gtid_purged has new transactions");
     follow_advice(&rig, &engine.stderr(), "accept");
     primary.end_dumps();
     primary.sql("INSERT INTO d.t VALUES (4, 4)");

@@ -107,8 +107,8 @@ fn targets_that_need_omitted_generated_columns_are_predicted_and_stop_alone() {
     rig.routes = "[[route]]\nmatch = 'd.t'\nto = 'log_d.t'\nmode = 'append'\n".to_owned();
     rig.go_live();
 
-    let report = rig.expect("check", 0, &format!("after a failover to {}: d.t has replicated", address(&new)));
-    assert_says(&report, &["quarantines log_d.t (", "quarantines up_d.updated (", "quarantines up_d.pruned ("]);
+    let report = rig.expect("check", 0, &format!("after a failover to {}: d.t has generated columns", address(&new)));
+    assert_says(&report, &["quarantines log_d.t, or", "quarantines up_d.updated, or", "quarantines up_d.pruned, or"]);
 
     switch_over(&old, &new);
     new.sql(
