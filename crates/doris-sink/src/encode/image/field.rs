@@ -4,6 +4,8 @@ use core::ops::Range;
 
 use fearless_simd::Simd;
 use millstream_binlog::{Charset, Column, ColumnType};
+use millstream_wire::Value;
+use millstream_wire::response::ColumnDefinition;
 
 use super::json;
 use super::number::{self, DecimalShape};
@@ -11,8 +13,8 @@ use super::result::ResultField;
 use super::temporal::{self, Fraction};
 use super::text::{self, ShortLabel};
 use super::window::Window;
-use crate::encode::Zone;
 use crate::encode::value::{Kind, ValuePlan};
+use crate::encode::{Zone, selected};
 
 /// The layout of a length-prefixed value.
 #[derive(Clone, Copy, Debug)]
@@ -42,7 +44,7 @@ impl Counted {
     }
 
     /// The layout of a string in a result row.
-    pub(super) fn length_encoded(limit: u32) -> Self {
+    fn length_encoded(limit: u32) -> Self {
         Self {
             length_bytes: 1,
             mask: 0xff,
@@ -167,6 +169,51 @@ impl Field {
                 Self::Set { bytes: *bytes, labels: ShortLabel::all(labels)? }
             }
             _ => return None,
+        })
+    }
+
+    /// The conversion of the column `result` of a SELECT that reads `column`.
+    pub(super) fn of_result(column: &Column, result: &ColumnDefinition, plan: &ValuePlan) -> Option<Self> {
+        use ColumnType as T;
+
+        // Any value shows the column's encoding, and every encoding has one that consists of zero bytes.
+        let zeros = [0; 8];
+        let (zero, rest) = Value::parse_binary(&zeros, result).ok()?;
+        let bytes = (zeros.len() - rest.len()) as u8;
+        selected::convert(column, zero).filter(|_| zero != Value::Null)?;
+
+        let limit = plan.limit;
+        let text = |charset| Self::Text { counted: Counted::length_encoded(limit), charset, limit };
+        Some(match (&column.ty, &plan.kind) {
+            (
+                T::TinyInt { unsigned }
+                | T::SmallInt { unsigned }
+                | T::MediumInt { unsigned }
+                | T::Int { unsigned }
+                | T::BigInt { unsigned },
+                Kind::Int { .. },
+            ) => {
+                if *unsigned {
+                    Self::Unsigned { bytes }
+                } else {
+                    Self::Signed { bytes }
+                }
+            }
+            (T::Float, Kind::Float) => Self::Float,
+            (T::Double, Kind::Double) => Self::Double,
+            (T::Char { .. } | T::VarChar { .. } | T::Text { .. }, Kind::Text) if column.charset.has_ascii() => {
+                text(column.charset)
+            }
+            (T::VarBinary { .. } | T::Blob { .. }, Kind::Utf8 { padded: false }) => text(Charset::Utf8mb4),
+            (T::Json, Kind::Json) if plan.parsed_as.is_none() => text(Charset::Utf8mb4),
+            (T::Binary { .. } | T::VarBinary { .. } | T::Blob { .. }, Kind::Binary { pad }) if !plan.base64 => {
+                let shortest = u32::try_from(*pad).ok()?;
+                let longest = if shortest > 0 { shortest.min(limit / 2) } else { limit / 2 };
+                Self::Hex { counted: Counted::length_encoded(longest), shortest }
+            }
+            (T::Enum { .. }, Kind::Enum { labels }) => Self::Enum { bytes, labels: ShortLabel::all(labels)? },
+            (T::Set { .. }, Kind::Set { labels }) => Self::Set { bytes, labels: ShortLabel::all(labels)? },
+            (ty, kind) => Self::Result(ResultField::new(ty, kind, bytes)?),
         })
     }
 

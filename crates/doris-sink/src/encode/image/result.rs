@@ -1,65 +1,14 @@
-//! The fields of a result row in the binary protocol. Numbers and strings share their code with those of a row image.
+//! The values that have another encoding in a result row of the binary protocol than in a row image.
 
 use fearless_simd::prelude::*;
 use fearless_simd::u8x32;
-use millstream_binlog::{Charset, Column, ColumnType, Date, DateTime};
-use millstream_wire::Value;
-use millstream_wire::response::ColumnDefinition;
+use millstream_binlog::{ColumnType, Date, DateTime};
 
-use super::field::{Counted, Field};
 use super::number;
 use super::temporal::{self, Fraction};
-use super::text::ShortLabel;
 use super::window::Window;
-use crate::encode::value::{Kind, ValuePlan};
+use crate::encode::value::Kind;
 use crate::encode::{Zone, selected};
-
-impl Field {
-    /// The conversion of the column `result` of a SELECT that reads `column`.
-    pub(super) fn of_result(column: &Column, result: &ColumnDefinition, plan: &ValuePlan) -> Option<Self> {
-        use ColumnType as T;
-
-        // Any value shows the column's encoding, and every encoding has one that consists of zero bytes.
-        let zeros = [0; 8];
-        let (zero, rest) = Value::parse_binary(&zeros, result).ok()?;
-        let bytes = (zeros.len() - rest.len()) as u8;
-        selected::convert(column, zero).filter(|_| zero != Value::Null)?;
-
-        let limit = plan.limit;
-        let text = |charset| Self::Text { counted: Counted::length_encoded(limit), charset, limit };
-        Some(match (&column.ty, &plan.kind) {
-            (
-                T::TinyInt { unsigned }
-                | T::SmallInt { unsigned }
-                | T::MediumInt { unsigned }
-                | T::Int { unsigned }
-                | T::BigInt { unsigned },
-                Kind::Int { .. },
-            ) => {
-                if *unsigned {
-                    Self::Unsigned { bytes }
-                } else {
-                    Self::Signed { bytes }
-                }
-            }
-            (T::Float, Kind::Float) => Self::Float,
-            (T::Double, Kind::Double) => Self::Double,
-            (T::Char { .. } | T::VarChar { .. } | T::Text { .. }, Kind::Text) if column.charset.has_ascii() => {
-                text(column.charset)
-            }
-            (T::VarBinary { .. } | T::Blob { .. }, Kind::Utf8 { padded: false }) => text(Charset::Utf8mb4),
-            (T::Json, Kind::Json) if plan.parsed_as.is_none() => text(Charset::Utf8mb4),
-            (T::Binary { .. } | T::VarBinary { .. } | T::Blob { .. }, Kind::Binary { pad }) if !plan.base64 => {
-                let shortest = u32::try_from(*pad).ok()?;
-                let longest = if shortest > 0 { shortest.min(limit / 2) } else { limit / 2 };
-                Self::Hex { counted: Counted::length_encoded(longest), shortest }
-            }
-            (T::Enum { .. }, Kind::Enum { labels }) => Self::Enum { bytes, labels: ShortLabel::all(labels)? },
-            (T::Set { .. }, Kind::Set { labels }) => Self::Set { bytes, labels: ShortLabel::all(labels)? },
-            (ty, kind) => Self::Result(ResultField::new(ty, kind, bytes)?),
-        })
-    }
-}
 
 /// A value that has another encoding than in a row image.
 #[derive(Clone, Debug)]
@@ -74,7 +23,7 @@ pub(super) enum ResultField {
 }
 
 impl ResultField {
-    fn new(ty: &ColumnType, kind: &Kind, bytes: u8) -> Option<Self> {
+    pub(super) fn new(ty: &ColumnType, kind: &Kind, bytes: u8) -> Option<Self> {
         use ColumnType as T;
         Some(match (ty, kind) {
             (T::Bit { .. }, Kind::Bit { .. }) => Self::Bit,
