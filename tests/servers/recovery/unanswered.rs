@@ -168,8 +168,11 @@ fn the_wait_after_a_lost_state_is_one_problem_whose_lag_survives_a_restart() {
     assert_says(&rig.status_text(), &["; 1 problem\n", "tables   2 delayed\n", "\nproblem  2 tables delayed for "]);
 
     rig.launch();
-    let status = rig.status_when(&rig.detach(), |status| status["state"] == "running");
+    let engine = rig.detach();
+    let status = rig.status_when(&engine, |status| status["state"] == "running");
     assert!(status["lag_seconds"].as_f64() >= Some(lag - 1.0), "{status}");
+    let log = engine.stop().text();
+    assert!(!log.contains("a schema change in Doris"), "{log}");
 }
 
 #[test]

@@ -5,8 +5,10 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use crate::error::RunError;
+use crate::pipeline::clock::unix_seconds;
 use crate::pipeline::driver::Driver;
 use crate::reason::StopReason;
+use crate::sink::doris::unanswered::assumed_waits;
 use crate::status::{Phase, Wait};
 use crate::tasks::Scope;
 
@@ -37,7 +39,7 @@ impl Driver<'_> {
             None if committing == 1 => "Doris to commit 1 load".to_owned(),
             None if committing > 1 => format!("Doris to commit {committing} loads"),
             None if !self.core.dispatcher.delivery().is_at_rest() => "Doris to accept the last loads".to_owned(),
-            None if self.core.dispatcher.topology().is_altering() => "a schema change in Doris".to_owned(),
+            None if self.core.dispatcher.topology().is_altering() => self.what_holds_loads().to_owned(),
             None => "the last rows to become visible".to_owned(),
         };
         self.core.session.board.enter(Phase::Stopping, Some(format!("waiting for {awaited}")));
@@ -57,6 +59,14 @@ impl Driver<'_> {
         Ok(())
     }
 
+    /// What a target whose loads are held is waiting for.
+    fn what_holds_loads(&self) -> &'static str {
+        match &self.core.preparer.client {
+            Some(client) if !assumed_waits(client, unix_seconds()).is_empty() => "late loads of the previous pipeline",
+            _ => "a schema change in Doris",
+        }
+    }
+
     /// Describes what the main loop is waiting for, so that the watchdog can report a stall. `None` if no work is due,
     /// or if a slow upload makes progress.
     pub(super) fn current_wait(&self) -> Option<Wait> {
@@ -74,7 +84,7 @@ impl Driver<'_> {
         } else if dispatcher.outputs().bulk.loads().next().is_some() {
             Wait::Long("Doris to finish a bulk load")
         } else if dispatcher.topology().is_altering() {
-            Wait::Long("a schema change in Doris")
+            Wait::Long(self.what_holds_loads())
         } else if !dispatcher.delivery().is_at_rest() {
             Wait::Short("Doris to commit the last loads")
         } else if dispatcher.awaits_source_query() || dispatcher.cascades().is_waiting() {
