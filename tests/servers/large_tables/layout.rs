@@ -50,6 +50,7 @@ fn all_layout_settings_apply_to_both_targets_without_reading_the_source() {
     rig.source_sql(CHANGES);
     assert_eq!(rig.run_counting_rows(), 0);
     for db in [&rig.up, &rig.log] {
+        rig.await_event(&format!("`resync --layout` of {db}.big is complete"));
         for part in ["HASH(`id`) BUCKETS 7", "by_n", "bloom_filter_columns", "tag.location.default: 2"] {
             assert_contains(&rig.definition(db), part);
         }

@@ -517,7 +517,8 @@ impl Topology {
             Some(_) => "table added again; starting a new snapshot",
         };
         tracing::info!(table = %name, live, "{done}");
-        self.announce(if request.is_any() { NoticeKind::Rebuild } else { NoticeKind::SchemaChange }, name, done);
+        let is_read_again = request.is_any() || renewal.is_some();
+        self.announce(if is_read_again { NoticeKind::Rebuild } else { NoticeKind::SchemaChange }, name, done);
         self.attach_targets(name, targets);
         Ok(())
     }

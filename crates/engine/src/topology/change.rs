@@ -441,6 +441,11 @@ impl Topology {
         }
 
         let is_done = change.next >= change.steps.len();
+        if is_done && change.trigger == Trigger::Layout {
+            let text = format!("`resync --layout` of {} is complete", self.destination(no)?.name);
+            self.announce(NoticeKind::Rebuild, &name, text);
+        }
+
         self.destination_mut(no)?.state =
             if is_done { DestinationState::Open } else { DestinationState::Altering(change) };
         if is_done || self.policy.rules.hold(Broken::SchemaSteps) {
