@@ -57,12 +57,14 @@ impl CommitState {
         let mut seen = BTreeSet::new();
         let oldest = stuck.iter().filter(|stuck| seen.insert(stuck.load.target));
         for stuck in oldest.take(NAMED).filter(|s| s.seconds_to_log.is_some() || is_new(s)) {
-            tracing::warn!(
-                table = target(stuck).map(AttachedTarget::name),
-                seconds = stuck.seconds_to_log,
-                reason = stuck.reason.as_deref().unwrap_or(SILENT),
-                "Doris does not take loads of this table; retrying"
-            );
+            let table = target(stuck).map(AttachedTarget::name);
+            let seconds = stuck.seconds_to_log;
+            if stuck.is_slow_lookup {
+                tracing::warn!(table, seconds, "this mirror waits for Doris to look up its updated or deleted rows");
+            } else {
+                let reason = stuck.reason.as_deref().unwrap_or(SILENT);
+                tracing::warn!(table, seconds, reason, "Doris does not take loads of this table; retrying");
+            }
         }
 
         for target in self.stuck.keys().filter_map(|no| dispatcher.target_by_number(*no)) {

@@ -158,6 +158,8 @@ pub(crate) struct Stuck {
     pub(crate) load: LoadId,
     /// Whether the transactions or connections of its table's held loads may be the cause.
     pub(crate) may_wait_for_held: bool,
+    /// Whether it only waits for the lookups of a mirror.
+    pub(crate) is_slow_lookup: bool,
     /// Doris' error message, if any.
     pub(crate) reason: Option<String>,
     /// How many seconds the request has been stuck, if it is time to log that.
@@ -300,6 +302,7 @@ impl Flights {
                 stuck.push(Stuck {
                     load: flight.load,
                     may_wait_for_held,
+                    is_slow_lookup: flight.is_lookup && rejection.is_none(),
                     reason,
                     seconds_to_log: flight.log_throttle.due(now),
                 });
@@ -636,14 +639,15 @@ mod tests {
         let seen = || {
             let later = began + Duration::from_secs(60);
             let has_one_table = true;
-            (flights.stuck(later).remove(0).reason.unwrap(), flights.outage(began, has_one_table, later).is_some())
+            let stuck = flights.stuck(later).remove(0);
+            (stuck.reason.unwrap(), stuck.is_slow_lookup, flights.outage(began, has_one_table, later).is_some())
         };
 
-        assert_eq!(seen(), ("a lookup of deleted rows is still running".to_owned(), false));
+        assert_eq!(seen(), ("a lookup of deleted rows is still running".to_owned(), true, false));
         lookup.refused_for_table("too large");
-        assert_eq!(seen(), ("too large".to_owned(), false));
+        assert_eq!(seen(), ("too large".to_owned(), false, false));
         lookup.refused("connection refused");
-        assert_eq!(seen(), ("connection refused".to_owned(), true));
+        assert_eq!(seen(), ("connection refused".to_owned(), false, true));
     }
 
     #[tokio::test(start_paused = true)]
