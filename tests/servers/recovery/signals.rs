@@ -41,6 +41,34 @@ fn no_signal_improves_while_a_privilege_is_revoked() {
 }
 
 #[test]
+fn another_database_does_not_end_the_outage_of_a_revoked_privilege() {
+    let Some(mut rig) = on_mariadb() else { return };
+    let admin = |rig: &millstream_tests::rig::Rig, sql| drop(rig.sim().sql(&rig.expand(sql)).unwrap());
+    admin(&rig, "CREATE USER 'cdc' IDENTIFIED BY 'word'");
+    admin(&rig, "GRANT SELECT_PRIV, LOAD_PRIV, CREATE_PRIV, ALTER_PRIV ON internal.up_$db.* TO 'cdc'");
+    admin(&rig, "GRANT SELECT_PRIV, LOAD_PRIV, CREATE_PRIV, ALTER_PRIV ON internal.log_$db.* TO 'cdc'");
+    (rig.cluster.user, rig.cluster.password) = ("cdc".into(), "word".into());
+    // Each attempt has time to prove that `b` is current before it sends the rejected load.
+    rig.tail = rig.expand("[[table]]\nmatch = '$db.a'\ninterval = '3s'");
+    rig.go_live();
+
+    admin(&rig, "REVOKE LOAD_PRIV ON internal.log_$db.* FROM 'cdc'");
+    rig.write(&["a"]);
+    rig.until("the outage", || rig.status()["doris"]["state"] == "away");
+    let first = rig.status();
+    rig.until("two more attempts", || {
+        let now = rig.status();
+        assert!(now["health"] == "not_replicating" && now["doris"]["since"] == first["doris"]["since"], "{now}");
+        now["counters"]["restarts"].as_u64() >= first["counters"]["restarts"].as_u64().map(|restarts| restarts + 2)
+    });
+
+    admin(&rig, "GRANT LOAD_PRIV ON internal.log_$db.* TO 'cdc'");
+    rig.assert_exact_after_wait(&["a", "b"]);
+    rig.until("health", || rig.status()["health"] == "healthy");
+    assert_eq!(rig.events().iter().filter(|event| event.contains("available again")).count(), 1);
+}
+
+#[test]
 fn schema_change_waits_for_a_revoked_privilege() {
     let Some(mut rig) = on_mariadb() else { return };
     let admin = |rig: &millstream_tests::rig::Rig, sql: &str| {

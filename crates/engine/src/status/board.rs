@@ -11,6 +11,7 @@ use serde::Serialize;
 use tokio::time::Instant;
 
 use crate::config::{Config, Sink};
+use crate::delivery::TargetNo;
 use crate::error::Fix;
 use crate::mutex::lock;
 use crate::notice::{Notice, NoticeKind};
@@ -116,6 +117,8 @@ pub(crate) struct Sample {
 struct Notes {
     /// When a Doris error last restarted the pipeline, if no commit or watermark has followed.
     doris_restart: Option<Instant>,
+    /// The lane whose load has caused that restart, and when. Until it works again, other tables prove nothing.
+    failed_load: Option<(TargetNo, Instant)>,
     /// The time of the last outage or restart, until a commit or a watermark shows that replication works again.
     doubted: Option<Instant>,
     /// The stored part of the overview. `detail` and derived values such as the lag are filled in on each read.
@@ -237,6 +240,7 @@ impl Board {
         };
         Self(Arc::new(Mutex::new(Notes {
             doris_restart: None,
+            failed_load: None,
             doubted: None,
             overview,
             detail: Tables::default(),
@@ -450,6 +454,7 @@ impl Board {
         let mut notes = self.notes();
         (notes.pulse, notes.snapshots, notes.overview.paused, notes.overview.last_commit) = Default::default();
         (notes.upstream, notes.proofs, notes.doris_restart, notes.rereading) = Default::default();
+        notes.failed_load = None;
         notes.source_warning = None;
         notes.source_gap = None;
         notes.overview.source_host = None;
@@ -474,15 +479,29 @@ impl Board {
     pub(crate) fn committed(&self) {
         let mut notes = self.notes();
         notes.overview.last_commit = Some(Time::now());
-        notes.doris_restart = None;
         notes.doubted = None;
+        if notes.failed_load.is_none() {
+            notes.doris_restart = None;
+        }
     }
 
     /// Records that a target shows all changes that the source had logged at this time.
     pub(crate) fn watermark_proven(&self, probed: Instant) {
         let mut notes = self.notes();
         notes.doubted.take_if(|doubted| probed >= *doubted);
-        notes.doris_restart.take_if(|last| probed >= *last);
+        if notes.failed_load.is_none() {
+            notes.doris_restart.take_if(|last| probed >= *last);
+        }
+    }
+
+    /// Records that a load of `lane` has ended the attempt.
+    pub(crate) fn load_failed(&self, lane: TargetNo) {
+        self.notes().failed_load = Some((lane, Instant::now()));
+    }
+
+    /// Forgets the failed load if `is_over` says so of its lane and its time.
+    pub(crate) fn end_failed_load(&self, is_over: impl FnOnce(TargetNo, Instant) -> bool) {
+        self.notes().failed_load.take_if(|(lane, failed)| is_over(*lane, *failed));
     }
 
     /// The time of the last outage or restart, if nothing has been proven since.

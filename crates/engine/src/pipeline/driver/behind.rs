@@ -149,7 +149,10 @@ impl Driver<'_> {
         }
 
         let text = match failed {
-            Failed::Run(e) | Failed::GaveUp(_, e) | Failed::LabelUsedUp(e) => return Err(e),
+            Failed::Run(e) | Failed::GaveUp(_, e) | Failed::LabelUsedUp(e) => {
+                self.core.session.board.load_failed(self.core.dispatcher.delivery().lane(id.target));
+                return Err(e);
+            }
             Failed::TooLarge(text) => {
                 match self.core.dispatcher.target_mut(index).and_then(|t| t.throttle.too_large(bytes)) {
                     Some(bytes) => {

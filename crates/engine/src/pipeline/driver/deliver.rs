@@ -398,6 +398,8 @@ impl Driver<'_> {
                     self.core.commits.accepted(target, self.core.dispatcher.delivery().parts(id));
                 }
 
+                let lane = self.core.dispatcher.delivery().lane(id.target);
+                self.core.session.board.end_failed_load(|failed, _| failed == lane);
                 self.core.session.board.committed();
                 self.core.verifier.committed(id, self.core.dispatcher.delivery());
                 self.core.dispatcher.delivery_mut().committed(id);

@@ -62,6 +62,15 @@ impl Tracking<'_> {
             };
             (name, evidence)
         }));
+
+        // A target with a known cause is reported as delayed, so it needs no outage.
+        self.session.board.end_failed_load(|lane, failed| {
+            self.watermarks.targets.values().zip(&all).all(|(progress, (_, evidence))| {
+                let is_affected = progress.fed(self.dispatcher).is_some_and(|target| target.lane() == lane);
+                !is_affected || evidence.proven >= Some(failed) || evidence.cause.is_some()
+            })
+        });
+
         let fed = self.watermarks.targets.values().filter(|progress| progress.fed(self.dispatcher).is_some());
         let newest = fed.map(|progress| Some(progress.current.proven.as_ref()?.probe.began)).max();
         // If nothing can be loaded, `status` reports the cause of that instead.
