@@ -259,6 +259,8 @@ fn a_migration_ends_while_a_standby_is_down() {
     rig.expect("wait --timeout 2s", 1, "cannot be asked");
 
     standby.start_again().unwrap();
+    rig.catch_up(&[]);
+    assert_eq!(rig.status()["source"]["state"], "connected");
     assert_follows(&rig, &primary);
     assert_eq!(restarts(&rig), 0);
 }

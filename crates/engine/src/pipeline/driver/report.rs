@@ -223,6 +223,13 @@ impl Driver<'_> {
         self.core.session.board.connected(Side::Source);
     }
 
+    /// Ends the outage of a stalled source whose stream works, so that `status` is not behind `wait`.
+    pub(super) fn probe_succeeded(&self) {
+        if self.stream.lost_at.is_none() && self.core.reporter.heard.elapsed() < HEARTBEAT {
+            self.core.session.board.connected(Side::Source);
+        }
+    }
+
     /// The source time up to which the stream has been read.
     pub(super) fn read_as_of(&self) -> Option<Time> {
         let latest = self.core.dispatcher.activity().times().map(|(_, latest)| self.core.reporter.local(latest));

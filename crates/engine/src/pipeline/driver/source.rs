@@ -176,6 +176,7 @@ impl Driver<'_> {
                         self.core.session.primary_seen = Some(probe.began);
                     }
                     if !is_doubtful {
+                        self.probe_succeeded();
                         self.watermarks.marks.add(probe);
                     }
                     return self.check_monitor();
