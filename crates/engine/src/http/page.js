@@ -28,6 +28,8 @@ const EVENT_TONES = { error: "bad", difference: "bad", host: "warn", recovery: "
 /** The kinds of findings that the list of tables also shows. Each gets at most `MOST_CARDS` cards. */
 const TABLE_KINDS = ["quarantined", "differs", "delayed", "refused"];
 const MOST_CARDS = 3;
+/** A longer figure, such as an address, gets a smaller font. */
+const LONGEST_FIGURE = 12;
 /** @type {Record<string, string>} A kind that is not listed has its label as the title. */
 const TITLES = {
   unavailable: "A server is unavailable",
@@ -226,9 +228,11 @@ function figures({ lag_seconds: lag, backlog_bytes: backlog, last_commit: commit
     Standbys: standbys && String(standbys.length || "none"),
     "Free disk": disk && bytes(disk.free_bytes),
   };
-  return Object.entries(all).flatMap(([name, value]) =>
-    value ? [element("div", "card", element("dt", "", name), element("dd", tone(value), value))] : [],
-  );
+  return Object.entries(all).flatMap(([name, value]) => {
+    if (!value) return [];
+    const style = value.length > LONGEST_FIGURE ? `${tone(value)} long` : tone(value);
+    return [element("div", "card", element("dt", "", name), element("dd", style, value))];
+  });
 }
 
 /** @param {Snapshot} of */
