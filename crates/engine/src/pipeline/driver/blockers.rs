@@ -166,7 +166,8 @@ impl Blocking {
             dispatcher.outputs().active().filter(|(_, t)| t.loads > 0 || !t.account.balances(0)).map(|(_, t)| t.source),
         );
 
-        // Without new changes, only a repair makes its table busy. Every attempt would be interrupted at its first rows.
+        // Without new changes, a repair or a full table scan makes its own table busy. Every attempt would be
+        // interrupted at its first rows.
         let position = dispatcher.merge().position().cloned();
         if position == self.parked_at {
             let cascades = dispatcher.cascades();
@@ -174,6 +175,7 @@ impl Blocking {
             busy.retain(|table| {
                 dispatcher.table(*table).is_some_and(|t| !repaired.contains(&cascades.name(&t.schema)))
             });
+            busy.retain(|table| run.chunks.full_scans_of(dispatcher, *table).is_empty());
         }
 
         let candidates = match Vec::from_iter(dispatcher.statement_tables(CursorId::Main)) {

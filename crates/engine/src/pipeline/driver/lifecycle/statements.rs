@@ -475,7 +475,7 @@ fn describe_effects(targets: &[(String, &str)]) -> String {
 }
 
 impl ChunkScheduler {
-    pub(super) fn full_scans_of(&self, dispatcher: &Dispatcher, table: TableIndex) -> Vec<GroupId> {
+    pub(crate) fn full_scans_of(&self, dispatcher: &Dispatcher, table: TableIndex) -> Vec<GroupId> {
         let is_read = |id: &GroupId| dispatcher.merge().reads_whole(*id) || self.full_scans.is_reading(*id);
         dispatcher.groups_of(table).into_iter().filter(is_read).collect()
     }
