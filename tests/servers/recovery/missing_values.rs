@@ -44,6 +44,26 @@ fn the_gap_lasts_until_every_such_row_has_changed() {
 }
 
 #[test]
+fn the_gap_of_a_history_without_a_key_ends_with_its_last_such_row() {
+    let Some(rig) = on_mariadb() else { return };
+    rig.source_sql(&format!(
+        "{INVALID} GRANT LOCK TABLES ON $db.* TO repl; CREATE TABLE bag (n INT, day DATE);
+         INSERT INTO bag VALUES (1, '2024-02-30'), (1, '2024-02-30'), (2, NULL)"
+    ));
+    rig.run().expect(1, &["has NULL in column day"]);
+
+    rig.source_sql(&format!(
+        "{INVALID} DELETE FROM bag WHERE n = 2; DELETE FROM bag WHERE n = 1 LIMIT 1; UPDATE bag SET n = 3"
+    ));
+    rig.run().expect(1, &["has NULL in column day"]);
+    assert_eq!(lacking(&rig, "day"), ["log", "up"]);
+
+    rig.source_sql("UPDATE bag SET day = NULL");
+    rig.run_well();
+    assert_eq!(lacking(&rig, "day"), [""; 0]);
+}
+
+#[test]
 fn an_acceptance_covers_later_values_of_its_column_only() {
     let Some(rig) = with_dates(on_mariadb()) else { return };
     rig.source_sql(&format!("{INVALID} UPDATE a SET day = '2024-02-30', other = '2024-02-30' WHERE id = 1"));

@@ -142,18 +142,17 @@ impl Sql<'_> {
         Ok((0..all.len()).filter_map(group).collect())
     }
 
-    /// Whether one of the `rows` of a history meets a `condition`, and none of the later ones has its `key` or marks a
-    /// truncation. Without a key, only a truncation counts.
+    /// Those `rows` of a history that follow its last truncate marker.
+    pub async fn since_truncation(self, rows: RowSet<'_>) -> Result<RowSet<'_>, SinkError> {
+        let what = format!("checking for rows in {}.{}", rows.database, rows.table);
+        let sql = format!("SELECT MAX({}) FROM {}", rows.sequence(), rows.matching("`_ms_op` = 't'").sql());
+        Ok(rows.after(number(&what, &self.client.port.read(&what, Rows::Live, &sql).await?)?))
+    }
+
+    /// Whether one of the `rows` of a history meets a `condition`, and none of the later ones has its `key`.
     pub async fn has_current(self, rows: RowSet<'_>, key: &[String], condition: &str) -> Result<bool, SinkError> {
         let what = format!("checking for rows in {}.{}", rows.database, rows.table);
         let sequence = rows.sequence();
-        let truncation = format!("SELECT MAX({sequence}) FROM {}", rows.matching("`_ms_op` = 't'").sql());
-        let truncation = number(&what, &self.client.port.read(&what, Rows::Live, &truncation).await?)?;
-
-        let rows = rows.after(truncation);
-        if key.is_empty() {
-            return self.has_any(rows.matching(condition)).await;
-        }
         let key = Vec::from_iter(key.iter().map(|name| quote_name(name))).join(", ");
         let columns = format!("MAX({sequence}) AS l, MAX(IF({condition}, {sequence}, 0)) AS m");
         self.exists(&what, &format!("(SELECT {columns} FROM {} GROUP BY {key}) t WHERE l = m", rows.sql())).await

@@ -16,6 +16,10 @@ pub(crate) struct Missing {
     /// Whether a row was written with a key that can equal another one in Doris. No query shows what it has replaced.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub(crate) has_ambiguous_key: bool,
+    /// In a history without a key: the ranges of deletes that lack the value too. They include no other row, but a delete
+    /// can be missing.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) deletes: Vec<(i64, i64)>,
 }
 
 impl Missing {
@@ -26,8 +30,17 @@ impl Missing {
         }
     }
 
+    pub(crate) fn add_deletes(&mut self, (first, last): (i64, i64)) {
+        if let Some((_, end)) = self.deletes.last_mut().filter(|(_, end)| end.checked_add(1) == Some(first)) {
+            *end = last;
+        } else if self.deletes.len() < MOST_RANGES {
+            self.deletes.push((first, last));
+        }
+    }
+
     pub(crate) fn join(&mut self, other: &Self) {
         self.has_ambiguous_key |= other.has_ambiguous_key;
+        other.deletes.iter().for_each(|range| self.add_deletes(*range));
         self.rows.extend(&other.rows);
         self.compact();
     }
@@ -69,7 +82,8 @@ pub(crate) struct MissingValues {
 
 impl MissingValues {
     pub(crate) fn add(&mut self, column: &str, missing: &Missing) {
-        if !self.accepted.contains(column) {
+        let opens_gap = !missing.rows.is_empty() || missing.has_ambiguous_key;
+        if !self.accepted.contains(column) && (opens_gap || self.open.contains_key(column)) {
             self.open.entry(column.to_owned()).or_default().join(missing);
         }
     }

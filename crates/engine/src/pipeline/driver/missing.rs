@@ -19,6 +19,7 @@ use tokio::time::Instant;
 
 use super::Core;
 use crate::checkpoint::Missing;
+use crate::config::SnapshotMode;
 use crate::delivery::{SourceOffset, TargetNo};
 use crate::error::{RunError, chain};
 use crate::name::ColumnPlace;
@@ -42,6 +43,8 @@ struct Question {
     shard: Option<Arc<str>>,
     /// The columns that identify a row of a history.
     key: Vec<String>,
+    /// Whether the history has the row of each of its deletes.
+    has_snapshot: bool,
 }
 
 impl Question {
@@ -49,14 +52,28 @@ impl Question {
     async fn is_open(&self, client: &DorisClient) -> Result<bool, SinkError> {
         let rows = RowSet::new(self.place.target.parts(), self.mode, self.shard.as_deref());
         let rows = rows.after(self.missing.rows.first().and_then(|(first, _)| first.checked_sub(1)));
-        let ranges =
-            self.missing.rows.iter().map(|(low, high)| format!("{} BETWEEN {low} AND {high}", rows.sequence()));
-        let lacks = format!("{} IS NULL AND ({})", quote_name(&self.place.column), Vec::from_iter(ranges).join(" OR "));
+        let among = |ranges: &[(i64, i64)]| {
+            let terms = ranges.iter().map(|(low, high)| format!("{} BETWEEN {low} AND {high}", rows.sequence()));
+            format!("{} IS NULL AND ({})", quote_name(&self.place.column), Vec::from_iter(terms).join(" OR "))
+        };
+        let lacks = among(&self.missing.rows);
 
-        if self.mode.is_history() {
-            return client.sql().has_current(rows, &self.key, &format!("{lacks} AND `_ms_op` <> 'd'")).await;
+        if self.mode.holds_current_rows() {
+            return client.sql().has_any(rows.matching(&lacks)).await;
         }
-        client.sql().has_any(rows.matching(&lacks)).await
+
+        let rows = client.sql().since_truncation(rows).await?;
+        let written = format!("{lacks} AND `_ms_op` <> 'd'");
+        if !self.key.is_empty() {
+            return client.sql().has_current(rows, &self.key, &written).await;
+        }
+
+        // Without a key, a row is removed by a delete with the same values, so that delete lacks the value too.
+        let mut deletes = 0;
+        if self.has_snapshot && !self.missing.deletes.is_empty() {
+            deletes = client.sql().count_all(rows.matching(&among(&self.missing.deletes))).await?;
+        }
+        Ok(client.sql().count_all(rows.matching(&written)).await? > deletes)
     }
 
     /// Returns the gaps that are closed. One that cannot be checked stays open.
@@ -142,7 +159,8 @@ impl Core<'_> {
         schema.columns.iter().find(|column| column.name == place.column)?;
         let key = schema.key.iter().filter_map(|at| Some(schema.columns.get(*at)?.name.clone())).collect();
         let shard = self.dispatcher.topology().destination(target.no).ok()?.shard.clone();
-        Some(Question { place, missing: missing.clone(), mode: target.mode, shard, key })
+        let has_snapshot = self.preparer.config.snapshot.mode != SnapshotMode::Never;
+        Some(Question { place, missing: missing.clone(), mode: target.mode, shard, key, has_snapshot })
     }
 
     /// Checks all gaps at the end of a bounded run, whose loads are visible.

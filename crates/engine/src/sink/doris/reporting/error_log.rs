@@ -137,6 +137,8 @@ impl Recorder for TargetRecorder {
     fn record(&self, BadValue { column, key, reason, meta, digest, .. }: BadValue<'_>) -> bool {
         if meta.op != Op::Delete {
             self.note(column, |missing| missing.add_row(meta.seq));
+        } else if key.is_empty() {
+            self.note(column, |missing| missing.add_deletes((meta.seq, meta.seq)));
         }
 
         let mut window = lock(&self.window);
