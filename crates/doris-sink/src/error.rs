@@ -73,8 +73,15 @@ impl SinkError {
         Self(Box::new(kind))
     }
 
+    /// The error for work whose result is not as expected, and which can be repeated.
+    #[doc(hidden)]
+    pub fn unconfirmed(what: String, text: String) -> Self {
+        Self::new(Kind::GaveUp { what, text })
+    }
+
     #[cold]
-    pub(crate) fn config(text: impl Into<String>) -> Self {
+    #[doc(hidden)]
+    pub fn config(text: impl Into<String>) -> Self {
         Self::new(Kind::Config { text: text.into() })
     }
 

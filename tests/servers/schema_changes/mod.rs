@@ -9,6 +9,7 @@ mod damaged_text;
 mod definitions;
 mod differential;
 mod doris;
+mod drops;
 mod layout;
 mod names;
 mod partitions;

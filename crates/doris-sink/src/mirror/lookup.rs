@@ -34,12 +34,19 @@ pub struct Lookup {
     values: Vec<Values>,
     /// The hash of each wanted row, with the number of a line that has it.
     rows: BTreeMap<u128, usize>,
+    /// A column that is NULL in every row that a delete may take.
+    mark: Option<&'static str>,
 }
 
 impl Lookup {
     pub(super) fn new(columns: &[ComparedColumn]) -> Self {
         let values = columns.iter().map(|_| Values::default()).collect();
-        Self { columns: columns.to_vec(), values, rows: BTreeMap::new() }
+        Self { columns: columns.to_vec(), values, rows: BTreeMap::new(), mark: None }
+    }
+
+    /// Skips the rows that have a value in the column `mark`.
+    pub const fn skip_marked(&mut self, mark: &'static str) {
+        self.mark = Some(mark);
     }
 
     pub(super) const fn rows(&self) -> &BTreeMap<u128, usize> {
@@ -63,6 +70,7 @@ impl Lookup {
         all.sort_by_key(Condition::rank);
 
         let mut sql = format!("{} > {after}", quote_name(ROW_ID));
+        sql.extend(self.mark.map(|mark| format!(" AND {} IS NULL", quote_name(mark))));
         let mut leaves = 0_usize;
         let mut counts = BTreeMap::new();
         for condition in all {

@@ -21,6 +21,7 @@ use crate::delivery::{SourceOffset, TargetNo, TargetOffset, TxnId};
 use crate::name::QualifiedName;
 use crate::schema::lineage::Lineage;
 use crate::schema::migration::Migrations;
+use crate::schema::partitions::condition::Condition;
 
 pub(super) const ALTERING: &str = "altering/";
 pub(super) const OLD_TABLE: &str = "old_table/";
@@ -96,6 +97,15 @@ pub(crate) enum Step {
     Layout,
     /// Adds a row to an append target, recording that its source table was truncated or replaced.
     Mark(Marker),
+    /// Disposes of the rows of dropped partitions as `drops` says. Without a condition, these are all rows.
+    Move {
+        marker: Marker,
+        condition: Option<Condition>,
+    },
+    /// Copies these columns into a dated table, with the key.
+    Save(Vec<String>),
+    /// Like [`Save`](Self::Save), for those rows of a merged table that no shard has saved.
+    SaveRest(Vec<String>),
 }
 
 /// A column of a [`Step::Cast`].
@@ -132,7 +142,7 @@ pub(crate) enum Computation {
     },
 }
 
-/// The row that [`Step::Mark`] adds to an append target.
+/// The sequence number and the time of a statement.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Marker {
     pub(crate) sequence: i64,
@@ -143,6 +153,11 @@ pub(crate) struct Marker {
 impl Step {
     pub(crate) fn is_layout(&self) -> bool {
         matches!(self, Self::Layout) || matches!(self, Self::Rewrite { change: Some(change), .. } if change.is_layout())
+    }
+
+    /// Whether the step rescues data that the source has dropped, so that no rebuild can replace it.
+    pub(crate) const fn is_rescue(&self) -> bool {
+        matches!(self, Self::Move { .. } | Self::Save(_))
     }
 
     pub(crate) fn is_conversion(&self) -> bool {
@@ -180,6 +195,9 @@ impl Step {
             | Self::Rewrite { .. }
             | Self::Layout
             | Self::Mark(_)
+            | Self::Move { .. }
+            | Self::Save(_)
+            | Self::SaveRest(_)
             | Self::Sweep => {
                 return None;
             }
@@ -258,6 +276,10 @@ pub(crate) struct Rebuild {
     /// If the old table has been fed: the first sequence number that both tables may have.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) fed_from: Option<i64>,
+    /// The new tables of earlier attempts, oldest first. They may have the only copy of rows that the source drops
+    /// before this attempt has read them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) earlier: Vec<Leftover>,
 }
 
 /// A stored target that has no route. It keeps the old table of a [`Rebuild`] current.

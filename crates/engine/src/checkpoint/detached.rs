@@ -123,6 +123,8 @@ pub(crate) struct DetachedTable {
 impl DetachedTable {
     /// Creates the entry, without targets, for a table that `trigger` has detached.
     pub(crate) fn new(name: &QualifiedName, columns: Vec<String>, notes: TableNotes, trigger: Trigger) -> Self {
+        // It stays known that the table is partitioned.
+        let partitions = notes.partitions.as_ref().map(|_| Box::default());
         Self {
             name: name.clone(),
             trigger,
@@ -130,7 +132,7 @@ impl DetachedTable {
             unnamed_in: Vec::new(),
             detached: Vec::new(),
             columns,
-            notes: TableNotes { since: None, from_catalog: None, partitions: None, ..notes },
+            notes: TableNotes { since: None, from_catalog: None, partitions, ..notes },
             altered: false,
             gone: false,
             has_gap: false,

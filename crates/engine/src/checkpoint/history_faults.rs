@@ -66,7 +66,7 @@ impl HistoryFaults {
         for fault in &mut self.0 {
             let is_known = match fault.cause {
                 FaultCause::MissingValues(_) | FaultCause::MissingMarker => true,
-                // Otherwise an upsert target would keep these rows too.
+                // Otherwise the user wants these rows in Doris, and a resync would not be the remedy.
                 FaultCause::DroppedPartition => policy.drops == Drops::Follow,
                 FaultCause::Statement | FaultCause::Cascade | FaultCause::LostKey | FaultCause::Settings => false,
             };

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::name::QualifiedName;
 
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct Leftover {
     pub(crate) table: QualifiedName,
     /// `None` if another table has all of its rows, or if the user has asked to empty the target.

@@ -3,6 +3,7 @@
 
 mod comparison;
 mod doubt;
+mod drops;
 mod missing;
 mod summary;
 mod target;
@@ -57,17 +58,20 @@ pub(crate) struct TableNotes {
     /// The kept columns that the configuration computed, and that were never source columns.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) kept_computed: Vec<String>,
-    /// Whether upsert targets keep rows that are missing from the source but not marked as deleted: rows from dropped
-    /// partitions, or rows that predate the pipeline.
+    /// Whether upsert targets keep rows that are missing from the source but not marked as deleted: rows that predate
+    /// the pipeline, or with `awaits_choice` those of dropped partitions.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) keeps_rows: bool,
     /// The highest sequence number that a kept row (see `keeps_rows`) can have, if it is known.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) last_kept: Option<i64>,
-    /// Whether some kept rows come from a partition that was truncated or exchanged, and so can be filled again.
+    /// Whether the targets keep dropped rows or columns until the configuration sets `drops`.
     #[serde(skip_serializing_if = "is_default")]
-    pub(crate) reuses_partition: bool,
-    /// The source table's RANGE partitions, which tell where the kept rows are.
+    pub(crate) awaits_choice: bool,
+    /// When the source created the table, in Unix seconds, if the binlog has shown that.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) created_at: Option<u64>,
+    /// Set if the source table is partitioned.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) partitions: Option<Box<Partitions>>,
     /// Whether any upsert target has `keep_deleted`. Each start sets this from the configuration.
@@ -254,6 +258,7 @@ impl TableNotes {
         mode.holds_current_rows()
             && !self.keeps_rows
             && !self.keeps_deleted
+            && !self.targets.any(|target| target.dropped.is_some() || target.has_marks())
             && self.departed.as_ref().is_none_or(|it| !it.is_dropped)
     }
 
@@ -272,27 +277,20 @@ impl TableNotes {
             target.has_earlier_shard_rows = false;
             target.is_outdated = false;
             target.is_unmasked = false;
+            target.dropped = None;
             add_names(&mut self.superseded, core::mem::take(&mut target.kept).all());
         }
 
         self.history_end = None;
         self.keeps_rows = false;
+        self.awaits_choice = false;
         self.rebuild_refused = false;
         self.was_altered = false;
     }
 
     /// Records that upsert targets keep rows that are missing from the source, with sequence numbers up to `up_to`.
     pub(crate) fn keep_rows(&mut self, up_to: i64) {
-        self.keep_partition_rows(up_to);
-        if let Some(partitions) = &mut self.partitions {
-            partitions.lose_track();
-        }
-    }
-
-    /// Like [`Self::keep_rows`], for the rows that a partition statement has removed.
-    pub(crate) fn keep_partition_rows(&mut self, up_to: i64) {
         self.last_kept = self.last_kept.max(Some(up_to));
-        self.reuses_partition &= self.keeps_rows;
         self.keeps_rows = true;
     }
 
@@ -319,8 +317,12 @@ impl TableNotes {
 
     /// Whether nothing has happened to the table. The configuration alone requests histories.
     pub(crate) fn is_untouched(&self) -> bool {
-        let mut untouched =
-            Self { partitions: self.partitions.clone(), withheld: self.withheld.clone(), ..Self::default() };
+        let mut untouched = Self {
+            partitions: self.partitions.clone(),
+            withheld: self.withheld.clone(),
+            created_at: self.created_at,
+            ..Self::default()
+        };
         untouched.take_from(&mut self.clone(), |target| &mut target.is_requested_history);
         *self == untouched
     }
@@ -329,8 +331,9 @@ impl TableNotes {
     pub(crate) fn is_replaceable(&self, history: &QualifiedName, policy: SchemaPolicy) -> bool {
         let target = self.target(history);
         let has_partitions = self.history_lacks_rows || target.history_faults.has(&FaultCause::DroppedPartition);
-        let is_kept =
-            has_partitions && policy.drops == Drops::Keep || target.is_requested_history || target.is_of_dropped_table;
+        let is_kept = has_partitions && policy.drops != Drops::Follow
+            || target.is_requested_history
+            || target.is_of_dropped_table;
         policy.reloads == Reloads::Replace && !is_kept
     }
 
@@ -401,6 +404,9 @@ impl TableNotes {
     pub(crate) fn add_renames(&mut self, renames: impl Iterator<Item = (String, String)>) {
         let renames = Vec::from_iter(renames);
         self.targets.values_mut().for_each(|target| target.missing.rename(&renames));
+        if let Some(partitions) = &mut self.partitions {
+            partitions.rename(&renames);
+        }
         self.renames.extend(renames);
         self.renames.drain(..self.renames.len().saturating_sub(RENAMES));
     }
@@ -413,7 +419,7 @@ impl TableNotes {
         };
         tracing::warn!(
             table = format!("{database}.{}", &old.table),
-            "kept the old table under this name, because it may have values that the rebuilt table lacks; drop it \
+            "kept the old data under this name, because the target may lack some of its values; drop the table \
              when you no longer need them"
         );
         self.old_tables.push(old);

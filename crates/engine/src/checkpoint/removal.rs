@@ -26,6 +26,12 @@ pub(crate) struct Removal {
     pub(crate) dated: String,
     /// The highest sequence number that is copied.
     pub(crate) copied: Option<i64>,
+    /// Set if the source no longer has the rows, and Doris keeps them: the sequence number of the drop.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) dropped_at: Option<i64>,
+    /// Until this Unix time, another table may take the place of the dropped one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) delayed_until: Option<u64>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

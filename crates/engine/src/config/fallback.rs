@@ -12,14 +12,19 @@ pub(crate) const SUFFIX: &str = "_ms_history";
 
 /// The name of the fallback history for a route to `table`. States store it, so it must not change.
 pub(crate) fn name(table: &str) -> String {
-    let name = format!("{table}{SUFFIX}");
+    with_suffix(table, SUFFIX)
+}
+
+/// Appends `suffix` to a name, which is shortened if necessary.
+pub(crate) fn with_suffix(table: &str, suffix: &str) -> String {
+    let name = format!("{table}{suffix}");
     if name.len() <= NAME_BYTES {
         return name;
     }
 
     // Two long names may be equal after truncation.
     let hash = Sha256::digest(table).first_chunk().copied().map_or(0, u32::from_be_bytes);
-    let suffix = format!("_{hash:08x}{SUFFIX}");
+    let suffix = format!("_{hash:08x}{suffix}");
     let stem = table.get(..table.floor_char_boundary(NAME_BYTES.saturating_sub(suffix.len()))).unwrap_or_default();
     format!("{stem}{suffix}")
 }

@@ -317,7 +317,7 @@ fn schema(mut s: Section, r: &mut Reading<'_>) -> SchemaRules {
 fn policy(r: &mut Reading<'_>, s: &mut Section) -> SomePolicy {
     SomePolicy {
         changes: s.choice(r, "changes", &[("follow", Changes::Follow), ("stop", Changes::Stop)]),
-        drops: s.choice(r, "drops", &[("keep", Drops::Keep), ("follow", Drops::Follow)]),
+        drops: s.choice(r, "drops", &[("move", Drops::Move), ("keep", Drops::Keep), ("follow", Drops::Follow)]),
         reloads: s.choice(r, "reloads", &[("keep", Reloads::Keep), ("replace", Reloads::Replace)]),
         reread: s.choice(r, "reread", &[("auto", Reread::Auto), ("ask", Reread::Ask)]),
         marks_truncates: s.boolean(r, "truncate_markers"),

@@ -15,8 +15,10 @@ pub(crate) enum Changes {
 /// `schema.drops`: columns, tables and partitions that the source drops.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Drops {
-    /// The target keeps them.
+    /// They leave the target for another table in Doris.
     #[default]
+    Move,
+    /// Rows stay in the target, and are marked. Columns are moved.
     Keep,
     /// They are dropped from the target too.
     Follow,
@@ -47,6 +49,8 @@ pub(crate) enum Reread {
 pub(crate) struct SchemaPolicy {
     pub(crate) changes: Changes,
     pub(crate) drops: Drops,
+    /// Whether the file sets `drops` for the table.
+    pub(crate) names_drops: bool,
     pub(crate) reloads: Reloads,
     pub(crate) reread: Reread,
     /// `schema.truncate_markers`.
@@ -89,6 +93,7 @@ impl SchemaRules {
         SchemaPolicy {
             changes: sections.iter().find_map(|s| s.changes).unwrap_or_default(),
             drops: sections.iter().find_map(|s| s.drops).unwrap_or_default(),
+            names_drops: sections.iter().any(|s| s.drops.is_some()),
             marks_truncates: sections.iter().find_map(|s| s.marks_truncates).unwrap_or(true),
             reloads: sections.iter().find_map(|s| s.reloads).unwrap_or(Reloads::Replace),
             reread: sections.iter().find_map(|s| s.reread).unwrap_or_default(),
@@ -122,8 +127,12 @@ mod tests {
             events: false,
         };
         let of = |table| rules.of("shop", table, NameCase::Sensitive);
-        let default = SchemaRules::default().of("shop", "log", NameCase::Sensitive);
-        assert_eq!(of("log"), SchemaPolicy { changes: Changes::Stop, reread: Reread::Ask, ..default });
+        let default =
+            SchemaPolicy { names_drops: true, ..SchemaRules::default().of("shop", "log", NameCase::Sensitive) };
+        assert_eq!(
+            of("log"),
+            SchemaPolicy { changes: Changes::Stop, drops: Drops::Keep, reread: Reread::Ask, ..default }
+        );
         assert_eq!(of("orders").reread, Reread::Auto);
         let other = rules.of("crm", "log", NameCase::Sensitive);
         assert_eq!(other, SchemaPolicy { drops: Drops::Follow, ..default });

@@ -11,6 +11,7 @@ mod empty_tables;
 mod events;
 mod idle;
 mod lineage;
+mod partitions;
 mod past;
 
 use std::collections::BTreeSet;
@@ -33,6 +34,7 @@ use crate::schema::ddl::{
     TableName, Unseen, Writer,
 };
 use crate::schema::migration::Migrations;
+use crate::schema::partitions::PartitionStatement;
 use crate::sink::index::TableIndex;
 use crate::snapshot::sql::quoted;
 use crate::topology::{FailureScope, TableEvent, TargetFailure};
@@ -146,6 +148,8 @@ pub(crate) struct ChangedTable {
     pub(crate) what: String,
     /// The statement's SQL text.
     pub(crate) statement: String,
+    /// Set if it removes rows through a change of partitions.
+    pub(crate) partitions: Option<Box<PartitionStatement>>,
 }
 
 impl ChangedTable {
@@ -266,6 +270,7 @@ impl Dispatcher {
         let text =
             ddl::excerpt(statement, &context, self.outputs.logs_values() && !self.statements.lineage.hides_values());
         let is_change = matches!(statement, Statement::Dml { .. });
+        let partitions = self.partition_statement(statement, &context);
         if self.cursor.is_main() && doubts::changes_hidden_objects(&effect, &context) {
             self.events.push_back(TableEvent::HiddenObjectsChanged);
         }
@@ -277,7 +282,7 @@ impl Dispatcher {
         if is_new {
             self.notice_lineage(statement, &database);
             self.notice_departures(statement, &database, &text);
-            self.track_ddl(statement, &database);
+            self.track_ddl(statement, &database, timestamp);
             self.cascades.statement(
                 statement,
                 &database,
@@ -317,6 +322,7 @@ impl Dispatcher {
             table.renamed =
                 renamed(statement, &database, &table.name, self.names.case).filter(|new| *new != table.name);
         }
+        self.track_partitions(partitions, &mut tables);
 
         // Many schema changes need no work in Doris, and therefore no pause.
         if let [ChangedTable { follow: Follow::Evolve(_), .. }] = tables.as_slice() {
@@ -477,6 +483,7 @@ impl Dispatcher {
                 follow,
                 what: harm.what,
                 statement: text.to_owned(),
+                partitions: None,
             });
         }
 
@@ -508,6 +515,7 @@ impl Dispatcher {
             follow: Follow::Evolve(evolution),
             what: String::new(),
             statement,
+            partitions: None,
         })
     }
 

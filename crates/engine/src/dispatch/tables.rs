@@ -80,11 +80,12 @@ impl Dispatcher {
 
     /// Queues table events for a statement that creates, alters, renames or drops tables which match the configuration
     /// but are not being replicated.
-    pub(crate) fn track_ddl(&mut self, statement: &Statement, default_database: &str) {
-        if let Statement::Create { table, .. } = statement
-            && let Some(name) = self.topology.find(&table.in_database(default_database))
-        {
-            self.events.push_back(TableEvent::CreatedInSource(name.clone()));
+    pub(crate) fn track_ddl(&mut self, statement: &Statement, default_database: &str, time: u32) {
+        if let Statement::Create { table, .. } = statement {
+            let name = table.in_database(default_database);
+            if self.wants(&name.database, &name.table) {
+                self.events.push_back(TableEvent::CreatedInSource(name, time.into()));
+            }
         }
 
         let mut appears = |name: &TableName| {
@@ -109,8 +110,6 @@ impl Dispatcher {
                             || self.table_index(name).is_some_and(|table| !self.reads(table) || !self.has_passed(table))
                     };
                     let idle = name.filter(|name| alter.loses_partition() && misses(name));
-                    let change = name.cloned().zip(alter.partitions.clone());
-                    self.events.extend(change.map(|(name, change)| TableEvent::PartitionsChanged(name, change)));
                     self.events.extend(idle.cloned().map(TableEvent::PartitionDropped));
                 }
             },

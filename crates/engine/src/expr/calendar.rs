@@ -51,6 +51,12 @@ pub(crate) fn days(text: &[u8]) -> Option<i64> {
     Some(moment(parse(text)?.0)?.div_euclid(DAY))
 }
 
+/// The seconds since 1970 of a time in the form `YYYY-MM-DD hh:mm:ss`, or of a date.
+pub(crate) fn seconds(text: &[u8]) -> Option<i64> {
+    let (time, _) = parse(text).filter(|(time, _)| time.micros == 0)?;
+    Some(moment(time)?.div_euclid(SECOND))
+}
+
 /// Parses `YYYY-MM-DD`, optionally followed by `hh:mm:ss` and a fraction. Also returns the number of digits of the
 /// fraction, or `None` if there is no time. The date need not exist.
 pub(super) fn parse(text: &[u8]) -> Option<(DateTime, Option<u8>)> {

@@ -41,7 +41,7 @@ mod value;
 mod warnings;
 mod wide;
 
-pub(crate) use calendar::days;
+pub(crate) use calendar::{days, seconds};
 pub(crate) use check::{Dialect, Scope, check_alone, may_compare_text};
 pub(crate) use node::Declared;
 pub(crate) use parse::parse;

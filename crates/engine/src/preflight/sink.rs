@@ -39,6 +39,12 @@ pub(crate) fn jsonl(jsonl: &Jsonl, found: &mut Findings) {
     found.lines.push(format!("sink     JSON Lines to {}", path.display()));
 }
 
+/// Whether any target has the default of `drops`.
+fn copies_unasked(config: &Config, catalog: &Catalog, targets: &[Planned<'_>]) -> bool {
+    let mut upserts = targets.iter().filter(|it| it.target.mode.holds_current_rows());
+    upserts.any(|it| !config.table_rules.schema(&it.schema.database, &it.schema.table, catalog.case).names_drops)
+}
+
 pub(crate) async fn doris(
     config: &Config,
     doris: &Doris,
@@ -58,6 +64,13 @@ pub(crate) async fn doris(
             "commits  each of the {} Doris databases commits separately, so one can show a transaction before another",
             databases.len()
         ));
+    }
+    if found.is_check && catalog.is_some_and(|catalog| copies_unasked(config, catalog, &targets)) {
+        found.lines.push(
+            "drops    dropped data is copied to TABLE_ms_dropped or TABLE_until_DATE, which no row policy of TABLE covers. \
+             schema.drops = \"keep\" makes no copies of rows"
+                .to_owned(),
+        );
     }
     found.warnings.extend(super::values::variant_warning(targets.iter().map(|t| &t.target)));
     let replaced_names = super::names::warning(config, &targets, found);

@@ -1,263 +1,260 @@
-//! Remembers the bounds of a source table's RANGE partitions, and so the range of the rows that Doris keeps of dropped
-//! ones. After a drop, the source's catalog no longer shows that range.
+//! Follows a table's partitions through the stream, to tell exactly which rows a statement removes.
 //!
-//! The catalog can be ahead of the stream, and a restart repeats statements. Every range is therefore only widened: one
-//! that is too wide hides a difference, but one that is too narrow would be a false alarm.
+//! | Rule | Without it |
+//! |---|---|
+//! | The partitions are stored with the position at which they hold | a restart applies a statement twice |
+//! | A statement before that position removes unknown rows | the bounds of a later partition with its name are used |
+//! | Whatever is not certain is unknown | rows leave that the source still has |
 
-use std::collections::BTreeMap;
+pub(crate) mod catalog;
+pub(crate) mod condition;
 
-use millstream_wire::{Connection, Error};
 use serde::{Deserialize, Serialize};
 
-use crate::expr;
-use crate::name::QualifiedName;
-use crate::schema::ddl::PartitionChange;
-use crate::schema::described::among;
+use crate::delivery::{SourceOffset, TxnId};
+use crate::schema::ddl::partitions::{Partition, PartitionChange, Value};
 
-/// How many partitions are remembered that the catalog no longer lists.
-const FORMER: usize = 64;
-/// How many separate ranges of removed rows are remembered.
-const RANGES: usize = 8;
-/// `TO_DAYS('1970-01-01')`.
-const EPOCH_DAY: i64 = 719_528;
-const DAY: i64 = 86_400;
-
-/// The values from `from` to before `below`. `None` is unbounded, and dates are days since 1970.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Span {
-    pub(crate) from: Option<i64>,
-    pub(crate) below: Option<i64>,
-}
-
-impl Span {
-    const ALL: Self = Self { from: None, below: None };
-
-    fn with(self, other: Self) -> Self {
-        Self { from: self.from.min(other.from), below: self.below.zip(other.below).map(|(a, b)| a.max(b)) }
-    }
-}
-
-/// The column by whose ranges a table is partitioned.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct PartitionColumn {
-    pub(crate) name: String,
-    pub(crate) is_date: bool,
-}
-
+/// What the state has for a partitioned table.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub(crate) struct Partitions {
-    column: Option<PartitionColumn>,
-    /// By names in lower case. A name that was used again has several entries.
-    spans: Vec<(String, Span)>,
-    /// They cover all partitions that have lost their rows. They are in order, and do not touch.
-    removed: Vec<Span>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) scheme: Option<Scheme>,
+    /// The scheme includes the statements up to here. `None` if the stream has passed them all.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) at: Option<SourceOffset>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Scheme {
+    method: Method,
+    /// `None` if the partitioning expression has another form.
+    term: Option<Term>,
+    partitions: Vec<Partition>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum Method {
+    Range,
+    List,
+    Hash,
+    /// MariaDB keeps the earlier versions of rows in partitions of their own.
+    SystemTime,
+    Other,
+}
+
+/// A column, or a function of one.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Term {
+    pub(crate) column: String,
+    /// In lower case.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    function: Option<String>,
+}
+
+/// A statement about a table's partitions, with its place in the binlog.
+#[derive(Clone, Debug)]
+pub(crate) struct PartitionStatement {
+    pub(crate) change: PartitionChange,
+    pub(crate) txn: TxnId,
+    pub(crate) after: SourceOffset,
+}
+
+/// The rows that a statement removes.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Removed {
+    Nothing,
+    All,
+    /// The rows for which the term is in any of these sets.
+    Matching(Term, Vec<Values>),
+    Unknown,
+}
+
+/// The values of the partitioning expression in one partition.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Values {
+    /// The first range has no lower bound, and includes NULL.
+    Range {
+        from: Option<Value>,
+        below: Value,
+    },
+    /// `listed` has the values of all partitions.
+    List {
+        own: Vec<Value>,
+        listed: Vec<Value>,
+    },
+    Remainder {
+        of: usize,
+        is: usize,
+    },
 }
 
 impl Partitions {
-    /// The column and the ranges outside of which no row was removed, if they are known.
-    pub(crate) fn removed(&self) -> Option<(&PartitionColumn, &[Span])> {
-        let is_known = !self.removed.is_empty() && self.removed != [Span::ALL];
-        self.column.as_ref().filter(|_| is_known).map(|column| (column, self.removed.as_slice()))
+    /// Whether the catalog can add something.
+    pub(crate) fn is_incomplete(&self) -> bool {
+        let is_unknown = |partition: &Partition| partition.values.contains(&Value::Unknown);
+        self.scheme.as_ref().is_none_or(|scheme| scheme.partitions.iter().any(is_unknown))
     }
 
-    /// Records that Doris keeps rows of any value.
-    pub(crate) fn lose_track(&mut self) {
-        self.removed = vec![Span::ALL];
-    }
-
-    fn add_removed(&mut self, span: Span) {
-        let mut all = core::mem::take(&mut self.removed);
-        all.push(span);
-        all.sort_by_key(|span| span.from);
-
-        let mut surplus = all.len().saturating_sub(RANGES);
-        for span in all {
-            match self.removed.last_mut() {
-                Some(last) if surplus > 0 || last.below.is_none_or(|below| span.from <= Some(below)) => {
-                    *last = last.with(span);
-                    surplus = 0;
-                }
-                _ => self.removed.push(span),
-            }
-        }
-    }
-
-    pub(crate) fn apply(&mut self, change: &PartitionChange) {
-        match change {
-            PartitionChange::Removes(names) if names.is_empty() => self.lose_track(),
-            PartitionChange::Removes(names) => names.iter().for_each(|name| self.add_removed(self.span_of(name))),
-            PartitionChange::Redefines(names) => self.spans.retain(|(name, _)| !names.contains(name)),
-            PartitionChange::Replaces => self.spans.clear(),
-        }
-    }
-
-    fn span_of(&self, partition: &str) -> Span {
-        let named = self.spans.iter().filter(|(name, _)| name == partition);
-        named.map(|(_, span)| *span).reduce(Span::with).unwrap_or(Span::ALL)
-    }
-
-    /// Adds what the catalog shows now.
-    pub(crate) fn learn(&mut self, mut catalog: Self) {
-        if self.column != catalog.column {
-            self.spans.clear();
-            self.column = catalog.column;
-            if !self.removed.is_empty() {
-                self.lose_track();
-            }
-        }
-
-        let mut former = Vec::new();
-        for (name, span) in core::mem::take(&mut self.spans) {
-            match catalog.spans.iter_mut().find(|(listed, now)| *listed == name && now.below == span.below) {
-                Some((_, now)) => *now = now.with(span),
-                None => former.push((name, span)),
-            }
-        }
-        self.spans = former.split_off(former.len().saturating_sub(FORMER));
-        self.spans.append(&mut catalog.spans);
-    }
-
-    /// `bounds` has the name and the `VALUES LESS THAN` of each partition, in their order. `None` if the expression is
-    /// not understood.
-    fn of_catalog(expression: &str, bounds: &[(&str, &str)]) -> Option<Self> {
-        let (function, column) = match expression.trim().strip_suffix(')').and_then(|call| call.split_once('(')) {
-            Some((function, argument)) => (function.trim().to_lowercase(), argument),
-            None => (String::new(), expression),
+    pub(crate) fn apply(&mut self, PartitionStatement { change, txn, after }: &PartitionStatement) -> Removed {
+        let is_included = self.at.as_ref().is_some_and(|at| at.contains(txn));
+        let scheme = if is_included { None } else { self.scheme.as_ref() };
+        let removed = match (change, scheme) {
+            (PartitionChange::EmptiesAll, _) => Removed::All,
+            (PartitionChange::Redefines { old, .. }, _) if old.is_empty() => Removed::Nothing,
+            (_, Some(scheme)) => scheme.removed_by(change).unwrap_or(Removed::Unknown),
+            (_, None) => Removed::Unknown,
         };
-        let name = column.trim().trim_matches('`');
-        if name.contains(['`', '(', ',']) {
-            return None;
-        }
 
-        let mut spans = Vec::new();
-        let mut from = None;
-        for (partition, bound) in bounds {
-            let limits = if *bound == "MAXVALUE" { None } else { Some(limits(&function, bound)?) };
-            spans.push((partition.to_lowercase(), Span { from, below: limits.map(|(_, above)| above) }));
-            from = limits.map(|(beneath, _)| beneath);
+        if !is_included {
+            self.scheme = self.scheme.take().and_then(|scheme| scheme.after(change));
+            self.at.get_or_insert_with(|| after.clone()).union(after);
         }
+        removed
+    }
 
-        let is_date = !function.is_empty() || bounds.iter().any(|(_, bound)| bound.starts_with('\''));
-        Some(Self { column: Some(PartitionColumn { name: name.to_owned(), is_date }), spans, removed: Vec::new() })
+    /// Forgets the scheme, which may have changed unseen.
+    pub(crate) fn lose_track(&mut self) {
+        *self = Self::default();
+    }
+
+    /// Follows the renames of one statement.
+    pub(crate) fn rename(&mut self, renames: &[(String, String)]) {
+        let Some(Term { column, .. }) = self.scheme.as_mut().and_then(|scheme| scheme.term.as_mut()) else { return };
+        if let Some((_, to)) = renames.iter().find(|(from, _)| from.to_lowercase() == column.to_lowercase()) {
+            column.clone_from(to);
+        }
     }
 }
 
-/// A partition's bound as values of its column, rounded down and up.
-fn limits(function: &str, bound: &str) -> Option<(i64, i64)> {
-    if let Some(date) = bound.strip_prefix('\'').and_then(|text| text.strip_suffix('\'')) {
-        let day = expr::days(date.get(..10)?.as_bytes())?;
-        let is_midnight = date.get(10..)?.chars().all(|c| " 0:.".contains(c));
-        return Some((day, day.checked_add((!is_midnight).into())?));
+impl Scheme {
+    fn position(&self, name: &str) -> Option<usize> {
+        self.partitions.iter().position(|partition| partition.name == name)
     }
 
-    let number: i64 = bound.parse().ok()?;
-    let day = number.div_euclid(DAY);
-    match function {
-        "" => Some((number, number)),
-        "to_days" => number.checked_sub(EPOCH_DAY).map(|day| (day, day)),
-        "year" => expr::days(format!("{number:04}-01-01").as_bytes()).map(|day| (day, day)),
-        "to_seconds" => Some((day.checked_sub(EPOCH_DAY)?, day.checked_sub(EPOCH_DAY - 1)?)),
-        // Doris has the time in the pipeline's zone.
-        "unix_timestamp" => Some((day.checked_sub(1)?, day.checked_add(2)?)),
-        _ => None,
-    }
-}
+    fn removed_by(&self, change: &PartitionChange) -> Option<Removed> {
+        let mut places = Vec::new();
+        match change {
+            PartitionChange::Drops { .. } if self.method == Method::SystemTime => {}
+            PartitionChange::Drops { names, if_exists: true } => {
+                places.extend(names.iter().filter_map(|name| self.position(name)));
+            }
+            PartitionChange::Drops { names, .. } | PartitionChange::Empties(names) => {
+                places = names.iter().map(|name| self.position(name)).collect::<Option<_>>()?;
+            }
+            _ => return None,
+        }
 
-/// Reads the partitions of those of the `tables` that are partitioned by the ranges of one column.
-pub(crate) async fn read(
-    connection: &mut Connection,
-    tables: &[QualifiedName],
-) -> Result<BTreeMap<QualifiedName, Partitions>, Error> {
-    let statement = format!(
-        "SELECT TABLE_SCHEMA AS d, TABLE_NAME AS t, PARTITION_NAME AS p, PARTITION_EXPRESSION AS e, PARTITION_DESCRIPTION AS b \
-         FROM information_schema.PARTITIONS WHERE {} AND {} AND PARTITION_METHOD LIKE 'RANGE%' ORDER BY \
-         PARTITION_ORDINAL_POSITION",
-        among("TABLE_SCHEMA", tables.iter().map(|name| &*name.database)),
-        among("TABLE_NAME", tables.iter().map(|name| &*name.table))
-    );
-    let rows = connection.query_all(&statement).await?;
-    let by_table = rows.group_by(|rows, row| {
-        QualifiedName::new(rows.text(row, "d").unwrap_or_default(), rows.text(row, "t").unwrap_or_default())
-    });
-
-    let mut all = BTreeMap::new();
-    for (name, rows) in by_table {
-        let text = |row, column| rows.text(row, column).unwrap_or_default();
-        let mut bounds = Vec::from_iter((0..rows.len()).map(|row| (text(row, "p"), text(row, "b"))));
-        // Each subpartition has a row.
-        bounds.dedup();
-        all.extend(Partitions::of_catalog(text(0, "e"), &bounds).map(|partitions| (name, partitions)));
+        if places.is_empty() {
+            return Some(Removed::Nothing);
+        }
+        let sets = places.into_iter().map(|at| self.values_at(at)).collect::<Option<_>>()?;
+        Some(Removed::Matching(self.term.clone()?, sets))
     }
-    Ok(all)
+
+    fn values_at(&self, at: usize) -> Option<Values> {
+        let bound = |at: usize| match self.partitions.get(at)?.values.as_slice() {
+            [bound] => Some(bound.clone()),
+            _ => None,
+        };
+
+        Some(match self.method {
+            Method::Range => {
+                let from = if let Some(before) = at.checked_sub(1) { Some(bound(before)?) } else { None };
+                Values::Range { from, below: bound(at)? }
+            }
+            Method::List => {
+                let listed = self.partitions.iter().flat_map(|partition| &partition.values).cloned().collect();
+                Values::List { own: self.partitions.get(at)?.values.clone(), listed }
+            }
+            Method::Hash => Values::Remainder { of: self.partitions.len(), is: at },
+            Method::SystemTime | Method::Other => return None,
+        })
+    }
+
+    /// `None` if the statement does not fit the scheme.
+    fn after(mut self, change: &PartitionChange) -> Option<Self> {
+        match change {
+            PartitionChange::Unknown => return None,
+            PartitionChange::Empties(_) | PartitionChange::EmptiesAll => {}
+            // The server adds these partitions without a statement.
+            _ if self.method == Method::SystemTime => {}
+            PartitionChange::Drops { names, if_exists } => {
+                if !if_exists && names.iter().any(|name| self.position(name).is_none()) {
+                    return None;
+                }
+                self.partitions.retain(|partition| !names.contains(&partition.name));
+            }
+            PartitionChange::Redefines { old, new } => {
+                let places = old.iter().map(|name| self.position(name)).collect::<Option<Vec<_>>>()?;
+                let at = places.into_iter().min().unwrap_or(self.partitions.len());
+                self.partitions.retain(|partition| !old.contains(&partition.name));
+
+                // `ADD PARTITION IF NOT EXISTS` adds nothing if one of its names exists.
+                if new.iter().any(|partition| self.position(&partition.name).is_some()) {
+                    return old.is_empty().then_some(self);
+                }
+                self.partitions.splice(at..at, new.iter().cloned());
+            }
+        }
+        Some(self)
+    }
 }
 
 #[cfg(test)]
 mod tests {
+    use millstream_binlog::Position;
+
     use super::*;
 
-    fn removes(names: &[&str]) -> PartitionChange {
-        PartitionChange::Removes(names.iter().map(ToString::to_string).collect())
+    fn read_at(offset: u64) -> Partitions {
+        let scheme = Scheme::of_catalog("RANGE", "`id`", &[("a", "10"), ("B", "20"), ("c", "30"), ("z", "MAXVALUE")]);
+        Partitions { scheme: Some(scheme), at: Some(Position::new("f.1", offset).into()) }
     }
 
-    fn removed(partitions: &Partitions) -> Option<(Option<i64>, Option<i64>)> {
-        let [span] = partitions.removed()?.1 else { panic!("{partitions:?}") };
-        Some((span.from, span.below))
+    fn apply(partitions: &mut Partitions, offset: u64, change: &PartitionChange) -> Removed {
+        let txn = TxnId::At(Position::new("f.1", offset));
+        let after = Position::new("f.1", offset.saturating_add(1)).into();
+        partitions.apply(&PartitionStatement { change: change.clone(), txn, after })
     }
 
-    #[test]
-    fn the_rows_between_removed_partitions_are_not_covered() {
-        let bounds = [("a", "10"), ("b", "20"), ("c", "30"), ("d", "MAXVALUE")];
-        let mut partitions = Partitions::of_catalog("id", &bounds).unwrap();
-        partitions.apply(&removes(&["d", "a"]));
-        partitions.apply(&removes(&["b"]));
-        let outer = [Span { from: None, below: Some(20) }, Span { from: Some(30), below: None }];
-        assert_eq!(partitions.removed().unwrap().1, outer);
-
-        partitions.apply(&removes(&["c"]));
-        assert_eq!(partitions.removed(), None);
+    fn drops(name: &str) -> PartitionChange {
+        PartitionChange::Drops { names: vec![name.to_owned()], if_exists: false }
     }
 
-    #[test]
-    fn bounds_become_values_of_the_column() {
-        // 2024-01-01 is day 19,723.
-        for (expression, bound, expected) in [
-            ("`id`", "100", Some((Some(100), None))),
-            (" TO_DAYS(d)", "739251", Some((Some(19_723), None))),
-            ("year(`d`)", "2024", Some((Some(19_723), None))),
-            ("to_seconds(`d`)", "63871286401", Some((Some(19_723), None))),
-            ("unix_timestamp(`d`)", "1704067200", Some((Some(19_722), None))),
-            ("`d`", "'2024-01-01 12:00:00'", Some((Some(19_723), None))),
-            ("month(`d`)", "3", None),
-            ("`a`,`b`", "1,2", None),
-            ("`name`", "'m'", None),
-        ] {
-            let found = Partitions::of_catalog(expression, &[("p0", bound), ("P1", "MAXVALUE")]).and_then(|mut it| {
-                it.apply(&removes(&["p1"]));
-                removed(&it)
-            });
-            assert_eq!(found, expected, "{expression}");
-        }
+    fn range(from: Option<i64>, below: Value) -> Removed {
+        let term = Term { column: "id".to_owned(), function: None };
+        Removed::Matching(term, vec![Values::Range { from: from.map(Value::Number), below }])
     }
 
     #[test]
-    fn a_removed_range_is_never_too_narrow() {
-        let catalog = |bounds: &[(&str, &str)]| Partitions::of_catalog("id", bounds).unwrap();
-        let first = catalog(&[("a", "10"), ("b", "20"), ("c", "30")]);
+    fn a_partition_takes_over_the_range_of_a_dropped_one() {
+        let mut partitions = read_at(100);
+        assert_eq!(apply(&mut partitions, 100, &drops("b")), range(Some(10), Value::Number(20)));
+        assert_eq!(apply(&mut partitions, 101, &drops("c")), range(Some(10), Value::Number(30)));
+        assert_eq!(apply(&mut partitions, 102, &drops("a")), range(None, Value::Number(10)));
+    }
 
-        let mut repeated = first.clone();
-        repeated.apply(&removes(&["b"]));
-        repeated.learn(catalog(&[("a", "10"), ("c", "30")]));
-        repeated.apply(&removes(&["b"]));
-        assert_eq!(removed(&repeated), Some((Some(10), Some(20))));
+    #[test]
+    fn a_statement_that_is_read_again_changes_nothing() {
+        let part = |name: &str, value| Partition { name: name.to_owned(), values: vec![value] };
+        let new = vec![part("d", Value::Number(40)), part("z", Value::Rest)];
+        let split = PartitionChange::Redefines { old: vec!["z".to_owned()], new };
 
-        let mut reused = first.clone();
-        reused.learn(catalog(&[("b", "20"), ("c", "30"), ("a", "40")]));
-        reused.apply(&removes(&["a"]));
-        assert_eq!(removed(&reused), Some((None, Some(40))));
+        let mut partitions = read_at(100);
+        apply(&mut partitions, 100, &split);
+        apply(&mut partitions, 100, &split);
+        assert_eq!(apply(&mut partitions, 101, &drops("z")), range(Some(40), Value::Rest));
+    }
 
-        let mut reorganized = first;
-        reorganized.apply(&PartitionChange::Redefines(vec!["a".to_owned(), "b".to_owned()]));
-        reorganized.apply(&removes(&["b"]));
-        assert_eq!(removed(&reorganized), None);
+    #[test]
+    fn a_catalog_that_is_ahead_tells_nothing_about_a_statement() {
+        let mut partitions = read_at(100);
+        assert_eq!(apply(&mut partitions, 99, &drops("a")), Removed::Unknown);
+        assert_eq!(partitions, read_at(100));
+
+        assert_eq!(apply(&mut partitions, 100, &drops("other")), Removed::Unknown);
+        assert!(partitions.is_incomplete());
     }
 }

@@ -1,4 +1,4 @@
-//! Warns of rows and tables that pile up in Doris because a job in the source reloads a table or a partition.
+//! Warns of tables that pile up in Doris because a job in the source reloads a table.
 
 use crate::text::some_of;
 use crate::topology::Topology;
@@ -9,7 +9,6 @@ const REGULAR: usize = 3;
 pub(crate) fn warnings(topology: &Topology) -> Vec<String> {
     let mut reloaded = Vec::new();
     let mut unreplaced = Vec::new();
-    let mut refilled = Vec::new();
     for (name, source) in topology.sources() {
         let notes = &source.notes;
         if notes.reload_tables.len() >= REGULAR {
@@ -17,9 +16,6 @@ pub(crate) fn warnings(topology: &Topology) -> Vec<String> {
         }
         if notes.unreplaced_tables.len() >= REGULAR {
             unreplaced.push(name.to_string());
-        }
-        if notes.keeps_rows && notes.reuses_partition {
-            refilled.push(name.to_string());
         }
     }
 
@@ -34,17 +30,9 @@ pub(crate) fn warnings(topology: &Topology) -> Vec<String> {
     if !unreplaced.is_empty() {
         warnings.push(format!(
             "dated tables pile up when these tables are created again, in spite of schema.reloads = \"replace\": {}. \
-             They hold dropped columns or partitions, which drops = \"follow\" would remove, or the history of a table \
+             They hold marked rows or dropped columns, which drops = \"follow\" would remove, or the history of a table \
              that was renamed. Drop those that you do not need; the next start then ends this warning",
             some_of(&unreplaced)
-        ));
-    }
-    if !refilled.is_empty() {
-        warnings.push(format!(
-            "Doris keeps the old rows of a truncated or exchanged partition beside the new ones, so queries can count \
-             both: {}. If you do not need the old rows, set drops = \"follow\" for the table, restart, and reload it \
-             with `millstream resync -c FILE --truncate DB.TABLE`",
-            some_of(&refilled)
         ));
     }
     warnings

@@ -40,6 +40,14 @@ impl Topology {
         }
     }
 
+    pub(super) fn created_in_source(&mut self, name: QualifiedName, time: u64) {
+        let name = self.find(&name).cloned().unwrap_or(name);
+        self.preexisting.remove(&name);
+        if !self.sources.get(&name).is_some_and(SourceTable::is_captured) {
+            self.created.insert(name, time);
+        }
+    }
+
     pub(super) fn retry_refused(&mut self, name: &QualifiedName) -> Result<(), RunError> {
         if self.sources.get(name).is_some_and(|source| matches!(source.state, CaptureState::Refused { .. })) {
             self.describe(name);
@@ -97,6 +105,7 @@ impl Topology {
     /// Removes a table that has no targets.
     pub(super) fn forget(&mut self, name: &QualifiedName) {
         self.touched.insert(name.clone());
+        self.created.remove(name);
         if self.sources.remove(name).is_some_and(|source| source.refusal.is_some()) {
             self.persist_refusals();
         }
@@ -345,12 +354,16 @@ impl Topology {
             CaptureState::Captured { schema: Arc::new(table.schema.clone()), needs_full_scan: table.needs_full_scan };
 
         if let Some(renewal) = &renewal {
-            let keeps = (context.policy)(name).drops == Drops::Keep;
+            let keeps = (context.policy)(name).drops != Drops::Follow;
             let old = Vec::from_iter(routes.iter().map(|(route, _)| route.clone()).filter(|route| renewal.owns(route)));
             notes.reconcile(&old, &renewal.columns, &table.column_names(), keeps && renewal.altered);
             notes.recovered(&old, &table.column_names(), keeps);
             notes.supersede(excluded);
             self.end_fallbacks(renewal, &routes, &mut notes);
+        }
+        let created_at = self.created.remove(name);
+        if renewal.as_ref().is_none_or(|renewal| renewal.is_replaced()) {
+            notes.created_at = created_at;
         }
         let is_keyless = table.schema.key.is_empty();
         if renewal.is_none() && is_keyless {
@@ -365,6 +378,7 @@ impl Topology {
             let old = renewal.as_deref().filter(|renewal| renewal.owns(&route));
             let detached = old.and_then(|renewal| renewal.detached(&route));
             let no = detached.map_or_else(|| TargetNo(self.last_target.saturating_add(1)), |target| target.no);
+            notes.give_up_drops(&route);
             let mut destination = Destination::new(route, mode, &notes);
 
             if let Some(renewal) = old {

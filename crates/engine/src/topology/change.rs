@@ -23,8 +23,16 @@ use crate::name::QualifiedName;
 use crate::notice::NoticeKind;
 use crate::reason::StopReason;
 use crate::schema::hidden::has_column_name;
+use crate::schema::shape::DELETED_AT;
 
 impl Destination {
+    /// Adds those `steps` to a rebuild that rescue dropped data. A shard runs them before its rows are replaced.
+    fn add_rescues(&mut self, steps: &[Step]) {
+        let DestinationState::Altering(change) = &mut self.state else { return };
+        let at = if self.shard.is_some() { 0 } else { change.steps.len() };
+        change.steps.splice(at..at, steps.iter().filter(|step| step.is_rescue()).cloned());
+    }
+
     pub(super) fn alter(&mut self, steps: Vec<Step>, trigger: Trigger) {
         if steps.iter().any(|step| matches!(step, Step::Create | Step::Reset | Step::Clear)) {
             // Cancel the sweep: these steps leave no stale rows, and it would delete the rows of a full table scan,
@@ -90,7 +98,10 @@ impl Topology {
         let is_open = destination.state == DestinationState::Open;
         let since = visible_up_to(no, &destination, context);
 
-        let leftovers = self.abandon_rebuild(no, destination.feed().is_some())?;
+        let mut leftovers = self.abandon_rebuild(no, destination.feed().is_some())?;
+        if destination.is_quarantined() || destination.has_rows_to_move() {
+            self.source_mut(&name)?.notes.give_up_drops(&destination.name);
+        }
         if destination.shard.is_some() {
             // Before the `Started` event, only changed settings cause a rebuild, so the shard has missed no deletes.
             let refill = ShardRefill {
@@ -109,7 +120,10 @@ impl Topology {
                 (None, None) => None,
             };
 
+            let is_upsert = destination.mode.holds_current_rows();
+            let is_held = |it: &mut Leftover| is_upsert && it.rescue.as_ref().is_some_and(|it| it.is_reproducible);
             let rebuild = self.begin_rebuild(&name, &mut destination, since, RebuildCause { requested, ..cause });
+            rebuild.earlier.extend(leftovers.extract_if(.., is_held));
             // The new table of a target with kept rows gets every delete, also for keys that are not read yet.
             rebuild.has_gap = feed.is_none() && !(is_open && earlier.is_none() && keeps_rows);
             (rebuild.feed, rebuild.fed_from) = (feed, feed.map(|_| context.sequence));
@@ -193,8 +207,10 @@ impl Topology {
         for no in source.targets.clone() {
             let notes = &self.source(&name)?.notes;
             let sink = &self.destination(no)?.name;
-            let keeps_more =
-                notes.last_kept != before.last_kept || notes.target(sink).kept.all() != before.target(sink).kept.all();
+            let keeps_columns =
+                self.destination(no)?.mode.is_history() || notes.drops(self.schema_policy(&name)).is_none();
+            let keeps_more = notes.last_kept != before.last_kept
+                || keeps_columns && notes.target(sink).kept.all() != before.target(sink).kept.all();
             if let Some(rebuild) = &mut self.destination_mut(no)?.rebuild {
                 rebuild.is_reproducible &= !keeps_more;
             }
@@ -242,6 +258,7 @@ impl Topology {
                 if plan.gains_key {
                     self.destination_mut(*no)?.mode = Mode::Upsert;
                 }
+                self.destination_mut(*no)?.add_rescues(&plan.steps);
             } else {
                 if let Some(sweep) = plan.sweep {
                     destination.add_sweep(sweep);
@@ -250,6 +267,9 @@ impl Topology {
             }
         }
 
+        if !is_starting {
+            self.forget_applied_drops(&name)?;
+        }
         let mut update = self.build_update(&name, plans.iter().map(|(no, plan)| (*no, Some(plan.state.clone()))))?;
         if !self.policy.rules.hold(Broken::SchemaIntent) {
             for target in &mut update.targets {
@@ -344,6 +364,7 @@ impl Topology {
         };
 
         let is_swap = change.steps.get(change.next) == Some(&Step::Replace);
+        let has_moved_rows = matches!(change.step(), Some(Step::Move { .. }));
         match outcome {
             Outcome::Damaged(members) => {
                 self.damaged(members, context)?;
@@ -380,6 +401,17 @@ impl Topology {
             Outcome::NeedsRewrite => return self.begin_rewrite(no, Altering { proof: None, ..change }),
             Outcome::NeedsDatedTable => {
                 change.keep_as = Some(dated_name(&destination.name.table.clone(), context.now, &mut self.rng))
+            }
+            Outcome::SavesIn(dated) => change.keep_as = Some(dated),
+            Outcome::NeedsMarks => {
+                let kept = self.target_notes_mut(no)?.kept.of_mut(Mode::Upsert);
+                kept.push(DELETED_AT.to_owned());
+            }
+            Outcome::DoneInPart => {
+                if let Some(Step::Move { marker, .. }) = change.step() {
+                    self.moved_in_part(no, marker)?;
+                }
+                return self.step_ended(no, Outcome::Done, context);
             }
             Outcome::Done if !is_swap => {
                 let dated = change.keep_as.take();
@@ -454,6 +486,9 @@ impl Topology {
 
         self.destination_mut(no)?.state =
             if is_done { DestinationState::Open } else { DestinationState::Altering(change) };
+        if has_moved_rows {
+            self.forget_applied_drops(&name)?;
+        }
         if is_done || self.policy.rules.hold(Broken::SchemaSteps) {
             return self.store_and_advance(no);
         }
@@ -498,7 +533,16 @@ impl Topology {
         }
 
         self.note_removal(no, Some(&Step::Replace), old)?;
-        self.store_and_advance(no)
+
+        // The swap has removed the work tables of earlier attempts, unless they have rows that exist nowhere else.
+        let mut leftovers = rebuild.earlier;
+        for rescue in leftovers.iter_mut().filter_map(|leftover| leftover.rescue.as_mut()) {
+            rescue.is_reproducible = false;
+            rescue.original = None;
+        }
+        self.store_update(TableUpdate { leftovers, ..self.build_update(&name, [(no, None)])? });
+        self.advance(no);
+        Ok(())
     }
 
     /// Handles a step that Doris has rejected. After a rejected column change, the table is rebuilt instead if that
@@ -515,6 +559,7 @@ impl Topology {
         let table = destination.name.clone();
         let mode = destination.mode;
         let is_upsert = mode.holds_current_rows();
+        let is_shard = destination.shard.is_some();
         // A shard's retry would submit the job again. A rebuild discards the changes that have waited for it.
         let awaits_user = why.contains("user cancelled") && (destination.shard.is_some() || !self.is_reproducible(no));
         let may_reread = (context.policy)(&name).reread != Reread::Ask && !awaits_user;
@@ -532,8 +577,9 @@ impl Topology {
             }
         }
 
-        let only_alters =
-            change.steps.iter().all(|step| step.of_columns().is_some() || step.is_layout() || step.is_cast());
+        let is_alter = |step: &Step| step.of_columns().is_some() || step.is_layout() || step.is_cast();
+        let only_alters = change.steps.iter().all(|step| is_alter(step) || matches!(step, Step::Save(_)))
+            && !(is_shard && matches!(change.step(), Some(Step::Save(_))));
         if !(is_upsert && may_reread && only_alters) {
             notes.rebuild_refused |= matches!(change.steps.get(change.next), Some(Step::Create | Step::Replace));
             let cause = if awaits_user { FailureScope::Decision } else { FailureScope::Rejection };

@@ -46,7 +46,7 @@ impl Topology {
 
     /// Describes what the user must accept before a departure is applied without a catch-up.
     pub(super) fn lost_changes(&self, name: &QualifiedName) -> Option<String> {
-        let keeps = self.policy.tables.schema(&name.database, &name.table, self.policy.case).drops == Drops::Keep;
+        let keeps = self.policy.tables.schema(&name.database, &name.table, self.policy.case).drops != Drops::Follow;
         let departed = self.departure(name).filter(|it| it.is_dropped && it.has_unread_changes)?;
         if !keeps || self.request(name).is_any() {
             return None;

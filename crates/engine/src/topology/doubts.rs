@@ -130,6 +130,8 @@ impl Topology {
                 let gone = false;
                 let emptied = false;
                 self.changes_lost(name, gap.to_owned(), is_automatic, gone, emptied, context)?;
+            } else if cause == DoubtCause::BinlogGap {
+                self.drops_skipped(name)?;
             }
         }
 

@@ -18,8 +18,7 @@ use crate::delivery::{TargetNo, TargetOffset, TargetState};
 use crate::name::ColumnPlace;
 use crate::name::QualifiedName;
 use crate::reason::StopReason;
-use crate::schema::ddl::PartitionChange;
-use crate::schema::partitions::Partitions;
+use crate::schema::partitions::{PartitionStatement, Partitions};
 use crate::schema::withheld::Undecided;
 
 /// The run's state that transitions can read.
@@ -236,6 +235,12 @@ pub(crate) enum Outcome {
     WouldLose(Vec<String>),
     /// The step would delete rows that exist only in Doris, so it needs a dated backup table to save them in.
     NeedsDatedTable,
+    /// The step saves its data in this dated table. It continues.
+    SavesIn(String),
+    /// The step marks rows, so the target needs a column for that. It continues.
+    NeedsMarks,
+    /// The step is done, but has not found all dropped rows.
+    DoneInPart,
     /// The change requires copying the rows into a new Doris table.
     NeedsRewrite,
     /// The step would remove data of another pipeline that shares the table.
@@ -308,16 +313,18 @@ pub(crate) enum TableEvent {
     Appeared(QualifiedName),
     /// At startup: these new tables are older than their selection, so `snapshot.mode = "never"` applies to them.
     Preexisting(BTreeSet<QualifiedName>),
-    /// The binlog shows that a table is not one of those.
-    CreatedInSource(QualifiedName),
+    /// The binlog shows that a table was created at this Unix time, so it is not one of those.
+    CreatedInSource(QualifiedName, u64),
     /// A statement dropped or renamed a table.
     Vanished(QualifiedName),
     DatabaseDropped(String),
     /// The main cursor has read the removal of a partition. The table may never get to apply it.
     PartitionDropped(QualifiedName),
-    /// The main cursor has read any statement about a table's partitions.
-    PartitionsChanged(QualifiedName, PartitionChange),
-    /// The RANGE partitions that the source's catalog shows.
+    /// A table has reached a statement about its partitions that removes no rows.
+    PartitionsChanged(QualifiedName, Box<PartitionStatement>),
+    /// No table has taken the place of a dropped one, so its delayed removal begins.
+    RemovalDue(u32),
+    /// The partitions that the source's catalog shows. A table without a scheme has none.
     PartitionsRead(BTreeMap<QualifiedName, Partitions>),
     /// A shard was renamed to a table that is not captured yet. That table inherits the shard's retained rows in these
     /// merged tables.

@@ -154,7 +154,8 @@ impl Topology {
         let target = Quarantined::new(name.to_string(), destination.name.to_string(), &why.at, why.reason.clone());
 
         self.note_stop(no, failure, context)?;
-        let leftovers = self.abandon_rebuild(no, is_copy)?;
+        let mut leftovers = self.abandon_rebuild(no, is_copy)?;
+        self.protect_dropped_rows(no, &mut leftovers)?;
         let destination = self.destination_mut(no)?;
         destination.state = DestinationState::Quarantined(why);
         destination.interrupted = false;
@@ -333,6 +334,9 @@ impl Topology {
         emptied: bool,
         context: &Context<'_>,
     ) -> Result<(), RunError> {
+        if !gone {
+            self.drops_skipped(name)?;
+        }
         if !self.source(name)?.is_captured() {
             if gone {
                 return self.vanished(name, context);
@@ -368,11 +372,6 @@ impl Topology {
             renewal.gone = gone;
             renewal.has_gap = true;
             renewal.notes.keeps_rows &= !emptied;
-            if renewal.notes.keeps_rows {
-                // The skipped part of the binlog may have dropped more partitions, so any row loaded so far may have to
-                // be retained.
-                renewal.notes.keep_rows(context.sequence.saturating_sub(1));
-            }
             if has_history {
                 renewal.notes.gaps.push(gap);
             }
@@ -451,7 +450,8 @@ impl Topology {
         } else if let Some(departed) = &mut renewal.notes.departed {
             departed.has_unread_changes = true;
         }
-        let keeps_table = renewal.gone && (context.policy)(name).drops == Drops::Keep;
+        let has_dropped_rows = renewal.notes.targets.any(|target| target.dropped.is_some());
+        let keeps_table = has_dropped_rows || renewal.gone && (context.policy)(name).drops != Drops::Follow;
         for rescue in leftovers.iter_mut().filter_map(|leftover| leftover.rescue.as_mut()) {
             rescue.is_reproducible &= !keeps_table;
         }

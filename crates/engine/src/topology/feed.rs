@@ -166,6 +166,10 @@ impl Topology {
         self.persist(TableWrite::FeedEnded { target: no, rebuild, feed });
         self.targets.remove(&feed);
         let destination = self.destinations.remove(&DestinationId::of(feed));
+        if let Some(old) = destination.as_ref().filter(|old| old.has_rows_to_move()) {
+            let name = self.source_of(no)?.clone();
+            self.change_notes(&name, |notes| notes.give_up_drops(&old.name))?;
+        }
         self.changing.remove(&feed);
         self.end_feed_role(feed, feed, destination.as_ref());
         Ok(has_all && destination.is_some_and(|it| it.altering().is_none()))

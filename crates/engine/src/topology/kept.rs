@@ -1,74 +1,15 @@
 //! Transitions that track retained rows: rows that the source has dropped and that now exist only in Doris.
 
-use std::collections::BTreeMap;
-
 use millstream_doris_sink::Mode;
 
-use super::{CaptureState, Context, Destination, SourceTable, Topology};
-use crate::checkpoint::{DetachedTable, DetachedTarget, GapCause, Step};
-use crate::checkpoint::{TableNotes, TableWrite};
-use crate::config::Drops;
+use super::{CaptureState, Destination, Topology};
+use crate::checkpoint::{DetachedTable, DetachedTarget, GapCause, Step, TableNotes};
 use crate::delivery::TargetNo;
 use crate::error::RunError;
 use crate::name::QualifiedName;
 use crate::offset::TargetOffset;
-use crate::schema::ddl::PartitionChange;
-use crate::schema::partitions::Partitions;
-
-/// A table's partitions. If they were not tracked so far, the range of the rows that are already kept is unknown.
-fn partitions_of(notes: &mut TableNotes) -> &mut Partitions {
-    let is_unknown = notes.keeps_rows && notes.partitions.is_none();
-    let partitions = notes.partitions.get_or_insert_default();
-    if is_unknown {
-        partitions.lose_track();
-    }
-    partitions
-}
 
 impl Topology {
-    pub(super) fn partition_dropped(&mut self, name: &QualifiedName, context: &Context<'_>) -> Result<(), RunError> {
-        if (context.policy)(name).drops != Drops::Keep || self.upserts_of(name).is_empty() {
-            return Ok(());
-        }
-
-        // The rows that a renamed shard has passed on include those that were deleted since.
-        if let Some(renewal) = &mut self.source_mut(name)?.renewal {
-            renewal.altered |= renewal.is_heir();
-        }
-        self.change_notes(name, |notes| notes.keep_partition_rows(context.sequence.saturating_sub(1)))
-    }
-
-    pub(super) fn partitions_changed(
-        &mut self,
-        name: &QualifiedName,
-        change: &PartitionChange,
-    ) -> Result<(), RunError> {
-        // A table that is not captured has no stored partitions.
-        if !self.source(name).is_ok_and(SourceTable::is_captured) {
-            return Ok(());
-        }
-        self.change_notes(name, |notes| partitions_of(notes).apply(change))
-    }
-
-    pub(super) fn partitions_read(&mut self, all: BTreeMap<QualifiedName, Partitions>) -> Result<(), RunError> {
-        let mut updates = Vec::new();
-        for (name, catalog) in all {
-            let Some(source) = self.sources.get(&name).filter(|source| source.is_captured()) else { continue };
-            let before = source.notes.partitions.clone();
-
-            let notes = &mut self.source_mut(&name)?.notes;
-            partitions_of(notes).learn(catalog);
-            if notes.partitions != before {
-                updates.push(self.build_update(&name, [])?);
-            }
-        }
-
-        if !updates.is_empty() {
-            self.persist(TableWrite::Updates(updates));
-        }
-        Ok(())
-    }
-
     /// Changes and stores the metadata of a table, whether it is captured or detached.
     pub(super) fn change_notes(
         &mut self,
@@ -207,6 +148,10 @@ impl Topology {
         }
         match step {
             Some(Step::Adopt) => target.is_unprepared = false,
+            // The old table of a rebuild has the column until its feed drops it.
+            Some(Step::Drop { name }) if mode.holds_current_rows() && rebuild.is_none() => {
+                target.kept.of_mut(mode).retain(|kept| kept.to_lowercase() != name.to_lowercase());
+            }
             Some(Step::Sweep | Step::Replace | Step::Reset) => target.rows_replaced(),
             _ => {}
         }

@@ -17,7 +17,14 @@ impl Topology {
         let Some(rebuild) = destination.rebuild.take() else { return Ok(leftovers) };
 
         let visible = destination.name.clone();
-        let rescue = (!self.request(&source).truncate).then(|| Rescue {
+        let is_emptied = self.request(&source).truncate;
+        for mut earlier in rebuild.earlier {
+            earlier.rescue.take_if(|_| is_emptied);
+            earlier.rescue.iter_mut().for_each(|rescue| rescue.is_reproducible &= rebuild.is_reproducible);
+            leftovers.push(earlier);
+        }
+
+        let rescue = (!is_emptied).then(|| Rescue {
             original: (is_copy && rebuild.is_reproducible).then(|| (visible.table.to_string(), rebuild.fed_from)),
             source: source.clone(),
             dated: dated_name(&visible.table, self.now, &mut self.rng),
@@ -25,6 +32,14 @@ impl Topology {
         });
         leftovers.push(Leftover { table: QualifiedName::new(&visible.database, &rebuild.table), rescue });
         Ok(leftovers)
+    }
+
+    /// Makes the abandoned work tables of a target permanent if they may have the only copy of dropped rows.
+    pub(super) fn protect_dropped_rows(&self, no: TargetNo, leftovers: &mut [Leftover]) -> Result<(), RunError> {
+        if self.target_notes(no)?.dropped.is_some() {
+            leftovers.iter_mut().filter_map(|it| it.rescue.as_mut()).for_each(|rescue| rescue.is_reproducible = false);
+        }
+        Ok(())
     }
 
     /// Whether a source table has a leftover that may have to be kept, and still has its temporary name.

@@ -41,6 +41,7 @@ mod check;
 mod departure;
 mod differences;
 mod doubts;
+mod drops;
 mod event;
 mod failure;
 mod feed;
@@ -187,6 +188,10 @@ pub(crate) struct Topology {
     leftovers: BTreeSet<Leftover>,
     overlaps: BTreeMap<QualifiedName, Overlap>,
     removals: BTreeMap<u32, Removal>,
+    /// The removals that wait whether another table takes the place of a dropped one.
+    delayed_removals: BTreeMap<u32, Removal>,
+    /// When the source created the tables that wait to be added, in Unix seconds.
+    created: BTreeMap<QualifiedName, u64>,
     /// The target that each [feed] belongs to. `new_feeds` are not stored yet.
     feeds: BTreeMap<TargetNo, TargetNo>,
     new_feeds: Vec<(TargetNo, TargetState)>,
@@ -201,7 +206,7 @@ pub(crate) struct Topology {
     changing: BTreeSet<TargetNo>,
     /// Shards whose schema change step needs exclusive access to their merged table.
     exclusive: BTreeSet<TargetNo>,
-    /// Merged tables to check for whether all of their shards have now renamed a key column.
+    /// Merged tables to check for whether all of their shards have now renamed or dropped a column.
     aliased: BTreeSet<QualifiedName>,
     /// When each quarantined target is retried, in Unix seconds. Omits retries that are already due and only wait for
     /// the stream to pause.
@@ -239,7 +244,7 @@ impl Topology {
         &self.policy.account
     }
 
-    fn schema_policy(&self, name: &QualifiedName) -> crate::config::SchemaPolicy {
+    pub(crate) fn schema_policy(&self, name: &QualifiedName) -> crate::config::SchemaPolicy {
         self.policy.tables.schema(&name.database, &name.table, self.policy.case)
     }
 
@@ -266,15 +271,16 @@ impl Topology {
             TableEvent::ResyncBegun(tables) => self.resync_begun(tables),
             TableEvent::Started { states, new } => self.started(states, &new, context)?,
             TableEvent::Preexisting(names) => self.preexisting = names,
-            TableEvent::CreatedInSource(name) => drop(self.preexisting.remove(&name)),
+            TableEvent::CreatedInSource(name, time) => self.created_in_source(name, time),
             TableEvent::Appeared(name) => self.appeared(&name),
             TableEvent::Vanished(name) => self.vanished(&name, context)?,
             TableEvent::DatabaseDropped(database) => self.database_dropped(&database, context)?,
             TableEvent::Described { table, ticket, renewal, found } => {
                 self.described(&table, ticket, renewal, found)?
             }
-            TableEvent::PartitionDropped(name) => self.partition_dropped(&name, context)?,
+            TableEvent::PartitionDropped(name) => self.partition_dropped(&name)?,
             TableEvent::PartitionsChanged(name, change) => self.partitions_changed(&name, &change)?,
+            TableEvent::RemovalDue(id) => self.removal_due(id),
             TableEvent::PartitionsRead(all) => self.partitions_read(all)?,
             TableEvent::Inherits(renewal, tables) => self.inherits(renewal, tables)?,
             TableEvent::Passed(here) => self.passed(&here, context)?,
@@ -494,6 +500,7 @@ impl Topology {
     }
 
     fn add_target(&mut self, source: &QualifiedName, no: TargetNo, destination: Destination) {
+        self.cancel_delayed_removal(&destination.name);
         let id = DestinationId::of(no);
         self.tables.add(&destination.name.to_string(), destination.shard.as_deref(), no);
         self.destinations.insert(id, destination);
@@ -526,6 +533,7 @@ impl Topology {
             CaptureState::Captured { .. } => {
                 self.requests.contains_key(name)
                     || self.differing.contains_key(name)
+                    || self.has_drops_to_settle(name)
                     || self.targets_of(source).any(|(_, d)| d.interrupted || d.retry_due)
             }
             _ => true,

@@ -1,6 +1,6 @@
 //! Names of the tables that millstream creates in Doris for its own work.
 
-use crate::config::fallback::NAME_BYTES;
+use crate::config::fallback::{self, NAME_BYTES};
 use crate::delivery::TargetNo;
 use std::time::Duration;
 
@@ -40,11 +40,35 @@ pub(super) fn utc(seconds: u64) -> String {
 
 /// The name under which `table` is kept when a rebuild replaces it at `now`, such as `orders_until_20261226_041500_3f9a`.
 pub(crate) fn dated_name(table: &str, now: u64, rng: &mut fastrand::Rng) -> String {
-    let time = utc(now).replace(['-', ':', 'Z'], "").replace('T', "_");
     // Add a random suffix: two rebuilds may end in the same second, and two long names may be equal after truncation.
-    let suffix = format!("_until_{time}_{:04x}", rng.u16(..));
+    tagged_name(table, now, &format!("{:04x}", rng.u16(..)))
+}
+
+/// A dated name that ends with a `tag` of four characters.
+pub(crate) fn tagged_name(table: &str, now: u64, tag: &str) -> String {
+    let time = utc(now).replace(['-', ':', 'Z'], "").replace('T', "_");
+    let suffix = format!("_until_{time}_{tag}");
     let stem = table.get(..table.floor_char_boundary(NAME_BYTES.saturating_sub(suffix.len()))).unwrap_or_default();
     format!("{stem}{suffix}")
+}
+
+/// The tag of the dated tables with a scratch table's `content`, of which only the newest stays. No random tag equals it.
+pub(crate) fn scratch_tag(content: &str) -> String {
+    let digit = |place: u32| {
+        let number = name_hash(content).checked_div(36_u64.pow(place)).unwrap_or_default() % 36;
+        char::from_digit(u32::try_from(number).unwrap_or_default(), 36).unwrap_or('0')
+    };
+    ['s', digit(0), digit(1), digit(2)].into_iter().collect()
+}
+
+/// The tag of a dated name, if it is that of a scratch table.
+pub(crate) fn scratch_tag_of(dated: &str) -> Option<&str> {
+    dated.rsplit('_').next().filter(|tag| tag.starts_with('s'))
+}
+
+/// The table that has the rows which the source has dropped from the target `table`.
+pub(crate) fn dropped_name(table: &str) -> String {
+    fallback::with_suffix(table, "_ms_dropped")
 }
 
 /// The common prefix of the backup table names that `dated_name` generates for `table`.

@@ -42,6 +42,7 @@ impl Topology {
                 self.source_mut(&name)?.notes.departed = None;
             }
             self.source_mut(&name)?.notes.parked = parking.map(Box::new);
+            self.forget_applied_drops(&name)?;
             updates.push(self.build_update(&name, [])?);
         }
 

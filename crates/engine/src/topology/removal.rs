@@ -7,6 +7,7 @@
 //! | The removals of one Doris table run in order | kept rows miss the second of two renames |
 //! | No successor is added meanwhile | the removal deletes its rows |
 //! | The Doris table is not copied meanwhile | the copy brings the rows back |
+//! | The removal of a dropped table's whole target is delayed, and a successor cancels it | a nightly reload leaves a table each night |
 
 use super::{Description, TableAction, Topology};
 use crate::checkpoint::{DetachedTable, Removal, RemovalCause, TableWrite};
@@ -49,8 +50,39 @@ impl Topology {
             return;
         }
 
-        let id = self.removals.last_key_value().map_or(0, |(id, _)| id.saturating_add(1));
-        self.store_removal(id, removal);
+        let last_id = self.removals.keys().chain(self.delayed_removals.keys()).max();
+        let id = last_id.map_or(0, |id| id.saturating_add(1));
+        if removal.delayed_until.is_none() {
+            return self.store_removal(id, removal);
+        }
+        self.cancel_delayed_removal(&removal.table);
+        self.persist(TableWrite::Removal(id, Some(Box::new(removal.clone()))));
+        self.delayed_removals.insert(id, removal);
+    }
+
+    pub(super) fn cancel_delayed_removal(&mut self, table: &QualifiedName) {
+        let cancelled = Vec::from_iter(self.delayed_removals.extract_if(.., |_, removal| removal.table == *table));
+        for (id, _) in cancelled {
+            self.persist(TableWrite::Removal(id, None));
+        }
+    }
+
+    /// A delayed removal whose time has come. It still waits while a table may be about to take the place.
+    pub(crate) fn due_removal(&self, now: u64) -> Option<u32> {
+        let is_wanted = |it: &Removal| {
+            self.sources.contains_key(&it.source)
+                || self.joining().any(|table| table.routes.iter().any(|(route, _)| *route == it.table))
+        };
+        let mut due = self.delayed_removals.iter().filter(|(_, it)| it.delayed_until <= Some(now));
+        due.find(|(_, it)| !is_wanted(it)).map(|(id, _)| *id)
+    }
+
+    pub(super) fn removal_due(&mut self, id: u32) {
+        let Some(removal) = self.delayed_removals.remove(&id) else { return };
+        if self.is_written(&removal.table, None) {
+            return self.persist(TableWrite::Removal(id, None));
+        }
+        self.store_removal(id, Removal { delayed_until: None, ..removal });
     }
 
     fn store_removal(&mut self, id: u32, removal: Removal) {
@@ -69,6 +101,11 @@ impl Topology {
     }
 
     pub(super) fn resume_removals(&mut self) {
+        let is_taken = |it: &&Removal| self.is_written(&it.table, None);
+        for table in Vec::from_iter(self.delayed_removals.values().filter(is_taken).map(|it| it.table.clone())) {
+            self.cancel_delayed_removal(&table);
+        }
+
         for (id, removal) in self.removals.clone() {
             let writer = self.tables.clash(&removal.table.to_string(), removal.shard.as_deref());
             if writer.is_some_and(|no| !self.destination(*no).is_ok_and(super::Destination::is_unprepared)) {

@@ -191,6 +191,7 @@ impl Topology {
         if !notes.rebuild_refused
             || is_history
             || notes.keeps_rows
+            || notes.targets.any(|target| target.dropped.is_some())
             || notes.keeps_deleted
             || notes.targets.any(|target| target.awaits_replacement || !target.kept.of(Mode::Upsert).is_empty())
         {

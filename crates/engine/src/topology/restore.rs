@@ -42,7 +42,8 @@ impl Topology {
         }
 
         this.overlaps.clone_from(&pending.overlaps);
-        this.removals.clone_from(&pending.removals);
+        (this.delayed_removals, this.removals) =
+            pending.removals.clone().into_iter().partition(|(_, removal)| removal.delayed_until.is_some());
         let feeds = pending.feeds();
         for target in &state.targets {
             let Some(of) = feeds.get(&target.target) else {

@@ -60,7 +60,7 @@ pub(super) fn note_replaced_upsert(
 ) {
     // The source no longer has a dropped table's rows under any name. `keep_deleted` marks them instead.
     let are_only_in_doris = renewal.notes.renamed_to.is_none() && !notes.keeps_deleted;
-    if are_only_in_doris && policy.drops == Drops::Keep && policy.reloads == Reloads::Keep {
+    if are_only_in_doris && policy.drops != Drops::Follow && policy.reloads == Reloads::Keep {
         notes.target_mut(target).is_of_dropped_table = true;
     }
 }

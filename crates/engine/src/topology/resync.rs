@@ -199,6 +199,9 @@ impl Topology {
             }
             _ if self.request(&name).starts_over() => self.release_for_resync(&name, context),
             _ if self.differing.contains_key(&name) => self.rebuild_differing(&name, context),
+            _ if !self.requests.contains_key(&name) && self.has_drops_to_settle(&name) => {
+                self.settle_drops(&name, barrier, context)
+            }
             _ => self.read_again(&name, barrier, context),
         }
     }
@@ -287,7 +290,7 @@ impl Topology {
 
             let notes = &mut self.source_mut(name)?.notes;
             let frozen = notes.frozen_columns.clone();
-            notes.recovered(&sinks, &columns, (context.policy)(name).drops == Drops::Keep);
+            notes.recovered(&sinks, &columns, (context.policy)(name).drops != Drops::Follow);
             notes.frozen_columns = if is_last { Vec::new() } else { frozen };
             notes.keeps_rows &= !request.discard || others_keep_rows;
         }

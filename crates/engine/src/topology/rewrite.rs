@@ -1,23 +1,29 @@
 //! Transitions for changes that affect a whole Doris table: a rewrite, which copies it into a new table inside Doris,
-//! and the rename of a merged table's key column.
+//! and the rename or drop of a merged table's column.
 //!
 //! One shard runs such a step. The other shards of its table are held meanwhile, and run no steps.
 
+use std::collections::BTreeSet;
+
+use millstream_doris_sink::Mode;
+
 use super::names::rebuild_name;
-use super::{Barrier, Context, Destination, DestinationState, Policy, Topology};
+use super::{Barrier, CaptureState, Context, Destination, DestinationState, Policy, SourceTable, Topology};
 use crate::checkpoint::{Altering, Step, TableUpdate, TableWrite};
 use crate::checkpoint::{Leftover, Trigger};
 use crate::delivery::TargetNo;
 use crate::error::RunError;
 use crate::name::QualifiedName;
 use crate::notice::{Notice, NoticeKind};
+use crate::schema::hidden::has_column_name;
 
-const RENAME: &str = "the rename of a key column in all shards";
+const RENAME: &str = "a change of a column in all shards";
 
 impl Destination {
     pub(super) fn is_exclusive(&self) -> bool {
+        let step = self.altering().and_then(Altering::step);
         self.shard.is_some()
-            && matches!(self.altering().and_then(Altering::step), Some(Step::Rewrite { .. } | Step::Rename { .. }))
+            && matches!(step, Some(Step::Rewrite { .. } | Step::Rename { .. } | Step::SaveRest(_) | Step::Drop { .. }))
     }
 
     /// The new table into which a running rewrite copies the rows.
@@ -43,6 +49,9 @@ impl Topology {
     pub(super) fn reindex_shards(&mut self, name: &QualifiedName) {
         let Some(source) = self.sources.get(name) else { return };
         self.aliased.extend(source.notes.aliases().map(|(sink, _)| sink.clone()));
+        let has_dropped = |sink| source.notes.shard(sink).is_some() && !source.notes.dropped_columns(sink).is_empty();
+        self.aliased
+            .extend(source.notes.targets.iter().map(|(sink, _)| sink).filter(|sink| has_dropped(sink)).cloned());
         for no in &source.targets {
             if self.destination(*no).is_ok_and(Destination::is_exclusive) {
                 self.exclusive.insert(*no);
@@ -55,10 +64,11 @@ impl Topology {
     /// Holds the loads of the other shards while one shard has exclusive access. Runs after every event. The hold is
     /// not stored, because a restart derives it from the stored step.
     pub(super) fn hold_other_shards(&mut self) -> Result<(), RunError> {
-        self.aliased = self.aliased.iter().filter(|table| !self.agreed_renames(table).is_empty()).cloned().collect();
         if !self.started {
             return Ok(());
         }
+        let is_agreed = |table| !self.agreed_renames(table).is_empty() || !self.agreed_drops(table).is_empty();
+        self.aliased = self.aliased.iter().filter(|table| is_agreed(table)).cloned().collect();
 
         for no in Vec::from_iter(self.exclusive.iter().copied()) {
             let open =
@@ -132,7 +142,29 @@ impl Topology {
         if !first.is_empty() && all.all(|other| other == first) { first } else { Vec::new() }
     }
 
-    /// The merged tables whose key columns get their new names at the next barrier.
+    /// The columns of a merged upsert table that some shards have dropped or renamed, and that no shard has any more.
+    fn agreed_drops(&self, table: &QualifiedName) -> Vec<String> {
+        let mut sources = Vec::new();
+        let mut dropped = BTreeSet::new();
+        for (no, shard) in self.shards_of(table) {
+            let Ok(source) = self.source_of(no).and_then(|name| self.source(name)) else { return Vec::new() };
+            if shard.is_quarantined() || shard.mode.is_history() || source.notes.awaits_choice {
+                return Vec::new();
+            }
+            dropped.extend(source.notes.dropped_columns(table));
+            sources.push(source);
+        }
+
+        let has = |source: &SourceTable, name: &str| {
+            let CaptureState::Captured { schema, .. } = &source.state else { return true };
+            schema.columns.iter().any(|column| column.name.to_lowercase() == name.to_lowercase())
+                || has_column_name(name, &source.notes.kept_computed)
+                || source.notes.target(table).aliases.iter().any(|alias| alias.stored == name)
+        };
+        dropped.into_iter().filter(|name| !sources.iter().any(|source| has(source, name))).collect()
+    }
+
+    /// The merged tables whose columns are renamed or dropped at the next barrier.
     pub(crate) fn renamable(&self) -> impl Iterator<Item = &QualifiedName> {
         self.aliased.iter().filter(|table| self.is_renamable(table))
     }
@@ -171,12 +203,21 @@ impl Topology {
             return Ok(());
         }
 
-        let mut steps = self.agreed_renames(&table);
+        let renames = self.agreed_renames(&table);
+        let dropped = self.agreed_drops(&table);
+        let mut steps = Vec::from_iter((!dropped.is_empty()).then(|| Step::SaveRest(dropped.clone())));
+        steps.extend(dropped.iter().map(|name| Step::Drop { name: name.clone() }));
+        steps.extend(renames.iter().cloned());
+
         let mut updates = Vec::new();
         let members = Vec::from_iter(self.shards_of(&table).map(|(no, _)| (no, (context.committed)(no))));
         for (no, state) in &members {
             let name = self.source_of(*no)?.clone();
-            self.source_mut(&name)?.notes.target_mut(&table).aliases.clear();
+            let notes = self.source_mut(&name)?.notes.target_mut(&table);
+            notes.kept.of_mut(Mode::Upsert).retain(|kept| !dropped.contains(kept));
+            if !renames.is_empty() {
+                notes.aliases.clear();
+            }
             self.destination_mut(*no)?.alter(core::mem::replace(&mut steps, vec![Step::Adopt]), Trigger::other(RENAME));
             updates.push(self.build_update(&name, [(*no, Some(state.clone()))])?);
         }

@@ -57,7 +57,8 @@ impl Destination {
 
     /// Whether this is a shard whose refill is scheduled but has not loaded any rows yet.
     pub(crate) fn awaits_refill(&self) -> bool {
-        self.is_replaced() && self.altering().is_some_and(|change| matches!(*change.steps, [Step::Adopt | Step::Reset]))
+        let begins_refill = |steps: &[Step]| matches!(steps, [first @ .., Step::Adopt | Step::Reset] if first.iter().all(Step::is_rescue));
+        self.is_replaced() && self.altering().is_some_and(|change| begins_refill(&change.steps))
     }
 }
 

@@ -72,7 +72,8 @@ impl Topology {
         }
 
         let state = TargetState { ahead: plan.state.ahead, ..TargetState::default() };
-        Ok(TargetPlan { steps: vec![Step::Create], reread: true, sweep: None, state, ..plan })
+        let steps = [Step::Create].into_iter().chain(plan.steps.into_iter().filter(Step::is_rescue)).collect();
+        Ok(TargetPlan { steps, reread: true, sweep: None, state, ..plan })
     }
 
     /// Starts the sweep, once the refill is committed.

@@ -420,6 +420,8 @@ fn a_removal_is_stored_once_delays_a_successor_and_never_hits_a_captured_table()
         heir: None,
         dated: String::new(),
         copied: None,
+        dropped_at: None,
+        delayed_until: None,
     };
     let mut bench = Bench::in_state("open");
     bench.apply(TableEvent::RemovalsPlanned(vec![removal.clone(), removal]));

@@ -1,6 +1,5 @@
-//! Tracks rows that exist only in Doris because of a setting: rows that are older than the pipeline (`on_existing`),
-//! and rows of dropped partitions (`drops`). They are recognized by their sequence numbers, which are lower than those
-//! of all later changes.
+//! Tracks the rows that are older than the pipeline (`on_existing`). Their sequence numbers are lower than those of all
+//! rows that it has written.
 
 use crate::config::Config;
 use crate::config::on_existing::ExistingRows;

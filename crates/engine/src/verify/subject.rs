@@ -15,7 +15,6 @@ use crate::dispatch::{Dispatcher, TableVersion};
 use crate::key::Collations;
 use crate::merge::GroupId;
 use crate::name::QualifiedName;
-use crate::schema::partitions::{PartitionColumn, Span};
 use crate::sink::batch::attached_target::{AttachedTarget, Writer};
 use crate::sink::index::TargetIndex;
 use crate::sink::mapping::RowMapping;
@@ -122,8 +121,6 @@ pub(crate) struct Subject {
     pub(crate) gap: Option<u64>,
     /// What earlier comparisons have left open.
     pub(crate) comparison: Comparison,
-    /// Where the rows of its dropped partitions are, if that is known.
-    pub(crate) kept_spans: Option<(PartitionColumn, Vec<Span>)>,
 }
 
 impl Subject {
@@ -167,8 +164,6 @@ impl Subject {
 
         let topology = dispatcher.topology();
         let notes = topology.target_notes(target.no).ok();
-        let table_notes = topology.source_of(target.no).and_then(|name| topology.source(name)).ok().map(|it| &it.notes);
-        let partitions = table_notes.filter(|it| it.keeps_rows).and_then(|it| it.partitions.as_ref());
         match (dispatcher.table(target.source), &target.writer) {
             (Some(table), Writer::Doris { plan, encoder, .. }) if dispatcher.is_steady(target) => Ok(Self {
                 encoder: encoder.clone(),
@@ -185,9 +180,6 @@ impl Subject {
                 collations: stream.collations.clone(),
                 gap: notes.and_then(|notes| notes.gap).map(|gap| gap.id),
                 comparison: notes.map(|notes| notes.comparison.clone()).unwrap_or_default(),
-                kept_spans: partitions
-                    .and_then(|it| it.removed())
-                    .map(|(column, spans)| (column.clone(), spans.to_vec())),
             }),
             _ => Err(Halt::Away("the table is being altered, or replication has not reached it yet".to_owned())),
         }
@@ -207,6 +199,11 @@ impl Subject {
     }
 
     pub(crate) fn kept_up_to(&self, stream: &Stream<'_>) -> Option<i64> {
-        stream.dispatcher.topology().source(&QualifiedName::of(&self.table.schema)).ok()?.notes.kept_up_to()
+        let topology = stream.dispatcher.topology();
+        // Any row may be one of a dropped partition that has yet to leave.
+        if topology.target_notes(self.no).is_ok_and(|notes| notes.missed_drop().is_some()) {
+            return Some(i64::MAX - 1);
+        }
+        topology.source(&QualifiedName::of(&self.table.schema)).ok()?.notes.kept_up_to()
     }
 }

@@ -3,6 +3,7 @@
 use super::ddl::{WrittenType, written_type};
 use super::lex::Token;
 use super::parse::Parser;
+use super::query::{Select, select};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Expr {
@@ -30,6 +31,8 @@ pub(crate) enum Expr {
     Negative(Box<Self>),
     IsNull(Box<Self>),
     In(Box<Self>, Vec<Self>),
+    /// `IN` with a subquery that refers to no outer column.
+    InSelect(Box<Self>, Box<Select>),
     Like(Box<Self>, Box<Self>),
 }
 
@@ -49,6 +52,7 @@ impl Expr {
             }
             Self::Call(_, list) => list.iter().for_each(|e| e.columns(out)),
             Self::Cast(inner, _) | Self::Not(inner) | Self::Negative(inner) | Self::IsNull(inner) => inner.columns(out),
+            Self::InSelect(inner, _) => inner.columns(out),
             Self::In(inner, list) => {
                 inner.columns(out);
                 list.iter().for_each(|e| e.columns(out));
@@ -103,7 +107,9 @@ fn test(p: &mut Parser, left: &Expr) -> Result<Option<Expr>, String> {
     let tested = if p.word("IN") {
         p.expect_symbol("(")?;
         if p.word("SELECT") {
-            return Err("the simulator does not look into other tables for IN".into());
+            let subquery = select(p)?;
+            p.expect_symbol(")")?;
+            return Ok(Some(Expr::InSelect(of(), Box::new(subquery)).not(not)));
         }
         let mut values = vec![expression(p)?];
         while p.symbol(",") {

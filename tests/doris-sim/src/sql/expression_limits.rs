@@ -47,6 +47,7 @@ fn children(expr: &Expr) -> Vec<&Expr> {
     match expr {
         Expr::Call(_, arguments) => arguments.iter().collect(),
         Expr::Cast(inner, _) | Expr::Not(inner) | Expr::Negative(inner) | Expr::IsNull(inner) => vec![inner],
+        Expr::InSelect(inner, _) => vec![inner],
         Expr::In(inner, list) => [&**inner].into_iter().chain(list).collect(),
         Expr::Binary(_, left, right) | Expr::Like(left, right) => vec![left, right],
         _ => Vec::new(),

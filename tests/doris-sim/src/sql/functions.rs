@@ -20,6 +20,8 @@ pub(super) enum Function {
     Coalesce,
     If,
     SecondsAdd,
+    /// The number that this function takes from a date.
+    DatePart(&'static str),
     Substr,
     Conv,
     Lower,
@@ -38,6 +40,8 @@ pub(super) enum Function {
 }
 
 const TEXT: ColType = ColType::Varchar(VARCHAR_MAX);
+const DATE_PARTS: [&str; 9] =
+    ["year", "quarter", "month", "day", "dayofmonth", "dayofweek", "dayofyear", "weekday", "hour"];
 /// The seed of Doris' `murmur_hash3_32`.
 const MURMUR_SEED: u32 = 104_729;
 
@@ -62,6 +66,9 @@ pub(super) fn function(name: &str, arguments: &[Bound]) -> Option<(Function, Col
         ("if", [_, a, b]) if whole(a.ty) && whole(b.ty) => (Function::If, ColType::BigInt),
         ("seconds_add", [time, seconds]) if matches!(time.ty, ColType::DateTime(_)) && whole(seconds.ty) => {
             (Function::SecondsAdd, time.ty)
+        }
+        (_, [time]) if DATE_PARTS.contains(&name) && matches!(time.ty, ColType::Date | ColType::DateTime(_)) => {
+            (Function::DatePart(DATE_PARTS.into_iter().find(|part| *part == name)?), ColType::SmallInt)
         }
         ("substr" | "substring", [_, _] | [_, _, _]) => (Function::Substr, TEXT),
         ("conv", [_, _, _]) => (Function::Conv, TEXT),
@@ -117,6 +124,7 @@ impl Function {
         Some(match self {
             Self::Coalesce | Self::ConcatWs | Self::If => return None,
             Self::SecondsAdd => seconds_add(&text(&of[0])?, number(&of[1])?.try_into().ok()?)?.into(),
+            Self::DatePart(part) => date_part(part, &text(&of[0])?)?.to_string().into(),
             Self::Repeat => first.repeat(usize::try_from(number(&of[1])?).unwrap_or(0)),
             Self::Md5 => hex(&Md5::digest(first)),
             Self::Concat => of.iter().flatten().map(|v| &**v).collect::<Vec<_>>().concat(),
@@ -187,6 +195,26 @@ fn seconds_add(time: &str, seconds: i64) -> Option<String> {
         clock / 60 % 60,
         clock % 60
     ))
+}
+
+fn date_part(part: &str, time: &str) -> Option<i64> {
+    let field = |at: core::ops::Range<usize>| time.get(at)?.parse::<i64>().ok();
+    let year = field(0..4)?;
+    let month = field(5..7)?;
+    let day = field(8..10)?;
+    let days = days_from_civil(year, month, day);
+
+    Some(match part {
+        "year" => year,
+        "quarter" => (month + 2) / 3,
+        "month" => month,
+        // 1970 began on a Thursday.
+        "dayofweek" => (days + 4).rem_euclid(7) + 1,
+        "weekday" => (days + 3).rem_euclid(7),
+        "dayofyear" => days - days_from_civil(year, 1, 1) + 1,
+        "hour" => field(11..13).unwrap_or(0),
+        _ => day,
+    })
 }
 
 /// `from` counts characters from 1, or from the end if negative.

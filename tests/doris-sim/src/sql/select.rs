@@ -83,6 +83,14 @@ pub(super) fn run(shared: &Shared, session: &Session, s: &Select) -> Result<Outc
     })
 }
 
+/// The values of a subquery with one column.
+pub(super) fn one_column(shared: &Shared, session: &Session, s: &Select) -> Result<Vec<Option<Vec<u8>>>, Fail> {
+    match read(shared, session, s)? {
+        Selected::Rows(columns, rows) if columns.len() == 1 => Ok(rows.into_iter().flatten().collect()),
+        _ => Err(detail("the simulator knows IN only for a subquery with one computed column")),
+    }
+}
+
 /// EXPLAIN always fails: with the query's own error, or because plans are not simulated.
 pub(super) fn explain(shared: &Shared, session: &Session, s: &Select) -> Fail {
     match read(shared, session, s) {

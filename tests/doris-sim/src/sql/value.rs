@@ -4,6 +4,7 @@
 
 use super::ddl::Types;
 use super::errors::{Planner, sql_error};
+use super::exec::detail;
 use super::expr::Expr;
 use super::floats::FloatFormat;
 use super::functions::{Function, aggregate, function};
@@ -170,6 +171,14 @@ impl Scope<'_> {
             Expr::Not(inner) => boolean(Node::Not(Box::new(self.bind(inner)?))),
             Expr::IsNull(inner) => boolean(Node::IsNull(Box::new(self.bind(inner)?))),
             Expr::Like(text, pattern) => boolean(Node::Like(Box::new(self.bind(text)?), Box::new(self.bind(pattern)?))),
+            Expr::InSelect(inner, subquery) => {
+                let inner = self.bind(inner)?;
+                let values = super::select::one_column(self.shared, self.session, subquery)?;
+                let key = |value: Option<Vec<u8>>| ordered(&inner.ty, &value?);
+                let keys = values.into_iter().map(key).collect::<Option<_>>();
+                let keys = keys.ok_or_else(|| detail("the simulator does not know IN with NULL or another type"))?;
+                boolean(Node::Among(inner.ty, Box::new(inner), keys))
+            }
             Expr::In(inner, values) => {
                 let each: Vec<_> = values.iter().map(|it| self.compare("=", inner, it)).collect::<Result<_, _>>()?;
                 let among = as_set(&each);
@@ -482,6 +491,7 @@ fn plain(scope: &Scope<'_>, e: &Expr) -> String {
         Expr::Not(inner) => format!("( not {})", plain(scope, inner)),
         Expr::Negative(inner) => format!("-{}", plain(scope, inner)),
         Expr::IsNull(inner) => format!("{} IS NULL", plain(scope, inner)),
+        Expr::InSelect(inner, _) => format!("{} IN (subquery)", plain(scope, inner)),
         Expr::In(inner, list) => {
             let list: Vec<_> = list.iter().map(|e| plain(scope, e)).collect();
             format!("{} IN ({})", plain(scope, inner), list.join(", "))

@@ -46,6 +46,7 @@ mod recent_events;
 mod reordering;
 mod rest;
 mod restarts;
+mod rotation;
 mod run;
 mod schema_changes;
 pub(crate) mod settings;

@@ -14,7 +14,7 @@ const OPERATED: &str = "config=random,source=mariadb-10.11,image=FULL,compress=O
 /// The settings from `delivery` on are keys that `init` omits, so they have no effect.
 const INIT: &str = "config=init,source=mysql-9.6,image=FULL,compress=OFF,zone=+08:00,doris=4.0,decoupled=no,\
     be=redirected,parking=off,state=file,password=file,keyless=mirror,interval=auto,bad_values=null,retry=1s,verify=2s,\
-    switchovers=yes,delivery=exactly-once,format=auto,compression=none,drops=keep,memory=128MiB,threads=2,load=64MiB,\
+    switchovers=yes,delivery=exactly-once,format=auto,compression=none,drops=move,memory=128MiB,threads=2,load=64MiB,\
     bulk=0,concurrency=default,chunk=50,rate=0,max_delay=60s,on_purged=stop";
 
 fn assert_passes(seed: u64, settings: &'static str, reaches: &'static [&'static str]) {

@@ -22,7 +22,7 @@ use super::settings::Settings;
 use super::source::Source;
 use super::table::{self, DATABASE, Table};
 use super::trace::{MIRROR_LOADS, Trace, UPSERT_INTERVENTIONS};
-use super::{Failure, Mix, cascades, reordering, rest, workload};
+use super::{Failure, Mix, cascades, reordering, rest, rotation, workload};
 use millstream_tests::object_store::Store;
 
 const EVENTS_PER_ROUND: usize = 12;
@@ -37,6 +37,7 @@ pub(super) struct Run<'r> {
     pub(super) heartbeat: Heartbeat,
     pub(super) passwords: Passwords,
     pub(super) recent_events: RecentEvents,
+    pub(super) rotation: rotation::Rotation,
     pub(super) settings: &'r Settings,
     pub(super) rig: Rig,
     pub(super) hosts: &'r Hosts,
@@ -97,6 +98,7 @@ pub(super) fn run(plan: &Plan) -> Result<(), Failure> {
     source.run(&format!("INSERT INTO {ASIDE}.throttle VALUES (NOW())"));
     workload::create_missing(&mut tables, &mut source, &mut rng);
     cascades::create(&mut source, &settings);
+    rotation::create(&mut source);
     let mut run = Run::new(&hosts, rig, (&settings, seed), &tables, &trace);
     hosts.prepare_standby();
     let result = rest::wait_for_start(&mut run).and_then(|()| {
@@ -184,6 +186,7 @@ impl<'r> Run<'r> {
             resynced,
             accepted: BTreeSet::new(),
             recent_events: RecentEvents::default(),
+            rotation: rotation::Rotation::default(),
             verifications,
         }
     }

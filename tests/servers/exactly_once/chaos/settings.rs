@@ -23,7 +23,7 @@ pub(super) const CHOICES: &[(&str, &[&str])] = &[
     ("state", &["file", "file", "s3"]),
     ("delivery", &["exactly-once", "exactly-once", "label"]),
     ("format", &["auto", "auto", "json"]),
-    ("drops", &["keep", "keep", "follow"]),
+    ("drops", &["move", "keep", "follow"]),
     ("memory", &["16MiB", "128MiB"]),
     ("interval", &["200ms", "500ms", "1s", "auto"]),
     ("load", &["64MiB", "64KiB"]),
@@ -125,7 +125,7 @@ impl Settings {
 
     pub(super) fn reloads(&self) -> &'static str {
         // With `drops = "follow"`, the old rows of an upsert target are removed anyway.
-        if self.is_init() || self.get("drops") == "keep" { "replace" } else { "keep" }
+        if self.is_init() || self.get("drops") != "follow" { "replace" } else { "keep" }
     }
 
     pub(super) fn server(&self) -> ServerOptions {
@@ -232,6 +232,7 @@ dir = "state"
         let verify = format!("[verify]\nevery = \"{period}\"\nrows_per_second = {rate}\n");
         config = config.replace("[state]\n", &format!("{verify}[state]\n"));
         config.push_str(&super::cascades::route());
+        config.push_str(&super::rotation::route());
         for table in tables {
             for target in &table.targets {
                 let to = target.name.trim_end_matches("_ms_history");

@@ -12,11 +12,13 @@ pub(super) struct Source<'r> {
     hosts: &'r Hosts,
     pub(super) trace: &'r Trace,
     session: Option<Session>,
+    /// How many partitions the rotated table has dropped.
+    pub(super) rotations: u32,
 }
 
 impl<'r> Source<'r> {
     pub(super) const fn new(hosts: &'r Hosts, trace: &'r Trace) -> Self {
-        Self { hosts, trace, session: None }
+        Self { hosts, trace, session: None, rotations: 0 }
     }
 
     /// An error ends the session, which rolls back its transaction and resets its variables.

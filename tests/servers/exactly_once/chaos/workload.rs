@@ -53,9 +53,11 @@ pub(super) fn round(tables: &mut [Table], source: &mut Source<'_>, settings: &Se
             }
             _ => {}
         }
+        let mut others = rng.fork();
         if cascades {
-            super::cascades::write(source, &mut rng.fork());
+            super::cascades::write(source, &mut others);
         }
+        super::rotation::write(source, &mut others);
         if restart_at == Some(step) {
             source.restart();
         }

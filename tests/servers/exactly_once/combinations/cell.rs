@@ -56,7 +56,8 @@ pub(super) struct Settings {
     pub(super) shard_prefix: &'static str,
     /// The suffix of the source column names that the filter, the mask and the partitioning refer to.
     pub(super) input_suffix: &'static str,
-    pub(super) follows_drops: bool,
+    /// The value of `drops`, unless it is the default.
+    pub(super) drops: Option<&'static str>,
     /// `exclude = ["note"]`.
     pub(super) excludes: bool,
     /// Whether a section decides about the copies of the test case's table.
@@ -118,7 +119,7 @@ impl Cell {
             mask_tail: 4,
             shard_prefix: "",
             input_suffix: "",
-            follows_drops: false,
+            drops: None,
             excludes: false,
             decides_copies: false,
             computes: false,

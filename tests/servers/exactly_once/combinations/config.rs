@@ -120,7 +120,7 @@ fn sections(shared: &Shared, cell: &Cell) -> String {
     let table = lines(&[
         (shared.has_late_tables || is_renamed_unseen, "inherit = false"),
         (cell.has(Feature::MyIsam), "allow_read_lock = true"),
-        (settings.follows_drops, "drops = \"follow\""),
+        (settings.drops.is_some(), &format!("drops = \"{}\"", settings.drops.unwrap_or_default())),
         (settings.excludes, "exclude = [\"note\"]"),
         (settings.is_keyed_by_uid, "key = [\"uid\"]"),
     ]);

@@ -28,7 +28,7 @@ pub(super) fn rows(doris: &DorisSim, cell: &Cell) -> BTreeSet<String> {
     // read them.
     let Combination { event, condition, .. } = cell.combination;
     let keeps_partition = event.name.starts_with("drop_partition")
-        && !cell.settings.follows_drops
+        && cell.settings.drops != Some("follow")
         && !condition.is_purged()
         && !matches!(condition, Condition::Snapshot | Condition::Throttled);
     let kept = |row: Row| {
@@ -65,8 +65,24 @@ pub(super) fn loss(doris: &DorisSim, cell: &Cell, before: &BTreeSet<String>) -> 
     before.difference(&rows(doris, cell)).next().filter(|_| !is_removed).map(|row| format!("a kept row is lost: {row}"))
 }
 
+/// Reports a row of a dropped partition that the dropped table has twice.
+fn moved_twice(doris: &DorisSim, cell: &Cell) -> Option<String> {
+    if !cell.combination.event.name.starts_with("drop_partition") {
+        return None;
+    }
+
+    let rows = oracle::read(doris, &format!("{}_ms_dropped", cell.targets().first()?.name))?;
+    let mut seen = BTreeSet::new();
+    let again = rows.iter().find(|row| !seen.insert((row.get("uid"), row.get("id"), row.get("_ms_shard"))))?;
+    Some(format!("uid {} was moved twice", again["uid"]))
+}
+
 /// Reports a change around the rebuild of a healthy history that is not in exactly one of it and its dated tables.
 pub(super) fn miscounted(doris: &DorisSim, cell: &Cell) -> Option<String> {
+    if let Some(fault) = moved_twice(doris, cell) {
+        return Some(fault);
+    }
+
     let Combination { event, condition, .. } = cell.combination;
     let is_healthy = matches!(condition, Condition::Live | Condition::Stopped | Condition::Resynced)
         && ["resync_rebuild", "resync_all_rebuild", "add_column", "widen_key", "rename_column", "kill", "wait"]

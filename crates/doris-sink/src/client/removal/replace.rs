@@ -119,6 +119,36 @@ impl Removal<'_> {
         Err(denied)
     }
 
+    /// Drops a table if the account may do that. Returns whether it did.
+    ///
+    /// # Errors
+    /// Fails if the SQL port is unreachable.
+    pub async fn drop_if_allowed(self, database: &str, table: &str) -> Result<bool, SinkError> {
+        match self.try_to_drop(database, table).await {
+            Err(error) if error.is_retryable() => Err(error),
+            result => Ok(result.is_ok()),
+        }
+    }
+
+    /// Drops the table `old`. Without the DROP privilege, the table `new` replaces it, and then gets its own name back.
+    /// If `new` is missing, `old` is taken to be that table.
+    ///
+    /// # Errors
+    /// Fails if an SQL statement fails.
+    pub async fn supersede_table(self, database: &str, old: &str, new: &str) -> Result<(), SinkError> {
+        if self.client.catalog().describe_table(database, old).await?.is_none() {
+            return Ok(());
+        }
+
+        if self.client.catalog().describe_table(database, new).await?.is_some() {
+            if self.drop_if_allowed(database, old).await? {
+                return Ok(());
+            }
+            self.replace(database, old, new, Scope::SingleUse).await?;
+        }
+        self.replace(database, new, old, Scope::SingleUse).await
+    }
+
     async fn try_to_drop(self, database: &str, table: &str) -> Result<(), SinkError> {
         let sql = format!("DROP TABLE IF EXISTS {}", name(database, table));
         let statement = TableStatement { table: format!("{database}.{table}"), sql, scope: Scope::SingleUse };

@@ -80,6 +80,11 @@ impl Removal<'_> {
     pub async fn sweep(self, rows: RowSet<'_>, up_to: i64, stale: StaleRows<'_>) -> Result<u64, SinkError> {
         let table = (rows.database, rows.table);
         let found = self.swept_table(table).await?;
+        if rows.has_condition() {
+            // The work must not grow with the rest of the table.
+            return self.sweep_where(table, &found, up_to, rows.filter().as_deref(), stale).await;
+        }
+
         let mut after = Vec::new();
         let mut total = 0_u64;
         let mut failures = 0_u8;

@@ -83,6 +83,10 @@ impl<'a> RowSet<'a> {
         quote_name(if self.mode.holds_current_rows() { SEQUENCE_COL } else { APPEND_SEQ })
     }
 
+    pub(crate) const fn has_condition(self) -> bool {
+        self.condition.is_some()
+    }
+
     /// The SQL condition that selects these rows, without the `up_to` bound on sequence numbers.
     pub(crate) fn filter(self) -> Option<String> {
         let after = self.after.map(|after| format!("{} > {after}", self.sequence()));

@@ -59,7 +59,16 @@ impl Renewal {
 
     fn converted(&self) -> Result<Value, serde_json::Error> {
         let no_notes = json!({});
-        let notes = notes::convert(self.notes.as_ref().unwrap_or(&no_notes), &self.known_targets()?)?;
+        let targets = self.known_targets()?;
+        let mut notes = notes::convert(self.notes.as_ref().unwrap_or(&no_notes), &targets)?;
+
+        // The upsert targets of a dropped table have kept its rows.
+        if self.gone
+            && targets.iter().any(KnownTarget::may_be_upsert)
+            && let Some(notes) = notes.as_object_mut().filter(|notes| !notes.contains_key("renamed_to"))
+        {
+            notes.insert("awaits_choice".to_owned(), true.into());
+        }
 
         // A truncation during a rebuild stored the name of the rebuild's table instead of the target's.
         let unnamed = self.targets.iter().filter(|[_, table]| self.asked && table.starts_with("ms_new_"));

@@ -12,7 +12,7 @@ use crate::schema::migration::belongs_to;
 type Object = Map<String, Value>;
 
 /// The fields that keep their name and their value.
-const UNCHANGED: [&str; 29] = [
+const UNCHANGED: [&str; 27] = [
     "could_be_mirror",
     "departed",
     "excluded",
@@ -31,13 +31,11 @@ const UNCHANGED: [&str; 29] = [
     "marked_at",
     "mismatch",
     "old_tables",
-    "partitions",
     "rebuild_refused",
     "reload_tables",
     "reloaded_at",
     "renamed_to",
     "renames",
-    "reuses_partition",
     "shaped",
     "since",
     "superseded",
@@ -135,6 +133,12 @@ pub(super) struct KnownTarget {
     pub(super) name: Name,
     pub(super) no: Option<u32>,
     pub(super) mode: Option<String>,
+}
+
+impl KnownTarget {
+    pub(super) fn may_be_upsert(&self) -> bool {
+        self.mode.as_deref() != Some("append")
+    }
 }
 
 /// The new records, by Doris table.
@@ -325,6 +329,12 @@ pub(super) fn convert(stored: &Value, targets: &[KnownTarget]) -> Result<Value, 
     for field in UNCHANGED {
         new.insert(field.to_owned(), stored.get(field).cloned().unwrap_or_default());
     }
+    let has_columns = |it: &PerTarget| it.kept.upsert.iter().any(|name| name != "_ms_deleted_at");
+    let is_upsert = |it: &&PerTarget| targets.iter().any(|known| known.name == it.target && known.may_be_upsert());
+    // Without a statement, kept rows are those from before the pipeline, which no choice concerns.
+    let has_dropped_rows = new.get("keeps_rows") == Some(&true.into()) && old.last.is_some();
+    let keeps_data = has_dropped_rows || old.per_target.iter().filter(is_upsert).any(has_columns);
+    new.insert("awaits_choice".to_owned(), keeps_data.into());
     new.insert("targets".to_owned(), json!(Vec::from_iter(records.0)));
     new.insert("was_altered".to_owned(), old.last.is_some().into());
 

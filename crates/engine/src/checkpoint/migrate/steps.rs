@@ -29,6 +29,8 @@ pub(crate) enum UpgradeStep {
     AdoptZone,
     /// The columns in `ms_errors` count as accepted, and their wide decimals are read again.
     AcceptBadValues,
+    /// No table's partitions are known. The main loop reads them.
+    ReadPartitions,
 }
 
 impl UpgradeStep {
@@ -42,6 +44,7 @@ impl UpgradeStep {
             Self::StoreBinary => "upgrade/store_binary",
             Self::AdoptZone => "upgrade/adopt_zone",
             Self::AcceptBadValues => "upgrade/accept_bad_values",
+            Self::ReadPartitions => "upgrade/read_partitions",
         }
     }
 }
@@ -67,7 +70,7 @@ pub(super) fn list(values: &mut Values) {
     }
 
     use UpgradeStep as S;
-    for step in [S::ConvertVerification, S::NoteClearText, S::StoreBinary, S::AcceptBadValues] {
+    for step in [S::ConvertVerification, S::NoteClearText, S::StoreBinary, S::AcceptBadValues, S::ReadPartitions] {
         values.set(step.key(), &true.into());
     }
 }

@@ -27,7 +27,7 @@ impl TableNotes {
 
         let parts = [
             listed("its targets keep columns that were dropped in the source or replaced", &Vec::from_iter(kept)),
-            listed("old tables kept after a rebuild, which you can drop unless you need what only they have", &old),
+            listed("dated tables, which you can drop unless you need what only they have", &old),
             self.keeps_rows.then(|| {
                 "its targets keep rows that are not in the source (dropped partitions, sink.on_existing)".to_owned()
             }),

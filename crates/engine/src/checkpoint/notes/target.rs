@@ -6,13 +6,16 @@ use millstream_doris_sink::Mode;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::comparison::Comparison;
+use super::drops::DroppedRows;
 use super::missing::MissingValues;
+use crate::checkpoint::Marker;
 use crate::checkpoint::history_faults::HistoryFaults;
 use crate::checkpoint::is_default;
 use crate::checkpoint::resume::Stop;
 use crate::delivery::TargetNo;
 use crate::name::QualifiedName;
 use crate::schema::hidden::has_column_name;
+use crate::schema::shape::DELETED_AT;
 
 /// The effects of earlier DDL, settings and failures on one Doris table or shard. The record outlasts the target's route.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -42,6 +45,8 @@ pub(crate) struct TargetNotes {
 
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) kept: KeptColumns,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) dropped: Option<DroppedRows>,
     /// Whether an upsert target has rows that were written under earlier settings, until a rebuild or sweep.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) is_outdated: bool,
@@ -110,7 +115,17 @@ impl TargetNotes {
 
     /// Whether a refill must end with a sweep, because the target may have missed changes.
     pub(crate) const fn needs_sweep(&self) -> bool {
-        self.gap.is_some() || self.comparison.difference.is_some()
+        self.gap.is_some() || self.comparison.difference.is_some() || self.missed_drop().is_some()
+    }
+
+    /// The drop whose rows only a comparison of keys can find.
+    pub(crate) const fn missed_drop(&self) -> Option<&Marker> {
+        if let Some(DroppedRows { marker, is_pending: false }) = &self.dropped { Some(marker) } else { None }
+    }
+
+    /// Whether the table may have marked rows, although its settings give it no column for that.
+    pub(crate) fn has_marks(&self) -> bool {
+        self.kept.upsert.iter().any(|name| name == DELETED_AT)
     }
 
     pub(crate) fn add_gap(&mut self, cause: GapCause, found_at: i64) {
@@ -125,6 +140,7 @@ impl TargetNotes {
     /// Forgets what was recorded about the earlier rows, after a sweep, a swap or a truncation.
     pub(crate) fn rows_replaced(&mut self) {
         self.former_shards.clear();
+        self.dropped.take_if(|dropped| !dropped.is_pending);
         self.is_outdated = false;
         self.is_unmasked = false;
         self.has_earlier_shard_rows = false;

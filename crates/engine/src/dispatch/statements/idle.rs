@@ -43,6 +43,7 @@ impl Dispatcher {
                     follow: follow.clone(),
                     what: String::new(),
                     statement: text.to_owned(),
+                    partitions: None,
                 }),
                 None => {}
             }

@@ -182,12 +182,7 @@ impl Driver<'_> {
     /// Takes the results of the tasks that the loop does not await, and starts those that are due.
     pub(super) fn advance_tasks(&mut self, now: Instant) -> Result<(), RunError> {
         self.core.copy_comments(now)?;
-        // Only the comparison of Doris tables needs the partitions.
-        if self.core.preparer.client.is_some()
-            && let Some(event) = self.core.partitions.advance(now)
-        {
-            self.core.apply(event)?;
-        }
+        self.core.track_drops(now)?;
 
         if let Some(client) = &self.core.preparer.client {
             self.core.background.clear_text.tick(

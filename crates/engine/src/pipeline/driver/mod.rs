@@ -37,6 +37,7 @@ use crate::failpoint::{Hooks, Point, Subject};
 use crate::key::Collations;
 use crate::metrics::Report;
 use crate::mutants::Rules;
+use crate::name::QualifiedName;
 use crate::pipeline::tables::add_table::TablePreparer;
 use ending::incomplete;
 use loads::deliver;
@@ -209,6 +210,8 @@ pub(crate) struct Driver<'r> {
     remnants: remnants::RemnantWatch,
     missing: missing::MissingWatch,
     old_forms_listed: Option<Instant>,
+    /// The tables that `status` last listed as waiting for a choice of `drops`.
+    undecided_drops: Vec<QualifiedName>,
     watermarks: WatermarkTracker,
     cascades: cascades::CascadeState,
     /// Whether the stream is paused until all loads are committed, so that a table can be changed. During the pause, no
@@ -317,6 +320,7 @@ impl<'r> Driver<'r> {
             remnants: remnants::RemnantWatch::default(),
             missing: missing::MissingWatch::default(),
             old_forms_listed: None,
+            undecided_drops: Vec::new(),
             pausing: false,
         }
     }
@@ -462,7 +466,7 @@ impl Driver<'_> {
         self.core.apply_comparisons()?;
         self.apply_accepted()?;
         self.raise_start_doubts()?;
-        self.core.partitions.request_at_start(&self.core.dispatcher);
+        self.core.request_partitions()?;
         Tracking::of(self).update_watermarks(Instant::now());
         self.report_tables(Instant::now())?;
         self.core.session.board.enter(Phase::Running, None);

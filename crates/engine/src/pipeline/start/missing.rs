@@ -4,6 +4,7 @@
 
 use super::identify::Known;
 use super::layout::Layout;
+use crate::checkpoint::first_number;
 use crate::error::RunError;
 use crate::name::QualifiedName;
 use crate::pipeline::tables::departures::{Departure, Fate};
@@ -22,10 +23,16 @@ pub(super) async fn remove_rows(
     let topology = layout.executor.topology();
     let mut new_tables = layout.survey.plan.appeared.clone();
     new_tables.retain(|name| !topology.is_idle(name));
-    let Departure { removals, empties } =
-        Departure::plan(&known.config, known.facts.case, topology, table, Fate::Unknown(&new_tables), |_, target| {
-            layout.last_loads.of(target)
-        });
+    let sequence = first_number(layout.era);
+    let Departure { removals, empties } = Departure::plan(
+        &known.config,
+        known.facts.case,
+        topology,
+        table,
+        Fate::Unknown(&new_tables),
+        sequence,
+        |_, target| layout.last_loads.of(target),
+    );
     if removals.is_empty() {
         return Ok(false);
     }

@@ -34,7 +34,10 @@ enum Place {
 /// All stored positions that are transaction boundaries.
 pub(super) fn offsets(of: &mut Relocation) -> impl Iterator<Item = &mut SourceOffset> {
     let targets = of.targets.values_mut().filter_map(|state| state.ahead.as_mut()).map(|ahead| &mut ahead.passed);
-    let tables = of.notes.values_mut().filter_map(|notes| notes.since.as_mut());
+    let tables = of.notes.values_mut().flat_map(|notes| {
+        let partitions = notes.partitions.as_mut().and_then(|partitions| partitions.at.as_mut());
+        notes.since.as_mut().into_iter().chain(partitions)
+    });
     [&mut of.stream.passed].into_iter().chain(&mut of.xa.read_from).chain(targets).chain(tables)
 }
 
@@ -48,6 +51,11 @@ fn partial_starts(of: &mut Relocation) -> impl Iterator<Item = &mut Position> {
 fn forget_passed_schemas(of: &mut Relocation) {
     for notes in of.notes.values_mut() {
         notes.since.take_if(|since| of.stream.passed.is_superset(since));
+        if let Some(partitions) = &mut notes.partitions
+            && partitions.at.take().is_some_and(|at| !of.stream.passed.is_superset(&at))
+        {
+            partitions.lose_track();
+        }
     }
 }
 

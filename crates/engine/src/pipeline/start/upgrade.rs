@@ -8,10 +8,12 @@ use super::identify::Known;
 use super::layout::Layout;
 use crate::checkpoint::migrate::UpgradeStep;
 use crate::checkpoint::migrate::verification::{self, CountedDifference};
-use crate::checkpoint::{DynStore, Found, Remedy};
+use crate::checkpoint::{DynStore, Found, Remedy, first_number};
+use crate::config::Drops;
 use crate::dispatch::verify::QUEUES;
 use crate::error::RunError;
 use crate::offset::{SourceOffset, TargetOffset, XaCheckpoint};
+use crate::pipeline::tables::departures::Departure;
 use crate::planner::StartMode;
 use crate::reason::StopReason;
 use crate::topology::{Compared, ComparedAs, TableEvent};
@@ -64,10 +66,36 @@ pub(super) fn finish(known: &Known, layout: &mut Layout, store: &mut DynStore<'_
     }
     store.finish_step(layout.era, UpgradeStep::AnnounceSchemaChanges)?;
 
+    remove_dropped_tables(known, layout, store)?;
+
     if store.is_due(UpgradeStep::ConvertVerification)? {
         convert_verification(known, &mut layout.executor, store)?;
     }
     Ok(store.finish_step(layout.era, UpgradeStep::ConvertVerification)?)
+}
+
+/// Applies a new choice of `drops` to the tables that were dropped without one.
+fn remove_dropped_tables(known: &Known, layout: &mut Layout, store: &mut DynStore<'_>) -> Result<(), RunError> {
+    let case = known.facts.case;
+    let waiting = layout.survey.pending.detached.iter().filter(|table| table.gone && table.notes.awaits_choice);
+    for name in Vec::from_iter(waiting.map(|table| table.name.clone())) {
+        let topology = layout.executor.topology();
+        let policy = topology.schema_policy(&name);
+        let Some(mut table) = store.detached_table(&name.database, &name.table)? else { continue };
+        if !policy.names_drops || topology.find(&name).is_some() {
+            continue;
+        }
+
+        if policy.drops != Drops::Follow && known.doris.is_some() {
+            let mut removals = Departure::after_choice(&known.config, case, &table, first_number(layout.era));
+            removals.retain(|removal| !topology.is_written(&removal.table, removal.shard.as_deref()));
+            layout.executor.apply(TableEvent::RemovalsPlanned(removals))?;
+        }
+        table.notes.awaits_choice = false;
+        layout.executor.apply(TableEvent::RenewalChanged(Box::new(table)))?;
+        layout.executor.persist(store)?;
+    }
+    Ok(())
 }
 
 fn convert_verification(known: &Known, executor: &mut Executor, store: &mut DynStore<'_>) -> Result<(), RunError> {

@@ -17,6 +17,7 @@ use crate::name::QualifiedName;
 use crate::schema::hidden::has_column_name;
 use crate::sink::doris::claims::Ledger;
 use crate::tasks::{Spec, Tasks};
+use crate::topology::names::dropped_name;
 use crate::topology::{Topology, dated_prefix};
 
 const INTERVAL: Duration = Duration::from_secs(10);
@@ -58,9 +59,10 @@ async fn search(
     let mode = exposure.mode;
     let mut found = Vec::from_iter(search_errors(client, exposure).await?);
 
-    for table in
-        client.catalog().tables(database, &dated_prefix(target)).await?.iter().map(String::as_str).chain([target])
-    {
+    let mut copies = client.catalog().tables(database, &dated_prefix(target)).await?;
+    copies.extend(mode.holds_current_rows().then(|| dropped_name(target)));
+
+    for table in copies.iter().map(String::as_str).chain([target]) {
         let columns =
             client.catalog().describe_table(database, table).await?.map(|table| table.columns).unwrap_or_default();
         let is_old = is_gone || table != target;

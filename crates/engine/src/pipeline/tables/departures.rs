@@ -16,11 +16,21 @@ use crate::pipeline::tables::prepare::reset_freshness;
 use crate::schema::shape::{DELETED_AT, deletion_mark};
 use crate::sink::doris::claims::{History, obstacles};
 use crate::sink::doris::copy::{ROWS_PER_COPY, columns, set_aside};
-use crate::sink::doris::empty::{empty, sweep};
+use crate::sink::doris::dropped::{DroppedRows, obstacle};
+use crate::sink::doris::empty::{drop_older_scratch, empty, give_dated_name, sweep};
 use crate::sink::mapping::shaper::now;
 use crate::sink::removal::{Archive, Reason, grant};
-use crate::topology::names::dated_name;
+use crate::topology::names::{dated_name, scratch_tag, tagged_name};
 use crate::topology::{SourceTable, Topology};
+
+/// For how many seconds another table may take the place of a dropped one, before its target gets a dated name.
+fn successor_time() -> u64 {
+    #[cfg(feature = "mutants")]
+    if let Some(seconds) = std::env::var("MILLSTREAM_SUCCESSOR_TIME").ok().and_then(|text| text.parse().ok()) {
+        return seconds;
+    }
+    86_400
+}
 
 /// Whether a table was dropped or renamed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,6 +57,7 @@ impl Departure {
         topology: &Topology,
         source: &QualifiedName,
         fate: Fate<'_>,
+        sequence: i64,
         last_load: impl Fn(TargetNo, &QualifiedName) -> Option<Label>,
     ) -> Self {
         let notes = topology.source(source).ok().map(SourceTable::current_or_detached_notes);
@@ -76,8 +87,16 @@ impl Departure {
 
         let settings = config.expression_settings(&QualifiedName::new(&source.database, &source.table), case);
         let targets = topology.upserts_of(source).into_iter().filter(|_| matches!(config.sink, Sink::Doris(_)));
-        let targets = targets.filter(|(_, table, shard)| empties || shard.is_some() && moves_within(table));
-        let removals = targets.map(|(no, table, shard)| Removal {
+        let is_reloaded = |table: &QualifiedName, shard: &Option<String>| shard.is_some() && moves_within(table);
+        let policy = topology.schema_policy(source);
+        let is_rescued =
+            !empties && !matches!(fate, Fate::Renamed(_)) && notes.is_some_and(|it| it.drops(policy).is_some());
+        let targets = targets.filter(|(_, table, shard)| empties || is_rescued || is_reloaded(table, shard));
+        let is_scratch = notes.is_some_and(|notes| notes.is_scratch(unix_seconds()));
+
+        let plan = |(no, table, shard): (TargetNo, QualifiedName, Option<String>)| Removal {
+            dropped_at: (is_rescued && !is_reloaded(&table, &shard)).then_some(sequence),
+            delayed_until: (is_rescued && shard.is_none()).then(|| unix_seconds().saturating_add(successor_time())),
             source: source.clone(),
             table: table.clone(),
             shard,
@@ -88,10 +107,42 @@ impl Departure {
             cause,
             empties,
             heir: heir.and_then(|heir| Some((heir.clone(), shard_of(heir, &table)?))),
-            dated: dated_name(&table.table, unix_seconds(), &mut fastrand::Rng::new()),
+            dated: if is_scratch && is_rescued {
+                tagged_name(&table.table, unix_seconds(), &scratch_tag(&table.table))
+            } else {
+                dated_name(&table.table, unix_seconds(), &mut fastrand::Rng::new())
+            },
             copied: None,
-        });
-        Self { removals: removals.collect(), empties }
+        };
+        Self { removals: targets.map(plan).collect(), empties }
+    }
+
+    /// The removals for a table that was dropped before the user chose what becomes of its rows.
+    pub(in crate::pipeline) fn after_choice(
+        config: &Config,
+        case: NameCase,
+        table: &DetachedTable,
+        sequence: i64,
+    ) -> Vec<Removal> {
+        let settings = config.expression_settings(&table.name, case);
+        let upserts = table.detached.iter().filter(|target| target.mode.holds_current_rows());
+        let plan = |sink: &QualifiedName| Removal {
+            source: table.name.clone(),
+            table: sink.clone(),
+            shard: table.notes.shard(sink).map(str::to_owned),
+            last: None,
+            mark: deletion_mark(&settings, now()).unwrap_or_default(),
+            kept_up_to: None,
+            keeps_all: false,
+            cause: RemovalCause::Dropped,
+            empties: false,
+            heir: None,
+            dated: dated_name(&sink.table, unix_seconds(), &mut fastrand::Rng::new()),
+            copied: None,
+            dropped_at: Some(sequence),
+            delayed_until: table.notes.shard(sink).is_none().then(|| unix_seconds().saturating_add(successor_time())),
+        };
+        upserts.map(|target| plan(&target.sink)).collect()
     }
 
     /// Returns the entry for the new name of a renamed shard, and the tables in which it gets the kept rows. Store it before
@@ -161,6 +212,10 @@ pub(in crate::pipeline) async fn advance(
         return Err("the last rows are committed but not visible yet".to_owned());
     }
 
+    if let Some(number) = removal.dropped_at {
+        return Box::pin(rescue(preparer, client, &removal, number)).await.map(|()| None);
+    }
+
     if let Some((heir, _)) = &removal.heir {
         let wanted = [claims.claimant.wants(config, heir, table, Mode::Upsert, History::New)];
         if !obstacles(client, &wanted, |_| false).await.map_err(|e| chain(&e))?.is_empty() {
@@ -185,6 +240,42 @@ pub(in crate::pipeline) async fn advance(
     }
     tracing::info!(%table, shard, "removed the rows of a table that the source no longer has");
     Ok(None)
+}
+
+/// Moves or marks the rows of a dropped shard, or gives the target of a dropped table a dated name.
+async fn rescue(preparer: &TablePreparer, client: &DorisClient, removal: &Removal, number: i64) -> Result<(), String> {
+    let TablePreparer { config, case, .. } = preparer;
+    let Removal { source, table, dated, .. } = removal;
+    let shard = removal.shard.as_deref();
+    let policy = config.table_rules.schema(&source.database, &source.table, *case);
+    let failed = |e: SinkError| chain(&e);
+
+    let found = client.catalog().describe_table(&table.database, &table.table).await.map_err(failed)?;
+    let has_marks = found.iter().flat_map(|found| &found.columns).any(|column| column.name == DELETED_AT);
+    let keeps_deleted = shard.is_some() && has_marks && config.keeps_deleted(source, *case);
+    let drops = if keeps_deleted { Drops::Keep } else { policy.drops };
+    if drops == Drops::Move
+        && !policy.names_drops
+        && let Some(why) = obstacle(client, table).await.map_err(failed)?
+    {
+        return Err(why);
+    }
+
+    if shard.is_none() && drops == Drops::Move {
+        give_dated_name(client, table, dated).await.map_err(failed)?;
+        // If the user has dropped the target, the older table only gets the new name.
+        drop_older_scratch(client, table, dated).await.map_err(failed)?;
+        tracing::info!(%table, dated, "the target of a dropped table has a dated name now");
+        return Ok(());
+    }
+
+    let Some(found) = found else { return Ok(()) };
+    let layout = &config.layout(source, table, *case);
+    let dropped = DroppedRows { client, target: table, layout, drops, number, time: &removal.mark };
+    let rows = dropped.take_out(&found, RowSet::new(table.parts(), Mode::Upsert, shard), None).await.map_err(failed)?;
+    let done = if drops == Drops::Keep { "marked" } else { "moved" };
+    tracing::info!(%table, shard, rows, "{done} the rows of a table that the source no longer has");
+    Ok(())
 }
 
 /// Copies the next part of the rows that only Doris has, and returns the progress. After the last part, removes the rows.

@@ -82,8 +82,11 @@ pub(crate) enum Clause {
 }
 
 impl AlterTable {
-    /// Whether the statement drops, truncates or exchanges a partition.
+    /// Whether the statement drops, truncates or exchanges a partition, or may omit values of a list.
     pub(crate) fn loses_partition(&self) -> bool {
+        if matches!(self.partitions, Some(PartitionChange::Redefines { .. })) {
+            return self.clauses.last() == Some(&Clause::Changes);
+        }
         matches!(
             self.clauses.last(),
             Some(Clause::DropsPartitions | Clause::TruncatesPartitions | Clause::Exchanges(_) | Clause::Extracts(_))

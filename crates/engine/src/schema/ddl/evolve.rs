@@ -54,8 +54,6 @@ pub(crate) struct Evolution {
     pub(crate) copied: bool,
     /// Whether `IGNORE` may have deleted rows, of which Doris then has the only copy.
     pub(crate) may_lose_rows: bool,
-    /// Whether a partition has lost its rows but still exists, so that it can be filled again.
-    pub(crate) reuses_partition: bool,
     /// Whether the statement may have given the table its first hidden hash column.
     pub(crate) may_add_hashes: bool,
 }
@@ -127,7 +125,6 @@ impl Evolution {
             inputs: Inputs::new(),
             copied: false,
             may_lose_rows: false,
-            reuses_partition: rows == Rows::Exchanged,
             may_add_hashes: false,
         }
     }

@@ -440,13 +440,11 @@ impl<'a> Judge<'a> {
     fn follow(&mut self, known: Known<'_>, alter: &AlterTable, resolver: Resolver<'_>) -> Follow {
         // Only options such as ALGORITHM can precede a partition operation.
         match alter.clauses.last() {
-            Some(Clause::DropsPartitions | Clause::Extracts(_)) => return Follow::rows(known, Rows::Dropped),
-            Some(Clause::Exchanges(other)) if self.tables.is_empty(&self.full(other)) => {
+            Some(Clause::DropsPartitions | Clause::TruncatesPartitions | Clause::Extracts(_)) => {
                 return Follow::rows(known, Rows::Dropped);
             }
-            Some(Clause::TruncatesPartitions) => {
-                let dropped = Evolution::of_rows(known.schema, Rows::Dropped);
-                return Follow::Evolve(Box::new(Evolution { reuses_partition: true, ..dropped }));
+            Some(Clause::Exchanges(other)) if self.tables.is_empty(&self.full(other)) => {
+                return Follow::rows(known, Rows::Dropped);
             }
             Some(Clause::Exchanges(_)) => return Follow::rows(known, Rows::Exchanged),
             _ => {}

@@ -22,7 +22,7 @@ mod literal;
 mod long_unique;
 mod old_rows;
 mod parse;
-mod partitions;
+pub(crate) mod partitions;
 mod resolve;
 mod session;
 mod side_effects;
@@ -44,7 +44,6 @@ pub(crate) use facts::{Definition, Facts, Known, Moment, Object, Question, Routi
 pub(crate) use foreign_key::{Action, ForeignKey, foreign_keys, has_keyword};
 pub(crate) use judge::{Certainty, Context, Effect, Follow, Tables, Unseen, judge};
 pub(crate) use parse::{Statement, union_members};
-pub(crate) use partitions::PartitionChange;
 pub(crate) use session::{Session, Writer};
 pub(crate) use side_effects::SideEffect;
 pub(crate) use values::Kept;

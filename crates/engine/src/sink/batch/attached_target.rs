@@ -202,6 +202,17 @@ impl AttachedTarget {
         }
     }
 
+    /// Whether the target has rows that wait for a step, and that `fresh` would encode in the same way.
+    pub(crate) fn can_pass_rows_to(&self, fresh: &Self) -> bool {
+        let (Writer::Doris { plan, .. }, Writer::Doris { plan: planned, .. }) = (&self.writer, &fresh.writer) else {
+            return false;
+        };
+        self.gate.holds_loads()
+            && self.account.pending() > 0
+            && self.columns == fresh.columns
+            && plan.columns == planned.columns
+    }
+
     pub(crate) const fn kind(&self) -> TargetKind {
         TargetKind::of(self.mode, !self.mapping.has_row_id())
     }

@@ -658,6 +658,14 @@ impl Batcher {
         }
     }
 
+    /// Gives a target the snapshot progress of `fresh`. Its pending rows stay.
+    pub(crate) fn restart_snapshot(&mut self, target: TargetIndex, fresh: AttachedTarget) {
+        let Some(t) = self.targets.get_mut(target) else { return };
+        t.last = fresh.last;
+        t.filled_in = fresh.filled_in;
+        t.dirty = true;
+    }
+
     /// Switches a target to the encoder of `fresh`. Its pending rows must have the same columns.
     pub(crate) fn set_encoder(&mut self, target: TargetIndex, fresh: AttachedTarget) {
         let Some(t) = self.targets.get_mut(target) else { return };

@@ -13,7 +13,7 @@ use super::saved::unanswered::settle;
 use crate::error::chain;
 use crate::name::QualifiedName;
 use crate::sink::removal::{FullPermit, Permit};
-use crate::topology::names::{abandoned_name, name_hash, rebuild_prefix};
+use crate::topology::names::{abandoned_name, dated_prefix, name_hash, rebuild_prefix, scratch_tag, scratch_tag_of};
 
 /// Replaces a table that has no load in progress with an empty copy.
 ///
@@ -168,4 +168,60 @@ pub(crate) async fn replace(
         client.removal().replace_table(database, dated, table).await?;
     }
     client.removal().replace_table(database, table, new).await
+}
+
+/// Gives a target a dated name. Safe to repeat.
+pub(crate) async fn give_dated_name(
+    client: &DorisClient,
+    target: &QualifiedName,
+    dated: &str,
+) -> Result<(), SinkError> {
+    settle(client, &target.database, &target.table).await?;
+    if client.catalog().describe_table(&target.database, dated).await?.is_none() {
+        client.removal().replace_table(&target.database, dated, &target.table).await?;
+    }
+    Ok(())
+}
+
+/// If `dated` is that of a scratch table, drops the earlier dated tables with the same content. It must be complete.
+pub(crate) async fn drop_older_scratch(
+    client: &DorisClient,
+    target: &QualifiedName,
+    dated: &str,
+) -> Result<(), SinkError> {
+    let Some(tag) = scratch_tag_of(dated) else { return Ok(()) };
+    let all = client.catalog().tables(&target.database, &dated_prefix(&target.table)).await?;
+    let column_names = async |table: &str| {
+        let found = client.catalog().describe_table(&target.database, table).await?;
+        Ok::<_, SinkError>(Vec::from_iter(found.into_iter().flat_map(|it| it.columns).map(|it| it.name)))
+    };
+
+    for older in all.iter().filter(|name| name.len() == dated.len() && name.as_str() < dated) {
+        // The copies of two sets of columns can have the same tag.
+        let is_same = scratch_tag_of(older) == Some(tag)
+            && (tag == scratch_tag(&target.table) || column_names(older).await? == column_names(dated).await?);
+        if is_same {
+            client.removal().supersede_table(&target.database, older, dated).await?;
+        }
+    }
+    Ok(())
+}
+
+/// Drops the work table of an earlier attempt, whose rows are all in the table `new` or saved elsewhere.
+pub(crate) async fn supersede(
+    client: &DorisClient,
+    earlier: &QualifiedName,
+    new: &str,
+    _: FullPermit,
+) -> Result<(), SinkError> {
+    client.removal().supersede_table(&earlier.database, &earlier.table, new).await
+}
+
+/// Like [`supersede`], for a table whose rows the source can supply again. It stays if the account cannot drop it.
+pub(crate) async fn drop_if_allowed(
+    client: &DorisClient,
+    earlier: &QualifiedName,
+    _: FullPermit,
+) -> Result<(), SinkError> {
+    client.removal().drop_if_allowed(&earlier.database, &earlier.table).await.map(drop)
 }

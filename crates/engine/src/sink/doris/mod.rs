@@ -4,6 +4,7 @@ pub(crate) mod checks;
 pub(crate) mod claims;
 pub(crate) mod commit;
 pub(crate) mod copy;
+pub(crate) mod dropped;
 pub(crate) mod each_table;
 pub(crate) mod empty;
 pub(crate) mod naming;

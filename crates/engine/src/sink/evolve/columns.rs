@@ -48,7 +48,7 @@ impl Shape<'_> {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ColumnChanges {
     pub(crate) steps: Vec<Step>,
-    /// Columns that remain in Doris but no longer receive values.
+    /// Columns that no longer receive values. Their old ones stay in Doris, unless a step drops them.
     pub(crate) kept: Vec<String>,
     /// Whether a refill is needed, because the steps do not set a new column's values in existing rows.
     pub(crate) needs_refill: bool,
@@ -70,7 +70,7 @@ enum Retyping {
 }
 
 /// Whether both types represent values the same way, so that the wider one can hold both. Doris is never asked for other conversions.
-pub(super) const fn is_same_kind(was: DorisType, now: DorisType) -> bool {
+pub(crate) const fn is_same_kind(was: DorisType, now: DorisType) -> bool {
     use DorisType as D;
     match (was, now) {
         (D::Decimal { scale: a, .. }, D::Decimal { scale: b, .. }) => a == b,
@@ -85,11 +85,11 @@ pub(super) const fn is_same_kind(was: DorisType, now: DorisType) -> bool {
 }
 
 /// Computes the column changes that turn the target definition `old` into `new`. `can_copy` says whether a history can be
-/// copied inside Doris now.
+/// copied inside Doris now. Without `drops`, the target keeps dropped columns.
 pub(crate) fn changes(
     [old, new]: [Shape<'_>; 2],
     evolution: &Evolution,
-    drops: Drops,
+    drops: Option<Drops>,
     options: &EncodeOptions,
     can_copy: bool,
 ) -> ColumnChanges {
@@ -154,8 +154,11 @@ pub(crate) fn changes(
         let is_row_id = old.mapping.has_row_id() && column.name == ROW_ID;
         let is_fold = upsert && old.values.conversion(&column.name) == Some(Conversion::Fold);
         if is_from_source && !is_row_id && !is_fold && !carried.contains(&column) {
-            all.column_dropped(column, upsert && drops == Drops::Follow);
+            all.column_dropped(column, if upsert { drops } else { None });
         }
+    }
+    if upsert && drops.is_some() && !all.kept.is_empty() {
+        all.steps.insert(0, Step::Save(all.kept.clone()));
     }
 
     // A partition column may have joined or left the key.
@@ -231,24 +234,27 @@ impl ColumnChanges {
     }
 
     /// Handles a column that the source has dropped.
-    fn column_dropped(&mut self, column: &TargetColumn, drop: bool) {
+    fn column_dropped(&mut self, column: &TargetColumn, drops: Option<Drops>) {
         let name = column.name.clone();
-        if drop {
+        if drops != Some(Drops::Follow) {
+            self.kept.push(name.clone());
+        }
+        if drops.is_some() {
             return self.steps.push(Step::Drop { name });
         }
 
-        self.kept.push(name.clone());
         if !column.nullable {
             self.steps.push(Step::Modify { name, ty: column.doris_type.to_string(), nullable: true });
         }
     }
 
-    /// Adapts the changes to a merged table, whose columns are only added or widened. `new` is the definition that this
-    /// shard needs, and `had` lists the columns that the shard dropped earlier.
+    /// Adapts the changes to a merged table, whose columns one shard only adds or widens. `new` is the definition that
+    /// this shard needs, and `had` lists the columns that the shard dropped earlier.
     pub(super) fn for_shard(mut self, new: &TargetTable, had: &[String]) -> Self {
         let upsert = new.mode.holds_current_rows();
         for step in &self.steps {
             match step {
+                Step::Drop { name } if !self.kept.contains(name) => self.kept.push(name.clone()),
                 Step::Rename { name, .. } => {
                     self.needs_refill = true;
                     if !name.starts_with(SWAPPED) {
@@ -263,8 +269,8 @@ impl ColumnChanges {
         }
 
         self.kept.retain(|name| !new.columns.iter().any(|column| column.name.eq_ignore_ascii_case(name)));
-        let grows = !self.steps.is_empty();
-        self.steps.retain(|step| upsert && matches!(step, Step::Add { .. } | Step::Cast(_)));
+        let grows = self.steps.iter().any(|step| !matches!(step, Step::Save(_) | Step::Drop { .. }));
+        self.steps.retain(|step| upsert && matches!(step, Step::Save(_) | Step::Add { .. } | Step::Cast(_)));
         if grows {
             self.steps.push(Step::Adopt);
         }

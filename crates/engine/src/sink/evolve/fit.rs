@@ -9,7 +9,7 @@ use crate::checkpoint::{Computation, Converted, NewType, Step, TableNotes};
 use crate::config::naming::column_substitute;
 use crate::name::QualifiedName;
 use crate::schema::hidden::has_column_name;
-use crate::schema::shape::FOLD;
+use crate::schema::shape::{DELETED_AT, FOLD};
 use crate::sink::evolve::casts::{MAX_DIGITS, cast_type};
 use crate::sink::evolve::columns::{SWAPPED, is_same_kind};
 
@@ -246,7 +246,7 @@ impl ExtraColumns {
         let mut extra = Self::default();
 
         for name in columns.iter().map(|column| column.name.clone()) {
-            if has_column_name(&name, &kept) {
+            if has_column_name(&name, &kept) || name == DELETED_AT && !has_column_name(&name, &planned) {
                 extra.kept.push(name);
             } else if has_column_name(&name, &planned) {
             } else if name.starts_with(SWAPPED)

@@ -34,7 +34,7 @@ impl Change<'_> {
     /// A history gets each new or converted column without a default, so its earlier rows have NULL there.
     fn column_with_missing_values(&self, shapes: [Shape<'_>; 2], can_copy: bool) -> Option<String> {
         let [_, new] = shapes;
-        for step in changes(shapes, self.evolution, self.policy.drops, &self.options, can_copy).steps {
+        for step in changes(shapes, self.evolution, None, &self.options, can_copy).steps {
             let Step::Add { name, .. } = step else { continue };
             let is_added = |at: &usize| new.of(*at).is_some_and(|column| column.name == name);
             let ordinal = (0..self.evolution.was.len()).find(is_added);

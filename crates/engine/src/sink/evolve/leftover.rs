@@ -21,6 +21,14 @@ pub(crate) async fn dispose(
     Leftover { table, rescue }: &Leftover,
     unseen: &[Label],
 ) -> Option<String> {
+    // The swap of a later attempt may have removed it.
+    if let Some(Rescue { dated, .. }) = rescue
+        && is_missing(client, &table.database, &table.table).await
+        && is_missing(client, &table.database, dated).await
+    {
+        return None;
+    }
+
     while let Some(rescue) = rescue {
         match keep_as_dated(client, table, rescue, unseen).await {
             Ok(true) => return Some(rescue.dated.clone()),
@@ -37,6 +45,10 @@ pub(crate) async fn dispose(
         tokio::time::sleep(PAUSE).await;
     }
     None
+}
+
+async fn is_missing(client: &DorisClient, database: &str, table: &str) -> bool {
+    client.catalog().describe_table(database, table).await.is_ok_and(|found| found.is_none())
 }
 
 /// Renames the table unless the source can supply all its rows again. Returns whether the dated table exists. Safe to repeat.

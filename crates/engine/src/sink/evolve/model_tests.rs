@@ -181,9 +181,18 @@ impl Run {
             needs_full_scan: false,
             marker: crate::checkpoint::Marker { sequence: 0, time: 0 },
             skips_backfill: false,
+            removed: crate::schema::partitions::Removed::Nothing,
         };
         change.plan(
-            &TargetBefore { name: &sink(), mode: Mode::Upsert, shapes, partly_read, has_watermarks: false, rebuilding },
+            &TargetBefore {
+                name: &sink(),
+                mode: Mode::Upsert,
+                shapes,
+                partly_read,
+                has_watermarks: false,
+                rebuilding,
+                has_feed: false,
+            },
             notes,
         )
     }

@@ -5,13 +5,15 @@ use millstream_binlog::{Charset, TableSchema};
 use millstream_doris_sink::EncodeOptions;
 use millstream_doris_sink::Mode;
 
+use super::leaving::Leaving;
 use super::shaped;
 use crate::checkpoint::Marker;
 use crate::checkpoint::{DoubtCause, Step, TableNotes};
-use crate::config::{Drops, Reread, SchemaPolicy};
+use crate::config::{Reread, SchemaPolicy};
 use crate::delivery::TargetState;
 use crate::name::QualifiedName;
 use crate::schema::ddl::{Evolution, Rows};
+use crate::schema::partitions::Removed;
 use crate::sink::evolve::columns::{ColumnChanges, Shape, changes};
 use crate::topology::MUST_ASK;
 
@@ -28,6 +30,8 @@ pub(crate) struct Change<'a> {
     pub(crate) skips_backfill: bool,
     /// The sequence number and the time of the statement.
     pub(crate) marker: Marker,
+    /// The rows that it removes through a change of partitions.
+    pub(crate) removed: Removed,
 }
 
 /// A target's state before the statement.
@@ -43,6 +47,8 @@ pub(crate) struct TargetBefore<'a> {
     pub(crate) has_watermarks: bool,
     /// Whether a rebuild of the target is already in progress.
     pub(crate) rebuilding: bool,
+    /// Whether a feed applies the statement to the old table of that rebuild.
+    pub(crate) has_feed: bool,
 }
 
 /// Whether a target's rows are read again.
@@ -68,6 +74,8 @@ pub(crate) struct Plan {
     pub(crate) why: Option<String>,
     /// Whether the target's existing rows now rely on what was derived from the statement.
     pub(crate) is_derived: bool,
+    /// Whether the refill must end with a sweep.
+    pub(crate) needs_sweep: bool,
 }
 
 impl Plan {
@@ -76,7 +84,7 @@ impl Plan {
     }
 
     pub(crate) const fn new(steps: Vec<Step>, read: Read) -> Self {
-        Self { steps, read, done: "", fits: false, why: None, is_derived: false }
+        Self { steps, read, done: "", fits: false, why: None, is_derived: false, needs_sweep: false }
     }
 
     /// Whether there is nothing to do.
@@ -98,7 +106,7 @@ impl Change<'_> {
     /// action is needed.
     pub(crate) fn plan(&self, target: &TargetBefore<'_>, notes: &mut TableNotes) -> Result<Plan, String> {
         let merged = target.shapes.map(|[_, new]| new.table).filter(|table| table.is_merged());
-        let drops = if merged.is_some() { Drops::Keep } else { self.policy.drops };
+        let drops = notes.drops(self.policy);
         let can_copy = !target.rebuilding && !target.partly_read;
         let of_shapes = |shapes| changes(shapes, self.evolution, drops, &self.options, can_copy);
         let mut columns = target.shapes.map(of_shapes).unwrap_or_default();
@@ -110,10 +118,19 @@ impl Change<'_> {
         }
 
         let upsert = target.mode.holds_current_rows();
+        if target.has_feed {
+            columns.steps.retain(|step| !matches!(step, Step::Save(_)));
+        }
+        let leaving = self.leaving(target, drops);
+        if let Leaving::Selected(step) = &leaving {
+            columns.steps.push(step.clone());
+        }
+        let needs_sweep = leaving == Leaving::Unknown;
+
         let is_derived = upsert && (self.evolution.is_derived() || columns.has_cast());
         let obstacle = if is_derived { self.obstacle(target, &columns, notes) } else { None };
         let read = if upsert {
-            self.read_of_upsert(target, &columns, obstacle.is_some())
+            self.read_of_upsert(target, &columns, obstacle.is_some() || needs_sweep)
         } else {
             self.read_of_append(target)
         };
@@ -122,7 +139,7 @@ impl Change<'_> {
 
         if upsert && self.evolution.rows == Rows::Emptied {
             columns.steps.push(Step::Empty);
-        } else if !columns.steps.is_empty() && merged.is_none() {
+        } else if columns.steps.iter().any(|step| !step.is_rescue()) && merged.is_none() {
             columns.steps.insert(0, Step::Describe);
         }
         if !upsert && self.evolution.rows == Rows::Emptied && target.shapes.is_some() && self.policy.marks_truncates {
@@ -130,6 +147,7 @@ impl Change<'_> {
         }
 
         self.note(target, &columns, read, notes);
+        self.note_leaving(target, &leaving, notes);
         if read != Read::No && self.policy.reread == Reread::Ask {
             return Err(MUST_ASK.to_owned());
         }
@@ -147,19 +165,25 @@ impl Change<'_> {
             target.shapes.is_some() && columns.steps.is_empty() && !columns.needs_rebuild && (keeps_keys || !upsert);
 
         let plan = match read {
-            Read::Rebuild if merged.is_some() => Plan { done: "gets the rows of this shard again", ..Plan::rebuild() },
-            Read::Rebuild => Plan { fits, ..Plan::rebuild() },
+            Read::Rebuild => {
+                let mut plan = Plan { fits: fits && merged.is_none(), ..Plan::rebuild() };
+                // The swap saves the dropped columns of an old table.
+                let is_needed = |step: &Step| matches!(step, Step::Move { .. }) || merged.is_some() && step.is_rescue();
+                plan.steps.extend(columns.steps.into_iter().filter(is_needed));
+                if merged.is_some() { Plan { done: "gets the rows of this shard again", ..plan } } else { plan }
+            }
             _ if merged.is_some() && self.evolution.rows == Rows::Emptied && upsert => Plan {
                 done: "loses the rows of this shard at this binlog position",
                 fits,
                 ..Plan::new(columns.steps, read)
             },
             _ => {
-                let done = self.describe_outcome(target, read, &columns, notes);
+                let done = self.describe_leaving(target, &leaving, drops);
+                let done = done.unwrap_or_else(|| self.describe_outcome(target, read, &columns, notes));
                 Plan { done, fits, ..Plan::new(columns.steps, read) }
             }
         };
-        Ok(Plan { why, is_derived, ..plan })
+        Ok(Plan { why, is_derived, needs_sweep: needs_sweep && read == Read::Refill, ..plan })
     }
 
     /// Why an upsert target cannot rely on what is derived from the statement.
@@ -209,7 +233,8 @@ impl Change<'_> {
 
         let otherwise = match self.evolution.rows {
             _ if is_shaped => "a mask, an expression, the filter or the partitioning reads a changed column",
-            Rows::Dropped | Rows::Exchanged => "the rows of a partition are gone or replaced",
+            Rows::Dropped => "Doris cannot select the rows of the partition",
+            Rows::Exchanged => "the rows of a partition are replaced",
             _ if columns.needs_rebuild => "the target needs another key",
             _ if columns.needs_refill => "the merged table has the column under its old name, or with old values",
             _ => "a snapshot was running at the time of the statement",
@@ -217,15 +242,9 @@ impl Change<'_> {
         Some(of_statement.or(columns.doubt.as_deref()).or(obstacle).unwrap_or(otherwise).to_owned())
     }
 
-    /// `is_doubted` says that the target cannot rely on what is derived from the statement.
+    /// `is_doubted` says that the target cannot rely on what is derived from the statement, or cannot select its rows.
     fn read_of_upsert(&self, target: &TargetBefore<'_>, columns: &ColumnChanges, is_doubted: bool) -> Read {
         let rows = self.evolution.rows;
-
-        // After a partition is dropped or exchanged, only a new snapshot shows which rows to remove or mark as deleted.
-        let marks =
-            target.shapes.and_then(|[_, new]| new.mapping.shape()).is_some_and(|shape| shape.keep_deleted.is_some());
-        let drops_rows =
-            matches!(rows, Rows::Dropped | Rows::Exchanged) && (self.policy.drops == Drops::Follow || marks);
 
         // A chunk that was read after the DDL statement may have values under the wrong column names, or make the
         // stream drop changes that the chunk contains only in part.
@@ -246,7 +265,7 @@ impl Change<'_> {
             || self.evolution.reordered && (target.partly_read || target.has_watermarks);
         // A copy inside Doris would be wasted on rows that are read again anyway.
         let needs_empty_table = self.needs_full_scan || columns.has_cast() || rows.unconverted() == Rows::Other;
-        if rows == Rows::Other || drops_rows || columns.needs_rebuild || refill && needs_empty_table {
+        if rows == Rows::Other || columns.needs_rebuild || refill && needs_empty_table {
             Read::Rebuild
         } else if refill {
             Read::Refill
@@ -281,7 +300,7 @@ impl Change<'_> {
         notes.target_mut(target.name).has_doubted_rows |= self.evolution.may_lose_rows;
 
         // Column changes also lead to a rebuild if Doris rejects them.
-        let may_rebuild = read == Read::Rebuild || !columns.steps.is_empty();
+        let may_rebuild = read == Read::Rebuild || columns.steps.iter().any(|step| !step.is_rescue());
         if let Some([old, _]) = target.shapes.filter(|_| may_rebuild && !target.rebuilding) {
             notes.superseded.extend(old.table.columns.iter().map(|column| column.name.clone()));
             notes.superseded.sort_unstable();
@@ -309,13 +328,7 @@ impl Change<'_> {
         match (target.mode, self.evolution.rows, read) {
             (Upsert, Rows::Emptied, _) if notes.keeps_deleted => "is emptied, or has its rows marked with keep_deleted",
             (Upsert, Rows::Emptied, _) => "is emptied at this binlog position",
-            (Upsert, Rows::Dropped, _) => {
-                "keeps the rows of the dropped or truncated partition (schema.drops = \"keep\")"
-            }
-            (Upsert, Rows::Exchanged, _) => {
-                "is resynced, and keeps the rows that were exchanged out of the table (schema.drops = \"keep\")"
-            }
-            (Upsert, _, Read::Refill) if !notes.target(target.name).kept.of(Upsert).is_empty() => {
+            (Upsert, _, Read::Refill) if notes.awaits_choice && !notes.dropped_columns(target.name).is_empty() => {
                 "gets the new columns and is resynced, which resets the columns that the source no longer has"
             }
             (Upsert, _, Read::Refill) => "gets the new columns and is resynced",
@@ -326,7 +339,12 @@ impl Change<'_> {
             }
             (Append, Rows::Emptied | Rows::Dropped, _) => "keeps its history",
             _ if columns.has_cast() => "gets the new types by a copy inside Doris",
-            _ if !columns.kept.is_empty() => "keeps the old columns in addition to the current ones",
+            _ if columns.steps.iter().any(Step::is_rescue) => {
+                "gets the same column changes, and the dropped values go into a dated table"
+            }
+            _ if !columns.kept.is_empty() && !columns.steps.iter().any(|step| matches!(step, Step::Drop { .. })) => {
+                "keeps the old columns in addition to the current ones"
+            }
             _ if !columns.steps.is_empty() => "gets the same column changes",
             _ => "needs no change",
         }

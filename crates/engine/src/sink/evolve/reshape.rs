@@ -105,7 +105,7 @@ impl Reshape {
         if target.mode.is_history() {
             let drops = self.steps.iter().any(|step| matches!(step, Step::Drop { .. }));
             let old =
-                if drops { ". Earlier rows keep their values, because a merged table loses no column" } else { "" };
+                if drops { ". Earlier rows keep their values, because a merged history loses no column" } else { "" };
             return Ok(Self { steps: vec![Step::Adopt], action: format!("{}{old}", self.action), ..self });
         }
 

@@ -1,5 +1,7 @@
 //! Executes one step of a target's schema change in Doris. Every step is safe to repeat.
 
+mod attempts;
+mod dropped;
 mod job;
 mod removal;
 mod rewrite;
@@ -19,6 +21,7 @@ use millstream_doris_sink::{DorisClient, Label, SinkError, TargetTable, TxnStatu
 
 use crate::checkpoint::versions::Versions;
 use crate::checkpoint::{Altering, Step, SwapProof, TableNotes, TargetNotes, Trigger};
+use crate::config::Drops;
 use crate::error::chain;
 use crate::failpoint::{Hooks, Point, Subject};
 use crate::name::QualifiedName;
@@ -26,6 +29,7 @@ use crate::sink::doris::checks::versions;
 use crate::sink::doris::checks::versions::Question;
 use crate::sink::doris::claims::Ledger;
 use crate::sink::doris::copy::ROWS_PER_COPY;
+use crate::sink::doris::dropped::rename_column;
 use crate::sink::doris::empty::drop_unfinished;
 use crate::sink::evolve::fit::{ExtraColumns, fitted, for_another_table};
 use crate::sink::shards::Members;
@@ -75,8 +79,17 @@ pub(crate) struct StepJob {
     pub(crate) members: Members,
     /// With `keep_deleted`: the deletion time that is stored in rows instead of removing them.
     pub(crate) mark: Option<String>,
-    /// The timestamp of the row with which [`Step::Mark`] records a TRUNCATE in an append target.
+    /// The time of the statement whose rows the step marks or moves, as Doris reads a DATETIME.
     pub(crate) marker_time: Option<String>,
+    /// What becomes of dropped data; see [`TableNotes::drops`].
+    pub(crate) drops: Option<Drops>,
+    /// Whether the configuration says so.
+    pub(crate) names_drops: bool,
+    /// Whether the table that loads go into has its whole snapshot.
+    pub(crate) is_filled: bool,
+    /// If the target is a shard: the columns that any shard loads, and the names of all shards.
+    pub(crate) merged_columns: Vec<String>,
+    pub(crate) shards: Vec<String>,
     pub(crate) claims: Option<Arc<Ledger>>,
     /// The label of the target's last committed load.
     pub(crate) last: Option<Label>,
@@ -96,6 +109,10 @@ impl StepJob {
     pub(crate) async fn execute(&self, hooks: &Hooks) -> StepResult {
         let here = Subject::Target { database: &self.plan.database, table: &self.plan.table };
         hooks.at(Point::BeforeStep, here).await.map_err(|e| e.to_string())?;
+
+        if let Some(why) = Box::pin(self.obstacle()).await.map_err(|e| chain(&e))? {
+            return Err(why.into());
+        }
 
         match Box::pin(self.run_with_job()).await {
             Ok(Some(outcome)) => {
@@ -165,6 +182,7 @@ impl StepJob {
             && self.destination.shard.is_none()
             && self.mark.is_none()
             && !self.notes.keeps_rows
+            && self.target_notes().dropped.is_none()
             && self.kept().is_empty();
         if !(only_alters || swaps_in_empty_table || self.is_last_load_visible().await?) {
             return Ok(None);
@@ -195,6 +213,8 @@ impl StepJob {
             Step::Convert(_) => Outcome::NeedsRewrite,
             Step::Layout => self.compare_layout().await?,
             Step::Mark(marker) => self.mark_truncation(marker.sequence).await?,
+            Step::Move { marker, condition } => Box::pin(self.move_rows(marker, condition.as_ref())).await?,
+            Step::Save(columns) | Step::SaveRest(columns) => Box::pin(self.save_columns(columns)).await?,
         }))
     }
 
@@ -249,6 +269,14 @@ impl StepJob {
                 "the state contains a schema change step that cannot be executed: {step:?}"
             )));
         };
+
+        // During a rebuild, only the feed renames it, or else the names of two columns could be swapped twice.
+        if let Step::Rename { name, to } = step
+            && self.plan.mode.holds_current_rows()
+            && self.destination.feed().is_none()
+        {
+            rename_column(&self.client, &self.destination.name, name, to).await?;
+        }
 
         let comment = if let Step::Add { name, .. } = step { self.layout.comments.of_column(name) } else { None };
         let table = (&*self.plan.database, &*self.plan.table);
@@ -317,7 +345,8 @@ impl StepJob {
         extra: &ExtraColumns,
     ) -> Result<(), SinkError> {
         let name = &self.destination.name.table;
-        if !self.has_leftover {
+        self.drop_unneeded_attempts().await?;
+        if !self.has_leftover && self.earlier_attempts().next().is_none() {
             drop_unfinished(&self.client, self.pipeline, &self.destination.name, &plan.table).await?;
         }
         let model = if plan.mode.holds_current_rows() { Model::Unique } else { Model::Duplicate };
@@ -345,7 +374,9 @@ impl StepJob {
             return Ok(Outcome::Done);
         };
 
-        let extra = ExtraColumns::of(&visible.columns, &self.plan, &self.notes, &self.destination.name);
+        let mut extra = ExtraColumns::of(&visible.columns, &self.plan, &self.notes, &self.destination.name);
+        let saved = self.saved_at_swap(&extra);
+        extra.kept.retain(|name| !saved.contains(name));
         if !extra.own.is_empty() && !self.is_requested() {
             return Ok(Outcome::WouldLose(extra.own));
         }

@@ -183,11 +183,6 @@ pub trait Sides {
     /// Returns the table's current properties and limits.
     fn terms(&self) -> Terms;
 
-    /// Returns whether a row with this key can be one of those that [`Terms::kept_up_to`] excuses.
-    fn may_be_kept(&self, _: &SinkKey) -> bool {
-        true
-    }
-
     /// Passes the changes since the previous call to `ledger`, and returns the transaction boundary that they reach.
     /// That boundary is at or after everything that the last source read could have seen (its high watermark).
     async fn follow<L: Ledger>(&mut self, ledger: &mut L) -> Result<Mark, Self::Error>;

@@ -80,12 +80,7 @@ impl<V: Value> History<V> {
     }
 
     /// Compares the key's rows in Doris with its history. Returns `None` if they differ.
-    fn judge(
-        &self,
-        stored: &[StoredRow<V>],
-        window: &Window,
-        kept_up_to: impl Fn(&SinkKey) -> Option<i64>,
-    ) -> Option<Tally> {
+    fn judge(&self, stored: &[StoredRow<V>], window: &Window, kept_up_to: Option<i64>) -> Option<Tally> {
         if self.shared && self.changes.is_empty() && !self.optional {
             return None;
         }
@@ -103,7 +98,7 @@ impl<V: Value> History<V> {
         if self.changes.first().is_some_and(|(load, _)| load <= window.start()) {
             return None;
         }
-        let is_kept = |row: &StoredRow<V>| kept_up_to(&row.key).is_some_and(|up_to| row.seq <= Some(up_to));
+        let is_kept = |row: &StoredRow<V>| kept_up_to.is_some_and(|up_to| row.seq <= Some(up_to));
         if self.read == State::Absent {
             stored.iter().all(is_kept).then_some(Tally { kept: 1, ..none })
         } else {
@@ -172,7 +167,7 @@ impl<V: Value> RowLedger<V> {
         range: &SinkRange,
         stored: &[StoredRow<V>],
         window: &Window,
-        kept_up_to: impl Fn(&SinkKey) -> Option<i64>,
+        kept_up_to: Option<i64>,
     ) -> (Tally, Vec<SinkKey>) {
         let mut both: BTreeMap<_, &[_]> = self.keys.range(range.bounds()).map(|(key, _)| (key, &[][..])).collect();
         both.extend(stored.chunk_by(|a, b| a.key == b.key).filter_map(|rows| Some((&rows.first()?.key, rows))));
@@ -180,7 +175,7 @@ impl<V: Value> RowLedger<V> {
         let mut differing = Vec::new();
         let unseen = History::default();
         for (key, rows) in both {
-            match self.keys.get(key).unwrap_or(&unseen).judge(rows, window, &kept_up_to) {
+            match self.keys.get(key).unwrap_or(&unseen).judge(rows, window, kept_up_to) {
                 Some(counted) => tally.add(counted),
                 None => differing.push(key.clone()),
             }

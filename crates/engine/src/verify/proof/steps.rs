@@ -5,7 +5,7 @@ use millstream_doris_sink::internal::verify::{RowHash, RowText, SinkKey, SinkRan
 use super::ranges::subtract;
 use super::rows::RowLedger;
 use super::sums::SumLedger;
-use super::{Difference, Ledger, LoadNo, Rule, Sides, Tally, Terms, Window};
+use super::{Difference, Ledger, LoadNo, Rule, Sides, Tally, Window};
 
 /// If the source and Doris sort keys alike, the checksums of this many cells are compared before any row hashes.
 const BATCH: usize = 128;
@@ -44,11 +44,6 @@ async fn window<S: Sides>(sides: &mut S, ledger: &mut impl Ledger, first: LoadNo
     let last = if sides.holds(Rule::CutAfterAnswer) { sides.follow(ledger).await?.cut } else { first };
     let first = if sides.holds(Rule::VisibleBeforeSelect) { first } else { sides.visible().await?.min(last) };
     Ok(first..=last)
-}
-
-/// The highest sequence number of a row with this key that a setting keeps in Doris.
-fn kept_up_to(sides: &impl Sides, terms: Terms, key: &SinkKey) -> Option<i64> {
-    terms.kept_up_to.filter(|_| sides.may_be_kept(key))
 }
 
 /// The source ranges to scan for `ranges`: the whole table, unless the source and Doris sort keys alike.
@@ -150,7 +145,7 @@ async fn compare_page<S: Sides>(
         range.hi = stored.last().map(|row| row.key.clone());
     }
     let terms = sides.terms();
-    let (tally, suspects) = ledger.judge(&range, &stored, &window, |key| kept_up_to(sides, terms, key));
+    let (tally, suspects) = ledger.judge(&range, &stored, &window, terms.kept_up_to);
     Ok(Page { range, tally, suspects })
 }
 
@@ -204,7 +199,7 @@ pub async fn confirm<S: Sides>(sides: &mut S, keys: &[SinkKey]) -> Result<(Tally
     stored.retain(|row| ledger.wants(&row.key, None));
     stored.sort_by(|a, b| a.key.cmp(&b.key));
     let terms = sides.terms();
-    let (tally, differing) = ledger.judge(&SinkRange::default(), &stored, &window, |key| kept_up_to(sides, terms, key));
+    let (tally, differing) = ledger.judge(&SinkRange::default(), &stored, &window, terms.kept_up_to);
     let difference = |key: SinkKey| Difference {
         source: ledger.row_at(&key, first),
         stored: stored.extract_if(.., |row| row.key == key).collect(),

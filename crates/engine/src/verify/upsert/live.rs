@@ -107,12 +107,7 @@ impl<'c> Live<'c> {
     /// Says which differences of a keyed table would pass for kept rows.
     pub(super) fn blind_spot(&self) -> Option<String> {
         self.kept_up_to?;
-        Some(match &self.rows.kept_range {
-            Some(range) => format!("a lost delete where {} would count as a kept row", range.describe()),
-            None => {
-                "a lost delete of a row that is older than the newest kept row would count as a kept row".to_owned()
-            }
-        })
+        Some("a lost delete of a row that is older than the newest kept row would count as a kept row".to_owned())
     }
 
     fn feed<L: Ledger>(&mut self, tapped: &Tapped, ledger: &mut L) {
@@ -235,10 +230,6 @@ impl Sides for Live<'_> {
             most_hashes: (room / HASH_BYTES).max(2),
             most_rows: (room / 8).checked_div(widest).unwrap_or(MAX_KEYS).clamp(1, MAX_KEYS),
         }
-    }
-
-    fn may_be_kept(&self, key: &SinkKey) -> bool {
-        self.rows.kept_range.as_ref().is_none_or(|range| range.has_key(&self.rows.layout, key))
     }
 
     async fn follow<L: Ledger>(&mut self, ledger: &mut L) -> Result<Mark, Halt> {

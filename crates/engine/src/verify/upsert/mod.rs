@@ -2,7 +2,6 @@
 
 mod expected;
 mod findings;
-mod kept_range;
 mod keys;
 mod live;
 mod order;
@@ -17,7 +16,6 @@ use std::sync::Arc;
 use millstream_doris_sink::InvalidDate;
 use millstream_doris_sink::internal::verify::{Layout, SinkKey, SinkRange};
 
-use self::kept_range::KeptRange;
 use self::shaped::ShapedRows;
 use crate::cascades::Work;
 use crate::config::SnapshotMode;
@@ -219,19 +217,7 @@ fn rows(setup: &Setup, Described { subject, found, dialect, .. }: &Described) ->
     let source = &QualifiedName::of(schema);
     let sink = &QualifiedName::new(&subject.plan.database, &subject.plan.table);
     let retention = Retention::of(&setup.config.layout(source, sink, setup.case), &subject.mapping);
-    let kept_range = KeptRange::of(subject, &layout);
-    Ok(Rows {
-        shaped,
-        table,
-        defaults,
-        layout,
-        omitted,
-        retention,
-        kept_range,
-        ignores_kept: false,
-        converted,
-        trailing,
-    })
+    Ok(Rows { shaped, table, defaults, layout, omitted, retention, converted, trailing })
 }
 
 /// Chooses cell boundaries that give cells of similar size. Correctness does not depend on the choice.

@@ -6,7 +6,6 @@ use millstream_binlog::{Charset, Column, ColumnValue, TableSchema};
 use millstream_doris_sink::internal::verify::{Layout, RowHash, RowHasher, RowText, SinkKey};
 use millstream_wire::{Row, Value};
 
-use super::kept_range::KeptRange;
 use super::keys;
 use super::shaped::ShapedRows;
 use crate::dispatch::verify::{Tapped, TappedRow};
@@ -44,9 +43,6 @@ pub(super) struct Rows {
     pub(super) shaped: Option<ShapedRows>,
     pub(super) omitted: Omitted,
     pub(super) retention: Option<Retention>,
-    pub(super) kept_range: Option<KeptRange>,
-    /// Whether the rows in `kept_range` are left out on both sides.
-    pub(super) ignores_kept: bool,
     /// Ordinals of the columns that the server also returns as UTF-8 text. These texts follow the regular values in
     /// each result row.
     pub(super) converted: Vec<usize>,
@@ -142,11 +138,6 @@ impl Rows {
         key(&mut self.layout, self.shaped.as_ref(), |ordinal| values.get(ordinal).copied())
     }
 
-    /// Whether a row of a mirror is not compared, because it may be a kept one.
-    fn is_among_kept(&self, text: &RowText) -> bool {
-        self.ignores_kept && self.kept_range.as_ref().is_some_and(|range| range.has_row(&self.layout, text))
-    }
-
     /// Returns the rows that pass the target's filter, with their text mapped by `keep`.
     pub(super) fn selected<V>(&mut self, rows: &[Row], mut keep: impl FnMut(&RowText) -> V) -> Vec<SourceRow<V>> {
         let mut text = RowText::default();
@@ -154,9 +145,6 @@ impl Rows {
         let one = |row: &Row| {
             let values = values(&self.table.schema, row, &self.converted, self.trailing);
             write(&mut self.layout, &mut self.shaped, values.iter().copied().enumerate(), &mut text).then_some(())?;
-            if self.is_among_kept(&text) {
-                return None;
-            }
 
             let optional = match self.omitted {
                 Omitted::None => false,
@@ -191,7 +179,7 @@ impl Rows {
     pub(super) fn text(&mut self, row: TappedRow<'_>) -> Option<RowText> {
         let mut text = RowText::default();
         let is_inside = write(&mut self.layout, &mut self.shaped, row.values(&self.defaults).into_iter(), &mut text);
-        (is_inside && !self.is_among_kept(&text)).then_some(text)
+        is_inside.then_some(text)
     }
 
     /// Calls `visit` for each tapped change. An update that changes the key is split into a delete and an insert.

@@ -97,7 +97,11 @@ const fn source(name: &'static str, statements: fn(&mut Cell) -> String) -> Even
 }
 
 fn follow_drops(cell: &mut Cell) {
-    cell.settings.follows_drops = true;
+    cell.settings.drops = Some("follow");
+}
+
+fn keep_drops(cell: &mut Cell) {
+    cell.settings.drops = Some("keep");
 }
 
 /// Allows differences in the test case's first table if it has an append target, whose old rows never change.

@@ -6,7 +6,7 @@ use super::super::kind::Feature::{BadValue, Cascade, Mask, Minimal, MyIsam, Shar
 use super::super::kind::Kind;
 use super::super::table::Step::BeforeEvent;
 use super::super::table::{ASIDE, DATABASE, Table};
-use super::{Event, follow_drops, in_history, source};
+use super::{Event, follow_drops, in_history, keep_drops, source};
 
 pub(super) const EVENTS: &[Event] = &[
     source("truncate", |cell| format!("TRUNCATE {};\n", cell.subject())),
@@ -14,6 +14,10 @@ pub(super) const EVENTS: &[Event] = &[
     source("drop_partition_follow", drop_partition).only(can_have_partitions).after(|cell| {
         partition(cell);
         follow_drops(cell);
+    }),
+    source("drop_partition_keep", drop_partition).only(can_have_partitions).after(|cell| {
+        partition(cell);
+        keep_drops(cell);
     }),
     source("drop_partition_and_rebuild", |cell| {
         // Outside strict mode, the table is read again instead of copied.
@@ -24,6 +28,7 @@ pub(super) const EVENTS: &[Event] = &[
     .after(partition),
     source("drop", drop_table),
     source("drop_follow", drop_table).after(follow_drops),
+    source("drop_keep", drop_table).after(keep_drops),
     source("drop_create", drop_and_create),
     source("drop_create_follow", drop_and_create).after(follow_drops),
     source("rename", rename),
@@ -72,19 +77,17 @@ fn partition(cell: &mut Cell) {
                               PARTITION high VALUES LESS THAN (200000), PARTITION rest VALUES LESS THAN MAXVALUE)";
 }
 
-fn keep_dropped_rows(cell: &mut Cell) {
-    if cell.is_append() || !cell.settings.follows_drops {
-        cell.subject().leeway.may_keep(BeforeEvent);
-    }
-}
-
 fn drop_partition(cell: &mut Cell) -> String {
-    keep_dropped_rows(cell);
+    in_history(cell, |leeway| leeway.may_keep(BeforeEvent));
     format!("ALTER TABLE {} DROP PARTITION high;\n", cell.subject())
 }
 
 fn drop_table(cell: &mut Cell) -> String {
-    keep_dropped_rows(cell);
+    // A target of its own waits a day for a successor.
+    let awaits_successor = !cell.has(Shard) && cell.settings.drops != Some("follow");
+    if cell.is_append() || awaits_successor {
+        cell.subject().leeway.may_keep(BeforeEvent);
+    }
     cell.subject().is_gone = true;
     format!("DROP TABLE {};\n", cell.subject())
 }

@@ -162,6 +162,8 @@ impl View<'_> {
             ("its new table is not swapped in yet, and `millstream status` shows why", false, Activity::Streaming)
         } else if destination.is_changing() || is_renamed {
             ("its table is being changed", false, Activity::Streaming)
+        } else if notes.target(&destination.name).missed_drop().is_some() {
+            ("it still has the rows of dropped partitions", false, Activity::Streaming)
         } else if notes.parked.is_some() {
             (PARKED, false, Activity::Streaming)
         } else if request.is_any() {

@@ -44,6 +44,7 @@ impl Core<'_> {
     ) -> Result<(), RunError> {
         let preparer = Arc::clone(&self.preparer);
         let TablePreparer { config, case, .. } = &*preparer;
+        let sequence = self.dispatcher.outputs_mut().next_seq()?;
         let dispatcher = &self.dispatcher;
         let departed = dispatcher.topology().departure(name).unwrap_or(seen).clone();
         let renamed = departed.name.as_ref().filter(|new| *new != name && dispatcher.wants(&new.database, &new.table));
@@ -51,7 +52,7 @@ impl Core<'_> {
         let fate = if is_dropped { Fate::Dropped } else { Fate::Renamed(renamed) };
         let statement = seen.statement.clone();
 
-        let mut departure = Departure::plan(config, *case, dispatcher.topology(), name, fate, |no, table| {
+        let mut departure = Departure::plan(config, *case, dispatcher.topology(), name, fate, sequence, |no, table| {
             let lane =
                 dispatcher.target_by_number(no).map_or_else(|| dispatcher.delivery().lane(no), AttachedTarget::lane);
             self.sink.last_label(lane).or_else(|| self.inherited.last_loads.of(table))
@@ -61,11 +62,20 @@ impl Core<'_> {
         if let Some(new) = renamed {
             inform_heir(self, name, new, &departed, &mut heir)?;
         }
-        if let Some((renewal, tables)) = heir {
+        if let Some((mut renewal, tables)) = heir {
+            // The heir gets all rows, also those of a dropped partition that had not left yet.
+            let notes = self.dispatcher.topology().source(name).ok().map(SourceTable::current_or_detached_notes);
+            renewal.notes.awaits_choice |= notes.is_some_and(|notes| notes.awaits_choice);
+            for table in &tables {
+                if let Some(dropped) = notes.and_then(|notes| notes.target(table).dropped.as_ref()) {
+                    renewal.notes.miss_drop(table, &dropped.marker);
+                }
+            }
             self.apply(TableEvent::Inherits(Box::new(renewal), tables))?;
         }
 
         let emptied = departure.empties;
+        let is_rescued = departure.removals.iter().any(|removal| removal.dropped_at.is_some());
         self.apply(TableEvent::RemovalsPlanned(departure.removals))?;
 
         let done = if !gone {
@@ -73,6 +83,8 @@ impl Core<'_> {
         } else if emptied {
             "table dropped in the source: replication stopped, and its upsert targets are emptied (schema.drops = \
              \"follow\")"
+        } else if is_rescued {
+            "table dropped in the source: replication stopped. Doris keeps its rows as schema.drops says"
         } else {
             "table dropped or renamed in the source: replication stopped. Its targets are kept, and get a new \
              snapshot if the table returns"

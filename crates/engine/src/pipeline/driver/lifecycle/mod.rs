@@ -6,6 +6,7 @@ mod claims;
 mod comments;
 mod creations;
 mod departures;
+mod drops;
 mod markers;
 mod parking;
 mod protection;
@@ -79,13 +80,14 @@ impl Core<'_> {
     }
 
     fn apply_one(&mut self, event: TableEvent) -> Result<(), RunError> {
-        if let TableEvent::PartitionsChanged(table, _) = &event {
-            self.partitions.request(table);
-        }
-
+        let repartitioned =
+            if let TableEvent::PartitionsChanged(table, _) = &event { Some(table.clone()) } else { None };
         let actions = self.dispatcher.transition(event, unix_seconds(), &|no| self.reporter.as_of(no))?;
         for action in actions {
             self.perform(action)?;
+        }
+        if let Some(table) = repartitioned.filter(|table| self.dispatcher.topology().has_incomplete_partitions(table)) {
+            self.partitions.request(&table);
         }
         self.record_notices();
         Ok(())
@@ -343,8 +345,15 @@ impl Core<'_> {
                 self.verifier.read_again(&self.dispatcher.table_name(source), &fresh);
             }
             let is_rebuilt = reread && self.dispatcher.topology().destination(no)?.is_replaced();
+            // The rows that have waited for a failed step may be gone from the source before the snapshot reads them.
+            let keeps_rows = is_rebuilt && !table.needs_full_scan() && self.target(no)?.can_pass_rows_to(&fresh);
             let outputs = self.dispatcher.outputs_mut();
             outputs.discard_deferred(index);
+            if keeps_rows {
+                outputs.restart_snapshot(index, fresh);
+                indexes.push(index);
+                continue;
+            }
             outputs.set_form(index, fresh);
             if is_rebuilt {
                 outputs.write_off(index);

@@ -50,6 +50,10 @@ impl Core<'_> {
             {
                 departures.push(TableEvent::Departed(name.clone(), Box::new(departed)));
             }
+            // An earlier statement's step may have ended the record of this one.
+            if self.dispatcher.statement_changes().iter().any(|it| it.name == name && it.partitions.is_some()) {
+                departures.push(TableEvent::PartitionDropped(name.clone()));
+            }
             if stored != Some(&parking) {
                 records.push((name, Some(parking)));
             }

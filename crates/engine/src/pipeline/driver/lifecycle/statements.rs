@@ -10,9 +10,8 @@ use millstream_binlog::ColumnType;
 use super::Core;
 use crate::checkpoint::Marker;
 use crate::checkpoint::MetadataKey;
-use crate::checkpoint::Step;
 use crate::checkpoint::{DoubtCause, FaultCause, LogPlace, StoredTable, TableNotes};
-use crate::config::Drops;
+use crate::checkpoint::{Step, Sweep};
 use crate::config::Reread;
 use crate::config::SchemaPolicy;
 use crate::delivery::{TargetNo, TargetOffset, TargetState};
@@ -30,7 +29,9 @@ use crate::planner::TableSpec;
 use crate::planner::prefers_upsert;
 use crate::planner::{copies, protection, unlogged, withholding};
 use crate::reason::StopReason;
+use crate::schema::ddl::partitions::PartitionChange;
 use crate::schema::ddl::{Evolution, Follow, Rows};
+use crate::schema::partitions::Removed;
 use crate::schema::secret::without_values;
 use crate::sink::batch::attached_target::{AttachedTarget, Writer};
 use crate::sink::evolve::columns::Shape;
@@ -106,10 +107,11 @@ impl Core<'_> {
             evolution.catalog.as_ref().is_some_and(|catalog| catalog.needs_full_scan != before.needs_full_scan);
         let evolution = &Evolution { reordered: evolution.reordered || is_read_differently, ..evolution.clone() };
 
-        let Evolved { table, version, mut notes, plans } = match self.plan(index, marker, evolution, &before, notes) {
-            Ok(evolved) => evolved,
-            Err(why) => return self.renew(changed, &format!("{}; {why}", changed.what)),
-        };
+        let Evolved { table, version, mut notes, plans } =
+            match self.plan(index, marker.clone(), changed, evolution, &before, notes) {
+                Ok(evolved) => evolved,
+                Err(why) => return self.renew(changed, &format!("{}; {why}", changed.what)),
+            };
 
         let has_first_key = before.schema.key.is_empty() && !evolution.schema.key.is_empty();
         let topology = self.dispatcher.topology();
@@ -142,8 +144,8 @@ impl Core<'_> {
                 reread: plan.read != Read::No,
                 fits: plan.fits,
                 gains_key: target.mode.is_history() && plan.read == Read::Rebuild && has_first_key,
+                sweep: plan.needs_sweep.then(|| Sweep::before(marker.sequence.saturating_add(1))),
                 steps: plan.steps,
-                sweep: None,
             };
             placed.push((no, plan.map(place)));
         }
@@ -169,7 +171,7 @@ impl Core<'_> {
 
         let (before, known) = self.store.table(&changed.name.database, &changed.name.table)?;
         let Ok(Evolved { table, version, mut notes, plans }) =
-            self.plan(index, Marker::default(), evolution, &before, known.clone())
+            self.plan(index, Marker::default(), changed, evolution, &before, known.clone())
         else {
             return Ok(false);
         };
@@ -264,6 +266,7 @@ impl Core<'_> {
         &self,
         index: TableIndex,
         marker: Marker,
+        changed: &ChangedTable,
         evolution: &Evolution,
         before: &StoredTable,
         mut notes: TableNotes,
@@ -288,14 +291,7 @@ impl Core<'_> {
         copies::withhold_added(self.dispatcher.originals(), schema, &evolution.was, &mut notes.withheld);
         withholding::withhold_generated(config, case, &name, &evolution.inputs, &mut notes);
 
-        if matches!(evolution.rows, Rows::Dropped | Rows::Exchanged)
-            && policy(&self.preparer, &name).drops == Drops::Keep
-            && !self.dispatcher.topology().upserts_of(&name).is_empty()
-        {
-            notes.keep_partition_rows(marker.sequence);
-            notes.reuses_partition |= evolution.reuses_partition && !notes.keeps_deleted;
-        }
-
+        let removed = removed_rows(changed, evolution, &mut notes);
         let mut now = before.evolved(evolution);
         let unused =
             unlogged::unused(config, case, &now.schema, &now.defaults, &notes.shaped, self.preparer.omits_generated);
@@ -337,6 +333,7 @@ impl Core<'_> {
             evolution,
             policy: policy(&self.preparer, &name),
             marker,
+            removed,
             options: encode_options(config),
             needs_full_scan: table.needs_full_scan(),
             skips_backfill: config.skips_backfill(),
@@ -359,7 +356,7 @@ impl Core<'_> {
     }
 
     /// The columns that any shard loads into the merged tables of this table.
-    fn merged_columns(&self, table: TableIndex) -> Vec<String> {
+    pub(super) fn merged_columns(&self, table: TableIndex) -> Vec<String> {
         let own = self.dispatcher.target_indexes(table).into_iter().filter_map(|index| self.dispatcher.target(index));
         let lanes = Vec::from_iter(own.filter(|target| target.shard().is_some()).map(AttachedTarget::lane));
 
@@ -395,6 +392,9 @@ impl Core<'_> {
             notes,
         )?;
         self.dispatcher.note_original(&evolution.schema, notes);
+        if evolution.copied || self.dispatcher.topology().has_incomplete_partitions(name) {
+            self.partitions.request(name);
+        }
 
         let Some(index) = self.dispatcher.table_index(name) else { return Ok(()) };
         for group in self.dispatcher.groups_of(index) {
@@ -432,6 +432,22 @@ impl Core<'_> {
         }
         Ok(())
     }
+}
+
+/// Applies a statement to a table's partitions, and returns the rows that it removes with them.
+fn removed_rows(changed: &ChangedTable, evolution: &Evolution, notes: &mut TableNotes) -> Removed {
+    let loses_partition = matches!(evolution.rows, Rows::Dropped | Rows::Exchanged);
+    if let Some(statement) = &changed.partitions {
+        let removed = notes.partitions.get_or_insert_default().apply(statement);
+        let is_reorganized = matches!(statement.change, PartitionChange::Redefines { .. });
+        return if loses_partition || is_reorganized { removed } else { Removed::Nothing };
+    }
+
+    // The copy that a migration tool has altered may have other partitions.
+    if evolution.copied {
+        notes.partitions.iter_mut().for_each(|partitions| partitions.lose_track());
+    }
+    Removed::Nothing
 }
 
 const fn is_number(ty: &ColumnType) -> bool {
@@ -554,6 +570,7 @@ fn plan_target(
                 || change.needs_full_scan && merge.keeps_emitting(target.group)),
         has_watermarks: merge.has_watermarks(target.group),
         rebuilding: target.table != target.visible,
+        has_feed: dispatcher.topology().destination(target.no).is_ok_and(|it| it.feed().is_some()),
     };
     let mut plan = change.plan(&standing, notes)?;
 

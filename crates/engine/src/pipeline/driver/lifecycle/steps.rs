@@ -285,6 +285,16 @@ impl Core<'_> {
         let mut layout = self.preparer.config.layout(&source, sink, self.preparer.case);
         layout.partition = target.mapping.partition_by();
 
+        let policy = topology.schema_policy(&source);
+        let settings = self.preparer.config.expression_settings(&source, self.preparer.case);
+        let marker = match change.step() {
+            Some(Step::Mark(marker) | Step::Move { marker, .. }) => Some(marker),
+            _ => notes.target(sink).missed_drop(),
+        };
+        let drops_column = matches!(change.step(), Some(Step::Drop { .. } | Step::SaveRest(_)));
+        let shards = drops_column.then(|| topology.shards_of(sink)).into_iter().flatten();
+        let shards = shards.filter_map(|(_, shard)| Some(shard.shard.as_deref()?.to_owned()));
+
         Ok(Some((
             StepJob {
                 is_overdue: self.background.steps.last_failure(no).is_some()
@@ -296,13 +306,12 @@ impl Core<'_> {
                     && destination.shard.is_none(),
                 client: client.clone(),
                 claims: self.preparer.claims.clone(),
-                marker_time: match change.step() {
-                    Some(Step::Mark(marker)) => deletion_mark(
-                        &self.preparer.config.expression_settings(&source, self.preparer.case),
-                        marker.time,
-                    ),
-                    _ => None,
-                },
+                marker_time: marker.and_then(|marker| deletion_mark(&settings, marker.time)),
+                drops: notes.drops(policy),
+                names_drops: policy.names_drops,
+                is_filled: target.last.done == [KeyRange::default()],
+                merged_columns: if drops_column { self.merged_columns(target.source) } else { Vec::new() },
+                shards: shards.collect(),
                 pipeline: outputs.pipeline(),
                 destination: destination.clone(),
                 change: change.clone(),

@@ -263,7 +263,11 @@ fn matching_of(dispatcher: &Dispatcher, mirror: &AttachedTarget) -> Matching {
     let table = dispatcher.table(mirror.source);
     let cascaded = table.map(|table| dispatcher.cascades().outdated_columns(&table.schema)).unwrap_or_default();
     let defaults = table.map(|table| &*table.defaults);
-    Matching::of(mirror, defaults.unwrap_or_default(), &cascaded)
+    let mut matching = Matching::of(mirror, defaults.unwrap_or_default(), &cascaded);
+    // The new table of a rebuild gets no marked rows.
+    matching.has_marks = mirror.table == mirror.visible
+        && dispatcher.topology().target_notes(mirror.no).is_ok_and(|notes| notes.has_marks());
+    matching
 }
 
 impl Driver<'_> {

@@ -17,6 +17,7 @@ use crate::error::RunError;
 use crate::name::QualifiedName;
 use crate::reason::StopReason;
 use crate::schema::default::ColumnDefault;
+use crate::schema::shape::DELETED_AT;
 use crate::sink::batch::attached_target::{AttachedTarget, Writer};
 use crate::sink::doris::commit::txn::visible;
 use crate::sink::doris::upload::flight::{Flights, InFlightGuard};
@@ -44,6 +45,8 @@ pub(crate) struct Matching {
     /// Set if Doris may have rows as they were before a cascade, which a round then deletes: the columns that no cascade
     /// changes. It is empty if they cannot show whether Doris has such a row.
     without_cascaded: Option<Vec<ComparedColumn>>,
+    /// Whether the mirror has marked rows, which the source no longer has.
+    pub(crate) has_marks: bool,
 }
 
 impl Matching {
@@ -87,9 +90,14 @@ impl Matching {
 
         // A comparison of bytes may have left the row out, or computed other values for it.
         if shape.has_bytewise_rows && shape.formulas().any(|formula| formula.program.is_collated()) {
-            return Self { columns, without_generated, without_cascaded: Some(Vec::new()) };
+            return Self { columns, without_generated, without_cascaded: Some(Vec::new()), has_marks: false };
         }
-        Self { columns, without_generated, without_cascaded: (!cascaded.is_empty()).then_some(stable) }
+        Self {
+            columns,
+            without_generated,
+            without_cascaded: (!cascaded.is_empty()).then_some(stable),
+            has_marks: false,
+        }
     }
 }
 
@@ -176,6 +184,9 @@ impl ChoiceJob {
         let mut after = 0;
         let mut limit = chooser.missing(&lookup).saturating_mul(ROWS_PER_DELETE).min(MAX_PAGE_ROWS);
         loop {
+            if self.matching.has_marks {
+                lookup.skip_marked(DELETED_AT);
+            }
             let wanted = chooser.missing(&lookup);
             let rows = self
                 .ask(Page { lookup: &lookup, mirror: self.load.target, table: &self.table, after, limit }, flight)

@@ -24,14 +24,13 @@ impl StepJob {
     /// Determines which rows exist only in Doris, for a table with these columns.
     pub(super) fn archive(&self, columns: &[ExistingColumn]) -> Archive<'_> {
         let has_marks = columns.iter().any(|column| column.name == DELETED_AT);
+        let has_dropped_rows = self.target_notes().missed_drop().is_some();
         Archive {
             is_history: columns.iter().any(|column| column.name == APPEND_SEQ) || self.plan.mode.is_history(),
             has_marks,
             mark: self.mark.as_deref().filter(|_| has_marks),
-            kept_up_to: self.notes.kept_up_to(),
-            has_gap: self.destination.sweep.is_some_and(|sweep| sweep.has_gap)
-                || self.target_notes().gap.is_some()
-                || self.target_notes().comparison.has_extra_rows(),
+            kept_up_to: if has_dropped_rows { Some(i64::MAX) } else { self.notes.kept_up_to() },
+            has_gap: has_dropped_rows || self.has_gap(),
             is_foreign: self.target_notes().has_earlier_shard_rows
                 || self.target_notes().is_of_dropped_table
                 || self.target_notes().has_doubted_rows && self.destination.shard.is_some(),
@@ -39,6 +38,12 @@ impl StepJob {
             // than those of the scanned rows.
             is_outdated: self.target_notes().is_outdated || self.next_scan_row.is_some(),
         }
+    }
+
+    pub(super) fn has_gap(&self) -> bool {
+        self.destination.sweep.is_some_and(|sweep| sweep.has_gap)
+            || self.target_notes().gap.is_some()
+            || self.target_notes().comparison.has_extra_rows()
     }
 
     pub(super) async fn remove(&self, step: &Step) -> Result<Outcome, SinkError> {
@@ -54,11 +59,22 @@ impl StepJob {
         };
 
         let rows = self.rows().up_to(self.destination.sweep.filter(|_| *step == Step::Sweep).map(|sweep| sweep.up_to));
+        if *step == Step::Sweep && self.needs_marks() && self.target_notes().missed_drop().is_some() {
+            return Ok(Outcome::NeedsMarks);
+        }
+        let has_moved = *step == Step::Sweep && Box::pin(self.move_stale_rows(rows)).await?;
+        if *step == Step::Empty {
+            self.mark_earlier_attempts().await?;
+        }
+
         let mut archive = match step {
             // These rows come from an interrupted full table scan, so none needs to be preserved.
             Step::Clear => Archive::NONE,
             _ => self.archive(&self.columns_of(&self.plan.table).await?),
         };
+        if has_moved {
+            archive = Archive { kept_up_to: self.notes.kept_up_to(), has_gap: self.has_gap(), ..archive };
+        }
 
         let former = if matches!(step, Step::Sweep | Step::Reset) { self.former_shard().await? } else { None };
         archive.is_outdated |= former.is_some();

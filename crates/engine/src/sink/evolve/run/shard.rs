@@ -1,4 +1,4 @@
-//! Executes the steps of one shard of a merged table. No step removes another shard's rows or columns.
+//! Executes the steps of one shard of a merged table. No step removes rows or columns that another shard has.
 
 use millstream_doris_sink::SinkError;
 
@@ -6,7 +6,7 @@ use super::rewrite::is_about_layout;
 use super::{JOB_WAIT, StepJob};
 use crate::checkpoint::{NewType, Step};
 use crate::error::chain;
-
+use crate::schema::hidden::has_column_name;
 use crate::sink::evolve::fit::{definition_after, inexact_cast};
 use crate::sink::shards::does_not_fit;
 use crate::topology::Outcome;
@@ -33,9 +33,11 @@ impl StepJob {
                 Outcome::Done => None,
                 outcome => Some(outcome),
             },
-            Step::Describe | Step::Drop { .. } | Step::Modify { .. } | Step::Create | Step::Replace => Some(
-                Outcome::Refused(format!("the state contains a step that a merged table does not allow: {step:?}")),
-            ),
+            // Settings may give a shard a column that its source table lacks.
+            Step::Drop { name } if has_column_name(name, &self.merged_columns) => Some(Outcome::Done),
+            Step::Describe | Step::Modify { .. } | Step::Create | Step::Replace => Some(Outcome::Refused(format!(
+                "the state contains a step that a merged table does not allow: {step:?}"
+            ))),
             _ => None,
         })
     }

@@ -35,7 +35,7 @@ pub(crate) async fn is_swapped(
 
 impl StepJob {
     /// The ID of the partition that a retention drops last.
-    async fn last_partition_id(&self, table: &str) -> Result<Option<u64>, SinkError> {
+    pub(super) async fn last_partition_id(&self, table: &str) -> Result<Option<u64>, SinkError> {
         let partitions =
             self.client.catalog().partition_versions(&self.plan.database, table).await?.unwrap_or_default();
         Ok(partitions.iter().max_by_key(|partition| &partition.name).map(|partition| partition.id))
@@ -51,6 +51,7 @@ impl StepJob {
     pub(super) async fn replace(&self) -> Result<Outcome, SinkError> {
         let client = &self.client;
         let database = &self.plan.database;
+        self.restore_new_name().await?;
         if let Some(new) = client.catalog().describe_table(database, &self.plan.table).await?
             && let Some(unfinished) = self.swap(&new).await?
         {
@@ -150,6 +151,9 @@ impl StepJob {
 
         let mut archive = Archive::NONE;
         let mut has_own_values = false;
+        let mut saved_columns = None;
+        let has_moved = Box::pin(self.move_missing_rows(new)).await?;
+        let new = &client.catalog().describe_table(database, &self.plan.table).await?.unwrap_or_else(|| new.clone());
         if let Some(old) = client.catalog().describe_table(database, visible).await? {
             let extra = ExtraColumns::of(&old.columns, &self.plan, &self.notes, &self.destination.name);
             // A user may have added a column while the new table was filled.
@@ -160,6 +164,9 @@ impl StepJob {
             }
 
             archive = self.archive(&old.columns);
+            if has_moved {
+                archive = Archive { kept_up_to: self.notes.kept_up_to(), has_gap: self.has_gap(), ..archive };
+            }
             archive.has_gap |= self.destination.rebuild.as_ref().is_none_or(|rebuild| rebuild.has_gap);
             // Without a source key, a copied row would not be overwritten by the same row of the new snapshot.
             archive.has_gap |= old.keys.iter().chain(&new.keys).any(|key| key == ROW_ID);
@@ -175,6 +182,15 @@ impl StepJob {
                 let reloaded = self.target_notes().reloaded_columns.as_deref().unwrap_or_default();
                 carried.retain(|name| !has_column_name(name, reloaded));
             }
+
+            // A dated table with these columns is enough, unless the whole table is needed.
+            let mut saved = self.saved_at_swap(&extra);
+            saved.retain(|name| carried.contains(name));
+            carried.retain(|name| !saved.contains(name));
+            let dropped = self.saved_at_swap(&extra);
+            let whole = old;
+            let mut old = whole.clone();
+            old.columns.retain(|column| column.key || !dropped.contains(&column.name));
 
             let reuses_name = self.plan.columns.iter().any(|column| has_column_name(&column.name, &carried));
             if let Some(permit) = grant(Reason::ReadAgain, archive).filter(|permit| permit.full().is_none())
@@ -197,6 +213,7 @@ impl StepJob {
                 let rows = RowSet::new((database, visible), self.plan.mode, None);
                 has_own_values = client.sql().has_any(rows).await? && !self.has_same_keys(&old, rows).await?;
             }
+            saved_columns = Some((whole, saved));
         }
 
         let old = match (grant(Reason::ReadAgain, archive).and_then(Permit::full), &self.change.keep_as) {
@@ -205,6 +222,11 @@ impl StepJob {
             (Some(permit), _) => OldTable::Dropped(permit),
             (None, None) => return Ok(Some(Outcome::denied())),
         };
+        if let (OldTable::Dropped(_), Some((table, columns))) = (old, &saved_columns) {
+            Box::pin(self.save_old_columns(table, columns)).await?;
+        }
+
+        self.supersede_earlier_attempts(has_moved).await?;
         replace(client, &QualifiedName::new(database, visible), &self.plan.table, old).await?;
         Ok(None)
     }

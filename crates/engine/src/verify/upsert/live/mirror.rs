@@ -64,7 +64,7 @@ impl Live<'_> {
     /// Compares a mirror, and records the result. Returns whether it is equal.
     pub(crate) async fn compare_mirror(&mut self) -> Result<bool, Halt> {
         let is_round = self.context.link.lane.is_round();
-        if self.kept_up_to.is_some() && !self.leave_out_kept_rows().await? {
+        if self.kept_up_to.is_some() {
             let why = "it has no key, so the rows that it keeps of dropped partitions cannot be told from a difference";
             if is_round {
                 return Err(Halt::Final(why.to_owned()));
@@ -112,23 +112,6 @@ impl Live<'_> {
             }
         }
         Err(Halt::Final("it has no key, and changed too often through foreign key cascades to be compared".to_owned()))
-    }
-
-    /// Limits the comparison to the rows outside the range of the dropped partitions. Returns whether that range is known.
-    async fn leave_out_kept_rows(&mut self) -> Result<bool, Halt> {
-        let Some(range) = self.rows.kept_range.clone() else { return Ok(false) };
-        let outside = range.outside();
-        let inside = self.rows.layout.clone().only_where(&format!("NOT ({outside})"));
-        let kept = self.context.doris.count(&inside, &SinkRange::default()).await?;
-
-        self.rows.layout = self.rows.layout.clone().only_where(&outside);
-        self.rows.ignores_kept = true;
-        self.context.progress.with(|outcome, _| {
-            outcome.tally.kept = kept;
-            outcome.cannot_see =
-                Some(format!("the rows where {} are not compared, because they may be kept ones", range.describe()));
-        });
-        Ok(true)
     }
 
     fn sums_of(&self, text: &RowText, is_normalized: bool) -> Sums {

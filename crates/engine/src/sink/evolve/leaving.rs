@@ -1,0 +1,88 @@
+//! Decides how the rows of a dropped partition leave a target. Does no I/O.
+
+use super::columns::Shape;
+use super::plan::{Change, TargetBefore};
+use crate::checkpoint::{Step, TableNotes};
+use crate::config::Drops;
+use crate::schema::ddl::Rows;
+use crate::schema::partitions::condition::{Condition, StoredColumn};
+use crate::schema::partitions::{Removed, Term, Values};
+use crate::sink::mapping::values::is_timestamp;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Leaving {
+    Nothing,
+    /// This step selects the rows inside Doris.
+    Selected(Step),
+    /// Only a comparison of keys can find them.
+    Unknown,
+    /// They stay, until the user has set `drops`.
+    Undecided,
+}
+
+fn keeps_deleted(target: &TargetBefore<'_>) -> bool {
+    target.shapes.and_then(|[_, new]| new.mapping.shape()).is_some_and(|shape| shape.keep_deleted.is_some())
+}
+
+impl Change<'_> {
+    pub(super) fn leaving(&self, target: &TargetBefore<'_>, drops: Option<Drops>) -> Leaving {
+        let Some([_, shape]) = target.shapes else { return Leaving::Nothing };
+        let selected = |condition| Leaving::Selected(Step::Move { marker: self.marker.clone(), condition });
+
+        match &self.removed {
+            _ if target.mode.is_history() => Leaving::Nothing,
+            Removed::Nothing => Leaving::Nothing,
+            _ if drops.is_none() && !keeps_deleted(target) => Leaving::Undecided,
+            Removed::All => selected(None),
+            Removed::Matching(term, sets) => {
+                self.condition(shape, term, sets).map_or(Leaving::Unknown, |condition| selected(Some(condition)))
+            }
+            Removed::Unknown => Leaving::Unknown,
+        }
+    }
+
+    /// `None` if the target lacks the partition column, or has other values in it.
+    fn condition(&self, shape: Shape<'_>, term: &Term, sets: &[Values]) -> Option<Condition> {
+        let mut columns = self.evolution.schema.columns.iter().enumerate();
+        let (ordinal, source) = columns.find(|(_, column)| column.name.to_lowercase() == term.column.to_lowercase())?;
+        let stored = shape.of(ordinal)?;
+
+        let is_text = stored.doris_type.fits_described("string");
+        if is_text
+            && (source.charset == millstream_binlog::Charset::Binary || shape.values.conversion(&stored.name).is_some())
+        {
+            return None;
+        }
+
+        let zone = is_timestamp(source).then(|| shape.values.zone_of(&stored.name));
+        Condition::new(term, sets, &StoredColumn { name: &stored.name, ty: stored.doris_type, zone })
+    }
+
+    /// Records the rows that the target has until its steps are done, so that nothing removes them unsaved.
+    pub(super) fn note_leaving(&self, target: &TargetBefore<'_>, leaving: &Leaving, notes: &mut TableNotes) {
+        match leaving {
+            Leaving::Nothing => {}
+            Leaving::Undecided => notes.keep_rows(self.marker.sequence),
+            _ if self.policy.drops == Drops::Follow => {}
+            Leaving::Selected(_) => notes.expect_drop(target.name, &self.marker),
+            Leaving::Unknown => notes.miss_drop(target.name, &self.marker),
+        }
+    }
+
+    pub(super) fn describe_leaving(
+        &self,
+        target: &TargetBefore<'_>,
+        leaving: &Leaving,
+        drops: Option<Drops>,
+    ) -> Option<&'static str> {
+        Some(match (leaving, drops) {
+            (Leaving::Nothing, _) => return None,
+            (Leaving::Undecided, _) => "keeps the rows of the partition, until schema.drops is set",
+            (Leaving::Unknown, _) => "is resynced, to find the rows of the partition",
+            _ if self.evolution.rows == Rows::Exchanged => "gives up the old rows of the partition, and is resynced",
+            (_, Some(Drops::Move)) if !keeps_deleted(target) => "moves the rows of the partition to its dropped table",
+            (_, Some(Drops::Follow)) if !keeps_deleted(target) => "loses the rows of the partition",
+            _ => "marks the rows of the partition as deleted",
+        })
+    }
+}

@@ -1,0 +1,84 @@
+//! A partitioned table whose oldest partition is dropped again and again. No row is deleted, and no ID is used twice.
+
+use std::collections::BTreeSet;
+
+use fastrand::Rng;
+use millstream_tests::doris::DorisSim;
+use millstream_tests::server::Server;
+
+use super::settings::Settings;
+use super::source::Source;
+use super::table::DATABASE;
+
+const TABLE: &str = "rotated";
+/// The IDs of one partition.
+const SPAN: u32 = 1000;
+const PARTITIONS: u32 = 3;
+
+fn partition(number: u32) -> String {
+    format!("PARTITION p{number} VALUES LESS THAN ({})", (number + 1) * SPAN)
+}
+
+pub(super) fn create(source: &mut Source<'_>) {
+    let partitions = Vec::from_iter((0..PARTITIONS).map(partition)).join(", ");
+    source.run(&format!(
+        "CREATE TABLE {DATABASE}.{TABLE} (id INT PRIMARY KEY, turn INT) PARTITION BY RANGE (id) ({partitions})"
+    ));
+}
+
+pub(super) fn route() -> String {
+    let table = format!("{DATABASE}.{TABLE}");
+    format!("[[route]]\nmatch = \"{table}\"\nto = \"up_{table}\"\n")
+}
+
+/// Inserts a row into the newest partition, updates the oldest row, and now and then rotates.
+pub(super) fn write(source: &mut Source<'_>, rng: &mut Rng) {
+    let table = format!("{DATABASE}.{TABLE}");
+    let newest = source.rotations + PARTITIONS - 1;
+    let id = newest * SPAN + rng.u32(..SPAN);
+    source.attempt(&format!("INSERT IGNORE INTO {table} VALUES ({id}, 0)"));
+    source.attempt(&format!("UPDATE {table} SET turn = turn + 1 ORDER BY id LIMIT 1"));
+
+    if rng.u8(..40) == 0 {
+        source.run(&format!("ALTER TABLE {table} ADD PARTITION ({})", partition(newest + 1)));
+        source.run(&format!("ALTER TABLE {table} DROP PARTITION p{}", source.rotations));
+        source.rotations += 1;
+        source.trace.count("rotations", 1);
+    }
+}
+
+/// The IDs that Doris has had at rest.
+#[derive(Default)]
+pub(super) struct Rotation(BTreeSet<String>);
+
+impl Rotation {
+    /// The target must equal the source, and a row that Doris once had must be there once, unless drops are followed.
+    pub(super) fn difference(&mut self, server: &Server, doris: &DorisSim, settings: &Settings) -> Option<String> {
+        let target = format!("up_{DATABASE}.{TABLE}");
+        let select = |query: &str| {
+            let rows = doris.sql(query).unwrap_or_default().into_iter();
+            Vec::from_iter(rows.map(|row| Vec::from_iter(row.into_iter().flatten())))
+        };
+
+        let marked = select(&format!("SELECT id, turn FROM {target} WHERE _ms_deleted_at IS NOT NULL"));
+        let mut live = select(&format!("SELECT id, turn FROM {target} ORDER BY id"));
+        live.retain(|row| !marked.contains(row));
+        let expected = server.sql(&format!("SELECT id, turn FROM {DATABASE}.{TABLE} ORDER BY id"));
+        if live != expected {
+            return Some(format!("{target} has {live:?} instead of {expected:?}"));
+        }
+
+        let moved = select(&format!("SELECT id FROM {target}_ms_dropped"));
+        let mut present = BTreeSet::new();
+        if let Some(row) = [live, marked, moved].concat().into_iter().find(|row| !present.insert(row[0].clone())) {
+            return Some(format!("{target} has the row {row:?} twice"));
+        }
+
+        let follows = !settings.is_init() && settings.get("drops") == "follow";
+        if !follows && let Some(id) = self.0.difference(&present).next() {
+            return Some(format!("{target} has lost the row {id}"));
+        }
+        self.0 = present;
+        None
+    }
+}

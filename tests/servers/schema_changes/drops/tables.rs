@@ -1,0 +1,48 @@
+//! Dropped tables and shards.
+
+use millstream_tests::rig::plain;
+
+use super::{fixture, select, select_dated, tables};
+
+#[test]
+fn the_rows_of_a_dropped_shard_move() {
+    let Some(rig) = fixture("shards", &(plain(&["m_1", "m_2", "m_3"]) + "UPDATE m_2 SET v = 0")) else { return };
+    rig.run_well();
+    rig.source_sql("DROP TABLE m_1; DROP TABLE m_2");
+    rig.run_well();
+    assert_eq!(select(&rig, "_ms_shard, id", "m"), "m_3 1, m_3 2");
+    assert_eq!(select(&rig, "_ms_shard, v", "m_ms_dropped"), "m_1 10, m_1 20, m_2 0, m_2 0");
+    assert_eq!(tables(&rig), ["m", "m_ms_dropped"]);
+}
+
+#[test]
+fn the_target_of_a_dropped_table_gets_a_dated_name_unless_it_has_a_successor() {
+    let Some(mut rig) = fixture("gone", &plain(&["gone", "replaced", "other"])) else { return };
+    rig.run_well();
+    rig.source_sql("DROP TABLE gone, replaced");
+    rig.run_well();
+    assert_eq!(tables(&rig), ["gone", "other", "replaced"]);
+    rig.source_sql("CREATE TABLE replaced LIKE other; INSERT INTO replaced SET id = 3");
+    rig.ends_equal(&["replaced"]);
+
+    rig.home.set_env("MILLSTREAM_SUCCESSOR_TIME", "2");
+    rig.go_live();
+    rig.source_sql("DROP TABLE other");
+    rig.until("the dated name", || !tables(&rig).contains(&"other".to_owned()));
+    assert_eq!(select_dated(&rig, "id", "other"), ["1, 2"]);
+    rig.catch_up(&[]);
+    rig.expect("status --exit-code", 0, "");
+}
+
+#[test]
+fn only_the_newest_scratch_table_of_a_name_stays() {
+    let Some(mut rig) = fixture("scratch", &plain(&["other"])) else { return };
+    rig.home.set_env("MILLSTREAM_SUCCESSOR_TIME", "0");
+    rig.go_live();
+    for round in 1..4 {
+        rig.source_sql(&format!("CREATE TABLE tmp LIKE other; INSERT INTO tmp SET id = {round}"));
+        rig.catch_up(&[]);
+        rig.source_sql("DROP TABLE tmp");
+        rig.until("one dated table", || select_dated(&rig, "id", "tmp") == [round.to_string()]);
+    }
+}
