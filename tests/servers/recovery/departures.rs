@@ -47,7 +47,8 @@ fn unread_changes_of_a_dropped_shard_must_be_accepted() {
     rig.expect("status --exit-code", 3, "were not read");
     rig.follow(&advice, "resync");
     rig.catch_up(&[]);
-    assert_eq!(shards(&rig), ["t_2"]);
+    assert_eq!(rig.row_count(&rig.up, "t"), 0);
+    assert_eq!(rig.query("SELECT _ms_shard FROM up_$db.t_ms_dropped"), ["t_2"; 4]);
 }
 
 /// Parks `a` with four rows, and then gives it changes that cannot be decoded.
@@ -141,8 +142,7 @@ fn unread_changes_of_a_dropped_shard_do_not_stop_a_new_one() {
     rig.create_tables(&["t_2"]);
     rig.catch_up(&[]);
     assert_eq!((shards(&rig), rig.row_count(&rig.up, "t")), (vec!["t_2".to_owned()], 2));
-    let kept = |table| rig.query(&format!("SELECT id FROM up_$db.{table} WHERE id > 2")).len();
-    assert_eq!(rig.old_tables(&rig.up, "t").iter().map(kept).sum::<usize>(), 2);
+    assert_eq!(rig.query("SELECT id FROM up_$db.t_ms_dropped WHERE id > 2").len(), 2);
 }
 
 #[test]
@@ -217,8 +217,7 @@ fn partition_that_is_dropped_behind_a_rejected_load_is_kept() {
     assert_b_continues(&rig);
     rig.expect("resync $db.a", 0, "");
     rig.catch_up(&[]);
-    let dated = rig.old_tables(&rig.up, "a");
-    assert_eq!(Vec::from_iter(dated.iter().map(|table| rig.row_count(&rig.up, table))), [2]);
+    assert_eq!([rig.query("SELECT id FROM up_$db.a"), rig.query("SELECT id FROM up_$db.a_ms_dropped")], [["2"], ["1"]]);
 }
 
 #[test]
@@ -229,7 +228,7 @@ fn new_mask_finds_the_rows_of_earlier_names() {
     rig.shard_settings = "columns.v = 'mask(v, 0, 0)'".into();
     rig.tail = "[[table]]\nmatch = '$db.c'\ncolumns.v = 'mask(v, 0, 0)'".to_owned();
     rig.launch();
-    for table in ["t", "a"] {
+    for table in ["t_ms_dropped", "a"] {
         rig.until(table, || rig.status_text().contains(&format!("{}.{table} has column v in clear text", rig.up)));
     }
 }

@@ -103,7 +103,7 @@ fn a_replaced_partition_is_compared_in_spite_of_a_retention() {
 }
 
 #[test]
-fn gap_in_a_target_with_kept_rows_needs_the_advised_resync() {
+fn gap_in_a_target_with_dropped_rows_needs_the_advised_resync() {
     let Some(mut rig) = on_mariadb() else { return };
     rig.appends = false;
     rig.source_sql(PARTITIONED);
@@ -113,10 +113,9 @@ fn gap_in_a_target_with_kept_rows_needs_the_advised_resync() {
     rig.catch_up(&[]);
     swap_in_copy(&rig, &rig.up);
 
-    // A comparison cannot tell whether the kept rows are complete.
     rig.assert_blocked("$db.a", "it has a gap");
-    rig.expect("verify $db.a", 3, "it still has a gap");
-    close_gap(&rig, "a", "moves the rows that it keeps on purpose to a dated table");
+    close_gap(&rig, "a", "resync");
+    assert!(rig.query("SELECT id FROM up_$db.a_ms_dropped").contains(&"1".to_owned()));
     rig.assert_tables_equal(&["a"]);
 }
 
@@ -134,8 +133,7 @@ fn rebuild_does_not_copy_the_deleted_rows_of_a_restored_table() {
     rig.expect("resync --rebuild $db.a", 0, "");
     rig.logs("rebuild done");
     rig.assert_exact_after_wait(&["a"]);
-    let dated = rig.old_tables(&rig.up, "a");
-    assert_eq!(Vec::from_iter(dated.iter().map(|table| rig.row_count(&rig.up, table))), [2]);
+    assert_eq!(rig.query("SELECT id FROM up_$db.a_ms_dropped"), ["1"]);
 }
 
 #[test]

@@ -32,11 +32,14 @@ fn a_second_statement_during_a_rebuild_neither_loses_nor_revives_rows() {
         "ALTER TABLE a MODIFY id BIGINT; INSERT INTO a (id) VALUES (7); DELETE FROM a WHERE id = 7",
     );
     rig.source_sql_with_scan("ALTER TABLE a MODIFY id BIGINT UNSIGNED");
-    rig.until("the abandoned table", || dated(&rig, "a", "id") == ["7"]);
+    rig.until("the second rebuild", || {
+        rig.sim().tables(&rig.up).iter().filter(|it| it.starts_with("ms_new_")).count() == 3
+    });
     rig.expect("resume", 0, "");
     rig.catch_up(&[]);
-    assert_eq!(rig.query("SELECT id FROM up_$db.b"), ["0"]);
-    assert_eq!(dated(&rig, "b", "id"), ["1", "2"]);
+    assert_eq!(rig.query("SELECT id FROM up_$db.b"), [""; 0]);
+    assert_eq!(rig.query("SELECT id FROM up_$db.b_ms_dropped"), ["0", "1"]);
+    rig.until("the abandoned table", || dated(&rig, "a", "id") == ["7"]);
     rig.expect("status", 0, "a_until_");
 }
 
@@ -53,7 +56,8 @@ fn a_lost_state_keeps_partitions_columns_and_masks() {
     rig.expect("run --until current --on-existing replace", 0, "");
     assert_eq!(rig.query("SELECT * FROM up_$db.a"), ["2 s****t"]);
     assert!(rig.row_count(&rig.up, "c") == 2 && !rig.query("SELECT * FROM up_$db.c").concat().contains("secret"));
-    assert_eq!(dated(&rig, "a", "id, n"), ["1 0", "2 0"]);
+    assert_eq!(dated(&rig, "a", "id, n"), ["2 0"]);
+    assert_eq!(rig.query("SELECT id, n, w FROM up_$db.a_ms_dropped"), ["1 0 s****t"]);
     assert!(!rig.status_text().contains("clear text"));
 }
 
@@ -175,8 +179,9 @@ fn a_renamed_shard_keeps_the_rows_that_are_dropped_before_it_is_read_again() {
          RENAME TABLE t_3 TO t_7; DELETE FROM t_7 WHERE id = 1; RENAME TABLE t_4 TO t_1; DROP TABLE t_1",
     );
     rig.run_well();
-    assert_eq!(rig.query("SELECT _ms_shard, id FROM up_$db.t"), ["t_5 1", "t_5 2", "t_6 2", "t_7 2"]);
+    assert_eq!(rig.query("SELECT _ms_shard, id FROM up_$db.t"), ["t_6 2", "t_7 2"]);
     let mut kept = dated(&rig, "t", "_ms_shard, id");
+    kept.extend(rig.query("SELECT _ms_shard, id FROM up_$db.t_ms_dropped"));
     kept.sort();
-    assert_eq!(kept, ["t_4 1", "t_4 2", "t_6 1"]);
+    assert_eq!(kept, ["t_4 1", "t_4 2", "t_5 1", "t_5 2", "t_6 1"]);
 }

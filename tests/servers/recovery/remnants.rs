@@ -48,6 +48,18 @@ fn without_the_drop_privilege_one_work_table_remains_and_is_named() {
 
     rig.expect("resume", 0, "");
     rig.assert_exact_after_wait(&["a", "b"]);
+    assert_eq!(work_tables(&rig, &rig.up), [""; 0]);
+
+    // No swap uses up the table of a rebuild that is given up.
+    rig.expect("pause snapshots", 0, "");
+    for table in ["a", "b"] {
+        rig.source_sql_with_scan(&format!("ALTER TABLE {table} MODIFY id BIGINT"));
+        rig.until("a rebuild", || work_tables(&rig, &rig.up).iter().any(|it| !it.ends_with("_abandoned")));
+        rig.expect(&format!("resync --truncate $db.{table}"), 0, "");
+        rig.until("its end", || work_tables(&rig, &rig.up).iter().all(|it| it.ends_with("_abandoned")));
+    }
+    rig.expect("resume", 0, "");
+    rig.assert_exact_after_wait(&["a", "b"]);
     rig.until("one work table", || work_tables(&rig, &rig.up) == Vec::from_iter(abandoned()));
     let statement = format!("DROP TABLE `{}`.`{}`;", rig.up, abandoned().unwrap());
     rig.until("the warning", || rig.status_text().contains(&statement));

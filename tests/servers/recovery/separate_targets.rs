@@ -31,7 +31,7 @@ fn in_quarantine(rig: &Rig) -> Vec<&'static str> {
     named_in(rig, &rig.table_status("a")["quarantine"])
 }
 
-/// `up.a` keeps `x`, `y` and `z`, its history `y` and `z`, and `up.late` only `z`.
+/// The history keeps `y` and `z`. The upsert targets have lost them.
 fn with_other_kept_columns() -> Option<Rig> {
     let mut rig = on_mariadb()?;
     rig.source_sql("ALTER TABLE a ADD x INT DEFAULT 1, ADD y INT DEFAULT 2, ADD z INT DEFAULT 3");
@@ -48,8 +48,8 @@ fn with_other_kept_columns() -> Option<Rig> {
     rig.tail = LATE_ROUTE.to_owned();
     drop_column(&rig, "z");
 
-    assert_eq!([rig.columns("a"), rig.columns("late")], ["id n v x y z", "id n v z"]);
-    assert_eq!(kept_columns(&rig), "x, y, z");
+    assert_eq!([rig.columns("a"), rig.columns("late")], ["id n v", "id n v"]);
+    assert_eq!(kept_columns(&rig), "y, z");
     Some(rig)
 }
 
@@ -57,15 +57,13 @@ fn with_other_kept_columns() -> Option<Rig> {
 fn kept_columns_stay_apart_through_a_rebuild_and_a_rename() {
     let Some(rig) = with_other_kept_columns() else { return };
 
-    // `x` is a kept column only in the other upsert target. Here it is the user's, which stops an automatic rebuild.
-    rig.query("ALTER TABLE up_$db.late ADD COLUMN x INT");
-    rig.query("ALTER TABLE up_$db.a DROP COLUMN y");
+    // `z` is a kept column only in the history. Here it is the user's, which stops an automatic rebuild.
+    rig.query("ALTER TABLE up_$db.late ADD COLUMN z INT");
     rig.source_sql_with_scan("ALTER TABLE a MODIFY id BIGINT");
-    assert_says(&rig.run().stderr, &[&rig.expand("up_$db.late stopped"), "columns that the source does not have (x)"]);
+    assert_says(&rig.run().stderr, &[&rig.expand("up_$db.late stopped"), "columns that the source does not have (z)"]);
     assert_eq!(in_quarantine(&rig), ["up_$db.late"]);
 
-    rig.query("ALTER TABLE up_$db.late DROP COLUMN x");
-    rig.query("ALTER TABLE up_$db.a DROP COLUMN x");
+    rig.query("ALTER TABLE up_$db.late DROP COLUMN z");
     rig.expect("resync --quarantined $db.a", 0, "");
     rig.run_well();
     rig.source_sql(
@@ -73,13 +71,13 @@ fn kept_columns_stay_apart_through_a_rebuild_and_a_rename() {
     );
     rig.ends_equal(&["a"]);
 
-    assert_eq!([rig.columns("a"), rig.columns("late")], ["id n v z", "id n v z"]);
-    assert_eq!(kept_columns(&rig), "y, z", "no table has x any more, and the history still has y");
+    assert_eq!([rig.columns("a"), rig.columns("late")], ["id n v", "id n v"]);
+    assert_eq!(kept_columns(&rig), "y, z");
 
     // The column that takes a kept name moves the kept one aside only where it exists.
     rig.source_sql("ALTER TABLE a CHANGE v y LONGTEXT");
     rig.ends_equal(&["a"]);
-    assert_eq!([rig.columns("a"), rig.columns("late")], ["id n y z", "id n y z"]);
+    assert_eq!([rig.columns("a"), rig.columns("late")], ["id n y", "id n y"]);
     assert_eq!(kept_columns(&rig), "y_until_1, z");
 }
 
@@ -116,7 +114,6 @@ fn a_gap_and_a_quarantine_stay_with_their_targets_through_a_restart_and_a_rebuil
     rig.until("the recovery", || with_gap(&rig).is_empty() && in_quarantine(&rig).is_empty());
     rig.catch_up(&["a"]);
 
-    // The quarantined target has missed the rename, so it alone keeps `v`.
-    assert_eq!([rig.columns("a"), rig.columns("late")], ["id n text x y z", "id n v z text"]);
+    assert_eq!([rig.columns("a"), rig.columns("late")], ["id n text", "id n text"]);
     assert_eq!(rig.query("SELECT id, n FROM up_$db.late"), rig.query("SELECT id, n FROM up_$db.a"));
 }

@@ -103,7 +103,7 @@ fn new_history_is_kept_if_the_old_one_is_dropped_during_its_rebuild() {
     rig.until("the change", || is_kept("n = 777"));
     rig.query("DROP TABLE log_$db.a");
     rig.write(&["a"]);
-    rig.logs("kept the old table under this name");
+    rig.logs("kept the old data under this name");
     assert!(is_kept("n = 777"));
 }
 

@@ -116,20 +116,20 @@ fn a_copy_and_a_rebuild_keep_the_order_of_the_columns() {
         rig.run_well();
         rig.source_sql("ALTER TABLE t ADD discount INT DEFAULT 5 AFTER net, DROP tax");
         rig.run_well();
-        assert_eq!(rig.columns("t"), "id net tax code discount");
+        assert_eq!(rig.columns("t"), "id net code discount");
 
         rig.source_sql("ALTER TABLE t CHANGE code label VARCHAR(10) FIRST, ADD added INT DEFAULT 3 AFTER id");
         rig.run_well();
-        assert_eq!(rig.columns("t"), "id net tax label discount added");
-        assert_eq!(rig.query("SELECT * FROM up_$db.t"), ["1 100 19 7 5 3"]);
+        assert_eq!(rig.columns("t"), "id net label discount added");
+        assert_eq!(rig.query("SELECT * FROM up_$db.t"), ["1 100 7 5 3"]);
 
         rig.expect("resync --rebuild $db.t", 0, "");
         rig.run_well();
-        assert_eq!(rig.columns("t"), "id net tax label discount added");
+        assert_eq!(rig.columns("t"), "id net label discount added");
 
         rig.source_sql_with_scan("ALTER TABLE t MODIFY net VARCHAR(12) FIRST");
         rig.run_well();
-        assert_eq!(rig.columns("t"), "id net tax label discount added");
-        assert_eq!(rig.query("SELECT * FROM up_$db.t"), ["1 100 NULL 7 5 3"]);
+        assert_eq!(rig.columns("t"), "id net label discount added");
+        assert_eq!(rig.query("SELECT * FROM up_$db.t"), ["1 100 7 5 3"]);
     }
 }

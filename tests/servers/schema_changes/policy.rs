@@ -3,13 +3,14 @@
 use millstream_tests::rig::{assert_says, plain, report, rigs};
 
 #[test]
-fn drops_are_kept_or_followed() {
+fn drops_are_moved_or_followed() {
     for mut rig in rigs("sc_drops", &plain(&["t", "f", "f2"])) {
         rig.top = "[[table]]\nmatch = \"sc_drops.f*\"\ndrops = \"follow\"".to_owned();
         rig.run_well();
         rig.source_sql("ALTER TABLE t DROP v; ALTER TABLE f DROP v; INSERT INTO t VALUES (3, 3); INSERT INTO f VALUES (3, 3); DROP TABLE f2");
         rig.ends_equal(&["t", "f"]);
-        assert_eq!([rig.columns("t"), rig.columns("f")], ["id v w", "id w"]);
+        assert_eq!([rig.columns("t"), rig.columns("f")], ["id w", "id w"]);
+        assert_eq!(["t", "f"].map(|table| rig.old_tables(&rig.up, table).len()), [1, 0]);
         assert_eq!(rig.history_of("f", &["v"]).concat(), [Some("10".to_owned()), Some("20".to_owned()), None]);
         assert_eq!((rig.row_count(&rig.up, "f2"), rig.history("f2")), (0, "r1 r2".to_owned()));
         assert_says(&rig.status_text(), &["keep columns that were dropped in the source or replaced: v"]);
@@ -17,7 +18,7 @@ fn drops_are_kept_or_followed() {
             "ALTER TABLE t ADD v VARCHAR(5); INSERT INTO t VALUES (4, 4, 'x'); ALTER TABLE f DROP w, ADD w INT",
         );
         rig.ends_equal(&["t", "f"]);
-        assert_eq!([rig.columns("t"), rig.columns("f")], ["id v_until_1 w v", "id w"]);
+        assert_eq!([rig.columns("t"), rig.columns("f")], ["id w v", "id w"]);
     }
 }
 
@@ -63,52 +64,18 @@ fn a_dropped_column_does_not_stop_a_rebuild_and_keeps_its_values() {
              ALTER TABLE blank DROP w, MODIFY id BIGINT",
         );
         let log = rig.ends_equal(&TABLES).stderr;
-        assert_eq!(TABLES.map(|table| rig.columns(table)), ["id v w x", "id v w", "id v w"]);
-        assert!(rig.rows(&rig.up, "earlier").iter().all(|row| row[2..] == [None, None]));
+        assert_eq!(TABLES.map(|table| rig.columns(table)), ["id v"; 3]);
         assert!(rig.old_tables(&rig.up, "blank").is_empty(), "it had no value to keep");
         for table in ["earlier", "at_once"] {
             let [old] = &rig.old_tables(&rig.up, table)[..] else { panic!("no old table of {table}\n{log}") };
-            let values: Vec<_> = rig.rows(&rig.up, old).into_iter().filter_map(|row| row[2].clone()).collect();
-            assert_eq!(values, ["100", "200"]);
-            assert_says(&log, &[old, "drop it when you no longer need them"]);
+            assert_eq!(rig.query(&format!("SELECT id, w FROM up_$db.{old}")), ["1 100", "2 200"]);
+            assert_says(&log, &[old, "when you no longer need them"]);
             assert_says(&rig.status_text(), &[old, "which you can drop"]);
             rig.sql(&format!("DROP TABLE up_sc_kept.{old}")).unwrap();
         }
         rig.source_sql_with_scan("ALTER TABLE earlier MODIFY v TEXT");
         rig.ends_equal(&TABLES);
         assert!(rig.old_tables(&rig.up, "earlier").is_empty() && !rig.status_text().contains("which you can drop"));
-    }
-}
-
-#[test]
-fn a_kept_column_is_remembered_although_another_target_lacks_it() {
-    for mut rig in rigs("sc_two", &plain(&["t"])) {
-        rig.appends = false;
-        rig.run_well();
-        rig.source_sql("ALTER TABLE t DROP v, DROP w, ADD v TEXT");
-        rig.ends_equal(&["t"]);
-
-        rig.routes = "[[route]]\nmatch = \"*.*\"\nto = \"up_{db}.late\"\nmode = \"upsert\"\n".to_owned();
-        rig.run_well();
-        rig.source_sql("ALTER TABLE t DROP v, ADD v INT");
-        rig.ends_equal(&["t"]);
-        assert_eq!([rig.columns("t"), rig.columns("late")], ["id v_until_1 w v_until_2 v", "id v_until_1 v"]);
-
-        // The user's column delays the rebuild of `late`, which then finishes last.
-        rig.sql("ALTER TABLE up_sc_two.late ADD COLUMN mine INT").unwrap();
-        rig.source_sql_with_scan("ALTER TABLE t MODIFY id BIGINT");
-        assert_says(&rig.run().stderr, &["columns that the source does not have (mine)"]);
-        rig.succeeds(&["resync", "--quarantined", "sc_two.t"]);
-        rig.ends_equal(&["t"]);
-        assert_says(&rig.status_text(), &["dropped in the source or replaced: v_until_1, v_until_2, w"]);
-
-        rig.sql("ALTER TABLE up_sc_two.late DROP COLUMN mine").unwrap();
-        rig.source_sql(
-            "CREATE DATABASE sc_two_aside; CREATE TABLE sc_two_aside.next LIKE t; INSERT INTO sc_two_aside.next VALUES (7, 7);
-             RENAME TABLE t TO sc_two_aside.old, sc_two_aside.next TO t; DROP DATABASE sc_two_aside",
-        );
-        rig.ends_equal(&["t"]);
-        assert_eq!([rig.columns("t"), rig.columns("late")], ["id v_until_1 w v_until_2 v", "id v_until_1 v"]);
     }
 }
 

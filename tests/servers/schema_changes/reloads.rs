@@ -1,6 +1,6 @@
 //! Jobs that reload a table or a partition every night, and `schema.reloads`.
 
-use millstream_tests::rig::{Rig, assert_says};
+use millstream_tests::rig::Rig;
 use millstream_tests::server;
 
 const PARTITIONED: &str = "(id INT PRIMARY KEY, v INT)
@@ -64,10 +64,9 @@ fn a_reload_replaces_the_target_and_leaves_no_table() {
     rig.catch_up(&[]);
     for table in ["rotated", "rotated_bag"] {
         assert_eq!(rig.query(&format!("SELECT id FROM up_$db.{table}")), ["12"], "{table}");
-        let dated = rig.old_tables(&rig.up, table);
-        assert_eq!(dated.len(), 1, "{table}");
-        assert_eq!(rig.query(&format!("SELECT id FROM up_$db.{} WHERE id = 1", dated[0])), ["1"], "{table}");
     }
+    assert_eq!(rig.query("SELECT id FROM up_$db.rotated_ms_dropped"), ["1"]);
+    assert_eq!(dated_rows(&rig, "rotated_bag", "id"), ["1", "2"]);
 }
 
 #[test]
@@ -89,29 +88,6 @@ fn with_keep_each_night_is_kept_and_one_warning_names_the_setting() {
     rig.until("the warning", || rig.status_text().contains("reload_keep.bag, reload_keep.keyed"));
     let status = rig.expect("status --exit-code", 0, "");
     assert_eq!(status.matches("schema.reloads = \"replace\"").count(), 1, "{status}");
-}
-
-#[test]
-fn a_truncated_or_exchanged_partition_keeps_its_rows_with_a_warning() {
-    let tables = ["dropped", "exchanged", "truncated"]
-        .map(|table| format!("CREATE TABLE {table} {PARTITIONED}; INSERT INTO {table} VALUES (1, 0), (11, 0);"));
-    let Some(mut rig) = rig("reload_partition", &tables.concat(), KEEP) else { return };
-    rig.run_well();
-
-    rig.source_sql(
-        "ALTER TABLE dropped DROP PARTITION p0;
-         ALTER TABLE truncated TRUNCATE PARTITION p0; INSERT INTO truncated VALUES (2, 0);
-         CREATE TABLE fresh (id INT PRIMARY KEY, v INT); INSERT INTO fresh VALUES (2, 0);
-         ALTER TABLE exchanged EXCHANGE PARTITION p0 WITH TABLE fresh",
-    );
-    rig.run_well();
-    assert_eq!(rig.query("SELECT id FROM up_$db.truncated"), ["1", "11", "2"]);
-    assert_says(&rig.status_text(), &["can count both: reload_partition.exchanged, reload_partition.truncated."]);
-
-    rig.tail = "[schema]\ndrops = \"follow\"\n".to_owned();
-    rig.expect("resync --truncate $db.exchanged $db.truncated", 0, "");
-    rig.ends_equal(&["exchanged", "truncated"]);
-    assert!(!rig.status_text().contains("can count both"), "{}", rig.status_text());
 }
 
 /// The rows of all dated tables of a target.
@@ -155,7 +131,7 @@ fn a_reload_keeps_a_history_that_was_asked_for_or_rotated() {
 }
 
 #[test]
-fn a_job_that_alters_its_new_table_needs_no_command_and_leaves_no_table() {
+fn a_job_that_alters_its_new_table_needs_no_command_and_leaves_one_table() {
     let create = |n: u32| {
         format!(
             "DROP TABLE IF EXISTS keyed, bag; CREATE TABLE bag SELECT {n} AS id;
@@ -174,9 +150,7 @@ fn a_job_that_alters_its_new_table_needs_no_command_and_leaves_no_table() {
 
         assert_eq!(rig.query("SELECT id FROM up_$db.keyed"), [n.to_string()]);
         assert_eq!(rig.query("SELECT _ms_op, id, flag FROM up_$db.bag"), [format!("r {n} 7")]);
-        for table in ["keyed", "bag"] {
-            assert_eq!(rig.old_tables(&rig.up, table), Vec::<String>::new());
-        }
+        assert_eq!(["keyed", "bag"].map(|table| rig.old_tables(&rig.up, table).len()), [1, 0]);
     }
 
     // The new table does not have this column, so its values are not last night's.

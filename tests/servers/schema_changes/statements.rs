@@ -15,7 +15,7 @@ const PARTS: &str = "ALTER TABLE $ PARTITION BY RANGE (id) (PARTITION p1 VALUES 
 const NOTHING: &str = "needs no change";
 const SILENT: &str = "";
 const STEPS: &str = "gets the same column changes";
-const KEEPS: &str = "keeps the old columns";
+const SAVES: &str = "gets the same column changes, and the dropped values go into a dated table";
 const REFILL: &str = "gets the new columns and is resynced";
 const COPY: &str = "gets the new types by a copy inside Doris";
 const REBUILD: &str = "is being rebuilt";
@@ -31,14 +31,14 @@ struct Case {
     values: &'static str,
     done: &'static str,
     history: &'static str,
-    /// Rows that the upsert target keeps.
-    kept: usize,
+    /// Rows that the upsert target moves to its dropped table.
+    moved: u64,
     before: &'static str,
     on: fn(Flavor) -> bool,
 }
 
 const fn case(sql: &'static str, values: &'static str, done: &'static str) -> Case {
-    Case { sql, values, done, history: WHOLE, kept: 0, before: "DO 1", on: |_| true }
+    Case { sql, values, done, history: WHOLE, moved: 0, before: "DO 1", on: |_| true }
 }
 
 fn renames(flavor: Flavor) -> bool {
@@ -56,8 +56,8 @@ const FORTY: [Case; 40] = [
     Case { on: |f| f != Flavor::Mariadb118, ..case("ADD vat DECIMAL(12,2) GENERATED ALWAYS AS (total * 0.2) STORED", "total = 5", REFILL) },
     Case { on: Flavor::is_mariadb, ..case("ADD ref CHAR(36) CHARACTER SET ascii COLLATE ascii_bin DEFAULT (uuid())", "a = 1", REFILL) },
     case("ADD meta JSON, ADD ids JSON /*!80017 , ADD INDEX mv ((CAST(ids AS UNSIGNED ARRAY))) */", "ids = '[1, 2]'", STEPS),
-    case("DROP COLUMN shop, DROP `note`", "a = 1", KEEPS),
-    case("DROP note, ADD note TEXT", "note = 'z'", KEEPS),
+    case("DROP COLUMN shop, DROP `note`", "a = 1", SAVES),
+    case("DROP note, ADD note TEXT", "note = 'z'", SAVES),
     // Cases 11 to 20.
     Case { on: renames, ..case("RENAME COLUMN total TO amount", "amount = 7", STEPS) },
     case("CHANGE `qty` `quantity` INT UNSIGNED NOT NULL DEFAULT '0'", "quantity = 3000000000", STEPS),
@@ -77,8 +77,8 @@ const FORTY: [Case; 40] = [
     case("ENGINE=InnoDB ROW_FORMAT=DYNAMIC KEY_BLOCK_SIZE=0, COMMENT='x'", "a = 1", SILENT),
     case(PARTS, "a = 1", SILENT),
     Case { before: PARTS, ..case("REORGANIZE PARTITION pmax INTO (PARTITION p2 VALUES LESS THAN (20), PARTITION pmax VALUES LESS THAN MAXVALUE)", "a = 1", SILENT) },
-    Case { before: PARTS, kept: 1, ..case("DROP PARTITION p1", "a = 1", "keeps the rows") },
-    Case { before: PARTS, kept: 1, ..case("CREATE TABLE $x LIKE $; ALTER TABLE $x REMOVE PARTITIONING; INSERT INTO $x SET id = 2; ALTER TABLE $ EXCHANGE PARTITION p1 WITH TABLE $x", "a = 1", "is resynced, and keeps the rows that were exchanged out") },
+    Case { before: PARTS, moved: 1, ..case("DROP PARTITION p1", "a = 1", "moves the rows") },
+    Case { before: PARTS, moved: 1, ..case("CREATE TABLE $x LIKE $; ALTER TABLE $x REMOVE PARTITIONING; INSERT INTO $x SET id = 2; ALTER TABLE $ EXCHANGE PARTITION p1 WITH TABLE $x", "a = 1", "gives up the old rows of the partition, and is resynced") },
     Case { history: "r1 r12 c13 t c14", ..case("TRUNCATE TABLE `$`", "a = 1", "is emptied") },
     // Cases 31 to 40.
     Case { history: "r1 r12 c13 t r14", ..case("DROP TABLE $; CREATE TABLE $ (id INT PRIMARY KEY, a INT)", "a = 1", SILENT) },
@@ -125,10 +125,8 @@ impl Case {
 
     fn faults(&self, rig: &Rig, table: &str, log: &str) -> Vec<String> {
         let mut faults = rig.differences(table);
-        if faults.iter().filter(|fault| fault.ends_with("is too much")).count() == self.kept {
-            faults.retain(|fault| !fault.ends_with("is too much"));
-        } else {
-            faults.push(format!("{} rows are to be kept", self.kept));
+        if rig.row_count(&rig.up, &format!("{table}_ms_dropped")) != self.moved {
+            faults.push(format!("{} rows are to be moved", self.moved));
         }
         if log.contains(&format!("{}.{table} {}", rig.up, self.done)) == (self.done == SILENT) {
             faults.push(format!("the log does not say {:?}", self.done));

@@ -65,12 +65,12 @@ fn a_running_pipeline_retries_the_sweep_and_rebuilds_a_table_that_needs_a_full_s
 
 #[test]
 fn a_target_with_kept_rows_is_not_swept() {
-    let tables = "CREATE TABLE t (id INT PRIMARY KEY) PARTITION BY RANGE (id) (PARTITION a VALUES LESS THAN (2), \
-                  PARTITION b VALUES LESS THAN MAXVALUE); INSERT INTO t VALUES (1), (2)";
-    for rig in rigs("sweep_kept", tables) {
+    for mut rig in rigs("sweep_kept", "CREATE TABLE t (id INT PRIMARY KEY); INSERT INTO t VALUES (1), (2)") {
+        rig.appends = false;
         rig.run_well();
-        rig.source_sql("ALTER TABLE t DROP PARTITION a");
-        rig.run_well();
+        std::fs::remove_dir_all(rig.home.path().join("state")).unwrap();
+        rig.expect("run --until current --on-existing keep", 0, "");
+
         let output = rig.command(&["resync", "--sweep", "sweep_kept.t"]);
         assert!(!output.exit.success());
         assert_says(&output.stderr, &["sweep_kept.t", "--sweep cannot tell them from stale rows"]);

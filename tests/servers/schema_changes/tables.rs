@@ -135,18 +135,15 @@ fn partitions_come_and_go() {
             }
         };
         rotate("k");
-        assert_eq!(report(&rig.ends_equal(&[]))["chunks"], 0);
-        assert_eq!(rig.row_count(&rig.up, "k"), 4);
+        assert_eq!(report(&rig.ends_equal(&["k"]))["chunks"], 0);
+        assert_eq!(rig.query("SELECT id FROM up_$db.k_ms_dropped"), ["1", "11", "21"]);
         rotate("f");
         rig.ends_equal(&["f"]);
         rig.source_sql("CREATE TABLE x (id INT PRIMARY KEY); INSERT INTO x VALUES (35); ALTER TABLE f EXCHANGE PARTITION p4 WITH TABLE x");
         rig.expect("run --until current", 1, "the run ended with a gap: the history of sc_parts.f lacks");
         rig.assert_tables_equal(&["f", "x"]);
         assert_eq!(rig.history("f"), "r1 c11 c21 c31");
-        assert_says(
-            &rig.status_text(),
-            &["keep rows that are not in the source", "lack rows that EXCHANGE PARTITION added"],
-        );
+        assert_says(&rig.status_text(), &["lack rows that EXCHANGE PARTITION added"]);
     }
 }
 

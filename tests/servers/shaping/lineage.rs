@@ -151,9 +151,11 @@ fn only_a_resync_confirms_that_a_mask_was_removed() {
 fn status_reports_earlier_clear_text_until_its_advice_is_followed() {
     const MERGED: &str = "[[route]]\nmatch = 'DB.t_*'\nto = 'UP.merged'\nshard = '{table}'\nlast = true";
     let Some(mut rig) = loaded(MERGED) else { return };
-    rig.source_sql("CREATE TABLE t_0 LIKE users; CREATE TABLE t_1 LIKE users; INSERT INTO t_0 SELECT * FROM users");
+    rig.source_sql(
+        "CREATE TABLE t_0 LIKE users; CREATE TABLE t_1 LIKE users; INSERT INTO t_0 SELECT * FROM users LIMIT 1",
+    );
     rig.run_well();
-    rig.source_sql("DELETE FROM users WHERE id = 2; DROP TABLE t_0; ALTER TABLE users DROP note");
+    rig.source_sql("DELETE FROM users WHERE id = 2; DROP TABLE t_0; ALTER TABLE users DROP ssn");
     rig.run_well();
     configure(&mut rig, &format!("{MERGED}\n{}", PROTECTED.replace("users'\nfilter = 'v > 0'", "*'")));
     let problems = || {

@@ -239,9 +239,9 @@ fn a_column_that_is_dropped_again_during_a_swap_does_not_stop_the_next_reload() 
         rig.source_sql("ALTER TABLE job DROP x");
         rig.catch_up(&[]);
 
-        // The swap asks whether the old table has values in the kept column.
+        // The swap asks whether the old table has rows.
         let fired = rig.sim().knobs_fired();
-        rig.sim().set(Knob::once(Fault::SlowSelect { before_ms: 200_000, after_ms: 0 }).label("`x` IS NOT NULL"));
+        rig.sim().set(Knob::once(Fault::SlowSelect { before_ms: 200_000, after_ms: 0 }).label("`job` LIMIT 1"));
         rig.source_sql(&format!("CREATE OR REPLACE TABLE job {key} SELECT 2 AS n, NULLIF(2, 0) AS x"));
         rig.until("the swap", || rig.sim().knobs_fired() > fired);
         rig.source_sql("ALTER TABLE job DROP x; INSERT INTO keyed (n) VALUES (1)");

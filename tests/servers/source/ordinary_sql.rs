@@ -144,7 +144,6 @@ fn archiving_a_partition_reads_the_table_only_if_it_gets_rows() {
         rig.source_sql(statements);
         assert_eq!(rig.run_well().json()["snapshot_rows"], 0, "{statements}");
     }
-    assert!(!rig.status_text().contains("count both"));
 
     for (id, fill) in [
         (32, "INSERT INTO old VALUES (32)"),
@@ -157,7 +156,7 @@ fn archiving_a_partition_reads_the_table_only_if_it_gets_rows() {
         assert_eq!(rig.run_well().json()["snapshot_rows"], 2, "{fill}");
         assert!(rig.query("SELECT id FROM up_$db.t").contains(&id.to_string()), "{fill}");
     }
-    assert_eq!(rig.row_count(&rig.up, "t"), 9);
+    assert_eq!(["t", "t_ms_dropped"].map(|table| rig.row_count(&rig.up, table)), [2, 8]);
 }
 
 #[test]

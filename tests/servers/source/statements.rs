@@ -52,7 +52,7 @@ fn disallowed_schema_change_quarantines_its_table_until_a_resync() {
     );
     let output = leaves_out(&rig, &[]);
     assert!(
-        output.stderr.contains("st_ddl.scratch") && output.stderr.contains("Its targets are kept"),
+        output.stderr.contains("st_ddl.scratch") && output.stderr.contains("Doris keeps its rows"),
         "{}",
         output.stderr
     );
@@ -103,7 +103,7 @@ fn a_table_that_is_dropped_or_altered_while_it_is_read_stops_no_other() {
     rig.wait_for_rows(&mut engine, "log_st_read", "a", 9001);
     engine.sigterm().unwrap();
     let output = engine.finish(PATIENCE);
-    assert!(output.stderr.contains("st_read.b") && output.stderr.contains("Its targets are kept"), "{}", output.stderr);
+    assert!(output.stderr.contains("st_read.b") && output.stderr.contains("Doris keeps its rows"), "{}", output.stderr);
     rig.run_well();
     rig.assert_exact(&server.endpoint(), "st_read", &["a"]);
     rig.assert_upsert_equal(&server.endpoint(), "st_read", &["c"]);

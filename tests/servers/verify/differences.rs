@@ -68,11 +68,11 @@ fn the_first_advised_command_works_and_ends_no_history() {
 
     let foreign = Damage::alter(SEQUENCE_COL, "9000000000000000000");
     rig.damage("up_advised.theirs", "id = 5", &foreign);
-    for (table, rows, damage, kept) in [
-        ("t", "id > 800", Damage::Lose, 0),
-        ("bag", "id = 5", Damage::Lose, 0),
-        ("theirs", "id = 5", Damage::alter("v", "x"), 0),
-        ("parted", "id > 800", Damage::Lose, 10),
+    for (table, rows, damage) in [
+        ("t", "id > 800", Damage::Lose),
+        ("bag", "id = 5", Damage::Lose),
+        ("theirs", "id = 5", Damage::alter("v", "x")),
+        ("parted", "id > 800", Damage::Lose),
     ] {
         rig.damage(&format!("up_advised.{table}"), rows, &damage);
         let resync = format!("--sweep advised.{table}");
@@ -81,7 +81,7 @@ fn the_first_advised_command_works_and_ends_no_history() {
         assert_eq!(rig.run_first_advice(), format!("resync {resync}"));
         rig.catch_up(&[]);
         let results = rig.verify(&format!("advised.{table}"), 0);
-        assert_eq!(results.target(&format!("up_advised.{table}"))["kept"], kept, "{table}");
+        assert_eq!(results.target(&format!("up_advised.{table}"))["kept"], 0, "{table}");
         assert_eq!(
             (rig.row_count("log_advised", table), rig.old_tables("log_advised", table)),
             (1000, Vec::new()),

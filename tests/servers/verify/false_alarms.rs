@@ -1,7 +1,7 @@
 //! What is no difference, and what such an exception must not hide.
 
 use millstream_tests::doris::Damage;
-use millstream_tests::rig::{Rig, assert_says, servers};
+use millstream_tests::rig::{Rig, servers};
 
 use crate::verify::running::{Verify as _, after_snapshot};
 
@@ -42,7 +42,7 @@ fn partitioned(table: &str, key: &str, by: &str, bounds: [&str; 2]) -> String {
 }
 
 #[test]
-fn kept_rows_excuse_only_the_range_of_their_partition() {
+fn kept_rows_excuse_no_other_row() {
     let key = ", PRIMARY KEY (id, d)";
     let days = ["TO_DAYS('2024-01-31')", "TO_DAYS('2024-03-01')"];
     let tables = [
@@ -57,6 +57,7 @@ fn kept_rows_excuse_only_the_range_of_their_partition() {
         let grant = "GRANT LOCK TABLES ON ranged.* TO repl;";
         let Some(mut rig) = Rig::create(server, "ranged", &format!("{grant}{}", tables.concat())) else { return };
         rig.appends = false;
+        rig.top = "schema.drops = 'keep'".to_owned();
         rig.run_well();
 
         // The catalog no longer has the partition when the pipeline reads this.
@@ -67,9 +68,9 @@ fn kept_rows_excuse_only_the_range_of_their_partition() {
         let results = rig.verify("", 0);
         for table in names {
             let result = results.target(&format!("up_ranged.{table}"));
-            assert_eq!([&result["equal"], &result["kept"]], [60, 30], "{result}");
+            assert_eq!([&result["equal"], &result["differ"]], [60, 0], "{result}");
+            assert_eq!(rig.row_count(&rig.up, table), 90);
         }
-        assert_says(&rig.says("verify", 0), &["a lost delete where id >= 31 and id < 61 would count as a kept row"]);
 
         for table in names {
             rig.source_sql(&format!("SET sql_log_bin = 0; DELETE FROM {table} WHERE id IN (30, 61)"));
@@ -79,25 +80,4 @@ fn kept_rows_excuse_only_the_range_of_their_partition() {
         assert_eq!(rig.row_count("up_ranged", "by_days"), 88);
         assert_eq!(rig.verify("ranged.bag", 3).target("up_ranged.bag")["result"], "different");
     }
-}
-
-#[test]
-fn where_kept_rows_cannot_be_told_apart_the_result_says_so() {
-    let by = "PARTITION BY LIST (id) (PARTITION a VALUES IN (1, 3), PARTITION b VALUES IN (2))";
-    let tables = format!(
-        "GRANT LOCK TABLES ON listed.* TO repl; CREATE TABLE t (id INT PRIMARY KEY) {by}; CREATE TABLE bag (id INT) {by};
-         INSERT INTO t VALUES (1), (2), (3); INSERT INTO bag SELECT * FROM t"
-    );
-    let Some(server) = servers().next() else { return };
-    let Some(mut rig) = Rig::create(server, "listed", &tables) else { return };
-    rig.appends = false;
-    let rig = after_snapshot(rig, "[verify]\nevery = '1s'\n");
-
-    rig.source_sql("ALTER TABLE t DROP PARTITION a; ALTER TABLE bag DROP PARTITION a");
-    assert_says(
-        &rig.says("verify", 0),
-        &["would count as a kept row", "skipped: it has no key, so the rows that it keeps"],
-    );
-    rig.status_says("up_listed.bag (from listed.bag) is not verified in the background");
-    rig.catch_up(&[]);
 }

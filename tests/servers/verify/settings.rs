@@ -48,7 +48,7 @@ fn verify_accepts_preexisting_rows_but_finds_a_lost_delete() {
 }
 
 #[test]
-fn kept_columns_and_partitions_are_no_difference() {
+fn dropped_columns_and_partitions_are_no_difference() {
     let Some((server, rig)) = rig("dropped", 100) else { return };
     server.sql(
         "ALTER TABLE dropped.t ADD old INT DEFAULT 1 PARTITION BY RANGE (id) \
@@ -56,13 +56,10 @@ fn kept_columns_and_partitions_are_no_difference() {
     );
     let rig = after_snapshot(rig, "");
     server.sql("ALTER TABLE dropped.t DROP PARTITION a; ALTER TABLE dropped.t DROP old; INSERT INTO dropped.t VALUES (101, '')");
-    assert_says(
-        &rig.says("verify --repair", 0),
-        &["equal except for 30 rows only in Doris: 71 rows", "30 rows kept in Doris", "column old is not compared"],
-    );
+    assert_says(&rig.says("verify --repair", 0), &["equal: 71 rows"]);
     rig.damage("up_dropped.t", "id = 101", &Damage::add("id", "102"));
     assert_eq!(rig.verify("--repair", 3).ids(), ["102 extra"]);
-    assert_eq!(rig.row_count("up_dropped", "t"), 101);
+    assert_eq!(["t", "t_ms_dropped"].map(|table| rig.row_count("up_dropped", table)), [71, 30]);
 }
 
 #[test]

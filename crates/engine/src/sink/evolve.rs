@@ -7,7 +7,6 @@ pub(crate) mod convert;
 pub(crate) mod definition;
 pub(crate) mod fit;
 mod history;
-mod leaving;
 pub(crate) mod leftover;
 pub(crate) mod plan;
 pub(crate) mod reshape;

@@ -93,11 +93,12 @@ fn a_renamed_shard_keeps_the_rows_of_a_dropped_partition() {
     rig.run_well();
     rig.source_sql("ALTER TABLE t_0 DROP PARTITION a; RENAME TABLE t_0 TO t_1; RENAME TABLE t_1 TO t_2");
     rig.run_well();
-    assert_eq!([ids(&rig, "merged", "id > 0"), ids(&rig, "merged", "_ms_shard = 't_2'")], ["1 2", "1 2"]);
+    assert_eq!([ids(&rig, "merged", "id > 0"), ids(&rig, "merged", "_ms_shard = 't_2'")], ["2", "2"]);
+    assert_eq!(ids(&rig, "merged_ms_dropped", "id > 0"), "1");
 }
 
 #[test]
-fn after_a_quarantine_the_rows_of_a_dropped_partition_are_in_a_dated_table() {
+fn after_a_quarantine_the_rows_of_a_dropped_partition_are_in_the_dropped_table() {
     let Some(rig) = upserts(&["t", "t_0", "u"], MERGED) else { return };
     let both = |statements: &str| ["t", "t_0"].map(|table| rig.source_sql(&statements.replace("{}", table)));
     both(&format!("ALTER TABLE {{}} {PARTITIONS}"));
@@ -109,7 +110,7 @@ fn after_a_quarantine_the_rows_of_a_dropped_partition_are_in_a_dated_table() {
     }
     rig.run_well();
     for table in ["t", "merged"] {
-        assert_eq!([ids(&rig, table, "id > 0"), ids(&rig, &rig.old_tables(&rig.up, table)[0], "id > 0")], ["3", "1 2"]);
+        assert_eq!([ids(&rig, table, "id > 0"), ids(&rig, &format!("{table}_ms_dropped"), "id > 0")], ["3", "1 2"]);
     }
 }
 
@@ -129,15 +130,12 @@ fn a_dropped_partition_survives_a_wider_key_and_a_truncate() {
         "SET sql_mode = ''; INSERT INTO {} (id) VALUES (3); ALTER TABLE {} MODIFY id BIGINT, MODIFY v DECIMAL(20,2);
          DELETE FROM {} WHERE id = 3",
     );
-    assert_says(
-        &rig.succeeds(&["run", "--until", "current", "--verify"]).stdout,
-        &["equal except for 1 row only in Doris"],
-    );
-    assert_eq!(["t", "merged"].map(|table| ids(&rig, table, "id > 0")), ["1 2", "1 2"]);
+    assert_says(&rig.succeeds(&["run", "--until", "current", "--verify"]).stdout, &["equal: 1 row"]);
+    assert_eq!(["t", "merged"].map(|table| ids(&rig, table, "id > 0")), ["2", "2"]);
     both("TRUNCATE {}");
     rig.run_well();
     for table in ["t", "merged"] {
-        assert_eq!([ids(&rig, table, "id > 0"), ids(&rig, &rig.old_tables(&rig.up, table)[0], "id > 0")], ["", "1"]);
+        assert_eq!([ids(&rig, table, "id > 0"), ids(&rig, &format!("{table}_ms_dropped"), "id > 0")], ["", "1"]);
     }
 }
 

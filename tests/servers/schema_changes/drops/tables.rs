@@ -37,7 +37,7 @@ fn the_target_of_a_dropped_table_gets_a_dated_name_unless_it_has_a_successor() {
 #[test]
 fn only_the_newest_scratch_table_of_a_name_stays() {
     let Some(mut rig) = fixture("scratch", &plain(&["other"])) else { return };
-    rig.home.set_env("MILLSTREAM_SUCCESSOR_TIME", "0");
+    rig.home.set_env("MILLSTREAM_SUCCESSOR_TIME", "1");
     rig.go_live();
     for round in 1..4 {
         rig.source_sql(&format!("CREATE TABLE tmp LIKE other; INSERT INTO tmp SET id = {round}"));

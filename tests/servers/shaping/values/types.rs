@@ -64,7 +64,7 @@ fn a_route_maps_tinyint_1_to_boolean_and_a_2_is_refused() {
         );
         verify(&rig);
         assert_eq!(booleans("flags"), "active b c");
-        assert_eq!(rows(&rig, "flags"), ["1|7|1|200|0|1|NULL", "2|NULL|NULL|3|1|0|9"]);
+        assert_eq!(rows(&rig, "flags"), ["1|1|200|0|1|NULL", "2|NULL|3|1|0|9"]);
 
         // Only the display width changes.
         rig.source_sql("ALTER TABLE t MODIFY b TINYINT NOT NULL; UPDATE t SET b = 5");

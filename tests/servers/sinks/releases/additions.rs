@@ -58,7 +58,7 @@ fn a_block_rule_ends_a_layout_copy_and_is_named() {
 
 #[test]
 fn rollups_and_copies_without_a_row_policy_are_reported() {
-    let Some(rig) = fixture(SimOptions { user: "root".to_owned(), ..SimOptions::profile(Profile::V2_1) }) else {
+    let Some(mut rig) = fixture(SimOptions { user: "root".to_owned(), ..SimOptions::profile(Profile::V2_1) }) else {
         return;
     };
     rig.run_well();
@@ -67,9 +67,9 @@ fn rollups_and_copies_without_a_row_policy_are_reported() {
     let report = rig.succeeds(&["check"]).text();
     assert_says(&report, &[".other has rollups", ".t has a row policy"]);
     assert!(!report.contains(".t has rollups") && !report.contains(".other has a row policy"), "{report}");
-    rig.source_sql("ALTER TABLE t DROP w");
-    rig.run_well();
-    rig.source_sql_with_scan("ALTER TABLE t MODIFY id BIGINT");
+
+    rig.tail += "[schema]\ndrops = 'move'\n";
+    rig.source_sql_with_scan("ALTER TABLE t DROP w; ALTER TABLE t MODIFY id BIGINT");
     let log = rig.run_well().stderr;
     for copy in ["ms_new_", &rig.old_tables(&rig.up, "t")[0]] {
         assert!(log.lines().any(|line| line.contains("row policy") && line.contains(copy)), "{copy}: {log}");

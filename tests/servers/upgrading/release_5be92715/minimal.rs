@@ -3,6 +3,7 @@
 use millstream_tests::doris::Profile;
 use millstream_tests::object_store::Store;
 use millstream_tests::rig::Rig;
+use millstream_tests::server::Server;
 
 use super::tables;
 use crate::upgrading::recipe::Recipe;
@@ -65,4 +66,40 @@ fn a_counted_difference_becomes_a_gap() {
 
     rig.run().expect(1, &["rel.yearly"]);
     rig.expect("status --exit-code rel.yearly", 3, "differs from the source in 5 keys");
+}
+
+/// Runs the restored pipeline without `drops`, and then with it.
+fn choose(drops: &str) -> Option<(Server, Rig)> {
+    let (server, mut rig) = tables::restore(RECIPE, None)?;
+    rig.launch();
+    rig.source_sql("ALTER TABLE yearly ADD m INT; DELETE FROM yearly WHERE id = 11");
+    rig.catch_up(&["yearly", "narrowed"]);
+    rig.expect("status --exit-code", 3, "queries count them: rel.narrowed, rel.yearly");
+    assert_eq!(tables::rows(&rig, "id", "yearly"), "1, 2");
+
+    rig.tail += &format!("[schema]\ndrops = '{drops}'\n");
+    rig.launch();
+    rig.until("the dated table", || rig.columns("narrowed") == "id n");
+    rig.until("the rows to leave", || {
+        let marked = tables::rows(&rig, "id", "yearly WHERE _ms_deleted_at IS NOT NULL");
+        marked == tables::rows(&rig, "id", "yearly")
+    });
+    rig.catch_up(&["yearly", "narrowed"]);
+
+    let dated = rig.old_tables(&rig.up, "narrowed");
+    assert_eq!(Vec::from_iter(dated.iter().map(|table| tables::rows(&rig, "*", table))), ["1 kept, 2 NULL"]);
+    assert!(!rig.status_text().contains("schema.drops"));
+    Some((server, rig))
+}
+
+#[test]
+fn kept_data_moves_only_when_the_file_says_so() {
+    let Some((_server, rig)) = choose("move") else { return };
+    assert_eq!(["yearly", "yearly_ms_dropped"].map(|table| tables::rows(&rig, "id", table)), ["", "1, 2"]);
+}
+
+#[test]
+fn kept_rows_are_marked_only_when_the_file_says_so() {
+    let Some((_server, rig)) = choose("keep") else { return };
+    assert_eq!(["yearly", "yearly_ms_dropped"].map(|table| tables::rows(&rig, "id", table)), ["1, 2", ""]);
 }

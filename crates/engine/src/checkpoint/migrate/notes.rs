@@ -331,8 +331,9 @@ pub(super) fn convert(stored: &Value, targets: &[KnownTarget]) -> Result<Value, 
     }
     let has_columns = |it: &PerTarget| it.kept.upsert.iter().any(|name| name != "_ms_deleted_at");
     let is_upsert = |it: &&PerTarget| targets.iter().any(|known| known.name == it.target && known.may_be_upsert());
-    // Without a statement, kept rows are those from before the pipeline, which no choice concerns.
-    let has_dropped_rows = new.get("keeps_rows") == Some(&true.into()) && old.last.is_some();
+    // Otherwise the kept rows are those from before the pipeline, which no choice concerns.
+    let may_have_dropped = old.last.is_some() || stored.get("partitions").is_some_and(Value::is_object);
+    let has_dropped_rows = may_have_dropped && new.get("keeps_rows") == Some(&true.into());
     let keeps_data = has_dropped_rows || old.per_target.iter().filter(is_upsert).any(has_columns);
     new.insert("awaits_choice".to_owned(), keeps_data.into());
     new.insert("targets".to_owned(), json!(Vec::from_iter(records.0)));

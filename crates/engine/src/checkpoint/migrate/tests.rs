@@ -111,7 +111,7 @@ fn every_fact_about_the_table_stays() {
         "history_lacks_rows": true, "keeps_deleted": true, "keeps_rows": true, "kept_computed": ["c"],
         "keyless_since": 3, "last_kept": 0, "marked_at": 5, "mismatch": 6, "old_tables": [["ods", "o"]],
         "rebuild_refused": true, "reload_tables": ["r"], "reloaded_at": 7, "renamed_to": ["d", "u"],
-        "renames": [["a", "b"]], "reuses_partition": true, "superseded": ["s"],
+        "renames": [["a", "b"]], "superseded": ["s"],
         "unreplaced_tables": ["u"],
     });
     let pending = with_notes(stored.clone(), &[]);
@@ -242,4 +242,11 @@ fn verification_keeps_its_differences_and_its_unfinished_target() {
 
     let converted = file.clone();
     assert!(verification::convert(&mut file, 2).is_empty() && file == converted);
+}
+
+#[test]
+fn only_rows_that_a_statement_may_have_dropped_await_a_choice() {
+    let stored =
+        [json!({ "keeps_rows": true }), json!({ "keeps_rows": true, "last": "ALTER" }), json!({ "last": "ALTER" })];
+    assert_eq!(stored.map(|notes| with_notes(notes, &[]).notes[&source()].awaits_choice), [false, true, false]);
 }

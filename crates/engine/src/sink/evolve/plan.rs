@@ -1,11 +1,13 @@
 //! Decides what a DDL statement requires for one target: steps in Doris, a refill, a rebuild, or an action by the user.
 //! Does no I/O.
 
+mod leaving;
+
 use millstream_binlog::{Charset, TableSchema};
 use millstream_doris_sink::EncodeOptions;
 use millstream_doris_sink::Mode;
 
-use super::leaving::Leaving;
+use self::leaving::Leaving;
 use super::shaped;
 use crate::checkpoint::Marker;
 use crate::checkpoint::{DoubtCause, Step, TableNotes};

@@ -1,12 +1,12 @@
 //! Decides how the rows of a dropped partition leave a target. Does no I/O.
 
-use super::columns::Shape;
-use super::plan::{Change, TargetBefore};
+use super::{Change, TargetBefore};
 use crate::checkpoint::{Step, TableNotes};
 use crate::config::Drops;
 use crate::schema::ddl::Rows;
 use crate::schema::partitions::condition::{Condition, StoredColumn};
 use crate::schema::partitions::{Removed, Term, Values};
+use crate::sink::evolve::columns::Shape;
 use crate::sink::mapping::values::is_timestamp;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
