@@ -10,6 +10,7 @@ use crate::selftest::context::Context;
 use crate::selftest::table::{Change, Encoding, INT, SHORT_TEXT, Table, column, text};
 use crate::selftest::verdict::Problem;
 use crate::selftest::verdict::{Verdict, expect, expect_rejection};
+use crate::sink::doris::dropped::key_hash;
 
 pub(super) const CHECKS: &[Check] = &[
     Check::new(
@@ -189,6 +190,15 @@ async fn copy(cx: &Context<'_>) -> Verdict {
     new.expect("the rows after a copy", &[marked, live, missed]).await?;
     cx.client.removal().sweep(rows.after(Some(2)), 3, StaleRows::Delete).await?;
     old.expect("the rows after a sweep that spares the oldest", &[marked, "2|old|NULL"]).await?;
+
+    // Dropped rows are found by the hashes of their keys.
+    let key = key_hash(&["id".to_owned()]);
+    let is_missing = format!("{key} NOT IN (SELECT {key} FROM {})", rows.sql());
+    let missing = RowSet::new((cx.database, new.name()), Mode::Upsert, None).matching(&is_missing);
+    let newest = cx.client.sql().sample(missing, &format!("MAX({})", missing.sequence())).await?;
+    expect("the sequence number of the row that another table lacks", newest.as_deref(), Some("3"))?;
+    cx.client.removal().sweep(missing, 3, StaleRows::Delete).await?;
+    new.expect("the rows after a sweep of those that another table lacks", &[marked, live]).await?;
 
     let history = Table::with(cx, Mode::Append, &[]).await?;
     let copy = Table::with(cx, Mode::Append, &[]).await?;
