@@ -87,7 +87,8 @@ fn highest_rate(config: &Config, regular: u64) -> u64 {
 async fn table_of_another_writer(client: &DorisClient, database: &str, own: &BTreeSet<String>) -> Option<String> {
     let mut tables = client.catalog().tables(database, "").await.ok()?;
     tables.retain(|table| {
-        !(own.contains(&table.to_lowercase()) || table.starts_with("ms_") || table.contains("_until_"))
+        let is_copy = table.contains("_until_") || table.ends_with("_ms_dropped");
+        !(own.contains(&table.to_lowercase()) || table.starts_with("ms_") || is_copy)
     });
     if tables.is_empty() {
         return None;

@@ -114,9 +114,9 @@ impl Condition {
                 if self == Self::Resynced {
                     run.pipeline.command(&format!("resync --rebuild {}", tables.join(" ")))?;
                 } else {
-                    run.sql(&String::from_iter(
-                        tables.iter().map(|table| format!("ALTER TABLE {table} MODIFY id INT UNSIGNED NOT NULL;")),
-                    ));
+                    run.sql(&String::from_iter(tables.iter().map(|table| {
+                        format!("SET STATEMENT sql_mode = '' FOR ALTER TABLE {table} MODIFY id INT UNSIGNED NOT NULL;")
+                    })));
                 }
                 run.settle(Goal::Reading)
             }

@@ -16,6 +16,20 @@ fn the_rows_of_a_dropped_shard_move() {
 }
 
 #[test]
+fn the_rows_of_a_shard_move_if_it_is_created_again_or_renamed_away() {
+    let Some(rig) = fixture("departed", &plain(&["m_1", "m_2", "m_3", "m_4"])) else { return };
+    rig.run_well();
+    rig.source_sql(
+        "DROP TABLE m_1; CREATE TABLE m_1 LIKE m_4; INSERT INTO m_1 SET id = 2, v = 0;
+         CREATE OR REPLACE TABLE m_2 LIKE m_4;
+         CREATE DATABASE $db_trash; RENAME TABLE m_3 TO $db_trash.old; DROP TABLE $db_trash.old",
+    );
+    rig.run_well();
+    assert_eq!(select(&rig, "_ms_shard, v", "m"), "m_1 0, m_4 10, m_4 20");
+    assert_eq!(select(&rig, "_ms_shard, v", "m_ms_dropped"), "m_1 10, m_1 20, m_2 10, m_2 20, m_3 10, m_3 20");
+}
+
+#[test]
 fn the_target_of_a_dropped_table_gets_a_dated_name_unless_it_has_a_successor() {
     let Some(mut rig) = fixture("gone", &plain(&["gone", "replaced", "other"])) else { return };
     rig.run_well();

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use super::TableNotes;
 use crate::name::QualifiedName;
 use crate::schema::migration::{Migrations, belongs_to};
+use crate::schema::shape::DELETED_AT;
 use crate::schema::withheld::generated;
 use crate::text::advice::argument;
 
@@ -23,10 +24,12 @@ impl TableNotes {
         let of_tools: Vec<String> = migrations.left_out.iter().filter(belongs).map(ToString::to_string).collect();
         let old: Vec<String> =
             self.old_tables.iter().map(|QualifiedName { database, table }| format!("{database}.{table}")).collect();
-        let kept = BTreeSet::from_iter(targets.iter().flat_map(|sink| self.target(sink).kept.all()));
+        let mut kept = BTreeSet::from_iter(targets.iter().flat_map(|sink| self.target(sink).kept.all()));
+        let has_marks = kept.remove(DELETED_AT);
 
         let parts = [
             listed("its targets keep columns that were dropped in the source or replaced", &Vec::from_iter(kept)),
+            has_marks.then(|| format!("its targets may keep rows that are marked in {DELETED_AT}")),
             listed("dated tables, which you can drop unless you need what only they have", &old),
             self.keeps_rows.then(|| {
                 "its targets keep rows that are not in the source (dropped partitions, sink.on_existing)".to_owned()

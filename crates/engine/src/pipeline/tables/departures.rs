@@ -38,6 +38,10 @@ pub(in crate::pipeline) enum Fate<'n> {
     Dropped,
     /// Contains the new name, if the configuration captures that name.
     Renamed(Option<&'n QualifiedName>),
+    /// Like `Renamed`, and the same statement gives its name to another table.
+    Swapped(Option<&'n QualifiedName>),
+    /// It was dropped, and another table has its name already.
+    Replaced,
     /// The binlog does not show what happened. The table may have been dropped, or renamed to any of these new tables.
     Unknown(&'n [QualifiedName]),
 }
@@ -67,18 +71,19 @@ impl Departure {
 
         let follows =
             |name: &QualifiedName| config.table_rules.schema(&name.database, &name.table, case).drops == Drops::Follow;
-        let empties = !matches!(fate, Fate::Renamed(_)) && follows(source);
+        let is_dropped = matches!(fate, Fate::Dropped | Fate::Unknown(_));
+        let empties = is_dropped && follows(source);
 
         let shard_of = |new: &QualifiedName, table: &QualifiedName| config.routes.shard_of(new, table, case);
         let moves_within = |table: &QualifiedName| match fate {
-            Fate::Dropped => false,
-            Fate::Renamed(new) => new.is_some_and(|new| shard_of(new, table).is_some()),
+            Fate::Dropped | Fate::Replaced => false,
+            Fate::Renamed(new) | Fate::Swapped(new) => new.is_some_and(|new| shard_of(new, table).is_some()),
             Fate::Unknown(new) => new.iter().any(|new| shard_of(new, table).is_some()),
         };
 
         let (cause, heir) = match fate {
-            Fate::Dropped => (RemovalCause::Dropped, None),
-            Fate::Renamed(new) => (RemovalCause::Renamed, new),
+            Fate::Dropped | Fate::Replaced => (RemovalCause::Dropped, None),
+            Fate::Renamed(new) | Fate::Swapped(new) => (RemovalCause::Renamed, new),
             Fate::Unknown(new) => (RemovalCause::Unknown { has_new_tables: !new.is_empty() }, None),
         };
         let keeps_all = heir.is_some_and(|new| !follows(new) || config.keeps_deleted(new, case));
@@ -89,14 +94,18 @@ impl Departure {
         let targets = topology.upserts_of(source).into_iter().filter(|_| matches!(config.sink, Sink::Doris(_)));
         let is_reloaded = |table: &QualifiedName, shard: &Option<String>| shard.is_some() && moves_within(table);
         let policy = topology.schema_policy(source);
-        let is_rescued =
-            !empties && !matches!(fate, Fate::Renamed(_)) && notes.is_some_and(|it| it.drops(policy).is_some());
-        let targets = targets.filter(|(_, table, shard)| empties || is_rescued || is_reloaded(table, shard));
+        let keeps_drops = notes.and_then(|it| it.drops(policy)).is_some_and(|drops| drops != Drops::Follow);
+        // The merged table stays, so a shard's rows must leave it whenever they are no longer those of a shard.
+        let is_rescued = |shard: &Option<String>| {
+            keeps_drops && (is_dropped || shard.is_some() && !matches!(fate, Fate::Swapped(_)))
+        };
+        let targets = targets.filter(|(_, table, shard)| empties || is_rescued(shard) || is_reloaded(table, shard));
         let is_scratch = notes.is_some_and(|notes| notes.is_scratch(unix_seconds()));
 
         let plan = |(no, table, shard): (TargetNo, QualifiedName, Option<String>)| Removal {
-            dropped_at: (is_rescued && !is_reloaded(&table, &shard)).then_some(sequence),
-            delayed_until: (is_rescued && shard.is_none()).then(|| unix_seconds().saturating_add(successor_time())),
+            dropped_at: (is_rescued(&shard) && !is_reloaded(&table, &shard)).then_some(sequence),
+            delayed_until: (is_rescued(&shard) && shard.is_none())
+                .then(|| unix_seconds().saturating_add(successor_time())),
             source: source.clone(),
             table: table.clone(),
             shard,
@@ -107,7 +116,7 @@ impl Departure {
             cause,
             empties,
             heir: heir.and_then(|heir| Some((heir.clone(), shard_of(heir, &table)?))),
-            dated: if is_scratch && is_rescued {
+            dated: if is_scratch && keeps_drops && is_dropped {
                 tagged_name(&table.table, unix_seconds(), &scratch_tag(&table.table))
             } else {
                 dated_name(&table.table, unix_seconds(), &mut fastrand::Rng::new())

@@ -48,8 +48,13 @@ impl Core<'_> {
         let dispatcher = &self.dispatcher;
         let departed = dispatcher.topology().departure(name).unwrap_or(seen).clone();
         let renamed = departed.name.as_ref().filter(|new| *new != name && dispatcher.wants(&new.database, &new.table));
-        let is_dropped = gone && departed.is_dropped && departed.name.as_ref().is_none_or(|new| new == name);
-        let fate = if is_dropped { Fate::Dropped } else { Fate::Renamed(renamed) };
+        let is_dropped = departed.is_dropped && departed.name.as_ref().is_none_or(|new| new == name);
+        let fate = match (is_dropped, gone) {
+            (true, true) => Fate::Dropped,
+            (true, false) => Fate::Replaced,
+            (false, true) => Fate::Renamed(renamed),
+            (false, false) => Fate::Swapped(renamed),
+        };
         let statement = seen.statement.clone();
 
         let mut departure = Departure::plan(config, *case, dispatcher.topology(), name, fate, sequence, |no, table| {
@@ -84,7 +89,7 @@ impl Core<'_> {
             "table dropped in the source: replication stopped, and its upsert targets are emptied (schema.drops = \
              \"follow\")"
         } else if is_rescued {
-            "table dropped in the source: replication stopped. Doris keeps its rows as schema.drops says"
+            "table dropped or renamed in the source: replication stopped. Doris keeps its rows as schema.drops says"
         } else {
             "table dropped or renamed in the source: replication stopped. Its targets are kept, and get a new \
              snapshot if the table returns"
