@@ -74,7 +74,11 @@ fn read_target(doris: &DorisSim, table: &Table, target: &Target) -> Result<Vec<R
         columns.extend(["_ms_seq", "_ms_op"].map(|name| Column { name: name.to_owned(), ty: "", since: 0 }));
     }
     let list: Vec<String> = columns.iter().map(|column| format!("`{}`", column.name)).collect();
-    let live = target.rows_where(if target.keeps_deleted { "_ms_deleted_at IS NULL" } else { "uid IS NOT NULL" });
+
+    // `drops = "keep"` marks the rows of a dropped shard.
+    let has_marks = || doris.sql(&format!("SELECT _ms_deleted_at FROM {} LIMIT 1", target.name)).is_ok();
+    let keeps_rows = target.keeps_deleted || target.shard.is_some() && has_marks();
+    let live = target.rows_where(if keeps_rows { "_ms_deleted_at IS NULL" } else { "uid IS NOT NULL" });
     let rows = doris.sql(&format!("SELECT {} FROM {} WHERE {live}", list.join(", "), target.name))?;
     // Represent NULL as the `mysql` program prints it. No generated value is this text.
     let text = |value: Option<String>| value.unwrap_or_else(|| "NULL".to_owned());
