@@ -173,6 +173,8 @@ impl Run {
         let partly_read = !self.merge.is_live(GROUP);
         let rebuilding = self.destination().rebuild.is_some();
         let policy = SchemaPolicy { drops, ..SchemaPolicy::default() };
+        // Only a target that waits for a choice keeps dropped columns. Otherwise `keep` treats them as `move` does.
+        notes.awaits_choice = drops == Drops::Keep;
         let change = Change {
             before,
             evolution,
@@ -246,7 +248,7 @@ impl World {
         state.tables.push(StoredTable { schema, index: None, defaults: Vec::new(), details, needs_full_scan: false });
         state.targets.push(target);
         store.create(&state).unwrap();
-        let drops = if rng.u8(..4) == 0 { Drops::Keep } else { Drops::Follow };
+        let drops = [Drops::Keep, Drops::Move, Drops::Follow, Drops::Follow][usize::from(rng.u8(..4))];
         let doris = [("t".to_owned(), table)].into();
         Self { rng, broken, drops, source: Source::new(), doris, late: Vec::new(), store, committed: 0 }
     }
