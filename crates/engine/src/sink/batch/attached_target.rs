@@ -204,9 +204,9 @@ impl AttachedTarget {
 
     /// Whether the target has rows that wait for a step, and that `fresh` would encode in the same way.
     pub(crate) fn can_pass_rows_to(&self, fresh: &Self) -> bool {
-        let (Writer::Doris { plan, .. }, Writer::Doris { plan: planned, .. }) = (&self.writer, &fresh.writer) else {
-            return false;
-        };
+        let Writer::Doris { plan, .. } = &self.writer else { return false };
+        let Writer::Doris { plan: planned, .. } = &fresh.writer else { return false };
+
         self.gate.holds_loads()
             && self.account.pending() > 0
             && self.columns == fresh.columns
