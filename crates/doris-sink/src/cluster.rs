@@ -241,9 +241,8 @@ impl Cluster {
         if whole || self.is_before(3, 1) || !header.contains('.') {
             return Cow::Borrowed(header);
         }
-        let Some(names) = columns::plain_names(header) else { return Cow::Borrowed(header) };
-        let parts = |name: String| name.split('.').map(quote_name).collect::<Vec<_>>().join(".");
-        Cow::Owned(names.into_iter().map(parts).collect::<Vec<_>>().join(","))
+        let parts = |name: &str| name.split('.').map(quote_name).collect::<Vec<_>>().join(".");
+        columns::respelled(header, parts).map_or(Cow::Borrowed(header), Cow::Owned)
     }
 }
 

@@ -2,6 +2,8 @@
 
 use crate::table::{APPEND_SEQ, DELETE_SIGN, SEQUENCE_COL, quote_name};
 
+const IS_NULL: &str = "=NULL";
+
 /// Finds a character that is not between backticks.
 fn outside(wanted: char) -> impl FnMut(char) -> bool {
     let mut quoted = false;
@@ -27,6 +29,21 @@ pub(crate) fn plain_names(header: &str) -> Option<Vec<String>> {
     header.split(outside(',')).all(quoted).then(|| names(header))
 }
 
+/// Extends a header so that the load sets these columns to NULL instead of their defaults.
+#[must_use]
+pub fn with_nulls(header: String, names: &[String]) -> String {
+    names.iter().fold(header, |header, name| format!("{header},{}{IS_NULL}", quote_name(name)))
+}
+
+/// Rewrites each name of a header that has only names in backticks, and those of [`with_nulls`].
+pub(crate) fn respelled(header: &str, spell: impl Fn(&str) -> String) -> Option<String> {
+    let one = |part: &str| {
+        let (name, value) = part.strip_suffix(IS_NULL).map_or((part, ""), |name| (name, IS_NULL));
+        Some(spell(plain_names(name)?.first()?) + value)
+    };
+    Some(header.split(outside(',')).map(one).collect::<Option<Vec<_>>>()?.join(","))
+}
+
 /// The name of a load's sequence field. Doris needs it in a separate header, which it rejects for a table without a
 /// sequence column. Only upsert targets have one, and their loads are recognized by the delete sign.
 pub(crate) fn sequence_field(header: &str) -> Option<&'static str> {
@@ -49,6 +66,13 @@ pub(crate) fn renamed(header: &str) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_column_that_is_set_to_null_is_respelled_too() {
+        let header = with_nulls("`a`".to_owned(), &["b=NULL".to_owned()]);
+        assert_eq!(header, "`a`,`b=NULL`=NULL");
+        assert_eq!(respelled(&header, |name| format!("<{name}>")).unwrap(), "<a>,<b=NULL>=NULL");
+    }
 
     #[test]
     fn only_upsert_loads_have_a_sequence_field() {

@@ -36,6 +36,7 @@ pub use crate::client::sql::optional::limiting_unknown_errors;
 pub use crate::client::sql::sessions::{SESSIONS, on_session};
 pub use crate::client::sql::shards::Shard;
 pub use crate::cluster::Cluster;
+pub use crate::columns::with_nulls;
 pub use crate::definition::{Carried, recreate};
 pub use crate::encode::bad_value::{BadValue, FAILED_EXPRESSION, Recorder, SharedRecorder};
 pub use crate::encode::{

@@ -8,9 +8,11 @@
 
 pub(crate) mod catalog;
 pub(crate) mod condition;
+mod formula;
 
 use serde::{Deserialize, Serialize};
 
+use self::formula::Formula;
 use crate::delivery::{SourceOffset, TxnId};
 use crate::schema::ddl::partitions::{Partition, PartitionChange, Value};
 
@@ -44,13 +46,15 @@ enum Method {
     Other,
 }
 
-/// A column, or a function of one.
+/// A column, a function of one, or a formula with one.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Term {
     pub(crate) column: String,
     /// In lower case.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     function: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    formula: Option<Formula>,
 }
 
 /// A statement about a table's partitions, with its place in the binlog.
@@ -224,7 +228,7 @@ mod tests {
     }
 
     fn range(from: Option<i64>, below: Value) -> Removed {
-        let term = Term { column: "id".to_owned(), function: None };
+        let term = Term { column: "id".to_owned(), function: None, formula: None };
         Removed::Matching(term, vec![Values::Range { from: from.map(Value::Number), below }])
     }
 

@@ -38,7 +38,7 @@ pub(crate) enum Expr {
 
 /// Operators by how strongly they bind, the weakest first.
 const OPERATORS: [&[&str]; 5] =
-    [&["OR"], &["AND"], &["<=", ">=", "<>", "!=", "=", "<", ">"], &["+", "-"], &["*", "/", "%"]];
+    [&["OR"], &["AND"], &["<=", ">=", "<>", "!=", "=", "<", ">"], &["+", "-"], &["*", "/", "%", "DIV"]];
 
 impl Expr {
     /// Appends the referenced columns to `out`, without duplicates.
@@ -87,7 +87,8 @@ fn level(p: &mut Parser, strength: usize) -> Result<Expr, String> {
             left = tested;
             continue;
         }
-        let operator = operators.iter().find(|op| if strength < 2 { p.word(op) } else { p.symbol(op) });
+        let operator =
+            operators.iter().find(|op| if strength < 2 || **op == "DIV" { p.word(op) } else { p.symbol(op) });
         let Some(operator) = operator else { return Ok(left) };
         let right = level(p, strength + 1)?;
         left = Expr::Binary(operator, Box::new(left), Box::new(right));

@@ -40,8 +40,8 @@ pub(super) enum Function {
 }
 
 const TEXT: ColType = ColType::Varchar(VARCHAR_MAX);
-const DATE_PARTS: [&str; 9] =
-    ["year", "quarter", "month", "day", "dayofmonth", "dayofweek", "dayofyear", "weekday", "hour"];
+const DATE_PARTS: [&str; 10] =
+    ["year", "quarter", "month", "day", "dayofmonth", "dayofweek", "dayofyear", "weekday", "hour", "to_days"];
 /// The seed of Doris' `murmur_hash3_32`.
 const MURMUR_SEED: u32 = 104_729;
 
@@ -68,7 +68,8 @@ pub(super) fn function(name: &str, arguments: &[Bound]) -> Option<(Function, Col
             (Function::SecondsAdd, time.ty)
         }
         (_, [time]) if DATE_PARTS.contains(&name) && matches!(time.ty, ColType::Date | ColType::DateTime(_)) => {
-            (Function::DatePart(DATE_PARTS.into_iter().find(|part| *part == name)?), ColType::SmallInt)
+            let ty = if name == "to_days" { ColType::Int } else { ColType::SmallInt };
+            (Function::DatePart(DATE_PARTS.into_iter().find(|part| *part == name)?), ty)
         }
         ("substr" | "substring", [_, _] | [_, _, _]) => (Function::Substr, TEXT),
         ("conv", [_, _, _]) => (Function::Conv, TEXT),
@@ -80,7 +81,7 @@ pub(super) fn function(name: &str, arguments: &[Bound]) -> Option<(Function, Col
         ("regexp", [_, _]) => (Function::Regexp, ColType::Boolean),
         ("crc32", [_]) => (Function::Crc32, ColType::BigInt),
         ("negative", [of]) if whole(of.ty) || of.ty.is_floating() => (Function::Negative, of.ty),
-        ("+" | "-" | "*" | "%", [a, b]) if whole(a.ty) && whole(b.ty) => {
+        ("+" | "-" | "*" | "%" | "DIV", [a, b]) if whole(a.ty) && whole(b.ty) => {
             let large = a.ty == ColType::LargeInt || b.ty == ColType::LargeInt;
             (Function::Whole(name.chars().next()?), if large { ColType::LargeInt } else { ColType::BigInt })
         }
@@ -154,6 +155,7 @@ impl Function {
                     '+' => a.checked_add(b),
                     '-' => a.checked_sub(b),
                     '*' => a.checked_mul(b),
+                    'D' => a.checked_div(b),
                     _ => a.checked_rem(b),
                 };
                 result?.to_string().into()
@@ -212,6 +214,7 @@ fn date_part(part: &str, time: &str) -> Option<i64> {
         "dayofweek" => (days + 4).rem_euclid(7) + 1,
         "weekday" => (days + 3).rem_euclid(7),
         "dayofyear" => days - days_from_civil(year, 1, 1) + 1,
+        "to_days" => days + 719_528,
         "hour" => field(11..13).unwrap_or(0),
         _ => day,
     })

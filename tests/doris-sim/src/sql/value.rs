@@ -195,7 +195,9 @@ impl Scope<'_> {
                 others.push(rest);
                 boolean(Node::Any(others.into_iter().rev().map(|e| self.bind(e)).collect::<Result<_, _>>()?))
             }
-            Expr::Binary(op @ ("+" | "-" | "*" | "/" | "%"), a, b) => self.call(op, &[(**a).clone(), (**b).clone()]),
+            Expr::Binary(op @ ("+" | "-" | "*" | "/" | "%" | "DIV"), a, b) => {
+                self.call(op, &[(**a).clone(), (**b).clone()])
+            }
             Expr::Binary(op, a, b) => self.compare(op, a, b),
         }
     }

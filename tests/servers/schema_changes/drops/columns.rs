@@ -35,3 +35,17 @@ fn a_merged_column_leaves_with_its_last_shard() {
     assert_eq!(select(&rig, "id, x", "m"), "1 1, 2 2");
     assert_eq!(select_dated(&rig, "id, v", "m").join(", "), "1 1, 2 2");
 }
+
+#[test]
+fn new_rows_of_a_shard_lack_the_default_of_a_column_that_it_has_dropped() {
+    let Some(rig) = fixture("defaulted", &ranges(&["m_1", "m_2"])) else { return };
+    rig.run_well();
+    rig.source_sql(
+        "ALTER TABLE m_1 ADD s INT DEFAULT 5; ALTER TABLE m_2 ADD s INT DEFAULT 5; ALTER TABLE m_1 DROP s;
+         INSERT INTO m_1 (id) VALUES (3); INSERT INTO m_2 (id) VALUES (4)",
+    );
+    rig.run_well();
+    rig.source_sql("INSERT INTO m_1 (id) VALUES (5)");
+    rig.run_well();
+    assert_eq!(select(&rig, "id, s", "m WHERE id IN (3, 4, 5)"), "3 NULL, 4 5, 5 NULL");
+}

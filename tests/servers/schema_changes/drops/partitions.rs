@@ -2,7 +2,7 @@
 
 use millstream_tests::rig::{Rig, assert_says, report, rigs};
 
-use super::{fixture, prepared, ranges, select, tables};
+use super::{fixture, prepared, ranges, select, select_dated, tables};
 
 /// Runs to the end, and asserts that no row was read from a table.
 #[track_caller]
@@ -33,7 +33,7 @@ fn a_dropped_partition_moves_without_a_read_of_the_source() {
 }
 
 /// A column, its partitions, and its values. Partition `a` is emptied.
-const KINDS: [(&str, &str, &str); 12] = [
+const KINDS: [(&str, &str, &str); 14] = [
     ("INT", "RANGE (k) (PARTITION a VALUES LESS THAN (0), PARTITION b VALUES LESS THAN MAXVALUE)", "NULL,-1,0,1"),
     ("INT", "LIST (k) (PARTITION a VALUES IN (NULL, 3, -5), PARTITION b VALUES IN (4, 5))", "NULL,3,4,5,-5"),
     ("INT", "HASH (k) (PARTITION b, PARTITION a, PARTITION c)", "-4,-2,0,1,2,4"),
@@ -66,6 +66,16 @@ const KINDS: [(&str, &str, &str); 12] = [
         "LIST COLUMNS (k) (PARTITION a VALUES IN ('eu', 'it''s'), PARTITION b VALUES IN ('us'))",
         "'eu','EU','\u{e9}u','it''s','us'",
     ),
+    (
+        "DATE",
+        "RANGE (YEAR(k) * 100 + MONTH(k)) (PARTITION a VALUES LESS THAN (202503), PARTITION b VALUES LESS THAN MAXVALUE)",
+        "NULL,'2024-12-31','2025-02-28','2025-03-01'",
+    ),
+    (
+        "DATETIME",
+        "LIST (TO_DAYS(k) % 3) (PARTITION a VALUES IN (1), PARTITION b VALUES IN (0, 2))",
+        "'2025-01-01 23:00:00','2025-01-02','2025-01-03','2025-01-04'",
+    ),
 ];
 
 /// The source says which rows the partition had.
@@ -94,7 +104,7 @@ fn exactly_the_rows_of_a_partition_move() {
             assert_eq!(select(&rig, "id", name), ids(&rig, name), "{name}");
             // A mirror whose rows Doris cannot select is rebuilt, and keeps its whole old table.
             if let [dated] = &rig.old_tables(&rig.up, name)[..] {
-                assert!(["k5", "k6", "k11"].contains(&&**name), "{name}");
+                assert!(["k5", "k11"].contains(&&**name), "{name}");
                 let kept = rig.query(&format!("SELECT id FROM up_$db.{dated}"));
                 assert!(dropped.split(", ").all(|id| kept.iter().any(|it| it == id)), "{name}: {kept:?}");
             } else {
@@ -128,15 +138,44 @@ fn bounds_are_those_at_the_time_of_the_statement() {
 }
 
 #[test]
-fn without_bounds_the_keys_are_compared() {
+fn a_formula_selects_the_rows() {
     let create = "CREATE TABLE t (id INT PRIMARY KEY, v INT) PARTITION BY RANGE (id DIV 10)
         (PARTITION a VALUES LESS THAN (1), PARTITION b VALUES LESS THAN (9)); INSERT INTO t VALUES (1, 1), (2, 2), (11, 11)";
     let Some(rig) = fixture("compared", create) else { return };
     rig.run_well();
-    rig.source_sql("ALTER TABLE t DROP PARTITION a; DELETE FROM t WHERE id = 11; INSERT INTO t VALUES (12, 12)");
-    rig.ends_equal(&["t"]);
-    assert_eq!(select(&rig, "id", "t_ms_dropped"), "1, 2");
+    rig.source_sql("ALTER TABLE t DROP PARTITION a; DELETE FROM t WHERE id = 11; INSERT INTO t VALUES (1, 0)");
+    run_without_reading(&rig);
+    rig.assert_tables_equal(&["t"]);
+    assert_eq!(select(&rig, "id, v", "t_ms_dropped"), "1 1, 2 2");
     assert_eq!(tables(&rig), ["t", "t_ms_dropped"]);
+}
+
+#[test]
+fn rows_that_doris_cannot_select_are_saved_before_their_keys_are_loaded_again() {
+    let keyed = |name| {
+        format!(
+            "CREATE TABLE {name} (id INT PRIMARY KEY, v INT) PARTITION BY KEY (id) (PARTITION a, PARTITION b);
+             INSERT INTO {name} VALUES (1, 1), (2, 2), (3, 3), (4, 4);"
+        )
+    };
+    let listed = "CREATE TABLE l (k VARCHAR(5) PRIMARY KEY, v INT) PARTITION BY LIST COLUMNS (k)
+        (PARTITION a VALUES IN ('eu'), PARTITION b VALUES IN ('us')); INSERT INTO l VALUES ('EU', 1), ('US', 2);";
+    let Some(rig) = fixture("reloaded", &(keyed("t") + &keyed("m_1") + listed)) else { return };
+    rig.run_well();
+    let dropped = rig.source_sql("SELECT CONCAT(id, ' ', v) FROM t PARTITION (a) ORDER BY id").concat();
+
+    for name in ["t", "m_1"] {
+        rig.source_sql(&format!(
+            "ALTER TABLE {name} TRUNCATE PARTITION a; INSERT IGNORE INTO {name} VALUES (1, 0), (2, 0), (3, 0), (4, 0)"
+        ));
+    }
+    rig.source_sql("ALTER TABLE l TRUNCATE PARTITION a; INSERT INTO l VALUES ('EU', 0)");
+    rig.ends_equal(&["t", "l"]);
+
+    assert_eq!(select(&rig, "id, v", "t_ms_dropped"), dropped.join(", "));
+    assert_eq!(select(&rig, "k, v", "l_ms_dropped"), "EU 1");
+    assert_eq!(select(&rig, "id, v", "m"), select(&rig, "id, v", "t"));
+    assert_eq!(select_dated(&rig, "id, v", "m"), ["1 1, 2 2, 3 3, 4 4"]);
 }
 
 #[test]

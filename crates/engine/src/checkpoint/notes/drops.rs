@@ -15,6 +15,9 @@ pub(crate) struct DroppedRows {
     pub(crate) marker: Marker,
     /// Whether the target may still apply the statements. If not, its next sweep or swap finds the rows by their keys.
     pub(crate) is_pending: bool,
+    /// If the old table of a rebuild is frozen at the statement: the columns that tell a row from a new one with its key.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) compared: Vec<String>,
 }
 
 impl TableNotes {
@@ -26,13 +29,21 @@ impl TableNotes {
 
     /// Records a statement that removes rows from the upsert target `sink`, which has yet to apply it.
     pub(crate) fn expect_drop(&mut self, sink: &QualifiedName, marker: &Marker) {
-        self.target_mut(sink).dropped.get_or_insert_with(|| DroppedRows { marker: marker.clone(), is_pending: true });
+        let new = || DroppedRows { marker: marker.clone(), is_pending: true, compared: Vec::new() };
+        self.target_mut(sink).dropped.get_or_insert_with(new);
     }
 
     /// Records that only a comparison of keys can find the dropped rows of `sink`.
     pub(crate) fn miss_drop(&mut self, sink: &QualifiedName, marker: &Marker) {
         self.expect_drop(sink, marker);
         self.give_up_drops(sink);
+    }
+
+    /// Records that the rows of a missed drop also differ from their successors in these `columns`.
+    pub(crate) fn compare_dropped_rows(&mut self, sink: &QualifiedName, columns: Vec<String>) {
+        if let Some(dropped) = &mut self.target_mut(sink).dropped {
+            dropped.compared = columns;
+        }
     }
 
     /// Records that `sink` will not apply the statements that it expects.

@@ -120,7 +120,7 @@ impl TargetNotes {
 
     /// The drop whose rows only a comparison of keys can find.
     pub(crate) const fn missed_drop(&self) -> Option<&Marker> {
-        if let Some(DroppedRows { marker, is_pending: false }) = &self.dropped { Some(marker) } else { None }
+        if let Some(DroppedRows { marker, is_pending: false, .. }) = &self.dropped { Some(marker) } else { None }
     }
 
     /// Whether the table may have marked rows, although its settings give it no column for that.

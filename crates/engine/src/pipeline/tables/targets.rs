@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use millstream_doris_sink::internal::{EventEncoder, RowEncoding};
+use millstream_doris_sink::internal::{EventEncoder, RowEncoding, with_nulls};
 use millstream_doris_sink::{Batch, EncodeOptions, InvalidDate, RowEncoder, TargetTable};
 
 use crate::checkpoint::StoredTarget;
@@ -85,6 +85,18 @@ pub(crate) fn encode_options(config: &Config) -> EncodeOptions {
     EncodeOptions { invalid_date, format: doris.base_format(), binary: doris.binary, string_limit }
 }
 
+/// The columns that a shard has dropped, and that its merged upsert table still has. Doris would give new rows their default.
+fn dropped_by_shard(topology: &Topology, no: TargetNo, plan: &TargetTable) -> Result<Vec<String>, RunError> {
+    if !plan.is_merged() || plan.mode.is_history() {
+        return Ok(Vec::new());
+    }
+
+    let notes = &topology.source(topology.source_of(no)?)?.notes;
+    let mut dropped = notes.dropped_columns(&topology.destination(no)?.name);
+    dropped.retain(|name| plan.columns.iter().all(|column| column.name.to_lowercase() != name.to_lowercase()));
+    Ok(dropped)
+}
+
 /// Builds a target's encoder and batch for the rows of `table`, starting at `at`. The caller assigns the target to a
 /// group.
 pub(crate) fn output(
@@ -136,7 +148,8 @@ pub(crate) fn output(
         }
         config::Sink::Doris(doris) => {
             let mut plan = table.plan(&mapping, &QualifiedName::new(&database, destination.loads_into()), mode)?;
-            staging = Staging::of(doris, pipeline, no, &plan).map(Arc::new);
+            let dropped = dropped_by_shard(topology, no, &plan)?;
+            staging = Staging::of(doris, pipeline, no, &plan, &dropped).map(Arc::new);
             plan.staged = staging.is_some();
             let options = encode_options(config);
             let auto = config.chooses_format();
@@ -144,7 +157,7 @@ pub(crate) fn output(
             values.shard = table.shard(&QualifiedName::new(&database, &visible)).map(str::to_owned);
             values.bad_values = recorder.map(|it| -> SharedRecorder { it });
             let encoder = RowEncoder::new(schema, &plan, RowEncoding { options, rules: values, auto });
-            let columns = encoder.columns_header(&plan);
+            let columns = with_nulls(encoder.columns_header(&plan), &dropped);
             (Writer::Doris { encoder, batch: Batch::new(mode), plan: Arc::new(plan) }, columns)
         }
     };

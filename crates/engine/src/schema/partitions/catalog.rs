@@ -4,13 +4,24 @@ use std::collections::BTreeMap;
 
 use millstream_wire::{Connection, Error};
 
-use super::{Method, Scheme, Term};
+use super::{Formula, Method, Scheme, Term};
 use crate::name::QualifiedName;
 use crate::schema::ddl::partitions::{Partition, described_values};
 use crate::schema::described::among;
 
 impl Term {
     fn parse(expression: &str) -> Option<Self> {
+        // A TIMESTAMP with fractions needs this, and it changes no comparison with a whole number.
+        let floored = expression.trim().strip_prefix("floor(").and_then(|inner| inner.strip_suffix(')'));
+        let expression = floored.filter(|inner| inner.starts_with("unix_timestamp(")).unwrap_or(expression);
+
+        Self::of_call(expression).or_else(|| {
+            let (column, formula) = Formula::parse(expression)?;
+            Some(Self { column, function: None, formula: Some(formula) })
+        })
+    }
+
+    fn of_call(expression: &str) -> Option<Self> {
         let call = expression.trim().strip_suffix(')').and_then(|call| call.split_once('('));
         let column = call.map_or(expression, |(_, argument)| argument).trim();
 
@@ -20,7 +31,9 @@ impl Term {
             None => column.chars().all(|c| c.is_alphanumeric() || c == '_'),
         };
         let function = call.map(|(function, _)| function.trim().to_lowercase());
-        is_one_name.then(|| Self { column: quoted.unwrap_or(column).to_owned(), function })
+        let is_one_function = function.iter().all(|name| name.chars().all(|c| c.is_alphabetic() || c == '_'));
+        let column = quoted.unwrap_or(column).to_owned();
+        (is_one_name && is_one_function).then_some(Self { column, function, formula: None })
     }
 }
 

@@ -3,20 +3,17 @@
 use millstream_doris_sink::internal::{DorisType, Zone, quote_name};
 use serde::{Deserialize, Serialize};
 
+use super::formula::DATE_PARTS;
 use super::{Term, Values};
 use crate::expr;
 use crate::schema::ddl::partitions::{DAY, EPOCH_DAY, Value};
-
-/// The functions of a date that have the same results in the source and in Doris.
-const DATE_PARTS: [&str; 9] =
-    ["year", "quarter", "month", "day", "dayofmonth", "dayofweek", "dayofyear", "weekday", "hour"];
 
 /// Selects the rows of some partitions in Doris.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Condition {
     pub(crate) column: String,
     pub(crate) sql: String,
-    /// Selects rows whose text the source may consider equal to a listed one. If there is any, `sql` is not exact.
+    /// Selects rows whose text the source may consider equal to one of the partitions. If there is any, `sql` is not exact.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) doubtful: Option<String>,
 }
@@ -48,12 +45,17 @@ enum Scale {
 }
 
 impl StoredColumn<'_> {
-    fn operand(&self, function: Option<&str>, is_range: bool) -> Option<Operand> {
+    fn operand(&self, term: &Term, is_range: bool) -> Option<Operand> {
         let column = quote_name(self.name);
         let is_time = matches!(self.ty, DorisType::Date | DorisType::DateTime { .. });
         let is_integer = self.ty.fits_described("largeint");
 
-        Some(match function {
+        if let Some(formula) = &term.formula {
+            let fits = if formula.reads_date { is_time } else { is_integer && !self.is_unsigned_bigint() };
+            return (fits && self.zone.is_none()).then(|| Operand::Number(formula.of(&column)));
+        }
+
+        Some(match term.function.as_deref() {
             Some("unix_timestamp") if self.zone.is_some() && is_range => Operand::Time(Scale::Instants),
             _ if self.zone.is_some() => return None,
             None if is_integer => Operand::Number(column),
@@ -135,6 +137,20 @@ impl StoredColumn<'_> {
         })
     }
 
+    /// Excludes the texts that differ only in case from a value of another partition. With a collation that tells them
+    /// apart, they could only be in a default partition.
+    fn is_not_elsewhere(&self, sets: &[Values], listed: &[Value]) -> String {
+        let own =
+            Vec::from_iter(sets.iter().flat_map(|set| if let Values::List { own, .. } = set { &**own } else { &[] }));
+        let others = listed.iter().filter(|value| !own.contains(value) && !own.contains(&&Value::Rest));
+        let others =
+            Vec::from_iter(others.filter_map(|value| Some(self.literal(&Operand::Text, value)?.to_lowercase())));
+        if others.is_empty() {
+            return String::new();
+        }
+        format!(" AND LOWER({}) NOT IN ({})", quote_name(self.name), others.join(", "))
+    }
+
     const fn is_unsigned_bigint(&self) -> bool {
         matches!(self.ty, DorisType::LargeInt | DorisType::Decimal { .. })
     }
@@ -155,13 +171,13 @@ impl Condition {
     /// `None` if Doris cannot tell these rows exactly.
     pub(crate) fn new(term: &Term, sets: &[Values], column: &StoredColumn<'_>) -> Option<Self> {
         let is_range = matches!(sets.first()?, Values::Range { .. });
-        let operand = column.operand(term.function.as_deref(), is_range)?;
+        let operand = column.operand(term, is_range)?;
         let each = sets.iter().map(|set| Some(format!("({})", column.is_in(&operand, set)?)));
         let sql = each.collect::<Option<Vec<_>>>()?.join(" OR ");
 
         let doubtful = match (&operand, sets.first()?) {
             (Operand::Text, Values::List { listed, .. }) => {
-                Some(format!("NOT ({})", column.is_among(&operand, listed)?))
+                Some(format!("NOT ({}){}", column.is_among(&operand, listed)?, column.is_not_elsewhere(sets, listed)))
             }
             _ => None,
         };
@@ -198,7 +214,12 @@ mod tests {
             ("`d`", "'2024-01-01 12:00:00'", TIME, Some("(c >= '2024-01-01 12:00:00')")),
             ("month(`d`)", "3", TIME, Some("(month(c) >= 3)")),
             ("yearweek(`d`)", "202401", TIME, None),
-            ("`id` DIV 10", "3", DorisType::Int, None),
+            ("(`id` DIV 10)", "3", DorisType::Int, Some("((( CAST(c AS BIGINT) DIV 10 )) >= 3)")),
+            ("`id` DIV 10", "3", DorisType::LargeInt, None),
+            ("to_days(d) MOD 7", "3", TIME, Some("((CAST(to_days(c) AS BIGINT) % 7) >= 3)")),
+            ("2 * month(`d`)", "3", TIME, Some("((2 * CAST(month(c) AS BIGINT)) >= 3)")),
+            ("`a` + `b`", "3", DorisType::Int, None),
+            ("abs(`a` - 1)", "3", DorisType::Int, None),
             ("`a`,`b`", "1,2", DorisType::Int, None),
             ("`name`", "'m'", DorisType::VarChar(9), None),
         ] {

@@ -68,7 +68,8 @@ fn copied_type(column: &ExistingColumn) -> DorisType {
     DorisType::parse(&column.type_text).unwrap_or(DorisType::String)
 }
 
-fn planned(name: &str, doris_type: DorisType, nullable: bool) -> TargetColumn {
+/// A column that no load fills.
+pub(crate) fn planned(name: &str, doris_type: DorisType, nullable: bool) -> TargetColumn {
     TargetColumn { name: name.to_owned(), doris_type, nullable, source: Source::Column(usize::MAX) }
 }
 

@@ -124,10 +124,14 @@ impl Change<'_> {
             columns.steps.retain(|step| !matches!(step, Step::Save(_)));
         }
         let leaving = self.leaving(target, drops);
-        if let Leaving::Selected(step) = &leaving {
-            columns.steps.push(step.clone());
+        match &leaving {
+            Leaving::Selected(step) => columns.steps.push(step.clone()),
+            // A merged table cannot be frozen, so the shard's rows are copied instead.
+            Leaving::Overwritable(names) if merged.is_some() => columns.steps.push(Step::Save(names.clone())),
+            Leaving::Overwritable(_) => columns.needs_rebuild = true,
+            _ => {}
         }
-        let needs_sweep = leaving == Leaving::Unknown;
+        let needs_sweep = matches!(leaving, Leaving::Unknown | Leaving::Overwritable(_));
 
         let is_derived = upsert && (self.evolution.is_derived() || columns.has_cast());
         let obstacle = if is_derived { self.obstacle(target, &columns, notes) } else { None };

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use millstream_doris_sink::internal::{
-    Backoff, Begun, FatalCause, PositionRow, SqlTransaction, StagedRows, report_copy,
+    Backoff, Begun, DorisType, FatalCause, PositionRow, SqlTransaction, StagedRows, report_copy,
 };
 use millstream_doris_sink::{DorisClient, Label, SinkError, TargetTable};
 use tokio::sync::OnceCell;
@@ -17,6 +17,7 @@ use crate::failpoint::{Hooks, Point, Subject};
 use crate::name::QualifiedName;
 use crate::reason::StopReason;
 use crate::sink::doris::commit::txn::{ALL_TARGETS, fact_of, unanswered};
+use crate::sink::doris::dropped::planned;
 use crate::sink::doris::takeover::Owned;
 use crate::topology::names::staging_name;
 
@@ -31,13 +32,21 @@ pub(crate) struct Staging {
 }
 
 impl Staging {
-    /// The staging table of `target`, if its database is atomic.
-    pub(crate) fn of(doris: &config::Doris, pipeline: u64, no: TargetNo, target: &TargetTable) -> Option<Self> {
-        doris.is_atomic(&target.database).then(|| Self {
-            table: target.staging(&staging_name(pipeline, no)),
-            buckets: doris.buckets.map(u32::from),
-            made: OnceCell::new(),
-        })
+    /// The staging table of `target`, if its database is atomic. The columns in `nulls` never get a value.
+    pub(crate) fn of(
+        doris: &config::Doris,
+        pipeline: u64,
+        no: TargetNo,
+        target: &TargetTable,
+        nulls: &[String],
+    ) -> Option<Self> {
+        if !doris.is_atomic(&target.database) {
+            return None;
+        }
+
+        let mut table = target.staging(&staging_name(pipeline, no));
+        table.columns.extend(nulls.iter().map(|name| planned(name, DorisType::String, true)));
+        Some(Self { table, buckets: doris.buckets.map(u32::from), made: OnceCell::new() })
     }
 
     #[cfg(test)]

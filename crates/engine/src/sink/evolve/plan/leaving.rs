@@ -1,11 +1,14 @@
 //! Decides how the rows of a dropped partition leave a target. Does no I/O.
 
+use millstream_doris_sink::internal::{Source, TargetColumn};
+
 use super::{Change, TargetBefore};
 use crate::checkpoint::{Step, TableNotes};
 use crate::config::Drops;
 use crate::schema::ddl::Rows;
 use crate::schema::partitions::condition::{Condition, StoredColumn};
 use crate::schema::partitions::{Removed, Term, Values};
+use crate::schema::shape::Origin;
 use crate::sink::evolve::columns::Shape;
 use crate::sink::mapping::values::is_timestamp;
 
@@ -16,6 +19,8 @@ pub(super) enum Leaving {
     Selected(Step),
     /// Only a comparison of keys can find them.
     Unknown,
+    /// The same, and they must be saved before new rows with their keys overwrite these columns.
+    Overwritable(Vec<String>),
     /// They stay, until the user has set `drops`.
     Undecided,
 }
@@ -24,10 +29,23 @@ fn keeps_deleted(target: &TargetBefore<'_>) -> bool {
     target.shapes.and_then(|[_, new]| new.mapping.shape()).is_some_and(|shape| shape.keep_deleted.is_some())
 }
 
+/// The columns outside the key whose values follow from the source's row.
+fn compared_columns(shape: Shape<'_>) -> Vec<String> {
+    let is_volatile = |column: &&TargetColumn| match (column.source, shape.mapping.shape()) {
+        (Source::Column(at), Some(settings)) => settings.origins.get(at).is_some_and(Origin::is_volatile),
+        _ => false,
+    };
+    let others = shape.table.columns.iter().skip(shape.table.key_columns);
+    others.filter(|column| !is_volatile(column)).map(|column| column.name.clone()).collect()
+}
+
 impl Change<'_> {
     pub(super) fn leaving(&self, target: &TargetBefore<'_>, drops: Option<Drops>) -> Leaving {
         let Some([_, shape]) = target.shapes else { return Leaving::Nothing };
         let selected = |condition| Leaving::Selected(Step::Move { marker: self.marker.clone(), condition });
+        let compared = compared_columns(shape);
+        let is_moved = drops == Some(Drops::Move) && !keeps_deleted(target);
+        let unknown = if is_moved && !compared.is_empty() { Leaving::Overwritable(compared) } else { Leaving::Unknown };
 
         match &self.removed {
             _ if target.mode.is_history() => Leaving::Nothing,
@@ -35,9 +53,9 @@ impl Change<'_> {
             _ if drops.is_none() && !keeps_deleted(target) => Leaving::Undecided,
             Removed::All => selected(None),
             Removed::Matching(term, sets) => {
-                self.condition(shape, term, sets).map_or(Leaving::Unknown, |condition| selected(Some(condition)))
+                self.condition(shape, term, sets).map_or(unknown, |condition| selected(Some(condition)))
             }
-            Removed::Unknown => Leaving::Unknown,
+            Removed::Unknown => unknown,
         }
     }
 
@@ -66,6 +84,10 @@ impl Change<'_> {
             _ if self.policy.drops == Drops::Follow => {}
             Leaving::Selected(_) => notes.expect_drop(target.name, &self.marker),
             Leaving::Unknown => notes.miss_drop(target.name, &self.marker),
+            Leaving::Overwritable(columns) => {
+                notes.miss_drop(target.name, &self.marker);
+                notes.compare_dropped_rows(target.name, columns.clone());
+            }
         }
     }
 
@@ -78,7 +100,7 @@ impl Change<'_> {
         Some(match (leaving, drops) {
             (Leaving::Nothing, _) => return None,
             (Leaving::Undecided, _) => "keeps the rows of the partition, until schema.drops is set",
-            (Leaving::Unknown, _) => "is resynced, to find the rows of the partition",
+            (Leaving::Unknown | Leaving::Overwritable(_), _) => "is resynced, to find the rows of the partition",
             _ if self.evolution.rows == Rows::Exchanged => "gives up the old rows of the partition, and is resynced",
             (_, Some(Drops::Move)) if !keeps_deleted(target) => "moves the rows of the partition to its dropped table",
             (_, Some(Drops::Follow)) if !keeps_deleted(target) => "loses the rows of the partition",

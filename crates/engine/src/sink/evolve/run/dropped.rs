@@ -28,13 +28,16 @@ fn is_mirror(table: &ExistingTable) -> bool {
     table.keys.iter().any(|key| key == ROW_ID)
 }
 
-/// Whether a row has the same [`key_hash`] in both tables.
-fn has_same_keys(old: &ExistingTable, new: &ExistingTable) -> bool {
-    let prints_alike = |key: &String| match (type_of(old, key), type_of(new, key)) {
+fn prints_alike(old: &ExistingTable, new: &ExistingTable, column: &str) -> bool {
+    match (type_of(old, column), type_of(new, column)) {
         (Some(was), Some(now)) => was == now || was.fits_described("largeint") && now.fits_described("largeint"),
         _ => false,
-    };
-    old.keys == new.keys && !is_mirror(old) && old.keys.iter().all(prints_alike)
+    }
+}
+
+/// Whether a row has the same [`key_hash`] in both tables.
+fn has_same_keys(old: &ExistingTable, new: &ExistingTable) -> bool {
+    old.keys == new.keys && !is_mirror(old) && old.keys.iter().all(|key| prints_alike(old, new, key))
 }
 
 impl StepJob {
@@ -142,6 +145,11 @@ impl StepJob {
             if let Some(condition) = condition
                 && !self.is_exact(condition, &table, rows).await?
             {
+                // The refill that finds them would overwrite those whose keys the source has used again.
+                if let (Some(doubtful), false) = (&condition.doubtful, has_feed) {
+                    let suspects = DroppedRows::unmarked(&table, Some(&format!("{} OR {doubtful}", condition.sql)));
+                    dropped.save(&table, suspects.as_ref().map_or(rows, |sql| rows.matching(sql))).await?;
+                }
                 is_complete = false;
                 continue;
             }
@@ -189,7 +197,7 @@ impl StepJob {
         self.or_dated_table(self.dropped_rows(marker).take_out(&table, rows, None).await.map(|_| true))
     }
 
-    /// After a missed drop, takes the rows whose keys the `new` table lacks out of the tables that it replaces. Returns
+    /// After a missed drop, takes the rows that the `new` table lacks out of the tables that it replaces. Returns
     /// whether it has.
     pub(super) async fn move_missing_rows(&self, new: &ExistingTable) -> Result<bool, SinkError> {
         let Some(marker) = self.target_notes().missed_drop() else { return Ok(false) };
@@ -211,7 +219,7 @@ impl StepJob {
         if is_done {
             return Ok(true);
         }
-        self.or_dated_table(self.take_out_missing(&self.dropped_rows(marker), &tables).await.map(|()| true))
+        self.or_dated_table(self.take_out_missing(&self.dropped_rows(marker), &tables, new).await.map(|()| true))
     }
 
     /// Works in ranges of keys, so that Doris joins only a bounded number of them.
@@ -219,6 +227,7 @@ impl StepJob {
         &self,
         dropped: &DroppedRows<'_>,
         tables: &[(&str, ExistingTable)],
+        new: &ExistingTable,
     ) -> Result<(), SinkError> {
         if dropped.drops == Drops::Keep {
             add_marks(&self.client, (&self.plan.database, &self.plan.table)).await?;
@@ -226,7 +235,9 @@ impl StepJob {
 
         for (name, table) in tables {
             let rows = self.replicated_rows(name);
-            let key = key_hash(&table.keys);
+            let compared = self.target_notes().dropped.iter().flat_map(|dropped| &dropped.compared);
+            let compared = compared.filter(|column| prints_alike(table, new, column));
+            let key = key_hash(&Vec::from_iter(table.keys.iter().chain(compared).cloned()));
             let mut after = Some(Vec::new());
             while let Some(last) = after {
                 let range = self.client.sql().key_range(rows, &table.columns, &last, ROWS_PER_COPY).await?;
