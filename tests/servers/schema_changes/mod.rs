@@ -12,6 +12,7 @@ mod doris;
 mod drops;
 mod layout;
 mod names;
+mod new_tables;
 mod partitions;
 mod policy;
 mod random;

@@ -4,6 +4,12 @@ use super::{Definition, same_name};
 use crate::layout::{TableLayout, index_parts};
 
 impl Definition {
+    pub(crate) fn without_comments(mut self) -> Self {
+        self.comment.clear();
+        self.columns.iter_mut().for_each(|column| column.comment.clear());
+        self
+    }
+
     /// Describes each setting of `layout` that the table does not match. Unset options are not compared.
     pub(crate) fn layout_differences(&self, layout: &TableLayout) -> Vec<String> {
         let same = |a: &[String], b: &[String]| a.len() == b.len() && a.iter().zip(b).all(|(a, b)| same_name(a, b));

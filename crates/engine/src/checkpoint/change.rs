@@ -11,6 +11,7 @@ use super::trigger::Trigger;
 use crate::checkpoint::Leftover;
 use crate::checkpoint::Overlap;
 use crate::checkpoint::detached::{DetachedTable, Request};
+use crate::checkpoint::new_table::{FormerTarget, NEW_TABLE, NewTable};
 use crate::checkpoint::notes::TableNotes;
 use crate::checkpoint::released::ReleasedTargets;
 use crate::checkpoint::{
@@ -106,6 +107,13 @@ pub(crate) enum Step {
     Save(Vec<String>),
     /// Like [`Save`](Self::Save), for those rows of a merged table that no shard has saved.
     SaveRest(Vec<String>),
+    /// Gets the rows that the source table had under its former name. `is_renamed` takes that Doris table as it is.
+    Fill {
+        from: FormerTarget,
+        is_renamed: bool,
+    },
+    /// Gives that Doris table a dated name, if its rows were copied.
+    Retire(QualifiedName),
 }
 
 /// A column of a [`Step::Cast`].
@@ -198,6 +206,8 @@ impl Step {
             | Self::Move { .. }
             | Self::Save(_)
             | Self::SaveRest(_)
+            | Self::Fill { .. }
+            | Self::Retire(_)
             | Self::Sweep => {
                 return None;
             }
@@ -341,6 +351,7 @@ pub(crate) struct PendingChanges {
     /// The overlaps that are still to be removed, by dated table.
     pub(crate) overlaps: BTreeMap<QualifiedName, Overlap>,
     pub(crate) removals: BTreeMap<u32, super::Removal>,
+    pub(crate) new_tables: BTreeMap<u64, NewTable>,
 }
 
 impl PendingChanges {
@@ -514,6 +525,8 @@ impl<B: Backend + ?Sized> Store<B> {
                 found.requests.entry(table).or_default().join(Request::recover(decode(&key, &text)?));
             } else if let Some(id) = key.strip_prefix(REMOVAL).and_then(|id| id.parse().ok()) {
                 found.removals.insert(id, decode(&key, &text)?);
+            } else if let Some(id) = key.strip_prefix(NEW_TABLE).and_then(|id| id.parse().ok()) {
+                found.new_tables.insert(id, decode(&key, &text)?);
             } else if let Some(table) = name(&key, OVERLAP) {
                 found.overlaps.insert(table, decode(&key, &text)?);
             } else if let Some(table) = name(&key, LEFTOVER) {

@@ -64,6 +64,8 @@ pub(crate) enum MetadataKey {
     Lineage,
     /// The transactions that the lineage reflects.
     LineagePosition,
+    /// The same for the [new tables](super::new_table). They are void without it.
+    NewTablesPosition,
     /// The settings of the last start that fail to hide a column, each with its fix.
     Leaks,
     /// The forms of values that give wrong answers until the file chooses, each with its fix.
@@ -168,6 +170,7 @@ impl MetadataKey {
             | Self::AwaitedXa
             | Self::Lineage
             | Self::LineagePosition
+            | Self::NewTablesPosition
             | Self::Released
             | Self::Exposures => false,
         }
@@ -187,6 +190,7 @@ impl MetadataKey {
             Self::UnansweredLoads => "remark/unanswered_loads",
             Self::Lineage => "remark/lineage",
             Self::LineagePosition => "remark/lineage_position",
+            Self::NewTablesPosition => "remark/new_tables_position",
             Self::Leaks => "remark/leaks",
             Self::OldForms => "remark/old_forms",
             Self::Released => "remark/released",

@@ -21,6 +21,7 @@ mod memory;
 mod metadata;
 pub(crate) mod migrate;
 pub(crate) mod moving;
+pub(crate) mod new_table;
 mod notes;
 pub(crate) mod parking;
 mod record;

@@ -71,6 +71,12 @@ pub(crate) struct TableNotes {
     /// When the source created the table, in Unix seconds, if the binlog has shown that.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) created_at: Option<u64>,
+    /// Whether the table is the old one of a swap. Its rows were replaced under another name.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) is_swapped_out: bool,
+    /// The table's former name, if the configuration has settings that match only that one.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) renamed_from: Option<QualifiedName>,
     /// Set if the source table is partitioned.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) partitions: Option<Box<Partitions>>,
@@ -286,6 +292,21 @@ impl TableNotes {
         self.awaits_choice = false;
         self.rebuild_refused = false;
         self.was_altered = false;
+    }
+
+    /// Takes over what is known about the rows of a `former` table, whose Doris tables are renamed.
+    pub(crate) fn inherit_rows(&mut self, former: &Self) {
+        self.keeps_rows = former.keeps_rows;
+        self.last_kept = former.last_kept;
+        self.awaits_choice = former.awaits_choice;
+        self.created_at = former.created_at;
+        self.keyless_since = former.keyless_since;
+        self.history_lacks_rows = former.history_lacks_rows;
+        self.history_end = former.history_end;
+        self.gaps.clone_from(&former.gaps);
+        self.kept_computed.clone_from(&former.kept_computed);
+        self.old_tables.clone_from(&former.old_tables);
+        self.was_altered = true;
     }
 
     /// Records that upsert targets keep rows that are missing from the source, with sequence numbers up to `up_to`.

@@ -13,6 +13,9 @@ pub(crate) struct Parking {
     pub(crate) cause: String,
     /// The source time up to which the table is current, in Unix seconds.
     pub(crate) as_of: u64,
+    /// Set for a new table that has never caught up: the transaction that gave it its name.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) named_by: Option<TxnId>,
 }
 
 /// A DROP or RENAME that the main cursor has passed, and that is not applied to its table yet.

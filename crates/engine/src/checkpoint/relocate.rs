@@ -54,8 +54,8 @@ impl<B: Backend + ?Sized> Store<B> {
             let xa = XaChange::default();
             batch.push(encode(RECORD, &EpochRecord { committed: true, previous, next, xa, ..record })?);
         }
-        self.backend
-            .apply(&batch, &[MetadataKey::AwaitedXa, MetadataKey::LineagePosition].map(|it| it.key().to_owned()))
+        let removed = [MetadataKey::AwaitedXa, MetadataKey::LineagePosition, MetadataKey::NewTablesPosition];
+        self.backend.apply(&batch, &removed.map(|it| it.key().to_owned()))
     }
 
     pub(crate) fn relocate(&mut self, era: u32, to: &Relocation) -> Result<(), StoreError> {
@@ -94,7 +94,8 @@ impl<B: Backend + ?Sized> Store<B> {
         let mut removed = Vec::from_iter(to.completes.map(|metadata| metadata.key().to_owned()));
         removed.push(MetadataKey::Floor.key().to_owned());
         if !to.keeps_ids {
-            removed.extend([MIGRATIONS, MetadataKey::LineagePosition.key()].map(str::to_owned));
+            let positions = [MetadataKey::LineagePosition, MetadataKey::NewTablesPosition].map(MetadataKey::key);
+            removed.extend(positions.into_iter().chain([MIGRATIONS]).map(str::to_owned));
         }
         for (QualifiedName { database, table }, notes) in &to.notes {
             batch.push(encode(&named(NOTES, database, table), notes)?);

@@ -5,6 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use millstream_doris_sink::Mode;
 
 use super::change::Step;
+use super::metadata::MetadataKey;
+use super::new_table::{NEW_TABLE, NewTable};
 use super::record::{SHARDS_LAST, shards_last};
 use super::refusals::NOT_FOLLOWED;
 use super::resume::Stop;
@@ -21,7 +23,7 @@ use crate::checkpoint::{
     Backend, Leftover, NotFollowed, Overlap, Quarantine, Removal, ResyncRequest, Store, StoreError, StoredTable,
     StoredTarget, encode, state,
 };
-use crate::delivery::{TargetNo, TargetState};
+use crate::delivery::{SourceOffset, TargetNo, TargetState};
 use crate::name::QualifiedName;
 
 #[derive(Clone, Debug)]
@@ -51,6 +53,8 @@ pub(crate) enum TableWrite {
     },
     /// Stores or ends a removal.
     Removal(u32, Option<Box<Removal>>),
+    /// Stores or removes new tables. With a position, they reflect the statements up to there.
+    NewTables(BTreeMap<u64, Option<NewTable>>, Option<SourceOffset>),
     /// Stores or removes the overlap of this dated table.
     Overlap(QualifiedName, Option<Overlap>),
     /// Removes these source tables, their requests and these targets from the state. The Doris tables are not dropped.
@@ -77,6 +81,8 @@ pub(crate) struct TableUpdate {
     pub(crate) targets: Vec<TargetUpdate>,
     /// Tables of abandoned rebuilds, to be dropped.
     pub(crate) leftovers: Vec<Leftover>,
+    /// The ID of the new table that is captured by this update.
+    pub(crate) was_new: Option<u64>,
 }
 
 #[derive(Clone, Debug)]
@@ -109,6 +115,7 @@ impl TargetUpdate {
             // A copy keeps a gap, so the versions are compared once more before its swap.
             Step::Rewrite { .. } => self.altering.as_ref().is_some_and(|change| change.proof.is_some()),
             Step::Empty | Step::Reset | Step::Clear if !is_shard => true,
+            Step::Fill { .. } => self.rebuild.is_none(),
             // The recovery of a shard creates a missing merged table again.
             Step::Adopt | Step::Reset => self.sweep.is_some_and(|sweep| !is_shard || sweep.has_gap),
             _ => false,
@@ -252,6 +259,14 @@ impl<B: Backend + ?Sized> Store<B> {
                 batch.removed.extend(keys_of(*feed).into_iter().chain([state::target_key(*feed)]));
             }
             TableWrite::Removal(id, removal) => batch.set(format!("{REMOVAL}{id}"), removal.as_ref())?,
+            TableWrite::NewTables(tables, passed) => {
+                for (id, table) in tables {
+                    batch.set(format!("{NEW_TABLE}{id}"), table.as_ref())?;
+                }
+                if let Some(passed) = passed {
+                    batch.values.push(encode(MetadataKey::NewTablesPosition.key(), passed)?);
+                }
+            }
             TableWrite::Overlap(dated, overlap) => batch.set(key(OVERLAP, dated), overlap.as_ref())?,
             TableWrite::LeftoverDropped(name) => batch.removed.push(key(LEFTOVER, name)),
         }
@@ -264,7 +279,7 @@ impl<B: Backend + ?Sized> Store<B> {
         forgotten: &BTreeSet<TargetNo>,
         batch: &mut Batch,
     ) -> Result<(), StoreError> {
-        let TableUpdate { name, table, notes, request, targets, leftovers } = update;
+        let TableUpdate { name, table, notes, request, targets, leftovers, was_new } = update;
         if let Some(table) = table {
             (batch.values, batch.removed) = written(table, notes)?;
             batch.removed.extend(self.outdated_schemas(name, notes)?);
@@ -274,6 +289,7 @@ impl<B: Backend + ?Sized> Store<B> {
         }
         batch.request(name, *request)?;
         batch.leftovers(leftovers)?;
+        batch.removed.extend(was_new.map(|id| format!("{NEW_TABLE}{id}")));
         for target in targets {
             let is_stored =
                 !forgotten.contains(&target.no) && self.backend.value(&state::target_key(target.no))?.is_some();

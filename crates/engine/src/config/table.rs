@@ -72,6 +72,12 @@ impl TableRules {
         self.schema.cascades(database, table, case)
     }
 
+    /// Whether a `[[table]]` section matches `one` name, and not the `other`.
+    pub(crate) fn has_section_only_for(&self, one: &QualifiedName, other: &QualifiedName, case: NameCase) -> bool {
+        let matches = |rule: &TableRule, name: &QualifiedName| rule.pattern.matches(&name.database, &name.table, case);
+        self.sections.iter().any(|rule| matches(rule, one) && !matches(rule, other))
+    }
+
     /// The settings for tables that cannot be captured by default.
     pub(crate) const fn capture(&self) -> &CaptureRules {
         &self.capture

@@ -3,6 +3,7 @@
 use millstream_binlog::event::RowsEvent;
 
 use crate::cascades::Cascades;
+use crate::checkpoint::DoubtCause;
 use crate::delivery::TargetNo;
 use crate::dispatch::{Dispatcher, Mapped};
 use crate::error::RunError;
@@ -35,6 +36,9 @@ impl Dispatcher {
 
         let missed = stops.filter(|stop| !stop.missed_cascades && is_upsert(stop.target));
         self.events.extend(missed.map(|stop| TableEvent::CascadesMissed(stop.target)));
+
+        let new = self.topology.find(table).filter(|name| self.topology.next_new_table(name).is_some());
+        self.events.extend(new.map(|name| TableEvent::NewTableDoubted(name.clone(), DoubtCause::Cascades)));
 
         // Rounds also read rows again for other reasons.
         if self.cascades.is_reread(table) && !self.cascades.is_child(table) {

@@ -68,6 +68,7 @@ impl Dispatcher {
         let table = map.table;
         let name = QualifiedName::new(database, table);
         self.may_have_rows(&name);
+        self.notice_new_rows(&name);
 
         let index = self.names.tables.get(&name).copied();
         if !self.cursor.is_main() && !index.is_some_and(|index| self.reads(index)) {

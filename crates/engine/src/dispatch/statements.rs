@@ -11,6 +11,7 @@ mod empty_tables;
 mod events;
 mod idle;
 mod lineage;
+mod naming;
 mod partitions;
 mod past;
 
@@ -123,7 +124,7 @@ pub(crate) struct PendingStatement {
 }
 
 impl PendingStatement {
-    pub(super) const fn txn(&self) -> &TxnId {
+    pub(crate) const fn txn(&self) -> &TxnId {
         &self.transaction.origin.txn
     }
 
@@ -142,6 +143,8 @@ pub(crate) struct ChangedTable {
     pub(crate) gone: bool,
     /// Its new name, if it was renamed.
     pub(crate) renamed: Option<QualifiedName>,
+    /// Whether the same statement gives its name to another table.
+    pub(crate) is_swapped: bool,
     /// How its targets can apply the change.
     pub(crate) follow: Follow,
     /// A description of the statement's effect on the table.
@@ -205,11 +208,10 @@ impl ddl::Tables for ByName<'_> {
         let Some(index) = dispatcher.names.find(&known.schema.database, &known.schema.table) else {
             return Certainty::Sure;
         };
-        let Some(table) = dispatcher.tables.get(index) else { return Certainty::Sure };
 
         if dispatcher.statements.past.is_ahead(index, dispatcher.cursor.at.position()) {
             Certainty::Ahead
-        } else if table.row_end.is_some() || table.unseen.has_denied_columns() {
+        } else if !dispatcher.is_exact(index) {
             Certainty::HiddenColumns
         } else {
             Certainty::Sure
@@ -271,6 +273,8 @@ impl Dispatcher {
             ddl::excerpt(statement, &context, self.outputs.logs_values() && !self.statements.lineage.hides_values());
         let is_change = matches!(statement, Statement::Dml { .. });
         let partitions = self.partition_statement(statement, &context);
+        let name_changes =
+            if self.cursor.is_main() { self.name_changes(statement, &effect, &context) } else { Vec::new() };
         if self.cursor.is_main() && doubts::changes_hidden_objects(&effect, &context) {
             self.events.push_back(TableEvent::HiddenObjectsChanged);
         }
@@ -281,6 +285,7 @@ impl Dispatcher {
         let is_new = self.cursor.is_main();
         if is_new {
             self.notice_lineage(statement, &database);
+            self.notice_naming(name_changes, &text, timestamp);
             self.notice_departures(statement, &database, &text);
             self.track_ddl(statement, &database, timestamp);
             self.cascades.statement(
@@ -321,6 +326,7 @@ impl Dispatcher {
         for table in &mut tables {
             table.renamed =
                 renamed(statement, &database, &table.name, self.names.case).filter(|new| *new != table.name);
+            table.is_swapped = is_given(statement, &database, &table.name, self.names.case);
         }
         self.track_partitions(partitions, &mut tables);
 
@@ -453,6 +459,12 @@ impl Dispatcher {
                 continue;
             };
 
+            // A new table is read from the beginning of a `CREATE OR REPLACE TABLE … SELECT`.
+            let named_by = self.topology.parking(&harm.table).and_then(|parking| parking.named_by.clone());
+            if named_by.is_some() && named_by == self.open_transaction() {
+                continue;
+            }
+
             let is_only_copied = matches!(&harm.follow, Follow::Evolve(e)
                 if e.copied && e.rows == Rows::Same && self.tables.get(table).is_some_and(|t| *t.schema == e.schema));
             let stops = !is_change && !is_only_copied && !self.follows_changes(table);
@@ -480,6 +492,7 @@ impl Dispatcher {
                 reason,
                 gone: harm.gone,
                 renamed: None,
+                is_swapped: false,
                 follow,
                 what: harm.what,
                 statement: text.to_owned(),
@@ -512,6 +525,7 @@ impl Dispatcher {
             reason,
             gone: false,
             renamed: None,
+            is_swapped: false,
             follow: Follow::Evolve(evolution),
             what: String::new(),
             statement,
@@ -721,6 +735,16 @@ fn renamed(statement: &Statement, database: &str, table: &QualifiedName, case: N
         }
     }
     Some(now)
+}
+
+/// Whether a statement ends by giving this name to a table.
+fn is_given(statement: &Statement, database: &str, table: &QualifiedName, case: NameCase) -> bool {
+    let is_it = |name: &TableName| {
+        let name = name.in_database(database);
+        case.same(&name.database, &table.database) && case.same(&name.table, &table.table)
+    };
+    let last = statement.renames().into_iter().rfind(|(from, to)| is_it(from) || is_it(to));
+    last.is_some_and(|(_, to)| is_it(to))
 }
 
 /// The statement that a server logs for a MEMORY table emptied by a restart.

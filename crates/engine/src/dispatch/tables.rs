@@ -109,7 +109,8 @@ impl Dispatcher {
                         self.topology.is_idle(name)
                             || self.table_index(name).is_some_and(|table| !self.reads(table) || !self.has_passed(table))
                     };
-                    let idle = name.filter(|name| alter.loses_partition() && misses(name));
+                    let idle =
+                        name.filter(|name| alter.loses_partition() && misses(name) && !self.concerns_new_table(name));
                     self.events.extend(idle.cloned().map(TableEvent::PartitionDropped));
                 }
             },

@@ -11,6 +11,7 @@ pub(crate) mod exposure;
 mod key;
 pub(crate) mod merged;
 mod mode;
+pub(crate) mod new_table;
 pub(crate) mod originals;
 pub(crate) mod prediction;
 pub(crate) mod protection;

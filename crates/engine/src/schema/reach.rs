@@ -37,6 +37,15 @@ pub(crate) async fn answer(connection: &mut Connection, question: &Question) -> 
     Ok(facts)
 }
 
+/// The name of a database's default collation, if it exists.
+pub(crate) async fn database_collation(connection: &mut Connection, database: &str) -> Result<Option<String>, Error> {
+    let statement = format!(
+        "SELECT DEFAULT_COLLATION_NAME AS n FROM information_schema.SCHEMATA WHERE SCHEMA_NAME = {}",
+        text_literal(database)
+    );
+    Ok(connection.query_all(&statement).await?.text(0, "n").map(str::to_owned))
+}
+
 async fn stored_columns(connection: &mut Connection, name: &QualifiedName) -> Result<StoredColumns, Error> {
     let statement = format!(
         "SELECT COLUMN_NAME AS c, DATA_TYPE AS t, GENERATION_EXPRESSION AS g, EXTRA AS e FROM information_schema.COLUMNS \

@@ -53,5 +53,12 @@ pub(crate) fn warnings(store: &DynStore<'_>, topology: &Topology) -> Result<Vec<
         let targets = plural(rest as u64, "more stale target");
         warnings.push(format!("{targets}. `millstream dismiss` accepts patterns"));
     }
+
+    warnings.extend(topology.with_lost_settings().take(NAMED).map(|(name, former)| {
+        format!(
+            "{name} was renamed from {former}, and a [[table]] or [[route]] section matches only the old name. Change or \
+             remove that section, and restart"
+        )
+    }));
     Ok(warnings)
 }

@@ -7,6 +7,7 @@ use millstream_binlog::Position;
 use millstream_doris_sink::Mode;
 
 use super::Topology;
+use super::beginning::Begins;
 use super::cause::RebuildCause;
 use super::event::{Barrier, Context, Described, Description, NotCreated, TableAction};
 use super::resumption::{Resumption, note_reload, note_replaced_history, note_replaced_upsert};
@@ -32,7 +33,8 @@ impl Topology {
             tracing::info!(table = %name, "found a new table that matches source.tables");
         }
 
-        if !self.sources.get(&name).is_some_and(SourceTable::is_captured) {
+        let is_described_as_new = self.sources.contains_key(&name) && self.next_new_table(&name).is_some();
+        if !self.sources.get(&name).is_some_and(SourceTable::is_captured) && !is_described_as_new {
             self.describe(&name);
             if let Some(source) = self.sources.get_mut(&name) {
                 source.is_retried = false;
@@ -72,7 +74,9 @@ impl Topology {
         let Some(name) = self.find(name).cloned() else { return Ok(()) };
         let source = self.source(&name)?;
 
-        if !source.is_captured() {
+        if self.next_new_table(&name).is_some() {
+            // Its catch-up applies the statement.
+        } else if !source.is_captured() {
             self.persist(TableWrite::Gone(name.clone()));
             self.forget(&name);
         } else if !self.is_served(source) {
@@ -127,6 +131,12 @@ impl Topology {
     }
 
     fn refuse(&mut self, name: &QualifiedName, reason: String) -> Result<(), RunError> {
+        // The table may be acceptable as the catalog shows it now.
+        if self.next_new_table(name).is_some() {
+            self.needs_snapshot(name, &reason);
+            return Ok(());
+        }
+
         let source = self.source_mut(name)?;
         source.state = CaptureState::REFUSED;
         if core::mem::take(&mut source.is_retried) && source.refusal.as_ref() == Some(&reason) {
@@ -180,13 +190,18 @@ impl Topology {
                 } else {
                     // The statement spelled the name in a different letter case. The table's state is stored under the
                     // catalog's spelling.
+                    self.give_up_new_tables(name);
                     self.forget(name);
                     self.appeared(&spelled);
                 }
             }
             Described::Missing(until) => source.state = CaptureState::Invisible { until, is_absent: false },
             Described::Absent(until) => source.state = CaptureState::Invisible { until, is_absent: true },
-            Described::NoTable => self.forget(name),
+            Described::NoTable => {
+                self.give_up_new_tables(name);
+                self.forget(name);
+            }
+            Described::NeedsSnapshot(reason) => self.needs_snapshot(name, &reason),
             Described::Refused(reason) => self.refuse(name, reason)?,
         }
         Ok(())
@@ -203,6 +218,11 @@ impl Topology {
 
     pub(super) fn passed(&mut self, here: &Position, context: &Context<'_>) -> Result<(), RunError> {
         for name in self.hidden_at(here).cloned().collect::<Vec<_>>() {
+            if self.next_new_table(&name).is_some() {
+                self.needs_snapshot(&name, "the catalog does not show it");
+                continue;
+            }
+
             if let SourceTable { state: CaptureState::Invisible { is_absent: true, .. }, renewal, .. } =
                 self.source(&name)?
             {
@@ -243,6 +263,7 @@ impl Topology {
                     || self.awaits_removal(table, found, renewal.as_deref())
                     || self.awaits_parked(table, found)
                     || self.awaits_departure(table, name)
+                    || self.awaits_move(table, name)
             };
             (*here? >= found.fence && !found.routes.iter().any(waits)).then_some((name, &**found))
         })
@@ -281,7 +302,10 @@ impl Topology {
             return self.refuse(name, reason);
         }
 
-        let is_new = |(route, _): &&(QualifiedName, Mode)| renewal.is_none_or(|renewal| !renewal.owns(route));
+        let is_new = |(route, _): &&(QualifiedName, Mode)| {
+            renewal.is_none_or(|renewal| !renewal.owns(route))
+                && !description.beginning.as_ref().is_some_and(|it| it.continues(route))
+        };
         let destinations = description.routes.iter().filter(is_new).cloned().collect();
         self.source_mut(name)?.state = CaptureState::Creating(description.clone());
         self.actions.push(TableAction::Create { description, destinations });
@@ -318,7 +342,9 @@ impl Topology {
             Err(NotCreated::Refused(reason)) => self.refuse(name, reason),
             Err(NotCreated::Owned(reason, awaited)) => {
                 self.refuse(name, reason)?;
-                self.source_mut(name)?.state = CaptureState::Refused { awaited };
+                if self.source(name)?.is_refused() {
+                    self.source_mut(name)?.state = CaptureState::Refused { awaited };
+                }
                 Ok(())
             }
             Err(NotCreated::Later) => {
@@ -333,11 +359,14 @@ impl Topology {
     pub(super) fn attach(
         &mut self,
         name: &QualifiedName,
-        description: Description,
+        mut description: Description,
         barrier: &Barrier,
         context: &Context<'_>,
     ) -> Result<(), RunError> {
-        let Description { table, mut notes, routes, excluded, .. } = description;
+        let new_table = self.take_new_table(name, &mut description);
+        let Description { table, mut notes, routes, excluded, beginning, .. } = description;
+        let was_new = beginning.as_ref().map(|it| it.id);
+        let new_table = new_table.as_ref().zip(beginning.as_ref().filter(|it| !it.targets.is_empty()));
         let request = self.requests.remove(name).unwrap_or_default();
         for target in notes.targets.values_mut() {
             target.resumed_for_resync = None;
@@ -370,6 +399,9 @@ impl Topology {
             notes.keyless_since = Some(context.now);
         }
 
+        let was_swapped_out = core::mem::take(&mut notes.is_swapped_out);
+        let position = new_table.and_then(|(table, beginning)| Self::begin_new_table(table, beginning, &mut notes));
+        let mut complete = Vec::new();
         let mut lasts = Vec::new();
         let mut kept_modes = Vec::new();
         let mut continued = Vec::new();
@@ -378,10 +410,17 @@ impl Topology {
             let old = renewal.as_deref().filter(|renewal| renewal.owns(&route));
             let detached = old.and_then(|renewal| renewal.detached(&route));
             let no = detached.map_or_else(|| TargetNo(self.last_target.saturating_add(1)), |target| target.no);
+            let is_undisturbed = detached.is_none_or(|it| it.quarantine.is_none() && it.unfinished.is_none());
+            let is_fresh = is_undisturbed && new_table.is_some_and(|(_, beginning)| beginning.is_fresh(&route));
+            if is_fresh && old.is_some() {
+                notes.target_mut(&route).forget_table();
+            }
             notes.give_up_drops(&route);
             let mut destination = Destination::new(route, mode, &notes);
+            let is_scanned = table.needs_full_scan
+                && new_table.is_none_or(|(_, beginning)| *beginning.of(&destination.name) != Begins::Empty);
 
-            if let Some(renewal) = old {
+            if let Some(renewal) = old.filter(|_| !is_fresh) {
                 let since = detached.map_or(&barrier.offset, |target| &target.at).clone();
                 let may_stand_in = destination.shard.is_none() && self.has_stand_in(name, &destination.name);
                 let is_stand_in = may_stand_in && mode.is_history();
@@ -421,7 +460,7 @@ impl Topology {
                     Resumption::Continue => {
                         // Rows of a full table scan have lower sequence numbers than all changes, so a truncate marker
                         // row cannot precede them.
-                        let marks = (context.policy)(name).marks_truncates && !table.needs_full_scan;
+                        let marks = (context.policy)(name).marks_truncates && !is_scanned;
                         if !marks && detached.is_none_or(|target| target.last.is_some()) {
                             let is_in_new_table = false;
                             notes
@@ -437,11 +476,10 @@ impl Topology {
                         let steps = if marks { vec![Step::Mark(marker), Step::Adopt] } else { vec![Step::Adopt] };
                         destination.alter(steps, renewal.trigger.clone());
 
-                        if !table.needs_full_scan {
+                        if !is_scanned {
                             continued.push(no);
                         }
-                        notes.history_end =
-                            table.needs_full_scan.then_some((barrier.sequence.scan_row, barrier.sequence.change));
+                        notes.history_end = is_scanned.then_some((barrier.sequence.scan_row, barrier.sequence.change));
                         let last = match detached {
                             Some(target) => target.last,
                             None => Some(barrier.sequence.change.saturating_sub(1)),
@@ -465,7 +503,7 @@ impl Topology {
                     if is_rebuilt && was_history && may_stand_in {
                         note_replaced_history(&mut notes, &destination.name, renewal, policy);
                         notes.reloaded_at = notes.target(&destination.name).is_reloaded_history.then_some(context.now);
-                    } else if mode.holds_current_rows() {
+                    } else if mode.holds_current_rows() && !was_swapped_out {
                         note_replaced_upsert(&mut notes, &destination.name, renewal, policy);
                     }
                 }
@@ -485,6 +523,17 @@ impl Topology {
             } else if old.is_none() && notes.target(&destination.name).has_earlier_shard_rows {
                 destination.take_shard_over(table.needs_full_scan, barrier.sequence.change);
                 lasts.push((no, Some(barrier.sequence.change.saturating_sub(1))));
+            }
+
+            if let Some((table, beginning)) = new_table {
+                if self.begin_target(table, beginning, &mut destination, &mut notes) {
+                    complete.push(no);
+                } else if mode.is_history() && !is_scanned {
+                    continued.push(no);
+                }
+                if matches!(beginning.of(&destination.name), Begins::AsRenamed(_) | Begins::WithCopy(_)) {
+                    lasts.insert(0, (no, Some(barrier.sequence.change.saturating_sub(1))));
+                }
             }
 
             self.add_target(name, no, destination);
@@ -518,9 +567,9 @@ impl Topology {
 
         // A history that continues also gets the changes of rows that the snapshot has not read yet.
         let state = |no| TargetState {
-            done: Vec::from_iter(live.then(KeyRange::default)),
-            may_hold_more: continued.contains(&no),
-            ahead: None,
+            done: Vec::from_iter((live || complete.contains(&no)).then(KeyRange::default)),
+            may_hold_more: continued.contains(&no) && !complete.contains(&no),
+            ahead: position.clone(),
         };
 
         let mut update = self.build_update(name, source.targets.iter().map(|no| (*no, Some(state(*no)))))?;
@@ -533,7 +582,7 @@ impl Topology {
         let served = self.targets_of(source).filter(|(_, d)| !d.is_quarantined());
         let targets: Vec<_> = served.map(|(no, _)| (no, state(no))).collect();
 
-        self.store_update(TableUpdate { table: Some(table), ..update });
+        self.store_update(TableUpdate { table: Some(table), was_new, ..update });
         if was_refused {
             self.persist_refusals();
         }
@@ -541,6 +590,7 @@ impl Topology {
         let done = match &renewal {
             None => "table added",
             Some(_) if request.is_any() => "resync started",
+            Some(_) if complete.len() == targets.len() => "table added again, from the binlog",
             Some(_) => "table added again; starting a new snapshot",
         };
         tracing::info!(table = %name, live, "{done}");

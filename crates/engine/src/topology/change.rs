@@ -414,7 +414,8 @@ impl Topology {
                 return self.step_ended(no, Outcome::Done, context);
             }
             Outcome::Done if !is_swap => {
-                let dated = change.keep_as.take();
+                // A former table's dated name is none of this target's.
+                let dated = change.keep_as.take().filter(|_| !matches!(change.step(), Some(Step::Retire(_))));
                 self.note_removal(no, change.step(), dated)?;
                 if change.step() == Some(&Step::Sweep) {
                     return self.end_sweep(no, context.now);

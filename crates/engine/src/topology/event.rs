@@ -6,7 +6,9 @@ use std::sync::Arc;
 use millstream_binlog::{Position, TableSchema};
 use millstream_doris_sink::Mode;
 
+use super::{Beginning, NamingStatement};
 use crate::checkpoint::Missing;
+use crate::checkpoint::new_table::FormerTable;
 use crate::checkpoint::parking::{Departed, Parking};
 use crate::checkpoint::resume::ResumePoint;
 use crate::checkpoint::{Acceptance, DoubtCause, Found};
@@ -14,7 +16,7 @@ use crate::checkpoint::{DetachedTable, Request, Rewind, Step, StoredTable, Table
 use crate::checkpoint::{Leftover, Overlap, Removal};
 use crate::checkpoint::{SwapProof, Sweep};
 use crate::config::SchemaPolicy;
-use crate::delivery::{TargetNo, TargetOffset, TargetState};
+use crate::delivery::{SourceOffset, TargetNo, TargetOffset, TargetState, TxnId};
 use crate::name::ColumnPlace;
 use crate::name::QualifiedName;
 use crate::reason::StopReason;
@@ -89,6 +91,8 @@ pub(crate) struct Description {
     pub(crate) excluded: Vec<String>,
     /// Refuses the table once the stream is at `fence`. Until then, a statement may still show its origin.
     pub(crate) undecided: Option<Undecided>,
+    /// Set if this is the definition of a new table, at the statement that has given it its name.
+    pub(crate) beginning: Option<Beginning>,
 }
 
 /// The schema, metadata and new targets that the planner produced for a new or known table at startup.
@@ -135,6 +139,8 @@ pub(crate) enum Described {
     Absent(Position),
     /// A view or a sequence.
     NoTable,
+    /// A new table cannot be read from the binlog, for this reason.
+    NeedsSnapshot(String),
     Refused(String),
 }
 
@@ -308,6 +314,20 @@ pub(crate) enum TableEvent {
     Started {
         states: BTreeMap<TargetNo, TargetState>,
         new: BTreeSet<TargetNo>,
+    },
+    /// At startup: the stored new tables reflect the statements up to here. Without a position, they are void.
+    NewTablesKnown(Option<SourceOffset>),
+    /// The main cursor has read a statement that gives tables a name, takes it away, or alters them.
+    Naming(Box<NamingStatement>),
+    /// The main cursor has read the first change of a new table.
+    NewTableWritten(QualifiedName),
+    NewTableDoubted(QualifiedName, DoubtCause),
+    /// A captured table has reached the transaction that renames it.
+    HandedOver {
+        to: QualifiedName,
+        txn: TxnId,
+        definition: Box<StoredTable>,
+        former: Box<FormerTable>,
     },
     /// A table that matches the configuration was created, or was seen in a statement or row event.
     Appeared(QualifiedName),

@@ -109,6 +109,9 @@ impl Topology {
         }
 
         let name = self.source_of(no)?.clone();
+        if self.is_failed_beginning(&name, failure) {
+            return self.begin_again(&name, &failure.text, context);
+        }
         self.quarantine(no, failure, context)?;
         self.recover_if_unserved(&name, context)
     }
@@ -222,11 +225,12 @@ impl Topology {
     ) -> Result<(), RunError> {
         let departed = self.departure(name).cloned();
         let is_accepted = self.request(name).is_any();
+        let has_successor = self.next_new_table(name).is_some();
         let apply = |renewal: &mut DetachedTable| {
             renewal.gone = gone;
             renewal.notes.departed = None;
             renewal.notes.keeps_rows &= !emptied;
-            let is_reused = departed.as_ref().is_some_and(|it| it.is_name_reused);
+            let is_reused = departed.as_ref().is_some_and(|it| it.is_name_reused) && !has_successor;
             // A snapshot has neither the single changes nor the rows that were inserted and deleted meanwhile.
             let lacks_marked = renewal.notes.keeps_deleted && !is_accepted;
             if !is_reused {
@@ -280,6 +284,9 @@ impl Topology {
         if !self.sources.get(name).is_some_and(SourceTable::is_captured) {
             self.appeared(name);
             return Ok(());
+        }
+        if self.has_never_caught_up(name) {
+            return self.begin_again(name, what, context);
         }
 
         let histories = self.targets_of(self.source(name)?).filter(|(_, d)| d.mode.is_history());

@@ -34,6 +34,7 @@
 //!
 //! Snapshot progress stays in `Merge`, late loads in `Delivery`, and pacing in `Throttle`.
 
+mod beginning;
 mod capture;
 mod cause;
 mod change;
@@ -52,6 +53,7 @@ mod leftover;
 #[cfg(test)]
 mod model_tests;
 pub(crate) mod names;
+mod new_tables;
 #[cfg(test)]
 mod notes_tests;
 mod notices;
@@ -76,6 +78,7 @@ pub(crate) mod tests;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+pub(crate) use beginning::{Beginning, Begins};
 pub(crate) use cause::MUST_ASK;
 pub(crate) use event::{
     AllCommitted, Barrier, Compared, ComparedAs, Context, Described, Description, FailureScope, NewTarget, NextNumbers,
@@ -83,6 +86,7 @@ pub(crate) use event::{
 };
 pub(crate) use gaps::Lack;
 pub(crate) use names::{dated_prefix, is_copy_by_other};
+pub(crate) use new_tables::{NameChange, NamingStatement};
 pub(crate) use removal::BEING_REMOVED;
 pub(crate) use report::QuarantinedTarget;
 pub(crate) use state::{CaptureState, Destination, DestinationState, Gate, SourceTable};
@@ -118,6 +122,8 @@ pub(crate) struct Policy {
     pub(crate) tables: TableRules,
     /// Without routes, any table may be a shard of any merged table.
     pub(crate) routes: Option<Routes>,
+    /// Whether tables can catch up on their own, which JSON Lines do not allow.
+    pub(crate) parks: bool,
     /// The source account, for messages about missing privileges.
     pub(crate) account: Account,
 }
@@ -140,6 +146,7 @@ impl Policy {
             tables,
             account: Account::of(config),
             routes: Some(config.routes.clone()),
+            parks: config.sink.doris().is_some(),
         }
     }
 }
@@ -157,6 +164,7 @@ impl Default for Policy {
             replaces_bad_values: false,
             tables: TableRules::default(),
             routes: None,
+            parks: false,
         }
     }
 }
@@ -190,6 +198,7 @@ pub(crate) struct Topology {
     removals: BTreeMap<u32, Removal>,
     /// The removals that wait whether another table takes the place of a dropped one.
     delayed_removals: BTreeMap<u32, Removal>,
+    new_tables: new_tables::NewTables,
     /// When the source created the tables that wait to be added, in Unix seconds.
     created: BTreeMap<QualifiedName, u64>,
     /// The target that each [feed] belongs to. `new_feeds` are not stored yet.
@@ -272,6 +281,11 @@ impl Topology {
             TableEvent::Started { states, new } => self.started(states, &new, context)?,
             TableEvent::Preexisting(names) => self.preexisting = names,
             TableEvent::CreatedInSource(name, time) => self.created_in_source(name, time),
+            TableEvent::NewTablesKnown(passed) => self.new_tables_known(passed)?,
+            TableEvent::Naming(statement) => self.apply_naming(*statement),
+            TableEvent::NewTableWritten(name) => self.change_new_table(&name, |it| it.has_changes = true),
+            TableEvent::NewTableDoubted(name, cause) => self.doubt_new_tables(&name, cause),
+            TableEvent::HandedOver { to, txn, definition, former } => self.handed_over(&to, &txn, definition, former),
             TableEvent::Appeared(name) => self.appeared(&name),
             TableEvent::Vanished(name) => self.vanished(&name, context)?,
             TableEvent::DatabaseDropped(database) => self.database_dropped(&database, context)?,
@@ -358,6 +372,7 @@ impl Topology {
 
         while !self.touched.is_empty() {
             for name in core::mem::take(&mut self.touched) {
+                self.review_new_tables(&name);
                 self.review(&name);
                 self.reindex(&name);
                 self.check_table(&name)?;
@@ -587,7 +602,15 @@ impl Topology {
         let targets = targets.into_iter().map(target).collect::<Result<Vec<TargetUpdate>, RunError>>()?;
         let notes = self.source(name)?.notes.clone();
         let request = self.request(name);
-        Ok(TableUpdate { name: name.clone(), table: None, notes, request, targets, leftovers: Vec::new() })
+        Ok(TableUpdate {
+            name: name.clone(),
+            table: None,
+            notes,
+            request,
+            targets,
+            leftovers: Vec::new(),
+            was_new: None,
+        })
     }
 
     /// Makes an update durable, with the feeds that it begins. Then drops the tables of the rebuilds that it abandons.

@@ -41,6 +41,7 @@ impl Topology {
             this.sources.insert(name, source);
         }
 
+        this.restore_new_tables(&pending.new_tables);
         this.overlaps.clone_from(&pending.overlaps);
         (this.delayed_removals, this.removals) =
             pending.removals.clone().into_iter().partition(|(_, removal)| removal.delayed_until.is_some());

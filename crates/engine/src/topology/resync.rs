@@ -43,6 +43,7 @@ impl Topology {
         }
 
         for (name, request) in requests {
+            self.give_up_new_tables(&name);
             let source = self.source_mut(&name)?;
             if request.truncate {
                 source.notes.history_end = None;

@@ -29,7 +29,7 @@ impl Topology {
                 (Some(description.fence.clone()), self.matches_catalog(self.source(name)?, &description))
             }
             Described::Missing(until) | Described::Absent(until) => (Some(until), false),
-            Described::NoTable | Described::Refused(_) => (None, false),
+            Described::NoTable | Described::NeedsSnapshot(_) | Described::Refused(_) => (None, false),
         };
         self.source_mut(name)?.review = Some(Review::Answered { fence, agrees });
         Ok(())

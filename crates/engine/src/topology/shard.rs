@@ -101,7 +101,7 @@ impl Topology {
             return self.recover_if_unserved(&name, context);
         }
 
-        tracing::info!(table = %name, statement, "reading this shard again: the merged table has another default or type for its column");
+        tracing::info!(table = %name, statement, "reading the table, because Doris cannot derive its rows");
         self.rebuild_now(no, trigger, context)
     }
 }

@@ -41,6 +41,7 @@ pub(super) fn description(table: StoredTable, notes: TableNotes, fence: usize) -
         routes,
         excluded: Vec::new(),
         undecided: None,
+        beginning: None,
     }))
 }
 

@@ -145,6 +145,22 @@ impl Catalog<'_> {
         Ok(definition(&columns, &create))
     }
 
+    /// Whether two tables of a database have the same definition, apart from comments, and no rollups.
+    ///
+    /// # Errors
+    /// Fails if an SQL statement fails.
+    pub async fn are_alike(self, database: &str, one: &str, other: &str) -> Result<bool, SinkError> {
+        let what = format!("comparing {database}.{one} with {other}");
+        let mut found = Vec::new();
+        for table in [one, other] {
+            if self.has_rollups(database, table).await? {
+                return Ok(false);
+            }
+            found.extend(self.definition(&what, database, table).await?.map(Definition::without_comments));
+        }
+        Ok(matches!(found.as_slice(), [one, other] if one == other))
+    }
+
     /// The settings of `layout` that an existing table does not have, one phrase each.
     ///
     /// # Errors

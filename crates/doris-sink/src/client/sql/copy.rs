@@ -195,6 +195,20 @@ impl Sql<'_> {
         (to, columns): (&str, &[(&str, Copied<'_>)]),
         limit: u64,
     ) -> Result<Option<i64>, SinkError> {
+        let (last, is_empty) = self.batch(rows, limit).await?;
+        if !is_empty {
+            self.copy_all(rows.up_to(last), (to, columns)).await?;
+        }
+        Ok(last)
+    }
+
+    /// The highest sequence number among the first `limit` of `rows`. `None` if there are fewer.
+    pub async fn last_of_batch(self, rows: RowSet<'_>, limit: u64) -> Result<Option<i64>, SinkError> {
+        Ok(self.batch(rows, limit).await?.0)
+    }
+
+    /// The same, and whether there are no rows.
+    async fn batch(self, rows: RowSet<'_>, limit: u64) -> Result<(Option<i64>, bool), SinkError> {
         let what = format!("copying rows of {}.{}", rows.database, rows.table);
         let sequence = rows.sequence();
         let first = format!("SELECT {sequence} AS n FROM {} ORDER BY {sequence} LIMIT {limit}", rows.sql());
@@ -203,13 +217,10 @@ impl Sql<'_> {
             .port
             .read(&what, Rows::Live, &format!("SELECT MAX(n) AS m, COUNT(*) AS c FROM ({first}) t"))
             .await?;
+
         let is_full = found.text(0, "c") == Some(&*limit.to_string());
         let last = found.text(0, "m").and_then(|last| last.parse().ok()).filter(|_| is_full);
-        let rows = rows.up_to(last);
-        if found.text(0, "c") == Some("0") {
-            return Ok(last);
-        }
-        self.copy_all(rows, (to, columns)).await.map(|()| last)
+        Ok((last, found.text(0, "c") == Some("0")))
     }
 
     /// Copies `rows` into the table `to` with one statement. The call is safe to repeat.
@@ -218,10 +229,20 @@ impl Sql<'_> {
         rows: RowSet<'_>,
         (to, columns): (&str, &[(&str, Copied<'_>)]),
     ) -> Result<(), SinkError> {
+        self.copy_into(rows, (rows.database, to), columns).await
+    }
+
+    /// The same, for a table in any database.
+    pub async fn copy_into(
+        self,
+        rows: RowSet<'_>,
+        (database, to): (&str, &str),
+        columns: &[(&str, Copied<'_>)],
+    ) -> Result<(), SinkError> {
         let what = format!("copying rows of {}.{}", rows.database, rows.table);
         let sequence = rows.sequence();
         let keeps_names = columns.iter().all(|(name, value)| !matches!(value, Copied::Column(from) if from != name));
-        let copies = RowSet { table: to, condition: None, range: rows.range.filter(|_| keeps_names), ..rows };
+        let copies = RowSet { database, table: to, condition: None, range: rows.range.filter(|_| keeps_names), ..rows };
         let value = |(column, value): &(&str, Copied<'_>)| match value {
             Copied::Column(from) => quote_name(from),
             Copied::OrElse(text) => format!("COALESCE({}, {})", quote_name(column), literal(text)),

@@ -50,6 +50,8 @@ pub(crate) enum DoubtCause {
     /// The source has reported an incident, or the stream has skipped a part of the binlog.
     BinlogGap,
     UnmatchedSavepoint,
+    /// The table may have existed before this statement.
+    ConditionalCreate,
     /// A new host has a transaction of its own before ones that were already replicated.
     ErrantTransaction,
     Upgrade,
@@ -66,6 +68,7 @@ impl DoubtCause {
             Self::DerivedValues => "a schema change without a scan",
             Self::TableCopy => "a statement that copied the table",
             Self::AlterIgnore => "ALTER IGNORE",
+            Self::ConditionalCreate => "CREATE TABLE IF NOT EXISTS",
             Self::RepairTable => "REPAIR TABLE",
             Self::UnvalidatedExchange => "EXCHANGE PARTITION without validation",
             Self::UnseenWrites => "a logged statement that can fire a trigger",

@@ -108,6 +108,29 @@ impl TargetNotes {
         self.awaits_replacement || self.has_earlier_shard_rows
     }
 
+    /// The part that describes the Doris table, and so moves with it.
+    pub(crate) fn of_renamed_table(&self) -> Self {
+        Self { stop: None, retry: None, resumed_for_resync: None, emptied_at: BTreeMap::new(), ..self.clone() }
+    }
+
+    /// Keeps only what the configuration decides, because the Doris table is gone.
+    pub(crate) fn forget_table(&mut self) {
+        *self = Self {
+            is_requested_history: self.is_requested_history,
+            lacks_keep_deleted: self.lacks_keep_deleted,
+            ..Self::default()
+        };
+    }
+
+    /// Whether the target has the source's rows and nothing else, as far as is known.
+    pub(crate) fn is_plain(&self) -> bool {
+        self.kept.all().is_empty()
+            && self.dropped.is_none()
+            && !self.is_outdated
+            && !self.needs_sweep()
+            && self.missing == MissingValues::default()
+    }
+
     /// Why the target lacks changes, or may lack them.
     pub(crate) fn gap_cause(&self) -> Option<GapCause> {
         self.gap.map(|gap| gap.cause)

@@ -1,10 +1,14 @@
 //! Decides whether enough is committed to apply the pending statement.
 
+use super::ChangedTable;
 use crate::delivery::{SourceOffset, TargetNo};
 use crate::dispatch::Dispatcher;
+use crate::key::KeyRange;
 use crate::name::QualifiedName;
 use crate::schema::ddl::Follow;
+use crate::sink::batch::attached_target::AttachedTarget;
 use crate::sink::index::TableIndex;
+use crate::topology::Destination;
 
 impl Dispatcher {
     /// Whether Doris has finished a table's earlier schema changes, and has no postponed load for it.
@@ -22,9 +26,28 @@ impl Dispatcher {
     /// Whether all tables of the pending statement are [ready](Self::is_ready). A table without running targets only
     /// queues removals, so it always is.
     pub(crate) fn is_ready_for_statement(&self) -> bool {
-        self.statement_changes()
-            .iter()
-            .all(|changed| self.table_index(&changed.name).is_none() || self.is_ready(&changed.name))
+        self.statement_changes().iter().all(|changed| {
+            self.table_index(&changed.name).is_none() || self.is_ready(&changed.name) && !self.awaits_swap(changed)
+        })
+    }
+
+    /// Whether a table is renamed before the new table of its rebuild, which has all its rows, is swapped in.
+    pub(crate) fn awaits_swap(&self, changed: &ChangedTable) -> bool {
+        let is_filled = |target: &AttachedTarget| {
+            let is_rebuilt = |it: &Destination| it.rebuild.is_some() && it.feed().is_none();
+            target.staging.is_none()
+                && target.last.done == [KeyRange::default()]
+                && self.topology.destination(target.no).is_ok_and(is_rebuilt)
+        };
+        let table = self.table_index(&changed.name).filter(|_| changed.renamed.is_some());
+        table.is_some_and(|table| self.targets_of_table(table).any(is_filled))
+    }
+
+    /// Whether the catch-up cursor's statement [awaits the swap](Self::awaits_swap) of this table.
+    pub(crate) fn catch_up_awaits_swap(&self, table: TableIndex) -> bool {
+        let held = self.other.as_ref().and_then(|other| other.cursor.statements.held.as_ref());
+        let mut changed = held.into_iter().flat_map(|held| &held.tables);
+        changed.any(|it| self.table_index(&it.name) == Some(table) && self.awaits_swap(it))
     }
 
     /// Whether every row that a table has received is committed, and no recovery can move it back.

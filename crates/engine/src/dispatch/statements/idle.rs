@@ -35,16 +35,19 @@ impl Dispatcher {
             let Some(name) = name else { continue };
             match tables.iter_mut().find(|table| table.name == *name) {
                 Some(table) => table.gone = gone,
-                None if gone && self.topology.is_idle(name) => tables.push(ChangedTable {
-                    name: name.clone(),
-                    reason: text.to_owned(),
-                    gone,
-                    renamed: None,
-                    follow: follow.clone(),
-                    what: String::new(),
-                    statement: text.to_owned(),
-                    partitions: None,
-                }),
+                None if gone && self.topology.is_idle(name) && !self.concerns_new_table(name) => {
+                    tables.push(ChangedTable {
+                        name: name.clone(),
+                        reason: text.to_owned(),
+                        gone,
+                        renamed: None,
+                        is_swapped: false,
+                        follow: follow.clone(),
+                        what: String::new(),
+                        statement: text.to_owned(),
+                        partitions: None,
+                    })
+                }
                 None => {}
             }
         }

@@ -68,6 +68,12 @@ impl Dispatcher {
         };
     }
 
+    /// Whether a table's schema is that of the cursor's position, and has all its columns.
+    pub(super) fn is_exact(&self, table: TableIndex) -> bool {
+        !self.statements.past.is_ahead(table, self.cursor.at.position())
+            && self.tables.get(table).is_some_and(|it| it.row_end.is_none() && !it.unseen.has_denied_columns())
+    }
+
     /// Whether the open transaction precedes a statement that was already applied to the table, or is that statement. Its rows are in the
     /// targets, and would be decoded by the wrong schema.
     pub(crate) fn is_before_schema(&self, table: TableIndex) -> bool {

@@ -22,9 +22,11 @@ impl Driver<'_> {
     /// Applies the table events found at startup, then adds and resyncs the tables that are ready. No pause is needed,
     /// because no binlog event has been read yet.
     pub(crate) fn begin(&mut self, events: Vec<TableEvent>) -> Result<(), RunError> {
+        let passed = self.core.store.metadata(MetadataKey::NewTablesPosition)?;
         for event in events {
             self.core.apply(event)?;
         }
+        self.core.apply(TableEvent::NewTablesKnown(passed))?;
 
         // The start has committed these loads, and a column that they lack may have its name back by now.
         for no in self.core.store.metadata::<Vec<TargetNo>>(MetadataKey::HeldCommits)?.unwrap_or_default() {

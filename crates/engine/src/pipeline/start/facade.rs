@@ -171,8 +171,15 @@ impl Event {
                 let name = QualifiedName::of(&table.schema);
                 let renewal = store.detached_table(&name.database, &name.table)?;
                 let notes = renewal.as_ref().map(DetachedTable::next_notes).unwrap_or_default();
-                let description =
-                    Description { table: *table, notes, fence, routes, excluded: Vec::new(), undecided: None };
+                let description = Description {
+                    table: *table,
+                    notes,
+                    fence,
+                    routes,
+                    excluded: Vec::new(),
+                    undecided: None,
+                    beginning: None,
+                };
                 let found = Described::Table(Box::new(description));
                 TableEvent::Described { table: name, ticket, renewal: renewal.map(Box::new), found }
             }

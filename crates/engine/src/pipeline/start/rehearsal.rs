@@ -14,7 +14,7 @@ use crate::config::SnapshotMode;
 use crate::delivery::{TargetNo, TargetOffset, TargetState};
 use crate::error::RunError;
 use crate::name::QualifiedName;
-use crate::pipeline::tables::add_table::{PrepareError, TablePreparer};
+use crate::pipeline::tables::add_table::{Circumstances, PrepareError, TablePreparer};
 use crate::planner::originals::Originals;
 use crate::planner::prediction::{Predictions, Trace};
 use crate::planner::siblings::Siblings;
@@ -168,17 +168,20 @@ impl Rehearsal<'_> {
         // The preflight checks have already planned the tables that never had a target.
         let Some(renewal) = renewal.filter(|_| self.topology.awaits(&table, ticket)) else { return Ok(None) };
 
-        let siblings = Siblings::of(&self.preparer.config, self.preparer.case, &self.topology, &table);
-        let ancestry = self.lineage.of(&QualifiedName::new(&table.database, &table.table), self.preparer.case);
-        let request = self.topology.request(&table);
+        let circumstances = Circumstances {
+            request: self.topology.request(&table),
+            siblings: Siblings::of(&self.preparer.config, self.preparer.case, &self.topology, &table),
+            ancestry: self.lineage.of(&table, self.preparer.case),
+            originals: Arc::new(self.originals.clone()),
+            new: None,
+        };
 
-        let found =
-            match self.preparer.describe(&table, Some(&renewal), request, &siblings, &ancestry, self.originals).await {
-                Ok((found, _)) => Described::Table(Box::new(Description { fence: self.end.clone(), ..found })),
-                Err(PrepareError::Refused(why) | PrepareError::Denied(why)) => Described::Refused(why),
-                Err(PrepareError::Later(_)) if !self.topology.source(&table)?.is_captured() => return Ok(None),
-                Err(_) => Described::NoTable,
-            };
+        let found = match self.preparer.describe(&table, Some(&renewal), &circumstances).await {
+            Ok((found, _)) => Described::Table(Box::new(Description { fence: self.end.clone(), ..found })),
+            Err(PrepareError::Refused(why) | PrepareError::Denied(why)) => Described::Refused(why),
+            Err(PrepareError::Later(_)) if !self.topology.source(&table)?.is_captured() => return Ok(None),
+            Err(_) => Described::NoTable,
+        };
         Ok(Some(TableEvent::Described { table, ticket, renewal: Some(Box::new(renewal)), found }))
     }
 }

@@ -11,6 +11,7 @@ use millstream_doris_sink::{DorisClient, SinkError};
 use millstream_wire::{ConnectOptions, Connection};
 
 use crate::checkpoint::Request;
+use crate::checkpoint::new_table::NewTable;
 use crate::checkpoint::released::ReleasedTargets;
 use crate::clock::unix_seconds;
 use crate::offset::SourceKind;
@@ -62,6 +63,8 @@ pub(crate) enum PrepareError {
     NoTable,
     /// The table has no key, and `sink.keyless` skips it.
     Skipped,
+    /// A new table cannot be read from the binlog, for the given reason.
+    NeedsSnapshot(String),
     /// The table cannot be captured, for the given reason.
     Refused(String),
     /// A server has rejected a request. The table is refused, and tried again at growing intervals.
@@ -96,6 +99,17 @@ impl From<ReadError> for PrepareError {
     }
 }
 
+/// What the main loop knows of a table that is to be described.
+pub(crate) struct Circumstances {
+    pub(crate) request: Request,
+    /// The other shards, if the table is a shard.
+    pub(crate) siblings: Siblings,
+    pub(crate) ancestry: Ancestry,
+    pub(crate) originals: Arc<Originals>,
+    /// The table's record and its ID, if the binlog has shown how it got its name.
+    pub(crate) new: Option<(u64, NewTable)>,
+}
+
 /// Prepares tables, each on a connection of its own.
 pub(crate) struct TablePreparer {
     pub(crate) config: Config,
@@ -128,26 +142,25 @@ impl TablePreparer {
     }
 
     /// Reads a table's schema, finds its routes, and runs a test query. `renewal` is the stored state of an earlier
-    /// captured table with this name. `siblings` are the other shards, if the table is a shard.
+    /// captured table with this name.
     pub(crate) async fn describe(
         &self,
         name: &QualifiedName,
         renewal: Option<&DetachedTable>,
-        request: Request,
-        siblings: &Siblings,
-        ancestry: &Ancestry,
-        originals: &Originals,
+        Circumstances { request, siblings, ancestry, originals, new }: &Circumstances,
     ) -> Result<(Description, Collations), PrepareError> {
-        let key = name;
+        let request = *request;
         let empties = request.starts_over();
+        let predicted = new.as_ref().map(|(_, new)| new).filter(|new| !new.is_in_catalog());
 
         let mut connection = self.connection().await?;
-        let (before, _) = self.read_table(&mut connection, key).await?;
-        let fence = reader::high_watermark(&mut connection).await?;
-        let (mut table, collations) = self.read_table(&mut connection, key).await?;
-        if before != table {
-            return Err(PrepareError::Later("the table changed while its schema was being read".to_owned()));
-        }
+        let (mut table, collations, fence) = match predicted {
+            Some(new) => {
+                let (table, collations) = Box::pin(self.predicted(&mut connection, new)).await?;
+                (table, collations, reader::high_watermark(&mut connection).await?)
+            }
+            None => self.read_stable_table(&mut connection, name).await?,
+        };
 
         self.config.shapes().read_collations(&mut connection, [&table.schema]).await?;
 
@@ -255,12 +268,21 @@ impl TablePreparer {
         let access = &version.access;
         // Try a read now, so that a missing privilege or an invalid condition cannot stop the run later.
         let tried = if access.is_whole() { Ok(access.sql.none()) } else { access.sql.chunk(None, None, 0) };
-        if let Ok(tried) = tried {
+        if let Some(tried) = tried.ok().filter(|_| predicted.is_none()) {
             lock_wait::query(&mut connection, &tried).await?;
         }
         connection.close().await;
 
-        for (route, mode) in routes.iter().filter(|(route, _)| renewal.is_none_or(|renewal| !renewal.owns(route))) {
+        let beginning = match new {
+            Some((id, new)) => Some(Box::pin(self.beginning((*id, new), &table, &routes, renewal.is_some())).await?),
+            None => None,
+        };
+        let is_own = |route: &QualifiedName| {
+            renewal.is_some_and(|renewal| renewal.owns(route))
+                || beginning.as_ref().is_some_and(|it| it.continues(route))
+        };
+
+        for (route, mode) in routes.iter().filter(|(route, _)| !is_own(route)) {
             let is_returning = self.is_returning(&table, route);
             let may_replace = (self.config.replaces_existing_tables() || is_returning) && table.shard(route).is_none();
             let Some(client) = self.client.as_ref().filter(|_| may_replace) else { continue };
@@ -288,7 +310,7 @@ impl TablePreparer {
             tracing::warn!("{warning}");
         }
         let excluded = table.excluded_names();
-        Ok((Description { table: table.stored(), notes, fence, routes, excluded, undecided }, collations))
+        Ok((Description { table: table.stored(), notes, fence, routes, excluded, undecided, beginning }, collations))
     }
 
     /// Adds to `notes` the extra key columns of upsert targets that the user created in Doris.
@@ -523,6 +545,21 @@ impl TablePreparer {
             }
             other => other,
         }
+    }
+
+    /// Reads a table's definition, and a position at the end of the binlog at which it had that definition.
+    async fn read_stable_table(
+        &self,
+        connection: &mut Connection,
+        name: &QualifiedName,
+    ) -> Result<(CatalogTable, Collations, Position), PrepareError> {
+        let (before, _) = self.read_table(connection, name).await?;
+        let fence = reader::high_watermark(connection).await?;
+        let (table, collations) = self.read_table(connection, name).await?;
+        if before != table {
+            return Err(PrepareError::Later("the table changed while its schema was being read".to_owned()));
+        }
+        Ok((table, collations, fence))
     }
 
     async fn read_table(

@@ -97,7 +97,8 @@ impl Departure {
         let keeps_drops = notes.and_then(|it| it.drops(policy)).is_some_and(|drops| drops != Drops::Follow);
         // The merged table stays, so a shard's rows must leave it whenever they are no longer those of a shard.
         let is_rescued = |shard: &Option<String>| {
-            keeps_drops && (is_dropped || shard.is_some() && !matches!(fate, Fate::Swapped(_)))
+            let is_stale = matches!(fate, Fate::Renamed(_)) && policy.drops == Drops::Move;
+            keeps_drops && (is_dropped || is_stale || shard.is_some() && !matches!(fate, Fate::Swapped(_)))
         };
         let targets = targets.filter(|(_, table, shard)| empties || is_rescued(shard) || is_reloaded(table, shard));
         let is_scratch = notes.is_some_and(|notes| notes.is_scratch(unix_seconds()));

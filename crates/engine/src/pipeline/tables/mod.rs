@@ -6,6 +6,7 @@ pub(super) mod clear_text;
 pub(super) mod departures;
 pub(super) mod masks;
 pub(super) mod memory_tables;
+mod new_table;
 pub(super) mod prepare;
 pub(super) mod prune;
 pub(crate) mod shards;

@@ -5,6 +5,7 @@ use millstream_binlog::{Column, TableSchema};
 use super::table::{CatalogTable, UniqueIndex, is_identity};
 use crate::config::{column_names, is_key};
 use crate::key::can_be_key;
+use crate::schema::ddl::create::UniqueKey;
 use crate::schema::trusted_key::NO_INDEX;
 
 /// A row of `information_schema.STATISTICS`.
@@ -56,6 +57,31 @@ pub(super) fn keys(schema: &TableSchema, parts: &[IndexPart<'_>]) -> Keys {
         keys.prefix_column.clone_from(&chosen.prefix_column);
     }
     keys
+}
+
+impl CatalogTable {
+    /// Chooses the key among the `indexes` of a table that the catalog has not described.
+    pub(crate) fn set_indexes(&mut self, indexes: &[UniqueKey]) {
+        let mut parts = Vec::new();
+        for UniqueKey { name, parts: own } in indexes {
+            parts.extend(own.iter().map(|(column, is_whole)| IndexPart {
+                index: name,
+                column: column.as_deref(),
+                is_whole: *is_whole,
+            }));
+        }
+
+        let Keys { key, index, prefix_column, unique } = keys(&self.schema, &parts);
+        self.schema.key = key;
+        self.index = index;
+        self.prefix_column = prefix_column;
+        self.unique = unique;
+    }
+
+    /// Makes the configured `columns` the key. Returns whether an index enforces them.
+    pub(crate) fn set_key(&mut self, columns: &[String]) -> bool {
+        choose_key(self, columns).is_ok()
+    }
 }
 
 /// Makes `columns` the table's key.

@@ -172,6 +172,13 @@ impl AlterTable {
         })
     }
 
+    /// Whether the catalog shows the same columns and unique indexes after the statement.
+    pub(crate) fn keeps_definition(&self) -> bool {
+        let is_neutral =
+            |it: &Clause| matches!(it, Clause::Same { .. } | Clause::ForeignKey | Clause::AddsIndex { unique: false });
+        !self.ignore && self.clauses.iter().all(is_neutral)
+    }
+
     /// Whether the statement may complete a unique index on `NOT NULL` columns.
     pub(crate) fn may_add_unique_key(&self) -> bool {
         let requires_value = |clause: &Clause| matches!(clause, Clause::Defines { definition, .. } if definition.nullable == Some(false));
@@ -402,7 +409,7 @@ fn drop_part(c: &mut Cursor<'_>) -> Option<Clause> {
     Some(Clause::DropsColumn { column: c.name()?, if_exists })
 }
 
-fn lost(index: String) -> Clause {
+pub(super) fn lost(index: String) -> Clause {
     if is_primary(&index) { Clause::DropsPrimaryKey } else { Clause::DropsIndex(index) }
 }
 
@@ -456,7 +463,7 @@ fn define(c: &mut Cursor<'_>, twice: bool) -> Option<Clause> {
 }
 
 /// Parses a sequence of table options of the form `name [=] value`.
-fn options(c: &mut Cursor<'_>) -> Option<Clause> {
+pub(super) fn options(c: &mut Cursor<'_>) -> Option<Clause> {
     /// Options that do not affect the content of rows.
     const HARMLESS: [&str; 31] = [
         "AUTO_INCREMENT",

@@ -23,6 +23,8 @@ pub(crate) struct Definition {
     pub(crate) default: Literal,
     /// Whether the column has a constraint that existing rows may violate.
     pub(crate) unique: bool,
+    /// Whether that constraint is a unique index.
+    pub(crate) is_indexed: bool,
     /// Whether the column is declared as the primary key.
     pub(crate) primary: bool,
     pub(crate) generated: bool,
@@ -123,6 +125,7 @@ fn type_name(c: &mut Cursor<'_>, d: &mut Definition) -> Option<()> {
             d.nullable = Some(false);
             d.numbered = true;
             d.unique = true;
+            d.is_indexed = true;
             "bigint"
         }
         other => other,
@@ -182,6 +185,7 @@ fn constraint(c: &mut Cursor<'_>, d: &mut Definition) -> Option<bool> {
     }
     if c.take("UNIQUE") {
         c.take("KEY");
+        d.is_indexed = true;
     } else if c.take("CONSTRAINT") {
         if !c.is_any(&["CHECK", "REFERENCES"]) {
             c.name()?;

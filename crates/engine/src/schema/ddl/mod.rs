@@ -8,6 +8,7 @@
 mod alter;
 mod bodies;
 mod column;
+pub(crate) mod create;
 mod cursor;
 mod dml;
 mod evolve;
@@ -44,7 +45,7 @@ pub(crate) use facts::{Definition, Facts, Known, Moment, Object, Question, Routi
 pub(crate) use foreign_key::{Action, ForeignKey, foreign_keys, has_keyword};
 pub(crate) use judge::{Certainty, Context, Effect, Follow, Tables, Unseen, judge};
 pub(crate) use parse::{Statement, union_members};
-pub(crate) use session::{Session, Writer};
+pub(crate) use session::{LoggedStatement, Session, Writer};
 pub(crate) use side_effects::SideEffect;
 pub(crate) use values::Kept;
 pub(crate) use volatile::{StoredColumns, Words, is_timestamp};

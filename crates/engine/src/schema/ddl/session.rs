@@ -3,8 +3,10 @@
 use millstream_binlog::event::{Query, StatusVar, StatusVars};
 use millstream_binlog::{Charset, Timestamp};
 use millstream_doris_sink::internal::Zone;
+use serde::{Deserialize, Serialize};
 
 use crate::schema::charset::can_store;
+use crate::schema::ddl::token::{Token, Tokens};
 
 // Bits of `sql_mode`.
 const REAL_AS_FLOAT: u64 = 1;
@@ -49,6 +51,55 @@ pub(crate) struct Session<'a> {
     /// The character set to which the server converted literals.
     connection: Charset,
     status: Option<StatusVars<'a>>,
+    /// The session's default collations, if there is no `status`.
+    collations: &'a [u16],
+}
+
+/// A statement with the settings of its session that decide how it defines columns.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct LoggedStatement {
+    pub(crate) sql: String,
+    sql_mode: u64,
+    mariadb: bool,
+    implicit_timestamps: Option<bool>,
+    client: String,
+    connection: String,
+    collations: Vec<u16>,
+}
+
+impl LoggedStatement {
+    /// `None` if the text is not UTF-8. Connection strings and passwords in table options are not kept.
+    pub(crate) fn new(sql: &[u8], session: &Session<'_>) -> Option<Self> {
+        let is_secret = |token: Token<'_>| token.is_word("CONNECTION");
+        if Tokens::new(sql, session.sql_mode, session.mariadb).any(is_secret) {
+            return None;
+        }
+
+        Some(Self {
+            sql: String::from_utf8(sql.to_vec()).ok()?,
+            sql_mode: session.sql_mode,
+            mariadb: session.mariadb,
+            implicit_timestamps: session.implicit_timestamps,
+            client: session.client.to_string(),
+            connection: session.connection.to_string(),
+            collations: session.default_collations(),
+        })
+    }
+
+    pub(crate) fn session(&self) -> Session<'_> {
+        let charset = |name: &str| Charset::from_name(name).unwrap_or(Charset::Binary);
+        Session {
+            implicit_timestamps: self.implicit_timestamps,
+            client: charset(&self.client),
+            connection: charset(&self.connection),
+            collations: &self.collations,
+            ..Session::with_mode(self.sql_mode, self.mariadb)
+        }
+    }
+
+    pub(super) fn tokens(&self) -> Tokens<'_> {
+        Tokens::new(self.sql.as_bytes(), self.sql_mode, self.mariadb)
+    }
 }
 
 impl<'a> Session<'a> {
@@ -64,6 +115,7 @@ impl<'a> Session<'a> {
             client: utf8,
             connection: utf8,
             status: None,
+            collations: &[],
         }
     }
 
@@ -132,13 +184,19 @@ impl<'a> Session<'a> {
 
     /// The collation that this session uses for a character set, if the event names one.
     pub(crate) fn default_collation(&self, charset: Charset) -> Option<u16> {
-        self.variables().find_map(|var| match var {
-            StatusVar::DefaultUtf8mb4Collation(id) => (charset == Charset::Utf8mb4).then_some(id),
-            StatusVar::CharsetCollations(pairs) => {
-                pairs.iter().map(|(_, id)| id).find(|id| Charset::from_collation(*id) == Some(charset))
+        self.default_collations().into_iter().find(|id| Charset::from_collation(*id) == Some(charset))
+    }
+
+    fn default_collations(&self) -> Vec<u16> {
+        let mut ids = self.collations.to_vec();
+        for var in self.variables() {
+            match var {
+                StatusVar::DefaultUtf8mb4Collation(id) => ids.push(id),
+                StatusVar::CharsetCollations(pairs) => ids.extend(pairs.iter().map(|(_, id)| id)),
+                _ => {}
             }
-            _ => None,
-        })
+        }
+        ids
     }
 
     /// What `CURRENT_TIMESTAMP` with these fractional digits returns. The event has the fraction if the statement uses it.

@@ -2,6 +2,7 @@
 
 mod attempts;
 mod dropped;
+mod former;
 mod job;
 mod removal;
 mod rewrite;
@@ -214,6 +215,8 @@ impl StepJob {
             Step::Layout => self.compare_layout().await?,
             Step::Mark(marker) => self.mark_truncation(marker.sequence).await?,
             Step::Move { marker, condition } => Box::pin(self.move_rows(marker, condition.as_ref())).await?,
+            Step::Fill { from, is_renamed } => return Box::pin(self.fill(from, *is_renamed)).await,
+            Step::Retire(table) => Box::pin(self.retire(table)).await?,
             Step::Save(columns) | Step::SaveRest(columns) => Box::pin(self.save_columns(columns)).await?,
         }))
     }
@@ -422,7 +425,9 @@ impl StepJob {
             return Ok(Outcome::NeedsRestart);
         } else if self.plan.mode.is_history() {
             let mut kept = self.kept();
-            return Ok(Outcome::Fitted { steps: for_another_table(&self.plan, columns, &mut kept), kept });
+            let mut steps = for_another_table(&self.plan, columns, &mut kept);
+            steps.extend(self.change.steps.iter().skip(self.change.next.saturating_add(1)).cloned());
+            return Ok(Outcome::Fitted { steps, kept });
         }
         Ok(Outcome::Done)
     }

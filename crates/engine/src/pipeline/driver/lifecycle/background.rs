@@ -12,13 +12,13 @@ use super::creations::{Creations, Progress};
 use super::markers::{MarkRenewal, Written};
 use crate::checkpoint::DetachedTable;
 use crate::checkpoint::DynStore;
+use crate::checkpoint::new_table::EarlierRows;
 use crate::checkpoint::{Leftover, Overlap, Removal};
 use crate::delivery::TargetNo;
 use crate::error::RunError;
 use crate::key::Collations;
 use crate::name::QualifiedName;
-use crate::pipeline::tables::add_table::PrepareError;
-use crate::pipeline::tables::add_table::TablePreparer;
+use crate::pipeline::tables::add_table::{Circumstances, PrepareError, TablePreparer};
 use crate::pipeline::tables::departures as gone;
 use crate::pipeline::tables::memory_tables;
 use crate::planner::siblings::Siblings;
@@ -135,7 +135,7 @@ impl Background {
                 return NotCreated::Refused(reason);
             }
             PrepareError::Later(reason) => self.postpone(table, &reason),
-            PrepareError::Gone(_) | PrepareError::NoTable | PrepareError::Skipped => {}
+            PrepareError::Gone(_) | PrepareError::NoTable | PrepareError::Skipped | PrepareError::NeedsSnapshot(_) => {}
         }
         NotCreated::Later
     }
@@ -195,9 +195,9 @@ impl Background {
 
         // A copy of the table that began earlier would bring the rows back.
         let is_next = |id| {
-            first
-                .get(&id)
-                .is_some_and(|removal| !topology.is_being_copied(&removal.table, &|no| self.steps.is_running(no)))
+            first.get(&id).is_some_and(|Removal { table, .. }| {
+                !topology.is_being_copied(table, &|no| self.steps.is_running(no)) && !topology.is_being_taken(table)
+            })
         };
 
         for id in self.removals.due(Instant::now(), is_next) {
@@ -284,21 +284,32 @@ impl Core<'_> {
                 continue;
             }
 
+            let topology = self.dispatcher.topology();
+            let is_captured = topology.source(&table).is_ok_and(SourceTable::is_captured);
+            let new = topology.next_new_table(&table).filter(|_| !is_captured).map(|(id, new)| (id, new.clone()));
+            // The table is described again when its former targets have reached the statement.
+            if new.as_ref().is_some_and(|(_, new)| matches!(new.rows, EarlierRows::Awaited(_))) {
+                continue;
+            }
+
             let preparer = Arc::clone(&self.preparer);
             let renewal = self
                 .store
                 .detached_table(&table.database, &table.table)?
                 .or_else(|| self.dispatcher.topology().as_detached(&table))
                 .map(Box::new);
-            let request = self.dispatcher.topology().request(&table);
-            let ancestry = self.dispatcher.ancestry(&table);
-            let originals = Arc::clone(self.dispatcher.originals());
-            let siblings = Siblings::of(&preparer.config, preparer.case, self.dispatcher.topology(), &table);
+            let earlier = new.as_ref().map(|(_, new)| new).filter(|new| !new.is_in_catalog());
+            let circumstances = Circumstances {
+                request: topology.request(&table),
+                siblings: Siblings::of(&preparer.config, preparer.case, topology, &table),
+                ancestry: earlier.map_or_else(|| self.dispatcher.ancestry(&table), |new| new.ancestry.clone()),
+                originals: Arc::clone(self.dispatcher.originals()),
+                new,
+            };
 
             let spec = Spec::optional("the source to describe it").for_tables([&table]);
             self.background.describing.spawn(spec, async move {
-                let found =
-                    preparer.describe(&table, renewal.as_deref(), request, &siblings, &ancestry, &originals).await;
+                let found = preparer.describe(&table, renewal.as_deref(), &circumstances).await;
                 let absence = if matches!(found, Err(PrepareError::Gone(_))) {
                     Box::pin(is_absent(&preparer, &table)).await
                 } else {
@@ -360,6 +371,7 @@ impl Core<'_> {
                 Described::Refused(reason)
             }
             Err(PrepareError::NoTable) => Described::NoTable,
+            Err(PrepareError::NeedsSnapshot(reason)) => Described::NeedsSnapshot(reason),
             Err(PrepareError::Skipped) => {
                 if self.dispatcher.topology().awaits(&table, ticket) {
                     self.dispatcher.skip_table(&table);

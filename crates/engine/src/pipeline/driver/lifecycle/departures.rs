@@ -83,18 +83,26 @@ impl Core<'_> {
         let is_rescued = departure.removals.iter().any(|removal| removal.dropped_at.is_some());
         self.apply(TableEvent::RemovalsPlanned(departure.removals))?;
 
+        let is_followed =
+            seen.name.as_ref().is_some_and(|new| self.dispatcher.topology().next_new_table(new).is_some());
         let done = if !gone {
-            "another table now has this name: its targets get a snapshot of that table"
+            "another table now has this name: its targets get the rows of that table"
+        } else if is_followed {
+            "table renamed in the source: replication continues under the new name"
         } else if emptied {
             "table dropped in the source: replication stopped, and its upsert targets are emptied (schema.drops = \
              \"follow\")"
         } else if is_rescued {
             "table dropped or renamed in the source: replication stopped. Doris keeps its rows as schema.drops says"
         } else {
-            "table dropped or renamed in the source: replication stopped. Its targets are kept, and get a new \
-             snapshot if the table returns"
+            "table dropped or renamed in the source: replication stopped. Its targets are kept, until the table \
+             returns"
         };
-        tracing::warn!(table = %name, statement, "{done}");
+        if gone && is_followed {
+            tracing::info!(table = %name, statement, "{done}");
+        } else {
+            tracing::warn!(table = %name, statement, "{done}");
+        }
         self.session.board.record(Notice::new(NoticeKind::SchemaChange, done).of_table(name));
         self.dispatcher.report_mut().followed();
 

@@ -7,6 +7,7 @@ mod comments;
 mod creations;
 mod departures;
 mod drops;
+mod handover;
 mod markers;
 mod parking;
 mod protection;
@@ -253,6 +254,9 @@ impl Core<'_> {
                 self.partitions.request(name);
             }
             outputs.push(target);
+        }
+        if self.dispatcher.topology().has_incomplete_partitions(name) {
+            self.partitions.request(name);
         }
 
         let index = if let Some(index) = self.dispatcher.table_index(name) {

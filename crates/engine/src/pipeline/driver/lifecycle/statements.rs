@@ -66,6 +66,7 @@ impl Core<'_> {
             // commit.
             match (&changed.follow, self.dispatcher.table_index(&changed.name)) {
                 (Follow::Replace | Follow::Drop, _) => {
+                    self.hand_over(changed, held)?;
                     self.depart(&changed.name, &changed.departure(), changed.gone, proof)?
                 }
                 (_, None) => {}

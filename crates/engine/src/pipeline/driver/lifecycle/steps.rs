@@ -5,7 +5,7 @@ use tokio::time::{Instant, timeout};
 use super::Core;
 use super::background::Finished;
 use super::creations::members;
-use crate::checkpoint::{MetadataKey, Step};
+use crate::checkpoint::{Altering, MetadataKey, Step};
 use crate::delivery::TargetNo;
 use crate::dispatch::CursorId;
 use crate::error::RunError;
@@ -156,8 +156,9 @@ impl Core<'_> {
             self.freeze_blocked_old_table(no)?;
             let Some(target) = self.dispatcher.target_by_number(no) else { continue };
             let is_filled = target.last.done == [KeyRange::default()]
-                && self.dispatcher.merge().ahead(target.group).is_none()
-                && self.dispatcher.role(target.source).is_none();
+                && (self.dispatcher.merge().ahead(target.group).is_none()
+                    && self.dispatcher.role(target.source).is_none()
+                    || self.dispatcher.catch_up_awaits_swap(target.source));
             let feed = self.dispatcher.topology().destination(no)?.feed();
             if is_filled
                 && (feed.is_none() || !self.commits.refused.contains_key(&no))
@@ -203,6 +204,12 @@ impl Core<'_> {
             if destination.is_unprepared()
                 && !topology.is_being_copied(name, &|_| false)
                 && topology.removal_in(name).is_some()
+            {
+                return false;
+            }
+            let step = destination.altering().and_then(Altering::step);
+            if !matches!(step, Some(Step::Create | Step::Fill { .. } | Step::Retire(_)))
+                && topology.is_being_taken(name)
             {
                 return false;
             }

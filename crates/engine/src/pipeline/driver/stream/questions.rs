@@ -71,7 +71,8 @@ pub(in crate::pipeline::driver) fn answered(run: &mut Core<'_>, answer: Answer) 
             ))
             .source_lost());
         }
-        Err(PrepareError::Gone(_) | PrepareError::NoTable | PrepareError::Skipped) => {}
+        Err(PrepareError::Gone(_) | PrepareError::NoTable | PrepareError::Skipped | PrepareError::NeedsSnapshot(_)) => {
+        }
     }
     Ok(())
 }

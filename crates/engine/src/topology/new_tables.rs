@@ -1,0 +1,457 @@
+//! Tracks the tables that the binlog has created or renamed, until they are captured.
+//!
+//! The main cursor does not wait for their Doris tables. It records where each one has got its name, and the table is
+//! later [added at that position](super::beginning). A table without such a record gets a snapshot.
+//!
+//! | Rule | Without it |
+//! |---|---|
+//! | The records are stored with the transactions that they reflect | a restart adds a table twice |
+//! | Tables with the same name are added in order, each after the previous one has left | a history misses a table |
+//! | A renamed table waits until its former targets have reached the statement, unless they have stopped | it lacks their last changes, or waits for ever |
+//! | A record is given up if the table has rows or a definition that the binlog does not tell | rows are missing |
+//! | A table that has no history and was dropped within a day is skipped, if another one has its name | a backlog of scratch tables takes hours |
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::{SourceTable, Topology};
+use crate::checkpoint::new_table::{Definition, EarlierRows, FirstDefinition, FormerTable, NewTable};
+use crate::checkpoint::parking::Departed;
+use crate::checkpoint::{DoubtCause, GapCause, StoredTable, TableWrite};
+use crate::delivery::{SourceOffset, TxnId};
+use crate::error::RunError;
+use crate::name::QualifiedName;
+use crate::schema::ddl::LoggedStatement;
+use crate::schema::ddl::partitions::DAY;
+use crate::schema::lineage::Ancestry;
+
+/// The most statements that are kept for the definition of one table.
+const ALTERS: usize = 100;
+
+/// A statement that the main cursor has read.
+#[derive(Clone, Debug)]
+pub(crate) struct NamingStatement {
+    pub(crate) txn: TxnId,
+    /// In Unix seconds.
+    pub(crate) time: u64,
+    /// Its text, for messages.
+    pub(crate) text: String,
+    /// The positions before and after its transaction.
+    pub(crate) before: SourceOffset,
+    pub(crate) after: SourceOffset,
+    /// Whether the transaction goes on with rows, as that of `CREATE TABLE … SELECT` does.
+    pub(crate) has_rows: bool,
+    /// The changes, each with the table's ancestry afterwards. Those that end a name come first.
+    pub(crate) changes: Vec<(QualifiedName, NameChange, Ancestry)>,
+}
+
+/// What a statement does to the table with a name.
+#[derive(Clone, Debug)]
+pub(crate) enum NameChange {
+    /// With `may_exist`, the statement is also logged if it does nothing.
+    Created {
+        definition: Option<Definition>,
+        may_exist: bool,
+    },
+    /// The table comes from this name. Without one, it has changed on the way.
+    RenamedFrom {
+        from: Option<QualifiedName>,
+        definition: Option<Definition>,
+    },
+    /// The table has this name now. Without one, it is dropped.
+    Left(Option<QualifiedName>),
+    /// Its definition changes.
+    Altered(Option<LoggedStatement>),
+    Truncated,
+    /// It gets rows that no row event shows.
+    Filled,
+    /// Its database may have another default collation now.
+    CollationLost,
+}
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct NewTables {
+    by_name: BTreeMap<QualifiedName, BTreeMap<u64, NewTable>>,
+    last_id: u64,
+    passed: Option<SourceOffset>,
+    /// The names with a table that comes from another name.
+    renamed: BTreeSet<QualifiedName>,
+    /// The names that this run has seen a table lose, while the topology may still know them.
+    vacated: BTreeSet<QualifiedName>,
+    /// The changes that are not stored yet.
+    unstored: BTreeMap<u64, Option<NewTable>>,
+}
+
+impl NewTables {
+    fn of(&self, name: &QualifiedName) -> impl DoubleEndedIterator<Item = (u64, &NewTable)> {
+        self.by_name.get(name).into_iter().flatten().map(|(id, table)| (*id, table))
+    }
+
+    fn all_renamed(&self) -> impl Iterator<Item = (u64, &NewTable)> {
+        self.renamed.iter().flat_map(|name| self.of(name))
+    }
+
+    fn insert(&mut self, id: u64, table: NewTable) {
+        if matches!(table.rows, EarlierRows::Awaited(_) | EarlierRows::InDoris(_)) {
+            self.renamed.insert(table.name.clone());
+        }
+        self.last_id = self.last_id.max(id);
+        self.by_name.entry(table.name.clone()).or_default().insert(id, table);
+    }
+
+    pub(super) fn captured(&mut self, name: &QualifiedName) {
+        self.vacated.remove(name);
+    }
+
+    pub(super) fn take(&mut self, name: &QualifiedName, id: u64) -> Option<NewTable> {
+        let all = self.by_name.get_mut(name)?;
+        let table = all.remove(&id);
+        if all.is_empty() {
+            self.by_name.remove(name);
+            self.renamed.remove(name);
+        }
+        table
+    }
+}
+
+impl Topology {
+    pub(super) fn restore_new_tables(&mut self, stored: &BTreeMap<u64, NewTable>) {
+        for (id, table) in stored {
+            self.new_tables.insert(*id, table.clone());
+        }
+    }
+
+    pub(super) fn new_tables_known(&mut self, passed: Option<SourceOffset>) -> Result<(), RunError> {
+        for name in Vec::from_iter(self.new_tables.by_name.keys().cloned()) {
+            if passed.is_none() || !self.may_catch_up(&name) {
+                self.give_up_new_tables(&name);
+            }
+            self.touched.insert(name);
+        }
+        self.new_tables.passed = passed;
+        self.review_lost_settings()
+    }
+
+    /// The table that gets this name next, and its ID.
+    pub(crate) fn next_new_table(&self, name: &QualifiedName) -> Option<(u64, &NewTable)> {
+        self.new_tables.of(name).next()
+    }
+
+    /// The new table that has this name at the main cursor's position.
+    pub(crate) fn present_new_table(&self, name: &QualifiedName) -> Option<&NewTable> {
+        self.present(name).map(|(_, table)| table)
+    }
+
+    fn present(&self, name: &QualifiedName) -> Option<(u64, &NewTable)> {
+        self.new_tables.of(name).next_back().filter(|(_, table)| table.end.is_none())
+    }
+
+    /// Whether a statement about this name concerns a new table, which applies it when it catches up.
+    pub(crate) fn is_of_new_table(&self, name: &QualifiedName, txn: &TxnId) -> bool {
+        self.new_tables.of(name).any(|(_, table)| table.txn != *txn && !table.at.contains(txn))
+    }
+
+    pub(crate) fn new_table_names(&self) -> impl Iterator<Item = &QualifiedName> {
+        self.new_tables.by_name.keys()
+    }
+
+    /// The tables in Doris whose rows a new table has yet to get, each with that table's name.
+    pub(super) fn awaited_former_targets(
+        &self,
+    ) -> impl Iterator<Item = (&QualifiedName, &crate::checkpoint::new_table::FormerTarget)> {
+        self.new_tables.all_renamed().flat_map(|(_, it)| it.former_targets().iter().map(|target| (&it.name, target)))
+    }
+
+    /// JSON Lines and an atomic database need their tables at one position.
+    fn may_catch_up(&self, name: &QualifiedName) -> bool {
+        let is_atomic = |it: &crate::config::Target| self.policy.atomic.as_deref() == Some(&*it.name.database);
+        let routes = self.routes_of(name);
+        self.policy.parks && !routes.is_empty() && !routes.iter().any(is_atomic)
+    }
+
+    pub(super) fn routes_of(&self, name: &QualifiedName) -> Vec<crate::config::Target> {
+        let targets = |routes: &crate::config::Routes| routes.targets(&name.database, &name.table, self.policy.case);
+        self.policy.routes.as_ref().map(targets).unwrap_or_default()
+    }
+
+    fn is_routed_to_merged_table(&self, name: &QualifiedName) -> bool {
+        let shard_of = |sink| self.policy.routes.as_ref()?.shard_of(name, sink, self.policy.case);
+        self.routes_of(name).iter().any(|route| shard_of(&route.name).is_some())
+    }
+
+    pub(super) fn apply_naming(&mut self, statement: NamingStatement) {
+        if self.new_tables.passed.as_ref().is_some_and(|passed| passed.contains(&statement.txn)) {
+            return;
+        }
+
+        for (name, change, ancestry) in &statement.changes {
+            self.apply_name_change(name, change, ancestry, &statement);
+            if matches!(change, NameChange::Left(_)) && self.sources.contains_key(name) {
+                self.new_tables.vacated.insert(name.clone());
+            } else if matches!(change, NameChange::Created { .. } | NameChange::RenamedFrom { .. } | NameChange::Filled)
+            {
+                self.new_tables.vacated.remove(name);
+            }
+        }
+
+        let mut passed = statement.after;
+        passed.union(self.new_tables.passed.as_ref().unwrap_or(&statement.before));
+        self.new_tables.passed = Some(passed.clone());
+        let changed = core::mem::take(&mut self.new_tables.unstored);
+        self.persist(TableWrite::NewTables(changed, Some(passed)));
+    }
+
+    fn apply_name_change(
+        &mut self,
+        name: &QualifiedName,
+        change: &NameChange,
+        ancestry: &Ancestry,
+        statement: &NamingStatement,
+    ) {
+        let new = |definition, rows| NewTable {
+            name: name.clone(),
+            txn: statement.txn.clone(),
+            time: statement.time,
+            at: if statement.has_rows { statement.before.clone() } else { statement.after.clone() },
+            definition,
+            rows,
+            ancestry: ancestry.clone(),
+            has_changes: statement.has_rows,
+            is_altered: false,
+            doubt: None,
+            end: None,
+        };
+
+        match change {
+            NameChange::Created { may_exist: true, .. } if self.is_in_use(name) => {}
+            NameChange::Created { definition, may_exist } => {
+                // A table without privileges can be unknown here, unless the binlog has shown its DROP.
+                let was_dropped = self.new_tables.of(name).next().is_some() || self.sources.contains_key(name);
+                let doubt = (*may_exist && !was_dropped).then_some(DoubtCause::ConditionalCreate);
+                self.add_new_table(NewTable { doubt, ..new(definition.clone(), EarlierRows::None) });
+            }
+            // A merged table moves the rows of a shard to its new name by itself.
+            NameChange::RenamedFrom { .. } if self.is_routed_to_merged_table(name) => {}
+            NameChange::RenamedFrom { from, definition } => {
+                let rows = from.clone().map_or(EarlierRows::InSource, EarlierRows::Awaited);
+                self.add_new_table(new(definition.clone(), rows));
+            }
+            NameChange::Left(to) => {
+                let text = statement.text.clone();
+                let txn = Some(statement.txn.clone());
+                let end = Departed {
+                    name: to.clone(),
+                    is_dropped: to.is_none(),
+                    statement: text,
+                    txn,
+                    ..Departed::default()
+                };
+                self.end_new_table(name, end);
+            }
+            NameChange::Altered(alter) => self.change_present(name, |table| {
+                let is_blank = matches!(table.rows, EarlierRows::None | EarlierRows::InSource) && !table.has_changes;
+                if !is_blank {
+                    table.is_altered = true;
+                    return;
+                }
+
+                // No row has the earlier definition, so the table begins after the statement.
+                table.at = statement.after.clone();
+                table.ancestry = ancestry.clone();
+                match table.definition.as_mut().filter(|it| it.alters.len() < ALTERS).zip(alter.clone()) {
+                    Some((definition, alter)) => definition.alters.push(alter),
+                    None => table.definition = None,
+                }
+            }),
+            NameChange::Truncated => self.change_present(name, |table| table.has_changes = true),
+            NameChange::Filled => {
+                if let Some((id, _)) = self.present(name) {
+                    self.replace_new_table(name, id, None);
+                }
+            }
+            NameChange::CollationLost => {
+                for (id, mut table) in self.cloned_new_tables(name) {
+                    if let Some(FirstDefinition::Statement { is_collation_lost, .. }) =
+                        table.definition.as_mut().map(|it| &mut it.first)
+                    {
+                        *is_collation_lost = true;
+                        self.replace_new_table(name, id, Some(table));
+                    }
+                }
+            }
+        }
+    }
+
+    /// Whether a table may have this name at the main cursor's position.
+    fn is_in_use(&self, name: &QualifiedName) -> bool {
+        if self.next_new_table(name).is_some() {
+            return self.present(name).is_some();
+        }
+
+        let has_left = |source: &SourceTable| source.current_or_detached_notes().departed.is_some();
+        !self.new_tables.vacated.contains(name) && self.sources.get(name).is_some_and(|source| !has_left(source))
+    }
+
+    fn cloned_new_tables(&self, name: &QualifiedName) -> Vec<(u64, NewTable)> {
+        self.new_tables.of(name).map(|(id, table)| (id, table.clone())).collect()
+    }
+
+    fn add_new_table(&mut self, table: NewTable) {
+        let name = table.name.clone();
+        if !self.may_catch_up(&name) {
+            return;
+        }
+
+        if self.routes_of(&name).iter().all(|route| !route.mode.is_history()) && !self.is_routed_to_merged_table(&name)
+        {
+            let is_scratch = |it: &NewTable| {
+                it.end.as_ref().is_some_and(|end| end.is_dropped)
+                    && table.time.saturating_sub(it.time) < DAY.unsigned_abs()
+            };
+            for (id, _) in self.cloned_new_tables(&name).into_iter().filter(|(_, it)| is_scratch(it)) {
+                self.replace_new_table(&name, id, None);
+            }
+        }
+        self.replace_new_table(&name, self.new_tables.last_id.saturating_add(1), Some(table));
+    }
+
+    fn end_new_table(&mut self, name: &QualifiedName, end: Departed) {
+        let Some((id, table)) = self.present(name) else { return };
+        let has_nothing_new = !table.has_changes && (end.is_dropped || table.rows == EarlierRows::InSource);
+        let is_renamed_shard = !end.is_dropped && self.is_routed_to_merged_table(name);
+
+        let ended = NewTable { end: Some(end), ..table.clone() };
+        self.replace_new_table(name, id, (!has_nothing_new && !is_renamed_shard).then_some(ended));
+    }
+
+    fn change_present(&mut self, name: &QualifiedName, change: impl FnOnce(&mut NewTable)) {
+        if let Some((id, table)) = self.present(name) {
+            let mut table = table.clone();
+            change(&mut table);
+            self.replace_new_table(name, id, Some(table));
+        }
+    }
+
+    /// Changes and stores the new table that has this name at the main cursor's position.
+    pub(super) fn change_new_table(&mut self, name: &QualifiedName, change: impl FnOnce(&mut NewTable)) {
+        self.change_present(name, change);
+        self.store_new_tables();
+    }
+
+    pub(super) fn doubt_new_tables(&mut self, name: &QualifiedName, cause: DoubtCause) {
+        for (id, table) in self.cloned_new_tables(name) {
+            self.replace_new_table(name, id, Some(NewTable { doubt: Some(cause), ..table }));
+        }
+        self.store_new_tables();
+    }
+
+    /// Adds, changes or removes a record. The table is described again if that may give another result.
+    fn replace_new_table(&mut self, name: &QualifiedName, id: u64, table: Option<NewTable>) {
+        let is_next = self.next_new_table(name).is_none_or(|(next, _)| id <= next);
+        let before = self.new_tables.take(name, id);
+        if let Some(table) = &table {
+            self.new_tables.insert(id, table.clone());
+        }
+
+        let described = |it: &NewTable| NewTable { has_changes: false, doubt: None, ..it.clone() };
+        let is_outdated = is_next && before.as_ref().map(described) != table.as_ref().map(described);
+        if is_outdated && self.sources.get(name).is_some_and(|source| !source.is_captured()) {
+            self.describe(name);
+        }
+
+        if before != table {
+            self.new_tables.unstored.insert(id, table);
+            self.touched.insert(name.clone());
+        }
+    }
+
+    fn store_new_tables(&mut self) {
+        let changed = core::mem::take(&mut self.new_tables.unstored);
+        if !changed.is_empty() {
+            self.persist(TableWrite::NewTables(changed, None));
+        }
+    }
+
+    /// Lets the table with this name begin with a snapshot.
+    pub(super) fn give_up_new_tables(&mut self, name: &QualifiedName) {
+        for (id, _) in self.cloned_new_tables(name) {
+            self.replace_new_table(name, id, None);
+        }
+        self.store_new_tables();
+    }
+
+    /// Gives up the next table with this name. Histories that it would have continued get a gap.
+    pub(super) fn needs_snapshot(&mut self, name: &QualifiedName, reason: &str) {
+        let Some((id, table)) = self.next_new_table(name) else { return self.describe(name) };
+        tracing::info!(table = %name, reason, "this new table cannot be read from the binlog");
+
+        let renewal = self.sources.get(name).and_then(|source| source.renewal.clone());
+        if let Some(mut renewal) = renewal.filter(|_| table.has_changes && !table.is_in_catalog()) {
+            for target in renewal.detached.iter().filter(|target| target.mode.is_history()) {
+                if !self.has_stand_in(name, &target.sink) {
+                    renewal.notes.target_mut(&target.sink).add_gap(GapCause::Unread, self.sequence);
+                }
+            }
+            self.renewal_changed(renewal);
+        }
+
+        self.replace_new_table(name, id, None);
+        self.store_new_tables();
+    }
+
+    pub(super) fn handed_over(
+        &mut self,
+        to: &QualifiedName,
+        txn: &TxnId,
+        definition: Box<StoredTable>,
+        former: Box<FormerTable>,
+    ) {
+        let Some((id, table)) = self.new_tables.of(to).find(|(_, table)| table.txn == *txn) else { return };
+        if table.rows != EarlierRows::Awaited(former.name.clone()) {
+            return;
+        }
+
+        let definition = Some(FirstDefinition::Copied(definition).into());
+        let table = NewTable { definition, rows: EarlierRows::InDoris(former), ..table.clone() };
+        self.replace_new_table(to, id, Some(table));
+        self.store_new_tables();
+    }
+
+    /// Whether the table with the name `from` will still reach the transaction that renames it.
+    fn will_reach(&self, from: &QualifiedName, txn: &TxnId) -> bool {
+        let is_running = |source: &SourceTable| {
+            self.is_served(source) && source.notes.since.as_ref().is_none_or(|since| !since.contains(txn))
+        };
+        match self.sources.get(from).filter(|source| source.is_captured()) {
+            Some(source) => is_running(source),
+            None => {
+                self.new_tables.of(from).any(|(_, it)| it.end.as_ref().is_some_and(|end| end.txn.as_ref() == Some(txn)))
+            }
+        }
+    }
+
+    /// Runs after every event that has touched a name. Ends the waits that have become pointless.
+    pub(super) fn review_new_tables(&mut self, name: &QualifiedName) {
+        if !self.sources.contains_key(name) {
+            self.new_tables.vacated.remove(name);
+        }
+        if self.new_tables.by_name.is_empty() || !self.started {
+            return;
+        }
+
+        let is_stopped = |name| self.sources.get(name).is_some_and(|it| it.is_captured() && !self.is_served(it));
+        let is_in_vain = |table: &NewTable| match &table.rows {
+            EarlierRows::Awaited(from) => (from == name || table.name == *name) && !self.will_reach(from, &table.txn),
+            EarlierRows::InDoris(_) => table.name == *name && is_stopped(name),
+            EarlierRows::None | EarlierRows::InSource => false,
+        };
+        let in_vain = self.new_tables.all_renamed().filter(|(_, table)| is_in_vain(table));
+        for (id, table) in Vec::from_iter(in_vain.map(|(id, table)| (id, table.clone()))) {
+            self.replace_new_table(&table.name.clone(), id, Some(NewTable { rows: EarlierRows::InSource, ..table }));
+        }
+        self.store_new_tables();
+
+        if self.next_new_table(name).is_some() && !self.sources.contains_key(name) {
+            self.describe(name);
+        }
+    }
+}

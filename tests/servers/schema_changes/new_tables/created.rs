@@ -1,0 +1,110 @@
+//! `CREATE TABLE` in its forms, and reloads.
+
+use millstream_tests::rig::rigs;
+
+use super::{filled, fixture, run_without_reading, select, tables, without_histories};
+
+#[test(quick)]
+fn a_created_table_gets_its_rows_from_the_binlog() {
+    for rig in rigs("created", &filled("t")) {
+        rig.run_well();
+        rig.source_sql(&format!(
+            "{} UPDATE a SET v = 'x' WHERE id = 2; DELETE FROM a WHERE id = 3;
+             CREATE TABLE b LIKE t; INSERT INTO b SELECT * FROM t;
+             CREATE TABLE c (PRIMARY KEY (id)) SELECT * FROM t;
+             CREATE TABLE idle (id INT PRIMARY KEY)",
+            filled("a")
+        ));
+        run_without_reading(&rig);
+        rig.assert_tables_equal(&["a", "b", "c", "idle"]);
+        assert_eq!([rig.history("a"), rig.history("c")], ["c1 c2 c3 u2 d3", "c1 c2 c3"]);
+    }
+}
+
+#[test]
+fn a_table_that_is_altered_later_begins_with_its_first_definition() {
+    for rig in rigs("altered", &filled("t")).map(without_histories) {
+        rig.run_well();
+        rig.source_sql(&format!(
+            "{} ALTER TABLE a RENAME COLUMN v TO w, ADD n INT DEFAULT 7; INSERT INTO a VALUES (4, 'd', 8);
+             CREATE TABLE b LIKE t; ALTER TABLE b ADD n INT FIRST; INSERT INTO b VALUES (1, 2, 'x'); ALTER TABLE b DROP v;
+             CREATE TABLE keyless (v VARCHAR(9)); INSERT INTO keyless VALUES ('a'), ('a'), ('b');
+             DELETE FROM keyless WHERE v = 'a' LIMIT 1; ALTER TABLE keyless ADD n INT",
+            filled("a")
+        ));
+        run_without_reading(&rig);
+        rig.assert_tables_equal(&["a", "b"]);
+        assert_eq!(select(&rig, "v", "keyless"), "a, b");
+    }
+}
+
+#[test]
+fn a_table_that_lives_only_while_the_pipeline_is_stopped_reaches_doris() {
+    let Some(rig) = fixture("brief", &filled("t")) else { return };
+    rig.run_well();
+    rig.source_sql(&format!("{0} DROP TABLE s; {0} UPDATE s SET v = 'last'; DROP TABLE s", filled("s")));
+    run_without_reading(&rig);
+    assert_eq!(select(&rig, "id, v", "s"), "1 last, 2 last, 3 last");
+    assert_eq!(tables(&rig), ["s", "t"]);
+}
+
+#[test]
+fn each_restored_dump_continues_the_history() {
+    let restore = |id| {
+        format!(
+            "DROP TABLE IF EXISTS t; CREATE TABLE t (id INT NOT NULL, v VARCHAR(9), PRIMARY KEY (id)) ENGINE=InnoDB;
+             /*!40000 ALTER TABLE t DISABLE KEYS */; INSERT INTO t VALUES ({id}, 'x'); /*!40000 ALTER TABLE t ENABLE KEYS */;"
+        )
+    };
+    for rig in rigs("restored", &filled("t")) {
+        rig.run_well();
+        rig.source_sql(&(restore(4) + &restore(5) + "UPDATE t SET v = 'y'"));
+        run_without_reading(&rig);
+        assert_eq!(select(&rig, "id, v", "t"), "5 y");
+        assert_eq!(rig.history("t"), "r1 r2 r3 t c4 t c5 u5");
+        rig.expect("status", 0, "");
+    }
+}
+
+#[test]
+fn a_query_replaces_a_table_in_one_transaction() {
+    let Some(rig) = fixture("replaced", &(filled("t") + &filled("u"))) else { return };
+    rig.run_well();
+    rig.source_sql("CREATE OR REPLACE TABLE u (PRIMARY KEY (id)) SELECT id + 5 AS id, v FROM t");
+    run_without_reading(&rig);
+    assert_eq!(select(&rig, "id, v", "u"), "6 a, 7 b, 8 c");
+}
+
+#[test]
+fn rows_that_are_logged_as_statements_come_from_a_snapshot() {
+    let Some(rig) = fixture("statements", &filled("t")) else { return };
+    rig.run_well();
+    rig.source_sql(
+        "SET binlog_format = STATEMENT; CREATE TABLE a (PRIMARY KEY (id)) SELECT * FROM t;
+         CREATE TABLE b LIKE t; INSERT INTO b SELECT * FROM t",
+    );
+    rig.ends_equal(&["a", "b"]);
+}
+
+#[test]
+fn a_statement_that_finds_its_table_does_not_hide_the_rows() {
+    for mut rig in rigs("existing", &(filled("t") + &filled("u"))).map(without_histories) {
+        rig.tables = vec!["$db.t".to_owned()];
+        rig.run_well();
+        rig.source_sql(
+            "CREATE TABLE IF NOT EXISTS u (id INT PRIMARY KEY, v VARCHAR(9)); INSERT INTO u VALUES (4, 'd')",
+        );
+        rig.tables = vec!["$db.*".to_owned()];
+        rig.ends_equal(&["u"]);
+    }
+}
+
+#[test]
+fn a_dropped_copy_keeps_the_mask_of_its_original() {
+    let Some(mut rig) = fixture("masked", &filled("t")) else { return };
+    rig.tail = "[[table]]\nmatch = '$db.t'\ncolumns.v = \"'*'\"\n".to_owned();
+    rig.run_well();
+    rig.source_sql("CREATE TABLE s LIKE t; INSERT INTO s SELECT * FROM t; DROP TABLE s");
+    run_without_reading(&rig);
+    assert_eq!(select(&rig, "id, v", "s"), "1 *, 2 *, 3 *");
+}
