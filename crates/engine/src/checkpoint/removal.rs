@@ -32,6 +32,9 @@ pub(crate) struct Removal {
     /// Until this Unix time, another table may take the place of the dropped one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) delayed_until: Option<u64>,
+    /// Whether the shard's claim may be released, because another pipeline has waited for it.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub(crate) is_offered: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -49,6 +49,8 @@ pub(crate) enum Rows {
     Keep,
     /// A shard is read again, and the rows that this does not overwrite move to a dated table.
     Replace,
+    /// A shard's history gets a truncate marker and a snapshot.
+    Continue,
 }
 
 /// A target that is not a shard of a merged table.
@@ -182,6 +184,16 @@ pub(super) fn cannot_create(cluster: Cluster, plan: &TargetTable, layout: &Table
     Some(with_route_hint(problems))
 }
 
+/// Where the rows come from that a merged table has of a new shard.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ShardOrigin {
+    Unknown,
+    /// See [`is_returning`](super::released::is_returning).
+    Returning,
+    /// Another pipeline has released the shard.
+    HandedOver,
+}
+
 /// Decides what happens to existing rows in a merged table that have a new shard's name.
 ///
 /// # Errors
@@ -190,9 +202,14 @@ pub(crate) fn shard_rows(
     config: &Config,
     spec: &TableSpec,
     shard: Shard<'_>,
-    is_returning: bool,
+    mode: Mode,
+    origin: ShardOrigin,
 ) -> Result<Rows, String> {
-    if is_returning || config.existing_rows() == ExistingRows::Replace {
+    if origin == ShardOrigin::HandedOver && config.existing_rows() != ExistingRows::Truncate {
+        // The rows of a full table scan have lower sequence numbers than a marker.
+        return Ok(if mode.is_history() && !spec.needs_full_scan() { Rows::Continue } else { Rows::Replace });
+    }
+    if origin == ShardOrigin::Returning || config.existing_rows() == ExistingRows::Replace {
         return Ok(Rows::Replace);
     }
     rows(config, spec).map_err(|reason| {

@@ -12,7 +12,7 @@ use crate::name::QualifiedName;
 use crate::planner::merged::MergedTable;
 use crate::planner::prediction::Action;
 use crate::planner::{Rows, shard_rows};
-use crate::sink::shards::has_live_rows;
+use crate::sink::shards::{has_live_rows, origin_of};
 use crate::text::count;
 
 /// The maximum number of shards listed in the findings for one merged table.
@@ -112,7 +112,8 @@ async fn fate(
             && has_live_rows(client, &QualifiedName::new(shard.database, shard.table), shard.name).await?
         {
             filled = filled.saturating_add(1);
-            let decided = shard_rows(config, &planned.spec, shard, planned.is_returning);
+            let origin = origin_of(client, &sink, shard.name, planned.is_returning, 0).await?;
+            let decided = shard_rows(config, &planned.spec, shard, planned.mode, origin);
             match &decided {
                 Ok(_) if planned.is_returning => {
                     planned.predict_return(config, found);
@@ -130,6 +131,7 @@ async fn fate(
         Ok(Rows::None) => "exists, and has no rows of these shards".to_owned(),
         Ok(Rows::Truncate) => format!("the rows of {filled} of these shards will be removed"),
         Ok(Rows::Replace) => format!("the rows of {filled} of these shards will be replaced"),
+        Ok(Rows::Continue) => format!("continues the history of {filled} of these shards"),
         Ok(Rows::Keep) => format!("keeps the rows of {filled} of these shards"),
         Err(_) => format!("has rows of {filled} of these shards"),
     })

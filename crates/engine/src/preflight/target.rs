@@ -139,7 +139,7 @@ pub(super) fn fate(
             }
         }
         Ok(Decision::Use { rows, .. }) => match rows {
-            Rows::None | Rows::Replace => "exists and is empty",
+            Rows::None | Rows::Replace | Rows::Continue => "exists and is empty",
             Rows::Truncate => "its rows will be removed",
             Rows::Keep => {
                 found.warnings.push(format!(

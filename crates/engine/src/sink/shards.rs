@@ -7,7 +7,9 @@ use millstream_doris_sink::{DorisClient, Mode, SinkError, TargetTable};
 
 use crate::delivery::TargetNo;
 use crate::name::QualifiedName;
+use crate::planner::ShardOrigin;
 use crate::schema::shape::DELETED_AT;
+use crate::sink::doris::claims::is_handed_over;
 use crate::topology::Topology;
 
 /// Why a shard cannot be loaded into its merged table, and what to do about it.
@@ -60,6 +62,21 @@ impl Members {
         });
         Ok(damaged.collect())
     }
+}
+
+/// Where the rows come from that a merged table has of a shard that is new to `pipeline`.
+pub(crate) async fn origin_of(
+    client: &DorisClient,
+    table: &QualifiedName,
+    shard: &str,
+    is_returning: bool,
+    pipeline: u64,
+) -> Result<ShardOrigin, SinkError> {
+    if is_returning {
+        return Ok(ShardOrigin::Returning);
+    }
+    let is_handed_over = is_handed_over(client, table, shard, pipeline).await?;
+    Ok(if is_handed_over { ShardOrigin::HandedOver } else { ShardOrigin::Unknown })
 }
 
 /// Whether a shard has rows that `keep_deleted` has not marked. Marked rows are no obstacle to a new owner, because

@@ -10,7 +10,7 @@ use super::Topology;
 use super::beginning::Begins;
 use super::cause::RebuildCause;
 use super::event::{Barrier, Context, Described, Description, NotCreated, TableAction};
-use super::resumption::{Resumption, note_reload, note_replaced_history, note_replaced_upsert};
+use super::resumption::{Resumption, marker_before, note_reload, note_replaced_history, note_replaced_upsert};
 use super::shard::ShardRefill;
 use super::state::{CaptureState, Destination, DestinationState, SourceTable};
 use crate::checkpoint::Marker;
@@ -461,20 +461,9 @@ impl Topology {
                         // Rows of a full table scan have lower sequence numbers than all changes, so a truncate marker
                         // row cannot precede them.
                         let marks = (context.policy)(name).marks_truncates && !is_scanned;
-                        if !marks && detached.is_none_or(|target| target.last.is_some()) {
-                            let is_in_new_table = false;
-                            notes
-                                .target_mut(&destination.name)
-                                .history_faults
-                                .add(FaultCause::MissingMarker, is_in_new_table);
-                        }
-
-                        let marker = Marker {
-                            sequence: barrier.sequence.change.saturating_sub(1),
-                            time: context.now.saturating_mul(1_000_000),
-                        };
-                        let steps = if marks { vec![Step::Mark(marker), Step::Adopt] } else { vec![Step::Adopt] };
-                        destination.alter(steps, renewal.trigger.clone());
+                        let has_rows = detached.is_none_or(|target| target.last.is_some());
+                        let marker = marks.then(|| marker_before(barrier.sequence.change, context.now));
+                        destination.continue_history(marker, has_rows, renewal.trigger.clone(), &mut notes);
 
                         if !is_scanned {
                             continued.push(no);
@@ -522,6 +511,12 @@ impl Topology {
                 self.begin_replacement(name, &mut destination);
             } else if old.is_none() && notes.target(&destination.name).has_earlier_shard_rows {
                 destination.take_shard_over(table.needs_full_scan, barrier.sequence.change);
+                lasts.push((no, Some(barrier.sequence.change.saturating_sub(1))));
+            } else if core::mem::take(&mut notes.target_mut(&destination.name).continues_history) {
+                let marker =
+                    (context.policy)(name).marks_truncates.then(|| marker_before(barrier.sequence.change, context.now));
+                destination.take_history_over(marker, &mut notes);
+                continued.push(no);
                 lasts.push((no, Some(barrier.sequence.change.saturating_sub(1))));
             }
 

@@ -515,7 +515,7 @@ impl Topology {
     }
 
     fn add_target(&mut self, source: &QualifiedName, no: TargetNo, destination: Destination) {
-        self.cancel_delayed_removal(&destination.name);
+        self.cancel_delayed_removal(&destination.name, destination.shard.as_deref());
         let id = DestinationId::of(no);
         self.tables.add(&destination.name.to_string(), destination.shard.as_deref(), no);
         self.destinations.insert(id, destination);

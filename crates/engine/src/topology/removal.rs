@@ -8,6 +8,7 @@
 //! | No successor is added meanwhile | the removal deletes its rows |
 //! | The Doris table is not copied meanwhile | the copy brings the rows back |
 //! | The removal of a dropped table's whole target is delayed, and a successor cancels it | a nightly reload leaves a table each night |
+//! | The removal of a shard is delayed while another pipeline waits for it | the rows of a table that moves are missing |
 
 use super::{Description, TableAction, Topology};
 use crate::checkpoint::{DetachedTable, Removal, RemovalCause, TableWrite};
@@ -52,16 +53,16 @@ impl Topology {
 
         let last_id = self.removals.keys().chain(self.delayed_removals.keys()).max();
         let id = last_id.map_or(0, |id| id.saturating_add(1));
-        if removal.delayed_until.is_none() {
-            return self.store_removal(id, removal);
+        if removal.delayed_until.is_some() {
+            self.cancel_delayed_removal(&removal.table, removal.shard.as_deref());
         }
-        self.cancel_delayed_removal(&removal.table);
-        self.persist(TableWrite::Removal(id, Some(Box::new(removal.clone()))));
-        self.delayed_removals.insert(id, removal);
+        self.store_removal(id, removal);
     }
 
-    pub(super) fn cancel_delayed_removal(&mut self, table: &QualifiedName) {
-        let cancelled = Vec::from_iter(self.delayed_removals.extract_if(.., |_, removal| removal.table == *table));
+    /// Cancels the delayed removals of rows that get a writer.
+    pub(super) fn cancel_delayed_removal(&mut self, table: &QualifiedName, shard: Option<&str>) {
+        let overlaps = |it: &Removal| it.table == *table && it.shard.as_deref().zip(shard).is_none_or(|(a, b)| a == b);
+        let cancelled = Vec::from_iter(self.delayed_removals.extract_if(.., |_, removal| overlaps(removal)));
         for (id, _) in cancelled {
             self.persist(TableWrite::Removal(id, None));
         }
@@ -79,7 +80,7 @@ impl Topology {
 
     pub(super) fn removal_due(&mut self, id: u32) {
         let Some(removal) = self.delayed_removals.remove(&id) else { return };
-        if self.is_written(&removal.table, None) {
+        if self.is_written(&removal.table, removal.shard.as_deref()) {
             return self.persist(TableWrite::Removal(id, None));
         }
         self.store_removal(id, Removal { delayed_until: None, ..removal });
@@ -87,8 +88,13 @@ impl Topology {
 
     fn store_removal(&mut self, id: u32, removal: Removal) {
         self.persist(TableWrite::Removal(id, Some(Box::new(removal.clone()))));
-        self.removals.insert(id, removal);
-        self.actions.push(TableAction::Remove(id));
+        if removal.delayed_until.is_some() {
+            self.removals.remove(&id);
+            self.delayed_removals.insert(id, removal);
+        } else {
+            self.removals.insert(id, removal);
+            self.actions.push(TableAction::Remove(id));
+        }
     }
 
     pub(super) fn removal_advanced(&mut self, id: u32, rest: Option<Box<Removal>>) {
@@ -101,9 +107,9 @@ impl Topology {
     }
 
     pub(super) fn resume_removals(&mut self) {
-        let is_taken = |it: &&Removal| self.is_written(&it.table, None);
-        for table in Vec::from_iter(self.delayed_removals.values().filter(is_taken).map(|it| it.table.clone())) {
-            self.cancel_delayed_removal(&table);
+        let is_taken = |it: &&Removal| self.is_written(&it.table, it.shard.as_deref());
+        for Removal { table, shard, .. } in Vec::from_iter(self.delayed_removals.values().filter(is_taken).cloned()) {
+            self.cancel_delayed_removal(&table, shard.as_deref());
         }
 
         for (id, removal) in self.removals.clone() {

@@ -5,7 +5,10 @@ use millstream_doris_sink::Mode;
 use super::Topology;
 use super::cause::MUST_ASK;
 use super::event::Description;
-use crate::checkpoint::{DetachedTable, Quarantine, Request, TableNotes, Unfinished};
+use super::state::Destination;
+use crate::checkpoint::{
+    DetachedTable, FaultCause, Marker, Quarantine, Request, Step, TableNotes, Trigger, Unfinished,
+};
 use crate::config::{Drops, Reloads, SchemaPolicy};
 use crate::name::QualifiedName;
 use crate::text::advice::argument;
@@ -43,6 +46,34 @@ impl<'r> Resumption<'r> {
             None if mode.is_history() && unfinished.is_none() && !request.rebuild => Self::Continue,
             _ => Self::Rebuild { requested },
         }
+    }
+}
+
+/// The truncate marker that precedes the change with this sequence number. `now` is in Unix seconds.
+pub(super) const fn marker_before(next_sequence: i64, now: u64) -> Marker {
+    Marker { sequence: next_sequence.saturating_sub(1), time: now.saturating_mul(1_000_000) }
+}
+
+impl Destination {
+    /// Prepares a history for the snapshot of another table.
+    pub(super) fn continue_history(
+        &mut self,
+        marker: Option<Marker>,
+        has_rows: bool,
+        trigger: Trigger,
+        notes: &mut TableNotes,
+    ) {
+        if marker.is_none() && has_rows {
+            let is_in_new_table = false;
+            notes.target_mut(&self.name).history_faults.add(FaultCause::MissingMarker, is_in_new_table);
+        }
+        self.alter(marker.map(Step::Mark).into_iter().chain([Step::Adopt]).collect(), trigger);
+    }
+
+    /// Continues the history of a shard that another pipeline has released.
+    pub(super) fn take_history_over(&mut self, marker: Option<Marker>, notes: &mut TableNotes) {
+        let has_rows = true;
+        self.continue_history(marker, has_rows, Trigger::other("a move from another pipeline"), notes);
     }
 }
 

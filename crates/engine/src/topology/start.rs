@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use super::cause::RebuildCause;
 use super::event::{Context, NewTarget, Origin, Planned};
+use super::resumption::marker_before;
 use super::state::{CaptureState, Destination, SourceTable};
 use super::{Topology, impossible};
 use crate::checkpoint::Comparison;
@@ -137,6 +138,7 @@ impl Topology {
             for NewTarget { name, .. } in targets.iter().filter(|target| target.origin == Origin::New) {
                 notes.target_mut(name).awaits_replacement = before.get(name).awaits_replacement;
                 notes.target_mut(name).has_earlier_shard_rows = before.get(name).has_earlier_shard_rows;
+                notes.target_mut(name).continues_history = before.get(name).continues_history;
             }
         }
 
@@ -187,6 +189,12 @@ impl Topology {
             Origin::New if notes.target(&target.name).has_earlier_shard_rows => {
                 let needs_full_scan = self.source(name)?.is_scanned();
                 destination.take_shard_over(needs_full_scan, self.sequence);
+            }
+            Origin::New if notes.target(&target.name).continues_history => {
+                let marker = self.schema_policy(name).marks_truncates.then(|| marker_before(self.sequence, self.now));
+                let notes = &mut self.source_mut(name)?.notes;
+                notes.target_mut(&target.name).continues_history = false;
+                destination.take_history_over(marker, notes);
             }
             Origin::New if notes.target(&target.name).is_unprepared => {
                 destination.alter(vec![Step::Adopt], Trigger::NewRoute)

@@ -1,6 +1,7 @@
 //! Several pipelines and one Doris cluster: who may write to which table.
 
 mod merged;
+mod moves;
 mod one_to_one;
 mod retire;
 

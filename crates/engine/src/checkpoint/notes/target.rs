@@ -83,6 +83,9 @@ pub(crate) struct TargetNotes {
     /// Whether a merged table had rows of this shard before the pipeline, until a sweep has moved them to a dated table.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) has_earlier_shard_rows: bool,
+    /// Whether a new shard's history has the rows of another pipeline. It is set only until the shard is added.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) continues_history: bool,
     /// Whether an automatic rebuild replaces rows that differed from the source. Doris may have their only copy.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) has_doubted_rows: bool,

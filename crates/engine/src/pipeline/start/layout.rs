@@ -319,6 +319,7 @@ impl Layout {
                 mode: target.mode,
                 is_returning,
                 is_first_start: *past == StartMode::New,
+                pipeline: claims.pipeline(),
             });
         }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use millstream_binlog::Position;
 use millstream_doris_sink::Mode;
-use millstream_doris_sink::internal::{Partitions, SHARD};
+use millstream_doris_sink::internal::{Partitions, SHARD, Shard};
 use millstream_doris_sink::{DorisClient, SinkError};
 use millstream_wire::{ConnectOptions, Connection};
 
@@ -24,7 +24,7 @@ use crate::planner::siblings::Siblings;
 use crate::schema::lineage::Ancestry;
 use crate::schema::lock_wait;
 use crate::sink::doris::patience::Patience;
-use crate::sink::shards::has_live_rows;
+use crate::sink::shards::{has_live_rows, origin_of};
 use crate::source::identity::{SourceFacts, source_facts};
 use crate::source::lookahead::altered_after_rows;
 use crate::source::{ScanError, SourceServer};
@@ -38,7 +38,8 @@ use crate::pipeline::tables::prepare::{NewRoute, prepare_targets};
 use crate::pipeline::tables::shards::failed;
 use crate::pipeline::tables::unused::UnusedTables;
 use crate::planner::{
-    Decision, Existing, TableSpec, Target, follow_configuration, name_shard, targets_of, unlogged, unmirrored,
+    Decision, Existing, Rows, TableSpec, Target, follow_configuration, name_shard, shard_rows, targets_of, unlogged,
+    unmirrored,
 };
 use crate::preflight::generated;
 use crate::schema::annotations::{self, Annotations};
@@ -126,6 +127,10 @@ pub(crate) struct TablePreparer {
 }
 
 impl TablePreparer {
+    fn pipeline(&self) -> u64 {
+        self.claims.as_ref().map_or(0, |ledger| ledger.claimant.pipeline)
+    }
+
     fn is_returning(&self, table: &TableSpec, sink: &QualifiedName) -> bool {
         released::is_returning(&self.config, &self.released, table, sink)
     }
@@ -241,14 +246,8 @@ impl TablePreparer {
             };
             let is_plausible = |name: &str| renewal.is_some_and(|renewal| renewal.owns(route)) || siblings.have(name);
             table.adopt_key_names(route, *mode, &found, is_plausible, &mut notes);
-            if (self.config.replaces_existing_tables() || self.is_returning(&table, route))
-                && renewal.is_none_or(|renewal| !renewal.owns(route))
-                && found.columns.iter().any(|column| column.name == SHARD)
-                && let Some(shard) = table.shard(route)
-                && has_live_rows(client, route, shard).await.map_err(crate::sink::unanswered)?
-            {
-                self.check_rebuild(&table, route, request)?;
-                notes.target_mut(route).has_earlier_shard_rows = true;
+            if renewal.is_none_or(|renewal| !renewal.owns(route)) && found.columns.iter().any(|it| it.name == SHARD) {
+                Box::pin(self.note_shard_rows(client, &table, (route, *mode), request, &mut notes)).await?;
             }
         }
 
@@ -311,6 +310,33 @@ impl TablePreparer {
         }
         let excluded = table.excluded_names();
         Ok((Description { table: table.stored(), notes, fence, routes, excluded, undecided, beginning }, collations))
+    }
+
+    /// Adds to `notes` what becomes of the rows that a merged table has of a new shard.
+    async fn note_shard_rows(
+        &self,
+        client: &DorisClient,
+        table: &TableSpec,
+        (route, mode): (&QualifiedName, Mode),
+        request: Request,
+        notes: &mut TableNotes,
+    ) -> Result<(), PrepareError> {
+        let Some(shard) = table.shard(route) else { return Ok(()) };
+        if !has_live_rows(client, route, shard).await.map_err(crate::sink::unanswered)? {
+            return Ok(());
+        }
+
+        let origin = origin_of(client, route, shard, self.is_returning(table, route), self.pipeline());
+        let origin = origin.await.map_err(crate::sink::unanswered)?;
+        match shard_rows(&self.config, table, Shard::new(route.parts(), shard), mode, origin) {
+            Ok(Rows::Replace) => {
+                self.check_rebuild(table, route, request)?;
+                notes.target_mut(route).has_earlier_shard_rows = true;
+            }
+            Ok(Rows::Continue) => notes.target_mut(route).continues_history = true,
+            _ => {}
+        }
+        Ok(())
     }
 
     /// Adds to `notes` the extra key columns of upsert targets that the user created in Doris.
@@ -477,6 +503,7 @@ impl TablePreparer {
             spec,
             is_returning: self.is_returning(spec, &sink),
             is_first_start: false,
+            pipeline: self.pipeline(),
             sink,
             mode,
         });
@@ -488,13 +515,12 @@ impl TablePreparer {
             None => Arc::new(self.comments_and_sizes(std::slice::from_ref(&source)).await?),
         };
 
-        let pipeline = self.claims.as_ref().map_or(0, |ledger| ledger.claimant.pipeline);
         for NewRoute { sink: QualifiedName { database, table }, mode, .. } in &targets {
             if spec.shard(&QualifiedName::new(database, table)).is_none() {
                 let mapping = spec.mapping(&QualifiedName::new(database, table), *mode)?;
                 let plan = spec.plan(&mapping, &QualifiedName::new(database, table), *mode)?;
                 let layout = spec.layout(&self.config, &mapping, &plan, &annotations);
-                unused.update(client, pipeline, &plan, layout).await.map_err(failed)?;
+                unused.update(client, self.pipeline(), &plan, layout).await.map_err(failed)?;
             }
         }
 
@@ -508,7 +534,8 @@ impl TablePreparer {
 
         let found = all_notes.remove(&source).unwrap_or_default();
         let is_taken_over_alike = found.targets.agree(&notes.targets, |target| &target.awaits_replacement)
-            && found.targets.agree(&notes.targets, |target| &target.has_earlier_shard_rows);
+            && found.targets.agree(&notes.targets, |target| &target.has_earlier_shard_rows)
+            && found.targets.agree(&notes.targets, |target| &target.continues_history);
         if !is_taken_over_alike {
             return Err(PrepareError::Later(
                 "its table in Doris has just been created or loaded by someone else".to_owned(),

@@ -98,6 +98,10 @@ pub(in crate::pipeline) struct StartClaims {
 }
 
 impl StartClaims {
+    pub(in crate::pipeline) fn pipeline(&self) -> u64 {
+        self.ledger.claimant.pipeline
+    }
+
     pub(in crate::pipeline) fn is_shared(&self, table: &QualifiedName) -> bool {
         self.ledger.is_unchecked() || self.ledger.is_shared(table)
     }

@@ -23,6 +23,9 @@ use crate::sink::removal::{Archive, Reason, grant};
 use crate::topology::names::{dated_name, scratch_tag, tagged_name};
 use crate::topology::{SourceTable, Topology};
 
+/// After how many seconds a shard that was left to another pipeline is checked again.
+const OFFER_TIME: u64 = 60;
+
 /// For how many seconds another table may take the place of a dropped one, before its target gets a dated name.
 fn successor_time() -> u64 {
     #[cfg(feature = "mutants")]
@@ -123,6 +126,7 @@ impl Departure {
                 dated_name(&table.table, unix_seconds(), &mut fastrand::Rng::new())
             },
             copied: None,
+            is_offered: false,
         };
         Self { removals: targets.map(plan).collect(), empties }
     }
@@ -149,6 +153,7 @@ impl Departure {
             heir: None,
             dated: dated_name(&sink.table, unix_seconds(), &mut fastrand::Rng::new()),
             copied: None,
+            is_offered: false,
             dropped_at: Some(sequence),
             delayed_until: table.notes.shard(sink).is_none().then(|| unix_seconds().saturating_add(successor_time())),
         };
@@ -220,6 +225,21 @@ pub(in crate::pipeline) async fn advance(
         && client.label_status(&table.database, label).await.map_err(|e| chain(&e))? == TxnStatus::Committed
     {
         return Err("the last rows are committed but not visible yet".to_owned());
+    }
+
+    if let Some(shard) = shard.filter(|_| removal.cause == RemovalCause::Dropped || removal.dropped_at.is_some()) {
+        if removal.copied.is_none() && claims.is_awaited(table, shard).await.map_err(|e| chain(&e))? {
+            if !removal.is_offered {
+                tracing::info!(%table, shard, "the rows of this shard stay, because another pipeline waits to take it over");
+            }
+            let delayed_until = Some(unix_seconds().saturating_add(successor_time().min(OFFER_TIME)));
+            return Ok(Some(Removal { delayed_until, is_offered: true, ..removal }));
+        }
+
+        let wanted = [claims.claimant.wants(config, &removal.source, table, Mode::Upsert, History::Loaded)];
+        if removal.is_offered && !claims.acquire(&wanted).await.map_err(|e| chain(&e))?.refused.is_empty() {
+            return Ok(None);
+        }
     }
 
     if let Some(number) = removal.dropped_at {

@@ -104,6 +104,7 @@ pub(crate) struct NewRoute<'t> {
     pub(crate) is_returning: bool,
     /// Whether the pipeline starts without a state, which may have been lost.
     pub(crate) is_first_start: bool,
+    pub(crate) pipeline: u64,
 }
 
 /// Creates, empties or reuses the Doris tables of new targets, and updates `all_notes`.
@@ -121,7 +122,7 @@ pub(crate) async fn prepare_targets(
 ) -> Result<(u32, Vec<(usize, String)>), RunError> {
     let mut shards = Vec::new();
     let mut others = Vec::new();
-    for (index, target @ &NewRoute { spec, mode, is_returning, .. }) in targets.iter().enumerate() {
+    for (index, target @ &NewRoute { spec, mode, is_returning, pipeline, .. }) in targets.iter().enumerate() {
         let sink = &target.sink;
         let Some(name) = spec.shard(sink) else {
             others.push(target);
@@ -131,7 +132,7 @@ pub(crate) async fn prepare_targets(
         let mapping = spec.mapping(sink, mode)?;
         let plan = spec.plan(&mapping, sink, mode)?;
         let layout = spec.layout(config, &mapping, &plan, annotations);
-        shards.push(PlannedShard { index, name, plan, layout, spec, is_returning });
+        shards.push(PlannedShard { index, name, plan, layout, spec, is_returning, pipeline });
     }
 
     let replicas = &prepare_databases(client, targets, board).await?;
@@ -336,7 +337,7 @@ async fn use_table(
     let name = format!("{database}.{table}");
     let mut greatest = None;
     match rows {
-        Rows::None | Rows::Replace => {}
+        Rows::None | Rows::Replace | Rows::Continue => {}
         Rows::Truncate => {
             reset_freshness(config, &name).await?;
             empty_for_snapshot(client, database, table, shards::permit_to_truncate()?).await.map_err(failed)?

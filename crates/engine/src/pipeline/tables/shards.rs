@@ -18,7 +18,7 @@ use crate::sink::batch::attached_target::rows_name;
 use crate::sink::doris::empty::sweep;
 use crate::sink::doris::patience::Patience;
 use crate::sink::removal::{Archive, Permit, Reason, grant};
-use crate::sink::shards::{does_not_fit, has_live_rows};
+use crate::sink::shards::{does_not_fit, has_live_rows, origin_of};
 use crate::topology::impossible;
 use crate::verify::kept;
 
@@ -34,6 +34,7 @@ pub(in crate::pipeline) struct PlannedShard<'t> {
     pub(in crate::pipeline) layout: TableLayout,
     pub(in crate::pipeline) spec: &'t TableSpec,
     pub(in crate::pipeline) is_returning: bool,
+    pub(in crate::pipeline) pipeline: u64,
 }
 
 pub(in crate::pipeline) fn failed(e: SinkError) -> RunError {
@@ -150,7 +151,7 @@ async fn existing_rows(
     config: &Config,
     client: &DorisClient,
     patience: &Patience,
-    PlannedShard { index, name, plan, spec, is_returning, .. }: &PlannedShard<'_>,
+    PlannedShard { index, name, plan, spec, is_returning, pipeline, .. }: &PlannedShard<'_>,
     table_has_rows: bool,
     notes: &mut BTreeMap<QualifiedName, TableNotes>,
     unfit: &mut Vec<(usize, String)>,
@@ -164,7 +165,8 @@ async fn existing_rows(
         && has_live_rows(client, &QualifiedName::new(&plan.database, &plan.table), name).await.map_err(failed)?
     {
         let table = QualifiedName::new(&plan.database, &plan.table);
-        let rows = match shard_rows(config, spec, shard, *is_returning) {
+        let origin = origin_of(client, &table, name, *is_returning, *pipeline).await.map_err(failed)?;
+        let rows = match shard_rows(config, spec, shard, plan.mode, origin) {
             Ok(rows) => rows,
             // Only this shard stops. The resync that the user may then ask for replaces the rows.
             Err(_) if patience.is_optional(&table) => {
@@ -179,6 +181,11 @@ async fn existing_rows(
             Rows::Replace => {
                 let notes = notes.entry(QualifiedName::of(&spec.schema)).or_default();
                 notes.target_mut(&table).has_earlier_shard_rows = true;
+            }
+            Rows::Continue => {
+                let notes = notes.entry(QualifiedName::of(&spec.schema)).or_default();
+                notes.target_mut(&table).continues_history = true;
+                kept = Some(greatest);
             }
             Rows::Truncate => {
                 let rows = RowSet::new((shard.database, shard.table), plan.mode, Some(name)).up_to(Some(greatest));

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use millstream_doris_sink::Mode;
+use millstream_doris_sink::internal::Claim;
 use tokio::time::Instant;
 
 use super::Core;
@@ -79,8 +80,12 @@ async fn refresh(
     preparer: Arc<TablePreparer>,
     ledger: Arc<Ledger>,
     waiting: Vec<Wanted>,
+    ended_waits: BTreeMap<String, Vec<Claim>>,
 ) -> Result<Vec<QualifiedName>, RunError> {
     ledger.refresh().await?;
+    if let Err(reason) = ledger.end_waits(ended_waits).await {
+        tracing::warn!(%reason, "cannot record that this pipeline no longer waits for a shard; retrying");
+    }
 
     let Some(client) = &preparer.client else { return Ok(Vec::new()) };
     let blocked = obstacles(client, &waiting, |_| false).await.inspect_err(|reason| {
@@ -193,7 +198,12 @@ impl Core<'_> {
             let longest = if waiting.is_empty() { INTERVAL } else { WAITING_INTERVAL };
             keeper.schedule = Some((now, interval.saturating_mul(2).min(longest)));
             keeper.pruner.start(self.store, &ledger, &self.preparer.config, self.preparer.case)?;
-            keeper.refreshing.spawn(Spec::optional("the claims"), refresh(Arc::clone(&self.preparer), ledger, waiting));
+
+            // A table that is being added may be about to get its shard.
+            let is_settled = !self.dispatcher.topology().has_pending();
+            let ended_waits = if is_settled { ledger.surplus_waits(&waiting) } else { BTreeMap::new() };
+            let refresh = refresh(Arc::clone(&self.preparer), ledger, waiting, ended_waits);
+            keeper.refreshing.spawn(Spec::optional("the claims"), refresh);
         }
         Ok(())
     }

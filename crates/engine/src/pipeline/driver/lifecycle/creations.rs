@@ -26,7 +26,7 @@ use crate::pipeline::tables::unused::UnusedTables;
 use crate::reason::StopReason;
 use crate::schema::annotations::Annotations;
 use crate::sink::batch::attached_target::Writer;
-use crate::sink::doris::claims::{Acquired, Wanted};
+use crate::sink::doris::claims::{Acquired, Obstacle, Wanted};
 use crate::sink::doris::takeover::Marks;
 use crate::sink::shards::Members;
 use crate::sink::{Sink, unanswered};
@@ -140,6 +140,10 @@ async fn claim(
     }
 
     let acquired = claims.acquire().await?;
+    let owned = acquired.refused.iter().filter(|(_, obstacle)| matches!(obstacle, Obstacle::Owner(_)));
+    let awaited = Vec::from_iter(owned.map(|(wanted, _)| wanted));
+    ledger.begin_waits(awaited).await.map_err(unanswered)?;
+
     let wanted = claims.wanted();
     // `millstream retire` stops a pipeline through its marker tables, so each database with a claim needs one.
     unmarked.retain(|database| ledger.has_claims_in(database));

@@ -5,6 +5,7 @@
 pub(crate) mod helpers;
 #[cfg(test)]
 mod model_tests;
+mod moves;
 mod notices;
 mod owners;
 mod prune;
@@ -18,6 +19,7 @@ use std::time::Duration;
 
 use millstream_doris_sink::internal::{Backoff, Claim, ClaimState};
 use millstream_doris_sink::{DorisClient, Label, SinkError};
+pub(crate) use moves::is_handed_over;
 pub(crate) use owners::TableOwners;
 pub(crate) use retire::retire;
 pub(crate) use rules::{History, Obstacle};
@@ -58,6 +60,8 @@ struct Book {
     won: BTreeMap<Slot, Wanted>,
     /// This pipeline's claims that may still be pending or owned in `ms_claims`.
     live: BTreeMap<Slot, Claim>,
+    /// This pipeline's [waits](moves) that may still be in `ms_claims`.
+    waits: BTreeMap<Slot, Claim>,
     /// Stored targets whose claims could not be checked yet, and databases that may have claims to release.
     unchecked: Option<(Vec<Wanted>, BTreeSet<String>)>,
     /// The owners of merged and shared tables, by database and lower-case table name.
@@ -75,14 +79,18 @@ struct Book {
 }
 
 impl Book {
-    /// Returns `claim` with the given state and a new version, ready to be written. The version is higher than all
-    /// earlier ones, including those of earlier runs.
-    fn stamp(&mut self, database: &str, claim: &Claim, state: ClaimState) -> Claim {
+    /// A version that is higher than all earlier ones, including those of earlier runs.
+    fn next_version(&mut self) -> i64 {
         self.version = self.version.max(i64::from(self.era) << 32).saturating_add(1);
+        self.version
+    }
+
+    /// Returns `claim` with the given state and a new version, ready to be written.
+    fn stamp(&mut self, database: &str, claim: &Claim, state: ClaimState) -> Claim {
         let mut claim = claim.clone();
         claim.state = state;
         claim.era = self.era;
-        claim.version = self.version;
+        claim.version = self.next_version();
         self.live.insert(slot(database, &claim), claim.clone());
         claim
     }
@@ -223,6 +231,8 @@ impl Ledger {
             book.version = book.version.max(own.version);
             if own.state.is_live() {
                 book.live.entry(slot(database, own)).or_insert_with(|| own.clone());
+            } else if moves::is_wait(own) {
+                book.waits.entry(slot(database, own)).or_insert_with(|| own.clone());
             }
         }
         Ok(claims)

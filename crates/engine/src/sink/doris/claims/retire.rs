@@ -107,7 +107,7 @@ pub(crate) async fn retire(client: &DorisClient, pipeline: u64) -> Result<Retire
             let mut is_written = false;
             loop {
                 let mut claims = table.read(&[], pipeline).await.map_err(unanswered)?.unwrap_or_default();
-                claims.retain(|claim| claim.state.is_live());
+                claims.retain(|claim| claim.state.is_live() || super::moves::is_wait(claim));
                 if claims.is_empty() {
                     break;
                 }

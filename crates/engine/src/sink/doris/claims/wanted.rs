@@ -109,7 +109,8 @@ impl Wanted {
                 let fix = if shard.is_empty() || theirs.is_empty() {
                     format!("Route {} to another table, or merge the tables into a new one with `shard`", self.source)
                 } else {
-                    "Give each source table its own name in `shard`".to_owned()
+                    "If the table is moving here, drop it there. Otherwise give each source table its own name in `shard`"
+                        .to_owned()
                 };
                 format!(
                     "{rows} belongs to pipeline {name:?}, which replicates {source} into it. {fix}. If that pipeline no \
