@@ -111,6 +111,9 @@ pub(crate) enum Step {
     Fill {
         from: FormerTarget,
         is_renamed: bool,
+        /// Copies the live rows with this sequence number, so that none of the target's kept rows can hide them.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        renumbered: Option<i64>,
     },
     /// Gives that Doris table a dated name, if its rows were copied.
     Retire(QualifiedName),
@@ -159,6 +162,10 @@ pub(crate) struct Marker {
 }
 
 impl Step {
+    pub(crate) const fn is_fill(&self) -> bool {
+        matches!(self, Self::Fill { .. })
+    }
+
     pub(crate) fn is_layout(&self) -> bool {
         matches!(self, Self::Layout) || matches!(self, Self::Rewrite { change: Some(change), .. } if change.is_layout())
     }

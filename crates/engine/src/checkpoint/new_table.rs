@@ -6,6 +6,9 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use super::notes::TableNotes;
 use super::parking::Departed;
 use super::schema::{StoredTable, from_stored, to_stored};
+use super::{PendingChanges, StoredState};
+use crate::config::Config;
+use crate::config::shadows::is_work_table;
 use crate::name::QualifiedName;
 use crate::offset::{SourceOffset, TxnId};
 use crate::schema::ddl::LoggedStatement;
@@ -25,6 +28,8 @@ pub(crate) struct NewTable {
     /// Its definition at that position, as far as the binlog tells it.
     pub(crate) definition: Option<Definition>,
     pub(crate) rows: EarlierRows,
+    /// Whether it is a [shadow table](crate::config::shadows).
+    pub(crate) is_shadow: bool,
     /// The tables whose masks it has inherited. The lineage forgets them when it loses the name.
     pub(crate) ancestry: Ancestry,
     /// Whether it has changes after `at`.
@@ -110,4 +115,21 @@ pub(crate) struct FormerTarget {
     pub(crate) last_load: Option<String>,
     /// Whether another table has taken the former name, and keeps this Doris table.
     pub(crate) stays: bool,
+}
+
+/// The work table of a shadow table that has reached the cut-over of its migration.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct ShadowRows {
+    pub(crate) original: QualifiedName,
+    pub(crate) cut_over: TxnId,
+    pub(crate) target: FormerTarget,
+}
+
+/// Tells `config` and its clones which of the stored tables are shadow tables. Call this before any route is used.
+pub(crate) fn restore_shadows(config: &Config, state: &StoredState, pending: &PendingChanges) {
+    let captured = state.targets.iter().filter(|it| is_work_table(&pending.visible(it))).map(|it| &it.source);
+    let new = pending.new_tables.values().filter(|it| it.is_shadow).map(|it| &it.name);
+    for name in captured.chain(new) {
+        config.routes.shadows.set(name, true);
+    }
 }

@@ -1,5 +1,6 @@
 //! The stored intention to remove from Doris the rows of a source table that was dropped or renamed.
 
+use super::new_table::ShadowRows;
 use crate::name::QualifiedName;
 use serde::{Deserialize, Serialize};
 
@@ -35,6 +36,33 @@ pub(crate) struct Removal {
     /// Whether the shard's claim may be released, because another pipeline has waited for it.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub(crate) is_offered: bool,
+    /// Set for a work table that the original may take first.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) shadow: Option<Box<ShadowRows>>,
+}
+
+impl Removal {
+    /// Drops the work table of a shadow table.
+    pub(crate) fn of_work_table(source: &QualifiedName, table: &QualifiedName, shadow: Option<ShadowRows>) -> Self {
+        Self {
+            source: source.clone(),
+            table: table.clone(),
+            shard: None,
+            last: None,
+            mark: String::new(),
+            kept_up_to: None,
+            keeps_all: false,
+            cause: RemovalCause::Dropped,
+            empties: false,
+            heir: None,
+            dated: String::new(),
+            copied: None,
+            dropped_at: None,
+            delayed_until: None,
+            is_offered: false,
+            shadow: shadow.map(Box::new),
+        }
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

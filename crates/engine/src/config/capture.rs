@@ -26,7 +26,7 @@ pub(crate) struct CaptureRules {
 }
 
 fn first(sections: &[(Pattern, bool)], database: &str, table: &str, case: NameCase) -> bool {
-    sections.iter().find(|(pattern, _)| pattern.matches(database, table, case)).is_some_and(|(_, value)| *value)
+    sections.iter().find(|(pattern, _)| pattern.applies_to(database, table, case)).is_some_and(|(_, value)| *value)
 }
 
 impl CaptureRules {

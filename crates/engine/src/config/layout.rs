@@ -109,7 +109,7 @@ impl Config {
     ) -> Vec<(&Pattern, &Settings)> {
         let QualifiedName { database, table } = source;
         let all = &self.layouts;
-        let tables = all.tables.iter().filter(|(pattern, _)| pattern.matches(database, table, case));
+        let tables = all.tables.iter().filter(|(pattern, _)| pattern.applies_to(database, table, case));
         let routes = all.routes.iter().filter(|(route, _)| self.routes.leads(route, source, sink, case));
         tables.map(|(pattern, s)| (pattern, s)).chain(routes.map(|(route, s)| (&route.pattern, s))).collect()
     }

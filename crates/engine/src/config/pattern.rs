@@ -4,7 +4,9 @@ use core::fmt;
 
 use millstream_binlog::internal::text::folded_name;
 
+use super::helper_names::original_of;
 use super::name_case::NameCase;
+use super::shadows::Shadows;
 use super::table_regex::TableRegex;
 use crate::config::regex;
 use crate::name::QualifiedName;
@@ -98,6 +100,11 @@ impl Pattern {
         is_match && !self.except.iter().any(|other| other.matches(database, table, case))
     }
 
+    /// Whether a section with this pattern applies to a table. Those of a table also apply to its shadow tables.
+    pub(crate) fn applies_to(&self, database: &str, table: &str, case: NameCase) -> bool {
+        self.matches(database, table, case) || original_of(table).is_some_and(|it| self.matches(database, it, case))
+    }
+
     /// Whether the pattern matches `db.table`. Both parts may contain dots.
     pub(crate) fn matches_name(&self, name: &str, case: NameCase) -> bool {
         let split = |(at, _): (usize, _)| name.get(..at).zip(name.get(at.saturating_add(1)..));
@@ -186,6 +193,7 @@ impl fmt::Display for Pattern {
 pub struct TablePatterns {
     include: Vec<Pattern>,
     exclude: Vec<Pattern>,
+    shadows: Shadows,
 }
 
 /// Schemas of the server itself: never captured.
@@ -226,8 +234,13 @@ impl TablePatterns {
         &self.exclude
     }
 
+    pub(crate) const fn shadows(&self) -> &Shadows {
+        &self.shadows
+    }
+
     /// Whether changes of `database`.`table` are captured.
     pub(crate) fn captures(&self, database: &str, table: &str, case: NameCase) -> bool {
+        let table = self.shadows.original(database, table).unwrap_or(table);
         !is_system(database)
             && self.include.iter().any(|p| p.matches(database, table, case))
             && !self.exclude.iter().any(|p| p.matches(database, table, case))

@@ -40,7 +40,7 @@ impl Config {
 
 impl<'c> Protection<'c> {
     pub(crate) fn is_inherited(&self, section: &ShapeSection) -> bool {
-        !section.pattern.matches(&self.table.database, &self.table.table, self.case)
+        !section.pattern.applies_to(&self.table.database, &self.table.table, self.case)
     }
 
     /// Whether a section matches none of the tables from which this table inherits settings. Such a section overrides
@@ -155,7 +155,7 @@ impl<'c> Protection<'c> {
         let own = self
             .config
             .all_partitions()
-            .filter(|(pattern, _)| pattern.matches(&self.table.database, &self.table.table, self.case));
+            .filter(|(pattern, _)| pattern.applies_to(&self.table.database, &self.table.table, self.case));
         own.map(|(_, partition)| partition.by.clone()).collect()
     }
 

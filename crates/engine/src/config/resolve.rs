@@ -117,7 +117,6 @@ pub(crate) fn resolve(
             shutdown_timeout: typed.shutdown_timeout.unwrap_or(DEFAULT_SHUTDOWN_TIMEOUT),
             connect_timeout: typed.connect_timeout.unwrap_or(DEFAULT_CONNECT_TIMEOUT),
             log_values: typed.log_values.unwrap_or(false),
-            source,
             snapshot,
             sink,
             routes: Routes {
@@ -125,7 +124,9 @@ pub(crate) fn resolve(
                 default_mode,
                 modes: typed.tables.iter().filter_map(|rule| Some((rule.pattern.clone(), rule.mode?))).collect(),
                 naming: None,
+                shadows: source.tables.shadows().clone(),
             },
+            source,
             table_rules: TableRules { sections: typed.tables, schema: typed.schema, capture: typed.capture },
             state_dir,
             remote_state: typed.remote_state,

@@ -9,6 +9,7 @@ use millstream_doris_sink::Mode;
 use super::Template;
 use super::Writers;
 use super::naming::Naming;
+use super::shadows::{Shadows, work_table};
 use crate::config::{NameCase, Pattern, fallback};
 use crate::name::QualifiedName;
 
@@ -84,6 +85,7 @@ pub(crate) struct Routes {
     pub(crate) modes: Vec<(Pattern, Mode)>,
     /// See [`Config::naming`](super::Config::naming).
     pub(super) naming: Option<Arc<Naming>>,
+    pub(crate) shadows: Shadows,
 }
 
 /// Two source tables (or two routes of one) that would write into one target table.
@@ -127,6 +129,13 @@ impl Routes {
         case: NameCase,
         naming: Option<&Naming>,
     ) -> Vec<Target> {
+        if let Some(original) = self.shadows.original(database, table) {
+            let source = QualifiedName::new(database, original);
+            let mut targets = self.targets(database, original, case);
+            targets.retain(|it| it.mode.holds_current_rows() && self.shard_of(&source, &it.name, case).is_none());
+            return targets.into_iter().map(|it| Target { name: work_table(table, &it.name), ..it }).collect();
+        }
+
         let mode = self.modes.iter().find(|(pattern, _)| pattern.matches(database, table, case)).map(|(_, mode)| *mode);
         let routed: Vec<Target> = self
             .list
@@ -209,6 +218,12 @@ impl Routes {
 
     /// Whether `route` maps this source table to this target.
     pub(super) fn leads(&self, route: &Route, source: &QualifiedName, sink: &QualifiedName, case: NameCase) -> bool {
+        if let Some(original) = self.shadows.original(&source.database, &source.table) {
+            let original = QualifiedName::new(&source.database, original);
+            return route.pattern.matches(&original.database, &original.table, case)
+                && work_table(&source.table, &route.to(&original, case, self.naming.as_deref())) == *sink;
+        }
+
         route.pattern.matches(&source.database, &source.table, case) && {
             let QualifiedName { database, table } = route.to(source, case, self.naming.as_deref());
             self.is_target(source, &QualifiedName::new(&database, &table), sink, case)
@@ -313,6 +328,7 @@ mod tests {
             default_mode: Mode::Upsert,
             modes: Vec::new(),
             naming: None,
+            shadows: Shadows::default(),
         };
         let names = |t: &str| -> Vec<String> {
             routes
@@ -339,6 +355,7 @@ mod tests {
             default_mode: Mode::Upsert,
             modes: Vec::new(),
             naming: None,
+            shadows: Shadows::default(),
         };
         let clashes = clashes_of(&routes, &[("a", "orders"), ("b", "orders"), ("a", "x")]);
         assert_eq!(clashes.len(), 1);

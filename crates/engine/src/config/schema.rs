@@ -81,14 +81,18 @@ pub(crate) struct SchemaRules {
 impl SchemaRules {
     /// Whether foreign key cascades are replicated for this table; `None` if no section sets that.
     pub(crate) fn cascades(&self, database: &str, table: &str, case: NameCase) -> Option<bool> {
-        let mut sections = self.tables.iter().filter(|(pattern, _)| pattern.matches(database, table, case));
+        let mut sections = self.tables.iter().filter(|(pattern, _)| pattern.applies_to(database, table, case));
         sections.find_map(|(_, policy)| policy.cascades).or(self.all.cascades)
     }
 
     /// Each setting comes from the first section that matches and has it.
     pub(crate) fn of(&self, database: &str, table: &str, case: NameCase) -> SchemaPolicy {
-        let mut sections: Vec<SomePolicy> =
-            self.tables.iter().filter(|(p, _)| p.matches(database, table, case)).map(|(_, policy)| *policy).collect();
+        let mut sections: Vec<SomePolicy> = self
+            .tables
+            .iter()
+            .filter(|(p, _)| p.applies_to(database, table, case))
+            .map(|(_, policy)| *policy)
+            .collect();
         sections.push(self.all);
         SchemaPolicy {
             changes: sections.iter().find_map(|s| s.changes).unwrap_or_default(),

@@ -270,7 +270,7 @@ impl ShapeRules {
         QualifiedName { database, table }: &QualifiedName,
         case: NameCase,
     ) -> Vec<&ShapeSection> {
-        self.sections.iter().filter(|section| section.pattern.matches(database, table, case)).collect()
+        self.sections.iter().filter(|section| section.pattern.applies_to(database, table, case)).collect()
     }
 }
 

@@ -160,7 +160,7 @@ impl Shaping {
         let applies = |section: &&Map<String, Value>| {
             let pattern = section.get("match").and_then(|pattern| Pattern::parse(pattern.as_str()?).ok());
             let pattern = pattern.or_else(|| Pattern::regex(section.get("regex")?.as_str()?).ok());
-            pattern.is_none_or(|pattern| pattern.matches(database, table, case))
+            pattern.is_none_or(|pattern| pattern.applies_to(database, table, case))
         };
         let [tables, routes] = [&self.tables, &self.routes].map(|all| all.iter().filter(applies).cloned().collect());
         Self { tables, routes, excludes: Vec::new(), ..self.clone() }

@@ -53,7 +53,7 @@ impl TableRules {
         case: NameCase,
         setting: impl Fn(&'c TableRule) -> Option<T>,
     ) -> Option<T> {
-        self.sections.iter().filter(|rule| rule.pattern.matches(database, table, case)).find_map(setting)
+        self.sections.iter().filter(|rule| rule.pattern.applies_to(database, table, case)).find_map(setting)
     }
 
     /// Returns the tables that are named without wildcards in a section that [excludes columns](TableRule::hiding_key).
@@ -126,12 +126,14 @@ impl TableRules {
     /// The configured flush interval of all targets of the table.
     pub(super) fn interval(&self, database: &str, table: &str, case: NameCase) -> Option<Duration> {
         let mut sections = self.sections.iter().filter(|rule| rule.interval.is_some());
-        sections.find(|rule| rule.pattern.matches(database, table, case))?.interval
+        sections.find(|rule| rule.pattern.applies_to(database, table, case))?.interval
     }
 
     /// The sections with `exclude` that match the table.
     pub(crate) fn exclusions(&self, database: &str, table: &str, case: NameCase) -> impl Iterator<Item = &TableRule> {
-        self.sections.iter().filter(move |rule| rule.exclude.is_some() && rule.pattern.matches(database, table, case))
+        self.sections
+            .iter()
+            .filter(move |rule| rule.exclude.is_some() && rule.pattern.applies_to(database, table, case))
     }
 
     /// The names of the excluded columns, as written in the configuration. The lists of all sections add up.

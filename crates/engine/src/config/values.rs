@@ -152,7 +152,7 @@ impl ValueSettings {
 
     /// The settings of one source table.
     pub(crate) fn of(&self, database: &str, table: &str, case: NameCase) -> TableValues {
-        let sections = self.tables.iter().filter(|(pattern, _)| pattern.matches(database, table, case));
+        let sections = self.tables.iter().filter(|(pattern, _)| pattern.applies_to(database, table, case));
         let default = |(name, [new, old]): (&'static str, [Option<Conversion>; 2])| {
             let is_old = self.old_forms.contains(name);
             DefaultType { name, conversion: if is_old { old } else { new }, is_old }

@@ -322,6 +322,13 @@ impl Dispatcher {
         held.into_iter().flat_map(|held| &held.tables).filter_map(|changed| self.table_index(&changed.name))
     }
 
+    /// Whether a cursor's pending statement waits for a shadow table, which cannot catch up meanwhile.
+    pub(crate) fn statement_awaits_shadow(&self, id: CursorId) -> bool {
+        let exists = id == CursorId::Main || self.other.is_some();
+        let held = self.cursor_of(id).0.statements.held.as_ref().filter(|_| exists);
+        held.is_some_and(|held| self.awaits_shadow(&held.tables))
+    }
+
     /// The tables about which the main or the catch-up cursor waits for the catalog. Once they are parked, the main
     /// cursor examines its statement again without them.
     pub(crate) fn questioned_tables(&self, id: CursorId) -> BTreeSet<TableIndex> {

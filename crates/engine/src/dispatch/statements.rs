@@ -14,6 +14,7 @@ mod lineage;
 mod naming;
 mod partitions;
 mod past;
+mod shadows;
 
 use std::collections::BTreeSet;
 
@@ -145,6 +146,8 @@ pub(crate) struct ChangedTable {
     pub(crate) renamed: Option<QualifiedName>,
     /// Whether the same statement gives its name to another table.
     pub(crate) is_swapped: bool,
+    /// At the cut-over of an online migration: the shadow table whose rows it may take, and the transaction.
+    pub(crate) shadow: Option<Box<(QualifiedName, TxnId)>>,
     /// How its targets can apply the change.
     pub(crate) follow: Follow,
     /// A description of the statement's effect on the table.
@@ -273,6 +276,12 @@ impl Dispatcher {
             ddl::excerpt(statement, &context, self.outputs.logs_values() && !self.statements.lineage.hides_values());
         let is_change = matches!(statement, Statement::Dml { .. });
         let partitions = self.partition_statement(statement, &context);
+        let shadow = self.usable_shadow(statement, &database).zip(self.open_transaction());
+        if let Statement::Create { table, .. } = statement
+            && self.cursor.is_main()
+        {
+            self.notice_shadow(&table.in_database(&database));
+        }
         let name_changes =
             if self.cursor.is_main() { self.name_changes(statement, &effect, &context) } else { Vec::new() };
         if self.cursor.is_main() && doubts::changes_hidden_objects(&effect, &context) {
@@ -327,11 +336,16 @@ impl Dispatcher {
             table.renamed =
                 renamed(statement, &database, &table.name, self.names.case).filter(|new| *new != table.name);
             table.is_swapped = is_given(statement, &database, &table.name, self.names.case);
+            table.shadow = shadow.clone().filter(|_| table.is_swapped).map(Box::new);
         }
+        // A shadow table offers its rows first.
+        tables.sort_by_key(|table| table.shadow.is_some());
         self.track_partitions(partitions, &mut tables);
 
         // Many schema changes need no work in Doris, and therefore no pause.
-        if let [ChangedTable { follow: Follow::Evolve(_), .. }] = tables.as_slice() {
+        if let [changed @ ChangedTable { follow: Follow::Evolve(_), .. }] = tables.as_slice()
+            && !self.has_shadow(changed)
+        {
             self.cursor.statements.proposal = tables.pop().map(Proposal::Made);
             self.cursor.statements.waits = true;
             return Ok(());
@@ -481,7 +495,11 @@ impl Dispatcher {
                     .advising_rebuild("Set schema.changes = \"follow\", or"));
             }
 
+            // A shadow table is given up rather than read.
+            let is_given_up =
+                self.topology.is_shadow(&harm.table) && matches!(harm.follow, Follow::LeaveOut | Follow::Renew);
             let follow = match harm.follow {
+                _ if is_given_up => Follow::Drop,
                 _ if stops && !harm.gone => Follow::LeaveOut,
                 Follow::LeaveOut if may_be_routine && self.may_rebuild(table) => Follow::Renew,
                 follow => follow,
@@ -490,9 +508,10 @@ impl Dispatcher {
             tables.push(ChangedTable {
                 name: self.qualified_name(table)?,
                 reason,
-                gone: harm.gone,
+                gone: harm.gone || is_given_up,
                 renamed: None,
                 is_swapped: false,
+                shadow: None,
                 follow,
                 what: harm.what,
                 statement: text.to_owned(),
@@ -526,6 +545,7 @@ impl Dispatcher {
             gone: false,
             renamed: None,
             is_swapped: false,
+            shadow: None,
             follow: Follow::Evolve(evolution),
             what: String::new(),
             statement,

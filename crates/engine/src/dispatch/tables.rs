@@ -2,13 +2,13 @@
 //! dispatcher applies them.
 
 use crate::checkpoint::resume::ResumePoint;
+use crate::config::helper_names::{belongs_to, original_of};
 use crate::delivery::{TargetNo, TargetState, TxnId};
 use crate::dispatch::cursor::Cursor;
 use crate::dispatch::{Dispatcher, Group};
 use crate::error::RunError;
 use crate::name::QualifiedName;
 use crate::schema::ddl::{Statement, TableName};
-use crate::schema::migration::belongs_to;
 use crate::sink::index::TableIndex;
 use crate::topology::{Context, TableAction, TableEvent, Topology};
 
@@ -145,8 +145,12 @@ impl Dispatcher {
     }
 
     /// Whether a table matches the configuration. Helper tables of an online migration match only if they are listed by
-    /// name.
+    /// name, or are shadow tables that are replicated.
     pub(crate) fn wants(&self, database: &str, table: &str) -> bool {
+        if original_of(table).is_some() && self.topology.is_shadow(&QualifiedName::new(database, table)) {
+            return self.topology.find(&QualifiedName::new(database, table)).is_some();
+        }
+
         let helps = || {
             let is_known = |(of, _)| self.topology.find(&QualifiedName::new(database, of)).is_some();
             belongs_to(table).is_some_and(is_known) && !self.wanted.names(database, table)

@@ -5,9 +5,9 @@ use millstream_wire::{Connection, Error, Flavor};
 
 use crate::preflight::ONE_BY_ONE;
 
+use crate::config::helper_names::dms_helper;
 use crate::schema::catalog::Catalog;
 use crate::schema::described::among;
-use crate::schema::migration::dms_helper;
 
 /// The maximum number of accounts listed in one message.
 const NAMED: usize = 5;

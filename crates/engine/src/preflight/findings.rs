@@ -8,6 +8,7 @@ use millstream_wire::internal::{is_broken, is_tls_handshake};
 
 use crate::checkpoint::DetachedTable;
 use crate::checkpoint::migrate::UpgradeStep;
+use crate::checkpoint::new_table::restore_shadows;
 use crate::checkpoint::released::ReleasedTargets;
 use crate::checkpoint::{Defaults, DynStore, MetadataKey, PendingChanges, Request, StoredState, TableNotes};
 use crate::config::{Config, NameCase, Sink, Target};
@@ -253,6 +254,9 @@ impl Findings {
             omitted.map(|t| (QualifiedName::of(&t.schema), unlogged::omitted_names(&t.schema, &t.defaults))).collect();
         let columns: BTreeMap<_, _> = tables.map(|t| (QualifiedName::of(&t.schema), t.column_names())).collect();
         let pending = store.pending_changes().unwrap_or_default();
+        if let Ok(Some(state)) = &state {
+            restore_shadows(config, state, &pending);
+        }
         // A first start that was interrupted has stored no targets.
         let is_unstarted = matches!(&state, Ok(Some(state)) if state.source.is_none() && state.targets.is_empty());
         let state = state.ok().flatten().filter(|state| state.source.is_some());

@@ -6,6 +6,7 @@ use std::collections::VecDeque;
 use millstream_binlog::{EventHeader, EventType};
 use millstream_wire::BinlogStream;
 
+use crate::config::helper_names::original_of;
 use crate::config::{NameCase, TablePatterns};
 use crate::name::QualifiedName;
 use crate::source::events::Events;
@@ -72,7 +73,9 @@ impl Unwanted {
     fn is_wanted(&self, database: &str, table: &str) -> bool {
         let is_named =
             |parent: &QualifiedName| self.case.same(&parent.database, database) && self.case.same(&parent.table, table);
-        self.tables.captures(database, table, self.case) || self.parents.iter().any(is_named)
+        // The stream may be ahead of the statement that creates a shadow table.
+        let is_captured = |table| self.tables.captures(database, table, self.case);
+        is_captured(table) || original_of(table).is_some_and(is_captured) || self.parents.iter().any(is_named)
     }
 
     /// Records the table maps in `events`. Must be called in stream order.

@@ -13,6 +13,7 @@ use super::{SourceTable, TableAction, Topology};
 use crate::checkpoint::new_table::{EarlierRows, FormerTarget, NewTable};
 use crate::checkpoint::parking::Parking;
 use crate::checkpoint::{Altering, GapCause, Step, TableNotes, TargetNotes, Trigger};
+use crate::config::shadows::is_work_table;
 use crate::delivery::TargetOffset;
 use crate::error::RunError;
 use crate::name::QualifiedName;
@@ -159,8 +160,12 @@ impl Topology {
         };
 
         if let Some((from, EarlierRows::InDoris(former))) = from.zip(Some(&table.rows)) {
-            let retire = (!from.stays && from.sink != sink).then(|| Step::Retire(from.sink.clone()));
-            destination.add_steps([Step::Fill { from: from.clone(), is_renamed }].into_iter().chain(retire), &trigger);
+            let retire = (!from.stays && from.sink != sink && !is_work_table(&from.sink))
+                .then(|| Step::Retire(from.sink.clone()));
+            destination.add_steps(
+                [Step::Fill { from: from.clone(), is_renamed, renumbered: None }].into_iter().chain(retire),
+                &trigger,
+            );
 
             let known = former.notes.target(&from.sink);
             let own = notes.target_mut(&sink);

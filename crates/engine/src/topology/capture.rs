@@ -13,10 +13,9 @@ use super::event::{Barrier, Context, Described, Description, NotCreated, TableAc
 use super::resumption::{Resumption, marker_before, note_reload, note_replaced_history, note_replaced_upsert};
 use super::shard::ShardRefill;
 use super::state::{CaptureState, Destination, DestinationState, SourceTable};
-use crate::checkpoint::Marker;
 use crate::checkpoint::Trigger;
 use crate::checkpoint::parking::Departed;
-use crate::checkpoint::{DetachedTable, FaultCause, NotFollowed, Step, TableUpdate, TableWrite};
+use crate::checkpoint::{DetachedTable, NotFollowed, Step, TableUpdate, TableWrite};
 use crate::config::{Drops, Reread};
 use crate::delivery::{TargetNo, TargetState};
 use crate::error::RunError;
@@ -29,6 +28,9 @@ use crate::schema::account::Object;
 impl Topology {
     pub(super) fn appeared(&mut self, name: &QualifiedName) {
         let name = self.find(name).unwrap_or(name).clone();
+        if self.is_shadow(&name) {
+            return;
+        }
         if !self.sources.contains_key(&name) {
             tracing::info!(table = %name, "found a new table that matches source.tables");
         }

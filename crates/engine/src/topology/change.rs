@@ -26,11 +26,16 @@ use crate::schema::hidden::has_column_name;
 use crate::schema::shape::DELETED_AT;
 
 impl Destination {
-    /// Adds those `steps` to a rebuild that rescue dropped data. A shard runs them before its rows are replaced.
-    fn add_rescues(&mut self, steps: &[Step]) {
+    /// Adds those `steps` to a rebuild that fill it or rescue dropped data. A shard runs them before its rows are replaced.
+    fn add_to_rebuild(&mut self, steps: &[Step]) {
         let DestinationState::Altering(change) = &mut self.state else { return };
         let at = if self.shard.is_some() { 0 } else { change.steps.len() };
-        change.steps.splice(at..at, steps.iter().filter(|step| step.is_rescue()).cloned());
+        change.steps.splice(at..at, steps.iter().filter(|step| step.is_rescue() || step.is_fill()).cloned());
+
+        // Its new table then has every row, and gets every later change.
+        if let Some(rebuild) = self.rebuild.as_mut().filter(|_| steps.iter().any(Step::is_fill)) {
+            rebuild.has_gap = false;
+        }
     }
 
     pub(super) fn alter(&mut self, steps: Vec<Step>, trigger: Trigger) {
@@ -258,7 +263,7 @@ impl Topology {
                 if plan.gains_key {
                     self.destination_mut(*no)?.mode = Mode::Upsert;
                 }
-                self.destination_mut(*no)?.add_rescues(&plan.steps);
+                self.destination_mut(*no)?.add_to_rebuild(&plan.steps);
             } else {
                 if let Some(sweep) = plan.sweep {
                     destination.add_sweep(sweep);
@@ -271,6 +276,11 @@ impl Topology {
             self.forget_applied_drops(&name)?;
         }
         let mut update = self.build_update(&name, plans.iter().map(|(no, plan)| (*no, Some(plan.state.clone()))))?;
+        for target in &mut update.targets {
+            if target.altering.as_ref().is_some_and(|change| change.steps.iter().any(Step::is_fill)) {
+                target.last = Some(context.sequence.saturating_sub(1));
+            }
+        }
         if !self.policy.rules.hold(Broken::SchemaIntent) {
             for target in &mut update.targets {
                 target.altering = None;

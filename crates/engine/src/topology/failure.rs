@@ -7,7 +7,7 @@ use super::event::{Context, FailureScope, TableAction, TargetFailure};
 use super::state::{CaptureState, Destination, DestinationState, SourceTable};
 use super::{QuarantinedTarget, Topology, impossible};
 use crate::checkpoint::GapCause;
-use crate::checkpoint::{DetachedTable, DetachedTarget, Quarantine, TableUpdate, TableWrite, Unfinished};
+use crate::checkpoint::{DetachedTable, DetachedTarget, Quarantine, Removal, TableUpdate, TableWrite, Unfinished};
 use crate::checkpoint::{Request, Trigger};
 use crate::config::Drops;
 use crate::delivery::{TargetNo, TargetOffset};
@@ -452,6 +452,12 @@ impl Topology {
         }
 
         adjust(&mut renewal);
+        if self.is_shadow(name) {
+            renewal.gone = true;
+            for DetachedTarget { sink, .. } in &renewal.detached {
+                self.queue_removal(Removal::of_work_table(name, sink, None));
+            }
+        }
         if renewal.gone {
             renewal.notes.departed = None;
         } else if let Some(departed) = &mut renewal.notes.departed {

@@ -69,6 +69,7 @@ mod retry;
 mod retry_tests;
 mod review;
 mod rewrite;
+mod shadows;
 mod shard;
 mod start;
 mod state;

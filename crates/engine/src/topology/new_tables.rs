@@ -162,7 +162,7 @@ impl Topology {
     }
 
     /// JSON Lines and an atomic database need their tables at one position.
-    fn may_catch_up(&self, name: &QualifiedName) -> bool {
+    pub(super) fn may_catch_up(&self, name: &QualifiedName) -> bool {
         let is_atomic = |it: &crate::config::Target| self.policy.atomic.as_deref() == Some(&*it.name.database);
         let routes = self.routes_of(name);
         self.policy.parks && !routes.is_empty() && !routes.iter().any(is_atomic)
@@ -207,7 +207,9 @@ impl Topology {
         ancestry: &Ancestry,
         statement: &NamingStatement,
     ) {
+        let is_shadow = self.is_shadow(name);
         let new = |definition, rows| NewTable {
+            is_shadow,
             name: name.clone(),
             txn: statement.txn.clone(),
             time: statement.time,
@@ -230,7 +232,7 @@ impl Topology {
                 self.add_new_table(NewTable { doubt, ..new(definition.clone(), EarlierRows::None) });
             }
             // A merged table moves the rows of a shard to its new name by itself.
-            NameChange::RenamedFrom { .. } if self.is_routed_to_merged_table(name) => {}
+            NameChange::RenamedFrom { .. } if is_shadow || self.is_routed_to_merged_table(name) => {}
             NameChange::RenamedFrom { from, definition } => {
                 let rows = from.clone().map_or(EarlierRows::InSource, EarlierRows::Awaited);
                 self.add_new_table(new(definition.clone(), rows));
@@ -317,10 +319,11 @@ impl Topology {
     fn end_new_table(&mut self, name: &QualifiedName, end: Departed) {
         let Some((id, table)) = self.present(name) else { return };
         let has_nothing_new = !table.has_changes && (end.is_dropped || table.rows == EarlierRows::InSource);
+        let is_cancelled = table.is_shadow && (end.is_dropped || !table.has_changes);
         let is_renamed_shard = !end.is_dropped && self.is_routed_to_merged_table(name);
 
         let ended = NewTable { end: Some(end), ..table.clone() };
-        self.replace_new_table(name, id, (!has_nothing_new && !is_renamed_shard).then_some(ended));
+        self.replace_new_table(name, id, (!has_nothing_new && !is_cancelled && !is_renamed_shard).then_some(ended));
     }
 
     fn change_present(&mut self, name: &QualifiedName, change: impl FnOnce(&mut NewTable)) {
@@ -405,6 +408,10 @@ impl Topology {
         definition: Box<StoredTable>,
         former: Box<FormerTable>,
     ) {
+        if self.is_shadow(&former.name) {
+            self.offer_work_tables(to, txn, &former);
+        }
+
         let Some((id, table)) = self.new_tables.of(to).find(|(_, table)| table.txn == *txn) else { return };
         if table.rows != EarlierRows::Awaited(former.name.clone()) {
             return;
@@ -417,16 +424,19 @@ impl Topology {
     }
 
     /// Whether the table with the name `from` will still reach the transaction that renames it.
-    fn will_reach(&self, from: &QualifiedName, txn: &TxnId) -> bool {
+    pub(super) fn will_reach(&self, from: &QualifiedName, txn: &TxnId) -> bool {
         let is_running = |source: &SourceTable| {
             self.is_served(source) && source.notes.since.as_ref().is_none_or(|since| !since.contains(txn))
         };
         match self.sources.get(from).filter(|source| source.is_captured()) {
             Some(source) => is_running(source),
-            None => {
-                self.new_tables.of(from).any(|(_, it)| it.end.as_ref().is_some_and(|end| end.txn.as_ref() == Some(txn)))
-            }
+            None => self.is_new_until(from, txn),
         }
+    }
+
+    /// Whether this transaction takes the name from a new table.
+    pub(super) fn is_new_until(&self, name: &QualifiedName, txn: &TxnId) -> bool {
+        self.new_tables.of(name).any(|(_, it)| it.end.as_ref().is_some_and(|end| end.txn.as_ref() == Some(txn)))
     }
 
     /// Runs after every event that has touched a name. Ends the waits that have become pointless.
@@ -434,6 +444,7 @@ impl Topology {
         if !self.sources.contains_key(name) {
             self.new_tables.vacated.remove(name);
         }
+        let may_be_added = self.review_shadow(name);
         if self.new_tables.by_name.is_empty() || !self.started {
             return;
         }
@@ -450,7 +461,7 @@ impl Topology {
         }
         self.store_new_tables();
 
-        if self.next_new_table(name).is_some() && !self.sources.contains_key(name) {
+        if may_be_added && self.next_new_table(name).is_some() && !self.sources.contains_key(name) {
             self.describe(name);
         }
     }

@@ -81,7 +81,7 @@ pub(crate) fn list<'n>(
         TargetReport { table, target, mode, outcome: Outcome { stage, ..Outcome::default() } }
     };
     let mut all = Vec::new();
-    for (name, source) in dispatcher.topology().sources() {
+    for (name, source) in dispatcher.topology().sources().filter(|(name, _)| !dispatcher.topology().is_shadow(name)) {
         for (no, destination) in dispatcher.topology().targets_of(source) {
             let refusal = dispatcher.target_by_number(no).map_or_else(
                 || (!dispatcher.topology().is_retried_soon(no)).then_some(QUARANTINED),

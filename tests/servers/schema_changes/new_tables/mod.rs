@@ -1,6 +1,7 @@
 //! Tables that the binlog creates or renames need no snapshot.
 
 mod created;
+mod migrated;
 mod renamed;
 
 use millstream_tests::rig::{Rig, report};

@@ -232,7 +232,7 @@ impl Sql<'_> {
         self.copy_into(rows, (rows.database, to), columns).await
     }
 
-    /// The same, for a table in any database.
+    /// The same, for a table in any database. `columns` may give the copies another sequence number.
     pub async fn copy_into(
         self,
         rows: RowSet<'_>,
@@ -243,13 +243,14 @@ impl Sql<'_> {
         let sequence = rows.sequence();
         let keeps_names = columns.iter().all(|(name, value)| !matches!(value, Copied::Column(from) if from != name));
         let copies = RowSet { database, table: to, condition: None, range: rows.range.filter(|_| keeps_names), ..rows };
+        let keeps_sequence = columns.iter().all(|(name, _)| *name != SEQUENCE_COL);
         let value = |(column, value): &(&str, Copied<'_>)| match value {
             Copied::Column(from) => quote_name(from),
             Copied::OrElse(text) => format!("COALESCE({}, {})", quote_name(column), literal(text)),
             Copied::Text(text) => literal(text),
             Copied::Computed(sql) => (*sql).to_owned(),
         };
-        let hidden = (rows.mode.holds_current_rows()).then_some(sequence);
+        let hidden = (rows.mode.holds_current_rows() && keeps_sequence).then_some(sequence);
         let names =
             Vec::from_iter(columns.iter().map(|(column, _)| quote_name(column)).chain(hidden.clone())).join(", ");
         let values = Vec::from_iter(columns.iter().map(value).chain(hidden)).join(", ");

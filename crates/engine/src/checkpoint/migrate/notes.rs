@@ -7,7 +7,7 @@ use serde_json::{Map, Value, json};
 
 use super::old::{Name, Values, name_in};
 use crate::checkpoint::StoreError;
-use crate::schema::migration::belongs_to;
+use crate::config::helper_names::belongs_to;
 
 type Object = Map<String, Value>;
 

@@ -3,8 +3,9 @@
 use std::collections::BTreeSet;
 
 use super::TableNotes;
+use crate::config::helper_names::belongs_to;
 use crate::name::QualifiedName;
-use crate::schema::migration::{Migrations, belongs_to};
+use crate::schema::migration::Migrations;
 use crate::schema::shape::DELETED_AT;
 use crate::schema::withheld::generated;
 use crate::text::advice::argument;

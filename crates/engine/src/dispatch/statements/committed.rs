@@ -28,7 +28,7 @@ impl Dispatcher {
     pub(crate) fn is_ready_for_statement(&self) -> bool {
         self.statement_changes().iter().all(|changed| {
             self.table_index(&changed.name).is_none() || self.is_ready(&changed.name) && !self.awaits_swap(changed)
-        })
+        }) && !self.awaits_shadow(self.statement_changes())
     }
 
     /// Whether a table is renamed before the new table of its rebuild, which has all its rows, is swapped in.

@@ -2,10 +2,10 @@
 
 use super::renamed;
 use crate::checkpoint::parking::Departed;
+use crate::config::helper_names::{Role, belongs_to};
 use crate::dispatch::Dispatcher;
 use crate::name::QualifiedName;
 use crate::schema::ddl::{Statement, TableName};
-use crate::schema::migration::{Role, belongs_to};
 use crate::topology::TableEvent;
 
 impl Dispatcher {

@@ -42,6 +42,7 @@ impl Dispatcher {
                         gone,
                         renamed: None,
                         is_swapped: false,
+                        shadow: None,
                         follow: follow.clone(),
                         what: String::new(),
                         statement: text.to_owned(),

@@ -15,8 +15,8 @@ use crate::planner::originals::Originals;
 use crate::planner::protection::{inherited_protection, mark_as_known};
 use crate::schema::ddl::{AlterTable, Statement};
 
+use crate::config::helper_names::original_of;
 use crate::schema::lineage::{Ancestry, Lineage};
-use crate::schema::migration::{Role, belongs_to};
 use crate::schema::withheld::FilteredTable;
 use crate::topology::{CaptureState, Topology};
 
@@ -181,8 +181,7 @@ impl Change<'_> {
 
 /// The table of which an online schema change tool makes this copy. pt-online-schema-change does not use `LIKE`.
 fn migrated_by(copy: &QualifiedName) -> Option<QualifiedName> {
-    let (table, role) = belongs_to(&copy.table)?;
-    (role == Role::Copy).then(|| QualifiedName::new(&copy.database, table))
+    original_of(&copy.table).map(|table| QualifiedName::new(&copy.database, table))
 }
 
 fn column_names(schema: &TableSchema) -> Vec<String> {

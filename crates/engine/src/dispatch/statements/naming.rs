@@ -1,6 +1,7 @@
 //! Tells the topology which tables a statement creates, alters, renames or drops, so that it can track the new ones.
 
 use super::renamed;
+use super::shadows::cut_over;
 use crate::checkpoint::StoredTable;
 use crate::checkpoint::new_table::{Definition, FirstDefinition};
 use crate::dispatch::Dispatcher;
@@ -8,18 +9,9 @@ use crate::name::QualifiedName;
 use crate::schema::ddl::{
     Classified, Context, Effect, LoggedStatement, SkipRule, Statement, TableName, create, has_keyword,
 };
-use crate::schema::migration::{Role, belongs_to};
 use crate::topology::{NameChange, NamingStatement, TableEvent};
 
 type Changes = Vec<(QualifiedName, NameChange)>;
-
-/// The table that the swap of an online migration alters.
-fn migrated(statement: &Statement) -> Option<&TableName> {
-    let Statement::Rename(pairs) = statement else { return None };
-    let [(table, aside), (copy, to)] = pairs.as_slice() else { return None };
-    let is_swap = belongs_to(&copy.table) == Some((&to.table, Role::Copy)) && belongs_to(&aside.table).is_some();
-    (is_swap && table.table == to.table).then_some(table)
-}
 
 impl Dispatcher {
     /// The changes of a statement on the main cursor. They must be computed before the lineage reflects it.
@@ -32,8 +24,11 @@ impl Dispatcher {
         };
 
         let mut changes = match statement {
-            _ if migrated(statement).is_some() => {
-                Vec::from_iter(migrated(statement).map(|table| (name(table), NameChange::Altered(None))))
+            _ if cut_over(statement).is_some() => {
+                let changes = |(table, shadow)| {
+                    [(name(shadow), NameChange::Left(Some(name(table)))), (name(table), NameChange::Altered(None))]
+                };
+                cut_over(statement).into_iter().flat_map(changes).collect()
             }
             _ if !statement.renames().is_empty() => self.renames(statement, c.database),
             Statement::Create { table, like, replace, if_missing } => {
@@ -67,7 +62,7 @@ impl Dispatcher {
 
         changes.retain(|(name, change)| match change {
             NameChange::Created { .. } | NameChange::RenamedFrom { .. } | NameChange::Left(_) => {
-                self.wants(&name.database, &name.table)
+                self.wants(&name.database, &name.table) || self.topology.is_shadow(name)
             }
             NameChange::Filled if matches!(statement, Statement::Create { .. }) => {
                 self.wants(&name.database, &name.table)

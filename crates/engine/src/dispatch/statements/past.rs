@@ -6,11 +6,12 @@ use std::collections::BTreeMap;
 use millstream_binlog::Position;
 
 use crate::checkpoint::TableNotes;
+use crate::config::helper_names::{Role, belongs_to};
 use crate::delivery::SourceOffset;
 use crate::dispatch::Dispatcher;
 use crate::name::QualifiedName;
 use crate::schema::ddl::Statement;
-use crate::schema::migration::{Migrations, Role, belongs_to};
+use crate::schema::migration::Migrations;
 use crate::sink::index::TableIndex;
 
 #[derive(Default)]
@@ -108,7 +109,8 @@ impl Dispatcher {
 
     /// Whether a matching table is a helper table of a captured table's online migration. Logs this once.
     pub(crate) fn leaves_to_migration(&mut self, database: &str, table: &str) -> bool {
-        let belongs = self.wanted.wants(database, table) && !self.wants(database, table);
+        let is_shadow = self.topology.is_shadow(&QualifiedName::new(database, table));
+        let belongs = self.wanted.wants(database, table) && !self.wants(database, table) && !is_shadow;
         let past = &mut self.cursor.statements;
         if belongs && past.migrations.left_out.insert(QualifiedName::new(database, table)) {
             past.unsaved = true;

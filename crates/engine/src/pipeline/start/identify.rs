@@ -12,6 +12,7 @@ use millstream_binlog::Position;
 use millstream_wire::{ConnectOptions, Connection};
 
 use crate::checkpoint::RebuildWhen;
+use crate::checkpoint::new_table::restore_shadows;
 use crate::checkpoint::remote::Lease;
 use crate::checkpoint::{DoubtCause, DoubtedTables, DynStore, MetadataKey, StoredState};
 use crate::config::{self, Config};
@@ -51,6 +52,9 @@ pub(crate) async fn identify(config: &Config, store: &mut DynStore<'_>, hosts: &
     let stored = store.read()?;
     let has_run = stored.as_ref().is_some_and(|state| state.source.is_some());
     store.defaults()?.restore_tls(config);
+    if let Some(state) = &stored {
+        restore_shadows(config, state, &store.pending_changes()?);
+    }
     hosts.errant = store.metadata(MetadataKey::ErrantGtids)?.unwrap_or_default();
     let (mut control, connect) = hosts.connect_to_newest(!has_run && config.has_start_offset()).await?;
     reader::session_setup(&mut control, ChunkReadMode::ExecutedSet).await.map_err(unread)?;

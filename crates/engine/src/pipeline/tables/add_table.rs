@@ -442,7 +442,18 @@ impl TablePreparer {
 
     async fn annotations(&self, tables: &[QualifiedName], with_sizes: bool) -> Result<Annotations, PrepareError> {
         let mut connection = self.connection().await?;
-        let annotations = annotations::read(&mut connection, tables, with_sizes).await?;
+        let mut annotations = annotations::read(&mut connection, tables, with_sizes).await?;
+        for name in tables.iter().filter(|_| with_sizes) {
+            // A shadow table will be as large as its original.
+            let Some(original) = self.config.routes.shadows.original(&name.database, &name.table) else { continue };
+            let original = [QualifiedName::new(&name.database, original)];
+            let Some((_, size)) = annotations::read(&mut connection, &original, with_sizes).await?.pop_first() else {
+                continue;
+            };
+            let own = annotations.entry(name.clone()).or_default();
+            own.bytes = size.bytes;
+            own.rows = size.rows;
+        }
         connection.close().await;
         Ok(annotations)
     }

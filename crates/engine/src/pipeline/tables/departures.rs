@@ -7,6 +7,7 @@ use millstream_doris_sink::{DorisClient, Label, Mode, SinkError, TxnStatus};
 
 use crate::checkpoint::{DetachedTable, DynStore, Removal, RemovalCause, TableNotes, Trigger};
 use crate::clock::unix_seconds;
+use crate::config::shadows::is_work_table;
 use crate::config::{Config, Drops, NameCase, Sink};
 use crate::delivery::TargetNo;
 use crate::error::{RunError, chain};
@@ -17,7 +18,7 @@ use crate::schema::shape::{DELETED_AT, deletion_mark};
 use crate::sink::doris::claims::{History, obstacles};
 use crate::sink::doris::copy::{ROWS_PER_COPY, columns, set_aside};
 use crate::sink::doris::dropped::{DroppedRows, obstacle};
-use crate::sink::doris::empty::{drop_older_scratch, empty, give_dated_name, sweep};
+use crate::sink::doris::empty::{discard, drop_older_scratch, empty, give_dated_name, sweep};
 use crate::sink::mapping::shaper::now;
 use crate::sink::removal::{Archive, Reason, grant};
 use crate::topology::names::{dated_name, scratch_tag, tagged_name};
@@ -94,7 +95,8 @@ impl Departure {
             heir.filter(|new| (keeps_all || keeps_any) && !topology.source(new).is_ok_and(SourceTable::is_captured));
 
         let settings = config.expression_settings(&QualifiedName::new(&source.database, &source.table), case);
-        let targets = topology.upserts_of(source).into_iter().filter(|_| matches!(config.sink, Sink::Doris(_)));
+        let targets = topology.upserts_of(source).into_iter();
+        let targets = targets.filter(|(_, table, _)| matches!(config.sink, Sink::Doris(_)) && !is_work_table(table));
         let is_reloaded = |table: &QualifiedName, shard: &Option<String>| shard.is_some() && moves_within(table);
         let policy = topology.schema_policy(source);
         let keeps_drops = notes.and_then(|it| it.drops(policy)).is_some_and(|drops| drops != Drops::Follow);
@@ -127,6 +129,7 @@ impl Departure {
             },
             copied: None,
             is_offered: false,
+            shadow: None,
         };
         Self { removals: targets.map(plan).collect(), empties }
     }
@@ -154,6 +157,7 @@ impl Departure {
             dated: dated_name(&sink.table, unix_seconds(), &mut fastrand::Rng::new()),
             copied: None,
             is_offered: false,
+            shadow: None,
             dropped_at: Some(sequence),
             delayed_until: table.notes.shard(sink).is_none().then(|| unix_seconds().saturating_add(successor_time())),
         };
@@ -214,6 +218,10 @@ pub(in crate::pipeline) async fn advance(
     let TablePreparer { config, client: Some(client), claims: Some(claims), .. } = preparer else { return Ok(None) };
     let table = &removal.table;
     let shard = removal.shard.as_deref();
+
+    if is_work_table(table) {
+        return discard(client, &table.database, &table.table).await.map(|()| None).map_err(|e| chain(&e));
+    }
 
     let slot = claims.claimant.slot(config, &removal.source, table);
     if let Some(pipeline) = claims.sharer(&slot).await.map_err(|e| chain(&e))?.filter(|_| shard.is_none()) {

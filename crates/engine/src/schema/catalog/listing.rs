@@ -76,10 +76,8 @@ pub(super) async fn list_named(
         let is_plain = |name: &str| name.bytes().all(|b| b.is_ascii_alphanumeric() || b"_-$".contains(&b));
         include.iter().map(part).all(is_plain).then(|| format!(" AND {}", among(column, include.iter().map(part))))
     };
-    let condition: String = [narrowed("TABLE_SCHEMA", Pattern::database), narrowed("TABLE_NAME", Pattern::table)]
-        .into_iter()
-        .flatten()
-        .collect();
+    let of_tables = narrowed("TABLE_NAME", Pattern::table).filter(|_| patterns.shadows().is_empty());
+    let condition: String = [narrowed("TABLE_SCHEMA", Pattern::database), of_tables].into_iter().flatten().collect();
     let listed = list(connection, &condition).await?;
     let is_found = |pattern: &Pattern| listed.iter().any(|l| pattern.matches(&l.database, &l.table, case));
     let has_case = include.iter().any(|pattern| pattern.to_string().contains(char::is_uppercase));

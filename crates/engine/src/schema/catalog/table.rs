@@ -4,12 +4,13 @@ use std::collections::HashSet;
 
 use millstream_binlog::{Column, ColumnType, TableSchema};
 
+use crate::config::helper_names::belongs_to;
 use crate::config::{Config, NameCase, TablePatterns};
 use crate::key::{Collations, KeyCodec, UnsupportedKey};
 use crate::name::QualifiedName;
 use crate::schema::default::ColumnDefault;
 use crate::schema::details::{Inputs, TableDetails};
-use crate::schema::{hidden, migration, storage};
+use crate::schema::{hidden, storage};
 
 /// The tables that are currently captured.
 #[derive(Clone, Debug)]
@@ -58,7 +59,7 @@ impl Catalog {
         let names = || self.tables.iter().map(|t| QualifiedName::of(&t.schema));
         let all: HashSet<_> = names().chain(self.left_out.iter().map(|(d, t, _)| QualifiedName::new(d, t))).collect();
         let helps = |QualifiedName { database, table }: &QualifiedName| {
-            migration::belongs_to(table).is_some_and(|(of, _)| all.contains(&QualifiedName::new(database, of)))
+            belongs_to(table).is_some_and(|(of, _)| all.contains(&QualifiedName::new(database, of)))
                 && !patterns.names(database, table, self.case)
         };
         names().filter(helps).collect()

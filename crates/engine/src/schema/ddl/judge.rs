@@ -5,6 +5,7 @@ use millstream_binlog::TableSchema;
 use millstream_binlog::internal::text::folded_name;
 
 use crate::config::NameCase;
+use crate::config::helper_names::{Role, belongs_to};
 use crate::name::QualifiedName;
 use crate::schema::ddl::alter::{AlterTable, Clause};
 use crate::schema::ddl::column::{Definition, Place};
@@ -21,7 +22,7 @@ use crate::schema::ddl::side_effects::{Rewrite, SideEffect};
 use crate::schema::ddl::token::{Token, Tokens};
 use crate::schema::ddl::{SkipRule, TableName, bodies};
 use crate::schema::default::ColumnDefault;
-use crate::schema::migration::{Migrations, Role, belongs_to};
+use crate::schema::migration::Migrations;
 use crate::schema::versioned;
 
 /// The currently captured tables.

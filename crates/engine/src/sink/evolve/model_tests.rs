@@ -194,6 +194,7 @@ impl Run {
                 has_watermarks: false,
                 rebuilding,
                 has_feed: false,
+                shadow: None,
             },
             notes,
         )

@@ -10,6 +10,7 @@ use millstream_doris_sink::Mode;
 use self::leaving::Leaving;
 use super::shaped;
 use crate::checkpoint::Marker;
+use crate::checkpoint::new_table::FormerTarget;
 use crate::checkpoint::{DoubtCause, Step, TableNotes};
 use crate::config::{Reread, SchemaPolicy};
 use crate::delivery::TargetState;
@@ -51,6 +52,8 @@ pub(crate) struct TargetBefore<'a> {
     pub(crate) rebuilding: bool,
     /// Whether a feed applies the statement to the old table of that rebuild.
     pub(crate) has_feed: bool,
+    /// The work table that has its rows after the statement.
+    pub(crate) shadow: Option<&'a FormerTarget>,
 }
 
 /// Whether a target's rows are read again.
@@ -96,7 +99,7 @@ impl Plan {
 
     /// The target's state after this plan is stored.
     pub(crate) fn state(&self, mode: Mode, now: TargetState) -> TargetState {
-        if self.read == Read::No {
+        if self.read == Read::No || self.steps.iter().any(Step::is_fill) {
             return now;
         }
         TargetState { done: Vec::new(), may_hold_more: self.read == Read::Refill && mode.has_unique_key(), ..now }
@@ -117,6 +120,10 @@ impl Change<'_> {
             let kept = notes.target_mut(target.name).kept.of_mut(target.mode);
             columns = columns.for_shard(table, kept);
             kept.retain(|name| !table.columns.iter().any(|column| column.name.eq_ignore_ascii_case(name)));
+        }
+
+        if let Some(shadow) = target.shadow.filter(|_| !target.has_watermarks && !target.rebuilding) {
+            return Ok(self.fill(target, shadow, &columns, notes));
         }
 
         let upsert = target.mode.holds_current_rows();
@@ -190,6 +197,21 @@ impl Change<'_> {
             }
         };
         Ok(Plan { why, is_derived, needs_sweep: needs_sweep && read == Read::Refill, ..plan })
+    }
+
+    /// Plans a rebuild that takes its rows from the `shadow` table of an online migration.
+    fn fill(
+        &self,
+        target: &TargetBefore<'_>,
+        shadow: &FormerTarget,
+        columns: &ColumnChanges,
+        notes: &mut TableNotes,
+    ) -> Plan {
+        let renumbered = (!notes.keeps_no_rows(target.mode)).then_some(self.marker.sequence);
+        self.note(target, columns, Read::Rebuild, notes);
+
+        let steps = vec![Step::Create, Step::Fill { from: shadow.clone(), is_renamed: false, renumbered }];
+        Plan { done: "gets the rows of the migration's shadow table", ..Plan::new(steps, Read::Rebuild) }
     }
 
     /// Why an upsert target cannot rely on what is derived from the statement.

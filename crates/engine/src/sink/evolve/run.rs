@@ -215,7 +215,9 @@ impl StepJob {
             Step::Layout => self.compare_layout().await?,
             Step::Mark(marker) => self.mark_truncation(marker.sequence).await?,
             Step::Move { marker, condition } => Box::pin(self.move_rows(marker, condition.as_ref())).await?,
-            Step::Fill { from, is_renamed } => return Box::pin(self.fill(from, *is_renamed)).await,
+            Step::Fill { from, is_renamed, renumbered } => {
+                return Box::pin(self.fill(from, *is_renamed, *renumbered)).await;
+            }
             Step::Retire(table) => Box::pin(self.retire(table)).await?,
             Step::Save(columns) | Step::SaveRest(columns) => Box::pin(self.save_columns(columns)).await?,
         }))

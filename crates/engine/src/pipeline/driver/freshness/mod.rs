@@ -20,6 +20,7 @@ use tokio::time::Instant;
 use super::parking::catch_up::CatchUp;
 use crate::checkpoint::{DynStore, MetadataKey, RemovalCause};
 use crate::config::fallback::is_fallback;
+use crate::config::shadows::is_work_table;
 use crate::delivery::TargetNo;
 use crate::dispatch::Dispatcher;
 use crate::error::RunError;
@@ -197,7 +198,7 @@ impl<'d> Tracking<'d> {
         let topology = dispatcher.topology();
         let mut before = core::mem::take(&mut tracker.targets);
 
-        for (name, source) in topology.sources() {
+        for (name, source) in topology.sources().filter(|(name, _)| !topology.is_shadow(name)) {
             let captured = topology.targets_of(source).map(|(no, to)| {
                 (
                     Some(no),
@@ -225,7 +226,7 @@ impl<'d> Tracking<'d> {
                 tracker.targets.insert(key, progress);
             }
         }
-        for (_, removal) in topology.removals() {
+        for (_, removal) in topology.removals().filter(|(_, removal)| !is_work_table(&removal.table)) {
             let is_incomplete = removal.cause != RemovalCause::Dropped;
             let hold = Some(Hold { why: BEING_REMOVED, is_incomplete, is_frozen: true, activity: Activity::Streaming });
             let key = (removal.table.clone(), removal.source.clone());

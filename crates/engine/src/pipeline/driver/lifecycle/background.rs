@@ -195,8 +195,10 @@ impl Background {
 
         // A copy of the table that began earlier would bring the rows back.
         let is_next = |id| {
-            first.get(&id).is_some_and(|Removal { table, .. }| {
-                !topology.is_being_copied(table, &|no| self.steps.is_running(no)) && !topology.is_being_taken(table)
+            first.get(&id).is_some_and(|removal @ Removal { table, .. }| {
+                !topology.is_being_copied(table, &|no| self.steps.is_running(no))
+                    && !topology.is_being_taken(table)
+                    && !topology.is_kept_for_original(removal)
             })
         };
 

@@ -85,7 +85,10 @@ impl Core<'_> {
 
         let is_followed =
             seen.name.as_ref().is_some_and(|new| self.dispatcher.topology().next_new_table(new).is_some());
-        let done = if !gone {
+        let is_shadow = self.dispatcher.topology().is_shadow(name);
+        let done = if is_shadow {
+            "the shadow table of an online migration is no longer replicated"
+        } else if !gone {
             "another table now has this name: its targets get the rows of that table"
         } else if is_followed {
             "table renamed in the source: replication continues under the new name"
@@ -98,7 +101,7 @@ impl Core<'_> {
             "table dropped or renamed in the source: replication stopped. Its targets are kept, until the table \
              returns"
         };
-        if gone && is_followed {
+        if is_shadow || gone && is_followed {
             tracing::info!(table = %name, statement, "{done}");
         } else {
             tracing::warn!(table = %name, statement, "{done}");

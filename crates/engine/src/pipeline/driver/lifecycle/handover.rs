@@ -6,10 +6,28 @@ use crate::checkpoint::new_table::{FormerTable, FormerTarget};
 use crate::dispatch::{ChangedTable, PendingStatement};
 use crate::error::RunError;
 use crate::key::KeyRange;
+use crate::planner::TableSpec;
 use crate::planner::new_table::form_of;
+use crate::sink::batch::attached_target::AttachedTarget;
 use crate::topology::TableEvent;
 
 impl Core<'_> {
+    /// The work table that has a target's rows after a cut-over, as they are made for the new definition `table`.
+    pub(super) fn shadow_rows(
+        &self,
+        changed: &ChangedTable,
+        target: &AttachedTarget,
+        table: &TableSpec,
+    ) -> Option<&FormerTarget> {
+        let (_, cut_over) = changed.shadow.as_deref()?;
+        let topology = self.dispatcher.topology();
+        let sink = &topology.destination(target.no).ok().filter(|it| !it.is_changing())?.name;
+        let form = form_of(&self.preparer.config, table, sink, target.mode).ok()?;
+
+        let is_live = self.dispatcher.merge().is_live(target.group) && !table.needs_full_scan();
+        topology.shadow_rows(sink, cut_over).filter(|it| is_live && (it.mode, it.form) == (target.mode, form))
+    }
+
     /// Everything before the statement must be committed.
     pub(super) fn hand_over(&mut self, changed: &ChangedTable, held: &PendingStatement) -> Result<(), RunError> {
         let name = &changed.name;

@@ -10,6 +10,7 @@ use millstream_binlog::ColumnType;
 use super::Core;
 use crate::checkpoint::Marker;
 use crate::checkpoint::MetadataKey;
+use crate::checkpoint::new_table::FormerTarget;
 use crate::checkpoint::{DoubtCause, FaultCause, LogPlace, StoredTable, TableNotes};
 use crate::checkpoint::{Step, Sweep};
 use crate::config::Reread;
@@ -46,6 +47,14 @@ struct Evolved {
     notes: TableNotes,
     /// Each target's plan for applying the statement, or the reason why it needs manual action.
     plans: Vec<(TargetNo, Result<Plan, String>)>,
+}
+
+/// What is known of a target's rows at a statement.
+#[derive(Clone, Copy)]
+struct Standing<'a> {
+    /// Whether it may have got rows after its last truncate marker.
+    has_rows: bool,
+    shadow: Option<&'a FormerTarget>,
 }
 
 impl Core<'_> {
@@ -344,7 +353,8 @@ impl Core<'_> {
         for index in self.dispatcher.target_indexes(index) {
             let Some(target) = self.dispatcher.target(index) else { continue };
             let has_rows = self.may_have_current_rows(target, &notes);
-            let mut plan = plan_target(&self.dispatcher, &self.preparer, &change, target, has_rows, &table, &mut notes);
+            let standing = Standing { has_rows, shadow: self.shadow_rows(changed, target, &table) };
+            let mut plan = plan_target(&self.dispatcher, &self.preparer, &change, target, standing, &table, &mut notes);
             if let Ok(Plan { done, read: Read::No, .. }) = &mut plan
                 && target.shard().is_some()
                 && notes.aliases().count() > aliases
@@ -537,7 +547,7 @@ fn plan_target(
     preparer: &TablePreparer,
     change: &Change<'_>,
     target: &AttachedTarget,
-    has_rows: bool,
+    Standing { has_rows, shadow }: Standing<'_>,
     table: &TableSpec,
     notes: &mut TableNotes,
 ) -> Result<Plan, String> {
@@ -572,6 +582,7 @@ fn plan_target(
         has_watermarks: merge.has_watermarks(target.group),
         rebuilding: target.table != target.visible,
         has_feed: dispatcher.topology().destination(target.no).is_ok_and(|it| it.feed().is_some()),
+        shadow,
     };
     let mut plan = change.plan(&standing, notes)?;
 

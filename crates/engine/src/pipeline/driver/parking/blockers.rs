@@ -109,8 +109,9 @@ impl Blocking {
         let is_blocked = (largest_table.is_some() || !main.is_empty()) && helps();
 
         let [main_budget, past_budget] = &mut self.budgets;
-        let main_is_overdue = main_budget.is_exceeded(is_blocked, now);
-        let past_is_overdue = past_budget.is_exceeded(!past.is_empty(), now);
+        let is_in_vain = |cursor| run.dispatcher.statement_awaits_shadow(cursor);
+        let main_is_overdue = main_budget.is_exceeded(is_blocked, now) || is_in_vain(CursorId::Main);
+        let past_is_overdue = past_budget.is_exceeded(!past.is_empty(), now) || is_in_vain(CursorId::CatchUp);
 
         if main_is_overdue && !main.is_empty() {
             run.park(&main, Some(cause))?;
@@ -214,6 +215,7 @@ fn statement_blockers(run: &Core<'_>, ending: bool, cursor: CursorId) -> BTreeSe
     let dispatcher = &run.dispatcher;
     let is_ready = |table: &TableIndex| {
         dispatcher.is_committed(*table)
+            && !dispatcher.statement_awaits_shadow(cursor)
             && dispatcher.qualified_name(*table).is_ok_and(|name| dispatcher.is_ready(&name))
     };
 

@@ -203,8 +203,11 @@ impl CatchUp {
         let waiting = dispatcher.parked().filter(|(_, role)| *role == Role::Waiting).map(|(table, _)| table);
         waiting
             .filter(move |table| {
-                let is_ready =
-                    |name| dispatcher.is_ready(&name) && self.discards.get(&name).is_none_or(|(_, due)| now >= *due);
+                let is_ready = |name| {
+                    dispatcher.is_ready(&name)
+                        && !dispatcher.topology().has_unadded_shadow(&name)
+                        && self.discards.get(&name).is_none_or(|(_, due)| now >= *due)
+                };
                 dispatcher.qualified_name(*table).is_ok_and(is_ready)
                     && !dispatcher.awaits_checkpoint(*table)
                     && !dispatcher

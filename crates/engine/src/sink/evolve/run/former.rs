@@ -1,6 +1,6 @@
 //! Executes the steps by which a renamed table gets the rows that Doris has under its former name.
 
-use millstream_doris_sink::internal::{ExistingTable, RowSet};
+use millstream_doris_sink::internal::{Copied, ExistingTable, RowSet, SEQUENCE_COL};
 use millstream_doris_sink::{SinkError, TxnStatus};
 
 use super::StepJob;
@@ -9,6 +9,7 @@ use crate::checkpoint::new_table::FormerTarget;
 use crate::clock::unix_seconds;
 use crate::name::QualifiedName;
 use crate::schema::hidden::has_column_name;
+use crate::schema::shape::DELETED_AT;
 use crate::sink::doris::copy::{ROWS_PER_COPY, columns};
 use crate::sink::doris::dropped::obstacle;
 use crate::sink::doris::empty::{OldTable, drop_older_scratch, give_dated_name, replace};
@@ -19,7 +20,12 @@ use crate::topology::names::{dropped_name, scratch_tag, tagged_name};
 
 impl StepJob {
     /// Returns `None` while the last load of the former target is not visible.
-    pub(super) async fn fill(&self, from: &FormerTarget, is_renamed: bool) -> Result<Option<Outcome>, SinkError> {
+    pub(super) async fn fill(
+        &self,
+        from: &FormerTarget,
+        is_renamed: bool,
+        renumbered: Option<i64>,
+    ) -> Result<Option<Outcome>, SinkError> {
         let QualifiedName { database, table } = &from.sink;
         if let Some(label) = from.last_load.as_ref().and_then(|label| label.parse().ok())
             && self.client.label_status(database, label).await? == TxnStatus::Committed
@@ -34,8 +40,8 @@ impl StepJob {
         let Some(former) = self.client.catalog().describe_table(database, table).await? else {
             return self.confirm_taken(from, is_renamed).await.map(Some);
         };
-        if self.change.proof.is_none() && !self.may_take_table(from, is_renamed).await? {
-            return self.copy_former(from, &former, is_renamed).await.map(Some);
+        if renumbered.is_some() || self.change.proof.is_none() && !self.may_take_table(from, is_renamed).await? {
+            return self.copy_former(from, &former, is_renamed, renumbered).await.map(Some);
         }
         if self.change.proof.is_none() {
             let new = self.last_partition_id(table).await?;
@@ -83,6 +89,7 @@ impl StepJob {
         from: &FormerTarget,
         former: &ExistingTable,
         is_renamed: bool,
+        renumbered: Option<i64>,
     ) -> Result<Outcome, SinkError> {
         let own = Vec::from_iter(self.columns_of(&self.plan.table).await?.into_iter().map(|column| column.name));
         let kept = self.kept();
@@ -100,9 +107,15 @@ impl StepJob {
             return Ok(Outcome::NeedsRefill);
         }
 
+        let is_live = format!("{DELETED_AT} IS NULL");
+        let has_marks = renumbered.is_some() && former.columns.iter().any(|column| column.name == DELETED_AT);
         let rows = RowSet::new(from.sink.parts(), from.mode, None);
+        let rows = if has_marks { rows.matching(&is_live) } else { rows };
+
+        let number = renumbered.map(|number| number.to_string());
         let shared = Vec::from_iter(former.columns.iter().filter(|it| has_column_name(&it.name, &own)).cloned());
-        let values = columns(&shared, None);
+        let mut values = columns(&shared, None);
+        values.extend(number.as_deref().map(|number| (SEQUENCE_COL, Copied::Computed(number))));
         let into = (&*self.plan.database, &*self.plan.table);
         let sql = self.client.sql();
 
