@@ -270,7 +270,7 @@ fn scan_ahead_of_the_stream_loads_no_rows_of_a_later_table() {
         run.script.release_stream();
         run.finish_within(PATIENCE).unwrap().unwrap();
         rig.run_well();
-        assert_eq!(rig.query("SELECT n FROM log_ahead.bag"), ["2"], "{replacement}");
+        assert_eq!(rig.query("SELECT n FROM log_ahead.bag WHERE _ms_op <> 't'"), ["2"], "{replacement}");
     }
 }
 

@@ -85,7 +85,7 @@ fn set_lifts_the_throttle_and_wait_needs_no_timeout_for_complete_data() {
     rig.until("complete data", || rig.control(&["wait", "--timeout", "0s"]).exit.success());
     rig.expect("set throttle=on", 0, "as configured");
     rig.expect("set rows_per_second=1", 0, "");
-    rig.source_sql("CREATE TABLE u (id INT PRIMARY KEY) SELECT seq AS id FROM seq_1_to_9999");
+    rig.create_for_snapshot("u", "CREATE TABLE u (id INT PRIMARY KEY) SELECT seq AS id FROM seq_1_to_9999");
     rig.until("the throttle again", || rig.status()["throttled"].is_string());
     rig.expect("run --until 2026-12-01T00:00:00Z", 2, "millstream wait --until TIME");
 }

@@ -13,7 +13,7 @@ fn a_name_with_a_line_break_and_escape_codes_stays_on_its_line() {
     let mut outputs = vec![rig.command(&["check"]), rig.run()];
     rig.source_sql(&format!("DROP TABLE {name}"));
     rig.run_well();
-    rig.source_sql(&format!("CREATE TABLE {name} (v INT)"));
+    rig.create_for_snapshot(name, &format!("CREATE TABLE {name} (v INT)"));
     let resync = ["resync", name.trim_matches('`')];
     outputs
         .extend([&["run", "--until", "current"][..], &["check"], &["status"], &resync].map(|args| rig.command(args)));

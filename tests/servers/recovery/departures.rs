@@ -3,7 +3,6 @@
 use millstream_tests::rig::Rig;
 
 use super::parking::{alter_twice, assert_b_continues, end_jobs};
-use super::restores::close_gap;
 use super::two_tables::{REJECTED, Recovery as _, on_mariadb};
 
 fn with_shard() -> Option<Rig> {
@@ -190,7 +189,7 @@ fn unread_changes_of_marked_rows_must_be_accepted() {
 }
 
 #[test]
-fn replaced_parked_table_keeps_its_rows_and_reports_the_gap_of_its_history() {
+fn replaced_parked_table_keeps_its_rows_and_continues_its_history() {
     let Some(mut rig) = on_mariadb() else { return };
     rig.top = "schema.reloads = 'keep'".to_owned();
     rig.go_live();
@@ -199,7 +198,8 @@ fn replaced_parked_table_keeps_its_rows_and_reports_the_gap_of_its_history() {
     rig.create_tables(&["a"]);
     assert_b_continues(&rig);
     end_jobs(&rig);
-    close_gap(&rig, "a", "lacks the single changes");
+    rig.catch_up(&[]);
+    assert!(rig.history("a").ends_with(" t c1 c2"), "{}", rig.history("a"));
     let dated = rig.old_tables(&rig.up, "a");
     assert_eq!(Vec::from_iter(dated.iter().map(|table| rig.row_count(&rig.up, table))), [4]);
 }
@@ -223,7 +223,7 @@ fn partition_that_is_dropped_behind_a_rejected_load_is_kept() {
 #[test]
 fn new_mask_finds_the_rows_of_earlier_names() {
     let Some(mut rig) = with_shard() else { return };
-    rig.source_sql("RENAME TABLE t_1 TO t_2; DROP TABLE t_2; RENAME TABLE a TO c");
+    rig.source_sql("RENAME TABLE t_1 TO t_2; DROP TABLE t_2; ALTER TABLE a RENAME TO c, ADD z INT");
     rig.catch_up(&[]);
     rig.shard_settings = "columns.v = 'mask(v, 0, 0)'".into();
     rig.tail = "[[table]]\nmatch = '$db.c'\ncolumns.v = 'mask(v, 0, 0)'".to_owned();

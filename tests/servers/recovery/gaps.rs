@@ -233,7 +233,7 @@ fn rebuild_ends_although_doris_rejects_the_loads_of_the_old_table() {
 }
 
 #[test]
-fn marked_rows_that_a_swapped_parked_table_has_missed_are_a_gap() {
+fn a_swapped_parked_table_misses_no_marked_row() {
     let Some(mut rig) = on_mariadb() else { return };
     rig.appends = false;
     rig.tail = "[[table]]\nmatch = '*.a'\nkeep_deleted = 'true'".to_owned();
@@ -245,7 +245,9 @@ fn marked_rows_that_a_swapped_parked_table_has_missed_are_a_gap() {
     assert_b_continues(&rig);
 
     end_jobs(&rig);
-    close_gap(&rig, "a", "lacks the single changes");
+    rig.catch_up(&[]);
+    // Each of the three writes has inserted and deleted a row with a negative key.
+    assert_eq!(rig.query("SELECT id FROM up_$db.a WHERE id < 0 AND _ms_deleted_at IS NOT NULL").len(), 3);
 }
 
 #[test]
@@ -255,8 +257,9 @@ fn a_plain_target_does_not_share_the_gap_of_one_with_marked_rows() {
     rig.tail = "[[route]]\nmatch = '*.a'\nto = 'up_$db.kept'\nkeep_deleted = 'true'".to_owned();
     rig.go_live();
     alter_twice(&rig, "a");
-    rig.source_sql("DROP TABLE a");
-    rig.create_tables(&["a"]);
+    // The binlog does not show the first rows of this table.
+    rig.source_sql("DROP TABLE a; SET binlog_format = STATEMENT; CREATE TABLE a (PRIMARY KEY (id)) SELECT * FROM b");
+    rig.write(&["a"]);
     assert_b_continues(&rig);
 
     end_jobs(&rig);

@@ -314,7 +314,7 @@ fn parked_shard_that_is_renamed_and_created_again_shows_no_row_twice() {
     rig.launch();
     assert_b_continues(&rig);
     end_jobs(&rig);
-    super::restores::close_gap(&rig, "shard_1", "lacks the single changes");
+    rig.catch_up(&[]);
     assert_eq!(
         rig.query("SELECT _ms_shard, id FROM up_$db.merged").join(", "),
         "shard_1 9, shard_2 1, shard_2 1000, shard_2 1001, shard_2 2"

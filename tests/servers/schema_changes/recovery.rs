@@ -39,7 +39,8 @@ fn quarantine_recovery_ends_equal_without_a_restart() {
             "DELETE FROM t WHERE id IN (1, 9); ALTER TABLE t RENAME COLUMN v TO w, RENAME COLUMN w TO v, ADD z ENUM('paid', 'gone');
              UPDATE t SET v = 7, z = 'gone'",
         );
-        rig.source_sql(&format!("GRANT LOCK TABLES ON rc_equal.* TO repl@'%'; CREATE TABLE bag (i INT); {rows}"));
+        rig.source_sql("GRANT LOCK TABLES ON rc_equal.* TO repl@'%'");
+        rig.create_for_snapshot("bag", &format!("CREATE TABLE bag (i INT); {rows}"));
         rig.snapshot = "rows_per_second = 5".to_owned();
         let mut engine = rig.start();
         engine.logs("starting a full table scan");
@@ -65,7 +66,8 @@ fn a_new_table_that_may_not_be_locked_stops_no_other() {
     for mut rig in rigs("rc_lock", &plain(&["other"])) {
         rig.top = "[[table]]\nmatch = \"rc_lock.bag\"\nmode = \"append\"".to_owned();
         rig.run_well();
-        rig.source_sql("CREATE TABLE bag (i INT); INSERT INTO bag VALUES (1); DELETE FROM other WHERE id = 1");
+        rig.create_for_snapshot("bag", "CREATE TABLE bag (i INT); INSERT INTO bag VALUES (1)");
+        rig.source_sql("DELETE FROM other WHERE id = 1");
         let output = rig.run();
         assert!(output.exit.code == 1 && rig.differences("other").is_empty(), "{}", output.stderr);
         assert_says(&rig.status_text(), &["GRANT LOCK TABLES"]);

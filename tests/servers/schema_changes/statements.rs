@@ -18,6 +18,7 @@ const STEPS: &str = "gets the same column changes";
 const SAVES: &str = "gets the same column changes, and the dropped values go into a dated table";
 const REFILL: &str = "gets the new columns and is resynced";
 const COPY: &str = "gets the new types by a copy inside Doris";
+const COMPARED: &str = "is altered in place, and compared with the migration's shadow table";
 const REBUILD: &str = "is being rebuilt";
 
 /// The expected operations in the append target if the statement keeps all rows.
@@ -81,14 +82,14 @@ const FORTY: [Case; 40] = [
     Case { before: PARTS, moved: 1, ..case("CREATE TABLE $x LIKE $; ALTER TABLE $x REMOVE PARTITIONING; INSERT INTO $x SET id = 2; ALTER TABLE $ EXCHANGE PARTITION p1 WITH TABLE $x", "a = 1", "gives up the old rows of the partition, and is resynced") },
     Case { history: "r1 r12 c13 t c14", ..case("TRUNCATE TABLE `$`", "a = 1", "is emptied") },
     // Cases 31 to 40.
-    Case { history: "r1 r12 c13 t r14", ..case("DROP TABLE $; CREATE TABLE $ (id INT PRIMARY KEY, a INT)", "a = 1", SILENT) },
-    Case { history: "r1 r12 c13 t r7 r14", ..case("CREATE TABLE $_new LIKE $; INSERT INTO $_new SET id = 7; RENAME TABLE $ TO $_2023, $_new TO $", "a = 1", SILENT) },
+    Case { history: "r1 r12 c13 t c14", ..case("DROP TABLE $; CREATE TABLE $ (id INT PRIMARY KEY, a INT)", "a = 1", SILENT) },
+    Case { history: "r1 r12 c13 t c14 r7 r14", ..case("CREATE TABLE $_new LIKE $; INSERT INTO $_new SET id = 7; RENAME TABLE $ TO $_2023, $_new TO $", "a = 1", SILENT) },
     case("create /* gh-ost */ table _$_gho like $; alter /* gh-ost */ table _$_gho add z int default 7; alter /* gh-ost */ table _$_gho AUTO_INCREMENT=14;
-          INSERT INTO _$_gho SELECT *, 7 FROM $; rename /* gh-ost */ table `$` to `_$_del`, `_$_gho` to `$`", "z = 1", STEPS),
-    case("CREATE TABLE _$_new LIKE $; ALTER TABLE _$_new ADD z INT; INSERT INTO _$_new SELECT *, NULL FROM $; RENAME TABLE $ TO _$_old, _$_new TO $", "z = 1", STEPS),
-    Case { history: "r1 r12 c13 t r14", ..case("ALTER TABLE $ RENAME TO $_v2, ADD COLUMN v INT; CREATE TABLE $ LIKE $_v2", "v = 1", SILENT) },
+          INSERT INTO _$_gho SELECT *, 7 FROM $; rename /* gh-ost */ table `$` to `_$_del`, `_$_gho` to `$`", "z = 1", COMPARED),
+    case("CREATE TABLE _$_new LIKE $; ALTER TABLE _$_new ADD z INT; INSERT INTO _$_new SELECT *, NULL FROM $; RENAME TABLE $ TO _$_old, _$_new TO $", "z = 1", COMPARED),
+    Case { history: "r1 r12 c13 t c14", ..case("ALTER TABLE $ RENAME TO $_v2, ADD COLUMN v INT; CREATE TABLE $ LIKE $_v2", "v = 1", SILENT) },
     Case { on: |f| !matches!(f, Flavor::Mysql57 | Flavor::Mysql8019), ..case("CREATE TABLE $_v2 (PRIMARY KEY (id)) SELECT id, a FROM $", "a = 1", SILENT) },
-    Case { on: Flavor::is_mariadb, history: "r1 r12 c13 t r14", ..case("CREATE OR REPLACE TABLE $ (id INT PRIMARY KEY, x CHAR(36) DEFAULT uuid())", "x = 'x'", SILENT) },
+    Case { on: Flavor::is_mariadb, history: "r1 r12 c13 t c14", ..case("CREATE OR REPLACE TABLE $ (id INT PRIMARY KEY, x CHAR(36) DEFAULT uuid())", "x = 'x'", SILENT) },
     Case { on: Flavor::is_mariadb, ..case("ALTER TABLE IF EXISTS $ WAIT 5 ADD COLUMN IF NOT EXISTS b INT, ADD IF NOT EXISTS z INT, DROP COLUMN IF EXISTS c", "z = 1", STEPS) },
     case("/* app=billing */ ALTER /*M!100100 IGNORE */ TABLE $ ADD z INT /*!80023 INVISIBLE */ -- trailing\n", "z = 1", STEPS),
     // No spatial index: it needs a NOT NULL column, which servers refuse to add to a table that has rows.

@@ -7,8 +7,6 @@ use millstream_tests::engine::Home;
 use millstream_tests::rig::{PATIENCE, Rig, assert_says, plain, report, rigs};
 use millstream_tests::server;
 
-use crate::support::known_failure::known_failure;
-
 /// The delay of a source behind a proxy. It gives each restored table a least duration, however fast the machine is.
 const DISTANCE: Duration = Duration::from_millis(25);
 
@@ -50,32 +48,19 @@ fn a_restored_dump_ends_equal() {
     }
 }
 
-/// The statements may hold the stream for five seconds in all. Later tables are parked, which leaves a gap.
+/// The statements may hold the stream for five seconds in all. Later tables are parked.
 #[test]
 fn a_restored_dump_of_many_tables_needs_no_resync() {
     let names = Vec::from_iter((0..if is_long() { 50 } else { 12 }).map(|i| format!("t{i}")));
     let names = Vec::from_iter(names.iter().map(String::as_str));
     for mut rig in rigs(server::database(), &plain(&names)) {
         rig.add_source_proxy();
-        let log = restore_dump(&rig, &names);
+        restore_dump(&rig, &names);
         rig.source_proxy().pass().unwrap();
-        let gaps = rig.status()["gaps"].to_string();
-        let has_gap = |table: &str| gaps.contains(&rig.expand(&format!("log_$db.{table} (from")));
-        known_failure(names.iter().any(|table| has_gap(table)), "a dump of many tables leaves gaps in their histories");
-
-        // The damage is limited to the histories of parked tables, is reported, and ends with a resync.
-        assert!(!gaps.contains(&rig.up) && !has_gap("t0"), "{gaps}");
-        for table in names.iter().filter(|table| has_gap(table)) {
-            let parked = rig.expand(&format!("the others continue table=$db.{table} "));
-            assert!(log.contains(&parked), "{table}: {log}");
-            rig.expect(&format!("resync --rebuild $db.{table}"), 0, "");
-        }
-        rig.run_well();
 
         delete_first_rows(&rig, &names);
         for table in &names {
-            let expected = if has_gap(table) { "r1 r5 d1" } else { "r1 r2 t r1 r5 d1" };
-            assert_eq!(rig.history(table).replace('c', "r"), expected, "{table}");
+            assert_eq!(rig.history(table), "r1 r2 t c1 c5 d1", "{table}");
         }
     }
 }
@@ -104,10 +89,11 @@ fn an_interrupted_full_scan_keeps_the_history_of_the_table_before() {
         rig.snapshot = "chunk_rows = 10\nrows_per_second = 20".to_owned();
         let mut engine = rig.start();
         rig.wait_for_rows(&mut engine, &rig.log, "t", 1);
-        rig.source_sql(&format!(
-            "INSERT INTO t VALUES (2); DROP TABLE t; CREATE TABLE t (id INT) SELECT 3 AS id{}",
-            " UNION ALL SELECT 3".repeat(999)
-        ));
+        rig.source_sql("INSERT INTO t VALUES (2); DROP TABLE t");
+        rig.create_for_snapshot(
+            "t",
+            &format!("CREATE TABLE t (id INT) SELECT 3 AS id{}", " UNION ALL SELECT 3".repeat(999)),
+        );
         rig.wait_for_rows(&mut engine, &rig.log, "t", 3);
         engine.kill9().unwrap();
         rig.snapshot.clear();

@@ -373,7 +373,7 @@ fn a_history_becomes_a_mirror_on_request_and_other_tables_say_why_they_get_none(
         ["bag", "partial_ms_history"]
             .map(|table| (table, rig.query(&format!("SELECT _ms_op FROM up_$db.{table}")).concat())),
     );
-    assert_eq!(operations, [("bag", "drrrrr".to_owned()), ("partial_ms_history", "r".to_owned())].into());
+    assert_eq!(operations, [("bag", "drrrrr".to_owned()), ("partial_ms_history", "c".to_owned())].into());
     assert_says(&rig.status_text(), &["--rebuild mirror_switch.bag` makes it a mirror"]);
 
     rig.expect("resync --rebuild $db.bag", 0, "");
@@ -422,7 +422,7 @@ fn a_history_in_place_of_a_mirror_has_its_own_name_and_the_masks_of_its_route() 
     rig.source_sql("INSERT INTO later VALUES (3)");
     rig.catch_up(&[]);
     assert_eq!(rig.query("SELECT n FROM up_$db.later"), ["2", "3"]);
-    assert_eq!(rig.query("SELECT n, _ms_op FROM up_$db.later_ms_history"), ["1 r", "2 c"]);
+    assert_eq!(rig.query("SELECT n, _ms_op FROM up_$db.later_ms_history"), ["1 c", "2 c"]);
     assert!(!rig.status_text().contains("is stale"));
 }
 

@@ -83,9 +83,8 @@ fn a_history_that_the_user_asked_for_continues_when_its_table_is_replaced() {
 
     rig.source_sql("DROP TABLE asked, chosen; CREATE TABLE asked SELECT 2 AS id; CREATE TABLE chosen SELECT 2 AS id");
     rig.run_well();
-    assert_eq!(rig.query("SELECT id FROM up_$db.asked"), ["1", "2"]);
+    assert_eq!(rig.query("SELECT _ms_op, id FROM up_$db.asked"), ["c 2", "r 1", "t NULL"]);
     assert_eq!(rig.query("SELECT id FROM up_$db.chosen"), ["2"]);
-    assert_eq!(named(&rig), ["asked: warning"]);
 }
 
 #[test]

@@ -269,7 +269,11 @@ fn a_sweep_waits_for_a_rebuild_or_a_replacement_of_its_table() {
     let rig = after_snapshot(rig, "");
     for (statements, rows) in [
         ("SET sql_mode = ''; ALTER TABLE t MODIFY n VARCHAR(20)", 600),
-        ("CREATE TABLE u LIKE t; INSERT INTO u SELECT * FROM t WHERE id > 100; RENAME TABLE t TO old, u TO t", 500),
+        (
+            "CREATE DATABASE rebuilt_aside; CREATE TABLE rebuilt_aside.u LIKE t;
+             INSERT INTO rebuilt_aside.u SELECT * FROM t WHERE id > 100; RENAME TABLE t TO old, rebuilt_aside.u TO t",
+            500,
+        ),
     ] {
         rig.says("set rows_per_second=1", 0);
         let mut sweep = rig.spawn_client("verify --json rebuilt.t --rows-per-second 2");

@@ -104,6 +104,16 @@ impl Rig {
         self.source_sql(&format!("SET sql_mode = ''; {statements}"))
     }
 
+    /// Runs statements that create and fill `table` in a database that is not replicated, and then moves it to the test
+    /// database. It needs a snapshot there.
+    #[track_caller]
+    pub fn create_for_snapshot(&self, table: &str, statements: &str) {
+        let statements = statements.trim().trim_end_matches(';');
+        self.source_sql(&format!(
+            "CREATE DATABASE IF NOT EXISTS $db_elsewhere; USE $db_elsewhere; {statements}; RENAME TABLE {table} TO $db.{table}"
+        ));
+    }
+
     /// Returns 0, 1, 2 and so on, for the keys of new rows.
     pub fn next_number(&self) -> u32 {
         self.counter.fetch_add(1, Ordering::Relaxed)

@@ -115,6 +115,8 @@ pub(crate) enum Step {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         renumbered: Option<i64>,
     },
+    /// Compares the target with the work table of a shadow table, inside Doris.
+    Compare(FormerTarget),
     /// Gives that Doris table a dated name, if its rows were copied.
     Retire(QualifiedName),
 }
@@ -162,6 +164,10 @@ pub(crate) struct Marker {
 }
 
 impl Step {
+    pub(crate) fn fills_from_shadow(&self) -> bool {
+        matches!(self, Self::Fill { from, .. } if crate::config::shadows::is_work_table(&from.sink))
+    }
+
     pub(crate) const fn is_fill(&self) -> bool {
         matches!(self, Self::Fill { .. })
     }
@@ -214,6 +220,7 @@ impl Step {
             | Self::Save(_)
             | Self::SaveRest(_)
             | Self::Fill { .. }
+            | Self::Compare(_)
             | Self::Retire(_)
             | Self::Sweep => {
                 return None;

@@ -115,7 +115,9 @@ impl TargetUpdate {
             // A copy keeps a gap, so the versions are compared once more before its swap.
             Step::Rewrite { .. } => self.altering.as_ref().is_some_and(|change| change.proof.is_some()),
             Step::Empty | Step::Reset | Step::Clear if !is_shard => true,
-            Step::Fill { .. } => self.rebuild.is_none(),
+            Step::Fill { is_renamed, renumbered, .. } => {
+                self.rebuild.is_none() && (*is_renamed || renumbered.is_none())
+            }
             // The recovery of a shard creates a missing merged table again.
             Step::Adopt | Step::Reset => self.sweep.is_some_and(|sweep| !is_shard || sweep.has_gap),
             _ => false,
@@ -313,6 +315,14 @@ impl<B: Backend + ?Sized> Store<B> {
                 batch.removed.extend([&target.name, &stored.sink.clone()].map(versions::key));
             }
             let steps = target.altering.iter().flat_map(|change| &change.steps);
+            for step in steps.clone() {
+                // Another table may get the name of the one that is taken.
+                if let Step::Fill { from, .. } = step
+                    && !from.stays
+                {
+                    batch.removed.push(versions::key(&from.sink));
+                }
+            }
             let marked =
                 steps.filter_map(|step| if let Step::Mark(marker) = step { Some(marker.sequence) } else { None }).max();
             batch.values.push(encode_target(&stored, last.max(target.last).max(marked))?);

@@ -177,6 +177,7 @@ impl Dispatcher {
     pub(crate) fn history_for(&mut self, record: &EpochRecord, floor: Option<&Floor>) -> BinlogFingerprint {
         let floor = floor.and_then(|floor| floor.xa.read_from.as_ref());
         let mut parked = Vec::from_iter(self.parked_positions().chain(floor).cloned().map(TargetOffset::boundary));
+        parked.extend(self.topology().new_table_positions().cloned().map(TargetOffset::boundary));
         // A catch-up can track GTIDs, and so survive a failover, only if it knows those of its start.
         for point in self.topology().all_resumable().map(|stop| &stop.point) {
             parked.push(point.progress.offset());
@@ -191,6 +192,11 @@ impl Dispatcher {
     /// pending statement.
     pub(crate) fn history_with(&mut self, end: &TargetOffset) -> Option<BinlogFingerprint> {
         self.history.note_end(end)
+    }
+
+    /// The same before a new table is added, if the stored ones may lack its position.
+    pub(crate) fn unsaved_history(&mut self) -> Option<BinlogFingerprint> {
+        self.history.take_unsaved()
     }
 
     /// Frees memory by sealing or spilling the largest batch. Returns `false` if no memory can be freed until the epoch

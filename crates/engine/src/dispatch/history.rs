@@ -44,6 +44,8 @@ pub(crate) struct HistoryTracker {
     /// Positions whose GTID states are kept because a table's stored state may refer to them, even if no checkpoint
     /// does.
     pinned: BTreeSet<Position>,
+    /// Whether `closed` has GTID states that are not stored yet.
+    is_unsaved: bool,
 }
 
 impl HistoryTracker {
@@ -139,6 +141,25 @@ impl HistoryTracker {
         self.pinned.insert(position);
         self.closed.gtids.push(at);
         Some(self.closed.clone())
+    }
+
+    /// Records the GTID state of the position at which a new table begins: before or after the open transaction.
+    pub(super) fn note_beginning(&mut self, at: &SourceOffset, is_before: bool) {
+        let Some((mut state, place)) = self.state.clone().zip(at.place()) else { return };
+        if let Some(Seen { id: Id::MariaDb(gtid), .. }) = self.open.filter(|_| !is_before) {
+            state.insert(gtid);
+        }
+
+        let position = place.position.clone();
+        let at = GtidsAt { position: position.clone(), state: state.to_string(), next: None };
+        self.closed.gtids.push(self.positions.entry(position.clone()).or_insert(at).clone());
+        self.pinned.insert(position);
+        self.is_unsaved = true;
+    }
+
+    /// The fingerprint that must be stored before a new table is added, unless it is.
+    pub(crate) fn take_unsaved(&mut self) -> Option<BinlogFingerprint> {
+        core::mem::take(&mut self.is_unsaved).then(|| self.closed.clone())
     }
 
     /// The binlog fingerprint for a stream that has read up to `position`, without GTID states.

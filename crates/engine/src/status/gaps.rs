@@ -67,7 +67,7 @@ impl Gap {
             Lack::Suspected => own("was replaced in Doris, and has not been compared yet"),
             Lack::Changes(GapCause::WentBack) => own("was restored, replaced or truncated in Doris, and lacks changes"),
             Lack::Changes(GapCause::Unread) => {
-                own("lacks the single changes between a DROP or RENAME of a delayed table and its catch-up")
+                own("lacks the single changes between a statement that replaced its table and the next snapshot")
             }
             Lack::Equality(difference) => {
                 let is_blind = difference.is_accepted && difference.found.hides_others();

@@ -56,8 +56,8 @@ pub(crate) fn warnings(store: &DynStore<'_>, topology: &Topology) -> Result<Vec<
 
     warnings.extend(topology.with_lost_settings().take(NAMED).map(|(name, former)| {
         format!(
-            "{name} was renamed from {former}, and a [[table]] or [[route]] section matches only the old name. Change or \
-             remove that section, and restart"
+            "{name} was renamed from {former}, and a [[table]] or [[route]] section matches only the old name. Change its \
+             `match`, and restart"
         )
     }));
     Ok(warnings)

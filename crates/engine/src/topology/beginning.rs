@@ -68,6 +68,7 @@ impl Destination {
         let steps = self.altering().and_then(|Altering { steps, next, .. }| steps.get(*next..));
         steps.into_iter().flatten().filter_map(|step| match step {
             Step::Fill { from, .. } if from.sink != self.name => Some((&from.sink, from.stays)),
+            Step::Compare(shadow) => Some((&shadow.sink, false)),
             Step::Retire(table) => Some((table, false)),
             _ => None,
         })

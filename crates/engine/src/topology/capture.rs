@@ -135,7 +135,7 @@ impl Topology {
     fn refuse(&mut self, name: &QualifiedName, reason: String) -> Result<(), RunError> {
         // The table may be acceptable as the catalog shows it now.
         if self.next_new_table(name).is_some() {
-            self.needs_snapshot(name, &reason);
+            self.needs_snapshot(name, "it was refused");
             return Ok(());
         }
 
@@ -225,8 +225,8 @@ impl Topology {
                 continue;
             }
 
-            if let SourceTable { state: CaptureState::Invisible { is_absent: true, .. }, renewal, .. } =
-                self.source(&name)?
+            if let SourceTable { state: CaptureState::Invisible { is_absent, .. }, renewal, .. } = self.source(&name)?
+                && (*is_absent || self.is_vacated(&name))
             {
                 if renewal.as_ref().is_none_or(|renewal| renewal.gone) {
                     self.vanished(&name, context)?;
@@ -525,8 +525,6 @@ impl Topology {
             if let Some((table, beginning)) = new_table {
                 if self.begin_target(table, beginning, &mut destination, &mut notes) {
                     complete.push(no);
-                } else if mode.is_history() && !is_scanned {
-                    continued.push(no);
                 }
                 if matches!(beginning.of(&destination.name), Begins::AsRenamed(_) | Begins::WithCopy(_)) {
                     lasts.insert(0, (no, Some(barrier.sequence.change.saturating_sub(1))));

@@ -13,7 +13,7 @@ use super::names::{dated_name, rebuild_name};
 use super::shard::ShardRefill;
 use super::state::{CaptureState, Destination, DestinationState};
 use super::{Topology, impossible};
-use crate::checkpoint::{Altering, Rebuild, Step, StoredTable, SwapProof, TableNotes, TableUpdate};
+use crate::checkpoint::{Altering, DoubtCause, Rebuild, Step, StoredTable, SwapProof, TableNotes, TableUpdate};
 use crate::checkpoint::{Leftover, Overlap, Trigger};
 use crate::config::Reread;
 use crate::delivery::{TargetNo, TargetOffset, TargetState};
@@ -416,6 +416,11 @@ impl Topology {
             Outcome::NeedsMarks => {
                 let kept = self.target_notes_mut(no)?.kept.of_mut(Mode::Upsert);
                 kept.push(DELETED_AT.to_owned());
+            }
+            Outcome::Differs => {
+                let table = destination.name.clone();
+                self.source_mut(&name)?.notes.doubt(&table, DoubtCause::Migration);
+                return self.step_ended(no, Outcome::Done, context);
             }
             Outcome::DoneInPart => {
                 if let Some(Step::Move { marker, .. }) = change.step() {

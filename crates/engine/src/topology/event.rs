@@ -253,6 +253,8 @@ pub(crate) enum Outcome {
     Shared(String),
     /// A merged table has the new column already, with another default.
     NeedsRefill,
+    /// The step is done, and the target has other rows than the shadow table of a migration.
+    Differs,
     /// A shard must be emptied for a full table scan, but its rows have higher sequence numbers than the scan would
     /// use. The run must restart first, which raises the scan's numbers.
     NeedsRestart,

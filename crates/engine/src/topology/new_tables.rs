@@ -118,6 +118,9 @@ impl Topology {
         for (id, table) in stored {
             self.new_tables.insert(*id, table.clone());
         }
+
+        let ended = self.new_table_names().filter(|name| self.present(name).is_none());
+        self.new_tables.vacated = ended.cloned().collect();
     }
 
     pub(super) fn new_tables_known(&mut self, passed: Option<SourceOffset>) -> Result<(), RunError> {
@@ -148,6 +151,11 @@ impl Topology {
     /// Whether a statement about this name concerns a new table, which applies it when it catches up.
     pub(crate) fn is_of_new_table(&self, name: &QualifiedName, txn: &TxnId) -> bool {
         self.new_tables.of(name).any(|(_, table)| table.txn != *txn && !table.at.contains(txn))
+    }
+
+    /// The positions from which the new tables will catch up.
+    pub(crate) fn new_table_positions(&self) -> impl Iterator<Item = &SourceOffset> {
+        self.new_tables.by_name.values().flat_map(BTreeMap::values).map(|table| &table.at)
     }
 
     pub(crate) fn new_table_names(&self) -> impl Iterator<Item = &QualifiedName> {
@@ -185,7 +193,7 @@ impl Topology {
 
         for (name, change, ancestry) in &statement.changes {
             self.apply_name_change(name, change, ancestry, &statement);
-            if matches!(change, NameChange::Left(_)) && self.sources.contains_key(name) {
+            if matches!(change, NameChange::Left(_)) && self.is_known(name) {
                 self.new_tables.vacated.insert(name.clone());
             } else if matches!(change, NameChange::Created { .. } | NameChange::RenamedFrom { .. } | NameChange::Filled)
             {
@@ -281,6 +289,15 @@ impl Topology {
                 }
             }
         }
+    }
+
+    fn is_known(&self, name: &QualifiedName) -> bool {
+        self.sources.contains_key(name) || self.next_new_table(name).is_some()
+    }
+
+    /// Whether the main cursor has seen the last table with this name lose it.
+    pub(super) fn is_vacated(&self, name: &QualifiedName) -> bool {
+        self.new_tables.vacated.contains(name)
     }
 
     /// Whether a table may have this name at the main cursor's position.
@@ -441,7 +458,7 @@ impl Topology {
 
     /// Runs after every event that has touched a name. Ends the waits that have become pointless.
     pub(super) fn review_new_tables(&mut self, name: &QualifiedName) {
-        if !self.sources.contains_key(name) {
+        if !self.is_known(name) {
             self.new_tables.vacated.remove(name);
         }
         let may_be_added = self.review_shadow(name);

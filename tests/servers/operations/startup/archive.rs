@@ -1,6 +1,6 @@
 //! Rows that exist only in Doris survive a takeover, a DROP, a RENAME and a recovery.
 
-use millstream_tests::rig::{Rig, assert_says, plain};
+use millstream_tests::rig::{Rig, assert_says};
 
 use super::fixture;
 
@@ -45,7 +45,7 @@ fn a_followed_drop_marks_the_rows_and_a_new_table_keeps_them() {
     rig.source_sql("DELETE FROM t WHERE id = 1; DROP TABLE t");
     rig.run_well();
     assert_eq!(ids(&rig, "t", "_ms_deleted_at IS NOT NULL"), "1 2");
-    rig.source_sql(&format!("{}; UPDATE t SET id = 3 WHERE id = 1", plain(&["t"]).trim().trim_end_matches(';')));
+    rig.source_sql("CREATE TABLE t LIKE u; INSERT INTO t (id) VALUES (2), (3)");
     rig.run_well();
     assert_eq!([ids(&rig, "t", "_ms_deleted_at IS NOT NULL"), ids(&rig, "t", "_ms_deleted_at IS NULL")], ["1", "2 3"]);
 }
@@ -201,7 +201,8 @@ fn append_target_orders_a_recreated_tables_scan_after_the_old_changes() {
     rig.sink = "[[table]]\nmatch = '*.t'\nallow_read_lock = true".to_owned();
     rig.source_sql(&format!("GRANT LOCK TABLES ON {}.* TO repl@'%'", rig.database));
     rig.run_well();
-    rig.source_sql("DELETE FROM t WHERE id = 1; DROP TABLE t; CREATE TABLE t (id INT PRIMARY KEY) ENGINE = MyISAM; INSERT INTO t VALUES (1)");
+    rig.source_sql("DELETE FROM t WHERE id = 1; DROP TABLE t");
+    rig.create_for_snapshot("t", "CREATE TABLE t (id INT PRIMARY KEY) ENGINE = MyISAM; INSERT INTO t VALUES (1)");
     rig.run_well();
     assert_eq!(rig.history("t"), "r1 r2 d1 r1");
 }

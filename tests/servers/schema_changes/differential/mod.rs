@@ -6,6 +6,7 @@
 //! `ALTERS` is the number of ALTERs per server, and `SEED` the seed of the first episode. `.ci/long alters` runs 5,000.
 
 mod columns;
+mod created;
 mod source;
 
 use std::time::{Duration, Instant};

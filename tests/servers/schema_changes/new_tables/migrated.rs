@@ -18,13 +18,18 @@ fn work_table(rig: &Rig) -> Option<String> {
     tables(rig).into_iter().find(|name| name.starts_with("ms_shadow_"))
 }
 
-/// Runs to the end, and asserts that the source was not read, and need not be compared.
+/// Runs to the end, and asserts that the source was not read. Returns whether it had to be compared.
 #[track_caller]
-fn run_from_the_binlog(rig: &Rig) {
+fn run_cut_over(rig: &Rig) -> bool {
     let output = rig.run_well();
     assert_eq!(millstream_tests::rig::report(&output)["snapshot_rows"], 0, "{}", output.stderr);
-    assert!(output.stderr.contains("gets the rows of the migration's shadow table"), "{}", output.stderr);
-    assert!(!rig.status_text().contains("doubt"), "{}", rig.status_text());
+    assert!(output.stderr.contains("the migration's shadow table"), "{}", output.stderr);
+    output.stderr.contains("comparing the table with Doris")
+}
+
+#[track_caller]
+fn run_from_the_binlog(rig: &Rig) {
+    assert!(!run_cut_over(rig));
 }
 
 #[test(quick)]
@@ -44,7 +49,7 @@ fn a_migration_during_a_stop_reads_nothing() {
 }
 
 #[test]
-fn the_target_stays_current_through_restarts_and_gets_what_the_tool_has_copied() {
+fn the_target_stays_current_through_restarts_and_loses_the_rows_that_the_tool_omits() {
     let Some(mut rig) = fixture("current", &filled("t")) else { return };
     rig.tables = vec!["$db.t".to_owned()];
     rig.run_well();
@@ -55,7 +60,7 @@ fn the_target_stays_current_through_restarts_and_gets_what_the_tool_has_copied()
     rig.succeeds(&["check"]);
 
     rig.source_sql(&(copy("id, v", "id = 3") + CUT_OVER));
-    run_from_the_binlog(&rig);
+    assert!(run_cut_over(&rig));
     assert_eq!(select(&rig, "id, v", "t"), "1 a, 3 x");
     assert_eq!(tables(&rig), ["t"]);
     rig.succeeds(&["run", "--until", "current", "--verify"]);
@@ -139,4 +144,23 @@ fn a_copy_that_is_logged_as_a_statement_ends_the_shadow_table() {
     rig.source_sql(&(copy("id, v", "id = 3") + CUT_OVER));
     rig.ends_equal(&["t"]);
     assert_eq!(tables(&rig), ["t"]);
+}
+
+#[test]
+fn a_column_that_only_doris_has_stops_no_migration() {
+    let Some(rig) = fixture("own", &filled("t")) else { return };
+    rig.run_well();
+    rig.sql(&rig.expand("ALTER TABLE up_$db.t ADD COLUMN own INT DEFAULT \"5\"")).unwrap();
+
+    // These keep the rows, refill them, and rebuild the table.
+    for (alter, condition, rows) in [
+        ("ADD INDEX (v)", "TRUE", "1 5, 2 5, 3 5"),
+        ("ADD at DATETIME DEFAULT NOW()", "id > 1", "2 5, 3 5"),
+        ("MODIFY id BIGINT", "id > 2", "3 5"),
+    ] {
+        rig.source_sql(&(begin(alter) + &copy("id, v", condition) + CUT_OVER));
+        run_from_the_binlog(&rig);
+        assert_eq!(select(&rig, "id, own", "t"), rows);
+    }
+    rig.succeeds(&["run", "--until", "current", "--verify"]);
 }

@@ -47,7 +47,7 @@ fn table_changes_wait_for_a_dead_be_while_other_tables_continue() {
     rig.sim().start_be(2);
     engine.logs("rebuild done");
     let output = rig.stop_when_equal(engine, &[&tables[..], &["early", "late"]].concat());
-    assert!(report(&output)["snapshot_rows"] == 6 && report(&output)["restarts"] == 0, "{output:?}");
+    assert!(report(&output)["snapshot_rows"] == 2 && report(&output)["restarts"] == 0, "{output:?}");
     assert_allocation(&rig, "default: 3");
 }
 

@@ -161,6 +161,11 @@ impl Dispatcher {
         let mut after = before.clone();
         after.pass(&open.origin.txn, &self.position());
 
+        let begins = |(_, change): &(_, NameChange)| !matches!(change, NameChange::Left(_));
+        if changes.iter().any(begins) {
+            self.history.note_beginning(if open.begun { &before } else { &after }, open.begun);
+        }
+
         let with_ancestry = |(name, change)| {
             let ancestry = self.ancestry(&name);
             (name, change, ancestry)

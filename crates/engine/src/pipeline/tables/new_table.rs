@@ -76,9 +76,11 @@ impl TablePreparer {
             return Err(needs_snapshot("it has lost its name before its earlier rows were read"));
         }
 
-        // Only a history needs the changes that a snapshot includes.
-        let has_history = routes.iter().any(|(_, mode)| mode.is_history()) && !table.needs_full_scan();
-        if targets.iter().all(is_read) && !has_history {
+        // A snapshot includes the table's changes, but a history that continues and marked rows need each of them.
+        let needs_changes = is_known
+            && !table.needs_full_scan()
+            && (routes.iter().any(|(_, mode)| mode.is_history()) || self.config.keeps_deleted(&new.name, self.case));
+        if targets.iter().all(is_read) && !needs_changes {
             if !new.is_in_catalog() {
                 return Err(needs_snapshot("Doris does not have its earlier rows"));
             }

@@ -122,10 +122,6 @@ impl Change<'_> {
             kept.retain(|name| !table.columns.iter().any(|column| column.name.eq_ignore_ascii_case(name)));
         }
 
-        if let Some(shadow) = target.shadow.filter(|_| !target.has_watermarks && !target.rebuilding) {
-            return Ok(self.fill(target, shadow, &columns, notes));
-        }
-
         let upsert = target.mode.holds_current_rows();
         if target.has_feed {
             columns.steps.retain(|step| !matches!(step, Step::Save(_)));
@@ -161,6 +157,9 @@ impl Change<'_> {
 
         self.note(target, &columns, read, notes);
         self.note_leaving(target, &leaving, notes);
+        if let Some(shadow) = target.shadow.filter(|_| !target.has_watermarks && !target.rebuilding) {
+            return Ok(self.with_shadow(shadow, read, columns.steps, notes.keeps_no_rows(target.mode)));
+        }
         if read != Read::No && self.policy.reread == Reread::Ask {
             return Err(MUST_ASK.to_owned());
         }
@@ -199,19 +198,22 @@ impl Change<'_> {
         Ok(Plan { why, is_derived, needs_sweep: needs_sweep && read == Read::Refill, ..plan })
     }
 
-    /// Plans a rebuild that takes its rows from the `shadow` table of an online migration.
-    fn fill(
-        &self,
-        target: &TargetBefore<'_>,
-        shadow: &FormerTarget,
-        columns: &ColumnChanges,
-        notes: &mut TableNotes,
-    ) -> Plan {
-        let renumbered = (!notes.keeps_no_rows(target.mode)).then_some(self.marker.sequence);
-        self.note(target, columns, Read::Rebuild, notes);
+    /// Plans the cut-over of an online migration, whose `shadow` table replaces the `read` of the source.
+    fn with_shadow(&self, shadow: &FormerTarget, read: Read, mut steps: Vec<Step>, keeps_no_rows: bool) -> Plan {
+        let renumbered = (read == Read::Refill || !keeps_no_rows).then_some(self.marker.sequence);
+        let fill = Step::Fill { from: shadow.clone(), is_renamed: false, renumbered };
+        match read {
+            Read::No => steps.push(Step::Compare(shadow.clone())),
+            Read::Refill => steps.push(fill),
+            Read::Rebuild => steps = vec![Step::Create, fill],
+        }
 
-        let steps = vec![Step::Create, Step::Fill { from: shadow.clone(), is_renamed: false, renumbered }];
-        Plan { done: "gets the rows of the migration's shadow table", ..Plan::new(steps, Read::Rebuild) }
+        let done = if read == Read::No {
+            "is altered in place, and compared with the migration's shadow table"
+        } else {
+            "gets the rows of the migration's shadow table"
+        };
+        Plan { done, needs_sweep: read == Read::Refill, ..Plan::new(steps, read) }
     }
 
     /// Why an upsert target cannot rely on what is derived from the statement.

@@ -218,6 +218,7 @@ impl StepJob {
             Step::Fill { from, is_renamed, renumbered } => {
                 return Box::pin(self.fill(from, *is_renamed, *renumbered)).await;
             }
+            Step::Compare(shadow) => return Box::pin(self.compare_with(shadow)).await,
             Step::Retire(table) => Box::pin(self.retire(table)).await?,
             Step::Save(columns) | Step::SaveRest(columns) => Box::pin(self.save_columns(columns)).await?,
         }))
@@ -382,7 +383,9 @@ impl StepJob {
         let mut extra = ExtraColumns::of(&visible.columns, &self.plan, &self.notes, &self.destination.name);
         let saved = self.saved_at_swap(&extra);
         extra.kept.retain(|name| !saved.contains(name));
-        if !extra.own.is_empty() && !self.is_requested() {
+        // A migration must not wait for a person. The old table keeps the values of these columns.
+        let is_migrated = self.change.steps.iter().any(Step::fills_from_shadow);
+        if !extra.own.is_empty() && !self.is_requested() && !is_migrated {
             return Ok(Outcome::WouldLose(extra.own));
         }
 

@@ -185,6 +185,9 @@ impl Core<'_> {
                 always_swept: Arc::clone(&always_swept),
             };
 
+            if let Some(history) = self.dispatcher.unsaved_history() {
+                self.store.set_metadata(MetadataKey::History, &history)?;
+            }
             self.apply(TableEvent::Barrier(barrier))?;
         }
 

@@ -149,12 +149,15 @@ impl Core<'_> {
             let merge = self.dispatcher.merge();
             let ahead = is_placed.then(|| merge.place(target.group, behind.clone()));
             let now = TargetState { ahead, ..merge.checkpoint(target.group) };
+            // The rows of a shadow table have the marker's number.
+            let first_new =
+                |plan: &Plan| marker.sequence.saturating_add((!plan.steps.iter().any(Step::is_fill)).into());
             let place = |plan: Plan| TargetPlan {
                 state: plan.state(target.mode, now),
                 reread: plan.read != Read::No,
                 fits: plan.fits,
                 gains_key: target.mode.is_history() && plan.read == Read::Rebuild && has_first_key,
-                sweep: plan.needs_sweep.then(|| Sweep::before(marker.sequence.saturating_add(1))),
+                sweep: plan.needs_sweep.then(|| Sweep::before(first_new(&plan))),
                 steps: plan.steps,
             };
             placed.push((no, plan.map(place)));

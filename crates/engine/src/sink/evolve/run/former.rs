@@ -27,9 +27,7 @@ impl StepJob {
         renumbered: Option<i64>,
     ) -> Result<Option<Outcome>, SinkError> {
         let QualifiedName { database, table } = &from.sink;
-        if let Some(label) = from.last_load.as_ref().and_then(|label| label.parse().ok())
-            && self.client.label_status(database, label).await? == TxnStatus::Committed
-        {
+        if !self.is_visible(from).await? {
             return Ok(None);
         }
         if from.sink == self.destination.name {
@@ -55,6 +53,35 @@ impl StepJob {
         let own = QualifiedName::new(database, &self.plan.table);
         replace(&self.client, &own, table, OldTable::Dropped(permit)).await?;
         self.confirm_taken(from, is_renamed).await.map(Some)
+    }
+
+    async fn is_visible(&self, from: &FormerTarget) -> Result<bool, SinkError> {
+        let Some(label) = from.last_load.as_ref().and_then(|label| label.parse().ok()) else { return Ok(true) };
+        Ok(self.client.label_status(&from.sink.database, label).await? != TxnStatus::Committed)
+    }
+
+    /// Compares the live rows of the target with those of a `shadow` table. Returns `None` while they are not visible.
+    pub(super) async fn compare_with(&self, shadow: &FormerTarget) -> Result<Option<Outcome>, SinkError> {
+        if !self.is_visible(shadow).await? {
+            return Ok(None);
+        }
+        let Some(work) = self.client.catalog().describe_table(&shadow.sink.database, &shadow.sink.table).await? else {
+            return Ok(Some(Outcome::Differs));
+        };
+
+        let is_live = format!("{DELETED_AT} IS NULL");
+        let mut names = Vec::from_iter(work.columns.iter().map(|column| column.name.clone()));
+        names.retain(|name| name != DELETED_AT);
+
+        let mut sums = Vec::new();
+        for table in [&*self.plan.table, &*shadow.sink.table] {
+            let has_marks = self.columns_of(table).await?.iter().any(|column| column.name == DELETED_AT);
+            let rows = RowSet::new((&self.plan.database, table), shadow.mode, None);
+            sums.push(
+                self.client.sql().checksum(if has_marks { rows.matching(&is_live) } else { rows }, &names).await?,
+            );
+        }
+        Ok(Some(if sums.first() == sums.last() { Outcome::Done } else { Outcome::Differs }))
     }
 
     /// Whether the former table itself can become the one that loads go into.
