@@ -19,6 +19,7 @@ const SAVES: &str = "gets the same column changes, and the dropped values go int
 const REFILL: &str = "gets the new columns and is resynced";
 const COPY: &str = "gets the new types by a copy inside Doris";
 const COMPARED: &str = "is altered in place, and compared with the migration's shadow table";
+const EXCHANGED: &str = "gives up the old rows of the partition, and is resynced";
 const REBUILD: &str = "is being rebuilt";
 
 /// The expected operations in the append target if the statement keeps all rows.
@@ -78,8 +79,8 @@ const FORTY: [Case; 40] = [
     case("ENGINE=InnoDB ROW_FORMAT=DYNAMIC KEY_BLOCK_SIZE=0, COMMENT='x'", "a = 1", SILENT),
     case(PARTS, "a = 1", SILENT),
     Case { before: PARTS, ..case("REORGANIZE PARTITION pmax INTO (PARTITION p2 VALUES LESS THAN (20), PARTITION pmax VALUES LESS THAN MAXVALUE)", "a = 1", SILENT) },
-    Case { before: PARTS, moved: 1, ..case("DROP PARTITION p1", "a = 1", "moves the rows") },
-    Case { before: PARTS, moved: 1, ..case("CREATE TABLE $x LIKE $; ALTER TABLE $x REMOVE PARTITIONING; INSERT INTO $x SET id = 2; ALTER TABLE $ EXCHANGE PARTITION p1 WITH TABLE $x", "a = 1", "gives up the old rows of the partition, and is resynced") },
+    Case { before: PARTS, moved: 1, history: "r1 r12 c13 d1 c14", ..case("DROP PARTITION p1", "a = 1", "moves the rows") },
+    Case { before: PARTS, moved: 1, ..case("CREATE TABLE $x LIKE $; ALTER TABLE $x REMOVE PARTITIONING; INSERT INTO $x SET id = 2; ALTER TABLE $ EXCHANGE PARTITION p1 WITH TABLE $x", "a = 1", EXCHANGED) },
     Case { history: "r1 r12 c13 t c14", ..case("TRUNCATE TABLE `$`", "a = 1", "is emptied") },
     // Cases 31 to 40.
     Case { history: "r1 r12 c13 t c14", ..case("DROP TABLE $; CREATE TABLE $ (id INT PRIMARY KEY, a INT)", "a = 1", SILENT) },
@@ -132,7 +133,12 @@ impl Case {
         if log.contains(&format!("{}.{table} {}", rig.up, self.done)) == (self.done == SILENT) {
             faults.push(format!("the log does not say {:?}", self.done));
         }
-        if rig.history(table) != self.history || !rig.history_ends_true(table) {
+        // A restated history continues with a marker, the later change, and a snapshot.
+        let history = rig.history(table);
+        let is_restated = self.history == WHOLE && [REFILL, REBUILD, COPY, EXCHANGED].contains(&self.done);
+        if history != self.history && !(is_restated && history.starts_with("r1 r12 c13 t c14 r"))
+            || !rig.history_ends_true(table)
+        {
             faults.push(format!("the history is {:?}", rig.table(&rig.log, table)));
         }
         if self.sql.contains("$_v2") {
@@ -154,8 +160,7 @@ fn all_statements(server: &Server) {
     rig.sink = "types.geometry = 'string'".to_owned();
     rig.run_well();
     rig.source_sql(&each(Case::script));
-    // A history lacks the rows that EXCHANGE PARTITION adds.
-    let run = || rig.expect("run --until current", 1, "the run ended with a gap: the history of $db.t29 lacks");
+    let run = || rig.run_well().stderr;
     let log = run();
     let faults: Vec<String> = cases.iter().flat_map(|(table, case)| case.faults(&rig, table, &log)).collect();
     assert!(faults.is_empty() && !log.contains("reloading the table's schema"), "{}\n{log}", faults.join("\n"));

@@ -98,7 +98,7 @@ fn an_interrupted_full_scan_keeps_the_history_of_the_table_before() {
         engine.kill9().unwrap();
         rig.snapshot.clear();
         assert_says(&rig.ends_equal(&[]).stderr, &["emptied the table, except for the history"]);
-        assert_eq!(rig.history("t"), format!("r1 c2{}", " r3".repeat(1000)));
+        assert_eq!(rig.history("t"), format!("r1 c2 t{}", " r3".repeat(1000)));
         rig.succeeds(&["resync", "--truncate", "sc_history.t"]);
         rig.ends_equal(&[]);
         assert_eq!(rig.row_count(&rig.log, "t"), 1000);

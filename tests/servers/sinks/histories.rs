@@ -71,18 +71,65 @@ fn the_documented_queries_return_the_current_rows() {
     replicate_and_compare(&rig, CHANGES);
     replicate_and_compare(&rig, REPLACEMENT);
 
-    for is_truncated in [true, false] {
-        rig.source_sql(
-            "DROP TABLE visits; CREATE TABLE visits (page VARCHAR(20), visitor INT) SELECT 'z' page, 9 visitor",
-        );
-        rig.run_well();
-        assert!(rig.status_text().contains("histories.visits lacks a truncate marker"), "{}", rig.status_text());
-        if !is_truncated {
-            rig.succeeds(&["resync", "--rebuild", "histories.visits"]);
-        }
-        replicate_and_compare(&rig, if is_truncated { "TRUNCATE visits" } else { "DO 0" });
-        assert!(!rig.status_text().contains("truncate marker"), "{}", rig.status_text());
+    for statements in [
+        "DROP TABLE visits; CREATE TABLE visits (page VARCHAR(20), visitor INT) SELECT 'z' page, 9 visitor",
+        "CREATE TABLE shop.next LIKE visits; INSERT INTO shop.next VALUES ('y', 300), ('y', 300);
+         RENAME TABLE visits TO shop.last, shop.next TO visits",
+        "SET sql_mode = ''; ALTER TABLE orders MODIFY status VARCHAR(2); ALTER TABLE visits MODIFY visitor TINYINT",
+        "DELETE FROM visits LIMIT 1; ALTER TABLE orders DROP total; ALTER TABLE orders ADD total INT NOT NULL DEFAULT 5",
+    ] {
+        replicate_and_compare(&rig, statements);
+        assert!(rig.status()["gaps"].is_null(), "{}", rig.status_text());
     }
+}
+
+/// A fixture whose table `t` has only a history.
+fn only_history(tables: &str) -> Option<Rig> {
+    let mut rig = Rig::create(server::lease_of(Flavor::Mariadb1011)?, server::database(), tables)?;
+    rig.upserts = false;
+    rig.run_well();
+    Some(rig)
+}
+
+#[test(quick)]
+fn a_constant_default_needs_no_snapshot_and_ends_with_its_column() {
+    let Some(rig) = only_history("CREATE TABLE t (id INT PRIMARY KEY); INSERT INTO t VALUES (1)") else { return };
+    rig.source_sql("ALTER TABLE t ADD state VARCHAR(9) DEFAULT 'open'; INSERT INTO t VALUES (2, NULL)");
+    rig.source_sql("ALTER TABLE t DROP state; INSERT INTO t VALUES (3)");
+    rig.expect("run --until current --verify", 0, "");
+    assert_eq!(rig.query("SELECT _ms_op, id, state FROM log_$db.t"), ["c 2 NULL", "c 3 NULL", "r 1 open"]);
+}
+
+#[test]
+fn a_dropped_partition_becomes_deletes() {
+    let table = "CREATE TABLE t (id INT PRIMARY KEY, v INT)
+        PARTITION BY RANGE (id) (PARTITION a VALUES LESS THAN (10), PARTITION b VALUES LESS THAN (20));
+        INSERT INTO t VALUES (1, 0), (2, 0), (3, 0), (11, 0)";
+    let Some(rig) = only_history(table) else { return };
+    rig.source_sql(
+        "UPDATE t SET v = 7 WHERE id = 1; DELETE FROM t WHERE id = 2; ALTER TABLE t TRUNCATE PARTITION a;
+         INSERT INTO t VALUES (1, 8); ALTER TABLE t DROP PARTITION a",
+    );
+    rig.expect("run --until current --verify", 0, "");
+    assert_eq!(rig.query("SELECT id, v FROM log_$db.t WHERE _ms_op = 'd'"), ["1 7", "1 8", "2 0", "3 0"]);
+    assert_eq!(rig.query("SELECT id FROM log_$db.t WHERE _ms_op IN ('r', 't')"), ["1", "11", "2", "3"]);
+}
+
+#[test]
+fn a_shard_whose_default_differs_from_that_of_the_merged_history_is_restated() {
+    let tables = "CREATE TABLE t_1 (id INT PRIMARY KEY); INSERT INTO t_1 VALUES (1); CREATE TABLE t_2 (PRIMARY KEY (id)) SELECT 2 id";
+    let Some(server) = server::lease_of(Flavor::Mariadb1011) else { return };
+    let Some(mut rig) = Rig::create(server, server::database(), tables) else { return };
+    rig.routes =
+        "[[route]]\nmatch = '*.*'\nto = 'log_$db.t'\nmode = 'append'\nshard = '{table}'\nlast = true\n".to_owned();
+    rig.run_well();
+    rig.source_sql("ALTER TABLE t_1 ADD n INT DEFAULT 5");
+    rig.run_well();
+    rig.source_sql("ALTER TABLE t_2 ADD n INT DEFAULT 6");
+    rig.expect("run --until current --verify", 0, "");
+    let rows = rig.query("SELECT _ms_shard, _ms_op, n FROM log_$db.t WHERE _ms_op = 'r'");
+    assert_eq!(rows, ["t_1 r 5", "t_2 r 5", "t_2 r 6"]);
+    assert_eq!(rig.query("SELECT _ms_shard FROM log_$db.t WHERE _ms_op = 't'"), ["t_2"]);
 }
 
 #[test]
@@ -93,7 +140,7 @@ fn a_missed_cascade_is_reported_for_a_table_with_only_a_history() {
     let Some(server) = server::lease_of(Flavor::Mariadb1011) else { return };
     let Some(mut rig) = Rig::create(server, server::database(), tables) else { return };
     rig.upserts = false;
-    assert_says(&rig.run_well().stderr, &["histories contain only the changes in the binlog"]);
+    assert_says(&rig.run_well().stderr, &["a history needs a key for them, and an upsert target"]);
     assert!(!rig.status_text().contains("cascades made"), "{}", rig.status_text());
 
     rig.source_sql("DELETE FROM parent WHERE id = 1");
@@ -132,4 +179,23 @@ fn a_table_loses_its_trusted_key_with_the_setting() {
     rig.tail = trusted;
     rig.run_well();
     assert_eq!(rig.query("SELECT * FROM up_$db.t"), ["1 2", "2 0"]);
+}
+
+#[test(quick)]
+fn cascades_reach_a_history_once_with_their_old_values() {
+    let tables = "CREATE TABLE parent (id INT PRIMARY KEY); INSERT INTO parent VALUES (1), (2), (3);
+        CREATE TABLE child (id INT PRIMARY KEY, p INT, f DOUBLE NOT NULL, d DATE NOT NULL,
+            FOREIGN KEY (p) REFERENCES parent (id) ON DELETE CASCADE ON UPDATE CASCADE);
+        INSERT INTO child VALUES (1, 1, 0.5, '2020-01-01'), (2, 2, 1.5, '2020-01-02'), (3, 3, 2.5, '2020-01-03')";
+    let Some(server) = server::lease_of(Flavor::Mariadb1011) else { return };
+    let Some(rig) = Rig::create(server, server::database(), tables) else { return };
+    rig.go_live();
+    rig.source_sql("DELETE FROM parent WHERE id = 1; UPDATE parent SET id = 9 WHERE id = 2");
+    rig.until("the first repair", || rig.row_count(&rig.up, "child") == 2);
+    rig.kill();
+
+    rig.expect("run --until current --verify", 0, "");
+    let changes = rig.query("SELECT _ms_op, id, p, f, d FROM log_$db.child WHERE _ms_op <> 'r'");
+    assert_eq!(changes, ["d 1 1 0.5 2020-01-01", "u 2 9 1.5 2020-01-02"]);
+    assert!(!rig.status_text().contains("cascades made"), "{}", rig.status_text());
 }

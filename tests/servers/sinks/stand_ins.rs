@@ -33,7 +33,7 @@ fn named(rig: &Rig) -> Vec<String> {
 }
 
 #[test]
-fn status_names_each_history_whose_current_rows_differ() {
+fn histories_are_corrected_or_named() {
     let bags = ["asked", "converted", "defaulted", "emptied", "nullable", "required", "truncated"]
         .map(|table| format!("CREATE TABLE {table} (id INT); INSERT INTO {table} VALUES (1), (1), (2);"));
     let tables = format!(
@@ -51,25 +51,16 @@ fn status_names_each_history_whose_current_rows_differ() {
          TRUNCATE emptied; ALTER TABLE emptied ADD v INT DEFAULT 1; ALTER TABLE unused ADD v INT DEFAULT 1;
          ALTER TABLE truncated ADD v INT DEFAULT 1; TRUNCATE truncated; DELETE FROM parent WHERE id = 1",
     );
-    rig.launch();
-    rig.catch_up(&["asked", "child", "emptied", "nullable", "truncated", "unused"]);
-    let expected =
-        ["asked: warning", "child: warning", "converted: problem", "defaulted: problem", "required: problem"];
-    rig.until("the findings", || named(&rig) == expected);
-    rig.expect("status --exit-code", 3, "lacks the values of the column `v`");
-    rig.expect("wait --timeout 2s $db.defaulted", 1, "resync --rebuild");
+    rig.run_well();
+    assert_eq!(rig.query("SELECT id, v FROM up_$db.defaulted"), ["1 1", "1 1", "2 1"]);
+    assert_eq!(rig.query("SELECT id, v FROM up_$db.required"), ["1 0", "1 0", "2 0"]);
+    assert_eq!(rig.query("SELECT _ms_op, id FROM up_$db.converted WHERE id IS NOT NULL"), ["r 1", "r 1", "r 2"]);
 
     // The status of a stopped pipeline comes from its state.
-    rig.kill();
-    assert_eq!(named(&rig), expected);
-
-    rig.launch();
-    rig.catch_up(&["parent"]);
-    rig.expect("resync --rebuild $db.asked $db.child $db.converted $db.defaulted $db.required", 0, "");
-    rig.catch_up(&[]);
-    // The machine's disk may be nearly full.
-    rig.until("no findings", || rig.status()["findings"].as_array().unwrap().iter().all(|it| it["kind"] == "disk"));
-    assert_eq!(rig.query("SELECT id, v FROM up_$db.defaulted"), ["1 1", "1 1", "2 1"]);
+    assert_eq!(named(&rig), ["child: warning"]);
+    rig.expect("resync --rebuild $db.child", 0, "");
+    rig.run_well();
+    assert_eq!(named(&rig), Vec::<String>::new());
     assert_eq!(rig.query("SELECT id FROM up_$db.child"), ["2"]);
 }
 
@@ -88,7 +79,7 @@ fn a_history_that_the_user_asked_for_continues_when_its_table_is_replaced() {
 }
 
 #[test]
-fn a_history_whose_table_loses_its_key_is_named() {
+fn a_history_whose_table_loses_its_key_is_restated() {
     let Some(rig) = rig("stand_in_lost", "CREATE TABLE asked (id INT PRIMARY KEY, v INT) SELECT 1 AS id") else {
         return;
     };
@@ -96,8 +87,8 @@ fn a_history_whose_table_loses_its_key_is_named() {
 
     rig.source_sql("UPDATE asked SET v = 1; ALTER TABLE asked DROP PRIMARY KEY");
     rig.run_well();
-    assert_eq!(named(&rig), ["asked: warning"]);
-    assert!(rig.status_text().contains("before the table lost its key"), "{}", rig.status_text());
+    assert_eq!(named(&rig), Vec::<String>::new());
+    assert_eq!(rig.query("SELECT _ms_op, v FROM up_$db.asked"), ["r 1", "r NULL", "t NULL", "u 1"]);
 }
 
 #[test]

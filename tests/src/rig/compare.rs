@@ -69,7 +69,15 @@ impl Rig {
         let mut faults = Vec::new();
         let mut seen = std::collections::BTreeSet::new();
         let mut state: BTreeMap<Vec<Option<String>>, Vec<Option<String>>> = BTreeMap::new();
+        // After a truncate marker, a snapshot may read a row after its changes.
+        let mut read_since_marker: Option<std::collections::BTreeSet<_>> = None;
         for row in &log {
+            if row[op].as_deref() == Some("t") {
+                state.clear();
+                read_since_marker = Some(std::collections::BTreeSet::new());
+                continue;
+            }
+
             let values: Vec<Option<String>> = order
                 .iter()
                 .zip(&source.columns)
@@ -82,13 +90,19 @@ impl Rig {
                 Some(gtid) => [Some(gtid.clone()), None, row[row_no].clone()],
                 None => [row[file].clone(), row[pos].clone(), row[row_no].clone()],
             };
-            if row[op].as_deref() != Some("r") && !seen.insert(id) {
+            // The deletes of a dropped partition have no position.
+            if row[op].as_deref() != Some("r") && row[file].is_some() && !seen.insert(id) {
                 faults.push(format!("twice: {what}"));
             }
+            let is_unread = read_since_marker.as_ref().is_some_and(|read| !read.contains(&key));
+            if let Some(read) = read_since_marker.as_mut().filter(|_| row[op].as_deref() == Some("r")) {
+                read.insert(key.clone());
+            }
             let fits = match row[op].as_deref() {
-                Some("r" | "c") => state.insert(key, values).is_none(),
-                Some("u") => state.insert(key, values).is_some(),
-                Some("d") => state.remove(&key).is_some(),
+                Some("r") => state.insert(key, values).is_none() || is_unread,
+                Some("c") => state.insert(key, values).is_none(),
+                Some("u") => state.insert(key, values).is_some() || is_unread,
+                Some("d") => state.remove(&key).is_some() || is_unread,
                 _ => false,
             };
             if !fits {

@@ -83,8 +83,8 @@ impl Session {
     /// Summarizes the rows of an append target in an inclusive range of sequence numbers. `columns` are hashed as a CSV
     /// line. Doris cannot print floating-point numbers as they were sent, so it returns rows that have some.
     ///
-    /// With `shard`, only that shard of a merged table is read. Rows that record a TRUNCATE are skipped, because they
-    /// are not written by a load.
+    /// With `shard`, only that shard of a merged table is read. Truncate markers and the deletes of dropped partitions are
+    /// skipped, because no load has written them.
     pub async fn loaded(
         &mut self,
         (target, shard): (&TargetTable, Option<&str>),
@@ -97,7 +97,7 @@ impl Session {
         let seq = quote_name(APPEND_SEQ);
         let rows = format!(
             "{database}.{table} WHERE {seq} >= {first} AND {seq} <= {last}{shard} \
-             AND (`_ms_op` IS NULL OR `_ms_op` <> 't')"
+             AND (`_ms_op` IS NULL OR `_ms_op` <> 't' AND (`_ms_op` <> 'd' OR `_ms_file` IS NOT NULL))"
         );
         let fields = columns.iter().map(field).collect::<Vec<_>>().join(", ");
 

@@ -74,7 +74,7 @@ impl Scope {
             return refusal;
         }
 
-        // A history gets no cascades, but with truncate markers `status` reports that its current rows may lack them.
+        // Such a history gets no cascades, but with truncate markers `status` reports that its current rows may lack them.
         let is_reported = refusal.is_none() && rules.schema(&name.database, &name.table, self.case).marks_truncates;
         (!is_reported).then_some(Reason::Append)
     }
@@ -114,7 +114,12 @@ impl Scope {
         for (name, table) in tables.iter().filter(|(name, _)| self.captures(name)) {
             let Some(key) = table.keys.first() else { continue };
             let is_mirrored = self.config.mirrors_keyless(&name.database, &name.table, self.case);
-            let appends = self.lacks_key(name, table) && !is_mirrored || self.has_target(name, Mode::is_history);
+            let has_witness = !self.lacks_key(name, table)
+                && self.has_target(name, Mode::has_unique_key)
+                && !self.config.keeps_deleted(name, self.case)
+                && self.config.shapes().of_table(name, self.case).iter().all(|section| section.filter.is_none());
+            let has_history = self.lacks_key(name, table) && !is_mirrored || self.has_target(name, Mode::is_history);
+            let appends = has_history && !has_witness;
 
             if let Some(reason) = self.refusal(name).or_else(|| appends.then_some(Reason::Append)) {
                 found.insert((reason, name.clone()), key.clone());
@@ -146,7 +151,9 @@ impl Unfollowed {
             let text = match reason {
                 Reason::Lines => "JSON Lines output contains only the changes in the binlog",
                 Reason::Ignored => "cascades = \"ignore\" is set",
-                Reason::Append => "histories contain only the changes in the binlog",
+                Reason::Append => {
+                    "a history needs a key for them, and an upsert target without a filter or keep_deleted"
+                }
             };
             groups.entry(text).or_default().push(table.to_string());
         }

@@ -115,6 +115,12 @@ pub(crate) enum Step {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         renumbered: Option<i64>,
     },
+    /// Appends a delete to a history for each current row that meets the condition. They all have the marker's number.
+    AppendDeletes {
+        marker: Marker,
+        condition: Condition,
+        key: Vec<String>,
+    },
     /// Compares the target with the work table of a shadow table, inside Doris.
     Compare(FormerTarget),
     /// Gives that Doris table a dated name, if its rows were copied.
@@ -220,6 +226,7 @@ impl Step {
             | Self::Save(_)
             | Self::SaveRest(_)
             | Self::Fill { .. }
+            | Self::AppendDeletes { .. }
             | Self::Compare(_)
             | Self::Retire(_)
             | Self::Sweep => {

@@ -44,8 +44,9 @@ impl Dispatcher {
         if self.cascades.is_reread(table) && !self.cascades.is_child(table) {
             return;
         }
-        let name = self.topology.find(table).filter(|name| !self.topology.histories_without_cascade(name).is_empty());
-        self.events.extend(name.cloned().map(TableEvent::HistoriesMissedCascade));
+        if self.table_index(table).is_none_or(|index| self.witness(index).is_none()) {
+            self.note_missed_cascade(table, Vec::new());
+        }
     }
 
     /// Has a mirror rebuilt, because a comparison has found a difference.

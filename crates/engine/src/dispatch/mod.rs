@@ -4,6 +4,7 @@
 mod accessors;
 mod activity;
 mod bulk;
+mod cascaded_histories;
 mod cascades;
 mod catch_up;
 mod chunk_size;

@@ -460,9 +460,9 @@ impl Topology {
                         rebuild.last_own = detached.filter(|_| renewal.gone).and_then(|target| target.last);
                     }
                     Resumption::Continue => {
-                        // Rows of a full table scan have lower sequence numbers than all changes, so a truncate marker
-                        // row cannot precede them.
-                        let marks = (context.policy)(name).marks_truncates && !is_scanned;
+                        // A full table scan follows the marker in a new era, which a shard does not ask for.
+                        let marks =
+                            (context.policy)(name).marks_truncates && !(is_scanned && destination.shard.is_some());
                         let has_rows = detached.is_none_or(|target| target.last.is_some());
                         let marker = marks.then(|| marker_before(barrier.sequence.change, context.now));
                         destination.continue_history(marker, has_rows, renewal.trigger.clone(), &mut notes);

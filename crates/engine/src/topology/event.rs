@@ -495,7 +495,7 @@ pub(crate) enum TableEvent {
     /// The mirror of a table without a key differs from its source.
     MirrorDiffers(TargetNo),
     /// A foreign key cascade may have changed rows of this table. Its histories do not get such changes.
-    HistoriesMissedCascade(QualifiedName),
+    HistoriesMissedCascade(QualifiedName, Vec<TargetNo>),
     /// Doris does not accept a target's loads. A resync of its table would wait for them.
     Blocked(TargetNo),
     ScanInterrupted(TargetNo),

@@ -349,7 +349,7 @@ impl Topology {
             TableEvent::Stuck(tables) => self.stuck = tables,
             TableEvent::CascadesMissed(target) => self.cascades_missed(target)?,
             TableEvent::MirrorDiffers(target) => self.mirror_differs(target)?,
-            TableEvent::HistoriesMissedCascade(table) => self.histories_missed_cascade(&table)?,
+            TableEvent::HistoriesMissedCascade(table, served) => self.histories_missed_cascade(&table, &served)?,
             TableEvent::GapConfirmed { table, id } => self.confirm_gap(&table, id)?,
             TableEvent::Blocked(target) => self.blocked(target, context)?,
             TableEvent::ScanInterrupted(target) => self.destination_mut(target)?.interrupted = true,

@@ -96,12 +96,18 @@ impl Topology {
     ) -> Result<(), RunError> {
         let name = self.source_of(no)?.clone();
         let statement = trigger.as_str();
+        if self.is_restated(no)? && !self.may_restate(&name) {
+            return self.continue_with_fault(no, context);
+        }
         if (context.policy)(&name).reread == Reread::Ask {
             self.wait_for_resync(no, statement, MUST_ASK, context)?;
             return self.recover_if_unserved(&name, context);
         }
 
         tracing::info!(table = %name, statement, "reading the table, because Doris cannot derive its rows");
+        if self.is_restated(no)? {
+            return self.restate(no, trigger, context);
+        }
         self.rebuild_now(no, trigger, context)
     }
 }

@@ -204,5 +204,5 @@ fn append_target_orders_a_recreated_tables_scan_after_the_old_changes() {
     rig.source_sql("DELETE FROM t WHERE id = 1; DROP TABLE t");
     rig.create_for_snapshot("t", "CREATE TABLE t (id INT PRIMARY KEY) ENGINE = MyISAM; INSERT INTO t VALUES (1)");
     rig.run_well();
-    assert_eq!(rig.history("t"), "r1 r2 d1 r1");
+    assert_eq!(rig.history("t"), "r1 r2 d1 t r1");
 }

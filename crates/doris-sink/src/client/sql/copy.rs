@@ -7,10 +7,11 @@ use super::fresh::Rows;
 use super::literal;
 use super::queries::number;
 use super::write::{Affects, Write};
+
 use crate::client::catalog::name;
 use crate::client::is_shard;
 use crate::error::SinkError;
-use crate::table::{APPEND_SEQ, Mode, SEQUENCE_COL, quote_name};
+use crate::table::{APPEND_SEQ, ExistingColumn, Mode, SEQUENCE_COL, quote_name};
 
 /// Selects rows of a target table by shard, sequence number, key range and SQL condition.
 #[derive(Clone, Copy, Debug)]
@@ -255,6 +256,35 @@ impl Sql<'_> {
             Vec::from_iter(columns.iter().map(|(column, _)| quote_name(column)).chain(hidden.clone())).join(", ");
         let values = Vec::from_iter(columns.iter().map(value).chain(hidden)).join(", ");
         self.insert(&what, copies, (&names, &values), Some(&rows.sql())).await
+    }
+
+    /// Appends a delete for each `key` whose last row among the `rows` of a history is none. The deletes get that row's
+    /// values, and this sequence number and time. They have no binlog position. A repeated call adds nothing.
+    pub async fn append_deletes(
+        self,
+        rows: RowSet<'_>,
+        key: &[String],
+        columns: &[ExistingColumn],
+        (sequence, time): (i64, &str),
+    ) -> Result<(), SinkError> {
+        let value = |column: &ExistingColumn| match &*column.name {
+            APPEND_SEQ => Some(sequence.to_string()),
+            "_ms_op" => Some(literal("d")),
+            "_ms_ts" => Some(literal(time)),
+            "_ms_gtid" | "_ms_file" | "_ms_pos" | "_ms_row" => None,
+            name => Some(quote_name(name)),
+        };
+        let (names, values): (Vec<_>, Vec<_>) =
+            columns.iter().filter_map(|column| Some((quote_name(&column.name), value(column)?))).unzip();
+
+        let number = rows.sequence();
+        let key = Vec::from_iter(key.iter().map(|name| quote_name(name))).join(", ");
+        let last = format!("SELECT MAX({number}) FROM {} GROUP BY {key}", rows.sql());
+        let from = format!("{} AND `_ms_op` <> 'd' AND {number} IN ({last})", rows.sql());
+
+        let what = format!("adding deletes to {}.{}", rows.database, rows.table);
+        let deletes = RowSet { condition: None, after: sequence.checked_sub(1), up_to: Some(sequence), ..rows };
+        self.insert(&what, deletes, (&names.join(", "), &values.join(", ")), Some(&from)).await
     }
 
     /// Inserts `values` as one row into an append table, unless the table already has a row that matches `row`.

@@ -7,7 +7,7 @@ use millstream_doris_sink::Mode;
 use super::executor::Executor;
 use super::identify::Known;
 use crate::checkpoint::{
-    Altering, DetachedTable, DynStore, FaultCause, Quarantine, Step, Sweep, TableNotes, TableWrite, Trigger,
+    Altering, DetachedTable, DynStore, FaultCause, Marker, Quarantine, Step, Sweep, TableNotes, TableWrite, Trigger,
     first_number,
 };
 use crate::clock::unix_seconds;
@@ -26,6 +26,7 @@ use crate::reason::StopReason;
 use crate::schema::hidden::has_column_name;
 use crate::schema::shape::DELETED_AT;
 use crate::sink::evolve::plan::{Plan, Read};
+use crate::sink::mapping::shaper::now;
 use crate::text::some_of;
 use crate::topology::{AllCommitted, Outcome, TableEvent, TargetPlan, impossible};
 
@@ -183,10 +184,15 @@ fn place(
     era: u32,
     recovered: &mut BTreeMap<TargetNo, TargetState>,
 ) -> Option<Result<TargetPlan, String>> {
-    let (plan, sweep) = match target.plan? {
+    let (mut plan, sweep) = match target.plan? {
         Ok(plan) => (Plan { fits: target.fits, ..Plan::new(plan.steps, plan.read) }, plan.sweep),
         Err(why) => return Some(Err(why)),
     };
+
+    if target.mode.is_history() && plan.read == Read::Refill {
+        plan.steps.push(Step::Mark(Marker { sequence: first_number(era).saturating_sub(1), time: now() }));
+        plan.gets_every_change = true;
+    }
 
     let state = recovered.get_mut(&target.no).filter(|_| !plan.is_idle())?;
     *state = plan.state(target.mode, state.clone());

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use millstream_doris_sink::internal::{EventEncoder, RowEncoding, with_nulls};
-use millstream_doris_sink::{Batch, EncodeOptions, InvalidDate, RowEncoder, TargetTable};
+use millstream_doris_sink::{Batch, EncodeOptions, InvalidDate, Mode, RowEncoder, TargetTable};
 
 use crate::checkpoint::StoredTarget;
 use crate::config::{self, Config, NameCase};
@@ -85,14 +85,15 @@ pub(crate) fn encode_options(config: &Config) -> EncodeOptions {
     EncodeOptions { invalid_date, format: doris.base_format(), binary: doris.binary, string_limit }
 }
 
-/// The columns that a shard has dropped, and that its merged upsert table still has. Doris would give new rows their default.
-fn dropped_by_shard(topology: &Topology, no: TargetNo, plan: &TargetTable) -> Result<Vec<String>, RunError> {
-    if !plan.is_merged() || plan.mode.is_history() {
-        return Ok(Vec::new());
-    }
-
+/// The dropped columns that a history or a merged table still has. Doris would give new rows their default.
+fn dropped_columns(topology: &Topology, no: TargetNo, plan: &TargetTable) -> Result<Vec<String>, RunError> {
     let notes = &topology.source(topology.source_of(no)?)?.notes;
-    let mut dropped = notes.dropped_columns(&topology.destination(no)?.name);
+    let destination = topology.destination(no)?;
+    let mut dropped = match plan.mode {
+        Mode::Append if destination.rebuild.is_none() => notes.target(&destination.name).kept.of(Mode::Append).clone(),
+        Mode::Upsert if plan.is_merged() => notes.dropped_columns(&destination.name),
+        _ => Vec::new(),
+    };
     dropped.retain(|name| plan.columns.iter().all(|column| column.name.to_lowercase() != name.to_lowercase()));
     Ok(dropped)
 }
@@ -148,7 +149,7 @@ pub(crate) fn output(
         }
         config::Sink::Doris(doris) => {
             let mut plan = table.plan(&mapping, &QualifiedName::new(&database, destination.loads_into()), mode)?;
-            let dropped = dropped_by_shard(topology, no, &plan)?;
+            let dropped = dropped_columns(topology, no, &plan)?;
             staging = Staging::of(doris, pipeline, no, &plan, &dropped).map(Arc::new);
             plan.staged = staging.is_some();
             let options = encode_options(config);

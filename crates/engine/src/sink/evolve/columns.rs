@@ -52,6 +52,8 @@ pub(crate) struct ColumnChanges {
     pub(crate) kept: Vec<String>,
     /// Whether a refill is needed, because the steps do not set a new column's values in existing rows.
     pub(crate) needs_refill: bool,
+    /// The first such column.
+    pub(crate) lacks_values: Option<String>,
     /// Whether the target must be rebuilt, because Doris cannot make one of the column changes in place.
     pub(crate) needs_rebuild: bool,
     /// Why one of the two is needed.
@@ -117,9 +119,10 @@ pub(crate) fn changes(
         // If the values need another conversion, an append target keeps the old column and adds a new one.
         let is_carried = |before: &&TargetColumn| upsert || is_copied || !converts(before) || keeps_partitions(before);
         let Some(before) = before.filter(is_carried) else {
-            let default = if upsert { in_old_rows(evolution, ordinal, new, now, options) } else { Some(None) };
+            let default = in_old_rows(evolution, ordinal, new, now, options).filter(|_| before.is_none());
             if default.is_none() {
                 all.needs_refill = true;
+                all.lacks_values.get_or_insert_with(|| name.clone());
                 all.doubt
                     .get_or_insert_with(|| format!("no default in Doris gives existing rows the value of `{name}`"));
             }
@@ -255,14 +258,16 @@ impl ColumnChanges {
         for step in &self.steps {
             match step {
                 Step::Drop { name } if !self.kept.contains(name) => self.kept.push(name.clone()),
-                Step::Rename { name, .. } => {
+                Step::Rename { name, to } => {
                     self.needs_refill = true;
+                    self.lacks_values.get_or_insert_with(|| to.clone());
                     if !name.starts_with(SWAPPED) {
                         self.kept.push(name.clone());
                     }
                 }
-                Step::Add { name, .. } => {
-                    self.needs_refill |= has_column_name(name, had) || has_column_name(name, &self.kept)
+                Step::Add { name, .. } if has_column_name(name, had) || has_column_name(name, &self.kept) => {
+                    self.needs_refill = true;
+                    self.lacks_values.get_or_insert_with(|| name.clone());
                 }
                 _ => {}
             }
@@ -270,7 +275,12 @@ impl ColumnChanges {
 
         self.kept.retain(|name| !new.columns.iter().any(|column| column.name.eq_ignore_ascii_case(name)));
         let grows = self.steps.iter().any(|step| !matches!(step, Step::Save(_) | Step::Drop { .. }));
-        self.steps.retain(|step| upsert && matches!(step, Step::Save(_) | Step::Add { .. } | Step::Cast(_)));
+        let keeps_values = self.lacks_values.is_none();
+        self.steps.retain(|step| match step {
+            Step::Add { .. } => upsert || keeps_values,
+            Step::Save(_) | Step::Cast(_) => upsert,
+            _ => false,
+        });
         if grows {
             self.steps.push(Step::Adopt);
         }

@@ -1,59 +1,54 @@
-//! Decides whether a DDL statement changes the source's rows in a way that a history does not show. Does no I/O.
+//! Decides how a history is corrected when a DDL statement changes the source's rows without row events. Does no I/O.
+//!
+//! | The statement | The history |
+//! |---|---|
+//! | adds a column with a constant | gets the column with that default |
+//! | drops a partition whose rows Doris can select | gets a delete for each of its current rows there |
+//! | changes rows in another way | is *restated*: it gets a truncate marker and a snapshot |
 
-use millstream_binlog::ColumnValue;
-
-use super::columns::{Shape, changes, in_old_rows};
-use super::plan::Change;
+use super::plan::{Change, Plan, Read, TargetBefore};
 use crate::checkpoint::{FaultCause, Step};
+use crate::config::Reread;
 use crate::schema::ddl::Rows;
 
 impl Change<'_> {
-    /// What the rows that a history already has will lack after this change. `steps` are those of its plan.
-    pub(crate) fn history_fault(&self, shapes: [Shape<'_>; 2], steps: &[Step]) -> Option<FaultCause> {
-        if let Some(column) = self.column_with_missing_values(shapes, steps.iter().any(Step::is_cast)) {
-            return Some(FaultCause::MissingValues(column));
+    /// What the rows that a history already has will lack after the steps of its `plan`.
+    pub(crate) fn history_fault(&self, plan: &Plan) -> Option<FaultCause> {
+        if let Some(column) = &plan.lacks_values {
+            return Some(FaultCause::MissingValues(column.clone()));
         }
 
-        if self.evolution.schema.key.is_empty() && !self.before.key.is_empty() {
+        let had_key = !self.before.key.is_empty();
+        if had_key && self.evolution.schema.key.is_empty() {
             return Some(FaultCause::LostKey);
         }
 
-        let has_marker = steps.iter().any(|step| matches!(step, Step::Mark(_)));
-        let has_same_key = self.before.key == self.evolution.schema.key;
+        let has_marker = plan.steps.iter().any(|step| matches!(step, Step::Mark(_)));
+        let has_deletes = plan.steps.iter().any(|step| matches!(step, Step::AppendDeletes { .. }));
+        // A first key changes no row, and each earlier update has its delete.
+        let has_first_key = !had_key && !self.evolution.schema.key.is_empty() && !self.evolution.may_lose_rows;
         match self.evolution.rows.unconverted() {
             Rows::Emptied if !has_marker => Some(FaultCause::MissingMarker),
-            Rows::Dropped => Some(FaultCause::DroppedPartition),
-            Rows::Changed | Rows::Converted { .. } => Some(FaultCause::Statement),
-            // A new key alone changes no row.
-            Rows::Other if has_same_key => Some(FaultCause::Statement),
-            // `history_lacks_rows` covers an exchanged partition.
-            Rows::Same | Rows::Emptied | Rows::Exchanged | Rows::Other => None,
+            Rows::Dropped if !has_marker && !has_deletes => Some(FaultCause::DroppedPartition),
+            Rows::Other if has_first_key => None,
+            Rows::Changed | Rows::Converted { .. } | Rows::Exchanged | Rows::Other => Some(FaultCause::Statement),
+            Rows::Same | Rows::Emptied | Rows::Dropped => None,
         }
     }
 
-    /// A history gets each new or converted column without a default, so its earlier rows have NULL there.
-    fn column_with_missing_values(&self, shapes: [Shape<'_>; 2], can_copy: bool) -> Option<String> {
-        let [_, new] = shapes;
-        for step in changes(shapes, self.evolution, None, &self.options, can_copy).steps {
-            let Step::Add { name, .. } = step else { continue };
-            let is_added = |at: &usize| new.of(*at).is_some_and(|column| column.name == name);
-            let ordinal = (0..self.evolution.was.len()).find(is_added);
-            let Some(column) = new.table.columns.iter().find(|column| column.name == name) else { continue };
+    /// Whether a history may be restated without a command. A shard cannot order a full table scan after its marker.
+    pub(crate) fn may_restate(&self, target: &TargetBefore<'_>) -> bool {
+        let is_shard = target.shapes.is_some_and(|[_, new]| new.table.is_merged());
+        self.policy.marks_truncates && self.policy.reread != Reread::Ask && !(is_shard && self.needs_full_scan)
+    }
 
-            let is_converted = ordinal.and_then(|at| *self.evolution.was.get(at)?).is_some();
-            let is_required =
-                ordinal.and_then(|at| self.evolution.schema.columns.get(at)).is_some_and(|it| !it.nullable);
-            let has_default = match ordinal {
-                Some(at) => {
-                    self.evolution.in_old_rows(at).is_some_and(|value| value != ColumnValue::Null)
-                        && in_old_rows(self.evolution, ordinal, new, column, &self.options) != Some(None)
-                }
-                None => matches!(in_old_rows(self.evolution, None, new, column, &self.options), Some(Some(_))),
-            };
-            if is_converted || is_required || has_default {
-                return Some(name);
-            }
-        }
-        None
+    pub(crate) fn restated(&self, mut plan: Plan) -> Plan {
+        plan.steps.retain(|step| !matches!(step, Step::AppendDeletes { .. } | Step::Mark(_)));
+        plan.steps.push(Step::Mark(self.marker.clone()));
+        // This step begins a new era, so that the rows of the scan follow the marker.
+        plan.steps.extend(self.needs_full_scan.then_some(Step::Adopt));
+
+        let done = "gets a truncate marker and a snapshot";
+        Plan { read: Read::Refill, gets_every_change: !self.needs_full_scan, fits: false, done, ..plan }
     }
 }

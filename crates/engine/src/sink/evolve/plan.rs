@@ -81,6 +81,10 @@ pub(crate) struct Plan {
     pub(crate) is_derived: bool,
     /// Whether the refill must end with a sweep.
     pub(crate) needs_sweep: bool,
+    /// A column that the earlier rows of a history lack.
+    pub(crate) lacks_values: Option<String>,
+    /// Whether a history also gets the changes of rows that its snapshot has not read yet.
+    pub(crate) gets_every_change: bool,
 }
 
 impl Plan {
@@ -89,7 +93,17 @@ impl Plan {
     }
 
     pub(crate) const fn new(steps: Vec<Step>, read: Read) -> Self {
-        Self { steps, read, done: "", fits: false, why: None, is_derived: false, needs_sweep: false }
+        Self {
+            steps,
+            read,
+            done: "",
+            fits: false,
+            why: None,
+            is_derived: false,
+            needs_sweep: false,
+            lacks_values: None,
+            gets_every_change: false,
+        }
     }
 
     /// Whether there is nothing to do.
@@ -102,7 +116,11 @@ impl Plan {
         if self.read == Read::No || self.steps.iter().any(Step::is_fill) {
             return now;
         }
-        TargetState { done: Vec::new(), may_hold_more: self.read == Read::Refill && mode.has_unique_key(), ..now }
+        TargetState {
+            done: Vec::new(),
+            may_hold_more: self.gets_every_change || self.read == Read::Refill && mode.has_unique_key(),
+            ..now
+        }
     }
 }
 
@@ -154,6 +172,10 @@ impl Change<'_> {
         if !upsert && self.evolution.rows == Rows::Emptied && target.shapes.is_some() && self.policy.marks_truncates {
             columns.steps.push(Step::Mark(self.marker.clone()));
         }
+        if !upsert {
+            columns.steps.extend(self.deletes_of_history(target));
+        }
+        let lacks_values = columns.lacks_values.clone().filter(|_| !upsert);
 
         self.note(target, &columns, read, notes);
         self.note_leaving(target, &leaving, notes);
@@ -195,7 +217,7 @@ impl Change<'_> {
                 Plan { done, fits, ..Plan::new(columns.steps, read) }
             }
         };
-        Ok(Plan { why, is_derived, needs_sweep: needs_sweep && read == Read::Refill, ..plan })
+        Ok(Plan { why, is_derived, lacks_values, needs_sweep: needs_sweep && read == Read::Refill, ..plan })
     }
 
     /// Plans the cut-over of an online migration, whose `shadow` table replaces the `read` of the source.
@@ -323,7 +345,6 @@ impl Change<'_> {
         kept.extend_from_slice(&columns.kept);
 
         if target.mode.is_history() {
-            notes.history_lacks_rows |= self.evolution.rows == Rows::Exchanged;
             return;
         }
 
@@ -363,11 +384,10 @@ impl Change<'_> {
             }
             (Upsert, _, Read::Refill) => "gets the new columns and is resynced",
             (Append, _, Read::Refill) => "restarts its snapshot, because the key changed during the snapshot",
-            (Append, Rows::Exchanged, _) => {
-                "is missing the rows of the exchanged partition (`millstream resync --rebuild` starts a new history \
-             that includes them)"
+            _ if columns.steps.iter().any(|step| matches!(step, Step::AppendDeletes { .. })) => {
+                "gets a delete for each row of the partition"
             }
-            (Append, Rows::Emptied | Rows::Dropped, _) => "keeps its history",
+            (Append, Rows::Emptied | Rows::Dropped | Rows::Exchanged, _) => "keeps its history",
             _ if columns.has_cast() => "gets the new types by a copy inside Doris",
             _ if columns.steps.iter().any(Step::is_rescue) => {
                 "gets the same column changes, and the dropped values go into a dated table"

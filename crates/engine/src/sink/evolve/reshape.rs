@@ -4,11 +4,11 @@
 //! |---|---|---|
 //! | a column is added, removed or renamed | the same in Doris; a new column is refilled | the same in Doris |
 //! | a column is excluded | it is dropped | waits for a resync |
-//! | an expression | refill | applies to later rows |
+//! | an expression | refill | a truncate marker and a snapshot |
 //! | only the time zone, from a fixed offset, or the form of numbers | a copy inside Doris | the same |
 //! | the time zone or the hash key | refill | waits for a resync |
 //! | a column's type or conversion | rebuild | the old column is renamed and kept |
-//! | the filter | refill and sweep | applies to later rows |
+//! | the filter | refill and sweep | a truncate marker and a snapshot |
 //! | the key | rebuild | nothing |
 //! | only the partitions | a copy inside Doris | nothing |
 //! | a column becomes masked | rebuild | waits for a resync |
@@ -45,6 +45,12 @@ pub(crate) struct TargetFacts<'s> {
     /// Whether an earlier schema change is still being applied to the target.
     pub(crate) is_altering: bool,
     pub(crate) is_rebuilding: bool,
+}
+
+impl TargetFacts<'_> {
+    fn may_restate(&self) -> bool {
+        self.can_refill && !self.is_altering && self.policy.marks_truncates && self.policy.reread != Reread::Ask
+    }
 }
 
 /// The plan for changing a target to its new shape.
@@ -282,6 +288,7 @@ impl Differences {
             [] if target.is_altering && !self.steps.is_empty() => {
                 Err("its columns must change, and an earlier schema change is unfinished".to_owned())
             }
+            [] if (self.values || self.filter) && target.may_restate() => Ok(Read::Refill),
             [] => Ok(Read::No),
             names => Err(format!("its history has columns {} in clear text", quoted(names))),
         }
@@ -413,6 +420,7 @@ pub(crate) fn plan(forms: [&TargetDefinition; 2], target: &TargetFacts<'_>) -> R
             "is read again into a new table, and the rows that only Doris has stay in a dated table".to_owned()
         }
         Read::Rebuild => "is read again into a new table".to_owned(),
+        Read::Refill if !upsert => "keeps its history, which gets a truncate marker and a snapshot".to_owned(),
         Read::Refill if found.filter => "is read again, and rows outside the filter are removed".to_owned(),
         Read::Refill => "is read again".to_owned(),
         Read::No if upsert => "keeps its rows".to_owned(),
@@ -425,8 +433,8 @@ pub(crate) fn plan(forms: [&TargetDefinition; 2], target: &TargetFacts<'_>) -> R
     Ok(Some(Reshape {
         steps,
         read,
-        sweep: read == Read::Refill && found.filter,
-        changes_rows: target.is_table && (found.values || found.filter),
+        sweep: upsert && read == Read::Refill && found.filter,
+        changes_rows: target.is_table && read != Read::Refill && (found.values || found.filter),
         kept: if target.is_table { found.kept } else { Vec::new() },
         action,
         changed: if found.what.is_empty() { "the key".to_owned() } else { found.what.join(", ") },

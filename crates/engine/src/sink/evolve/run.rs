@@ -218,6 +218,9 @@ impl StepJob {
             Step::Fill { from, is_renamed, renumbered } => {
                 return Box::pin(self.fill(from, *is_renamed, *renumbered)).await;
             }
+            Step::AppendDeletes { marker, condition, key } => {
+                Box::pin(self.append_deletes(marker, condition, key)).await?
+            }
             Step::Compare(shadow) => return Box::pin(self.compare_with(shadow)).await,
             Step::Retire(table) => Box::pin(self.retire(table)).await?,
             Step::Save(columns) | Step::SaveRest(columns) => Box::pin(self.save_columns(columns)).await?,
@@ -407,7 +410,8 @@ impl StepJob {
     async fn is_ahead_of_scan(&self) -> Result<bool, SinkError> {
         let Some(next) = self.next_scan_row else { return Ok(false) };
         let Some((_, end)) = self.notes.history_end else { return Ok(false) };
-        if !self.has_source_key || self.present_rows.is_none() || next >= end {
+        let has_marker = self.change.steps.iter().any(|step| matches!(step, Step::Mark(_)));
+        if !self.has_source_key && !has_marker || self.present_rows.is_none() || next >= end {
             return Ok(false);
         }
 

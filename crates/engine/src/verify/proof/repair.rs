@@ -41,6 +41,12 @@ impl<R> Repair<R> {
         Self(keys.iter().map(|key| (key.clone(), rows.remove(key))).collect())
     }
 
+    /// Returns whether no key is left to write.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     /// Returns whether this key is still to be written.
     #[must_use]
     pub fn has(&self, key: &SinkKey) -> bool {

@@ -1,7 +1,7 @@
 //! Converts between keys in Doris and key values in the source.
 
 use millstream_binlog::{Charset, Column, ColumnType, ColumnValue, Date, TableSchema, Time};
-use millstream_doris_sink::internal::verify::{Layout, SinkKey};
+use millstream_doris_sink::internal::verify::{Layout, RowText, SinkKey};
 use millstream_wire::Value;
 
 use crate::key::{Key, KeyValue, literal};
@@ -209,6 +209,36 @@ fn text_term(name: &str, utf8: &[u8], charset: Charset) -> String {
             text.chars().count()
         ),
     }
+}
+
+/// A value of a source row, as far as an upsert target can tell it.
+pub(super) enum OldValue {
+    Exact(KeyValue),
+    Other(ColumnValue<'static>),
+}
+
+/// The source row from which a `stored` one was made. Hidden values, JSON and geometries are NULL.
+pub(super) fn old_values(subject: &Subject, layout: &Layout, stored: &RowText) -> Vec<OldValue> {
+    let stored = &layout.normalized(stored);
+    let value = |(ordinal, column): (usize, &Column)| {
+        let shown = subject.mapping.schema().columns.get(subject.mapping.ordinal(ordinal)?)?;
+        let text = layout.source_text(stored, &shown.name)?;
+        Some(match column.ty {
+            ColumnType::Float => OldValue::Other(ColumnValue::Float(text.parse().ok()?)),
+            ColumnType::Double => OldValue::Other(ColumnValue::Double(text.parse().ok()?)),
+            _ => OldValue::Exact(parse(column, &text)?),
+        })
+    };
+    let columns = subject.table.schema.columns.iter().enumerate();
+    columns.map(|column| value(column).unwrap_or(OldValue::Other(ColumnValue::Null))).collect()
+}
+
+pub(super) fn as_row(values: &[OldValue]) -> Vec<(usize, ColumnValue<'_>)> {
+    let values = values.iter().map(|value| match value {
+        OldValue::Exact(value) => value.as_value(),
+        OldValue::Other(value) => *value,
+    });
+    values.enumerate().collect()
 }
 
 /// Builds a row for a delete: the key, and valid placeholders in the other columns.

@@ -24,6 +24,7 @@ use crate::sink::mapping::shaper::now;
 use crate::sink::removal::{Archive, FullPermit, Reason, grant};
 use crate::verify::context::{Context, YIELD_POLL};
 use crate::verify::link::Halt;
+use crate::verify::link::Link;
 use crate::verify::proof::{
     Change, Chunk, Difference, Ledger, LoadNo, Mark, Repair, Sides, SourceRow, Tally, Terms, subtract,
 };
@@ -157,11 +158,15 @@ impl<'c> Live<'c> {
         self.context.link.call(move |stream, loads| rewrite.enter(stream, loads)).await
     }
 
-    /// Reads the rows with these keys from Doris, if a repair needs them: to flag them as deleted (`keep_deleted`), or
-    /// to get the values of key columns that only the target has.
+    /// Reads the rows with these keys from Doris, if a repair needs them: to flag them as deleted (`keep_deleted`), to
+    /// get the values of key columns that only the target has, or to tell a history the old values.
     async fn rows_to_replace(&mut self, keys: &[SinkKey]) -> Result<Vec<StoredRow<RowText>>, Halt> {
         let shape = self.subject.mapping.shape();
-        let is_needed = shape.is_some_and(|shape| shape.keep_deleted.is_some() || !shape.extra_key.is_empty());
+        let Link { setup, lane, .. } = &self.context.link;
+        let has_history =
+            setup.config.targets(&self.subject.table.schema, setup.case).iter().any(|it| it.mode.is_history());
+        let is_needed = shape.is_some_and(|shape| shape.keep_deleted.is_some() || !shape.extra_key.is_empty())
+            || lane.is_round() && has_history;
         if is_needed { Ok(self.context.doris.rows(&self.rows.layout, keys).await?) } else { Ok(Vec::new()) }
     }
 

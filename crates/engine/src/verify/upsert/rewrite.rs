@@ -37,6 +37,12 @@ impl Rewrite {
     /// lack a change or the rows may be stale.
     pub(super) fn enter(&mut self, stream: &mut Stream<'_>, loads: &mut Loads) -> Result<Option<bool>, RunError> {
         let is_due = self.hw.is_passed(stream, &self.subject) && stream.has_room;
+        let has_repairs = self.lane.is_round() && self.repair.as_ref().is_some_and(|repair| !repair.is_empty());
+        let histories =
+            if has_repairs { stream.dispatcher.histories_of_witness(self.subject.index) } else { Some(Vec::new()) };
+        let is_due = is_due && histories.is_some();
+        let histories = histories.unwrap_or_default();
+
         let is_whole = |tap: &&mut Tap| tap.broken.is_none() && !tap.was_lost && !tap.was_overtaken;
         let Some(tap) = stream.dispatcher.tap(self.lane).filter(is_whole) else { return Ok(Some(false)) };
         let Some(mut repair) = self.repair.take_if(|_| is_due) else { return Ok(None) };
@@ -62,7 +68,7 @@ impl Rewrite {
             Lane::Verify | Lane::Background(_) => dispatcher.emit_repair(target, op, row),
             Lane::Round(_) => dispatcher.emit_cascaded(target, op, row, bytes),
         };
-        for (key, row) in repair.into_rows() {
+        for (number, (key, row)) in (0..).zip(repair.into_rows()) {
             let values = self.rows.key_values(&key);
             let Rows { table, layout, defaults, shaped, .. } = &mut self.rows;
             if let (None, Some(values)) = (&row, &values) {
@@ -72,6 +78,12 @@ impl Rewrite {
             let bytes = row.as_ref().map_or(0, BufferedRow::len);
             let row = row.as_ref().map(|row| row.values(&table.schema, defaults));
             loads.repaired = loads.repaired.saturating_add(self.lane.is_round().into());
+            for history in &histories {
+                let stored = self.stored.get(&key).and_then(|rows| rows.first());
+                let old = stored.map(|stored| keys::old_values(&self.subject, layout, stored));
+                let old = old.as_ref().map(|old| keys::as_row(old));
+                stream.dispatcher.append_cascade(*history, [old.as_deref(), row.as_deref()], number, bytes)?;
+            }
             if row.is_none() && self.permit.is_none() {
                 continue;
             }
@@ -84,9 +96,12 @@ impl Rewrite {
                 emit(stream.dispatcher, Op::Delete, &keys::tombstone(&table.schema, &values), 0)?;
             }
         }
+        for history in &histories {
+            stream.dispatcher.seal_load(*history)?;
+        }
         let outputs = stream.dispatcher.outputs();
         let is_full = outputs.batch_bytes(target) >= outputs.load_limit(target);
-        if is_full && outputs.target(target).is_some_and(|t| !t.partial_updates) {
+        if (is_full || !histories.is_empty()) && outputs.target(target).is_some_and(|t| !t.partial_updates) {
             stream.dispatcher.seal_load(target)?;
         }
         Ok(Some(true))

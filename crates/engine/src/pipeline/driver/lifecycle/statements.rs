@@ -621,7 +621,7 @@ fn plan_target(
     let keeps_earlier_rows = has_rows && !is_scan_pending && plan.read != Read::Rebuild;
     if target.mode.is_history()
         && keeps_earlier_rows
-        && let Some(cause) = shapes.and_then(|shapes| change.history_fault(shapes, &plan.steps))
+        && let Some(cause) = shapes.and_then(|_| change.history_fault(&plan))
     {
         if ends_reload(change, &cause, &name, notes) {
             notes.supersede(shapes.iter().flat_map(|[old, _]| &old.table.columns).map(|column| column.name.clone()));
@@ -631,6 +631,12 @@ fn plan_target(
             }
             return Ok(Plan { done: "is rebuilt, because the statement completes a reload", ..Plan::rebuild() });
         }
+        if change.may_restate(&standing) {
+            let next = dispatcher.outputs().sequence().upcoming();
+            notes.history_end = change.needs_full_scan.then_some((next.scan_row, next.change));
+            return Ok(change.restated(plan));
+        }
+        notes.history_lacks_rows |= change.evolution.rows == Rows::Exchanged;
         notes.target_mut(&name).history_faults.add(cause, standing.rebuilding);
     }
     Ok(plan)

@@ -295,7 +295,7 @@ impl Core<'_> {
         let policy = topology.schema_policy(&source);
         let settings = self.preparer.config.expression_settings(&source, self.preparer.case);
         let marker = match change.step() {
-            Some(Step::Mark(marker) | Step::Move { marker, .. }) => Some(marker),
+            Some(Step::Mark(marker) | Step::Move { marker, .. } | Step::AppendDeletes { marker, .. }) => Some(marker),
             _ => notes.target(sink).missed_drop(),
         };
         let drops_column = matches!(change.step(), Some(Step::Drop { .. } | Step::SaveRest(_)));
@@ -354,6 +354,11 @@ impl Core<'_> {
         let result = match result {
             Ok(Outcome::Refused(why) | Outcome::Shared(why)) if is_in_epoch => Err(why.into()),
             Ok(Outcome::NeedsRefill) if is_in_epoch => Err("its loads are being committed".to_owned().into()),
+            Ok(Outcome::NeedsRefill) => {
+                // A history's truncate marker gets this number.
+                self.dispatcher.outputs_mut().next_seq()?;
+                Ok(Outcome::NeedsRefill)
+            }
             Ok(Outcome::NeedsRestart) => {
                 let table = self.dispatcher.topology().source_of(no)?;
                 return Err(RunError::retryable(format!(

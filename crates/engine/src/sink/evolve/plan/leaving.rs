@@ -59,6 +59,24 @@ impl Change<'_> {
         }
     }
 
+    /// The step that ends the rows of a dropped partition in a history, if Doris can select them.
+    pub(super) fn deletes_of_history(&self, target: &TargetBefore<'_>) -> Option<Step> {
+        let [_, shape] = target.shapes?;
+        let is_settled = !target.partly_read && !target.has_watermarks;
+        if self.evolution.rows != Rows::Dropped || !is_settled || !self.policy.marks_truncates {
+            return None;
+        }
+
+        let (term, sets) = match &self.removed {
+            Removed::All => return Some(Step::Mark(self.marker.clone())),
+            Removed::Matching(term, sets) => (term, sets),
+            Removed::Nothing | Removed::Unknown => return None,
+        };
+        let key = self.evolution.schema.key.iter().map(|at| Some(shape.of(*at)?.name.clone()));
+        let key = key.collect::<Option<Vec<_>>>().filter(|key| !key.is_empty())?;
+        Some(Step::AppendDeletes { marker: self.marker.clone(), condition: self.condition(shape, term, sets)?, key })
+    }
+
     /// `None` if the target lacks the partition column, or has other values in it.
     fn condition(&self, shape: Shape<'_>, term: &Term, sets: &[Values]) -> Option<Condition> {
         let mut columns = self.evolution.schema.columns.iter().enumerate();

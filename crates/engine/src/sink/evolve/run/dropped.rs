@@ -118,6 +118,25 @@ impl StepJob {
         Ok(condition.doubtful.is_none() || !self.client.sql().has_any(rows.matching(&doubtful)).await?)
     }
 
+    pub(super) async fn append_deletes(
+        &self,
+        marker: &Marker,
+        condition: &Condition,
+        key: &[String],
+    ) -> Result<Outcome, SinkError> {
+        let Some(table) = self.describe(&self.plan.table).await? else { return Ok(Outcome::Done) };
+        let earlier = self.rows().up_to(Some(marker.sequence.saturating_sub(1)));
+        let rows = self.client.sql().since_truncation(earlier).await?;
+        if !self.is_exact(condition, &table, rows).await? {
+            return Ok(Outcome::NeedsRefill);
+        }
+
+        let time = self.marker_time.as_deref().unwrap_or_default();
+        let deletes = (marker.sequence, time);
+        self.client.sql().append_deletes(rows.matching(&condition.sql), key, &table.columns, deletes).await?;
+        Ok(Outcome::Done)
+    }
+
     pub(super) async fn move_rows(&self, marker: &Marker, condition: Option<&Condition>) -> Result<Outcome, SinkError> {
         if self.needs_marks() {
             return Ok(Outcome::NeedsMarks);
