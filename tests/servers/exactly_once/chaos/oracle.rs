@@ -4,7 +4,7 @@
 //! previous one of its row, each surviving row needs a snapshot row or an insert, and the result must be the source.
 //!
 //! The oracle does not see a lost snapshot row of an earlier generation or of a row that was deleted after a resync, or
-//! a wrong value in a history row that is older than its column's last schema change.
+//! a wrong value in a history row that is older than a migration that has edited its copy.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
@@ -78,7 +78,13 @@ fn read_target(doris: &DorisSim, table: &Table, target: &Target) -> Result<Vec<R
     // `drops = "keep"` marks the rows of a dropped shard.
     let has_marks = || doris.sql(&format!("SELECT _ms_deleted_at FROM {} LIMIT 1", target.name)).is_ok();
     let keeps_rows = target.keeps_deleted || target.shard.is_some() && has_marks();
-    let live = target.rows_where(if keeps_rows { "_ms_deleted_at IS NULL" } else { "uid IS NOT NULL" });
+    let live = target.rows_where(if keeps_rows {
+        "_ms_deleted_at IS NULL"
+    } else if target.is_history {
+        "_ms_op IS NOT NULL"
+    } else {
+        "uid IS NOT NULL"
+    });
     let rows = doris.sql(&format!("SELECT {} FROM {} WHERE {live}", list.join(", "), target.name))?;
     // Represent NULL as the `mysql` program prints it. No generated value is this text.
     let text = |value: Option<String>| value.unwrap_or_else(|| "NULL".to_owned());
@@ -216,7 +222,7 @@ fn lost(doris: &DorisSim, table: &Table, target: &Target) -> Vec<String> {
 fn replay(table: &Table, target: &Target, source: &[Row], mut history: Vec<Row>) -> Vec<String> {
     history.sort_by_key(|row| row["_ms_seq"].parse::<i64>().unwrap());
     let (mut wrong, mut seen) = (Vec::new(), BTreeSet::new());
-    for row in history.iter().filter(|row| row["_ms_op"] != "r") {
+    for row in history.iter().filter(|row| !matches!(&*row["_ms_op"], "r" | "t")) {
         let change = Change { uid: number(row, "uid"), ver: number(row, "ver"), is_delete: row["_ms_op"] == "d" };
         if !seen.insert(change) {
             wrong.push(format!("{change:?} is repeated"));
@@ -225,7 +231,14 @@ fn replay(table: &Table, target: &Target, source: &[Row], mut history: Vec<Row>)
 
     let mut state: BTreeMap<u64, Row> = BTreeMap::new();
     let (mut met, mut read, mut introduced) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
-    for row in history.into_iter().filter(|row| number(row, "gen") == table.generation) {
+    let mut is_read_again = table.was_read_again;
+    for row in history.into_iter().filter(|row| row["_ms_op"] == "t" || number(row, "gen") == table.generation) {
+        if row["_ms_op"] == "t" {
+            (state, met, read, introduced) = Default::default();
+            is_read_again = true;
+            continue;
+        }
+
         let (uid, ver, op) = (number(&row, "uid"), number(&row, "ver"), row["_ms_op"].as_str());
         let before = state.remove(&uid).map(|before| number(&before, "ver"));
         // A snapshot reads each key once. It meets a row again if the row has moved to a key that is not read yet.
@@ -233,7 +246,7 @@ fn replay(table: &Table, target: &Target, source: &[Row], mut history: Vec<Row>)
         let (is_first, is_first_read) = (met.insert(uid), op == "r" && read.insert((uid, key)));
         let follows = match op {
             // A history that is read again can have changes of a row before its snapshot row.
-            _ if table.was_read_again && (is_first || is_first_read && before == Some(ver)) => true,
+            _ if is_read_again && (is_first || is_first_read && before == Some(ver)) => true,
             "r" | "c" => before.is_none() || table.may_repeat_rows,
             "u" => before.is_some_and(|before| before + 1 == ver),
             _ => before == Some(ver),
@@ -254,8 +267,7 @@ fn replay(table: &Table, target: &Target, source: &[Row], mut history: Vec<Row>)
     }
     let unintroduced = state.keys().filter(|uid| !introduced.contains(uid));
     wrong.extend(unintroduced.map(|uid| format!("uid {uid} has neither a snapshot row nor an insert")));
-    let since = |name: &str| table.columns.iter().find(|column| column.name == name).map_or(0, |column| column.since);
-    wrong.extend(compare(source, state.into_values().collect(), |column, row| number(row, "wid") > since(column)));
+    wrong.extend(compare(source, state.into_values().collect(), |_, row| number(row, "wid") > table.edited_at));
     wrong
 }
 

@@ -69,8 +69,7 @@ impl Target {
 pub(super) struct Column {
     pub(super) name: String,
     pub(super) ty: &'static str,
-    /// The table's logical clock at the column's last schema change. In an append target, only rows written later have
-    /// the column's current values.
+    /// The table's logical clock at the column's last schema change.
     pub(super) since: u64,
 }
 
@@ -135,6 +134,8 @@ pub(super) struct Table {
     pub(super) may_repeat_rows: bool,
     /// Whether the table was resynced or replaced. Its history can then have changes before their rows' snapshot.
     pub(super) was_read_again: bool,
+    /// The logical clock at which a migration has last changed values in its copy. No history learns of that.
+    pub(super) edited_at: u64,
 }
 
 pub(super) fn tables(settings: &Settings, rng: &mut Rng) -> Vec<Table> {
@@ -221,6 +222,7 @@ impl Table {
             was_reloaded: false,
             may_repeat_rows: false,
             was_read_again: false,
+            edited_at: 0,
         }
     }
 

@@ -18,16 +18,10 @@ pub(super) const EVENTS: &[Event] = &[
     source("widen", |cell| alter(cell, "MODIFY a BIGINT, MODIFY code VARCHAR(100)")),
     source("widen_inputs", |cell| alter(cell, "MODIFY flag BIGINT NOT NULL, MODIFY phone VARCHAR(100)")),
     source("widen_key", |cell| alter(cell, "MODIFY id BIGINT NOT NULL")),
-    source("cast", |cell| {
-        differs(cell, &["a"]);
-        alter(cell, "MODIFY a VARCHAR(20)")
-    })
-    // A merged table cannot hold text in a number column.
-    .only(|kind| !kind.has(Shard)),
-    source("retype", |cell| {
-        differs(cell, &["code"]);
-        alter(cell, "MODIFY code INT")
-    }),
+    source("cast", |cell| alter(cell, "MODIFY a VARCHAR(20)"))
+        // A merged table cannot hold text in a number column.
+        .only(|kind| !kind.has(Shard)),
+    source("retype", |cell| alter(cell, "MODIFY code INT")),
     // Skip shards: a shard whose key differs from the merged table's would need a different target.
     source("other_key", |cell| alter(cell, "DROP PRIMARY KEY, ADD PRIMARY KEY (uid, id)"))
         .only(|kind| !kind.lacks_key() && !kind.has(Shard)),
@@ -46,7 +40,7 @@ pub(super) const EVENTS: &[Event] = &[
         }
     }),
     source("repair_table", |cell| {
-        differs(cell, &["a"]);
+        in_history(cell, |leeway| leeway.may_differ("a", BeforeEvent));
         format!(
             "SET sql_log_bin = 0; UPDATE {0} SET a = a + 1; SET sql_log_bin = 1; REPAIR TABLE {0};\n",
             cell.subject()
@@ -87,23 +81,14 @@ fn in_all_shards(cell: &mut Cell, happen: fn(&mut Cell) -> String) -> String {
         .collect()
 }
 
-fn differs(cell: &mut Cell, columns: &[&'static str]) {
-    in_history(cell, |leeway| columns.iter().for_each(|column| leeway.may_differ(column, BeforeEvent)));
-}
-
 fn add(cell: &mut Cell, origin: &'static str, definition: &str) -> String {
     cell.subject().add_column("added", origin);
-    differs(cell, &["added"]);
     alter(cell, &format!("ADD added {definition}"))
 }
 
 fn rename(cell: &mut Cell, names: &[(&'static str, &'static str)]) -> String {
     for (old, new) in names {
         cell.subject().rename_column(old, new);
-        // A merged table gains a column with the new name; its old column is not renamed.
-        if cell.has(Shard) {
-            differs(cell, &[new]);
-        }
     }
     alter(cell, &Vec::from_iter(names.iter().map(|(old, new)| format!("RENAME COLUMN {old} TO {new}"))).join(", "))
 }
@@ -116,6 +101,5 @@ fn drop_column(cell: &mut Cell, name: &str) -> String {
 /// Adds another column `a`, after `clause` has freed the name.
 fn reuse(cell: &mut Cell, clause: &str) -> String {
     cell.subject().add_column("a", "added");
-    differs(cell, &["a"]);
     alter(cell, &format!("{clause}, ADD a INT"))
 }

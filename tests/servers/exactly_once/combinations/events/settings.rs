@@ -82,13 +82,17 @@ fn grant(cell: &mut Cell, applies: bool, grant: impl Fn(&mut Leeway)) {
     cell.tables.iter_mut().filter(|_| applies).for_each(|table| grant(&mut table.leeway));
 }
 
-fn differs(cell: &mut Cell, column: &'static str) {
-    grant(cell, cell.is_append(), |leeway| leeway.may_differ(column, BeforeEvent));
+/// New settings apply only to the later rows of a history without a key.
+fn is_unrestated(cell: &Cell) -> bool {
+    cell.is_append() && cell.settings.kind.lacks_key()
 }
 
-/// Allows extra and missing old rows in an append target, where a changed filter applies only to later rows.
+fn differs(cell: &mut Cell, column: &'static str) {
+    grant(cell, is_unrestated(cell), |leeway| leeway.may_differ(column, BeforeEvent));
+}
+
 fn has_other_rows(cell: &mut Cell) {
-    grant(cell, cell.is_append(), |leeway| {
+    grant(cell, is_unrestated(cell), |leeway| {
         leeway.may_keep(BeforeEvent);
         leeway.may_lack(BeforeEvent);
     });

@@ -6,7 +6,7 @@ use super::super::kind::Feature::{BadValue, Cascade, Mask, Minimal, MyIsam, Shar
 use super::super::kind::Kind;
 use super::super::table::Step::BeforeEvent;
 use super::super::table::{ASIDE, DATABASE, Table};
-use super::{Event, follow_drops, in_history, keep_drops, source};
+use super::{Event, follow_drops, keep_drops, source};
 
 pub(super) const EVENTS: &[Event] = &[
     source("truncate", |cell| format!("TRUNCATE {};\n", cell.subject())),
@@ -78,7 +78,6 @@ fn partition(cell: &mut Cell) {
 }
 
 fn drop_partition(cell: &mut Cell) -> String {
-    in_history(cell, |leeway| leeway.may_keep(BeforeEvent));
     format!("ALTER TABLE {} DROP PARTITION high;\n", cell.subject())
 }
 
@@ -92,18 +91,13 @@ fn drop_table(cell: &mut Cell) -> String {
     format!("DROP TABLE {};\n", cell.subject())
 }
 
-fn is_replaced(cell: &mut Cell) -> &Table {
-    in_history(cell, |leeway| leeway.may_keep(BeforeEvent));
-    cell.subject()
-}
-
 fn drop_and_create(cell: &mut Cell) -> String {
-    let table = is_replaced(cell);
+    let table = cell.subject();
     format!("DROP TABLE {table};\n{}", table.create(&table.to_string()))
 }
 
 fn swap(cell: &mut Cell) -> String {
-    let table = is_replaced(cell);
+    let table = cell.subject();
     let [new, old] = ["new", "old"].map(|suffix| format!("{ASIDE}.{}_{suffix}", table.name));
     let (create, insert) = (table.create(&new), table.insert(&new, BeforeEvent, 900));
     format!("{create}{insert}RENAME TABLE {table} TO {old}, {new} TO {table};\n")
@@ -122,9 +116,8 @@ fn rename(cell: &mut Cell) -> String {
     statement
 }
 
-/// What gh-ost does to add a column. Its helper tables are not captured here.
+/// What gh-ost does to add a column.
 fn migration(cell: &mut Cell) -> String {
-    in_history(cell, |leeway| leeway.may_differ("added", BeforeEvent));
     let table = cell.subject();
     table.add_column("added", "added");
     let [copy, old] = ["gho", "del"].map(|suffix| format!("{DATABASE}._{}_{suffix}", table.name));
